@@ -34,7 +34,7 @@ struct Plan<F> {
     file: Option<Rc<F>>,
     from: u64,
     length: u64,
-    /// Between pieces; none where somebody waits for them.
+    /// Between pieces, while nobody waits for them.
     pause: Duration,
 }
 
@@ -86,7 +86,7 @@ pub(super) fn start_ahead<E: Env>(shared: &Rc<Shared<E>>) {
 }
 
 async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
-    match extend(&shared, base, wanted).await {
+    match extend(&shared, base).await {
         Ok(()) => room::found(&shared),
         Err(error) if Error::is_shortage(&error) => match wanted {
             Wanted::Now => room::missed(&shared, &error),
@@ -98,8 +98,8 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     shared.changed.notify();
 }
 
-async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) -> io::Result<()> {
-    let Some(plan) = plan(shared, base, wanted) else { return Ok(()) };
+async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
+    let Some(plan) = plan(shared, base) else { return Ok(()) };
     let (file, made) = match plan.file {
         Some(file) => (file, false),
         None => {
@@ -114,7 +114,10 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) ->
     assert!(plan.length > 0, "a step prepares something");
     assert!(plan.from.is_multiple_of(ALIGNMENT), "zeros are written directly");
     file.allocate(plan.from, plan.length).await?;
-    write_zeros(&shared.env, &*file, plan.from..plan.from + plan.length, plan.pause).await?;
+    let is_awaited =
+        || shared.state.borrow_mut().segment(base).is_some_and(|it| it.size > it.prepared);
+    let range = plan.from..plan.from + plan.length;
+    write_zeros(&shared.env, &*file, range, plan.pause, is_awaited).await?;
     file.sync().await?;
     if made {
         shared.disk().sync_dir(&shared.dir).await?;
@@ -130,26 +133,29 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) ->
 }
 
 /// In small pieces, with pauses: the flush that comes next takes along what is written by then, and
-/// who waits for it would wait for a whole step of zeros.
+/// who waits for it would wait for a whole step of zeros. Once appends have caught up and the step
+/// `is_awaited`, the rest goes at once.
 async fn write_zeros<E: Env>(
     env: &E,
     file: &impl DiskFile,
     range: Range<u64>,
     pause: Duration,
+    is_awaited: impl Fn() -> bool,
 ) -> io::Result<()> {
     let mut from = range.start;
     while from < range.end {
-        let length = (range.end - from).min(PREPARE_PIECE_BYTES);
+        let left = range.end - from;
+        let length = if is_awaited() { left } else { left.min(PREPARE_PIECE_BYTES) };
         file.write_zeros(from, length).await?;
         from += length;
-        if from < range.end && !pause.is_zero() {
+        if from < range.end && !pause.is_zero() && !is_awaited() {
             env.sleep(pause).await;
         }
     }
     Ok(())
 }
 
-fn plan<E: Env>(shared: &Shared<E>, base: Offset, wanted: Wanted) -> Option<Plan<FileOf<E>>> {
+fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     let mut state = shared.state.borrow_mut();
     if state.has_failed() {
         return None;
@@ -172,10 +178,7 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset, wanted: Wanted) -> Option<Plan
     // A file cut in mid-block reaches to the end of that block only if something follows.
     let least = if from > segment.prepared { needed.max(from + ALIGNMENT) } else { needed };
     let until = (from.max(needed) + step).min(cap.next_multiple_of(ALIGNMENT)).max(least);
-    let pause = match wanted {
-        Wanted::Now => Duration::ZERO,
-        Wanted::Ahead => pause(lasted_ms, until.saturating_sub(from)),
-    };
+    let pause = pause(lasted_ms, until.saturating_sub(from));
     (until > from).then(|| Plan { file: segment.file.clone(), from, length: until - from, pause })
 }
 
@@ -202,13 +205,15 @@ mod tests {
 
     const PIECES: u64 = 8;
     const PAUSE: Duration = Duration::from_millis(3);
+    const AWAITED_AFTER: Duration = Duration::from_secs(1);
 
     /// Writes a step; returns how long it took of the simulated time.
     async fn write_step(env: FakeEnv, disk: FakeDisk, pause: Duration) -> io::Result<Duration> {
         disk.create_dir("/d".as_ref()).await?;
         let file = disk.open("/d/zeros".as_ref(), OpenMode::Write).await?;
         let since_ns = env.monotonic_ns();
-        write_zeros(&env, &file, 0..PIECES * PREPARE_PIECE_BYTES, pause).await?;
+        let is_awaited = || Duration::from_nanos(env.monotonic_ns() - since_ns) >= AWAITED_AFTER;
+        write_zeros(&env, &file, 0..PIECES * PREPARE_PIECE_BYTES, pause, is_awaited).await?;
         Ok(Duration::from_nanos(env.monotonic_ns() - since_ns))
     }
 
@@ -227,6 +232,14 @@ mod tests {
             sim.disk().fail(FaultPoint::Zeros, 7, libc::EIO);
             sim.block_on(write_step(sim.env(), sim.disk(), pause)).expect_err("not in fewer");
         }
+    }
+
+    /// Appends that had caught up with a step waited through all of its pauses.
+    #[test]
+    fn a_step_that_is_awaited_pauses_no_more() {
+        let sim = Sim::new(1);
+        let took = sim.block_on(write_step(sim.env(), sim.disk(), AWAITED_AFTER)).expect("written");
+        assert!(took < AWAITED_AFTER * 2, "{took:?}");
     }
 
     #[test]
