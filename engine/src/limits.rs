@@ -565,3 +565,9 @@ const _: () = assert!(
     METADATA_GROUP_BYTES + QUOTA_ALTERATIONS_MAX * (2 * QUOTA_NAME_BYTES_MAX + 64)
         <= METADATA_FRAME_BYTES_MAX
 );
+
+/// Receive buffers of a client's own ring, in bytes.
+pub const SWITCHBOARD_BUDGET_BYTES: usize = 128 * RECEIVE_BUFFER_BYTES;
+
+/// What a client without a ring reads at once, in bytes: many acknowledgements.
+pub const SWITCHBOARD_READ_BYTES: usize = 4 << 10;

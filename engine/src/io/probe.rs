@@ -56,7 +56,9 @@ pub fn machine(options: &RuntimeOptions) -> Result<Machine> {
     Ok(Machine { cpus: cpus.len(), descriptors })
 }
 
-fn descriptors(needed: u64) -> Result<u64> {
+/// Allows this process all the open files that it may have; returns how many. Fails, in one line,
+/// where these are fewer than `needed`.
+pub fn descriptors(needed: u64) -> Result<u64> {
     let limit = sys::raise_limit(libc::RLIMIT_NOFILE)
         .map_err(|error| failed(format!("the limit of open files is unknown: {error}")))?;
     if limit >= needed {

@@ -13,6 +13,7 @@ use std::{
         unix::ffi::OsStrExt,
     },
     path::Path,
+    time::Duration,
 };
 
 use smallvec::SmallVec;
@@ -247,4 +248,23 @@ pub(super) fn write_ranges(
     // reads it, as these ranges ask for.
     let written = unsafe { libc::pwritev2(file.as_raw_fd(), iovecs.as_ptr(), count, offset, 0) };
     usize::try_from(written).map_err(|_| io::Error::last_os_error())
+}
+
+/// Waits at most `timeout`, or for a signal, until one of the sockets has one of its events or has
+/// ended; says of each whether it has.
+pub(super) fn wait_ready<'s>(
+    sockets: impl Iterator<Item = (BorrowedFd<'s>, i16)>,
+    timeout: Duration,
+) -> io::Result<Vec<bool>> {
+    let entries =
+        sockets.map(|(it, events)| libc::pollfd { fd: it.as_raw_fd(), events, revents: 0 });
+    let mut entries: SmallVec<[_; 8]> = entries.collect();
+    let tv_sec = timeout.as_secs().try_into().unwrap_or(libc::time_t::MAX);
+    let timeout = libc::timespec { tv_sec, tv_nsec: timeout.subsec_nanos().into() };
+    let (count, no_mask) = (entries.len() as libc::nfds_t, std::ptr::null());
+    // SAFETY: `count` entries and the timeout live through the call.
+    match check(unsafe { libc::ppoll(entries.as_mut_ptr(), count, &raw const timeout, no_mask) }) {
+        Err(error) if error.kind() != io::ErrorKind::Interrupted => Err(error),
+        _ => Ok(entries.iter().map(|entry| entry.revents != 0).collect()),
+    }
 }

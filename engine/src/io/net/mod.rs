@@ -6,11 +6,13 @@
 
 mod listener;
 mod stream;
+mod switchboard;
 
 pub(super) use self::listener::Acceptors;
 pub use self::{
     listener::{Accepted, Listener, remedy},
     stream::Stream,
+    switchboard::{Switchboard, wait_readable},
 };
 
 #[cfg(test)]

@@ -49,7 +49,17 @@ impl Stream {
     /// Takes a connection over to the calling shard. Panics off a shard's thread.
     #[must_use]
     pub fn attach(accepted: Accepted) -> Self {
-        let ring = Local::current().ring.clone();
+        Self::on(Local::current().ring.clone(), accepted)
+    }
+
+    /// Takes a connection over to a ring that is no shard's, whose next wait ends when bytes come.
+    pub(super) fn receiving_on(ring: Rc<Ring>, accepted: Accepted) -> Self {
+        let stream = Self::on(ring, accepted);
+        stream.socket.arm(&mut stream.socket.receive.borrow_mut());
+        stream
+    }
+
+    fn on(ring: Rc<Ring>, accepted: Accepted) -> Self {
         let Accepted { socket, peer, local } = accepted;
         let receive = RefCell::default();
         Self { socket: Rc::new(Socket { fd: Arc::new(socket), ring, receive, peer, local }) }

@@ -11,6 +11,7 @@ mod buffers;
 pub(in crate::io) mod driver;
 mod op;
 mod slot;
+mod turn;
 
 use std::{
     cell::{Cell, RefCell},
