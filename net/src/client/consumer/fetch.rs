@@ -4,11 +4,12 @@
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
+    os::fd::AsFd,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use millrace_engine::io::buf::Chain;
+use millrace_engine::io::{buf::Chain, net::wait_readable};
 
 use super::{
     decode::Fetched,
@@ -33,9 +34,6 @@ use crate::{
 /// The newest version that names topics; from 13 on they have ids, which a consumer that is told
 /// names does not need.
 const FETCH_VERSION_CAP: i16 = 12;
-
-/// How long one of several brokers is waited for before the next gets its turn.
-const TURN_MS: u64 = 2;
 
 #[derive(Debug)]
 struct InFlight {
@@ -65,6 +63,8 @@ pub struct Fetches {
     as_of: Option<Instant>,
     /// What is asked for in vain.
     pub outages: Outages,
+    /// When the last wait for answers ended.
+    pub readable_at: Instant,
 }
 
 impl Fetches {
@@ -79,6 +79,7 @@ impl Fetches {
             stale: true,
             as_of: None,
             outages: Outages::default(),
+            readable_at: Instant::now(),
         }
     }
 
@@ -248,12 +249,20 @@ impl Fetches {
             std::thread::sleep(until.saturating_duration_since(Instant::now()));
             return Ok(());
         }
-        let turn = Duration::from_millis(TURN_MS);
-        for &node in &waiting {
-            let until =
-                if waiting.len() == 1 { deadline } else { deadline.min(Instant::now() + turn) };
+        let overdue = self.fetchers.values().filter_map(|it| Some(it.in_flight.as_ref()?.overdue));
+        // What has failed is tried again in time, however long other brokers stay silent.
+        let retry = self.not_before.filter(|at| *at > Instant::now());
+        let left = overdue
+            .chain(retry)
+            .fold(deadline, Instant::min)
+            .saturating_duration_since(Instant::now());
+        let sockets = waiting.iter().map(|node| self.fetchers[node].link.as_fd());
+        let readable = wait_readable(sockets, left)
+            .map_err(|error| ClientError::from_io("this host", &error))?;
+        self.readable_at = Instant::now();
+        for (node, is_readable) in waiting.into_iter().zip(readable) {
             let Some(fetcher) = self.fetchers.get_mut(&node) else { continue };
-            match fetcher.receive(until) {
+            match fetcher.receive(is_readable) {
                 Ok(None) => {}
                 Ok(Some((frame, in_flight))) => {
                     self.take(config, positions, node, &frame, &in_flight, received)?;
@@ -398,14 +407,16 @@ impl Fetcher {
         Ok(())
     }
 
-    /// The answer, if it begins to arrive before `until`.
-    fn receive(&mut self, until: Instant) -> Result<Option<(Chain, InFlight)>> {
+    /// The answer, if it has begun to arrive.
+    fn receive(&mut self, is_readable: bool) -> Result<Option<(Chain, InFlight)>> {
         let Some(overdue) = self.in_flight.as_ref().map(|it| it.overdue) else { return Ok(None) };
-        if !self.link.wait_readable(until.min(overdue))? {
+        if !is_readable {
             return if Instant::now() < overdue { Ok(None) } else { Err(late()) };
         }
         let Some(in_flight) = self.in_flight.take() else { return Ok(None) };
-        let frame = self.link.receive(in_flight.id, overdue + Duration::from_secs(1))?;
+        let frame = self
+            .link
+            .receive(in_flight.id, overdue.max(Instant::now()) + Duration::from_secs(1))?;
         Ok(Some((frame, in_flight)))
     }
 }

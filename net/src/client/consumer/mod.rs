@@ -236,11 +236,16 @@ impl Consumer {
         }
     }
 
-    /// Shows records of what was fetched; before the last batch goes out, asks for more.
+    /// When the kernel said that the records of the last poll could be read.
+    #[must_use]
+    pub fn readable_at(&self) -> Instant {
+        self.fetches.readable_at
+    }
+
+    /// Shows a batch of what was fetched, and only then asks for more, which takes far longer.
     fn show_fetched(&mut self, visit: &mut dyn FnMut(&RecordView<'_>)) -> Result<usize> {
         let mut count = 0;
         while let Some(fetched) = self.fetched.front_mut() {
-            self.fetches.send_ahead(&self.config, &mut self.positions);
             let from = self.positions.offset(&fetched.topic, fetched.partition)?;
             let next = fetched.next_batch(from, &mut |view| {
                 count += 1;
@@ -251,6 +256,7 @@ impl Consumer {
                 None => drop(self.fetched.pop_front()),
             }
             if count > 0 {
+                self.fetches.send_ahead(&self.config, &mut self.positions);
                 break;
             }
         }
