@@ -236,18 +236,27 @@ impl Writer {
     /// `Invalid` when it cannot be said so, `TimedOut` when the broker does not take it within
     /// `request.timeout.ms`, else the socket's.
     pub fn send_as<R: Request>(&mut self, id: i32, version: i16, request: &R) -> Result<()> {
+        let frame = self.encode(id, version, request)?;
+        write_chain(&mut self.stream, &frame, self.patience)
+            .map_err(|error| ClientError::from_io(&self.address, &error))
+    }
+
+    /// The frame that [`Writer::send_as`] would send.
+    pub(super) fn encode<R: Request>(
+        &mut self,
+        id: i32,
+        version: i16,
+        request: &R,
+    ) -> Result<Chain> {
         let header = RequestHeader {
             key: R::KEY,
             version,
             correlation_id: id,
             client_id: Some(Cow::Borrowed(&self.client_id)),
         };
-        let frame = self
-            .encoder
+        self.encoder
             .request(&header, request)
-            .map_err(|error| ClientError::invalid(format!("{:?}: {error}", R::KEY)))?;
-        write_chain(&mut self.stream, &frame, self.patience)
-            .map_err(|error| ClientError::from_io(&self.address, &error))
+            .map_err(|error| ClientError::invalid(format!("{:?}: {error}", R::KEY)))
     }
 
     /// The answer to a request `R` of `version` in `frame`, with its correlation id.
@@ -276,6 +285,11 @@ impl Writer {
 }
 
 impl Reader {
+    /// The connection, for who drives it another way; no byte of it is kept back here.
+    pub(super) fn into_socket(self) -> TcpStream {
+        self.stream
+    }
+
     /// The next response frame, without its length prefix.
     ///
     /// # Errors

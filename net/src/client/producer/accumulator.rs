@@ -16,7 +16,7 @@ use std::{
 use millrace_engine::batch::{BatchBuilder, Codec, NewRecord};
 
 use super::{
-    batch::{Appended, Batch, Callback, Pending},
+    batch::{Appended, Batch, Callback, Passage, Pending},
     sequences::{OutOfOrder, Sequences},
 };
 use crate::{
@@ -46,11 +46,24 @@ pub enum Verdict {
 
 /// A batch that has come to its end, whose owners are to be told outside of any lock.
 #[derive(Debug)]
-pub struct Done {
-    batch: Batch,
+pub struct Done<O = Callback> {
+    batch: Batch<O>,
     topic: Arc<str>,
     partition: i32,
     result: Result<Appended>,
+}
+
+impl<O> Done<O> {
+    /// What [`Accumulator::told`] wants.
+    pub(super) fn serial(&self) -> u64 {
+        self.batch.serial
+    }
+
+    /// What became of the batch, and the owner of each of its records with the way it took.
+    pub fn into_fate(self) -> (Result<Appended>, impl Iterator<Item = (O, Passage)>) {
+        let records = self.batch.into_records();
+        (self.result, records.filter_map(|(passage, it)| Some((it.owner?, passage))))
+    }
 }
 
 impl Done {
@@ -75,17 +88,17 @@ pub enum Added {
 }
 
 #[derive(Debug)]
-struct Queue {
+struct Queue<O> {
     topic: Arc<str>,
     partition: i32,
-    batches: VecDeque<Batch>,
+    batches: VecDeque<Batch<O>>,
     in_flight: usize,
     sequences: Sequences,
 }
 
 /// The queues of a producer.
 #[derive(Debug)]
-pub struct Accumulator {
+pub struct Accumulator<O = Callback> {
     batch_size: usize,
     linger: Duration,
     memory_bytes: usize,
@@ -97,7 +110,7 @@ pub struct Accumulator {
     idempotent: bool,
     /// One request in flight: a partition waits for its batch before the next is sent.
     strict_order: bool,
-    queues: Vec<Queue>,
+    queues: Vec<Queue<O>>,
     used_bytes: usize,
     next_serial: u64,
     /// Open batches by serial: one, or the parts it was split into.
@@ -108,7 +121,7 @@ pub struct Accumulator {
     producer: Option<(i64, i16)>,
 }
 
-impl Accumulator {
+impl<O> Accumulator<O> {
     /// Empty queues under `config`.
     #[must_use]
     pub fn new(config: &ProducerConfig) -> Self {
@@ -151,7 +164,7 @@ impl Accumulator {
         (&self.queues[slot].topic, self.queues[slot].partition)
     }
 
-    /// Adds a record to a partition at `now`, and takes its callback when it does.
+    /// Adds a record to a partition at `now`, and takes its owner when it does.
     ///
     /// # Errors
     /// `Invalid` when the record exceeds `max.request.size` or `buffer.memory`; nothing is added.
@@ -160,7 +173,7 @@ impl Accumulator {
         now: Instant,
         slot: usize,
         record: &NewRecord<'_>,
-        callback: &mut Option<Callback>,
+        owner: &mut Option<O>,
     ) -> Result<Added> {
         let queue = &mut self.queues[slot];
         let open = queue.batches.back_mut().filter(|batch| {
@@ -201,8 +214,8 @@ impl Accumulator {
             }
         };
         batch.builder.push(record).map_err(|error| ClientError::invalid(error.to_string()))?;
-        let (timestamp_ms, callback) = (record.timestamp_ms, callback.take());
-        batch.pending.push(Pending { timestamp_ms, queued: now, callback });
+        let (timestamp_ms, owner) = (record.timestamp_ms, owner.take());
+        batch.pending.push(Pending { timestamp_ms, queued: now, owner });
         batch.charged_bytes += charge;
         self.used_bytes += charge;
         Ok(Added::Waiting { wake })
@@ -223,7 +236,7 @@ impl Accumulator {
     }
 
     /// Place of the batch that is to be sent next, if one may be.
-    fn next_of(&self, queue: &Queue) -> Option<usize> {
+    fn next_of(&self, queue: &Queue<O>) -> Option<usize> {
         if self.strict_order && queue.in_flight > 0 {
             return None;
         }
@@ -248,7 +261,7 @@ impl Accumulator {
 
     /// Takes the first batch of each of `slots`, if any of them may be sent at `now`, up to one
     /// request's size; adds them to `out`.
-    pub fn drain(&mut self, now: Instant, slots: &[usize], out: &mut Vec<Batch>) {
+    pub fn drain(&mut self, now: Instant, slots: &[usize], out: &mut Vec<Batch<O>>) {
         if !slots.iter().any(|&slot| self.sendable_at(slot).is_some_and(|at| at <= now)) {
             return;
         }
@@ -280,7 +293,7 @@ impl Accumulator {
     }
 
     /// Takes back a batch that was drained. Returns it when it has come to its end.
-    pub fn settle(&mut self, now: Instant, batch: Batch, verdict: Verdict) -> Option<Done> {
+    pub fn settle(&mut self, now: Instant, batch: Batch<O>, verdict: Verdict) -> Option<Done<O>> {
         let slot = batch.slot;
         self.queues[slot].in_flight -= 1;
         let done = match verdict {
@@ -309,14 +322,19 @@ impl Accumulator {
         self.producer = self.producer.filter(|(current, _)| *current != producer_id);
     }
 
-    fn succeed(&mut self, batch: Batch, appended: Appended) -> Done {
+    fn succeed(&mut self, batch: Batch<O>, appended: Appended) -> Done<O> {
         if let Some(stamp) = batch.stamp {
             self.queues[batch.slot].sequences.settled(stamp);
         }
         self.done(batch, Ok(appended))
     }
 
-    fn refused(&mut self, now: Instant, mut batch: Batch, error: ClientError) -> Option<Done> {
+    fn refused(
+        &mut self,
+        now: Instant,
+        mut batch: Batch<O>,
+        error: ClientError,
+    ) -> Option<Done<O>> {
         let sequences = &mut self.queues[batch.slot].sequences;
         match (error.code(), batch.stamp) {
             (ErrorCode::DuplicateSequenceNumber, Some(_)) => {
@@ -350,7 +368,12 @@ impl Accumulator {
         self.try_again(now, batch, error)
     }
 
-    fn try_again(&mut self, now: Instant, mut batch: Batch, error: ClientError) -> Option<Done> {
+    fn try_again(
+        &mut self,
+        now: Instant,
+        mut batch: Batch<O>,
+        error: ClientError,
+    ) -> Option<Done<O>> {
         let late = now >= batch.created + self.delivery_timeout;
         if late || batch.attempts > self.retries {
             return Some(self.fail(batch, error));
@@ -362,13 +385,13 @@ impl Accumulator {
         None
     }
 
-    fn requeue(&mut self, batch: Batch) {
+    fn requeue(&mut self, batch: Batch<O>) {
         let batches = &mut self.queues[batch.slot].batches;
         let at = batches.partition_point(|queued| queued.order() < batch.order());
         batches.insert(at, batch);
     }
 
-    fn split(&mut self, batch: Batch) -> Option<Done> {
+    fn split(&mut self, batch: Batch<O>) -> Option<Done<O>> {
         let slot = batch.slot;
         match batch.split(self.codec) {
             Ok((mut first, mut second)) => {
@@ -385,14 +408,14 @@ impl Accumulator {
         }
     }
 
-    fn fail(&mut self, batch: Batch, error: ClientError) -> Done {
+    fn fail(&mut self, batch: Batch<O>, error: ClientError) -> Done<O> {
         if let Some(stamp) = batch.stamp {
             self.queues[batch.slot].sequences.failed(stamp);
         }
         self.done(batch, Err(error))
     }
 
-    fn done(&mut self, mut batch: Batch, result: Result<Appended>) -> Done {
+    fn done(&mut self, mut batch: Batch<O>, result: Result<Appended>) -> Done<O> {
         self.used_bytes -= batch.charged_bytes;
         let queue = &self.queues[batch.slot];
         if self.spare.len() < SPARE_BUILDERS {
@@ -414,7 +437,7 @@ impl Accumulator {
     }
 
     /// Fails the waiting batches whose `delivery.timeout.ms` is over at `now`.
-    pub fn expire(&mut self, now: Instant) -> Vec<Done> {
+    pub fn expire(&mut self, now: Instant) -> Vec<Done<O>> {
         let limit = self.delivery_timeout;
         self.fail_where(
             |batch| now >= batch.created + limit,
@@ -431,15 +454,15 @@ impl Accumulator {
     }
 
     /// Fails everything that waits, with `error`.
-    pub fn abort(&mut self, error: &ClientError) -> Vec<Done> {
+    pub fn abort(&mut self, error: &ClientError) -> Vec<Done<O>> {
         self.fail_where(|_| true, |_| error.clone())
     }
 
     fn fail_where(
         &mut self,
-        ended: impl Fn(&Batch) -> bool,
-        reason: impl Fn(&Batch) -> ClientError,
-    ) -> Vec<Done> {
+        ended: impl Fn(&Batch<O>) -> bool,
+        reason: impl Fn(&Batch<O>) -> ClientError,
+    ) -> Vec<Done<O>> {
         let mut done = Vec::new();
         for slot in 0..self.queues.len() {
             while self.queues[slot].batches.front().is_some_and(&ended) {

@@ -49,13 +49,13 @@ pub struct RecordMetadata {
 pub type Callback = Box<dyn FnOnce(Result<RecordMetadata>) + Send>;
 
 /// A record whose fate is open.
-pub struct Pending {
+pub struct Pending<O> {
     /// Its timestamp in ms.
     pub timestamp_ms: i64,
     /// When it came.
     pub queued: Instant,
     /// Whom to tell.
-    pub callback: Option<Callback>,
+    pub owner: Option<O>,
 }
 
 /// Identity of an idempotent producer in one partition, and the batch's place in its order.
@@ -69,8 +69,8 @@ pub struct Stamp {
     pub base_sequence: i32,
 }
 
-/// A batch.
-pub struct Batch {
+/// A batch; `O` stands for the owner of a record.
+pub struct Batch<O = Callback> {
     /// Index of its partition in the accumulator.
     pub slot: usize,
     /// Rising in order of creation: the order in which batches of a partition are sent.
@@ -84,7 +84,7 @@ pub struct Batch {
     /// When it last went to the socket.
     pub sent: Option<Instant>,
     /// Its records, in order.
-    pub pending: Vec<Pending>,
+    pub pending: Vec<Pending<O>>,
     /// Bytes of `buffer.memory` it holds.
     pub charged_bytes: usize,
     /// How often it was sent.
@@ -97,13 +97,13 @@ pub struct Batch {
     sealed: Option<Slice>,
 }
 
-impl std::fmt::Debug for Batch {
+impl<O> std::fmt::Debug for Batch<O> {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(out, "Batch(#{} of slot {}: {:?})", self.serial, self.slot, self.stamp)
     }
 }
 
-impl Batch {
+impl<O> Batch<O> {
     /// An empty batch that will collect records in `builder`.
     #[must_use]
     pub fn new(slot: usize, serial: u64, created: Instant, builder: BatchBuilder) -> Self {
@@ -170,29 +170,13 @@ impl Batch {
         std::mem::take(&mut self.builder)
     }
 
-    /// Tells every record's owner.
-    pub fn finish(self, topic: &Arc<str>, partition: i32, result: &Result<Appended>) {
+    /// Each record in order, with when it passed each station.
+    pub fn into_records(self) -> impl Iterator<Item = (Passage, Pending<O>)> {
         let batch_records = self.pending.len();
         let closed = self.closed.unwrap_or(self.created);
         let sent = self.sent.unwrap_or(closed);
-        for (index, pending) in (0_i64..).zip(self.pending) {
-            let Some(callback) = pending.callback else { continue };
-            let offset = |appended: Appended| {
-                let known = Some(appended.base_offset).filter(|base| *base >= 0);
-                known.and_then(|base| base.checked_add(index)).unwrap_or(-1)
-            };
-            callback(result.clone().map(|appended| RecordMetadata {
-                topic: topic.clone(),
-                partition,
-                offset: offset(appended),
-                timestamp_ms: if appended.log_append_time_ms < 0 {
-                    pending.timestamp_ms
-                } else {
-                    appended.log_append_time_ms
-                },
-                passage: Passage { queued: pending.queued, closed, sent, batch_records },
-            }));
-        }
+        let records = self.pending.into_iter();
+        records.map(move |it| (Passage { queued: it.queued, closed, sent, batch_records }, it))
     }
 
     /// Two batches with half of the records each, in order and with sequences that go on; for a
@@ -248,6 +232,30 @@ impl Batch {
             Ok(Slice::copy_of(&bytes))
         });
         Ok((first?, second?))
+    }
+}
+
+impl Batch {
+    /// Tells every record's owner.
+    pub fn finish(self, topic: &Arc<str>, partition: i32, result: &Result<Appended>) {
+        for (index, (passage, pending)) in (0_i64..).zip(self.into_records()) {
+            let Some(callback) = pending.owner else { continue };
+            let offset = |appended: Appended| {
+                let known = Some(appended.base_offset).filter(|base| *base >= 0);
+                known.and_then(|base| base.checked_add(index)).unwrap_or(-1)
+            };
+            callback(result.clone().map(|appended| RecordMetadata {
+                topic: topic.clone(),
+                partition,
+                offset: offset(appended),
+                timestamp_ms: if appended.log_append_time_ms < 0 {
+                    pending.timestamp_ms
+                } else {
+                    appended.log_append_time_ms
+                },
+                passage,
+            }));
+        }
     }
 }
 
@@ -312,7 +320,7 @@ mod tests {
             let record = NewRecord { value: Some(value.as_bytes()), ..NewRecord::default() };
             batch.builder.push(&record).expect("small");
             let queued = batch.created;
-            batch.pending.push(Pending { timestamp_ms: 0, queued, callback: None });
+            batch.pending.push(Pending { timestamp_ms: 0, queued, owner: None });
         }
         batch
     }

@@ -29,6 +29,25 @@ pub fn spawn(name: String, body: impl FnOnce() + Send + 'static) -> Result<JoinH
         .map_err(|error| ClientError::invalid(format!("cannot start a thread: {error}")))
 }
 
+/// Asks any broker once for a producer id and its epoch.
+///
+/// # Errors
+/// When none answers, or it refuses.
+pub fn new_producer_id(links: &mut Links) -> Result<(i64, i16)> {
+    let mut request = InitProducerIdRequest::default();
+    request.transactional_id = None;
+    request.transaction_timeout_ms = i32::MAX;
+    request.producer_id = -1;
+    request.producer_epoch = -1;
+    let deadline = links.deadline();
+    let response = links.call_any(&request, deadline)?;
+    let code = ErrorCode::from_i16(response.error_code);
+    if !code.is_none() {
+        return Err(ClientError::refused(code, None).during("producer id"));
+    }
+    Ok((response.producer_id, response.producer_epoch))
+}
+
 enum Job {
     Refresh(Vec<Arc<str>>),
     ProducerId,
@@ -122,19 +141,9 @@ impl Control {
     }
 
     fn find_producer_id(&mut self) -> Result<()> {
-        let mut request = InitProducerIdRequest::default();
-        request.transactional_id = None;
-        request.transaction_timeout_ms = i32::MAX;
-        request.producer_id = -1;
-        request.producer_epoch = -1;
-        let deadline = self.links.deadline();
-        let response = self.links.call_any(&request, deadline)?;
-        let code = ErrorCode::from_i16(response.error_code);
-        if !code.is_none() {
-            return Err(ClientError::refused(code, None).during("producer id"));
-        }
+        let (id, epoch) = new_producer_id(&mut self.links)?;
         let mut state = self.shared.lock();
-        state.queues.set_producer(response.producer_id, response.producer_epoch);
+        state.queues.set_producer(id, epoch);
         self.shared.wake_senders(&state);
         Ok(())
     }

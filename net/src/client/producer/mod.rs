@@ -9,6 +9,8 @@
 pub mod accumulator;
 pub mod batch;
 mod control;
+mod direct;
+mod request;
 mod sender;
 pub mod sequences;
 mod state;
@@ -22,6 +24,7 @@ use std::{
 
 use accumulator::Added;
 pub use batch::{Callback, Passage, RecordMetadata};
+pub use direct::DirectProducer;
 use millrace_engine::batch::{NewRecord, NewRecordHeader};
 use state::{Shared, State};
 
@@ -242,7 +245,7 @@ impl Drop for Producer {
     }
 }
 
-fn slot_of(state: &mut State, record: &ProducerRecord<'_>) -> Result<usize> {
+fn slot_of<O>(state: &mut State<O>, record: &ProducerRecord<'_>) -> Result<usize> {
     let Some(topic) = state.topics.get_mut(record.topic) else { return Err(closed()) };
     let count = topic.slots.len();
     let chosen = record.partition.or_else(|| {

@@ -14,29 +14,17 @@ use super::{
     accumulator::Verdict,
     batch::{Appended, Batch},
     control::spawn,
+    request::{Answer, Contents, PRODUCE_VERSION_CAP, Request, nonsense, places},
     state::{Shared, Work},
 };
 use crate::{
     client::{
         config::Acks,
         error::{ClientError, Kind, Result},
-        link::{Link, Reader, Writer, correlation_id},
+        link::{Link, Reader, Writer},
     },
-    wire::{
-        Grouped, Item, Message as _, Request as _, Topic,
-        produce::{PartitionProduceData, ProduceRequest},
-    },
+    wire::ApiKey,
 };
-
-/// The newest version that names topics; 13 has ids, and differs in nothing else.
-const PRODUCE_VERSION_CAP: i16 = 12;
-
-/// A request that waits for its answer.
-struct Request {
-    id: i32,
-    version: i16,
-    batches: Vec<Batch>,
-}
 
 /// Requests in order; `None` once the connection has ended.
 type InFlight = Arc<Mutex<Option<VecDeque<Request>>>>;
@@ -130,7 +118,8 @@ fn send(
     mut batches: Vec<Batch>,
     scratch: &mut Vec<u8>,
 ) -> bool {
-    let (topics, partitions) = match contents(shared, &mut batches, scratch) {
+    let places = places(&shared.lock().queues, &batches);
+    let contents = match Contents::of(&places, &mut batches, &shared.config, scratch) {
         Ok(contents) => contents,
         Err(error) => {
             let outcome = |batch| (batch, Verdict::Refused(error.clone()));
@@ -140,14 +129,8 @@ fn send(
     };
     let now = Instant::now();
     batches.iter_mut().for_each(|batch| batch.sent = Some(now));
-    let acks = shared.config.acks;
-    let request = ProduceRequest {
-        transactional_id: None,
-        acks: acks.code(),
-        timeout_ms: i32::try_from(shared.config.client.request_timeout_ms).unwrap_or(i32::MAX),
-        topics: Grouped::Values { topics: &topics, partitions: &partitions },
-    };
-    if acks == Acks::None {
+    let request = contents.request(&shared.config);
+    if shared.config.acks == Acks::None {
         let sent = connection.writer.send(&request, PRODUCE_VERSION_CAP);
         let verdict = match &sent {
             Ok(_) => Verdict::Appended(Appended::SOMEWHERE),
@@ -157,7 +140,7 @@ fn send(
         shared.settle(node, batches.into_iter().map(outcome).collect());
         return sent.is_ok();
     }
-    let (id, version) = match connection.writer.next(ProduceRequest::KEY, PRODUCE_VERSION_CAP) {
+    let (id, version) = match connection.writer.next(ApiKey::Produce, PRODUCE_VERSION_CAP) {
         Ok(next) => next,
         Err(error) => {
             let outcome = |batch| (batch, Verdict::Refused(error.clone()));
@@ -173,37 +156,6 @@ fn send(
     }
     // After a failure the connection is dropped, and the receiver gives the request back.
     connection.writer.send_as(id, version, &request).is_ok()
-}
-
-type Contents = (Vec<Topic<'static>>, Vec<PartitionProduceData>);
-
-/// The batches sealed and put in the order of a request: by topic.
-fn contents(shared: &Shared, batches: &mut [Batch], scratch: &mut Vec<u8>) -> Result<Contents> {
-    let places: Vec<(Arc<str>, i32)> = {
-        let state = shared.lock();
-        let place = |batch: &Batch| {
-            let (topic, partition) = state.queues.place(batch.slot);
-            (topic.clone(), partition)
-        };
-        batches.iter().map(place).collect()
-    };
-    let mut order: Vec<usize> = (0..batches.len()).collect();
-    order.sort_by(|&left, &right| places[left].0.cmp(&places[right].0));
-    let mut topics: Vec<Topic<'static>> = Vec::new();
-    let mut partitions = Vec::with_capacity(batches.len());
-    for at in order {
-        let (topic, index) = &places[at];
-        let records = batches[at].seal(shared.config.compression_type, scratch)?;
-        partitions.push(PartitionProduceData { index: *index, records });
-        match topics.last_mut() {
-            Some(last) if *last.name == **topic => last.partitions += 1,
-            _ => {
-                let name = topic.to_string().into();
-                topics.push(Topic { name, partitions: 1, ..Topic::default() });
-            }
-        }
-    }
-    Ok((topics, partitions))
 }
 
 /// Takes answers until the connection ends, then gives back what is unanswered.
@@ -228,69 +180,15 @@ fn receive_one(
     in_flight: &InFlight,
 ) -> Result<()> {
     let frame = reader.receive(None)?;
-    let nonsense = |what: &str| {
-        // Retried on another connection: the batches' fate is open, and the next may be sound.
-        ClientError::new(Kind::Unreachable, format!("the broker's answer makes no sense: {what}"))
-    };
     let mut guard = in_flight.lock().unwrap_or_else(PoisonError::into_inner);
     let waiting = guard.as_mut().ok_or_else(|| nonsense("the connection has ended"))?;
-    let expected = waiting.front().is_some_and(|request| request.id == correlation_id(&frame));
-    if !expected {
-        return Err(nonsense("it is to another request"));
-    }
-    let (_, response) = match waiting.front() {
-        Some(request) => ProduceRequest::read_response(&frame, request.version)
-            .map_err(|error| nonsense(&error.to_string()))?,
-        None => return Err(nonsense("nothing was asked")),
-    };
-    let Some(request) = waiting.pop_front() else { return Ok(()) };
+    let answer = Answer::take(&frame, waiting)?;
     drop(guard);
-    let mut verdicts = Vec::with_capacity(request.batches.len());
-    let mut topic = String::new();
-    for item in response.topics.iter() {
-        match item {
-            Item::Topic(next) => topic = next.name.into_owned(),
-            Item::Partition(answer) => {
-                let verdict = if answer.error_code.is_none() {
-                    Verdict::Appended(Appended {
-                        base_offset: answer.base_offset,
-                        log_append_time_ms: answer.log_append_time_ms,
-                    })
-                } else {
-                    let message = answer.error_message.as_deref();
-                    let error = ClientError::refused(answer.error_code, message);
-                    let place = format!("{topic}-{}", answer.index);
-                    Verdict::Refused(error.during(&place))
-                };
-                verdicts.push((topic.clone(), answer.index, verdict));
-            }
-        }
-    }
-    shared.settle(node, matched(shared, request.batches, &verdicts));
-    throttle(response.throttle_time_ms);
+    let throttle_time_ms = answer.throttle_time_ms;
+    let outcomes = answer.outcomes(&shared.lock().queues);
+    shared.settle(node, outcomes);
+    throttle(throttle_time_ms);
     Ok(())
-}
-
-/// Each batch with the answer for its partition.
-fn matched(
-    shared: &Shared,
-    batches: Vec<Batch>,
-    verdicts: &[(String, i32, Verdict)],
-) -> Vec<(Batch, Verdict)> {
-    let state = shared.lock();
-    let verdict_of = |batch: Batch| {
-        let (topic, partition) = state.queues.place(batch.slot);
-        let found = verdicts.iter().find(|it| it.1 == partition && *it.0 == **topic);
-        let verdict = found.map_or_else(
-            || {
-                let what = format!("the broker's answer leaves out {topic}-{partition}");
-                Verdict::Lost(ClientError::new(Kind::Unreachable, what))
-            },
-            |it| it.2.clone(),
-        );
-        (batch, verdict)
-    };
-    batches.into_iter().map(verdict_of).collect()
 }
 
 /// Honours a quota (KIP-219) by taking the next answer later, which holds up the next request.

@@ -4,14 +4,14 @@
 //! sent or waited for, nor while a callback runs.
 
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use super::{
     accumulator::{Accumulator, Done, Verdict},
-    batch::Batch,
+    batch::{Batch, Callback},
 };
 use crate::client::{
     cluster::Cluster,
@@ -48,11 +48,11 @@ pub struct Node {
 
 /// Everything behind the mutex.
 #[derive(Debug)]
-pub struct State {
+pub struct State<O = Callback> {
     /// The queues.
-    pub queues: Accumulator,
+    pub queues: Accumulator<O>,
     /// Topics by name.
-    pub topics: HashMap<Arc<str>, TopicState>,
+    pub topics: BTreeMap<Arc<str>, TopicState>,
     /// Brokers by node id.
     pub nodes: BTreeMap<i32, Node>,
     /// The cluster is to be asked again soon.
@@ -68,9 +68,9 @@ pub struct State {
 
 /// What a sender is to do.
 #[derive(Debug)]
-pub enum Work {
+pub enum Work<O = Callback> {
     /// Send these.
-    Send(Vec<Batch>),
+    Send(Vec<Batch<O>>),
     /// The oldest request was not answered in time: give the connection up.
     Overdue,
     /// Return.
@@ -78,7 +78,6 @@ pub enum Work {
 }
 
 /// Shared by all threads of a producer.
-#[derive(Debug)]
 pub struct Shared {
     /// The settings.
     pub config: ProducerConfig,
@@ -91,23 +90,18 @@ pub struct Shared {
     progress: Condvar,
 }
 
+impl std::fmt::Debug for Shared {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("Shared").field("config", &self.config).finish_non_exhaustive()
+    }
+}
+
 impl Shared {
     /// Nothing sent yet.
     pub fn new(config: ProducerConfig, seed: u64) -> Self {
-        let state = State {
-            queues: Accumulator::new(&config),
-            topics: HashMap::new(),
-            nodes: BTreeMap::new(),
-            metadata_wanted: false,
-            metadata_as_of: None,
-            stopped: false,
-            idle_senders: 0,
-            waiting_callers: 0,
-            seed,
-        };
         Self {
+            state: Mutex::new(State::new(&config, seed)),
             config,
-            state: Mutex::new(state),
             work: Condvar::new(),
             control: Condvar::new(),
             progress: Condvar::new(),
@@ -192,16 +186,9 @@ impl Shared {
     /// Takes batches of one request back from `node`, tells owners whose batch has come to its end,
     /// and lets everybody look again.
     pub fn settle(&self, node: i32, outcomes: Vec<(Batch, Verdict)>) {
-        let now = Instant::now();
-        let mut state = self.lock();
-        if let Some(node) = state.nodes.get_mut(&node) {
-            node.sent.pop_front();
-        }
         let mut done = Vec::with_capacity(outcomes.len());
-        for (batch, verdict) in outcomes {
-            state.metadata_wanted |= hints_at_change(&verdict);
-            done.extend(state.queues.settle(now, batch, verdict));
-        }
+        let mut state = self.lock();
+        state.settle(node, outcomes, &mut done);
         self.wake_senders(&state);
         let wanted = state.metadata_wanted || state.queues.wants_producer_id();
         drop(state);
@@ -223,14 +210,48 @@ impl Shared {
     }
 }
 
-impl State {
-    fn work_of(
+impl<O> State<O> {
+    /// Knows no topic and no broker yet; `seed` is any number.
+    pub fn new(config: &ProducerConfig, seed: u64) -> Self {
+        Self {
+            queues: Accumulator::new(config),
+            topics: BTreeMap::new(),
+            nodes: BTreeMap::new(),
+            metadata_wanted: false,
+            metadata_as_of: None,
+            stopped: false,
+            idle_senders: 0,
+            waiting_callers: 0,
+            seed,
+        }
+    }
+
+    /// Takes the batches of the oldest request to `node` back; adds to `done` those that have come
+    /// to their end.
+    pub fn settle(
+        &mut self,
+        node: i32,
+        outcomes: impl IntoIterator<Item = (Batch<O>, Verdict)>,
+        done: &mut Vec<Done<O>>,
+    ) {
+        let now = Instant::now();
+        if let Some(node) = self.nodes.get_mut(&node) {
+            node.sent.pop_front();
+        }
+        for (batch, verdict) in outcomes {
+            self.metadata_wanted |= hints_at_change(&verdict);
+            done.extend(self.queues.settle(now, batch, verdict));
+        }
+    }
+
+    /// What is to be done for the node `id` at `now`, whose answers may take `patience`.
+    pub fn work_of(
         &mut self,
         id: i32,
         now: Instant,
         max_in_flight: usize,
         patience: Duration,
-    ) -> Option<Work> {
+    ) -> Option<Work<O>> {
         let node = self.nodes.get_mut(&id)?;
         if node.sent.front().is_some_and(|&at| now >= at + patience) {
             return Some(Work::Overdue);
@@ -251,7 +272,8 @@ impl State {
         Some(Work::Send(batches))
     }
 
-    fn next_event(&self, id: i32, max_in_flight: usize, patience: Duration) -> Option<Instant> {
+    /// When [`State::work_of`] has something next, unless an answer or a record comes first.
+    pub fn next_event(&self, id: i32, max_in_flight: usize, patience: Duration) -> Option<Instant> {
         let node = self.nodes.get(&id)?;
         let overdue = node.sent.front().map(|&at| at + patience);
         let sendable = if node.sent.len() < max_in_flight {

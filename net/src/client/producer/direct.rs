@@ -1,0 +1,275 @@
+//! A producer without threads, locks or callbacks, for who makes records and can drive the sockets
+//! between them: a record goes from its maker to the kernel without waking anybody.
+//!
+//! Owns the connections to the leaders of one topic. Batching, retries and sequences are the
+//! [`accumulator`](super::accumulator)'s, as for every producer. Nothing happens outside of
+//! [`DirectProducer::turn`], which blocks beyond its time only to connect and to ask for leaders.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use millrace_engine::{
+    batch::NewRecord,
+    io::{buf::Chain, net::Switchboard},
+    limits::FRAME_CAP_BYTES,
+};
+
+use super::{
+    ProducerRecord,
+    accumulator::{Added, Done, Verdict},
+    batch::{Appended, Batch},
+    control::new_producer_id,
+    request::{Answer, Contents, PRODUCE_VERSION_CAP, Request, nonsense, places},
+    slot_of,
+    state::{State, Work},
+    wall_ms,
+};
+use crate::{
+    client::{
+        config::{Acks, ProducerConfig},
+        error::{ClientError, Kind, Result, no_leader},
+        link::{Link, Writer},
+        links::Links,
+    },
+    wire::{ApiKey, frame::response_length},
+};
+
+/// A producer to one topic, for the thread that made it. Each record has a ticket `T` of the
+/// caller's, which comes back with its fate.
+pub struct DirectProducer<T> {
+    config: ProducerConfig,
+    topic: Arc<str>,
+    state: State<T>,
+    links: Links,
+    board: Switchboard,
+    /// Node ids of all brokers that have led a partition.
+    leaders: Vec<i32>,
+    connections: BTreeMap<i32, Connection<T>>,
+    done: Vec<Done<T>>,
+    /// When leaders, the producer id and the age of batches are looked after next.
+    upkeep_at: Instant,
+    scratch: Vec<u8>,
+}
+
+struct Connection<T> {
+    writer: Writer,
+    in_flight: VecDeque<Request<T>>,
+    received: Chain,
+}
+
+impl<T> DirectProducer<T> {
+    /// Learns who leads `topic`, gets a producer id and connects, so that no record waits for that.
+    ///
+    /// # Errors
+    /// `Invalid` when settings contradict each other; when a broker does not answer or know the
+    /// topic within `default.api.timeout.ms`.
+    pub fn connect(config: ProducerConfig, topic: &str) -> Result<Self> {
+        config.validate()?;
+        let mut links = Links::new(config.client.clone());
+        let mut state = State::new(&config, RandomState::new().hash_one(0));
+        state.topic(topic, &config);
+        let (deadline, mut leaders) = (links.deadline(), Vec::new());
+        links.retry(deadline, |links| {
+            links.refresh(Some(&[topic]), false, deadline)?;
+            leaders.extend(state.apply(links.cluster()));
+            let failure = state.topic(topic, &config).failure.clone();
+            failure.or_else(|| leaders.is_empty().then(|| no_leader(topic, 0))).map_or(Ok(()), Err)
+        })?;
+        if config.idempotent() {
+            let (id, epoch) = links.retry(deadline, new_producer_id)?;
+            state.queues.set_producer(id, epoch);
+        }
+        let mut producer = Self {
+            config,
+            topic: topic.into(),
+            state,
+            links,
+            board: Switchboard::default(),
+            leaders: leaders.clone(),
+            connections: BTreeMap::new(),
+            done: Vec::new(),
+            upkeep_at: Instant::now(),
+            scratch: Vec::new(),
+        };
+        leaders.into_iter().try_for_each(|node| producer.open(node))?;
+        Ok(producer)
+    }
+
+    /// The kernel's interface that carries its bytes, for reports.
+    #[must_use]
+    pub fn interface(&self) -> &'static str {
+        self.board.interface()
+    }
+
+    /// Queues a record at `now`; false, and nothing is queued, while `buffer.memory` is full.
+    ///
+    /// # Errors
+    /// `Invalid` for a record that is too large.
+    pub fn offer(
+        &mut self,
+        now: Instant,
+        key: Option<&[u8]>,
+        value: &[u8],
+        ticket: T,
+    ) -> Result<bool> {
+        let value = Some(value);
+        let place = ProducerRecord { topic: &self.topic, key, value, ..ProducerRecord::default() };
+        let slot = slot_of(&mut self.state, &place)?;
+        let record = NewRecord { timestamp_ms: wall_ms(), key, value, headers: &[] };
+        Ok(self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full)
+    }
+
+    /// Whether every record has come to its end.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.state.queues.is_complete_below(self.state.queues.mark())
+    }
+
+    /// Sends what is due and waits until something happens, `until` at the latest. Returns the
+    /// batches that have come to their end.
+    ///
+    /// # Errors
+    /// Only where the kernel cannot wait for sockets.
+    pub fn turn(&mut self, until: Instant) -> Result<impl ExactSizeIterator<Item = Done<T>>> {
+        let now = Instant::now();
+        if now >= self.upkeep_at {
+            self.keep_up(now);
+        }
+        let next = (0..self.leaders.len()).filter_map(|at| self.send_due(self.leaders[at], now));
+        let until = next.fold(until, Instant::min).min(self.upkeep_at);
+        let timeout = until.saturating_duration_since(Instant::now());
+        self.board.turn(timeout).map_err(|error| ClientError::from_io("this host", &error))?;
+        for at in 0..self.leaders.len() {
+            if let Err(error) = self.receive(self.leaders[at]) {
+                self.lose(self.leaders[at], &error);
+            }
+        }
+        self.done.iter().for_each(|done| self.state.queues.told(done.serial()));
+        Ok(self.done.drain(..))
+    }
+
+    fn keep_up(&mut self, now: Instant) {
+        self.done.extend(self.state.queues.expire(now));
+        if let Err(error) = self.ask_cluster()
+            && !error.is_retriable()
+        {
+            self.done.extend(self.state.queues.abort(&error));
+        }
+        let pause = Duration::from_millis(self.config.client.retry_backoff_ms.max(1));
+        self.upkeep_at = Instant::now() + pause;
+    }
+
+    /// Only after a failure, not by `metadata.max.age.ms`: records would wait for the answer.
+    fn ask_cluster(&mut self) -> Result<()> {
+        if self.state.metadata_wanted {
+            self.links.refresh(Some(&[&self.topic]), false, self.links.deadline())?;
+            self.leaders.extend(self.state.apply(self.links.cluster()));
+        }
+        if self.state.queues.wants_producer_id() {
+            let (id, epoch) = new_producer_id(&mut self.links)?;
+            self.state.queues.set_producer(id, epoch);
+        }
+        Ok(())
+    }
+
+    /// Queues all requests that `node` may be sent at `now`; returns when there may be more to do.
+    fn send_due(&mut self, node: i32, now: Instant) -> Option<Instant> {
+        let patience = Duration::from_millis(self.config.client.request_timeout_ms);
+        while let Some(work) = self.state.work_of(node, now, self.config.max_in_flight, patience) {
+            let Work::Send(mut batches) = work else {
+                self.lose(node, &ClientError::new(Kind::TimedOut, "no answer came in time"));
+                continue;
+            };
+            let opened = self.open(node).map_err(Verdict::Unsent);
+            let sent =
+                opened.and_then(|()| self.send(node, &mut batches).map_err(Verdict::Refused));
+            if let Err(verdict) = sent {
+                self.settle_all(node, batches, &verdict);
+            }
+        }
+        self.state.next_event(node, self.config.max_in_flight, patience)
+    }
+
+    /// Connects to `node`, unless it is connected.
+    fn open(&mut self, node: i32) -> Result<()> {
+        if self.connections.contains_key(&node) {
+            return Ok(());
+        }
+        let address = &self.state.nodes[&node].address;
+        let (writer, reader) = Link::open(address, &self.config.client)?.split();
+        let attached = self.board.attach(node, reader.into_socket());
+        attached.map_err(|error| ClientError::from_io(address, &error))?;
+        let connection = Connection { writer, in_flight: VecDeque::new(), received: Chain::new() };
+        self.connections.insert(node, connection);
+        Ok(())
+    }
+
+    /// Takes `batches`, unless they make no request.
+    fn send(&mut self, node: i32, batches: &mut Vec<Batch<T>>) -> Result<()> {
+        let connection = self.connections.get_mut(&node).expect("it was opened for this");
+        let places = places(&self.state.queues, batches);
+        let contents = Contents::of(&places, batches, &self.config, &mut self.scratch)?;
+        let (id, version) = connection.writer.next(ApiKey::Produce, PRODUCE_VERSION_CAP)?;
+        let frame = connection.writer.encode(id, version, &contents.request(&self.config))?;
+        self.board.send(node, &frame);
+        let now = Instant::now();
+        batches.iter_mut().for_each(|batch| batch.sent = Some(now));
+        connection.in_flight.push_back(Request { id, version, batches: std::mem::take(batches) });
+        Ok(())
+    }
+
+    /// Settles the requests that `node` has answered, or with `acks=0` has been sent.
+    fn receive(&mut self, node: i32) -> Result<()> {
+        let Some(connection) = self.connections.get_mut(&node) else { return Ok(()) };
+        while let Some(piece) = self
+            .board
+            .receive(node)
+            .map_err(|error| ClientError::from_io(&self.state.nodes[&node].address, &error))?
+        {
+            connection.received.push(piece);
+            while let Some(frame) = next_frame(&mut connection.received)? {
+                let answer = Answer::take(&frame, &mut connection.in_flight)?;
+                let outcomes = answer.outcomes(&self.state.queues);
+                self.state.settle(node, outcomes, &mut self.done);
+            }
+        }
+        if self.config.acks == Acks::None && self.board.has_sent(node) {
+            for request in std::mem::take(&mut connection.in_flight) {
+                self.settle_all(node, request.batches, &Verdict::Appended(Appended::SOMEWHERE));
+            }
+        }
+        Ok(())
+    }
+
+    fn lose(&mut self, node: i32, error: &ClientError) {
+        self.board.detach(node);
+        for request in self.connections.remove(&node).into_iter().flat_map(|it| it.in_flight) {
+            self.settle_all(node, request.batches, &Verdict::Lost(error.clone()));
+        }
+    }
+
+    fn settle_all(&mut self, node: i32, batches: Vec<Batch<T>>, verdict: &Verdict) {
+        let outcomes = batches.into_iter().map(|batch| (batch, verdict.clone()));
+        self.state.settle(node, outcomes, &mut self.done);
+    }
+}
+
+/// Takes the first frame, without its length, if it is whole.
+fn next_frame(received: &mut Chain) -> Result<Option<Chain>> {
+    let mut prefix = [0; 4];
+    if received.len() < prefix.len() {
+        return Ok(None);
+    }
+    received.copy_to(0, &mut prefix);
+    let end = prefix.len() + response_length(prefix, FRAME_CAP_BYTES).map_err(nonsense)?;
+    if received.len() < end {
+        return Ok(None);
+    }
+    let frame = received.sub(prefix.len()..end);
+    *received = received.sub(end..received.len());
+    Ok(Some(frame))
+}
