@@ -13,4 +13,5 @@ mod counting;
 pub mod handler;
 pub mod limits;
 pub mod session;
+pub mod sink;
 pub mod wire;

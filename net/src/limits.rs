@@ -252,3 +252,12 @@ pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Shortest time between two complaints about failed accepts.
 pub const ACCEPT_REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Partitions of every topic of a sink that is told no other number.
+pub const SINK_PARTITIONS: i32 = 12;
+
+/// Longest request that a sink takes, and the memory for the answers of each connection, in bytes.
+pub const SINK_BUDGET_BYTES: usize = 8 << 20;
+
+/// What a sink reads ahead on each connection, in bytes.
+pub const SINK_READ_BYTES: usize = 16 << 10;

@@ -40,7 +40,7 @@ const ENGINE: [(&str, &[&str]); 17] = [
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 12] = [
+const NET: [(&str, &[&str]); 13] = [
     ("limits", &[]),
     ("wire", &[]),
     ("auth", &["wire", "limits"]),
@@ -51,19 +51,21 @@ const NET: [(&str, &[&str]); 12] = [
     ("peer", &["wire", "limits"]),
     ("admin", &[]),
     ("client", &["wire"]),
+    ("sink", &["wire", "limits"]),
     ("broker", &["*"]),
     ("lib", &["*"]),
 ];
 
 /// What a module of `net` may name of `engine`; those without a row may name all.
-const NET_TO_ENGINE: [(&str, &[&str]); 3] = [
+const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
+    ("sink", &["batch", "io"]),
     ("wire", &["types", "batch", "limits", "error", "io"]),
     ("client", &["types", "batch", "limits", "error", "io"]),
     ("admin", &["types", "metrics", "error"]),
 ];
 
 /// What the sources of `bench` may name of `net`: a broker is seen through the protocol only.
-const BENCH_TO_NET: [&str; 1] = ["client"];
+const BENCH_TO_NET: [&str; 2] = ["client", "sink"];
 
 /// Modules of `engine` that are only for what runs below its `shard`, and for the composition root.
 const ENGINE_INNER: [&str; 1] = ["log"];

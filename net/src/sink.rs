@@ -1,0 +1,239 @@
+//! The least that producers take for a broker: it acknowledges everything and checks nothing, so
+//! that what is measured against it is the client.
+//!
+//! Owns a thread for each connection, on loopback alone. Every topic exists, and all are one.
+//! Records are dropped, or kept in memory where a short test wants to read them back. Failure
+//! behaviour: a request that it does not know ends its connection.
+
+use std::{
+    io::{self, BufReader, Read, Write},
+    net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
+    sync::{Arc, Condvar, Mutex, PoisonError},
+    thread,
+    time::Duration,
+};
+
+use millrace_engine::{
+    batch::Header,
+    io::buf::{Chain, Pool, Slice},
+};
+
+use crate::{
+    limits::{SINK_BUDGET_BYTES, SINK_PARTITIONS, SINK_READ_BYTES},
+    wire::{
+        ApiKey, Cursor, Decode, Encoder, ErrorCode, Grouped, Item, List, RequestHeader, Topic,
+        api_versions::{ApiVersion, ApiVersionsResponse, Query},
+        fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData},
+        frame::request_length,
+        produce::{
+            PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
+        },
+        typed::{
+            init_producer_id::InitProducerIdResponse,
+            metadata::{
+                MetadataRequest, MetadataResponse, MetadataResponseBroker,
+                MetadataResponsePartition, MetadataResponseTopic,
+            },
+        },
+    },
+};
+
+/// Versions from before topics had ids.
+const OFFERED: [ApiVersion; 5] = [
+    offer(ApiKey::Produce, 0, 9),
+    offer(ApiKey::Fetch, 4, 12),
+    offer(ApiKey::Metadata, 0, 9),
+    offer(ApiKey::ApiVersions, 0, 4),
+    offer(ApiKey::InitProducerId, 0, 4),
+];
+
+const fn offer(key: ApiKey, min_version: i16, max_version: i16) -> ApiVersion {
+    ApiVersion { api_key: key.code(), min_version, max_version }
+}
+
+/// What a sink does besides answering.
+pub struct Conduct {
+    /// Partitions of every topic, at least 1.
+    pub partitions: i32,
+    /// Whether records can be fetched; they stay in memory without a bound.
+    pub keeps_records: bool,
+    /// Gets the number of records in each Produce, whose answer leaves when this returns.
+    pub before_answer: Box<dyn Fn(u64) + Send + Sync>,
+}
+
+impl Default for Conduct {
+    /// Drops everything at once.
+    fn default() -> Self {
+        Self { partitions: SINK_PARTITIONS, keeps_records: false, before_answer: Box::new(drop) }
+    }
+}
+
+struct Sink {
+    conduct: Conduct,
+    address: SocketAddr,
+    logs: Mutex<Vec<Log>>,
+    grown: Condvar,
+}
+
+#[derive(Default)]
+struct Log {
+    end: i64,
+    /// Each with the offset behind it.
+    batches: Vec<(i64, Vec<u8>)>,
+}
+
+/// Starts a sink on `port` of loopback, any if 0, for as long as the process lives; returns where.
+///
+/// # Errors
+/// When the port is taken.
+pub fn start(port: u16, conduct: Conduct) -> io::Result<SocketAddr> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    let address = listener.local_addr()?;
+    let logs = Mutex::new((0..conduct.partitions).map(|_| Log::default()).collect());
+    let sink = Arc::new(Sink { conduct, address, logs, grown: Condvar::new() });
+    thread::Builder::new().spawn(move || {
+        for socket in listener.incoming().map_while(Result::ok) {
+            let sink = sink.clone();
+            let _closed_without_a_thread =
+                thread::Builder::new().spawn(move || sink.serve(&socket));
+        }
+    })?;
+    Ok(address)
+}
+
+impl Sink {
+    fn serve(&self, mut socket: &TcpStream) -> Option<()> {
+        socket.set_nodelay(true).ok()?;
+        let mut encoder = Encoder::for_answers(Pool::new(SINK_BUDGET_BYTES));
+        let mut input = BufReader::with_capacity(SINK_READ_BYTES, socket);
+        let (mut prefix, mut frame) = ([0; 4], Vec::new());
+        loop {
+            input.read_exact(&mut prefix).ok()?;
+            let length = request_length(prefix, SINK_BUDGET_BYTES).ok()?;
+            frame.clear();
+            input.by_ref().take(length as u64).read_to_end(&mut frame).ok()?;
+            let answer = self.answer(&Slice::copy_of(&frame).into(), &mut encoder)?;
+            socket.write_all(&answer.to_vec()).ok()?;
+        }
+    }
+
+    fn answer(&self, frame: &Chain, out: &mut Encoder) -> Option<Chain> {
+        let mut body = Cursor::new(frame);
+        let RequestHeader { key, version, correlation_id: id, .. } =
+            RequestHeader::read(&mut body).ok()?;
+        let answer = match key {
+            ApiKey::ApiVersions => match Query::read(body, version).ok()? {
+                Query::UnsupportedVersion => {
+                    out.response(0, id, &ApiVersionsResponse::unsupported())
+                }
+                _ => {
+                    let (api_keys, rest) = (List::Values(&OFFERED), ApiVersionsResponse::served());
+                    out.response(version, id, &ApiVersionsResponse { api_keys, ..rest })
+                }
+            },
+            ApiKey::Metadata => {
+                out.response(version, id, &self.describe(Decode::read(body, version).ok()?))
+            }
+            ApiKey::InitProducerId => {
+                let mut response = InitProducerIdResponse::default();
+                response.producer_id = 1;
+                out.response(version, id, &response)
+            }
+            ApiKey::Produce => {
+                let request = ProduceRequest::read(body, version).ok()?;
+                let (topics, batches) = apart(request.topics.iter());
+                let topics = Grouped::Values { topics: &topics, partitions: &self.take(&batches)? };
+                if request.acks == 0 {
+                    return Some(Chain::new());
+                }
+                out.response(version, id, &ProduceResponse { topics, ..Default::default() })
+            }
+            ApiKey::Fetch => {
+                let request = FetchRequest::read(body, version).ok()?;
+                let (topics, wanted) = apart(request.topics.iter());
+                let partitions = &self.fetch(&wanted, request.max_wait_ms)?;
+                let topics = Grouped::Values { topics: &topics, partitions };
+                out.response(version, id, &FetchResponse { topics, ..Default::default() })
+            }
+            _ => return None,
+        };
+        answer.ok()
+    }
+
+    /// This is node 0, the default of all fields that name one.
+    fn describe(&self, request: MetadataRequest) -> MetadataResponse {
+        let partition = |index| {
+            let mut partition = MetadataResponsePartition::default();
+            partition.partition_index = index;
+            (partition.replica_nodes, partition.isr_nodes) = (vec![0], vec![0]);
+            partition
+        };
+        let mut response = MetadataResponse::default();
+        for asked in request.topics.into_iter().flatten() {
+            let mut topic = MetadataResponseTopic::default();
+            topic.name = asked.name;
+            topic.partitions = (0..self.conduct.partitions).map(partition).collect();
+            response.topics.push(topic);
+        }
+        let mut broker = MetadataResponseBroker::default();
+        broker.host = self.address.ip().to_string().into();
+        broker.port = self.address.port().into();
+        response.brokers.push(broker);
+        response
+    }
+
+    fn take(&self, batches: &[PartitionProduceData]) -> Option<Vec<PartitionProduceResponse<'_>>> {
+        let (mut answers, mut records) = (Vec::new(), 0);
+        let mut logs = self.logs.lock().unwrap_or_else(PoisonError::into_inner);
+        for batch in batches {
+            let log = logs.get_mut(usize::try_from(batch.index).ok()?)?;
+            let count = Header::from_chain(&batch.records, 0)?.record_count;
+            records += u64::try_from(count).ok()?;
+            let base_offset = log.end;
+            log.end = base_offset.checked_add(count.into())?;
+            if self.conduct.keeps_records {
+                let mut bytes = batch.records.to_vec();
+                *bytes.first_chunk_mut()? = base_offset.to_be_bytes();
+                log.batches.push((log.end, bytes));
+            }
+            answers.push(PartitionProduceResponse::appended(batch.index, base_offset, -1, 0));
+        }
+        drop(logs);
+        self.grown.notify_all();
+        (self.conduct.before_answer)(records);
+        Some(answers)
+    }
+
+    fn fetch(&self, wanted: &[FetchPartition], wait_ms: i32) -> Option<Vec<PartitionData<'_>>> {
+        let logs = self.logs.lock().unwrap_or_else(PoisonError::into_inner);
+        let wait = Duration::from_millis(u64::try_from(wait_ms).ok()?);
+        let has_nothing = |logs: &mut Vec<Log>| wanted.iter().all(|it| unread(logs, it).is_empty());
+        let (logs, _) = self.grown.wait_timeout_while(logs, wait, has_nothing).ok()?;
+        let read = |wanted: &FetchPartition| {
+            let batches = unread(&logs, wanted);
+            let mut bytes = Vec::new();
+            batches.iter().for_each(|(_, batch)| bytes.extend_from_slice(batch));
+            PartitionData {
+                high_watermark: batches.last().map_or(wanted.fetch_offset, |(end, _)| *end),
+                records: Slice::copy_of(&bytes).into(),
+                ..PartitionData::refused(wanted.index, ErrorCode::None)
+            }
+        };
+        Some(wanted.iter().map(read).collect())
+    }
+}
+
+fn unread<'l>(logs: &'l [Log], wanted: &FetchPartition) -> &'l [(i64, Vec<u8>)] {
+    let log = usize::try_from(wanted.index).ok().and_then(|index| logs.get(index));
+    let batches = log.map_or(&[][..], |log| &log.batches);
+    &batches[batches.partition_point(|(end, _)| *end <= wanted.fetch_offset)..]
+}
+
+fn apart<'a, P>(items: impl Iterator<Item = Item<'a, P>>) -> (Vec<Topic<'a>>, Vec<P>) {
+    let (mut topics, mut partitions) = (Vec::new(), Vec::new());
+    items.for_each(|item| match item {
+        Item::Topic(topic) => topics.push(topic),
+        Item::Partition(partition) => partitions.push(partition),
+    });
+    (topics, partitions)
+}
