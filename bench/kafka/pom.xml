@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- The jars of Apache Kafka's broker and of its tools, for comparison on the same host. Fetched by
-     tests/src/kafka.rs; nothing is compiled here, and nothing of it ships. -->
+     bench/src/kafka.rs; nothing is compiled here, and nothing of it ships. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>millrace</groupId>

@@ -36,7 +36,7 @@ pub enum Pattern {
 }
 
 /// A schedule.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Arrivals {
     /// Nothing is due from here on.
     pub end: Duration,
@@ -48,7 +48,7 @@ pub struct Arrivals {
 
 /// How records are spread over time, with all that belongs to it; rates are records/s of all
 /// producers together.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Shape {
     /// At even distances.
     Constant {

@@ -1,14 +1,22 @@
 //! What a broker says of itself, for the manifest: as read through the protocol.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    net::{TcpStream, ToSocketAddrs},
+    time::{Duration, Instant},
+};
 
 use millrace_net::client::{
     admin::{Admin, ConfigEntry, ConfigSource, Resource},
     error::Result,
 };
 
+use crate::accounting::host;
+
 /// Settings that decide about latency and durability, told even where nobody set them.
-const ALWAYS: [&str; 5] = [
+const ALWAYS: [&str; 7] = [
+    "log.dir",
+    "log.dirs",
     "log.flush.interval.messages",
     "log.flush.interval.ms",
     "min.insync.replicas",
@@ -16,11 +24,12 @@ const ALWAYS: [&str; 5] = [
     "num.network.threads",
 ];
 
-/// Cluster, features, and the settings of one of its brokers that differ from the defaults.
+/// Cluster, features, and the settings of one of its brokers that differ from the defaults; of one
+/// that is the process `pid` here, its file systems.
 ///
 /// # Errors
 /// When no broker answers. A broker that will not tell its settings or features leaves them out.
-pub fn facts(admin: &mut Admin) -> Result<BTreeMap<String, String>> {
+pub fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, String>> {
     let cluster = admin.describe_cluster()?;
     let mut facts = BTreeMap::from([
         ("cluster.id".to_owned(), cluster.cluster_id),
@@ -38,7 +47,24 @@ pub fn facts(admin: &mut Admin) -> Result<BTreeMap<String, String>> {
     if let Ok(entries) = admin.describe_configs(&Resource::Broker(broker.node_id), None) {
         facts.extend(entries.into_iter().filter_map(told));
     }
+    // In place of the paths, which say nothing to a reader and much about a host.
+    let [one, several] = ["log.dir", "log.dirs"].map(|name| facts.remove(name));
+    for (number, path) in (1..).zip(several.or(one).iter().flat_map(|paths| paths.split(','))) {
+        let found = pid.and_then(|pid| host::file_system(pid, path.trim()));
+        let found = found.unwrap_or_else(|| "not seen from here".to_owned());
+        facts.insert(format!("file system of log directory {number}"), found);
+    }
     Ok(facts)
+}
+
+/// The quickest of a few handshakes with the first of `servers`, which no broker's work is part of.
+pub fn round_trip(servers: &str) -> Option<Duration> {
+    let handshake = |address| {
+        let began = Instant::now();
+        TcpStream::connect_timeout(&address, Duration::from_secs(1)).ok().map(|_| began.elapsed())
+    };
+    let mut addresses = servers.split(',').next()?.trim().to_socket_addrs().ok()?;
+    addresses.find_map(|address| (0..3).map_while(|_| handshake(address)).min())
 }
 
 fn told(entry: ConfigEntry) -> Option<(String, String)> {

@@ -4,10 +4,12 @@
 //! clocks nor latencies. Invariant: a record that was acknowledged and is not in what a
 //! subscription received is counted as lost there, whatever else came.
 
+use serde::{Deserialize, Serialize};
+
 use crate::payload::Stamp;
 
 /// Sequence numbers of one producer.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sequences {
     words: Vec<u64>,
 }
@@ -51,7 +53,7 @@ impl Sequences {
 }
 
 /// The records of a run by producer, as one side saw them.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ledger {
     producers: Vec<Sequences>,
 }
@@ -64,13 +66,6 @@ impl Ledger {
             self.producers.resize_with(at + 1, Sequences::default);
         }
         self.producers[at].insert(sequence)
-    }
-
-    /// Records in it.
-    #[must_use]
-    pub fn count(&self) -> u64 {
-        let words = self.producers.iter().flat_map(|producer| &producer.words);
-        words.map(|word| u64::from(word.count_ones())).sum()
     }
 
     /// Adds all of another; returns how many were in both.
@@ -97,7 +92,7 @@ impl Ledger {
 }
 
 /// What one reader got.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Received {
     /// Every record once.
     pub ledger: Ledger,

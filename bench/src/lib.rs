@@ -5,10 +5,13 @@
 
 pub mod accounting;
 pub mod arrivals;
+mod bootstrap;
 mod broker;
+mod cache;
 mod calendar;
 pub mod compare;
 mod delivery;
+pub mod kafka;
 pub mod latency;
 pub mod load;
 mod payload;

@@ -45,7 +45,15 @@ pub struct Stamp {
 }
 
 impl Stamp {
-    fn encode(self, run: u32) -> [u8; MIN_BYTES] {
+    /// The key of its record, where there are so many different ones; 0 for none.
+    #[must_use]
+    pub fn key(self, keys: u64) -> Option<u64> {
+        self.sequence.checked_rem(keys)
+    }
+
+    /// As it begins a payload of the run `run`.
+    #[must_use]
+    pub fn encode(self, run: u32) -> [u8; MIN_BYTES] {
         let sequence = u128::from(self.sequence) & ((1 << SEQUENCE_BITS) - 1);
         let due_ns = self.due.min(DUE_MAX).as_nanos();
         let owner = (u128::from(run) << PRODUCER_BITS) | u128::from(self.producer);
@@ -73,8 +81,10 @@ impl Stamp {
 pub struct Payload {
     run: u32,
     noise: Vec<u8>,
-    bytes: Vec<u8>,
+    size_bytes: usize,
+    /// Where the last payload began, and the noise that its stamp has taken the place of.
     at: usize,
+    covered: [u8; MIN_BYTES],
 }
 
 impl Payload {
@@ -86,16 +96,18 @@ impl Payload {
         while noise.len() < NOISE_BYTES + size_bytes {
             noise.extend_from_slice(&random.draw().to_le_bytes());
         }
-        Self { run, noise, bytes: vec![0; size_bytes], at: 0 }
+        let covered = *noise.first_chunk().expect("there is more noise than that");
+        Self { run, noise, size_bytes, at: 0, covered }
     }
 
-    /// The payload of the record that `stamp` describes.
+    /// The payload of the record that `stamp` describes, made where it lies.
     pub fn next(&mut self, stamp: Stamp) -> &[u8] {
-        let size = self.bytes.len();
-        self.at = (self.at + size) % NOISE_BYTES;
-        self.bytes.copy_from_slice(&self.noise[self.at..self.at + size]);
-        self.bytes[..MIN_BYTES].copy_from_slice(&stamp.encode(self.run));
-        &self.bytes
+        self.noise[self.at..][..MIN_BYTES].copy_from_slice(&self.covered);
+        self.at = (self.at + self.size_bytes) % NOISE_BYTES;
+        let payload = &mut self.noise[self.at..][..self.size_bytes];
+        self.covered = stamp.encode(self.run);
+        payload[..MIN_BYTES].swap_with_slice(&mut self.covered);
+        payload
     }
 }
 

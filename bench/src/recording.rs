@@ -5,10 +5,13 @@
 //! since the start of the load. Invariant: the pieces of a record's way add up to its latency.
 
 mod moments;
+pub mod truth;
 
 use std::{fmt::Display, time::Duration};
 
 pub use moments::Moments;
+
+use serde::{Deserialize, Serialize};
 
 use crate::{
     delivery::Ledger,
@@ -35,7 +38,7 @@ pub struct Way {
 }
 
 /// The distributions of one or several runs.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Times {
     /// From the intended start to the acknowledgement.
     pub ack: Distribution,
@@ -85,7 +88,7 @@ impl Times {
 }
 
 /// One second of a run, as the acknowledgements show it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SecondOfAcks {
     /// Latencies of the records due in it.
     pub latencies: Distribution,
@@ -94,7 +97,7 @@ pub struct SecondOfAcks {
 }
 
 /// What the acknowledgements of a run tell.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Acknowledgements {
     /// Of the records that count.
     pub times: Times,
@@ -104,6 +107,8 @@ pub struct Acknowledgements {
     pub ledger: Ledger,
     /// When, for some of them.
     pub moments: Moments,
+    /// How long these took until they were sent.
+    pub overheads: Moments,
     /// Batches of the records that count; one that the warm-up ends in counts in part.
     pub batches: f64,
     /// Records that count and failed.
@@ -119,6 +124,7 @@ impl Acknowledgements {
     pub fn take(&mut self, stamp: Stamp, way: &Way, batch_records: usize, counts: bool) {
         self.ledger.insert(stamp.producer, stamp.sequence);
         self.moments.note(stamp, way.acknowledged);
+        self.overheads.note(stamp, way.sent.saturating_sub(way.due));
         self.second(way.due).latencies.record(way.acknowledged.saturating_sub(way.due));
         self.second(way.acknowledged).acknowledged += 1;
         self.last = self.last.max(way.acknowledged);
@@ -139,6 +145,7 @@ impl Acknowledgements {
         self.times.add(&other.times);
         self.ledger.merge(&other.ledger);
         self.moments.merge(&other.moments);
+        self.overheads.merge(&other.overheads);
         self.batches += other.batches;
         self.failed += other.failed;
         self.first_error = self.first_error.take().or(other.first_error);

@@ -15,7 +15,7 @@ use millrace_net::client::{
 const LEADERS_LIMIT: Duration = Duration::from_secs(60);
 
 /// What a report says about the topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topic {
     /// Its name.
     pub name: String,

@@ -1,7 +1,6 @@
 //! Apache Kafka from its own Maven jars: the broker to compare with, and its tools.
 //!
-//! Owns the fetch, the single-node KRaft set-up and the process. Needs Java 17 and, for the first
-//! fetch, Maven; `MILLRACE_KAFKA_LIB` names a folder of jars to use instead. Nothing of it ships.
+//! Owns the process; jars and set-up are the bench's.
 //! Invariant: no process outlives its fixture.
 
 use std::{
@@ -9,15 +8,16 @@ use std::{
     io,
     net::SocketAddr,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
     time::{Duration, Instant},
 };
 
+use millrace_bench::kafka::{HEAP_MIB, Node};
+pub use millrace_bench::kafka::{Installation, VERSION};
 use tempfile::TempDir;
 
 use crate::{
     broker::fresh_folder,
-    install,
     kernel::{self, Signal},
     port::free_port,
     wire::Connection,
@@ -25,79 +25,6 @@ use crate::{
 
 /// A JVM on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
-
-/// Any cluster id will do, as long as the formatter and the broker see the same.
-const CLUSTER_ID: &str = "bWlsbHJhY2UtY29tcGFyZQ";
-
-/// The version that `bench/kafka/pom.xml` names.
-pub const VERSION: &str = "4.4.0";
-
-/// Garbage collection as in Kafka's own start script.
-const COLLECTOR: [&str; 4] = [
-    "-XX:+UseG1GC",
-    "-XX:MaxGCPauseMillis=20",
-    "-XX:InitiatingHeapOccupancyPercent=35",
-    "-XX:+ExplicitGCInvokesConcurrent",
-];
-
-/// The jars, on this machine.
-#[derive(Clone, Debug)]
-pub struct Installation {
-    lib: PathBuf,
-}
-
-impl Installation {
-    /// The jars named by `MILLRACE_KAFKA_LIB`, or fetched once into the user's cache with Maven.
-    pub fn fetch() -> io::Result<Self> {
-        if let Some(lib) = std::env::var_os("MILLRACE_KAFKA_LIB") {
-            return Ok(Self { lib: lib.into() });
-        }
-        let home = std::env::var_os("HOME").unwrap_or_else(|| "/tmp".into());
-        let lib = PathBuf::from(home).join(format!(".cache/millrace/kafka-{VERSION}/lib"));
-        let main = lib.join(format!("kafka_2.13-{VERSION}.jar"));
-        if !main.exists() {
-            let output = format!("-DoutputDirectory={}", lib.display());
-            let mut maven = Command::new("mvn");
-            maven.args(["-q", "-B", "-f"]).arg(folder().join("pom.xml"));
-            install::run(maven.args(["dependency:copy-dependencies", &output]))
-                .map_err(io::Error::other)?;
-        }
-        Ok(Self { lib })
-    }
-
-    /// The folder that holds them.
-    #[must_use]
-    pub fn lib(&self) -> &Path {
-        &self.lib
-    }
-
-    /// One of Kafka's classes with a `main`, ready to run, with at most `heap_mib` of heap.
-    #[must_use]
-    pub fn java(&self, class: &str, heap_mib: u32) -> Command {
-        let mut java = Command::new("java");
-        java.arg(format!("-Xms{heap_mib}m")).arg(format!("-Xmx{heap_mib}m"));
-        java.args(COLLECTOR);
-        let logging = folder().join("log4j2.xml");
-        java.arg(format!("-Dlog4j2.configurationFile={}", logging.display()));
-        java.arg("-cp").arg(format!("{}/*", self.lib.display())).arg(class);
-        java
-    }
-
-    /// Runs one of Kafka's tools to its end; its standard output, or its standard error as error.
-    pub fn tool(&self, class: &str, arguments: &[&str]) -> io::Result<String> {
-        let output = self.java(class, 256).args(arguments).stdin(Stdio::null()).output()?;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        if output.status.success() {
-            return Ok(text(&output.stdout));
-        }
-        Err(io::Error::other(format!("{class}: {}{}", text(&output.stdout), text(&output.stderr))))
-    }
-}
-
-/// Where the pom and the logging set-up are.
-fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../bench/kafka")
-}
 
 /// How to start Apache Kafka.
 #[derive(Clone, Debug, Default)]
@@ -139,12 +66,15 @@ impl Kafka {
         };
         fs::create_dir_all(&folder)?;
         let port = options.port.unwrap_or_else(free_port);
-        write_properties(&folder, port, &options)?;
-        let configuration = folder.join("server.properties").to_string_lossy().into_owned();
-        let mut format = vec!["format", "-g", "-t", CLUSTER_ID, "-c", &configuration];
-        format.extend(options.format.iter().map(String::as_str));
-        installation.tool("kafka.tools.StorageTool", &format)?;
-        let heap_mib = options.heap_mib.unwrap_or(1024);
+        let advertised_port = options.advertised_port.unwrap_or(port);
+        let node = Node {
+            port,
+            advertised_port,
+            controller_port: free_port(),
+            settings: &options.settings,
+        };
+        installation.format(&folder, &node, &options.format)?;
+        let heap_mib = options.heap_mib.unwrap_or(HEAP_MIB);
         let process = run(&installation, &folder, heap_mib)?;
         let address = SocketAddr::from(([127, 0, 0, 1], port));
         let mut kafka =
@@ -229,36 +159,8 @@ impl Drop for Kafka {
 
 fn run(installation: &Installation, folder: &Path, heap_mib: u32) -> io::Result<Child> {
     let log = File::options().create(true).append(true).open(folder.join("server.log"))?;
-    let mut java = installation.java("kafka.Kafka", heap_mib);
-    java.arg(folder.join("server.properties")).stdin(Stdio::null());
+    let mut java = installation.broker(folder, heap_mib);
+    java.stdin(Stdio::null());
     kernel::end_with_parent(&mut java);
     java.stdout(log.try_clone()?).stderr(log).spawn()
-}
-
-/// A single node's settings, then the given ones: the last of a name counts.
-fn write_properties(folder: &Path, port: u16, options: &Options) -> io::Result<()> {
-    let controller = free_port();
-    let advertised = options.advertised_port.unwrap_or(port);
-    // The only voter is this node, whatever it is called.
-    let given = options.settings.iter().rfind(|(name, _)| name == "node.id");
-    let node_id = given.map_or("1", |(_, node_id)| node_id.as_str());
-    let mut text = format!(
-        "process.roles=broker,controller\n\
-         node.id={node_id}\n\
-         controller.quorum.voters={node_id}@127.0.0.1:{controller}\n\
-         controller.listener.names=CONTROLLER\n\
-         listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
-         advertised.listeners=PLAINTEXT://127.0.0.1:{advertised}\n\
-         log.dirs={}\n\
-         num.partitions=12\n\
-         offsets.topic.replication.factor=1\n\
-         transaction.state.log.replication.factor=1\n\
-         transaction.state.log.min.isr=1\n\
-         group.initial.rebalance.delay.ms=0\n",
-        folder.join("data").display()
-    );
-    for (name, value) in &options.settings {
-        text.push_str(&format!("{name}={value}\n"));
-    }
-    fs::write(folder.join("server.properties"), text)
 }

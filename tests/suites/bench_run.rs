@@ -1,19 +1,22 @@
-//! `millrace bench run` as others use it: a command, its exit code and the files that it leaves.
+//! `millrace bench` as others use it: a command, its exit code and the files that it leaves.
 //!
 //! The arithmetic is proven in the bench itself, in virtual time; here are real records, a real
 //! broker, and one that stands still, which every record that it held up has to show.
 
 use std::{
+    io::{BufRead, BufReader, Write},
+    net::TcpListener,
     path::Path,
-    process::Output,
+    process::{Output, Stdio},
     thread::{self, JoinHandle},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use millrace_bench::result::{RunResult, TargetResult};
+use millrace_bench::result::{Delivery, RunResult, TargetResult};
 use millrace_tests::{
-    broker::{Broker, Options, fresh_folder},
-    command::{done, run},
+    broker::{Broker, Options, binary, fresh_folder, millrace},
+    command::{done, failed, run},
+    kernel::{self, Signal},
     still::Still,
 };
 
@@ -23,30 +26,51 @@ const INVALID: i32 = 3;
 /// Runs a scenario of 1 s of warm-up and 2 s of load, 1,000 records/s; what it found and how it
 /// ended.
 fn measure(out: &Path, arguments: &[&str]) -> (RunResult, Output) {
+    let fixed = ["run", "small-latency", "--rate=1000", "--warmup=1", "--duration=2"];
+    bench(out, &[&fixed, arguments].concat())
+}
+
+/// The same of any command that leaves a result.
+fn bench(out: &Path, arguments: &[&str]) -> (RunResult, Output) {
     let out_dir = out.to_str().expect("our own name");
-    let fixed = ["bench", "run", "small-latency", "--rate=1000", "--warmup=1", "--duration=2"];
-    let output = run(&[&fixed, arguments, &["--out", out_dir]].concat(), "");
+    let output = run(&[&["bench"], arguments, &["--out", out_dir]].concat(), "");
     let complaint = String::from_utf8_lossy(&output.stderr);
     let text = std::fs::read_to_string(out.join("result.json"));
     let text = text.unwrap_or_else(|error| panic!("{error}: {complaint}"));
     (RunResult::from_json(&text).expect("a result"), output)
 }
 
+/// As many leaders as there are cores.
+const PER_CORE: &str = "--targets=millrace+listeners=per-core";
+
 fn only(result: &RunResult) -> &TargetResult {
     let [target] = &result.targets[..] else { panic!("{result:?}") };
     target
+}
+
+/// Returns in the first half of the measurement.
+fn await_middle(bootstrap: &str) {
+    // The topic is made right before the load begins.
+    let began = Instant::now();
+    while run(&["topics", "list", "--bootstrap-server", bootstrap], "").stdout.is_empty() {
+        assert!(began.elapsed() < Duration::from_secs(60), "no load begins");
+        thread::sleep(Duration::from_millis(20));
+    }
+    thread::sleep(Duration::from_millis(1_500));
+}
+
+/// Each of so many subscriptions got the 2,000 records of [`measure`] once and in order.
+fn assert_all_delivered(target: &TargetResult, subscriptions: u64) {
+    let delivered_bytes = 200_000 * subscriptions;
+    let all = Delivery { sent: 2_000, acknowledged: 2_000, delivered_bytes, ..Delivery::default() };
+    assert_eq!(target.delivery, all, "{}: {:?}", target.name, target.invalid_reason);
 }
 
 /// Has the broker stand still for 600 ms, from the first half of the measurement on.
 fn stall(broker: &Broker) -> JoinHandle<()> {
     let (bootstrap, pid) = (broker.bootstrap(), broker.pid());
     thread::spawn(move || {
-        // The topic is made right before the load begins.
-        let list = ["topics", "list", "--bootstrap-server", &bootstrap];
-        while run(&list, "").stdout.is_empty() {
-            thread::sleep(Duration::from_millis(20));
-        }
-        thread::sleep(Duration::from_millis(1_500));
+        await_middle(&bootstrap);
         let _still = Still::hold(pid).expect("it runs");
         thread::sleep(Duration::from_millis(600));
     })
@@ -59,9 +83,7 @@ fn a_run_leaves_every_record_counted_and_nothing_on_the_broker() {
     let arguments = ["--bootstrap-server", &broker.bootstrap(), "--producers=3", "--consumers=2"];
     let (result, output) = measure(out.path(), &arguments);
     let target = only(&result);
-    assert!(target.delivery.lost == 0 && target.delivery.failed == 0, "{target:?}");
-    assert_eq!((target.delivery.sent, target.delivery.acknowledged), (2_000, 2_000));
-    assert_eq!((target.delivery.duplicated, target.delivery.reordered), (0, 0));
+    assert_all_delivered(target, 1);
     let ack = &target.ack_latency_us;
     let end_to_end = target.end_to_end_latency_us.as_ref().expect("there are consumers");
     assert_eq!((ack.count, end_to_end.count), (2_000, 2_000));
@@ -119,4 +141,145 @@ fn a_broker_is_started_for_the_run_and_goes_with_its_data() {
     assert_eq!((target.delivery.acknowledged, target.delivery.lost), (4_000, 0), "read afterwards");
     assert_eq!(target.end_to_end_latency_us, None, "nobody read along");
     assert!(!out.path().join("brokers").exists());
+}
+
+#[test]
+fn a_broker_that_is_killed_and_comes_back_costs_time_and_no_record() {
+    let mut broker = Broker::start(Options::default().with_shards(1));
+    let (out, bootstrap) = (fresh_folder("bench"), broker.bootstrap());
+    thread::scope(|scope| {
+        let long = ["run", "small-latency", "--rate=1000", "--warmup=0", "--duration=8"];
+        let arguments = [&long[..], &["--bootstrap-server", &bootstrap]].concat();
+        let load = scope.spawn(move || bench(out.path(), &arguments));
+        await_middle(&bootstrap);
+        broker.kill();
+        thread::sleep(Duration::from_millis(300));
+        broker.restart();
+        let (result, _) = load.join().expect("it ends");
+        let delivery = only(&result).delivery;
+        assert_eq!((delivery.acknowledged, delivery.lost, delivery.duplicated), (8_000, 0, 0));
+        assert!(only(&result).ack_latency_us.max > Some(250_000.0), "the kill was in the load");
+    });
+}
+
+#[test]
+fn a_sweep_has_each_point_and_a_replay_has_them_again() {
+    let (out, again) = (fresh_folder("bench"), fresh_folder("bench"));
+    let (first, _) = measure(out.path(), &["--targets=millrace+shards=1", "--vary=acks=0,all"]);
+    let (second, _) = bench(again.path(), &["replay", out.path().to_str().expect("our own name")]);
+    assert_eq!(first.manifest.scenario_toml, second.manifest.scenario_toml);
+    for result in [first, second] {
+        let points = result.targets.iter().map(|it| (&*it.name, &*it.client["acks"]));
+        let expected = [("millrace+shards=1 acks=0", "0"), ("millrace+shards=1 acks=all", "all")];
+        assert_eq!(points.collect::<Vec<_>>(), expected);
+        result.targets.iter().for_each(|point| assert_all_delivered(point, 1));
+    }
+    let page = std::fs::read_to_string(out.path().join("report.html")).expect("a report");
+    assert!(page.contains("Throughput against latency") && page.contains("2. acks=all"));
+    assert!(failed(&["bench", "sweep", "small-latency"], "").contains("--vary"));
+}
+
+#[test]
+fn a_bound_that_no_rate_keeps_has_no_knee() {
+    let out = fresh_folder("bench");
+    let command = "knee small-latency --targets=millrace --max-latency-ms=0.001 --searches=1 \
+                   --rate=2000 --warmup=0 --duration=1";
+    let (result, output) = bench(out.path(), &command.split(' ').collect::<Vec<_>>());
+    let sent: Vec<u64> = result.targets.iter().map(|it| it.delivery.sent).collect();
+    assert_eq!((sent, result.knees[0].records_per_s), (vec![2_000, 2_000, 1_000, 1_000], None));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("at no rate"));
+}
+
+#[test]
+fn workers_share_a_load_and_their_histograms_are_one() {
+    let secret = concat!("--secret-file=", env!("CARGO_MANIFEST_DIR"), "/../rustfmt.toml");
+    let mut workers = [(); 2].map(|()| {
+        let mut command = millrace(binary());
+        kernel::end_with_parent(command.args(["bench", "worker", "--listen=127.0.0.1:0", secret]));
+        command.stdout(Stdio::piped()).spawn().expect("it starts")
+    });
+    let addresses = workers.each_mut().map(|worker| {
+        let mut lines = BufReader::new(worker.stdout.take().expect("piped")).lines();
+        let line = lines.next().expect("it says where").expect("text");
+        line.rsplit(' ').next().expect("a word").to_owned()
+    });
+    let (out, both) = (fresh_folder("bench"), format!("--workers={}", addresses.join(",")));
+    let clients = ["--producers=3", "--consumers=3", "--subscriptions=2", "--keys=9", secret];
+    let (result, _) = measure(out.path(), &[&[PER_CORE, &both], &clients[..]].concat());
+    assert_all_delivered(only(&result), 2);
+    assert_eq!(only(&result).end_to_end_latency_us.as_ref().map(|it| it.count), Some(4_000));
+    assert_eq!(result.manifest.clocks.len(), 2);
+    assert!(failed(&["bench", "worker"], "").contains("--secret-file"));
+}
+
+#[test]
+fn a_metric_is_scraped_each_second() {
+    let exporter = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let url = format!("--prometheus=http://{}/", exporter.local_addr().expect("bound"));
+    thread::spawn(move || {
+        for (count, mut socket) in exporter.incoming().map_while(Result::ok).enumerate() {
+            BufReader::new(&socket).lines().map_while(Result::ok).find(String::is_empty);
+            write!(socket, "HTTP/1.0 200 OK\r\n\r\nasked {count}\n").expect("it listens");
+        }
+    });
+    let (broker, out) = (Broker::start(Options::default().with_shards(1)), fresh_folder("bench"));
+    let arguments = ["--bootstrap-server", &broker.bootstrap(), &url, "--metric=asked"];
+    let (result, _) = measure(out.path(), &arguments);
+    let asked = only(&result).seconds.iter().filter_map(|it| it.metrics.get("asked").copied());
+    assert_eq!(asked.take(2).collect::<Vec<_>>(), [1.0, 2.0]);
+}
+
+#[test]
+fn an_interrupted_run_takes_its_topic_along() {
+    let (broker, out) = (Broker::start(Options::default().with_shards(1)), fresh_folder("bench"));
+    let mut command = millrace(binary());
+    command.args(["bench", "run", "small-latency", "--bootstrap-server", &broker.bootstrap()]);
+    let mut load = command.arg("--out").arg(out.path()).spawn().expect("it starts");
+    await_middle(&broker.bootstrap());
+    assert!(kernel::signal(load.id(), Signal::Terminate), "it runs");
+    assert_eq!(load.wait().expect("our own child").code(), Some(1));
+    assert_eq!(done(&broker, &["topics", "list"], ""), "");
+}
+
+/// Its bounds in wall time are for an idle host, which that of a test is not.
+#[test]
+fn the_self_test_counts_what_its_servers_count() {
+    let output = run(&["bench", "self-test", "--repetitions=1"], "");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(printed.matches("ok     virtual time").count(), 6, "{output:?}");
+    assert!(printed.contains("ok     wall time: 10000 records"), "{output:?}");
+    assert_eq!(printed.matches("null sink").count(), 2, "{output:?}");
+    assert_eq!(output.status.code(), Some(if printed.contains("MISSED") { INVALID } else { 0 }));
+}
+
+#[test]
+#[ignore = "builds librdkafka once more, and wants Java and Maven"]
+fn every_driver_delivers_every_record_by_way_of_either_broker() {
+    let out = fresh_folder("bench");
+    let arguments = "--targets=millrace,kafka --preheat=0 --vary=driver=native,librdkafka,java \
+                     --producers=2 --consumers=2 --keys=9 --compression-type=zstd";
+    let (result, _) = measure(out.path(), &arguments.split(' ').collect::<Vec<_>>());
+    assert_eq!(result.targets.len(), 6);
+    for (both, client) in result.targets.chunks(2).zip(["millrace", "librdkafka", "kafka-clients"])
+    {
+        for target in both {
+            assert_all_delivered(target, 1);
+            assert!(target.client["driver"].starts_with(client), "{:?}", target.client);
+            let p50_us = target.end_to_end_latency_us.as_ref().and_then(|it| it.p50);
+            assert!(p50_us.is_some_and(|us| (10.0..3e7).contains(&us)), "one clock: {p50_us:?}");
+        }
+    }
+}
+
+/// Java's consumer outlived its load, made the topic again and complained hundreds of times.
+#[test]
+#[ignore = "builds librdkafka once more, and wants Java and Maven"]
+fn no_driver_outlives_its_load() {
+    let (broker, out) = (Broker::start(Options::default().with_shards(1)), fresh_folder("bench"));
+    let drivers = "--vary=driver=java,librdkafka,native";
+    let arguments = ["--bootstrap-server", &broker.bootstrap(), "--preheat=0", drivers];
+    let (_, output) = measure(out.path(), &arguments);
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("unknown topic"), "{output:?}");
+    // librdkafka asks for a coordinator though it joins no group, which makes the groups' topic.
+    assert_eq!(done(&broker, &["topics", "list", "--exclude-internal"], ""), "");
 }

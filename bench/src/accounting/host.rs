@@ -45,6 +45,18 @@ pub fn facts() -> BTreeMap<String, String> {
     facts
 }
 
+/// Device, type and options of the file system on which the process `pid` finds `path`.
+#[must_use]
+pub fn file_system(pid: u32, path: &str) -> Option<String> {
+    let path = fs::read_link(format!("/proc/{pid}/cwd")).ok()?.join(path);
+    let path = path.canonicalize().unwrap_or(path);
+    let mounts = fs::read_to_string(format!("/proc/{pid}/mounts")).ok()?;
+    let mounts = mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
+    let above = mounts.filter(|it| it.len() > 3 && path.starts_with(it[1].replace("\\040", " ")));
+    let nearest = above.max_by_key(|it| it[1].len())?;
+    Some(format!("{} on {} ({})", nearest[2], nearest[0], nearest[3]))
+}
+
 /// The value of the first line `name : value`.
 fn field(text: &str, name: &str) -> Option<String> {
     let line = text.lines().find(|line| line.starts_with(name))?;
@@ -80,6 +92,9 @@ mod tests {
         assert_eq!(field("a : 1\nmodel name\t: Some CPU\n", "model name"), Some("Some CPU".into()));
         let limits = "Limit  Soft Limit  Hard Limit  Units\nMax open files  1024  4096  files\n";
         assert_eq!(open_files(limits), Some("1024".into()));
+        assert!(
+            file_system(std::process::id(), "/proc/1").is_some_and(|it| it.starts_with("proc"))
+        );
         let facts = facts();
         assert!(facts.contains_key("kernel") && facts.contains_key("memory"), "{facts:?}");
         assert!(facts.values().all(|value| !value.is_empty()));

@@ -1,4 +1,4 @@
-//! What this host's disks have done, and what was taken from its CPUs, since it started.
+//! What this host's disks, network and CPUs have done since it started.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -8,7 +8,7 @@ use super::process::TICKS_PER_SECOND;
 const SECTOR_BYTES: u64 = 512;
 
 /// Counters of the whole host; each `None` where the kernel does not tell.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Machine {
     /// Written to all disks.
     pub disk_written_bytes: Option<u64>,
@@ -16,6 +16,12 @@ pub struct Machine {
     pub disk_flushes: Option<u64>,
     /// CPU time that a virtual machine was not given when it wanted it, over all cores.
     pub steal: Option<Duration>,
+    /// Sent by all interfaces, loopback included.
+    pub network_sent_bytes: Option<u64>,
+    /// Received by them.
+    pub network_received_bytes: Option<u64>,
+    /// How long each core had nothing to do, or waited for a disk.
+    pub idle: Vec<Duration>,
 }
 
 impl Machine {
@@ -23,12 +29,16 @@ impl Machine {
     pub fn read() -> Self {
         let disks = fs::read_to_string("/proc/diskstats").unwrap_or_default();
         let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
+        let network = fs::read_to_string("/proc/net/dev").unwrap_or_default();
         // Partitions and what is stacked on disks would count the same bytes again.
         let is_disk = |name: &str| Path::new("/sys/block").join(name).join("device").exists();
         Self {
             disk_written_bytes: sum(&disks, 9, is_disk).map(|sectors| sectors * SECTOR_BYTES),
             disk_flushes: sum(&disks, 18, is_disk),
             steal: steal(&stat),
+            network_sent_bytes: traffic(&network, 8),
+            network_received_bytes: traffic(&network, 0),
+            idle: idle(&stat),
         }
     }
 }
@@ -43,7 +53,22 @@ fn sum(disks: &str, column: usize, is_disk: impl Fn(&str) -> bool) -> Option<u64
 }
 
 fn steal(stat: &str) -> Option<Duration> {
-    let ticks: u64 = stat.lines().next()?.split_whitespace().nth(8)?.parse().ok()?;
+    time(stat.lines().next()?, 8)
+}
+
+fn idle(stat: &str) -> Vec<Duration> {
+    let cores = stat.lines().skip(1).take_while(|line| line.starts_with("cpu"));
+    cores.filter_map(|line| Some(time(line, 4)? + time(line, 5)?)).collect()
+}
+
+/// Adds up a column (from 0, behind the name) of `/proc/net/dev`.
+fn traffic(network: &str, column: usize) -> Option<u64> {
+    let count = |line: &str| line.split_once(':')?.1.split_whitespace().nth(column)?.parse().ok();
+    network.lines().filter_map(count).reduce(u64::wrapping_add)
+}
+
+fn time(line: &str, column: usize) -> Option<Duration> {
+    let ticks: u64 = line.split_whitespace().nth(column)?.parse().ok()?;
     Some(Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND))
 }
 
@@ -67,5 +92,12 @@ mod tests {
     fn stolen_time_is_the_eighth_counter() {
         let stat = "cpu  1 2 3 4 5 6 7 250 0 0\ncpu0 1 2 3 4 5 6 7 8 0 0\n";
         assert_eq!(steal(stat), Some(Duration::from_millis(2_500)));
+        assert_eq!(idle(stat), [Duration::from_millis(90)]);
+    }
+
+    #[test]
+    fn interfaces_are_summed() {
+        let network = " face |bytes\n  lo:10 1 0 0 0 0 0 0 20 1\neth0: 1 1 0 0 0 0 0 0 2 1\n";
+        assert_eq!((traffic(network, 0), traffic(network, 8)), (Some(11), Some(22)));
     }
 }

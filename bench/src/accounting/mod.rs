@@ -7,23 +7,20 @@ pub mod host;
 mod listener;
 mod machine;
 pub mod process;
+pub mod prometheus;
 
-use std::{
-    sync::mpsc,
-    thread::{self, JoinHandle},
-    time::{Duration, Instant},
-};
+use std::{ops::Add, time::Duration};
 
 pub use listener::process_behind;
 pub use machine::Machine;
 use process::Usage;
 
 /// Counters at one moment.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Sample {
     /// Since the start of the load.
     pub at: Duration,
-    /// The broker's process.
+    /// The broker's processes.
     pub broker: Option<Usage>,
     /// Context switches of its threads.
     pub broker_switches: Option<u64>,
@@ -34,7 +31,7 @@ pub struct Sample {
 }
 
 /// What was used between two samples.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Spent {
     /// How far apart they are.
     pub time: Duration,
@@ -50,17 +47,25 @@ pub struct Spent {
     pub disk_flushes: Option<u64>,
     /// CPU time that a virtual machine was not given.
     pub steal: Option<Duration>,
+    /// Sent by all interfaces of the host.
+    pub network_sent_bytes: Option<u64>,
+    /// Received by them.
+    pub network_received_bytes: Option<u64>,
+    /// Share of the time in which each core was not idle, from 0 to 1.
+    pub core_loads: Vec<f64>,
 }
 
 impl Sample {
-    /// Now, at `at` since the start.
+    /// Now, at `at` since the start, of the processes `brokers` and a load generator that has used
+    /// `client`.
     #[must_use]
-    pub fn take(at: Duration, broker_pid: Option<u32>) -> Self {
+    pub fn take(at: Duration, brokers: &[u32], client: Usage) -> Self {
+        let brokers = || brokers.iter().copied();
         Self {
             at,
-            broker: broker_pid.and_then(Usage::of),
-            broker_switches: broker_pid.and_then(process::context_switches),
-            client: Usage::own(),
+            broker: brokers().filter_map(Usage::of).reduce(Add::add),
+            broker_switches: brokers().filter_map(process::context_switches).reduce(Add::add),
+            client: Some(client),
             machine: Machine::read(),
         }
     }
@@ -72,61 +77,22 @@ impl Sample {
         let time = |now: Option<Duration>, then: Option<Duration>| Some(now?.saturating_sub(then?));
         let cpu = |usage: Option<Usage>| usage.map(|usage| usage.cpu);
         let (now, then) = (&self.machine, &before.machine);
+        let apart = self.at.saturating_sub(before.at);
+        let load = |(now, then): (&Duration, &Duration)| {
+            (1.0 - now.saturating_sub(*then).div_duration_f64(apart)).max(0.0)
+        };
         Spent {
-            time: self.at.saturating_sub(before.at),
+            time: apart,
             broker_cpu: time(cpu(self.broker), cpu(before.broker)),
             broker_switches: count(self.broker_switches, before.broker_switches),
             client_cpu: time(cpu(self.client), cpu(before.client)),
             disk_written_bytes: count(now.disk_written_bytes, then.disk_written_bytes),
             disk_flushes: count(now.disk_flushes, then.disk_flushes),
             steal: time(now.steal, then.steal),
+            network_sent_bytes: count(now.network_sent_bytes, then.network_sent_bytes),
+            network_received_bytes: count(now.network_received_bytes, then.network_received_bytes),
+            core_loads: now.idle.iter().zip(&then.idle).map(load).collect(),
         }
-    }
-}
-
-/// A thread that takes a sample at each full second.
-#[derive(Debug)]
-pub struct Sampler {
-    start: Instant,
-    broker_pid: Option<u32>,
-    stop: mpsc::SyncSender<()>,
-    thread: JoinHandle<Vec<Sample>>,
-}
-
-impl Sampler {
-    /// Samples from `start` on; `told` gets each full second as it passes.
-    pub fn begin(
-        start: Instant,
-        broker_pid: Option<u32>,
-        told: impl Fn(Duration) + Send + 'static,
-    ) -> Self {
-        let (stop, stopped) = mpsc::sync_channel(1);
-        let thread = thread::spawn(move || {
-            let mut samples = Vec::new();
-            for second in 0.. {
-                let due = Duration::from_secs(second);
-                let left = (start + due).saturating_duration_since(Instant::now());
-                if stopped.recv_timeout(left) != Err(mpsc::RecvTimeoutError::Timeout) {
-                    break;
-                }
-                samples.push(Sample::take(start.elapsed(), broker_pid));
-                told(due);
-            }
-            samples
-        });
-        Self { start, broker_pid, stop, thread }
-    }
-
-    /// All samples, and one of now.
-    #[must_use]
-    pub fn finish(self) -> Vec<Sample> {
-        // The thread listens until it is told, so it is there.
-        let _ = self.stop.send(());
-        let last = Sample::take(self.start.elapsed(), self.broker_pid);
-        // One that panicked has said so on standard error; the run has its other figures.
-        let mut samples = self.thread.join().unwrap_or_default();
-        samples.push(last);
-        samples
     }
 }
 
@@ -148,20 +114,5 @@ mod tests {
         assert_eq!(spent.time, Duration::from_secs(1));
         assert_eq!(spent.broker_cpu, Some(Duration::from_millis(250)));
         assert_eq!((spent.client_cpu, spent.disk_flushes), (None, None));
-    }
-
-    #[test]
-    fn there_is_a_sample_for_each_second_and_one_for_the_end() {
-        let own = Some(std::process::id());
-        let (tell, told) = mpsc::sync_channel(8);
-        let sampler = Sampler::begin(Instant::now(), own, move |at| {
-            tell.send(at).expect("the test waits for it or has ended");
-        });
-        let seconds = [0, 1].map(|_| told.recv().expect("it samples").as_secs());
-        assert_eq!(seconds, [0, 1]);
-        let samples = sampler.finish();
-        assert!(samples.len() >= 3, "{samples:?}");
-        assert!(samples.iter().all(|sample| sample.broker.is_some()));
-        assert!(samples[1].at >= Duration::from_secs(1) && samples[2].at > samples[1].at);
     }
 }

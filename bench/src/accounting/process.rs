@@ -1,12 +1,14 @@
 //! What a process on this host has used, from `/proc`.
 
-use std::{fs, time::Duration};
+use std::{fs, ops::Add, time::Duration};
+
+use serde::{Deserialize, Serialize};
 
 /// Clock ticks per second in `/proc`: fixed in the kernel's interface to user space.
 pub(super) const TICKS_PER_SECOND: u64 = 100;
 
 /// What a process has used up to a moment.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     /// CPU time of all its threads, in user space and in the kernel.
     pub cpu: Duration,
@@ -30,6 +32,30 @@ impl Usage {
         let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
         Some(Self { cpu: cpu(&stat)?, rss_bytes: rss_bytes(&status)? })
     }
+}
+
+impl Add for Usage {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { cpu: self.cpu + other.cpu, rss_bytes: self.rss_bytes + other.rss_bytes }
+    }
+}
+
+/// The process `root` and all that descend from it now.
+#[must_use]
+pub fn tree(root: u32) -> Vec<u32> {
+    let with_parent = |entry: fs::DirEntry| {
+        let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
+        let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
+        Some((pid, stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()?))
+    };
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let (mut others, mut tree) = (entries.filter_map(with_parent).collect::<Vec<_>>(), vec![root]);
+    while let Some(at) = others.iter().position(|(_, parent)| tree.contains(parent)) {
+        tree.push(others.swap_remove(at).0);
+    }
+    tree
 }
 
 /// How often the kernel took the CPU from one of the living threads of `pid`, or one gave it up.
@@ -70,6 +96,8 @@ mod tests {
         assert_eq!(rss_bytes("Name:\ta\nVmRSS:\t  2048 kB\n"), Some(2 << 20));
         assert!(Usage::own().is_some_and(|usage| usage.rss_bytes > 0));
         assert_eq!(Usage::of(u32::MAX), None);
+        let (own, parent) = (std::process::id(), std::os::unix::process::parent_id());
+        assert!(tree(parent).contains(&own) && !tree(own).contains(&parent));
         let status = "voluntary_ctxt_switches:\t7\nnonvoluntary_ctxt_switches:\t3\n";
         assert_eq!(switches(status), 10);
         assert!(context_switches(std::process::id()).is_some_and(|count| count > 0));

@@ -1,9 +1,12 @@
 //! The figures that are compared, and what is said of each.
 
+use std::collections::BTreeMap;
+
 use super::interval;
 use crate::{
+    bootstrap,
     report::units,
-    result::{Repetition, TargetResult},
+    result::{Estimate, Repetition, TargetResult},
     spread::Spread,
 };
 
@@ -42,6 +45,8 @@ pub enum Verdict {
 /// Where a figure is found, and whether more of it is worse.
 struct Figure {
     name: &'static str,
+    /// Its name in `result.json`.
+    key: &'static str,
     more_is_worse: bool,
     whole: fn(&TargetResult) -> Option<f64>,
     each: fn(&Repetition) -> Option<f64>,
@@ -51,6 +56,7 @@ struct Figure {
 const FIGURES: [Figure; 6] = [
     Figure {
         name: "records/s",
+        key: "throughput_records_per_s",
         more_is_worse: false,
         whole: |it| Some(it.throughput_records_per_s),
         each: |it| Some(it.throughput_records_per_s),
@@ -58,6 +64,7 @@ const FIGURES: [Figure; 6] = [
     },
     Figure {
         name: "ack p50",
+        key: "ack_p50_us",
         more_is_worse: true,
         whole: |it| it.ack_latency_us.p50,
         each: |it| it.ack_p50_us,
@@ -65,6 +72,7 @@ const FIGURES: [Figure; 6] = [
     },
     Figure {
         name: "ack p99",
+        key: "ack_p99_us",
         more_is_worse: true,
         whole: |it| it.ack_latency_us.p99,
         each: |it| it.ack_p99_us,
@@ -72,6 +80,7 @@ const FIGURES: [Figure; 6] = [
     },
     Figure {
         name: "ack p99.9",
+        key: "ack_p99_9_us",
         more_is_worse: true,
         whole: |it| it.ack_latency_us.p99_9,
         each: |it| it.ack_p99_9_us,
@@ -79,6 +88,7 @@ const FIGURES: [Figure; 6] = [
     },
     Figure {
         name: "end to end p99",
+        key: "end_to_end_p99_us",
         more_is_worse: true,
         whole: |it| it.end_to_end_latency_us.as_ref()?.p99,
         each: |it| it.end_to_end_p99_us,
@@ -86,12 +96,19 @@ const FIGURES: [Figure; 6] = [
     },
     Figure {
         name: "broker CPU per record",
+        key: "broker_cpu_us_per_record",
         more_is_worse: true,
         whole: |it| it.broker_cpu_us_per_record,
         each: |it| it.broker_cpu_us_per_record,
         format: units::duration,
     },
 ];
+
+/// Each figure of which `target` has enough repetitions, by its name in `result.json`.
+pub(crate) fn estimates(target: &TargetResult, seed: u64) -> BTreeMap<String, Estimate> {
+    let estimate = |it: &Figure| bootstrap::median(&it.repetitions(target), seed);
+    FIGURES.iter().filter_map(|it| Some((it.key.to_owned(), estimate(it)?))).collect()
+}
 
 /// All figures that both targets have.
 pub(super) fn changes(

@@ -8,6 +8,7 @@ mod figure;
 mod interval;
 mod table;
 
+pub(crate) use figure::estimates;
 pub use figure::{Change, Verdict};
 
 use crate::{
@@ -39,6 +40,9 @@ impl Comparison {
         if earlier.scenario != later.scenario {
             let (one, other) = (&earlier.scenario, &later.scenario);
             return Err(format!("the scenarios differ: {one} and {other}"));
+        }
+        if !earlier.knees.is_empty() || !later.knees.is_empty() {
+            return Err("searches try other rates each time; compare runs at one".to_owned());
         }
         let pairs = pairs(earlier, later)?;
         let mut notes = other_settings(earlier, later);

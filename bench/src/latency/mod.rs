@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 pub use log::{Interval, write_log};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::result::{CurvePoint, Latency};
 
@@ -17,7 +18,7 @@ use crate::result::{CurvePoint, Latency};
 const CAP: Duration = Duration::from_secs(600);
 
 /// Records that must lie beyond a percentile for it to be more than the word of a few.
-const BEYOND_MIN: u64 = 10;
+pub(crate) const BEYOND_MIN: u64 = 10;
 
 /// Points of a curve for each halving of what lies beyond.
 const POINTS_PER_HALVING: i32 = 8;
@@ -163,6 +164,25 @@ impl Distribution {
     }
 }
 
+/// Its digits, and each value in it with how often: without loss, from a worker to its runner.
+impl Serialize for Distribution {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        let steps = self.histogram.iter_recorded();
+        let counts: Vec<_> =
+            steps.map(|it| (it.value_iterated_to(), it.count_at_value())).collect();
+        (self.histogram.sigfig(), counts).serialize(out)
+    }
+}
+
+impl<'d> Deserialize<'d> for Distribution {
+    fn deserialize<D: Deserializer<'d>>(from: D) -> Result<Self, D::Error> {
+        let (digits, counts): (u8, Vec<(u64, u64)>) = Deserialize::deserialize(from)?;
+        let mut all = Self::with_digits(digits.min(3));
+        counts.into_iter().for_each(|(ns, count)| all.histogram.saturating_record_n(ns, count));
+        Ok(all)
+    }
+}
+
 impl Default for Distribution {
     fn default() -> Self {
         Self::new()
@@ -175,7 +195,9 @@ pub fn microseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1e6
 }
 
-fn nanoseconds(latency: Duration) -> u64 {
+/// A time in nanoseconds, 584 years at most.
+#[must_use]
+pub fn nanoseconds(latency: Duration) -> u64 {
     u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX)
 }
 

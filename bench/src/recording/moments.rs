@@ -3,17 +3,22 @@
 //! Every [`STRIDE`]th record of each producer is kept: which ones does not depend on how long they
 //! took, so the distribution is that of all, and a run of a hundred million takes a few dozen MB.
 
-use std::time::Duration;
+use std::{num::NonZeroU64, time::Duration};
 
-use crate::{latency::Distribution, payload::Stamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    latency::{Distribution, nanoseconds},
+    payload::Stamp,
+};
 
 /// One record in so many is kept.
 const STRIDE: u64 = 16;
 
-/// Instants since the start of the load, by producer and place in its order.
-#[derive(Clone, Debug, Default)]
+/// Times in nanoseconds, 1 at least, by producer and place in its order.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Moments {
-    producers: Vec<Vec<Option<Duration>>>,
+    producers: Vec<Vec<Option<NonZeroU64>>>,
 }
 
 impl Moments {
@@ -31,7 +36,7 @@ impl Moments {
         if place >= instants.len() {
             instants.resize(place + 1, None);
         }
-        instants[place] = Some(now);
+        instants[place] = NonZeroU64::new(nanoseconds(now).max(1));
     }
 
     /// Adds those of other records.
@@ -47,15 +52,19 @@ impl Moments {
     /// Adds to `times` how long each record took from here to `later`, from the sequence `first` of
     /// each producer on. One that was there before counts as 0.
     pub fn distances(&self, later: &Self, first: &[u64], times: &mut Distribution) {
-        for (producer, (from, to)) in self.producers.iter().zip(&later.producers).enumerate() {
+        self.pairs(later, first).for_each(|(from, to)| times.record(to.saturating_sub(from)));
+    }
+
+    /// The times here and in `other` of each record that has both, from `first` on likewise.
+    pub fn pairs(&self, other: &Self, first: &[u64]) -> impl Iterator<Item = (Duration, Duration)> {
+        let time = |ns: &Option<NonZeroU64>| ns.map(|ns| Duration::from_nanos(ns.get()));
+        let producers = self.producers.iter().zip(&other.producers).enumerate();
+        producers.flat_map(move |(producer, (mine, theirs))| {
             let first = first.get(producer).copied().unwrap_or(0).div_ceil(STRIDE);
-            let skipped = usize::try_from(first).unwrap_or(usize::MAX);
-            for (from, to) in from.iter().zip(to).skip(skipped) {
-                if let (Some(from), Some(to)) = (from, to) {
-                    times.record(to.saturating_sub(*from));
-                }
-            }
-        }
+            let counted =
+                mine.iter().zip(theirs).skip(usize::try_from(first).unwrap_or(usize::MAX));
+            counted.filter_map(move |(mine, theirs)| time(mine).zip(time(theirs)))
+        })
     }
 }
 

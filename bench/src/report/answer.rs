@@ -17,7 +17,9 @@ pub fn heading(runs: &[&RunResult], entrants: &[Entrant<'_>]) -> Element {
         .child(element("p").with("class", "kicker").text("Latency report"))
         .child(element("h1").text(&first.scenario))
         .children(loads.iter().map(|load| element("p").with("class", "load").text(load)));
-    let whole = runs.iter().filter(|run| !run.valid && run.targets.iter().all(|it| it.valid));
+    let whole = runs
+        .iter()
+        .filter(|run| !run.valid && run.targets.iter().all(|it| it.valid || it.point.is_some()));
     let invalid = |run: &&RunResult| {
         let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
         warning("This run is invalid:", reason)

@@ -3,7 +3,7 @@
 use crate::result::{RunResult, TargetResult};
 
 /// Classes of the style sheet that carry the colours, which stay apart for colour-blind eyes.
-const TINTS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
+pub const TINTS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
 
 /// One target of one run.
 #[derive(Clone, Debug)]

@@ -28,13 +28,14 @@ const THROUGHPUT: [Figure; 3] = [
     ("records per batch", |it| units::or_missing(it.records_per_batch, units::number)),
 ];
 
-const DELIVERY: [Figure; 6] = [
+const DELIVERY: [Figure; 7] = [
     ("sent", |it| units::whole(it.delivery.sent as f64)),
     ("acknowledged", |it| units::whole(it.delivery.acknowledged as f64)),
     ("lost", |it| units::whole(it.delivery.lost as f64)),
     ("duplicated", |it| units::whole(it.delivery.duplicated as f64)),
     ("reordered", |it| units::whole(it.delivery.reordered as f64)),
     ("failed", |it| units::whole(it.delivery.failed as f64)),
+    ("delivered", |it| units::bytes(it.delivery.delivered_bytes as f64)),
 ];
 
 const COST: [Figure; 3] = [
@@ -44,6 +45,26 @@ const COST: [Figure; 3] = [
         units::or_missing(it.broker_resident_bytes.map(|it| it as f64), units::bytes)
     }),
 ];
+
+const ESTIMATES: [Figure; 5] = [
+    ("records/s", |it| estimate(it, "throughput_records_per_s", units::short)),
+    ("p50", |it| estimate(it, "ack_p50_us", units::duration)),
+    ("p99", |it| estimate(it, "ack_p99_us", units::duration)),
+    ("p99.9", |it| estimate(it, "ack_p99_9_us", units::duration)),
+    ("broker CPU per record", |it| estimate(it, "broker_cpu_us_per_record", units::duration)),
+];
+
+fn estimate(target: &TargetResult, key: &str, format: fn(f64) -> String) -> String {
+    let Some(it) = target.estimates.get(key) else { return units::MISSING.to_owned() };
+    format!("{} ({} to {})", format(it.median), format(it.low), format(it.high))
+}
+
+/// Medians of repetitions with their intervals, where there were enough of them.
+pub fn estimates(entrants: &[Entrant<'_>]) -> Option<Element> {
+    let table = group("Median (bootstrap interval, 95 %)", &ESTIMATES, entrants);
+    let are_known = entrants.iter().any(|it| !it.target.estimates.is_empty());
+    are_known.then(|| element("div").with("class", "scroll estimates").child(table))
+}
 
 /// A table for each kind of figure; they stand in two columns as long as the targets fit in half a
 /// page.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     entrant::Entrant,
     markup::{Element, element},
+    summary,
 };
 use crate::result::RunResult;
 
@@ -14,8 +15,11 @@ pub fn of(run: &RunResult, number: Option<usize>, entrants: &[Entrant<'_>]) -> E
     let seed = manifest.seed.to_string();
     let mut facts = vec![("started", manifest.started_at.as_str()), ("seed", &seed)];
     facts.extend(manifest.host.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let clocks = summary::clocks(run).collect();
+    facts.extend(pairs(&clocks));
     let command: Vec<_> = manifest.command.iter().map(|word| quoted(word)).collect();
     let own = entrants.iter().filter(|it| std::ptr::eq(it.run, run));
+    let client = own.clone().map(|it| &it.target.client).find(|it| !it.is_empty());
     let settings = own.filter(|it| !it.target.broker.is_empty()).map(|it| {
         let title = format!("{}: version and settings", it.name);
         folded(&title, list(pairs(&it.target.broker)))
@@ -30,6 +34,7 @@ pub fn of(run: &RunResult, number: Option<usize>, entrants: &[Entrant<'_>]) -> E
             "The scenario in full",
             element("pre").child(element("code").text(manifest.scenario_toml.trim())),
         ))
+        .children(client.map(|it| folded("The client and its settings", list(pairs(it)))))
         .children(settings)
 }
 

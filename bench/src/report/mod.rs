@@ -15,6 +15,7 @@ mod manifest;
 mod markup;
 mod page;
 mod percentiles;
+mod points;
 mod repetitions;
 mod stages;
 mod summary;

@@ -6,9 +6,11 @@ use super::{
     entrant::Entrant,
     figures, heat, manifest,
     markup::{Element, element},
-    percentiles, repetitions, stages, timeline, units,
+    percentiles,
+    points::{self, Series},
+    repetitions, stages, summary, timeline, units,
 };
-use crate::result::{Latency, RunResult, TargetResult};
+use crate::result::{KNEE_RULE, Latency, RunResult, TargetResult};
 
 const STYLE: &str = include_str!("style.css");
 
@@ -44,6 +46,9 @@ pub fn html(runs: &[RunResult]) -> String {
 }
 
 fn scenario(runs: &[&RunResult]) -> Element {
+    if runs.iter().flat_map(|run| &run.targets).any(|it| it.point.is_some()) {
+        return sweep(runs);
+    }
     let entrants = Entrant::all(runs);
     element("main")
         .child(answer::heading(runs, &entrants))
@@ -56,6 +61,23 @@ fn scenario(runs: &[&RunResult]) -> Element {
         .child(section("All figures", FIGURES_NOTE).child(figures::tables(&entrants)))
         .child(measured(runs, &entrants))
 }
+
+fn sweep(runs: &[&RunResult]) -> Element {
+    let series = Series::all(runs);
+    let entrants: Vec<_> = series.iter().map(|it| it.entrant.clone()).collect();
+    let knees = runs.iter().flat_map(|run| summary::knees(run));
+    let is_search = runs.iter().any(|run| run.manifest.goal.is_some());
+    element("main")
+        .child(answer::heading(runs, &[]))
+        .children(knees.map(|it| element("p").with("class", "claim").text(it)))
+        .children(is_search.then(|| element("p").with("class", "load").text(KNEE_RULE)))
+        .child(section("Throughput against latency", PARETO_NOTE).child(points::pareto(&series)))
+        .child(section("All points", FIGURES_NOTE).children(series.iter().map(points::table)))
+        .child(measured(runs, &entrants))
+}
+
+const PARETO_NOTE: &str = "Lower and further right is better. Large, and bold in the tables: the \
+                           points that no other of the same broker beats in both.";
 
 const FIGURES_NOTE: &str = "A dash stands for what was not measured, and for a percentile beyond \
                             which fewer than ten records lie.";
@@ -131,8 +153,11 @@ fn noise(entrants: &[Entrant<'_>]) -> Option<Element> {
     let note = "p99 of each repetition. A difference between two brokers that is no larger than \
                 that of one from itself says nothing. On the right: the largest over the smallest.";
     let plot = || figure(None, |size| repetitions::dots(entrants, size));
-    repetitions::are_told(entrants)
-        .then(|| section("How far each is from itself", note).child(plot()))
+    repetitions::are_told(entrants).then(|| {
+        section("How far each is from itself", note)
+            .child(plot())
+            .children(figures::estimates(entrants))
+    })
 }
 
 fn measured(runs: &[&RunResult], entrants: &[Entrant<'_>]) -> Element {

@@ -1,17 +1,58 @@
 //! A run in one line, for a terminal or a log.
 
 use super::{entrant::Entrant, units};
-use crate::result::RunResult;
+use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, RunResult};
 
-/// The line, without its end.
+/// The line, without its end; a sweep has one for each point, and each worker one for its clock.
 pub fn summary(run: &RunResult) -> String {
+    let mut lines = knees(run);
+    if !lines.is_empty() {
+        lines.push(KNEE_RULE.to_owned());
+    } else if run.targets.iter().any(|it| it.point.is_some()) {
+        lines.extend(Entrant::all(&[run]).iter().map(target));
+    } else {
+        lines.push(line(run));
+    }
+    lines.extend(clocks(run).map(|(name, value)| format!("{name}: {value}")));
+    // It may end up in files that know no other spaces than plain ones.
+    lines.iter().map(|it| it.replace(['\u{a0}', '\n'], " ")).collect::<Vec<_>>().join("\n")
+}
+
+/// What a search found, a sentence for each target.
+pub fn knees(run: &RunResult) -> Vec<String> {
+    let Some(goal) = run.manifest.goal else { return Vec::new() };
+    let sentence = |knee: &Knee| {
+        let rate = knee.records_per_s.map(|rate| format!("up to {} records/s", units::whole(rate)));
+        let spread =
+            knee.spread_percent.map(|it| format!(" ({} searches, {it:.0} % apart)", goal.searches));
+        format!(
+            "{} keeps p{} under {} {}{}. Where it failed: {}.",
+            knee.name,
+            goal.percentile,
+            units::duration(goal.max_latency_ms * 1e3),
+            rate.as_deref().unwrap_or("at no rate that has enough records for it"),
+            spread.unwrap_or_default(),
+            knee.limit,
+        )
+    };
+    run.knees.iter().map(sentence).collect()
+}
+
+/// Each worker's clock, and how it stood.
+pub fn clocks(run: &RunResult) -> impl Iterator<Item = (String, String)> {
+    run.manifest.clocks.iter().map(|clock| {
+        let [offset, error] = [clock.offset_us, clock.error_us].map(units::duration);
+        (format!("clock of {}", clock.worker), format!("offset {offset}, error at most {error}"))
+    })
+}
+
+fn line(run: &RunResult) -> String {
     let entrants = Entrant::all(&[run]);
     let targets: Vec<String> = entrants.iter().map(target).collect();
     let whole = !run.valid && run.targets.iter().all(|it| it.valid);
     let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
     let verdict = if whole { format!("INVALID, {reason}: ") } else { String::new() };
-    // It may end up in files that know no other spaces than plain ones.
-    format!("{}: {verdict}{}", run.scenario, targets.join("; ")).replace(['\u{a0}', '\n'], " ")
+    format!("{}: {verdict}{}", run.scenario, targets.join("; "))
 }
 
 fn target(entrant: &Entrant<'_>) -> String {
@@ -30,6 +71,9 @@ fn target(entrant: &Entrant<'_>) -> String {
     }
     if let Some(us) = target.broker_cpu_us_per_record {
         text += &format!(", {} CPU per record", units::duration(us));
+    }
+    if target.note.contains(DRIVER_BOUND) {
+        text += &format!(" (limited by {DRIVER_BOUND})");
     }
     if !target.valid {
         text += &format!(" (INVALID: {})", entrant.invalid().unwrap_or_default());

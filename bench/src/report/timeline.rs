@@ -1,6 +1,8 @@
 //! Second by second: what came through, and what it cost the host. Small drawings of one size, so
 //! that the same moment stands in the same place in all of them.
 
+use std::collections::BTreeSet;
+
 use super::{
     axis::Axis,
     chart::{Frame, Size, half, key, trace},
@@ -15,73 +17,92 @@ use crate::result::Second;
 const POINTS: usize = 320;
 
 /// One figure of each second.
-struct Panel {
-    title: &'static str,
+struct Panel<'p> {
+    title: &'p str,
     note: &'static str,
-    value: fn(&Second) -> Option<f64>,
+    value: &'p dyn Fn(&Second) -> Option<f64>,
     format: fn(f64) -> String,
 }
 
-const PANELS: [Panel; 8] = [
+const PANELS: [Panel<'static>; 10] = [
     Panel {
         title: "Throughput",
         note: "records acknowledged per second",
-        value: |it| Some(it.acknowledged_records as f64),
+        value: &|it| Some(it.acknowledged_records as f64),
         format: units::short,
     },
     Panel {
         title: "Broker CPU",
         note: "cores in use",
-        value: |it| it.broker_cpu_cores,
+        value: &|it| it.broker_cpu_cores,
         format: units::number,
     },
     Panel {
         title: "Broker memory",
         note: "resident",
-        value: |it| it.broker_resident_bytes.map(|it| it as f64),
+        value: &|it| it.broker_resident_bytes.map(|it| it as f64),
         format: units::bytes,
     },
     Panel {
         title: "Broker context switches",
         note: "per second",
-        value: |it| it.broker_context_switches.map(|it| it as f64),
+        value: &|it| it.broker_context_switches.map(|it| it as f64),
         format: units::short,
     },
     Panel {
         title: "Disk writes",
         note: "of the whole host, per second",
-        value: |it| it.disk_written_bytes.map(|it| it as f64),
+        value: &|it| it.disk_written_bytes.map(|it| it as f64),
         format: units::bytes,
     },
     Panel {
         title: "Disk flushes",
         note: "of the whole host, per second",
-        value: |it| it.disk_flushes.map(|it| it as f64),
+        value: &|it| it.disk_flushes.map(|it| it as f64),
         format: units::short,
     },
     Panel {
         title: "Load generator CPU",
         note: "cores in use; one that has none left measures itself",
-        value: |it| it.client_cpu_cores,
+        value: &|it| it.client_cpu_cores,
+        format: units::number,
+    },
+    Panel {
+        title: "Network",
+        note: "sent by the whole host, per second",
+        value: &|it| it.network_sent_bytes.map(|it| it as f64),
+        format: units::bytes,
+    },
+    Panel {
+        title: "Busiest core",
+        note: "percent of its time",
+        value: &|it| it.core_loads.iter().map(|load| load * 100.0).reduce(f64::max),
         format: units::number,
     },
     Panel {
         title: "Steal",
         note: "cores that the host of this virtual machine took away",
-        value: |it| it.steal_cores,
+        value: &|it| it.steal_cores,
         format: units::number,
     },
 ];
 
 /// The drawings of all figures that at least one target has.
 pub fn panels(entrants: &[Entrant<'_>]) -> Vec<Element> {
-    let has = |panel: &&Panel| {
+    let has = |panel: &&Panel<'_>| {
         entrants.iter().any(|it| it.target.seconds.iter().any(|it| (panel.value)(it).is_some()))
     };
-    PANELS.iter().filter(has).map(|panel| draw(panel, entrants)).collect()
+    let seconds = entrants.iter().flat_map(|it| &it.target.seconds);
+    let metrics: BTreeSet<&String> = seconds.flat_map(|it| it.metrics.keys()).collect();
+    let scraped = metrics.into_iter().map(|title| {
+        let value = &|it: &Second| it.metrics.get(title).copied();
+        let format = |it| if it < 100.0 { units::number(it) } else { units::short(it) };
+        draw(&Panel { title, note: "as scraped", value, format }, entrants)
+    });
+    PANELS.iter().filter(has).map(|panel| draw(panel, entrants)).chain(scraped).collect()
 }
 
-fn draw(panel: &Panel, entrants: &[Entrant<'_>]) -> Element {
+fn draw(panel: &Panel<'_>, entrants: &[Entrant<'_>]) -> Element {
     let width = Size::Narrow.width();
     let frame = Frame { width, height: 170.0, left: 58.0, right: 14.0, top: 8.0, bottom: 30.0 };
     let values = || entrants.iter().flat_map(|it| &it.target.seconds).filter_map(panel.value);
@@ -104,7 +125,7 @@ fn draw(panel: &Panel, entrants: &[Entrant<'_>]) -> Element {
 }
 
 /// The mean after the warm-up.
-fn mean(entrant: &Entrant<'_>, panel: &Panel) -> Option<String> {
+fn mean(entrant: &Entrant<'_>, panel: &Panel<'_>) -> Option<String> {
     let counted = entrant.target.seconds.iter().filter(|it| !it.warm_up);
     mean_of(counted.filter_map(panel.value)).map(|it| format!("mean {}", (panel.format)(it)))
 }
@@ -115,7 +136,7 @@ fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
 }
 
 /// The middle of each second with its value; of a long run, means of several seconds.
-fn points(seconds: &[Second], value: fn(&Second) -> Option<f64>) -> Vec<(f64, Option<f64>)> {
+fn points(seconds: &[Second], value: &dyn Fn(&Second) -> Option<f64>) -> Vec<(f64, Option<f64>)> {
     let merged = seconds.len().div_ceil(POINTS).max(1);
     let point = |(at, run): (usize, &[Second])| {
         let middle = (at * merged) as f64 + run.len() as f64 / 2.0;
@@ -132,7 +153,7 @@ mod tests {
     fn a_figure_that_nobody_has_gets_no_drawing_and_a_gap_stays_one() {
         let second = |cores| Second { broker_cpu_cores: cores, ..Second::default() };
         let seconds = [second(Some(1.0)), second(None), second(Some(3.0))];
-        let points = points(&seconds, |it| it.broker_cpu_cores);
+        let points = points(&seconds, &|it| it.broker_cpu_cores);
         assert_eq!(points, [(0.5, Some(1.0)), (1.5, None), (2.5, Some(3.0))]);
     }
 
@@ -140,7 +161,7 @@ mod tests {
     fn an_hour_is_drawn_as_means() {
         let second = |at: u32| Second { acknowledged_records: u64::from(at), ..Second::default() };
         let seconds: Vec<_> = (0..3_600).map(second).collect();
-        let points = points(&seconds, |it| Some(it.acknowledged_records as f64));
+        let points = points(&seconds, &|it| Some(it.acknowledged_records as f64));
         assert_eq!((points.len(), points[0]), (300, (6.0, Some(5.5))));
     }
 }

@@ -5,6 +5,7 @@
 //! same to programs. A figure that was not or cannot be measured is `None` and `null`, never 0.
 
 mod latency;
+mod plan;
 mod read;
 #[cfg(test)]
 mod schema;
@@ -15,10 +16,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use latency::{CurvePoint, Latency, Stages};
+pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, WorkerClock};
 pub use series::{HeatMap, Second};
 
 /// Version of this structure; a reader refuses a newer one.
 pub const VERSION: u32 = 1;
+
+/// What a note says where the figures are those of the load generator.
+pub const DRIVER_BOUND: &str = "the driver, not the broker";
 
 /// Everything about one `millrace bench run`: `result.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -33,8 +38,12 @@ pub struct RunResult {
     pub scenario: String,
     /// On what, with what and how it was measured.
     pub manifest: Manifest,
-    /// One for each broker or cluster, in the order of the command line.
+    /// One for each broker or cluster, in the order of the command line; of a sweep or a search,
+    /// one for each of them at each point.
     pub targets: Vec<TargetResult>,
+    /// What a search found, for each broker or cluster.
+    #[serde(default)]
+    pub knees: Vec<Knee>,
 }
 
 /// What a reader needs to judge a result, and to run it again.
@@ -54,12 +63,20 @@ pub struct Manifest {
     /// Facts about the host of the load by name: kernel, CPU, governor, mitigations, memory,
     /// limits.
     pub host: BTreeMap<String, String>,
+    /// Targets and workers as they were asked for.
+    #[serde(default)]
+    pub lineup: Lineup,
+    /// What a search was for.
+    pub goal: Option<Goal>,
+    /// The clock of each worker.
+    #[serde(default)]
+    pub clocks: Vec<WorkerClock>,
 }
 
 /// What one target did; of several repetitions all records together, but where it says otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TargetResult {
-    /// `millrace`, `kafka` or the address it was reached at.
+    /// `millrace`, `kafka` or the address it was reached at, then the settings of its point.
     pub name: String,
     /// Whether the schedule was held and nothing was lost here.
     pub valid: bool,
@@ -105,6 +122,38 @@ pub struct TargetResult {
     /// The figures of each repetition alone, in the same order.
     #[serde(default)]
     pub repetitions: Vec<Repetition>,
+    /// Those figures over five or more repetitions, by the same names.
+    #[serde(default)]
+    pub estimates: BTreeMap<String, Estimate>,
+    /// Name and version of the driver, and the settings that its producers were given.
+    #[serde(default)]
+    pub client: BTreeMap<String, String>,
+    /// Which point of a sweep or a search this is; a point has no curves and no heat map.
+    pub point: Option<Point>,
+}
+
+impl TargetResult {
+    /// The same as the point with these `settings`, if there are any. Nothing draws the curves of
+    /// hundreds of points, and the logs have them.
+    pub(crate) fn at_point(mut self, settings: &[String]) -> Self {
+        if settings.is_empty() {
+            return self;
+        }
+        let Stages { accepted_us, sealed_us, sent_us, acknowledged_us, delivered_us } =
+            &mut self.stages;
+        [accepted_us, sealed_us, sent_us, acknowledged_us, delivered_us]
+            .into_iter()
+            .flatten()
+            .chain(&mut self.end_to_end_latency_us)
+            .chain([&mut self.ack_latency_us, &mut self.service_latency_us])
+            .for_each(|latency| latency.curve.clear());
+        Self {
+            name: format!("{} {}", self.name, settings.join(" ")),
+            point: Some(Point { target: self.name, settings: settings.to_vec() }),
+            ack_heat_map: HeatMap::default(),
+            ..self
+        }
+    }
 }
 
 /// One repetition of a target's run: what tells a change from noise.
@@ -139,4 +188,8 @@ pub struct Delivery {
     pub reordered: u64,
     /// Not acknowledged, with an error.
     pub failed: u64,
+    /// Bytes of the values delivered, to all subscriptions. A record of another length or key than
+    /// it was sent with is lost.
+    #[serde(default)]
+    pub delivered_bytes: u64,
 }

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    CurvePoint, HeatMap, Latency, Manifest, Repetition, RunResult, Second, Stages, TargetResult,
+    CurvePoint, Estimate, Goal, HeatMap, Knee, Latency, Manifest, Point, Repetition, RunResult,
+    Second, Stages, TargetResult, WorkerClock,
 };
 
 const SCHEMA: &str = include_str!("../../../docs/bench-result.schema.json");
@@ -93,15 +94,20 @@ fn full() -> RunResult {
         ack_heat_map: HeatMap { rows_us: vec![1.5], columns: vec![vec![1]] },
         repetition_ack_p99_us: vec![1.5],
         repetitions: vec![repetition()],
+        estimates: [("a".to_owned(), Estimate::default())].into(),
+        point: Some(Point::default()),
         ..TargetResult::default()
     };
     let manifest = Manifest {
         command: vec!["millrace".to_owned()],
         host: [("kernel".to_owned(), "6".to_owned())].into(),
+        goal: Some(Goal::default()),
+        clocks: vec![WorkerClock::default()],
         ..Manifest::default()
     };
     let invalid_reason = Some("why".to_owned());
-    RunResult { invalid_reason, manifest, targets: vec![target], ..RunResult::default() }
+    let knees = vec![Knee { searches_records_per_s: vec![some, None], ..Knee::default() }];
+    RunResult { invalid_reason, manifest, knees, targets: vec![target], ..RunResult::default() }
 }
 
 fn second() -> Second {
@@ -117,6 +123,8 @@ fn second() -> Second {
         disk_written_bytes: Some(1),
         disk_flushes: Some(1),
         steal_cores: some,
+        core_loads: vec![0.5],
+        metrics: [("a".to_owned(), 1.5)].into(),
         ..Second::default()
     }
 }

@@ -1,9 +1,11 @@
 //! A run over time.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// One second of a run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Second {
     /// Seconds since the start of the load, the warm-up included, when it began.
     pub at_s: u32,
@@ -33,6 +35,16 @@ pub struct Second {
     pub disk_flushes: Option<u64>,
     /// CPU that the host of a virtual machine took away, in cores.
     pub steal_cores: Option<f64>,
+    /// Bytes sent by all interfaces of the host, loopback included.
+    pub network_sent_bytes: Option<u64>,
+    /// Bytes received by them.
+    pub network_received_bytes: Option<u64>,
+    /// Share of the second in which each core of the host was not idle, from 0 to 1.
+    #[serde(default)]
+    pub core_loads: Vec<f64>,
+    /// What was scraped from a Prometheus endpoint at its end, by name.
+    #[serde(default)]
+    pub metrics: BTreeMap<String, f64>,
 }
 
 /// How many records took how long in which second; columns are seconds, rows are latencies.

@@ -12,9 +12,8 @@ use super::{measurement::Measurement, summary};
 use crate::{
     latency::{Distribution, Interval, write_log},
     report,
-    result::RunResult,
+    result::{RunResult, TargetResult},
     scenario::Scenario,
-    target::Target,
 };
 
 /// What a run found.
@@ -27,15 +26,30 @@ pub struct Findings {
 
 /// One kind of latency of one target, an interval for each load.
 #[derive(Debug)]
-pub(super) struct Log {
+struct Log {
     name: String,
     started: SystemTime,
     intervals: Vec<(Duration, Duration, Distribution)>,
 }
 
 impl Findings {
-    pub(super) fn new(result: RunResult, logs: Vec<Log>) -> Self {
-        Self { result, logs }
+    pub(super) fn new(result: RunResult) -> Self {
+        Self { result, logs: Vec::new() }
+    }
+
+    /// Adds the figures of a target, and the logs of its `loads`.
+    pub(super) fn add(&mut self, target: TargetResult, scenario: &Scenario, loads: &[Measurement]) {
+        self.invalidate(&target);
+        self.logs.extend(Log::of(&target.name, scenario, loads));
+        self.result.targets.push(target);
+    }
+
+    /// Makes all invalid if `target` is; the first reason stays.
+    pub(super) fn invalidate(&mut self, target: &TargetResult) {
+        if let Some(reason) = &target.invalid_reason {
+            self.result.valid = false;
+            self.result.invalid_reason.get_or_insert_with(|| format!("{}: {reason}", target.name));
+        }
     }
 
     /// Writes `report.html`, `result.json`, `result.csv` and the logs, `TARGET-ack.hdr` and the
@@ -72,8 +86,10 @@ type Pick = fn(&Measurement) -> Option<Distribution>;
 
 impl Log {
     /// The logs of a target.
-    pub fn of(target: &Target, scenario: &Scenario, loads: &[Measurement]) -> Vec<Self> {
-        let Some(first) = loads.first() else { return Vec::new() };
+    fn of(target: &str, scenario: &Scenario, loads: &[Measurement]) -> Vec<Self> {
+        let Some((started, first)) = loads.first().and_then(|load| load.started) else {
+            return Vec::new();
+        };
         let kinds: [(&str, Pick); 3] = [
             ("ack", |load| Some(load.acks.times.ack.clone())),
             ("service", |load| Some(load.acks.times.service.clone())),
@@ -81,7 +97,7 @@ impl Log {
         ];
         let log = |(kind, latencies): (&str, fn(&Measurement) -> Option<Distribution>)| {
             let interval = |load: &Measurement| {
-                let since = load.started.duration_since(first.started).unwrap_or_default();
+                let since = load.started?.1 - first;
                 Some((
                     since + scenario.warmup(),
                     scenario.end() - scenario.warmup(),
@@ -89,8 +105,8 @@ impl Log {
                 ))
             };
             let intervals: Vec<_> = loads.iter().filter_map(interval).collect();
-            let name = format!("{}-{kind}.hdr", file_name(&target.name));
-            (!intervals.is_empty()).then_some(Self { name, started: first.started, intervals })
+            let name = format!("{}-{kind}.hdr", file_name(target));
+            (!intervals.is_empty()).then_some(Self { name, started, intervals })
         };
         kinds.into_iter().filter_map(log).collect()
     }

@@ -1,19 +1,21 @@
-//! What all threads of one run share: the load, the topic and the clock.
+//! What all threads of one load share, in whichever process: the load, the topic and the clock.
 
 use std::{
-    fs,
-    sync::Arc,
-    thread,
+    fs, thread,
     time::{Duration, Instant},
 };
 
-use crate::{arrivals::Arrivals, scenario::Pacer, scenario::Scenario, topic::Topic};
+use millrace_net::client::error::Result;
+use serde::{Deserialize, Serialize};
 
-/// Before the end of a wait, a spinning pacer is awake.
-const SPIN: Duration = Duration::from_micros(100);
+use crate::{
+    arrivals::Arrivals,
+    payload::new_run,
+    scenario::{Mode, Scenario},
+};
 
-/// One run on one target.
-#[derive(Debug)]
+/// One load on one target.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {
     /// The load.
     pub scenario: Scenario,
@@ -22,26 +24,89 @@ pub struct Job {
     /// Addresses to ask first.
     pub servers: String,
     /// Where the records go.
-    pub topic: Topic,
+    pub topic: String,
+    /// The partitions to read, each with its end before the load; none of a null sink.
+    pub starts: Vec<(i32, i64)>,
     /// Number that its records bear.
     pub run: u32,
 }
 
-/// The clock of a run; 0 is the start of the load.
+/// Which of the crews one is. Producers, and then consumers, are dealt out to them in turn.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Place {
+    /// From 0.
+    pub number: usize,
+    /// Crews in all.
+    pub count: usize,
+}
+
+impl Place {
+    fn has(self, client: usize) -> bool {
+        client.checked_rem(self.count) == Some(self.number)
+    }
+}
+
+impl Job {
+    /// With a number of its own; fails when the scenario's trace cannot be read.
+    pub fn new(
+        scenario: &Scenario,
+        servers: &str,
+        topic: &str,
+        starts: Vec<(i32, i64)>,
+    ) -> Result<Self> {
+        Ok(Self {
+            scenario: scenario.clone(),
+            arrivals: scenario.schedule()?,
+            servers: servers.to_owned(),
+            topic: topic.to_owned(),
+            starts,
+            run: new_run(),
+        })
+    }
+
+    /// How often every record is read: once, afterwards, where nobody asked for consumers.
+    pub fn subscriptions(&self) -> usize {
+        match self.scenario.consumers {
+            _ if self.starts.is_empty() => 0,
+            0 => 1,
+            _ => self.scenario.subscriptions as usize,
+        }
+    }
+
+    /// The numbers of a crew's producers.
+    pub fn producers(&self, place: Place) -> impl Iterator<Item = u32> {
+        (0..self.scenario.producers).filter(move |number| place.has(*number as usize))
+    }
+
+    /// Subscription and starts of each of a crew's consumers; there is none without a partition.
+    pub fn consumers(&self, place: Place) -> impl Iterator<Item = (usize, Vec<(i32, i64)>)> {
+        let each = (self.scenario.consumers.max(1) as usize).min(self.starts.len());
+        let starts = move |first| self.starts.iter().copied().skip(first).step_by(each).collect();
+        (0..self.subscriptions() * each)
+            .filter(move |number| place.has(self.scenario.producers as usize + number))
+            .map(move |number| (number / each, starts(number % each)))
+    }
+
+    /// When the records of a producer are due: as scheduled, or whenever it asks.
+    pub fn instants(&self, producer: u32, clock: Clock) -> Box<dyn Iterator<Item = Duration> + '_> {
+        let (nows, end) = (std::iter::repeat_with(move || clock.now()), self.scenario.end());
+        match self.scenario.mode {
+            Mode::Paced => Box::new(self.arrivals.of_producer(producer)),
+            Mode::Saturate => Box::new(nows.take_while(move |now| *now < end)),
+        }
+    }
+}
+
+/// The clock of a load; 0 is its start.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,
-    warmup: Duration,
-    pacer: Pacer,
 }
-
-/// A run and its clock.
-pub type Running = (Arc<Job>, Clock);
 
 impl Clock {
     /// Starts with the instant `start`, which may be ahead.
-    pub fn new(start: Instant, scenario: &Scenario) -> Self {
-        Self { start, warmup: scenario.warmup(), pacer: scenario.pacer }
+    pub fn new(start: Instant) -> Self {
+        Self { start }
     }
 
     /// The instant 0.
@@ -59,27 +124,9 @@ impl Clock {
         instant.saturating_duration_since(self.start)
     }
 
-    /// Whether a record that is due then counts.
-    pub fn counts(&self, due: Duration) -> bool {
-        due >= self.warmup
-    }
-
-    /// Returns once it is `due`.
-    pub fn wait_until(&self, due: Duration) {
-        let due = self.start + due;
-        let left = due.saturating_duration_since(Instant::now());
-        match self.pacer {
-            Pacer::Sleep if left.is_zero() => {}
-            Pacer::Sleep => thread::sleep(left),
-            Pacer::Spin => {
-                if left > SPIN {
-                    thread::sleep(left - SPIN);
-                }
-                while Instant::now() < due {
-                    std::hint::spin_loop();
-                }
-            }
-        }
+    /// Returns once it is `then`.
+    pub fn sleep_until(&self, then: Duration) {
+        thread::sleep((self.start + then).saturating_duration_since(Instant::now()));
     }
 }
 
@@ -90,22 +137,4 @@ pub fn wake_on_time() {
     let Ok(thread) = fs::read_link("/proc/thread-self") else { return };
     let Some(id) = thread.file_name().and_then(|id| id.to_str()) else { return };
     let _ = fs::write(format!("/proc/{id}/timerslack_ns"), "1");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nobody_is_let_go_early() {
-        for pacer in [Pacer::Sleep, Pacer::Spin] {
-            let scenario = Scenario { pacer, warmup_s: 1, ..Scenario::default() };
-            let clock = Clock::new(Instant::now() + Duration::from_millis(5), &scenario);
-            assert_eq!(clock.now(), Duration::ZERO);
-            clock.wait_until(Duration::from_millis(10));
-            assert!(clock.now() >= Duration::from_millis(10), "{pacer:?}");
-            assert!(!clock.counts(Duration::from_millis(999)));
-            assert!(clock.counts(Duration::from_secs(1)));
-        }
-    }
 }

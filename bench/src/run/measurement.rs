@@ -2,23 +2,25 @@
 
 use std::{
     collections::BTreeMap,
-    sync::Arc,
+    thread,
     time::{Duration, Instant, SystemTime},
 };
 
 use millrace_net::client::{
-    admin::{Admin, NewTopic},
-    config::ClientConfig,
-    error::Result,
+    admin::{Admin, NewTopic, OffsetSpec},
+    config::{ClientConfig, ConsumerConfig},
+    consumer::Consumer,
+    error::{ClientError, Kind, Result},
 };
 
 use super::{
-    consumers::{self, Consumers, Read},
-    job::{Clock, Job},
-    producers::{self, Handed, Producers},
+    consumers::Read,
+    crew::{Crew, Status},
+    job::{Clock, Job, Place},
+    producers::Handed,
 };
 use crate::{
-    accounting::{Sample, Sampler},
+    accounting::{Sample, process, prometheus::Metrics},
     broker,
     payload::new_run,
     recording::Acknowledgements,
@@ -27,14 +29,22 @@ use crate::{
     topic::Topic,
 };
 
-/// From the last preparation to the start of the load: threads have begun by then.
-const LEAD: Duration = Duration::from_millis(50);
+/// From the last preparation to the start of the load, for each crew that is to hear of it.
+const LEAD: Duration = Duration::from_millis(100);
+
+/// How often the end of a load is looked for, once it is near.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// How long no record may come before the rest counts as lost.
+const PATIENCE: Duration = Duration::from_secs(15);
 
 /// What was seen of one load, before any figure is made of it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Measurement {
-    /// When the load started.
-    pub started: SystemTime,
+    /// When the load started; `None` before.
+    pub started: Option<(SystemTime, Instant)>,
+    /// Name and version of the client.
+    pub client: String,
     /// What was handed over.
     pub handed: Handed,
     /// What was acknowledged.
@@ -43,44 +53,58 @@ pub struct Measurement {
     pub read: Vec<Read>,
     /// Counters of each second, and of the end of the load.
     pub samples: Vec<Sample>,
+    /// What was scraped at the end of each second.
+    pub metrics: Vec<Metrics>,
     /// The topic in use.
     pub topic: Topic,
     /// What the broker says of itself.
     pub broker: BTreeMap<String, String>,
+    /// To the broker's host and back.
+    pub round_trip: Option<Duration>,
 }
 
-/// Puts the load on `target`; `told` gets each full second as it passes.
+/// Gets each full second of a load as it passes, with the records acknowledged in it; says whether
+/// to go on.
+pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
+
+/// Has `crews` put the load on `target`.
 ///
 /// # Errors
-/// When the target cannot be reached or refuses the topic. What goes wrong later is in what
-/// returns.
+/// When the target cannot be reached or refuses the topic, or a worker fails. What else goes wrong
+/// is in what returns.
 pub fn measure(
     scenario: &Scenario,
     target: &Target,
-    told: impl Fn(Duration) + Send + 'static,
+    crews: &mut [Box<dyn Crew>],
+    told: Told<'_>,
 ) -> Result<Measurement> {
-    let run = new_run();
     let mut admin = Admin::connect(ClientConfig::new(&target.servers))?;
-    let broker = broker::facts(&mut admin)?;
-    let topic = Topic::prepare(&mut admin, &wanted(scenario, run)?)?;
-    let job = Arc::new(Job {
-        scenario: scenario.clone(),
-        arrivals: scenario.schedule()?,
-        servers: target.servers.clone(),
-        topic,
-        run,
-    });
-    let measured = load(&job, broker, target.broker_pid, told);
-    if job.topic.is_new && scenario.topic.is_empty() {
-        // It holds nothing but this load; one that stays harms no figure.
-        let _ = admin.delete_topics(&[&job.topic.name]);
+    let broker = broker::facts(&mut admin, target.broker_pid)?;
+    let round_trip = broker::round_trip(&target.servers);
+    let topic = Topic::prepare(&mut admin, &wanted(scenario)?)?;
+    let measured = starts(&topic, &target.servers)
+        .and_then(|starts| Job::new(scenario, &target.servers, &topic.name, starts))
+        .and_then(|job| load(&job, crews, Some(target), told));
+    if measured.is_err() {
+        // A client that went on would have the topic made again.
+        crews.iter_mut().for_each(|crew| drop(crew.finish()));
     }
-    measured
+    // Asked once: a broker that the same signal has ended would be waited for.
+    let is_there = || Admin::connect(ClientConfig::new(&target.servers)).is_ok();
+    // It holds nothing but this load; one that stays harms no figure.
+    if topic.is_new
+        && scenario.topic.is_empty()
+        && is_there()
+        && admin.delete_topics(&[&topic.name]).is_ok()
+    {
+        target.come_to_rest(&topic.name);
+    }
+    Ok(Measurement { topic, broker, round_trip, ..measured? })
 }
 
-fn wanted(scenario: &Scenario, run: u32) -> Result<NewTopic> {
+fn wanted(scenario: &Scenario) -> Result<NewTopic> {
     let name = match scenario.topic.as_str() {
-        "" => format!("millrace-bench-{run:08x}"),
+        "" => format!("millrace-bench-{:08x}", new_run()),
         name => name.to_owned(),
     };
     Ok(NewTopic {
@@ -91,23 +115,106 @@ fn wanted(scenario: &Scenario, run: u32) -> Result<NewTopic> {
     })
 }
 
-fn load(
-    job: &Arc<Job>,
-    broker: BTreeMap<String, String>,
-    broker_pid: Option<u32>,
-    told: impl Fn(Duration) + Send + 'static,
+/// Where each partition ends. Also of a new topic: Apache Kafka names leaders before they serve.
+fn starts(topic: &Topic, servers: &str) -> Result<Vec<(i32, i64)>> {
+    let mut consumer = Consumer::connect(ConsumerConfig::new(servers))?;
+    let start = |index: &i32| {
+        Ok((*index, consumer.offset(&topic.name, *index, OffsetSpec::Latest)?.offset))
+    };
+    topic.partitions.iter().map(start).collect()
+}
+
+/// Has `crews` do `job`, and takes account of the broker of `target`; fails as [`measure`].
+pub fn load(
+    job: &Job,
+    crews: &mut [Box<dyn Crew>],
+    target: Option<&Target>,
+    told: Told<'_>,
 ) -> Result<Measurement> {
-    let mut positioned = consumers::connect(job)?;
-    let connected = producers::connect(job)?;
-    let clock = Clock::new(Instant::now() + LEAD, &job.scenario);
-    let started = SystemTime::now() + LEAD;
-    let running = (job.clone(), clock);
-    let reads_along = consumers::reads_along(&job.scenario);
-    let along = reads_along.then(|| Consumers::start(&running, std::mem::take(&mut positioned)));
-    let sampler = Sampler::begin(clock.start(), broker_pid, told);
-    let (handed, acks) = Producers::start(&running, connected).finish();
-    let samples = sampler.finish();
-    let readers = along.unwrap_or_else(|| Consumers::start(&running, positioned));
-    let read = readers.finish(acks.ledger.count());
-    Ok(Measurement { started, handed, acks, read, samples, topic: job.topic.clone(), broker })
+    let (mut seen, count) = (Measurement::default(), crews.len());
+    for (number, crew) in crews.iter_mut().enumerate() {
+        seen.client = crew.prepare(job, Place { number, count })?.unwrap_or(seen.client);
+    }
+    let brokers = target.and_then(|it| it.broker_pid).map(process::tree).unwrap_or_default();
+    let lead: Duration = crews.iter().map(|_| LEAD).sum();
+    let clock = Clock::new(Instant::now() + lead);
+    seen.started = Some((SystemTime::now() + lead, clock.start()));
+    crews.iter_mut().try_for_each(|crew| crew.start(clock.start()))?;
+    let scraper = target.and_then(|it| it.prometheus.clone()).map(|it| it.watch(clock.start()));
+    seen.samples = watch(&job.scenario, crews, (clock, &brokers), told)?;
+    seen.metrics = scraper.map(|it| it.finish()).unwrap_or_default();
+    await_readers(crews, job.subscriptions())?;
+    seen.read.resize_with(job.subscriptions(), Read::default);
+    for crew in crews {
+        let harvest = crew.finish()?;
+        seen.handed.add(harvest.handed);
+        seen.acks.add(harvest.acks);
+        for (subscription, read) in harvest.read {
+            if let Some(all) = seen.read.get_mut(subscription) {
+                all.add(read);
+            }
+        }
+    }
+    Ok(seen)
+}
+
+/// Takes a sample at each full second, and one when the last record has come to its end.
+fn watch(
+    scenario: &Scenario,
+    crews: &mut [Box<dyn Crew>],
+    (clock, brokers): (Clock, &[u32]),
+    told: Told<'_>,
+) -> Result<Vec<Sample>> {
+    let (mut samples, mut acknowledged) = (Vec::new(), 0);
+    loop {
+        let second = Duration::from_secs(samples.len() as u64);
+        if scenario.consumers > 0 && clock.now().as_secs() >= scenario.consumer_delay_s {
+            crews.iter_mut().try_for_each(|crew| crew.read())?;
+        }
+        clock.sleep_until(second.min(scenario.end().max(clock.now()) + LOOK));
+        let (status, now) = (status(crews)?, clock.now());
+        let is_over = !status.is_producing && now >= scenario.end();
+        if now >= second || is_over {
+            samples.push(Sample::take(now, brokers, status.usage));
+        }
+        if is_over {
+            return Ok(samples);
+        }
+        if now >= second {
+            if !told(second, status.acknowledged.saturating_sub(acknowledged)) {
+                return Err(ClientError::new(Kind::Closed, "interrupted"));
+            }
+            acknowledged = status.acknowledged;
+        }
+    }
+}
+
+/// Waits until each subscription has got all that was acknowledged, or they get no more.
+fn await_readers(crews: &mut [Box<dyn Crew>], subscriptions: usize) -> Result<()> {
+    crews.iter_mut().try_for_each(|crew| crew.read())?;
+    let (mut last, mut since) = (0, Instant::now());
+    while since.elapsed() < PATIENCE {
+        let Status { acknowledged, delivered, is_reading, .. } = status(crews)?;
+        if delivered >= acknowledged * subscriptions as u64 || !is_reading {
+            break;
+        }
+        if delivered > last {
+            (last, since) = (delivered, Instant::now());
+        }
+        thread::sleep(LOOK);
+    }
+    Ok(())
+}
+
+fn status(crews: &mut [Box<dyn Crew>]) -> Result<Status> {
+    crews.iter_mut().try_fold(Status::default(), |all, crew| {
+        let one = crew.status()?;
+        Ok(Status {
+            is_producing: all.is_producing || one.is_producing,
+            is_reading: all.is_reading || one.is_reading,
+            acknowledged: all.acknowledged + one.acknowledged,
+            delivered: all.delivered + one.delivered,
+            usage: all.usage + one.usage,
+        })
+    })
 }

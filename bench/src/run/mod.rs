@@ -6,102 +6,200 @@
 //! the result.
 
 mod consumers;
+mod crew;
+mod dial;
+mod driver;
 mod files;
 mod job;
+mod knee;
 mod measurement;
+mod note;
 mod producers;
+pub mod self_test;
 mod summary;
 mod verdict;
+mod worker;
 
 use std::{
-    sync::Arc,
+    fmt,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use crew::{Crew, Local};
 pub use files::Findings;
-use files::Log;
+pub use knee::check_knee;
 use measurement::Measurement;
 use millrace_net::client::error::Result;
+use worker::Remote;
+pub use worker::serve;
 
 use crate::{
     accounting::host,
     calendar,
-    result::{Manifest, RunResult, VERSION},
-    scenario::Scenario,
+    report::units,
+    result::{Lineup, Manifest, RunResult, VERSION},
+    scenario::{Driver, Scenario},
     target::Target,
 };
 
-/// How far a run is.
+/// Length of a load that preheats, in seconds, and how many of them Java's client gets.
+const PREHEAT_S: u64 = 5;
+const JAVA_PREHEATS: usize = 3;
+
+/// Letters of the bar that shows how far a load is.
+const BAR: u32 = 12;
+
+/// How far a run is; displayed, one line for a terminal.
 #[derive(Clone, Debug)]
-pub struct Progress {
-    /// The target under load.
-    pub target: String,
-    /// Number of this load, from 1.
-    pub load: usize,
-    /// Loads in all.
-    pub loads: usize,
-    /// Since the start of this load.
-    pub at: Duration,
-    /// Length of a load, the warm-up included.
-    pub end: Duration,
+pub struct Progress<'t> {
+    target: &'t str,
+    /// Since the start of this load, and its length.
+    at: Duration,
+    end: Duration,
+    /// Length of the loads behind it, which a search cannot know.
+    later: Option<Duration>,
+    records_per_s: u64,
 }
 
-/// Who is told of progress, once a second, on a thread of the run.
-pub type Audience = Arc<dyn Fn(&Progress) + Send + Sync>;
-
-/// Runs `scenario` on each of `targets`; `command` is the command line, for the manifest.
-///
-/// # Errors
-/// When the scenario contradicts itself, or a target cannot be reached or refuses the topic.
-pub fn run(
-    scenario: &Scenario,
-    targets: &[Target],
-    command: Vec<String>,
-    audience: &Audience,
-) -> Result<Findings> {
-    scenario.validate()?;
-    let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let order = order(targets.len(), scenario.repetitions);
-    let mut loads: Vec<Vec<Measurement>> = targets.iter().map(|_| Vec::new()).collect();
-    for (number, &at) in (1..).zip(&order) {
-        let told = teller(audience, scenario, &targets[at], (number, order.len()));
-        loads[at].push(measurement::measure(scenario, &targets[at], told)?);
+impl fmt::Display for Progress<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let letter = |step| if self.end * step <= self.at * BAR { '#' } else { '.' };
+        let bar: String = (1..=BAR).map(letter).collect();
+        let left_s = (self.end.saturating_sub(self.at) + self.later.unwrap_or_default()).as_secs();
+        let rate = units::whole(self.records_per_s as f64);
+        write!(out, "{:.18} [{bar}] {rate} records/s, ", self.target)?;
+        let of = if self.later.is_some() { "" } else { " of this load" };
+        write!(out, "{}:{:02} left{of}", left_s / 60, left_s % 60)
     }
-    let results: Vec<_> = targets
-        .iter()
-        .zip(&loads)
-        .map(|(target, loads)| summary::target(&target.name, scenario, loads))
-        .collect();
-    let invalid = results.iter().find_map(|it| Some((&it.name, it.invalid_reason.as_ref()?)));
-    let invalid_reason = invalid.map(|(name, reason)| format!("{name}: {reason}"));
-    let logs =
-        targets.iter().zip(&loads).flat_map(|(target, loads)| Log::of(target, scenario, loads));
-    let result = RunResult {
-        version: VERSION,
-        valid: invalid_reason.is_none(),
-        invalid_reason,
-        scenario: scenario.name.clone(),
-        manifest: Manifest {
+}
+
+/// Who is told of progress, once a second, and says whether to go on.
+pub type Audience<'a> = &'a dyn Fn(&Progress<'_>) -> bool;
+
+/// Puts loads on targets, from this process or by workers.
+pub struct Runner<'r> {
+    lineup: &'r Lineup,
+    targets: &'r [Target],
+    crews: Vec<Box<dyn Crew>>,
+    audience: Audience<'r>,
+    /// Length of the loads that have not begun, where it is known.
+    planned: Option<Duration>,
+}
+
+impl<'r> Runner<'r> {
+    /// One for the `targets` of `lineup`, whose workers know `secret`.
+    ///
+    /// # Errors
+    /// When a worker is not there, or refuses.
+    pub fn new(
+        lineup: &'r Lineup,
+        secret: &str,
+        targets: &'r [Target],
+        audience: Audience<'r>,
+    ) -> Result<Self> {
+        let mut crews: Vec<Box<dyn Crew>> = Vec::new();
+        for address in &lineup.workers {
+            crews.push(Box::new(Remote::connect(address, secret)?));
+        }
+        if crews.is_empty() {
+            crews.push(Box::new(Local::default()));
+        }
+        Ok(Self { lineup, targets, crews, audience, planned: None })
+    }
+
+    /// Runs each point of `scenario` on each target.
+    ///
+    /// # Errors
+    /// When the scenario contradicts itself, a target cannot be reached or refuses the topic, a
+    /// driver or a worker fails, or the audience wants no more. Behind the first point of a sweep
+    /// that makes the result invalid instead, so that what was measured is kept.
+    pub fn run(&mut self, scenario: &Scenario) -> Result<Findings> {
+        let points = scenario.points()?;
+        let each: Duration = points.iter().map(|(_, it)| it.end() * it.repetitions).sum();
+        let mut found = self.begin(scenario, Some(self.targets.iter().map(|_| each).sum()))?;
+        for (number, (settings, point)) in points.iter().enumerate() {
+            // Not in turn: that would go in step with a field that varies.
+            match self.repeat(point, number.count_ones() as usize) {
+                Ok(loads) => self.targets.iter().zip(&loads).for_each(|(target, loads)| {
+                    let result = summary::target(&target.name, point, loads);
+                    found.add(result.at_point(settings), point, loads);
+                }),
+                Err(error) if number == 0 => return Err(error),
+                Err(error) => {
+                    found.result.valid = false;
+                    found.result.invalid_reason =
+                        Some(format!("it ended at {}: {error}", settings.join(" ")));
+                    break;
+                }
+            }
+        }
+        Ok(self.end(found))
+    }
+
+    /// The loads of each target; the one at `first`, counted in a circle, begins.
+    fn repeat(&mut self, scenario: &Scenario, first: usize) -> Result<Vec<Vec<Measurement>>> {
+        let mut loads: Vec<Vec<Measurement>> = self.targets.iter().map(|_| Vec::new()).collect();
+        for turn in order(loads.len(), scenario.repetitions) {
+            let at = (first + turn) % loads.len();
+            loads[at].push(self.measure(scenario, at)?);
+        }
+        Ok(loads)
+    }
+
+    /// Loads that count for nothing: short ones, so that no disk fills, and of all points in turn,
+    /// so that a JVM has seen each kind.
+    fn preheat(&mut self, points: &[(Vec<String>, Scenario)]) -> Result<()> {
+        let short = |(_, point): &(_, Scenario)| Scenario {
+            warmup_s: 0,
+            duration_s: PREHEAT_S,
+            consumer_delay_s: 0,
+            ..point.clone()
+        };
+        let java = points.iter().filter(|(_, point)| point.driver == Driver::Java).cycle();
+        let java = java.take(if self.lineup.preheat_s.is_none() { JAVA_PREHEATS } else { 0 });
+        let brokers = self.targets.iter().enumerate().flat_map(|(at, target)| {
+            let turns = (0..target.preheat_s.div_ceil(PREHEAT_S)).zip(points.iter().cycle());
+            turns.map(move |(_, point)| (at, point))
+        });
+        let mut loads = java.map(|point| (0, point)).chain(brokers);
+        let length: Duration = loads.clone().map(|_| Duration::from_secs(PREHEAT_S)).sum();
+        self.planned = self.planned.map(|planned| planned + length);
+        loads.try_for_each(|(at, point)| self.measure(&short(point), at).map(drop))
+    }
+
+    /// Preheats the targets; returns a result with nothing but its manifest.
+    fn begin(&mut self, scenario: &Scenario, planned: Option<Duration>) -> Result<Findings> {
+        let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        self.planned = planned;
+        self.preheat(&scenario.points()?)?;
+        let manifest = Manifest {
             started_at: calendar::iso(began),
-            command,
+            command: std::env::args_os().map(|word| word.display().to_string()).collect(),
             load: scenario.to_string(),
             seed: scenario.seed,
             scenario_toml: scenario.to_toml(),
             host: host::facts(),
-        },
-        targets: results,
-    };
-    Ok(Findings::new(result, logs.collect()))
-}
+            lineup: self.lineup.clone(),
+            ..Manifest::default()
+        };
+        let (scenario, rest) = (scenario.name.clone(), RunResult::default());
+        Ok(Findings::new(RunResult { version: VERSION, valid: true, scenario, manifest, ..rest }))
+    }
 
-fn teller(
-    audience: &Audience,
-    scenario: &Scenario,
-    target: &Target,
-    (load, loads): (usize, usize),
-) -> impl Fn(Duration) + Send + 'static {
-    let (audience, target, end) = (audience.clone(), target.name.clone(), scenario.end());
-    move |at| audience(&Progress { target: target.clone(), load, loads, at, end })
+    fn measure(&mut self, scenario: &Scenario, at: usize) -> Result<Measurement> {
+        let (target, end) = (&self.targets[at], scenario.end());
+        self.planned = self.planned.map(|planned| planned.saturating_sub(end));
+        let later = self.planned;
+        let mut told = |at, records_per_s| {
+            (self.audience)(&Progress { target: &target.name, at, end, later, records_per_s })
+        };
+        measurement::measure(scenario, target, &mut self.crews, &mut told)
+    }
+
+    fn end(&self, mut found: Findings) -> Findings {
+        found.result.manifest.clocks = self.crews.iter().filter_map(|crew| crew.clock()).collect();
+        found
+    }
 }
 
 /// Which target is under load when: each round begins with another, so that none always comes first

@@ -1,17 +1,20 @@
 //! From what was seen of a target to the figures that are published.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{
+    driver::producer_settings,
     measurement::Measurement,
+    note::note,
     verdict::{self, Fate},
 };
 use crate::{
     accounting::Spent,
+    compare::estimates,
     latency::{Distribution, microseconds},
     recording::Times,
     result::{Delivery, HeatMap, Latency, Repetition, Second, Stages, TargetResult},
-    scenario::Scenario,
+    scenario::{Driver, Mode, Scenario},
 };
 
 /// Bytes of a record's key, where it has one.
@@ -29,13 +32,17 @@ pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetR
         all
     });
     let records = times.ack.count();
-    let throughput = throughput(loads, scenario, records);
+    let throughput = throughput(loads, scenario);
     let record_bytes = scenario.record_size_bytes + if scenario.keys > 0 { KEY_BYTES } else { 0 };
     let batches: f64 = loads.iter().map(|load| load.acks.batches).sum();
-    let records_per_batch = (batches > 0.0).then(|| records as f64 / batches);
-    let stages = Stages { delivered_us: delivered(loads), ..times.stages() };
+    let sees_batches = scenario.driver == Driver::Native;
+    let records_per_batch = (sees_batches && batches > 0.0).then(|| records as f64 / batches);
+    let mut stages = Stages { delivered_us: delivered(loads), ..times.stages() };
+    if !sees_batches {
+        (stages.sealed_us, stages.sent_us) = (None, None);
+    }
     let resident = loads.iter().flat_map(|load| &load.samples).filter_map(|sample| sample.broker);
-    TargetResult {
+    let result = TargetResult {
         name: name.to_owned(),
         valid: invalid_reason.is_none(),
         invalid_reason,
@@ -46,11 +53,10 @@ pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetR
         ack_latency_us: times.ack.published(),
         end_to_end_latency_us: end_to_end(loads).map(|latency| latency.published()),
         service_latency_us: times.service.published(),
-        note: verdict::note(&stages, scenario, records_per_batch),
         stages,
         delivery: fates.iter().fold(Delivery::default(), |all, fate| sum(all, fate.delivery)),
-        broker_cpu_us_per_record: cpu_us(loads, scenario, records, |spent| spent.broker_cpu),
-        client_cpu_us_per_record: cpu_us(loads, scenario, records, |spent| spent.client_cpu),
+        broker_cpu_us_per_record: cpu_us(loads, scenario, |spent| spent.broker_cpu),
+        client_cpu_us_per_record: cpu_us(loads, scenario, |spent| spent.client_cpu),
         broker_resident_bytes: resident.map(|usage| usage.rss_bytes).max(),
         records_per_batch,
         seconds: over_time(loads, scenario),
@@ -60,19 +66,29 @@ pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetR
             .filter_map(|load| load.acks.times.ack.beyond_us(100))
             .collect(),
         repetitions: loads.iter().map(|load| repetition(scenario, load)).collect(),
-    }
+        client: loads.first().map(|load| client(scenario, load)).unwrap_or_default(),
+        ..TargetResult::default()
+    };
+    let note = loads.first().map(|load| note(&result, load, scenario)).unwrap_or_default();
+    TargetResult { note, estimates: estimates(&result, scenario.seed), ..result }
+}
+
+fn client(scenario: &Scenario, load: &Measurement) -> BTreeMap<String, String> {
+    let mut facts = producer_settings(scenario).unwrap_or_default();
+    facts.insert("driver".to_owned(), load.client.clone());
+    facts
 }
 
 /// The figures of one load alone.
 fn repetition(scenario: &Scenario, load: &Measurement) -> Repetition {
     let (ack, alone) = (&load.acks.times.ack, std::slice::from_ref(load));
     Repetition {
-        throughput_records_per_s: throughput(alone, scenario, ack.count()),
+        throughput_records_per_s: throughput(alone, scenario),
         ack_p50_us: ack.beyond_us(2),
         ack_p99_us: ack.beyond_us(100),
         ack_p99_9_us: ack.beyond_us(1_000),
         end_to_end_p99_us: end_to_end(alone).and_then(|latency| latency.beyond_us(100)),
-        broker_cpu_us_per_record: cpu_us(alone, scenario, ack.count(), |spent| spent.broker_cpu),
+        broker_cpu_us_per_record: cpu_us(alone, scenario, |spent| spent.broker_cpu),
     }
 }
 
@@ -91,11 +107,24 @@ fn durability(scenario: &Scenario, load: &Measurement) -> String {
     }
 }
 
-/// Records per second from the end of the warm-up to the last acknowledgement.
-fn throughput(loads: &[Measurement], scenario: &Scenario, records: u64) -> f64 {
-    let measured = loads.iter().map(|load| load.acks.last.saturating_sub(scenario.warmup()));
+/// Records acknowledged behind the warm-up. At saturation a full buffer of them was due in it, and
+/// to leave those out would make a broker look the slower the slower it is.
+fn worked(loads: &[Measurement], scenario: &Scenario) -> u64 {
+    let seconds = loads.iter().flat_map(|load| (0..).zip(&load.acks.seconds));
+    match scenario.mode {
+        Mode::Paced => loads.iter().map(|load| load.acks.times.ack.count()).sum(),
+        Mode::Saturate => {
+            seconds.filter(|(at, _)| *at >= scenario.warmup_s).map(|(_, it)| it.acknowledged).sum()
+        }
+    }
+}
+
+/// Records per second from the end of the warm-up to that of the load, or the last
+/// acknowledgement if that is later.
+fn throughput(loads: &[Measurement], scenario: &Scenario) -> f64 {
+    let measured = loads.iter().map(|load| load.acks.last.max(scenario.end()) - scenario.warmup());
     let seconds = measured.sum::<Duration>().as_secs_f64();
-    if seconds > 0.0 { records as f64 / seconds } else { 0.0 }
+    if seconds > 0.0 { worked(loads, scenario) as f64 / seconds } else { 0.0 }
 }
 
 /// From when records were due to their delivery, if consumers read along.
@@ -126,6 +155,7 @@ fn sum(left: Delivery, right: Delivery) -> Delivery {
         lost: left.lost + right.lost,
         duplicated: left.duplicated + right.duplicated,
         reordered: left.reordered + right.reordered,
+        delivered_bytes: left.delivered_bytes + right.delivered_bytes,
         failed: left.failed + right.failed,
     }
 }
@@ -134,7 +164,6 @@ fn sum(left: Delivery, right: Delivery) -> Delivery {
 fn cpu_us(
     loads: &[Measurement],
     scenario: &Scenario,
-    records: u64,
     of: impl Fn(&Spent) -> Option<Duration>,
 ) -> Option<f64> {
     let warmup = usize::try_from(scenario.warmup_s).ok()?;
@@ -143,6 +172,7 @@ fn cpu_us(
         of(&to.since(from))
     });
     let all: Duration = spent.sum::<Option<Duration>>()?;
+    let records = worked(loads, scenario);
     (records > 0).then(|| microseconds(all) / records as f64)
 }
 
@@ -183,6 +213,10 @@ fn of_second(load: &Measurement, second: usize) -> Second {
         disk_written_bytes: spent.disk_written_bytes,
         disk_flushes: spent.disk_flushes,
         steal_cores: cores(spent.steal),
+        network_sent_bytes: spent.network_sent_bytes,
+        network_received_bytes: spent.network_received_bytes,
+        core_loads: spent.core_loads,
+        metrics: load.metrics.get(second).cloned().unwrap_or_default(),
         ..Second::default()
     }
 }

@@ -1,16 +1,12 @@
-//! Whether a load counts, and what took the time.
+//! Whether a load counts.
 
 use crate::{
     arrivals::{LATE_AFTER, LATE_SHARE_MAX},
-    result::{Delivery, Latency, Stages},
+    result::Delivery,
     scenario::{Mode, Scenario},
 };
 
-use super::measurement::Measurement;
-
-/// Share of a load's time beyond which waiting for a driver is the broker's doing; a busy host
-/// alone takes some of it too.
-const BLOCKED_SHARE_MIN: f64 = 0.05;
+use super::{measurement::Measurement, note::was_blocked};
 
 /// What became of the records of one load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,6 +28,7 @@ pub fn fate(load: &Measurement) -> Fate {
     for read in &load.read {
         let lost = acks.ledger.missing_in(&read.received.ledger, first);
         delivery.lost += lost;
+        delivery.delivered_bytes += read.bytes;
         delivery.duplicated += read.received.duplicated;
         delivery.reordered += read.received.reordered;
         fate.lost_in_warmup += acks.ledger.missing_in(&read.received.ledger, &[]) - lost;
@@ -42,11 +39,11 @@ pub fn fate(load: &Measurement) -> Fate {
 /// Why the figures of a load do not count, or `None` when they do.
 pub fn invalid(load: &Measurement, fate: &Fate, scenario: &Scenario) -> Option<String> {
     let (handed, acks) = (&load.handed, &load.acks);
+    if let Some(error) = &acks.first_error {
+        return Some(format!("records failed, and their producer sent no more: {error}"));
+    }
     if let Some(error) = &handed.refused {
         return Some(format!("a producer took no more records: {error}"));
-    }
-    if let Some(error) = &acks.first_error {
-        return Some(format!("{} records were not acknowledged: {error}", acks.failed.max(1)));
     }
     if let Some(error) = load.read.iter().find_map(|read| read.failure.as_ref()) {
         return Some(format!("a consumer failed: {error}"));
@@ -72,13 +69,13 @@ fn unpunctual(load: &Measurement, scenario: &Scenario) -> Option<String> {
         return None;
     }
     let blocked = handed.blocked.as_secs_f64();
-    let cause = if blocked > scenario.end().as_secs_f64() * BLOCKED_SHARE_MIN {
+    let cause = if was_blocked(load, scenario) {
         format!(
             "the driver held records up for {blocked:.1} s, as it does when buffer.memory is full: \
              the broker does not take this rate"
         )
     } else {
-        "the load generator did not get the CPU it needs".to_owned()
+        "the load generator did not get the CPU it needs, or waited to connect".to_owned()
     };
     Some(format!(
         "the schedule was not held: {:.1} % of records were handed over more than {} ms late, the \
@@ -87,30 +84,4 @@ fn unpunctual(load: &Measurement, scenario: &Scenario) -> Option<String> {
         LATE_AFTER.as_millis(),
         handed.latest.as_secs_f64() * 1e3,
     ))
-}
-
-/// What most of the time went to, in plain words; means, because those add up.
-pub fn note(stages: &Stages, scenario: &Scenario, records_per_batch: Option<f64>) -> String {
-    let mean = |stage: &Option<Latency>| stage.as_ref().and_then(|it| it.mean).unwrap_or(0.0);
-    let batch = records_per_batch.map_or_else(String::new, |it| format!(", {it:.1} records each"));
-    let parts = [
-        (
-            mean(&stages.accepted_us),
-            "waiting for a late load generator or a full buffer".to_owned(),
-        ),
-        (
-            mean(&stages.sealed_us),
-            format!("collecting batches (linger.ms={}{batch})", scenario.linger_ms),
-        ),
-        (mean(&stages.sent_us), "waiting for requests in flight".to_owned()),
-        (mean(&stages.acknowledged_us), "the broker, its flush and the network".to_owned()),
-    ];
-    let all: f64 = parts.iter().map(|(mean, _)| mean).sum();
-    let most = parts.iter().max_by(|left, right| left.0.total_cmp(&right.0));
-    match most {
-        Some((mean, what)) if all > 0.0 => {
-            format!("{:.0} % of the mean latency went to {what}", mean / all * 100.0)
-        }
-        _ => String::new(),
-    }
 }

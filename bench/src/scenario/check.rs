@@ -2,11 +2,14 @@
 
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
-    error::{ClientError, Result},
+    error::Result,
 };
 
-use super::{Durability, Mode, Pattern, Scenario};
-use crate::{payload, settings::setting};
+use super::{Driver, Durability, Mode, Pattern, Scenario};
+use crate::{
+    payload,
+    settings::{first_broken, setting},
+};
 
 /// Beyond it, records in flight take more room in an answer than a record is long.
 const REQUEST_MARGIN_BYTES: usize = 1_024;
@@ -22,23 +25,29 @@ impl Scenario {
     pub fn validate(&self) -> Result<()> {
         let rules = [
             (self.duration_s > 0, "--duration 0 measures nothing; give seconds"),
-            (self.end() < payload::DUE_MAX, "--duration: a run lasts 78 hours at most"),
-            (self.repetitions > 0, "--repetitions 0 measures nothing"),
+            (self.end() < payload::DUE_MAX, "--duration, --warmup: a run lasts 78 hours at most"),
+            ((1..=10_000).contains(&self.repetitions), "--repetitions: give 1 to 10000"),
+            (i64::try_from(self.seed | self.keys).is_ok(), "--seed, --keys: give less than 2^63"),
+            (
+                self.record_size_bytes.max(self.batch_size_bytes) <= 1 << 30,
+                "--record-size, --batch-size: give 1 GiB at most",
+            ),
             (
                 self.record_size_bytes >= payload::MIN_BYTES,
                 "--record-size: give at least 16 bytes, which say when a record was due",
             ),
             ((1..=payload::PRODUCERS_MAX).contains(&self.producers), "--producers: give 1 to 4096"),
-            (self.subscriptions > 0, "--subscriptions: give at least 1, or --consumers 0"),
+            (
+                (1..=4_096).contains(&self.subscriptions),
+                "--subscriptions: give 1 to 4096, or --consumers 0",
+            ),
             (self.partitions > 0, "--partitions: give at least 1"),
             (
                 self.consumer_delay_s < self.end().as_secs(),
                 "--consumer-delay: the run is over by then",
             ),
         ];
-        if let Some((_, text)) = rules.iter().find(|(holds, _)| !holds) {
-            return Err(ClientError::invalid(*text));
-        }
+        first_broken(&rules)?;
         if self.mode == Mode::Paced {
             self.validate_pace()?;
         }
@@ -70,11 +79,11 @@ impl Scenario {
                 "--arrivals trace needs --trace FILE",
             ),
         ];
-        let broken = rules.iter().find(|(holds, _)| !holds);
-        broken.map_or(Ok(()), |(_, text)| Err(ClientError::invalid(*text)))
+        first_broken(&rules)
     }
 
-    /// Settings of each producer, of a cluster behind `servers`.
+    /// Settings of each producer, of a cluster behind `servers`. Another driver than ours judges
+    /// the given properties itself.
     ///
     /// # Errors
     /// When a setting is unknown or contradicts another.
@@ -90,7 +99,10 @@ impl Scenario {
         config.max_request_size = config.max_request_size.max(largest);
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
-            config.set(name, value)?;
+            match self.driver {
+                Driver::Native => config.set(name, value)?,
+                _ => drop(config.set_if_known(name, value)),
+            }
         }
         config.validate()?;
         Ok(config)
@@ -105,7 +117,10 @@ impl Scenario {
         CLIENT_ID.clone_into(&mut config.client.client_id);
         for property in &self.consumer_property {
             let (name, value) = setting("--consumer-property", property)?;
-            config.set(name, value)?;
+            match self.driver {
+                Driver::Native => config.set(name, value)?,
+                _ => drop(config.set_if_known(name, value)),
+            }
         }
         Ok(config)
     }

@@ -8,6 +8,7 @@ mod check;
 mod library;
 mod openmessaging;
 mod overrides;
+mod sweep;
 
 use std::{fmt, time::Duration};
 
@@ -16,6 +17,7 @@ pub use library::names;
 use millrace_net::client::error::{ClientError, Result};
 pub use overrides::Overrides;
 use serde::{Deserialize, Serialize};
+pub use sweep::Design;
 
 use crate::arrivals::{Arrivals, Pattern, Shape, read_trace};
 
@@ -50,6 +52,16 @@ pub enum Driver {
     /// The one of this program
     #[default]
     Native,
+    /// librdkafka, built on first use with cargo, make and a C compiler
+    Librdkafka,
+    /// Apache Kafka's Java client, fetched on first use with Maven; wants a JDK 17
+    Java,
+}
+
+impl fmt::Display for Driver {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
 }
 
 /// How the load generator waits for the next record.
@@ -61,6 +73,14 @@ pub enum Pacer {
     Sleep,
     /// Awake for the last 100 microseconds, which wants a core for each producer
     Spin,
+}
+
+impl Pacer {
+    /// How long before a record is due it is awake.
+    #[must_use]
+    pub fn spin(self) -> Duration {
+        Duration::from_micros(if self == Self::Spin { 100 } else { 0 })
+    }
 }
 
 /// A load, in every detail. The flags override the scenario's own.
@@ -164,6 +184,13 @@ pub struct Scenario {
     /// Seed of all chance in the run
     #[arg(long, value_name = "N")]
     pub seed: u64,
+    /// A field to sweep over, by the name of its flag or of Kafka's setting, as in
+    /// linger.ms=0,5,20; may be given several times
+    #[arg(long, value_name = "NAME=VALUE,...")]
+    pub vary: Vec<String>,
+    /// Which combinations of those values are measured
+    #[arg(long, value_enum)]
+    pub design: Design,
 }
 
 impl Default for Scenario {
@@ -201,6 +228,8 @@ impl Default for Scenario {
             driver: Driver::Native,
             pacer: Pacer::Sleep,
             seed: 1,
+            vary: Vec::new(),
+            design: Design::Grid,
         }
     }
 }
@@ -291,7 +320,7 @@ impl fmt::Display for Scenario {
         write!(
             out,
             " for {} s after {} s of warm-up, acks={}, linger.ms={}, batch.size={}, {} partitions, \
-             {} producers, {} x {} consumers",
+             {} producers, {} x {} consumers, {} driver{}",
             self.duration_s,
             self.warmup_s,
             self.acks,
@@ -301,7 +330,13 @@ impl fmt::Display for Scenario {
             self.producers,
             self.subscriptions,
             self.consumers,
-        )
+            self.driver,
+            if self.pacer == Pacer::Spin { ", spinning pacer" } else { "" },
+        )?;
+        if !self.vary.is_empty() {
+            write!(out, "; but with {}", self.vary.join(" and "))?;
+        }
+        Ok(())
     }
 }
 

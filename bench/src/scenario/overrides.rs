@@ -11,7 +11,7 @@ pub struct Overrides {
 }
 
 impl Overrides {
-    /// Changes the fields whose flags were given; lists grow.
+    /// Changes the fields whose flags were given; lists grow, and a sweep loses such a field.
     ///
     /// # Errors
     /// Never: the values were checked when the command line was read.
@@ -21,15 +21,19 @@ impl Overrides {
                 std::mem::take(&mut scenario.topic_config),
                 std::mem::take(&mut scenario.producer_property),
                 std::mem::take(&mut scenario.consumer_property),
+                std::mem::take(&mut scenario.vary),
             ]
         };
+        scenario.pin(|field| self.matches.try_contains_id(field).unwrap_or(false));
         let own = lists(scenario);
         scenario.update_from_arg_matches(&self.matches)?;
         let given = lists(scenario);
-        let [topic, producer, consumer] = [0, 1, 2].map(|at| [&own[at][..], &given[at]].concat());
+        let [topic, producer, consumer, vary] =
+            [0, 1, 2, 3].map(|at| [&own[at][..], &given[at]].concat());
         scenario.topic_config = topic;
         scenario.producer_property = producer;
         scenario.consumer_property = consumer;
+        scenario.vary = vary;
         Ok(())
     }
 }

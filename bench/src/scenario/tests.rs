@@ -18,7 +18,7 @@ fn every_named_scenario_is_sound_and_bears_its_name() {
         let scenario = Scenario::find(name).expect("it reads");
         assert_eq!(scenario.name, name);
         assert!(!scenario.description.is_empty(), "{name}");
-        scenario.validate().expect("it can be run");
+        scenario.points().expect("it can be run");
         assert_eq!(Scenario::parse(name, &scenario.to_toml()), Ok(scenario), "for a replay");
     }
 }
@@ -34,6 +34,8 @@ fn flags_change_only_what_they_name() {
     let mut expected = Scenario { rate: 7.0, duration_s: 9, record_size_bytes: 99, ..plain };
     expected.topic_config.push("a=b".to_owned());
     assert_eq!(changed, expected);
+    let pinned = with_flags("acks-sweep", &["--rate=7", "--acks=1", "--vary=producers=1,2"]);
+    assert_eq!(pinned.vary, ["durability=flushed,written", "producers=1,2"]);
 }
 
 #[test]

@@ -65,8 +65,10 @@ pub fn run(seed: u64, habits: &[Habits]) -> RunResult {
             seed,
             scenario_toml: format!("rate = {RATE}\nacks = \"all\"\nlinger_ms = 0\n"),
             host: facts.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            ..Manifest::default()
         },
         targets,
+        ..RunResult::default()
     }
 }
 
@@ -112,6 +114,7 @@ fn target(habits: &Habits, random: &mut Random) -> TargetResult {
         ack_heat_map: heat_map(&seconds),
         repetition_ack_p99_us: repetitions.iter().filter_map(|it| it.ack_p99_us).collect(),
         repetitions,
+        ..TargetResult::default()
     }
 }
 
@@ -196,6 +199,7 @@ fn of_second(habits: &Habits, (values, at): (&Vec<f64>, u32), random: &mut Rando
         disk_written_bytes: Some(flushes * 5_000),
         disk_flushes: Some(flushes),
         steal_cores: Some(if random.below(9) == 0 { 0.12 } else { 0.01 }),
+        ..Second::default()
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{Finding, Source, source};
 
 /// Packages with a home: the path in code, and the files or folders that may name it.
-const HOMES: [(&str, &[&str]); 28] = [
+const HOMES: [(&str, &[&str]); 29] = [
     ("async_task", &["engine/src/io/runtime/"]),
     ("glommio", &["engine/src/io/runtime/"]),
     ("io_uring", &["engine/src/io/uring/", "engine/src/io/probe.rs"]),
@@ -28,7 +28,11 @@ const HOMES: [(&str, &[&str]); 28] = [
     ("signal_hook", &["tools/src/signal.rs"]),
     ("toml", &["bench/src/scenario/"]),
     ("hdrhistogram", &["bench/src/latency/"]),
-    ("rdkafka", &["tests/suites/", "tests/src/bin/clients/", "tests/src/bin/churn/"]),
+    ("minreq", &["bench/src/accounting/prometheus.rs"]),
+    (
+        "rdkafka",
+        &["bench/drivers/", "tests/suites/", "tests/src/bin/clients/", "tests/src/bin/churn/"],
+    ),
     ("criterion", &["bench/benches/"]),
     ("smallvec", SMALLVEC),
     ("libc", LIBC),
@@ -39,6 +43,7 @@ const CLAP: &[&str] = &[
     "tools/src/",
     "bench/src/arrivals.rs",
     "bench/src/load/mod.rs",
+    "bench/src/result/plan.rs",
     "bench/src/scenario/",
     "tests/src/bin/",
 ];

@@ -3,6 +3,8 @@
 mod compare;
 mod report;
 mod run;
+mod self_test;
+mod worker;
 
 use std::path::PathBuf;
 
@@ -21,13 +23,24 @@ const INVALID_RUN: u8 = 3;
 
 /// What to measure.
 #[derive(Debug, Subcommand)]
+#[command(after_help = "A first report on your own cluster, in 35 s:\n  \
+                        millrace bench run small-latency --bootstrap-server HOST:9092")]
 pub enum Bench {
     /// Measure brokers with a scenario, and write what was found to files
     Run(Box<run::Run>),
-    /// Put load on one topic and print rate, latency and cost
-    Load(Box<Single>),
+    /// Measure a scenario at several values of its fields, and draw throughput against latency
+    Sweep(Box<run::Run>),
+    /// Find the highest rate at which latency stays under a bound
+    Knee(Box<run::Knee>),
+    /// Measure again as the manifest of a result says; flags override it
+    Replay(Box<run::Replay>),
     Report(report::Report),
     Compare(compare::Compare),
+    SelfTest(self_test::SelfTest),
+    Sink(self_test::Sink),
+    Worker(worker::Worker),
+    /// Put load on one topic and print rate, latency and cost, as Kafka's perf tools do
+    Load(Box<Single>),
 }
 
 /// A load, and how to report it.
@@ -51,8 +64,16 @@ pub struct Single {
 impl Bench {
     /// Does it.
     pub fn run(self) -> Outcome {
+        // Each producer holds a ring and three sockets; who runs out is told so then.
+        let _as_before = millrace_engine::io::probe::descriptors(0);
         match self {
             Self::Run(run) => run.run(),
+            Self::Sweep(run) => run.sweep(),
+            Self::Knee(knee) => knee.run(),
+            Self::Replay(replay) => replay.run(),
+            Self::SelfTest(test) => test.run(),
+            Self::Sink(sink) => sink.run(),
+            Self::Worker(worker) => worker.run(),
             Self::Load(load) => load.run(),
             Self::Report(report) => report.run(),
             Self::Compare(compare) => compare.run(),

@@ -1,45 +1,65 @@
-//! `millrace bench run`: a scenario on one or several targets, and files of what was found.
+//! `millrace bench run`, `sweep`, `knee` and `replay`: loads on one or several targets, and files
+//! of what was found.
 
 use std::{
+    fs,
     io::{self, IsTerminal, Write},
     path::PathBuf,
-    sync::Arc,
+    sync::atomic::Ordering,
 };
 
 use clap::Args;
 use millrace_bench::{
     report,
-    run::{self, Audience, Progress},
-    scenario::{Overrides, Scenario},
+    result::{Goal, Lineup, Manifest},
+    run::{Findings, Progress, Runner, check_knee},
+    scenario::{self, Driver, Overrides, Scenario},
     target::{Target, Workshop},
 };
 
-use super::INVALID_RUN;
+use super::{INVALID_RUN, report::read, worker::Secret};
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
+    signal,
 };
-
-/// Whom a run measures that is told of nobody.
-const DEFAULT_SERVERS: &str = "localhost:9092";
 
 /// A scenario and what it is put on.
 #[derive(Debug, Args)]
-#[command(after_help = "Exit code 3 says that a run is invalid: its schedule was not held, or a \
-                        record was lost.")]
+#[command(after_help = after_help())]
 pub struct Run {
-    /// Name of a scenario (small-latency, throughput-1k, durable, fan-out, catch-up-read,
-    /// many-partitions, many-connections), or a file with one: TOML, or YAML of the OpenMessaging
+    /// Name of a scenario (see below), or a file with one: TOML, or YAML of the OpenMessaging
     /// Benchmark
     scenario: String,
-    /// Brokers to measure, HOST:PORT, several of one cluster separated by commas [default:
-    /// localhost:9092]
-    #[arg(long, value_name = "HOST:PORT", conflicts_with = "targets")]
-    bootstrap_server: Option<String>,
-    /// What to measure in turn, separated by commas: HOST:PORT, or `millrace` or `kafka` to start
-    /// one for the run
-    #[arg(long, value_name = "TARGET", value_delimiter = ',')]
-    targets: Vec<String>,
+    #[command(flatten)]
+    setup: Setup,
+}
+
+/// The same, and what is searched for.
+#[derive(Debug, Args)]
+pub struct Knee {
+    #[command(flatten)]
+    goal: Goal,
+    #[command(flatten)]
+    run: Run,
+}
+
+/// An earlier result.
+#[derive(Debug, Args)]
+pub struct Replay {
+    /// result.json of a run, a sweep or a search, or the folder it is in
+    #[arg(value_name = "FILE")]
+    result: PathBuf,
+    #[command(flatten)]
+    setup: Setup,
+}
+
+#[derive(Debug, Args)]
+struct Setup {
+    #[command(flatten)]
+    lineup: Lineup,
+    #[command(flatten)]
+    secret: Secret,
     /// The broker's process on this host, for its CPU time and memory; found by its port if not
     /// given
     #[arg(long, value_name = "PID", conflicts_with = "targets")]
@@ -48,23 +68,79 @@ pub struct Run {
     /// their data there meanwhile
     #[arg(long, value_name = "DIR", default_value = "bench-result")]
     out: PathBuf,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Fields of the scenario")]
     overrides: Overrides,
 }
 
+fn after_help() -> String {
+    let known = scenario::names().filter_map(|name| Scenario::find(name).ok());
+    let lines: String = known.map(|it| format!("  {:18}{}\n", it.name, it.description)).collect();
+    format!(
+        "Scenarios:\n{lines}\nExit code 3 says that a run is invalid: its schedule was not held, \
+         or a record was lost."
+    )
+}
+
 impl Run {
-    /// Does it.
+    /// Measures the scenario, at each of its points if it has several.
     pub fn run(self) -> Outcome {
-        let mut scenario = Scenario::find(&self.scenario)?;
+        self.setup.measure(&self.scenario()?, None)
+    }
+
+    /// The same, of one that must have them.
+    pub fn sweep(self) -> Outcome {
+        if self.scenario()?.vary.is_empty() {
+            return Err(Failure::line("nothing to sweep over: give, say, --vary linger.ms=0,5,20"));
+        }
+        self.run()
+    }
+
+    fn scenario(&self) -> Outcome<Scenario> {
+        self.setup.changed(Scenario::find(&self.scenario)?)
+    }
+}
+
+impl Knee {
+    /// Searches.
+    pub fn run(self) -> Outcome {
+        self.run.setup.measure(&self.run.scenario()?, Some(self.goal))
+    }
+}
+
+impl Replay {
+    /// Measures as the manifest says, where flags say nothing else.
+    pub fn run(mut self) -> Outcome {
+        let Manifest { scenario_toml, lineup, goal, .. } = read(&self.result)?.manifest;
+        let (earlier, out) = (self.result.canonicalize().ok(), self.setup.out.canonicalize().ok());
+        if out.is_some_and(|out| [Some(out.join("result.json")), Some(out)].contains(&earlier)) {
+            return Err(Failure::line("this would replace the result: give another --out"));
+        }
+        self.setup.lineup = self.setup.lineup.or(lineup);
+        let scenario = Scenario::parse("the scenario of the manifest", &scenario_toml)?;
+        self.setup.measure(&self.setup.changed(scenario)?, goal)
+    }
+}
+
+impl Setup {
+    fn changed(&self, mut scenario: Scenario) -> Outcome<Scenario> {
         self.overrides.apply(&mut scenario).map_err(|error| Failure::line(error.to_string()))?;
-        scenario.validate()?;
-        let targets = self.open_targets()?;
-        let command = std::env::args().collect();
-        let found = run::run(&scenario, &targets, command, &audience())?;
-        drop(targets);
-        found.write(&self.out).map_err(|error| {
-            Failure::line(format!("cannot write to {}: {error}", self.out.display()))
-        })?;
+        Ok(scenario)
+    }
+
+    fn measure(&self, scenario: &Scenario, goal: Option<Goal>) -> Outcome {
+        // Whatever can be refused is refused before a broker is started or an hour is spent.
+        goal.map_or_else(|| scenario.points().map(drop), |goal| check_knee(scenario, goal))?;
+        let unwritable =
+            |error| Failure::line(format!("cannot write to {}: {error}", self.out.display()));
+        let trial = self.out.join(".trial");
+        fs::create_dir_all(&self.out)
+            .and_then(|()| fs::write(&trial, "\n"))
+            .and_then(|()| fs::remove_file(&trial))
+            .map_err(unwritable)?;
+        let found = self.loads(scenario, goal);
+        show("");
+        let found = found?;
+        found.write(&self.out).map_err(unwritable)?;
         let mut output = Output::new();
         output.line(&report::summary(&found.result))?;
         output.line(&self.out.join("report.html").display().to_string())?;
@@ -73,37 +149,37 @@ impl Run {
         found.result.invalid_reason.map_or(Ok(()), |reason| Err(invalid(reason)))
     }
 
-    fn open_targets(&self) -> Outcome<Vec<Target>> {
-        if self.targets.is_empty() {
-            let servers = self.bootstrap_server.as_deref().unwrap_or(DEFAULT_SERVERS);
-            let mut target = Target::at(servers);
-            target.broker_pid = self.broker_pid.or(target.broker_pid);
-            return Ok(vec![target]);
-        }
-        let millrace = std::env::current_exe()
-            .map_err(|error| Failure::line(format!("cannot find this program: {error}")))?;
-        let kafka = millrace.with_file_name("kafka");
-        let workshop = Workshop { millrace, kafka, folder: self.out.join("brokers") };
-        Ok(self
-            .targets
-            .iter()
-            .map(|word| Target::open(word, &workshop))
-            .collect::<Result<_, _>>()?)
+    fn loads(&self, scenario: &Scenario, goal: Option<Goal>) -> Outcome<Findings> {
+        let is_stopped = signal::flag().map_err(|error| Failure::line(error.to_string()))?;
+        show(match scenario.driver {
+            Driver::Native => "preparing",
+            _ => "preparing; the first use of a driver builds it, which takes minutes",
+        });
+        let mut targets = Target::all(&self.lineup, &workshop(self.out.join("brokers"))?)?;
+        targets[0].broker_pid = self.broker_pid.or(targets[0].broker_pid);
+        let audience = |progress: &Progress<'_>| {
+            show(&progress.to_string());
+            !is_stopped.load(Ordering::Relaxed)
+        };
+        let mut runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &audience)?;
+        Ok(match goal {
+            Some(goal) => runner.knee(scenario, goal)?,
+            None => runner.run(scenario)?,
+        })
     }
 }
 
-/// A line that moves on, where somebody watches.
-fn audience() -> Audience {
-    if !io::stderr().is_terminal() {
-        return Arc::new(|_| {});
-    }
-    Arc::new(|progress: &Progress| {
-        let Progress { target, load, loads, at, end } = progress;
-        let Some(left) = end.checked_sub(*at) else { return };
-        let end = if left.is_zero() { "\n" } else { "" };
-        let left_s = left.as_secs();
-        let text = format!("\r{target}: load {load} of {loads}, {left_s} s left   {end}");
+/// Where this program starts brokers.
+pub fn workshop(folder: PathBuf) -> Outcome<Workshop> {
+    let millrace = std::env::current_exe()
+        .map_err(|error| Failure::line(format!("cannot find this program: {error}")))?;
+    Ok(Workshop { millrace, folder })
+}
+
+/// A line in place of the last one, where somebody watches.
+pub fn show(text: &str) {
+    if io::stderr().is_terminal() {
         // Nobody misses a line that cannot be shown.
-        let _ = io::stderr().write_all(text.as_bytes());
-    })
+        let _ = write!(io::stderr(), "\r\x1b[K{text}");
+    }
 }

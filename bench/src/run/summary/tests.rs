@@ -1,5 +1,3 @@
-use std::{collections::BTreeMap, time::SystemTime};
-
 use super::*;
 use crate::{
     accounting::{Sample, process::Usage},
@@ -32,7 +30,8 @@ fn load(is_lost: impl Fn(u32) -> bool) -> Measurement {
         let due = Duration::from_secs(1) * sequence / RATE;
         let counts = sequence >= RATE;
         let wait = if counts { MS } else { MS * 100 };
-        let way = Way { due, handed: due, sent: due, acknowledged: due + wait, ..Way::default() };
+        let [handed, accepted, closed, sent] = [due; 4];
+        let way = Way { due, handed, accepted, closed, sent, acknowledged: due + wait };
         let stamp = Stamp { producer: 0, sequence: sequence.into(), due };
         acks.take(stamp, &way, 10, counts);
         if !is_lost(sequence) && read.received.take(0, stamp, counts) && counts {
@@ -48,7 +47,6 @@ fn load(is_lost: impl Fn(u32) -> bool) -> Measurement {
         ..Sample::default()
     };
     Measurement {
-        started: SystemTime::UNIX_EPOCH,
         handed: Handed { due, counted, first: vec![RATE.into()], ..Handed::default() },
         acks,
         read: vec![read],
@@ -59,7 +57,7 @@ fn load(is_lost: impl Fn(u32) -> bool) -> Measurement {
             flush_messages: "1".to_owned(),
             is_new: true,
         },
-        broker: BTreeMap::new(),
+        ..Measurement::default()
     }
 }
 
@@ -136,4 +134,33 @@ fn repetitions_follow_one_another_and_each_has_its_own_p99() {
     assert!(result.repetitions.iter().all(|it| near(Some(it.throughput_records_per_s), 2_000.0)));
     assert_eq!(result.seconds.iter().filter(|second| second.warm_up).count(), 2);
     assert!(near(Some(result.throughput_records_per_s), 2_000.0), "not their sum");
+}
+
+#[test]
+fn the_note_names_what_dominated() {
+    let note = |mode, change: fn(&mut Measurement)| {
+        let mut load = load(|_| false);
+        change(&mut load);
+        target("t", &Scenario { mode, ..scenario() }, &[load]).note
+    };
+    for (found, word) in [
+        (note(Mode::Paced, |_| {}), "its flush"),
+        (note(Mode::Paced, |it| it.round_trip = Some(MS * 3 / 4)), "the network"),
+        (note(Mode::Saturate, |_| {}), "the driver, not the broker"),
+        (note(Mode::Saturate, |it| it.handed.blocked = MS * 900), "was the broker"),
+    ] {
+        assert!(found.contains(word), "{found}");
+    }
+}
+
+#[test]
+fn at_saturation_the_backlog_of_the_warm_up_is_work_too() {
+    let result = target("t", &Scenario { mode: Mode::Saturate, ..scenario() }, &[load(|_| false)]);
+    assert!(near(Some(result.throughput_records_per_s), 2_100.0), "200 were still waiting");
+}
+
+#[test]
+fn silence_behind_the_last_record_is_part_of_the_time() {
+    let result = target("t", &Scenario { duration_s: 4, ..scenario() }, &[load(|_| false)]);
+    assert!(near(Some(result.throughput_records_per_s), 1_000.0));
 }

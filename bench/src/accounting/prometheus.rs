@@ -1,0 +1,93 @@
+//! What a broker or its exporter says of itself in Prometheus's text format, once a second.
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Read},
+    sync::mpsc::{self, RecvTimeoutError},
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+/// Longest page that is read, in bytes, and how long it may take, in seconds.
+const PAGE_BYTES: u64 = 64 << 20;
+const TIMEOUT_S: u64 = 5;
+
+/// Values by the name that they were asked for by.
+pub type Metrics = BTreeMap<String, f64>;
+
+/// A page, and what is wanted of it.
+#[derive(Clone, Debug)]
+pub struct Endpoint {
+    /// `http://HOST:PORT/PATH`.
+    pub url: String,
+    /// Series with their labels as the page has them, or metrics, whose series are added up.
+    pub names: Vec<String>,
+}
+
+/// A thread of its own, so that a slow page delays no other sample; it ends with this value.
+#[derive(Debug)]
+pub struct Scraper {
+    stop: mpsc::SyncSender<()>,
+    thread: JoinHandle<Vec<Metrics>>,
+}
+
+impl Endpoint {
+    /// Those of the values that the page has now.
+    ///
+    /// # Errors
+    /// When it cannot be had.
+    pub fn scrape(&self) -> io::Result<Metrics> {
+        let response = minreq::get(&self.url).with_timeout(TIMEOUT_S).send_lazy();
+        let page = Read::take(response.map_err(io::Error::other)?, PAGE_BYTES);
+        Ok(values(&io::read_to_string(page)?, &self.names))
+    }
+
+    /// Scrapes at the end of each second from `start` on.
+    #[must_use]
+    pub fn watch(self, start: Instant) -> Scraper {
+        let (stop, stopped) = mpsc::sync_channel(0);
+        let thread = thread::spawn(move || {
+            let second = |number| {
+                let left = start + Duration::from_secs(number) - Instant::now();
+                let goes_on = stopped.recv_timeout(left) == Err(RecvTimeoutError::Timeout);
+                let in_time = || (!left.is_zero()).then(|| self.scrape().ok()).flatten();
+                goes_on.then(|| in_time().unwrap_or_default())
+            };
+            (1..).map_while(second).collect()
+        });
+        Scraper { stop, thread }
+    }
+}
+
+impl Scraper {
+    /// The values of each second; none of one whose scrape failed or was crowded out.
+    #[must_use]
+    pub fn finish(self) -> Vec<Metrics> {
+        drop(self.stop);
+        self.thread.join().unwrap_or_default()
+    }
+}
+
+fn values(page: &str, names: &[String]) -> Metrics {
+    let sum = |name: &String| {
+        let rests = page.lines().filter_map(|line| line.strip_prefix(name.as_str()));
+        let values = rests.filter(|rest| rest.starts_with(['{', ' ', '\t'])).filter_map(|rest| {
+            rest.rsplit('}').next()?.split_whitespace().next()?.parse::<f64>().ok()
+        });
+        let sum = values.reduce(|sum, value| sum + value).filter(|sum| sum.is_finite());
+        Some((name.clone(), sum?))
+    };
+    names.iter().filter_map(sum).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn series_of_a_metric_add_up_and_one_can_be_named() {
+        let page = "# TYPE a gauge\na{t=\"x } y\"} 1.5 1700000\na{t=\"z\"} 2e1\nab 9\nc NaN\n";
+        let names = ["a", "a{t=\"z\"}", "c", "d"].map(str::to_owned);
+        assert_eq!(values(page, &names).into_values().collect::<Vec<_>>(), [21.5, 20.0]);
+    }
+}

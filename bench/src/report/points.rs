@@ -1,0 +1,190 @@
+//! A sweep or a search: throughput against p99 with its Pareto front, and a line for each point.
+
+use super::{
+    axis::Axis,
+    chart::{Frame, Size, figure, key, label, line, trace},
+    entrant::{Entrant, TINTS},
+    markup::{Element, element},
+    units,
+};
+use crate::result::{RunResult, TargetResult};
+
+/// Throughputs that differ by less than this factor are one rate, measured twice.
+const SAME_RATE: f64 = 1.02;
+
+/// A target with all of its points, in the order in which they were measured.
+pub struct Series<'r> {
+    /// Its name and colour.
+    pub entrant: Entrant<'r>,
+    /// Its points.
+    pub points: Vec<&'r TargetResult>,
+}
+
+/// A point that counts: its number in the table, throughput and p99.
+type Dot = (usize, f64, f64);
+
+impl<'r> Series<'r> {
+    /// Those of all targets of these runs.
+    pub fn all(runs: &[&'r RunResult]) -> Vec<Self> {
+        let mut all: Vec<Self> = Vec::new();
+        for (number, run) in (1..).zip(runs) {
+            for target in &run.targets {
+                let name = target.point.as_ref().map_or(&target.name, |it| &it.target);
+                let name = if runs.len() > 1 { format!("{name} ({number})") } else { name.clone() };
+                let Some(series) = all.iter_mut().find(|it| it.entrant.name == name) else {
+                    let entrant =
+                        Entrant { name, tint: TINTS[all.len() % TINTS.len()], run, target };
+                    all.push(Self { entrant, points: vec![target] });
+                    continue;
+                };
+                series.points.push(target);
+                // A target is called invalid only where none of its points counts.
+                if !series.entrant.target.valid {
+                    series.entrant.target = target;
+                }
+            }
+        }
+        all
+    }
+
+    fn dots(&self) -> impl Iterator<Item = Dot> {
+        let valid = (1..).zip(&self.points).filter(|(_, it)| it.valid);
+        valid.filter_map(|(at, it)| Some((at, it.throughput_records_per_s, it.ack_latency_us.p99?)))
+    }
+
+    /// The points that no other beats in latency at the same or a higher rate, slowest first.
+    fn front(&self) -> Vec<Dot> {
+        let is_beaten = |dot: &Dot| self.dots().any(|it| it.1 * SAME_RATE >= dot.1 && it.2 < dot.2);
+        let mut front: Vec<Dot> = self.dots().filter(|dot| !is_beaten(dot)).collect();
+        front.sort_by(|left, right| left.1.total_cmp(&right.1));
+        front
+    }
+}
+
+/// The chart of all targets.
+pub fn pareto(series: &[Series<'_>]) -> Element {
+    let entrants: Vec<_> = series.iter().map(|it| it.entrant.clone()).collect();
+    figure(Some(key(&entrants, |_| Some(String::new()))), |size| plot(series, size))
+}
+
+fn plot(series: &[Series<'_>], size: Size) -> Element {
+    let frame = Frame {
+        width: size.width(),
+        height: 400.0,
+        left: 58.0,
+        right: 28.0,
+        top: 30.0,
+        bottom: 48.0,
+    };
+    let dots = || series.iter().flat_map(Series::dots);
+    let across = Axis::log(dots().map(|dot| dot.1), frame.across(), 44.0);
+    let up = Axis::log(dots().map(|dot| dot.2), frame.upwards(), 22.0);
+    let (bottom, top) = frame.upwards();
+    let mark = |tick: &f64| {
+        let x = across.place(*tick);
+        [
+            line("grid", (x, top), (x, bottom)),
+            label(x, bottom + 19.0, "middle", units::short(*tick)),
+        ]
+    };
+    let place = |dot: &Dot| (across.place(dot.1), up.place(dot.2));
+    let mut numbered = Vec::new();
+    frame
+        .drawing("99th percentile against throughput")
+        .child(frame.rows(&up, units::duration))
+        .children(across.ticks.iter().flat_map(mark))
+        .child(label(0.0, 12.0, "start", "p99 to acknowledgement"))
+        .child(label(frame.across().1, bottom + 42.0, "end", "records per second"))
+        .children(series.iter().map(|it| draw(it, place, &mut numbered)))
+}
+
+/// Points of the front get their numbers where none of those in `numbered` is in the way.
+fn draw(
+    series: &Series<'_>,
+    place: impl Fn(&Dot) -> (f64, f64),
+    numbered: &mut Vec<(f64, f64)>,
+) -> Element {
+    let front = series.front();
+    let circle = |dot: Dot| {
+        let (class, radius) = if front.contains(&dot) { ("fill", 6) } else { ("dot", 4) };
+        let (x, y) = place(&dot);
+        let title = element("title").text(&series.points[dot.0 - 1].name);
+        element("circle")
+            .with("class", class)
+            .at("cx", x)
+            .at("cy", y)
+            .with("r", radius)
+            .child(title)
+    };
+    let number = |dot: &Dot| {
+        let (x, y) = place(dot);
+        numbered.iter().all(|it| (it.0 - x).abs() > 20.0 || (it.1 - y).abs() > 14.0).then(|| {
+            numbered.push((x, y));
+            label(x + 8.0, y + 16.0, "start", dot.0).with("class", "name")
+        })
+    };
+    element("g")
+        .with("class", series.entrant.tint)
+        .child(trace("thin", front.iter().map(|dot| Some(place(dot)))))
+        .children(series.dots().map(circle))
+        .children(front.iter().filter_map(number))
+}
+
+type Column = (&'static str, fn(&TargetResult) -> Option<f64>, fn(f64) -> String);
+
+const COLUMNS: [Column; 6] = [
+    ("records/s", |it| Some(it.throughput_records_per_s), units::whole),
+    ("p50", |it| it.ack_latency_us.p50, units::duration),
+    ("p99", |it| it.ack_latency_us.p99, units::duration),
+    ("p99.9", |it| it.ack_latency_us.p99_9, units::duration),
+    ("p99 end to end", |it| it.end_to_end_latency_us.as_ref()?.p99, units::duration),
+    ("CPU per record", |it| it.broker_cpu_us_per_record, units::duration),
+];
+
+/// The points of one target; those of its front stand out.
+pub fn table(series: &Series<'_>) -> Element {
+    let front = series.front();
+    let names = std::iter::once(&*series.entrant.name).chain(COLUMNS.map(|it| it.0));
+    let head = element("tr").children(names.map(|it| element("th").with("scope", "col").text(it)));
+    let row = |(number, point): (usize, &&TargetResult)| {
+        let settings = point.point.as_ref().map(|it| it.settings.join(" ")).unwrap_or_default();
+        let (class, note) = match &point.invalid_reason {
+            Some(reason) => ("void", format!("Does not count: {reason}")),
+            None if front.iter().any(|dot| dot.0 == number) => ("front", point.note.clone()),
+            None => ("", point.note.clone()),
+        };
+        let name = element("th").with("scope", "row").text(format!("{number}. {settings}"));
+        let cells =
+            COLUMNS.map(|(_, of, format)| element("td").text(units::or_missing(of(point), format)));
+        let name = name.with("title", &point.durability).child(element("small").text(note));
+        element("tr").with("class", class).child(name).children(cells)
+    };
+    let mut meanings: Vec<&str> = series.points.iter().map(|it| &*it.durability).collect();
+    meanings.dedup();
+    let table = element("table")
+        .with("class", format!("points {}", series.entrant.tint))
+        .children((meanings.len() == 1).then(|| element("caption").text(meanings[0])))
+        .child(element("thead").child(head))
+        .child(element("tbody").children((1..).zip(&series.points).map(row)));
+    element("div").with("class", "scroll").child(table)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::result::Latency;
+
+    #[test]
+    fn the_front_has_the_best_of_each_rate_and_nothing_invalid() {
+        let points = [(100.0, 5.0), (100.5, 9.0), (900.0, 20.0), (500.0, 30.0), (999.0, 1.0)];
+        let targets = points.map(|(throughput_records_per_s, p99)| TargetResult {
+            valid: p99 > 1.0,
+            throughput_records_per_s,
+            ack_latency_us: Latency { p99: Some(p99), ..Latency::default() },
+            ..TargetResult::default()
+        });
+        let run = RunResult { targets: targets.into(), ..RunResult::default() };
+        let front = Series::all(&[&run])[0].front();
+        assert_eq!(front.iter().map(|dot| dot.0).collect::<Vec<_>>(), [1, 3]);
+    }
+}

@@ -1,0 +1,113 @@
+//! What was asked for beside a scenario, and what a sweep or a search made of it.
+
+use clap::{Args, value_parser};
+use serde::{Deserialize, Serialize};
+
+/// How a knee is searched, for whoever reads of one.
+pub const KNEE_RULE: &str = "The rate is doubled or halved until one holds and one fails, then \
+    bisected until the two are within 5 %. A rate holds if one of two loads keeps its schedule and \
+    the bound.";
+
+/// Who is measured, and by whom.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, Args)]
+#[serde(default)]
+pub struct Lineup {
+    /// Brokers to measure, several of one cluster separated by commas; localhost:9092 if not given
+    #[arg(long, value_name = "HOST:PORT", conflicts_with = "targets")]
+    pub bootstrap_server: Option<String>,
+    /// What to measure in turn, separated by commas: HOST:PORT, or `millrace` or `kafka` to start
+    /// one for the run, with settings as in `millrace+shards=1` or `kafka+num.io.threads=2`
+    #[arg(long, value_name = "TARGET", value_delimiter = ',')]
+    pub targets: Vec<String>,
+    /// Loads of so many seconds on each target before all others; if not given, 60 on a `kafka`
+    /// that was just started and none on the rest
+    #[arg(long = "preheat", value_name = "SECONDS")]
+    #[arg(value_parser = value_parser!(u64).range(..86_400))]
+    pub preheat_s: Option<u64>,
+    /// Processes of `millrace bench worker` that share producers and consumers, separated by commas
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    pub workers: Vec<String>,
+    /// A page in Prometheus's text format to read each second, by plain HTTP
+    #[arg(long, value_name = "URL", requires = "metrics", conflicts_with = "targets")]
+    pub prometheus: Option<String>,
+    /// A metric of that page to keep and draw; may be given several times
+    #[arg(long = "metric", value_name = "NAME", requires = "prometheus")]
+    pub metrics: Vec<String>,
+}
+
+impl Lineup {
+    /// This, and where it says nothing what an `earlier` one said, but for its workers: they would
+    /// be told our secret.
+    #[must_use]
+    pub fn or(self, earlier: Self) -> Self {
+        let mut both = self;
+        if both.bootstrap_server.is_none() && both.targets.is_empty() {
+            (both.bootstrap_server, both.targets) = (earlier.bootstrap_server, earlier.targets);
+            if both.prometheus.is_none() {
+                (both.prometheus, both.metrics) = (earlier.prometheus, earlier.metrics);
+            }
+        }
+        Self { preheat_s: both.preheat_s.or(earlier.preheat_s), ..both }
+    }
+}
+
+/// What a rate must achieve to be below the knee.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, Args)]
+pub struct Goal {
+    /// Bound of the time to acknowledgement, in ms
+    #[arg(long, value_name = "MS")]
+    pub max_latency_ms: f64,
+    /// The percentile that is to stay under it
+    #[arg(long, value_name = "P", default_value_t = 99.0)]
+    pub percentile: f64,
+    /// Whole searches on each target, in rotated order
+    #[arg(long, value_name = "N", default_value_t = 3)]
+    pub searches: u32,
+}
+
+/// The highest rate at which a target met the goal.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Knee {
+    /// Name of the target.
+    pub name: String,
+    /// Median of the searches; `None` where no rate held.
+    pub records_per_s: Option<f64>,
+    /// From the lowest of several to the highest, in percent of the median.
+    pub spread_percent: Option<f64>,
+    /// What dominated just above it, or why the schedule was not held there.
+    pub limit: String,
+    /// What each search found.
+    pub searches_records_per_s: Vec<Option<f64>>,
+}
+
+/// Where in a sweep or search figures were taken.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Point {
+    /// Name of the target alone.
+    pub target: String,
+    /// The fields that vary, as `name=value`.
+    pub settings: Vec<String>,
+}
+
+/// How a worker's clock stood to the runner's.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct WorkerClock {
+    /// Its address.
+    pub worker: String,
+    /// How far its time of day was ahead, in microseconds; all figures are corrected by it.
+    pub offset_us: f64,
+    /// How far the correction may have been off in any load, drift included. A latency from one
+    /// worker to another is uncertain by the sum of theirs.
+    pub error_us: f64,
+}
+
+/// A figure over repetitions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Estimate {
+    /// Their median.
+    pub median: f64,
+    /// Lower end of its bootstrap interval of 95 %.
+    pub low: f64,
+    /// Upper end.
+    pub high: f64,
+}

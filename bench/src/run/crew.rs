@@ -1,0 +1,266 @@
+//! The producers and consumers of one process, a thread each.
+//!
+//! Owns their lives: all connect, all start on one clock, and none outlives its load. Knows neither
+//! other crews nor whether its orders come over a network. Failure behaviour: who cannot connect
+//! fails the preparation; what goes wrong later is in the [`Harvest`].
+
+use std::{
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicU64, Ordering::Relaxed},
+        mpsc::{self, SyncSender},
+    },
+    thread::{self, JoinHandle},
+    time::Instant,
+};
+
+use millrace_net::client::error::{ClientError, Result};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    consumers::Read,
+    driver::{self, Consuming, Process, Processes},
+    job::{Clock, Job, Place, wake_on_time},
+    producers::{Handed, Share},
+};
+use crate::{accounting::process::Usage, recording::Acknowledgements, result::WorkerClock};
+
+/// Producers share so many records of acknowledgements, each under a lock: enough for the threads
+/// that run at once, few enough for thousands of producers.
+const RECORDERS: u32 = 8;
+
+/// Who takes part in loads, one after the other; the calls are in the order of one.
+pub trait Crew {
+    /// Connects its clients of `job`; returns what client its producers are, if it has any.
+    fn prepare(&mut self, job: &Job, place: Place) -> Result<Option<String>>;
+    /// Lets the load begin `at`, which is a little ahead.
+    fn start(&mut self, at: Instant) -> Result<()>;
+    /// Lets its consumers read, which may be long after the start.
+    fn read(&mut self) -> Result<()>;
+    /// How far it is.
+    fn status(&mut self) -> Result<Status>;
+    /// Ends the load.
+    fn finish(&mut self) -> Result<Harvest>;
+    /// How its clock stands to ours, where it has another.
+    fn clock(&self) -> Option<WorkerClock> {
+        None
+    }
+}
+
+/// How far a load is; the warm-up counts here.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Status {
+    /// Whether a record's fate is open.
+    pub is_producing: bool,
+    /// Whether a consumer is left that has not failed.
+    pub is_reading: bool,
+    /// Records acknowledged.
+    pub acknowledged: u64,
+    /// Different records that each subscription got, added up.
+    pub delivered: u64,
+    /// What its processes have used.
+    pub usage: Usage,
+}
+
+/// What was seen of a load.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Harvest {
+    /// What was handed over.
+    pub handed: Handed,
+    /// What was acknowledged.
+    pub acks: Acknowledgements,
+    /// What each reader got, with the number of its subscription.
+    pub read: Vec<(usize, Read)>,
+}
+
+/// The crew of this process.
+#[derive(Default)]
+pub struct Local {
+    processes: Processes,
+    load: Option<Load>,
+}
+
+struct Load {
+    shared: Arc<Shared>,
+    producers: Vec<JoinHandle<Option<Handed>>>,
+    readers: Vec<(usize, JoinHandle<Option<Read>>)>,
+}
+
+struct Shared {
+    job: Job,
+    process: Option<Arc<Process>>,
+    /// `None` where the load was given up before its start.
+    clock: OnceLock<Option<Clock>>,
+    may_read: OnceLock<()>,
+    over: OnceLock<()>,
+    /// Producers of which every record has come to its end.
+    finished: AtomicU64,
+    recorders: Vec<Mutex<Acknowledgements>>,
+    acknowledged: AtomicU64,
+    delivered: AtomicU64,
+}
+
+type Ready = SyncSender<Result<Option<String>>>;
+
+impl Local {
+    fn load(&self) -> Result<&Load> {
+        self.load.as_ref().ok_or_else(unprepared)
+    }
+}
+
+impl Crew for Local {
+    fn prepare(&mut self, job: &Job, place: Place) -> Result<Option<String>> {
+        let shared = Arc::new(Shared {
+            job: job.clone(),
+            process: self.processes.of(job.scenario.driver)?,
+            clock: OnceLock::new(),
+            may_read: OnceLock::new(),
+            over: OnceLock::new(),
+            finished: AtomicU64::new(0),
+            recorders: (0..RECORDERS.min(job.scenario.producers))
+                .map(|_| Mutex::default())
+                .collect(),
+            acknowledged: AtomicU64::new(0),
+            delivered: AtomicU64::new(0),
+        });
+        let mut load = Load { shared, producers: Vec::new(), readers: Vec::new() };
+        let mut client = None;
+        for (turn, number) in job.producers(place).enumerate() {
+            let (thread, name) =
+                load.spawn(move |shared, ready| shared.produce(number, turn, &ready))?;
+            load.producers.push(thread);
+            client = name;
+        }
+        for (subscription, starts) in job.consumers(place) {
+            let (thread, _) = load.spawn(move |shared, ready| shared.consume(&starts, &ready))?;
+            load.readers.push((subscription, thread));
+        }
+        self.load = Some(load);
+        Ok(client)
+    }
+
+    fn start(&mut self, at: Instant) -> Result<()> {
+        self.load()?.shared.clock.get_or_init(|| Some(Clock::new(at)));
+        Ok(())
+    }
+
+    fn read(&mut self) -> Result<()> {
+        self.load()?.shared.may_read.get_or_init(|| ());
+        Ok(())
+    }
+
+    fn status(&mut self) -> Result<Status> {
+        let Load { shared, producers, readers } = self.load()?;
+        let driver = shared.process.as_ref().and_then(|process| Usage::of(process.pid()));
+        Ok(Status {
+            is_producing: shared.finished.load(Relaxed) < producers.len() as u64
+                && !producers.iter().any(JoinHandle::is_finished),
+            is_reading: !readers.iter().all(|(_, thread)| thread.is_finished()),
+            acknowledged: shared.acknowledged.load(Relaxed),
+            delivered: shared.delivered.load(Relaxed),
+            usage: Usage::own().unwrap_or_default() + driver.unwrap_or_default(),
+        })
+    }
+
+    fn finish(&mut self) -> Result<Harvest> {
+        let mut load = self.load.take().ok_or_else(unprepared)?;
+        load.shared.end();
+        let mut harvest = Harvest::default();
+        for thread in load.producers.drain(..) {
+            harvest.handed.add(joined(thread)?);
+        }
+        for (subscription, thread) in load.readers.drain(..) {
+            harvest.read.push((subscription, joined(thread)?));
+        }
+        for recorder in &load.shared.recorders {
+            let mut recorder = recorder.lock().unwrap_or_else(PoisonError::into_inner);
+            harvest.acks.add(std::mem::take(&mut recorder));
+        }
+        Ok(harvest)
+    }
+}
+
+fn unprepared() -> ClientError {
+    ClientError::invalid("no load has been prepared")
+}
+
+/// A thread that panicked has said why on standard error.
+fn joined<T>(thread: JoinHandle<Option<T>>) -> Result<T> {
+    thread.join().ok().flatten().ok_or_else(|| ClientError::invalid("a client never finished"))
+}
+
+impl Load {
+    /// Waits until the thread has connected: thousands at once would overrun a broker's backlog.
+    fn spawn<T: Send + 'static>(
+        &self,
+        body: impl FnOnce(&Shared, Ready) -> T + Send + 'static,
+    ) -> Result<(JoinHandle<T>, Option<String>)> {
+        let (shared, (ready, connected)) = (self.shared.clone(), mpsc::sync_channel(1));
+        let thread =
+            thread::Builder::new().spawn(move || body(&shared, ready)).map_err(|error| {
+                ClientError::invalid(format!("no thread for a client: {error}; ask for fewer"))
+            })?;
+        Ok((thread, connected.recv().map_err(|_| unprepared())??))
+    }
+}
+
+impl Drop for Load {
+    fn drop(&mut self) {
+        self.shared.end();
+    }
+}
+
+impl Shared {
+    fn end(&self) {
+        self.over.get_or_init(|| ());
+        self.clock.get_or_init(|| None);
+        self.may_read.get_or_init(|| ());
+    }
+
+    fn produce(&self, number: u32, turn: usize, ready: &Ready) -> Option<Handed> {
+        wake_on_time();
+        let producer = driver::producer(&self.job, self.process.as_deref(), number);
+        ready.send(producer.as_ref().map(|it| Some(it.client())).map_err(Clone::clone)).ok()?;
+        let mut producer = producer.ok()?;
+        let mut share = Share {
+            job: &self.job,
+            clock: (*self.clock.wait())?,
+            number,
+            handed: Handed::default(),
+            recorder: &self.recorders[turn % self.recorders.len()],
+            acknowledged: &self.acknowledged,
+            over: &self.over,
+        };
+        if let Err(error) = producer.produce(&mut share) {
+            share.handed.refused.get_or_insert_with(|| error.to_string());
+        }
+        self.finished.fetch_add(1, Relaxed);
+        // Its connections are part of the load for as long as that lasts.
+        self.over.wait();
+        Some(share.handed)
+    }
+
+    fn consume(&self, starts: &[(i32, i64)], ready: &Ready) -> Option<Read> {
+        let consumer = driver::consumer(&self.job, self.process.as_deref(), starts);
+        ready.send(consumer.as_ref().map(|_| None).map_err(Clone::clone)).ok()?;
+        let (mut consumer, clock) = (consumer.ok()?, (*self.clock.wait())?);
+        self.may_read.wait();
+        let mut read = Read::default();
+        read.failure = self.read(&mut *consumer, clock, &mut read).err().map(|it| it.to_string());
+        Some(read)
+    }
+
+    /// Until the load is over and nothing comes any more, so that late duplicates are seen too.
+    fn read(&self, consumer: &mut dyn Consuming, clock: Clock, read: &mut Read) -> Result<()> {
+        let mut arrivals = Vec::new();
+        loop {
+            let is_last = self.over.get().is_some();
+            consumer.poll(clock, &mut arrivals)?;
+            if is_last && arrivals.is_empty() {
+                return Ok(());
+            }
+            let new = arrivals.drain(..).filter(|it| read.take(it, &self.job.scenario)).count();
+            self.delivered.fetch_add(new as u64, Relaxed);
+        }
+    }
+}

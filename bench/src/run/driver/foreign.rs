@@ -1,0 +1,206 @@
+//! A producer or consumer in a driver's process, by the protocol of `bench/drivers/README.md`.
+
+use std::{
+    io::{self, BufRead, BufReader, BufWriter, Read, Write},
+    net::{Shutdown, TcpStream},
+    thread,
+    time::Duration,
+};
+
+use millrace_net::client::error::{ClientError, Kind, Result};
+
+use super::{
+    Arrival, Consuming, Process, Producing,
+    settings::{Settings, consumer_settings, producer_settings},
+};
+use crate::{
+    latency::nanoseconds,
+    payload::Stamp,
+    recording::Way,
+    run::{
+        dial::Dial,
+        job::{Clock, Job},
+        producers::Share,
+    },
+    scenario::Mode,
+};
+
+const FAILED: u64 = 2;
+const DELIVERED: u64 = 3;
+const DONE: u64 = 4;
+const ERROR: u64 = 5;
+
+/// As much as a driver writes at once.
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// How soon a silent producer is given up once its load is, and anything else that is silent.
+const MOMENT: Duration = Duration::from_millis(500);
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The connection to it; dropping that ends a consumer.
+pub struct Client {
+    name: String,
+    run: u32,
+    events: BufReader<TcpStream>,
+    has_started: bool,
+}
+
+impl Client {
+    /// Has producer `number` connect.
+    pub fn producer(job: &Job, process: &Process, number: u32) -> Result<Self> {
+        let scenario = &job.scenario;
+        let stamp = Stamp { producer: number, sequence: 0, due: Duration::ZERO }.encode(job.run);
+        let end = if scenario.mode == Mode::Saturate { scenario.end() } else { Duration::ZERO };
+        let own = [
+            (".stamp", u128::from_be_bytes(stamp) >> 64),
+            (".size", scenario.record_size_bytes as u128),
+            (".keys", scenario.keys.into()),
+            (".spin", scenario.pacer.spin().as_nanos()),
+            (".saturate", end.as_nanos()),
+        ];
+        let mut order = producer_settings(scenario)?;
+        order.extend(own.map(|(name, value)| (name.to_owned(), value.to_string())));
+        Self::connect(job, process, order)
+    }
+
+    /// Has a consumer of these partitions, from these offsets on, connect.
+    pub fn consumer(job: &Job, process: &Process, starts: &[(i32, i64)]) -> Result<Self> {
+        let places: Vec<_> = starts.iter().map(|(index, at)| format!("{index}:{at}")).collect();
+        let mut order = consumer_settings(&job.scenario)?;
+        order.insert(".assign".to_owned(), places.join(","));
+        Self::connect(job, process, order)
+    }
+
+    fn connect(job: &Job, process: &Process, mut order: Settings) -> Result<Self> {
+        order.insert(".topic".to_owned(), job.topic.clone());
+        order.insert("bootstrap.servers".to_owned(), job.servers.clone());
+        let events = BufReader::with_capacity(BUFFER_BYTES, process.order(&order).map_err(gone)?);
+        let mut client =
+            Self { name: process.client.clone(), run: job.run, events, has_started: false };
+        client.events.get_ref().set_read_timeout(Some(PATIENCE)).map_err(gone)?;
+        client.event()?;
+        Ok(client)
+    }
+
+    /// Tells it when the load starts, unless it knows.
+    fn start(&mut self, clock: Clock) -> Result<()> {
+        if std::mem::replace(&mut self.has_started, true) {
+            return Ok(());
+        }
+        let start_ns = Dial::wall().ns_at(clock.start());
+        self.events.get_ref().write_all(&start_ns.to_be_bytes()).map_err(gone)
+    }
+
+    /// Waits a moment for one.
+    fn has_event(&mut self) -> io::Result<bool> {
+        if !self.events.buffer().is_empty() {
+            return Ok(true);
+        }
+        self.events.get_ref().set_read_timeout(Some(MOMENT))?;
+        let failure = self.events.fill_buf().err().map(|error| error.kind());
+        self.events.get_ref().set_read_timeout(Some(PATIENCE))?;
+        Ok(!matches!(failure, Some(io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted)))
+    }
+
+    fn event(&mut self) -> Result<[u64; 6]> {
+        let mut words = [[0; 8]; 6];
+        self.events.read_exact(words.as_flattened_mut()).map_err(gone)?;
+        match words.map(u64::from_be_bytes) {
+            [ERROR, ..] => Err(ClientError::invalid(self.text()?).during(&self.name)),
+            event => Ok(event),
+        }
+    }
+
+    fn text(&mut self) -> Result<String> {
+        let mut line = String::new();
+        self.events.read_line(&mut line).map_err(gone)?;
+        Ok(line.trim_end().to_owned())
+    }
+
+    fn take_fates(&mut self, share: &mut Share<'_>) -> Result<()> {
+        let mut told = 0;
+        loop {
+            share.go_on()?;
+            if !self.has_event().map_err(gone)? {
+                continue;
+            }
+            let [kind, sequence, times @ ..] = self.event()?;
+            if kind == DONE {
+                let text = format!("{} told the fate of {told} of {sequence} records", self.name);
+                return if told == sequence {
+                    Ok(())
+                } else {
+                    Err(ClientError::new(Kind::Protocol, text))
+                };
+            }
+            let failure = (kind == FAILED).then(|| self.text()).transpose()?;
+            let [due, handed, accepted, acknowledged] = times.map(Duration::from_nanos);
+            let way = Way { due, handed, accepted, closed: accepted, sent: accepted, acknowledged };
+            let stamp = Stamp { producer: share.number, sequence, due };
+            share.note([(stamp, way, 1)], failure.as_deref());
+            told += 1;
+        }
+    }
+}
+
+impl Producing for Client {
+    fn client(&self) -> String {
+        self.name.clone()
+    }
+
+    fn produce(&mut self, share: &mut Share<'_>) -> Result<()> {
+        self.start(share.clock)?;
+        let (socket, job) = (self.events.get_ref().try_clone().map_err(gone)?, share.job);
+        thread::scope(|scope| {
+            if job.scenario.mode == Mode::Paced {
+                let instants = job.arrivals.of_producer(share.number);
+                // Where this fails, so does the reading of events.
+                scope.spawn(|| send_schedule(&socket, instants));
+            }
+            let taken = self.take_fates(share);
+            let _down_already = socket.shutdown(Shutdown::Both);
+            taken
+        })
+    }
+}
+
+impl Consuming for Client {
+    fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()> {
+        self.start(clock)?;
+        let [DELIVERED, place, first, second, key, at_ns] = self.event()? else { return Ok(()) };
+        let head = [first, second].map(u64::to_be_bytes);
+        arrivals.extend(Stamp::read(self.run, head.as_flattened()).map(|stamp| Arrival {
+            partition: i32::try_from(place >> 32).unwrap_or(0),
+            stamp,
+            key: (key != u64::MAX).then_some(key),
+            bytes: usize::try_from(place & u64::from(u32::MAX)).unwrap_or(0),
+            readable: None,
+            delivered: Duration::from_nanos(at_ns),
+        }));
+        Ok(())
+    }
+}
+
+impl Drop for Client {
+    /// Waits until a consumer has left, or it would fetch from a topic that is being deleted. The
+    /// socket of a producer is shut by now.
+    fn drop(&mut self) {
+        if self.has_started && self.events.get_ref().write_all(&[0; 8]).is_ok() {
+            let _gone_either_way = io::copy(&mut self.events, &mut io::sink());
+        }
+    }
+}
+
+/// As far ahead as the socket takes it.
+fn send_schedule(socket: &TcpStream, instants: impl Iterator<Item = Duration>) -> io::Result<()> {
+    let mut out = BufWriter::new(socket);
+    for due in instants {
+        out.write_all(&nanoseconds(due).to_be_bytes())?;
+    }
+    out.flush()?;
+    socket.shutdown(Shutdown::Write)
+}
+
+fn gone(error: io::Error) -> ClientError {
+    ClientError::from_io("the driver's process", &error)
+}

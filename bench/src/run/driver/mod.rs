@@ -1,0 +1,72 @@
+//! The clients that can put a load on: ours in this process, others in one of their own.
+//!
+//! A driver tells when things happened to a record and reckons nothing, so that all are measured by
+//! the same arithmetic. Each producer and consumer belongs to the thread that connected it.
+
+mod foreign;
+mod native;
+mod process;
+mod settings;
+
+use std::time::Duration;
+
+use millrace_net::client::error::Result;
+pub use process::{Process, Processes};
+pub use settings::producer_settings;
+
+use super::{
+    job::{Clock, Job},
+    producers::Share,
+};
+use crate::payload::Stamp;
+
+/// A producer that is connected.
+pub trait Producing {
+    /// What client it is, for the manifest.
+    fn client(&self) -> String;
+    /// Sends its share and waits for the fate of each record; fails when it takes no more.
+    fn produce(&mut self, share: &mut Share<'_>) -> Result<()>;
+}
+
+/// A consumer that stands where the topic ended before the load.
+pub trait Consuming {
+    /// Adds the next records of the run to `arrivals`; none if none came for a tenth of a second.
+    fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()>;
+}
+
+/// A record as a consumer got it; times are since the start of the load.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival {
+    /// Where it came from.
+    pub partition: i32,
+    /// What it says of itself.
+    pub stamp: Stamp,
+    /// Its key.
+    pub key: Option<u64>,
+    /// Length of its value.
+    pub bytes: usize,
+    /// When the driver learned that its answer could be read, if it tells.
+    pub readable: Option<Duration>,
+    /// When the application had it.
+    pub delivered: Duration,
+}
+
+/// Connects producer `number` of `job`: in `process`, or without one here.
+pub fn producer(job: &Job, process: Option<&Process>, number: u32) -> Result<Box<dyn Producing>> {
+    Ok(match process {
+        Some(process) => Box::new(foreign::Client::producer(job, process, number)?),
+        None => Box::new(native::producer(job)?),
+    })
+}
+
+/// As [`producer`], a consumer of these partitions from these offsets on.
+pub fn consumer(
+    job: &Job,
+    process: Option<&Process>,
+    starts: &[(i32, i64)],
+) -> Result<Box<dyn Consuming>> {
+    Ok(match process {
+        Some(process) => Box::new(foreign::Client::consumer(job, process, starts)?),
+        None => Box::new(native::Reader::connect(job, starts)?),
+    })
+}

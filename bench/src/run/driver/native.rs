@@ -1,0 +1,130 @@
+//! Our own client. One thread waits for the next record's instant and for answers in the same call
+//! of the kernel, so that nobody is woken between a record and its socket.
+
+use std::time::{Duration, Instant};
+
+use millrace_net::client::{consumer::Consumer, error::Result, producer::DirectProducer};
+
+use super::{Arrival, Consuming, Producing};
+use crate::{
+    payload::{Payload, Stamp},
+    recording::Way,
+    run::{
+        job::{Clock, Job},
+        producers::Share,
+    },
+};
+
+/// Longest wait for records or answers before the end of the run is looked for.
+const POLL: Duration = Duration::from_millis(100);
+
+/// Longest time for which records that are all due keep the thread from its sockets.
+const UNATTENDED_MAX: Duration = Duration::from_micros(100);
+
+/// Our producer; the ticket of a record is its stamp and when it was handed over.
+pub struct Writer {
+    producer: DirectProducer<(Stamp, Duration)>,
+    payload: Payload,
+    turned_at: Instant,
+}
+
+/// Connects one.
+pub fn producer(job: &Job) -> Result<Writer> {
+    Ok(Writer {
+        producer: DirectProducer::connect(job.scenario.producer(&job.servers)?, &job.topic)?,
+        payload: Payload::new(job.run, job.scenario.record_size_bytes),
+        turned_at: Instant::now(),
+    })
+}
+
+impl Producing for Writer {
+    fn client(&self) -> String {
+        format!("millrace {} on {}", env!("CARGO_PKG_VERSION"), self.producer.interface())
+    }
+
+    fn produce(&mut self, share: &mut Share<'_>) -> Result<()> {
+        let (job, clock, producer) = (share.job, share.clock, share.number);
+        for (sequence, due) in (0..).zip(job.instants(producer, clock)) {
+            let stamp = Stamp { producer, sequence, due };
+            let key = stamp.key(job.scenario.keys).map(u64::to_be_bytes);
+            let key = key.as_ref().map(<[u8; 8]>::as_slice);
+            let mut now = self.wait_until(clock.start() + due, share)?;
+            let ticket = (stamp, clock.at(now));
+            while !self.producer.offer(now, key, self.payload.next(stamp), ticket)? {
+                now = self.turn(now + POLL, share)?;
+            }
+        }
+        while !self.producer.is_idle() {
+            self.turn(self.turned_at + POLL, share)?;
+        }
+        Ok(())
+    }
+}
+
+impl Writer {
+    /// Sees to the sockets until it is `due`; returns the time.
+    fn wait_until(&mut self, due: Instant, share: &mut Share<'_>) -> Result<Instant> {
+        let mut now = Instant::now();
+        while now < due || now > self.turned_at + UNATTENDED_MAX {
+            now = self.turn(due - share.job.scenario.pacer.spin(), share)?;
+        }
+        Ok(now)
+    }
+
+    /// Sends, waits until `until` at most and notes what was answered; returns the time.
+    fn turn(&mut self, until: Instant, share: &mut Share<'_>) -> Result<Instant> {
+        share.go_on()?;
+        let ended = self.producer.turn(until)?;
+        let (clock, acknowledged) = (share.clock, share.clock.now());
+        for done in ended {
+            let (result, records) = done.into_fate();
+            let ways = records.map(|((stamp, handed), passage)| {
+                let [accepted, closed, sent] =
+                    [passage.queued, passage.closed, passage.sent].map(|at| clock.at(at));
+                let way = Way { due: stamp.due, handed, accepted, closed, sent, acknowledged };
+                (stamp, way, passage.batch_records)
+            });
+            share.note(ways, result.err().map(|error| error.to_string()).as_deref());
+        }
+        self.turned_at = Instant::now();
+        Ok(self.turned_at)
+    }
+}
+
+/// Our consumer.
+pub struct Reader {
+    consumer: Consumer,
+    run: u32,
+}
+
+impl Reader {
+    /// Connects one that reads these partitions from these offsets on.
+    pub fn connect(job: &Job, starts: &[(i32, i64)]) -> Result<Self> {
+        let mut consumer = Consumer::connect(job.scenario.consumer(&job.servers)?)?;
+        let own: Vec<_> = starts.iter().map(|(partition, _)| (&*job.topic, *partition)).collect();
+        consumer.assign(&own);
+        for (partition, offset) in starts {
+            consumer.seek(&job.topic, *partition, *offset)?;
+        }
+        Ok(Self { consumer, run: job.run })
+    }
+}
+
+impl Consuming for Reader {
+    fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()> {
+        self.consumer.poll_each(POLL, &mut |record| {
+            let value = record.value.unwrap_or_default();
+            arrivals.extend(Stamp::read(self.run, value).map(|stamp| Arrival {
+                partition: record.partition,
+                stamp,
+                key: record.key.and_then(|key| key.try_into().ok()).map(u64::from_be_bytes),
+                bytes: value.len(),
+                readable: None,
+                delivered: clock.now(),
+            }));
+        })?;
+        let readable = Some(clock.at(self.consumer.readable_at()));
+        arrivals.iter_mut().for_each(|arrival| arrival.readable = readable);
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! The process of another client: built on first use, and kept from load to load.
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    io::{self, BufRead, BufReader, Write},
+    net::{Ipv4Addr, TcpStream},
+    process::{Child, Command, Stdio},
+    sync::Arc,
+};
+
+use millrace_net::client::error::{ClientError, Result};
+
+use super::settings::Settings;
+use crate::{cache, kafka::Installation, run::job::wake_on_time, scenario::Driver};
+
+const JAVA_HEAP_MIB: u32 = 1024;
+
+/// Those that have been needed so far.
+#[derive(Debug, Default)]
+pub struct Processes {
+    running: Vec<(Driver, Arc<Process>)>,
+}
+
+impl Processes {
+    /// That of `driver`; `None` for ours. Fails with what to install, or where its build's log is.
+    pub fn of(&mut self, driver: Driver) -> Result<Option<Arc<Process>>> {
+        if let Some((_, process)) = self.running.iter().find(|(known, _)| *known == driver) {
+            return Ok(Some(process.clone()));
+        }
+        let command = match driver {
+            Driver::Native => return Ok(None),
+            Driver::Librdkafka => librdkafka(),
+            Driver::Java => java(),
+        };
+        let failed = |error| ClientError::invalid(format!("--driver {driver}: {error}"));
+        let process = Arc::new(command.and_then(Process::start).map_err(failed)?);
+        self.running.push((driver, process.clone()));
+        Ok(Some(process))
+    }
+}
+
+/// With the versions of packages that our own tests use it with.
+fn librdkafka() -> io::Result<Command> {
+    let sources = [
+        ("Cargo.toml", include_str!("../../../drivers/librdkafka.toml")),
+        ("Cargo.lock", include_str!("../../../../Cargo.lock")),
+        ("librdkafka.rs", include_str!("../../../drivers/librdkafka.rs")),
+    ];
+    let build = ["build", "--release", "--target-dir", "target"];
+    let folder = cache::made("driver-librdkafka", &sources, Command::new("cargo").args(build))?;
+    Ok(Command::new(folder.join("target/release/librdkafka-driver")))
+}
+
+fn java() -> io::Result<Command> {
+    let kafka = Installation::fetch()?;
+    let sources = [("Driver.java", include_str!("../../../drivers/Driver.java"))];
+    let mut build = Command::new("javac");
+    build.args(["-proc:none", "-cp"]).arg(kafka.lib().join("*")).arg("Driver.java");
+    let folder = cache::made("driver-java", &sources, &mut build)?;
+    Ok(kafka.with_classes(&folder).java("Driver", JAVA_HEAP_MIB))
+}
+
+/// A driver that listens. It ends with this value, or by itself when this process is killed.
+#[derive(Debug)]
+pub struct Process {
+    /// Name and version of its client.
+    pub client: String,
+    child: Child,
+    port: u16,
+    /// Keeps other users of this host out: settings of a client can load code.
+    secret: u64,
+}
+
+impl Process {
+    fn start(mut command: Command) -> io::Result<Self> {
+        // Inherited, so that its records are as punctual as ours.
+        wake_on_time();
+        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let secret = RandomState::new().hash_one(0);
+        let mut process = Self { client: String::new(), child, port: 0, secret };
+        writeln!(process.child.stdin.as_mut().expect("it is piped"), "{secret}")?;
+        let mut lines = BufReader::new(process.child.stdout.take().expect("it is piped")).lines();
+        let greeting = lines.by_ref().map_while(io::Result::ok).find_map(|line| {
+            let (port, client) = line.split_once(' ')?;
+            Some((port.parse().ok()?, client.to_owned()))
+        });
+        (process.port, process.client) = greeting.ok_or_else(|| io::Error::other("it ended"))?;
+        Ok(process)
+    }
+
+    /// Its process id.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Asks for a client; returns the connection to it.
+    pub(super) fn order(&self, order: &Settings) -> io::Result<TcpStream> {
+        let mut socket = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?;
+        socket.set_nodelay(true)?;
+        let lines: String = order.iter().map(|(name, it)| format!("{name}={it}\n")).collect();
+        socket.write_all(format!(".secret={}\n{lines}\n", self.secret).as_bytes())?;
+        Ok(socket)
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _gone_already = self.child.kill().and_then(|()| self.child.wait());
+    }
+}

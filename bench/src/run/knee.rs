@@ -1,0 +1,155 @@
+//! The highest rate at which a latency stays under a bound.
+//!
+//! Owns the stop rule, which is [`KNEE_RULE`](crate::result::KNEE_RULE). A rate is given a second
+//! load because noise only ever makes a latency worse, and one stall would halve the answer.
+
+use millrace_net::client::error::Result;
+
+use super::{Findings, Runner, order, summary, verdict};
+use crate::{
+    arrivals::Pattern,
+    latency::{BEYOND_MIN, microseconds},
+    result::{Goal, Knee, TargetResult},
+    scenario::{Mode, Scenario},
+    settings::first_broken,
+    spread::Spread,
+};
+
+/// The search ends when a rate that fails is at most this many times one that holds.
+const CLOSE: f64 = 1.05;
+
+/// Begins the note of a load that does not meet the goal.
+const FAILS: &str = "fails";
+
+impl Runner<'_> {
+    /// Searches the knee of each target as often as `goal` says, from the rate of `scenario` on.
+    ///
+    /// # Errors
+    /// As [`Runner::run`], and as [`check_knee`].
+    pub fn knee(&mut self, scenario: &Scenario, goal: Goal) -> Result<Findings> {
+        check_knee(scenario, goal)?;
+        let mut found = self.begin(scenario, None)?;
+        let mut rates = vec![Vec::new(); self.targets.len()];
+        for at in order(self.targets.len(), goal.searches) {
+            let holds =
+                |rate| self.probe(&Scenario { rate, ..scenario.clone() }, at, goal, &mut found);
+            rates[at].push(search(scenario.rate, least_rate(scenario, goal), holds)?);
+        }
+        found.result.manifest.goal = Some(goal);
+        for (target, searches_records_per_s) in self.targets.iter().zip(rates) {
+            let spread = Spread::of(searches_records_per_s.iter().map(|it| it.unwrap_or(0.0)));
+            let records_per_s = Some(spread.median).filter(|rate| *rate > 0.0);
+            let spread_percent =
+                records_per_s.filter(|_| goal.searches > 1).map(|_| spread.percent());
+            let (name, limit) = (target.name.clone(), limit(&found.result.targets, &target.name));
+            found.result.knees.push(Knee {
+                name,
+                limit,
+                records_per_s,
+                spread_percent,
+                searches_records_per_s,
+            });
+        }
+        Ok(self.end(found))
+    }
+
+    /// Whether one load meets the goal. One that overtaxes a broker is what is looked for; one of
+    /// which a record is lost or refused makes all invalid.
+    fn probe(
+        &mut self,
+        scenario: &Scenario,
+        at: usize,
+        goal: Goal,
+        found: &mut Findings,
+    ) -> Result<bool> {
+        let loads = [self.measure(scenario, at)?];
+        let result = summary::target(&self.targets[at].name, scenario, &loads);
+        let latency_us = microseconds(loads[0].acks.times.ack.at(goal.percentile / 100.0));
+        let holds = result.valid && latency_us <= goal.max_latency_ms * 1e3;
+        let fate = verdict::fate(&loads[0]);
+        if fate.delivery.lost + fate.lost_in_warmup > 0 || loads[0].handed.refused.is_some() {
+            found.invalidate(&result);
+        }
+        let note = format!("{}: {}", if holds { "holds" } else { FAILS }, result.note);
+        let settings = [format!("rate={}", scenario.rate)];
+        found.result.targets.push(TargetResult { note, ..result }.at_point(&settings));
+        Ok(holds)
+    }
+}
+
+/// What was wrong with the last load of `target` that failed, which is one just above its knee.
+fn limit(probes: &[TargetResult], target: &str) -> String {
+    let own = probes.iter().filter(|it| it.point.as_ref().is_some_and(|it| it.target == target));
+    let mut reasons = own.filter_map(|it| {
+        it.invalid_reason.as_deref().or_else(|| it.note.strip_prefix(FAILS)?.strip_prefix(": "))
+    });
+    reasons.next_back().unwrap_or_default().to_owned()
+}
+
+/// Checks that `scenario` has a rate to vary, and enough records for the percentile of `goal`.
+///
+/// # Errors
+/// With the flag to change.
+pub fn check_knee(scenario: &Scenario, goal: Goal) -> Result<()> {
+    scenario.validate()?;
+    let has_rate = scenario.mode == Mode::Paced && scenario.arrivals != Pattern::Trace;
+    let rules = [
+        (has_rate, "a knee is searched by rate: give --mode paced, and no trace"),
+        (scenario.vary.is_empty(), "a knee is that of one load: take a scenario that is no sweep"),
+        (goal.percentile > 0.0 && goal.percentile < 100.0, "--percentile: give one such as 99.9"),
+        (
+            goal.max_latency_ms.is_finite() && goal.max_latency_ms > 0.0,
+            "--max-latency-ms: give a number above 0",
+        ),
+        (goal.searches > 0, "--searches 0 finds nothing"),
+        (
+            scenario.rate >= least_rate(scenario, goal),
+            "too few records for this --percentile: raise --rate or --duration",
+        ),
+    ];
+    first_broken(&rules)
+}
+
+fn least_rate(scenario: &Scenario, goal: Goal) -> f64 {
+    (BEYOND_MIN as f64 * 100.0 / (100.0 - goal.percentile)).round() / scenario.duration_s as f64
+}
+
+/// The highest rate that `holds`; `None` if none does from `least` up.
+fn search(
+    first: f64,
+    least: f64,
+    mut holds: impl FnMut(f64) -> Result<bool>,
+) -> Result<Option<f64>> {
+    let (mut good, mut bad, mut rate) = (None, None, first);
+    loop {
+        let at_once = holds(rate)?;
+        let side = if at_once || holds(rate)? { &mut good } else { &mut bad };
+        *side = Some(rate);
+        rate = match (good, bad) {
+            (Some(low), Some(high)) if high <= (low * CLOSE).max(low + 2.0) => return Ok(good),
+            (Some(low), Some(high)) => (low * high).sqrt().round(),
+            (Some(_), None) => rate * 2.0,
+            (None, _) if rate <= least => return Ok(None),
+            (None, _) => (rate / 2.0).max(least),
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_knee_is_found_from_either_side_though_every_third_load_stalls() {
+        for knee in [130.0, 4_999.0, 5_000.0, 731_000.0] {
+            let mut loads = 0;
+            let found = search(5_000.0, 100.0, |rate| {
+                loads += 1;
+                Ok(rate <= knee && loads % 3 != 0)
+            });
+            let found = found.expect("no load fails").expect("there is one");
+            assert!(found <= knee && found * CLOSE >= knee && loads < 30, "{found} in {loads}");
+        }
+        assert_eq!(search(5_000.0, 100.0, |rate| Ok(rate < 100.0)), Ok(None));
+    }
+}

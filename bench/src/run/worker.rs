@@ -1,0 +1,243 @@
+//! A crew in another process, on this host or another: both ends of the connection to it.
+//!
+//! Orders and answers are lines of JSON, behind a greeting with a secret. Nothing is encrypted.
+//! Owns how two clocks are brought together: the worker's is read many times, and the quickest
+//! exchange places it within half of its length (Cristian, 1989). Failure behaviour: a load ends
+//! with its runner's connection; a worker that fails ends the run.
+
+use std::{
+    io::{self, BufRead, BufReader, Read, Write},
+    net::{Shutdown, TcpListener, TcpStream},
+    thread,
+    time::{Duration, Instant},
+};
+
+use millrace_net::client::error::{ClientError, Result};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{
+    crew::{Crew, Harvest, Local, Status},
+    dial::Dial,
+    job::{Job, Place},
+};
+use crate::{latency::microseconds, result::WorkerClock};
+
+/// Both ends are to be the same program: what travels are its own structures.
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Longest line of a stranger, and of who has said the secret, in bytes.
+const GREETING_BYTES: u64 = 4 << 10;
+const LINE_BYTES: u64 = 4 << 30;
+
+/// How long an answer may take, and one for which a driver may have to be built.
+const PATIENCE: Duration = Duration::from_secs(30);
+const LONG_PATIENCE: Duration = Duration::from_secs(1_800);
+
+/// Readings of a worker's clock, before a load and after it.
+const READINGS: usize = 32;
+
+#[derive(Serialize, Deserialize)]
+enum Order {
+    Time,
+    Prepare(Box<Job>, Place),
+    Start { at_ns: i64 },
+    Read,
+    Status,
+    Finish,
+}
+
+/// Works for each runner that comes to `listener` with `secret`, until the process ends.
+pub fn serve(listener: &TcpListener, secret: &str) {
+    thread::scope(|scope| {
+        for socket in listener.incoming() {
+            let work = |socket| move || work_for(socket, secret, Dial::wall());
+            if socket.and_then(|it| thread::Builder::new().spawn_scoped(scope, work(it))).is_err() {
+                // Descriptors and threads come back as silent strangers are given up.
+                thread::sleep(Duration::from_millis(100));
+            }
+        }
+    });
+}
+
+fn work_for(socket: TcpStream, secret: &str, dial: Dial) -> io::Result<()> {
+    let mut line = Line::new(socket)?;
+    let (version, said): (String, String) = line.receive(GREETING_BYTES, PATIENCE)?;
+    if said != secret {
+        return line.send(&Err::<(), _>("its secret is another; give both the same --secret-file"));
+    }
+    if version != VERSION {
+        return line.send(&Err::<(), _>(format!("it is millrace {VERSION}; use the same here")));
+    }
+    line.answer(Ok(()))?;
+    let mut crew = Local::default();
+    loop {
+        match line.receive(LINE_BYTES, LONG_PATIENCE)? {
+            Order::Time => line.answer(Ok(dial.ns_at(Instant::now()))),
+            Order::Prepare(job, place) => {
+                line.answer(job.scenario.validate().and_then(|()| crew.prepare(&job, place)))
+            }
+            Order::Start { at_ns } => line.answer(crew.start(dial.instant(at_ns))),
+            Order::Read => line.answer(crew.read()),
+            Order::Status => line.answer(crew.status()),
+            Order::Finish => line.answer(crew.finish()),
+        }?;
+    }
+}
+
+struct Line(BufReader<TcpStream>);
+
+impl Line {
+    fn new(socket: TcpStream) -> io::Result<Self> {
+        socket.set_nodelay(true)?;
+        socket.set_write_timeout(Some(PATIENCE))?;
+        Ok(Self(BufReader::new(socket)))
+    }
+
+    fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
+        self.0.get_mut().write_all((serde_json::to_string(message)? + "\n").as_bytes())
+    }
+
+    fn answer(&mut self, result: Result<impl Serialize>) -> io::Result<()> {
+        self.send(&result.map_err(|error| error.to_string()))
+    }
+
+    fn receive<T: DeserializeOwned>(
+        &mut self,
+        cap_bytes: u64,
+        patience: Duration,
+    ) -> io::Result<T> {
+        self.0.get_ref().set_read_timeout(Some(patience))?;
+        let mut bytes = Vec::new();
+        self.0.by_ref().take(cap_bytes).read_until(b'\n', &mut bytes)?;
+        Ok(serde_json::from_slice(&bytes)?)
+    }
+}
+
+/// A worker, as its runner sees it.
+pub(super) struct Remote {
+    line: Line,
+    /// Its clock as read before the load, and how far that reading may be off.
+    reading: (Dial, Duration),
+    clock: WorkerClock,
+}
+
+impl Remote {
+    /// Greets the worker at `address`; fails when there is none, or it refuses.
+    pub fn connect(address: &str, secret: &str) -> Result<Self> {
+        let line = TcpStream::connect(address).and_then(Line::new).map_err(|error| {
+            ClientError::invalid(format!(
+                "worker {address}: {error}; start `millrace bench worker`"
+            ))
+        })?;
+        let clock = WorkerClock { worker: address.to_owned(), ..WorkerClock::default() };
+        let mut remote = Self { line, reading: (Dial::wall(), Duration::ZERO), clock };
+        remote.call::<()>(&(VERSION, secret), PATIENCE)?;
+        Ok(remote)
+    }
+
+    fn call<T: DeserializeOwned>(
+        &mut self,
+        order: &impl Serialize,
+        patience: Duration,
+    ) -> Result<T> {
+        let name = || format!("worker {}", self.clock.worker);
+        let answer = self.line.send(order).and_then(|()| self.line.receive(LINE_BYTES, patience));
+        if answer.is_err() {
+            // A late answer would be taken for the next, and each further order would wait again.
+            let _down_already = self.line.0.get_ref().shutdown(Shutdown::Both);
+        }
+        let answer: std::result::Result<T, String> =
+            answer.map_err(|error| ClientError::from_io(&name(), &error))?;
+        answer.map_err(|reason| ClientError::invalid(reason).during(&name()))
+    }
+
+    fn read_clock(&mut self) -> Result<(Dial, Duration)> {
+        let mut best = (self.reading.0, Duration::MAX);
+        for _ in 0..READINGS {
+            let asked = Instant::now();
+            let ns = self.call(&Order::Time, PATIENCE)?;
+            let error = asked.elapsed() / 2;
+            if error < best.1 {
+                best = (Dial { at: asked + error, ns }, error);
+            }
+        }
+        Ok(best)
+    }
+}
+
+impl Crew for Remote {
+    fn prepare(&mut self, job: &Job, place: Place) -> Result<Option<String>> {
+        let client = self.call(&Order::Prepare(Box::new(job.clone()), place), LONG_PATIENCE)?;
+        self.reading = self.read_clock()?;
+        Ok(client)
+    }
+
+    fn start(&mut self, at: Instant) -> Result<()> {
+        self.call(&Order::Start { at_ns: self.reading.0.ns_at(at) }, PATIENCE)
+    }
+
+    fn read(&mut self) -> Result<()> {
+        self.call(&Order::Read, PATIENCE)
+    }
+
+    fn status(&mut self) -> Result<Status> {
+        self.call(&Order::Status, PATIENCE)
+    }
+
+    fn finish(&mut self) -> Result<Harvest> {
+        let harvest = self.call(&Order::Finish, LONG_PATIENCE)?;
+        let ((before, error), (after, later_error)) = (self.reading, self.read_clock()?);
+        let drift = Duration::from_nanos(after.ns.abs_diff(before.ns_at(after.at)));
+        self.clock.offset_us = after.ns.saturating_sub(Dial::wall().ns_at(after.at)) as f64 / 1e3;
+        self.clock.error_us = self.clock.error_us.max(microseconds(error.max(later_error + drift)));
+        Ok(harvest)
+    }
+
+    fn clock(&self) -> Option<WorkerClock> {
+        Some(self.clock.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_net::sink::{self, Conduct};
+
+    use super::*;
+    use crate::{run::measurement::load, scenario::Scenario};
+
+    const HOUR_NS: i64 = 3_600_000_000_000;
+
+    fn worker(ahead_ns: i64, secret: &str) -> Result<Remote> {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let address = listener.local_addr().expect("bound").to_string();
+        let mut dial = Dial::wall();
+        dial.ns += ahead_ns;
+        thread::spawn(move || work_for(listener.accept()?.0, "right", dial));
+        Remote::connect(&address, secret)
+    }
+
+    #[test]
+    fn workers_whose_clocks_are_hours_apart_measure_on_one() {
+        let sink =
+            sink::start(0, Conduct { partitions: 1, keeps_records: true, ..Conduct::default() });
+        let scenario = Scenario { warmup_s: 0, duration_s: 1, ..Scenario::default() };
+        let job = Job::new(&scenario, &sink.expect("a port").to_string(), "t", vec![(0, 0)]);
+        let mut crews = [HOUR_NS, -HOUR_NS]
+            .map(|ahead_ns| Box::new(worker(ahead_ns, "right").expect("greeted")) as Box<dyn Crew>);
+        let seen = load(&job.expect("sound"), &mut crews, None, &mut |_, _| true).expect("it runs");
+        let (ack, end_to_end) = (&seen.acks.times.ack, &seen.read[0].latency);
+        assert_eq!((ack.count(), end_to_end.count()), (1_000, 1_000));
+        assert!((1..10_000).contains(&end_to_end.at(0.9).as_millis()), "linger.ms is 5");
+        for (crew, ahead_ns) in crews.iter().zip([HOUR_NS, -HOUR_NS]) {
+            let clock = crew.clock().expect("it has one");
+            let off_us = (clock.offset_us - ahead_ns as f64 / 1e3).abs();
+            assert!(off_us <= clock.error_us + 100.0, "{clock:?}");
+        }
+    }
+
+    #[test]
+    fn a_stranger_is_refused() {
+        let refusal = worker(0, "wrong").err().expect("refused").to_string();
+        assert!(refusal.contains("--secret-file"), "{refusal}");
+    }
+}

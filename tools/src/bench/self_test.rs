@@ -1,0 +1,80 @@
+//! `millrace bench self-test`, and the null sink that it measures drivers against.
+
+use clap::{Args, value_parser};
+use millrace_bench::{
+    run::self_test::{self, Check},
+    scenario::Driver,
+    target::Target,
+};
+use millrace_net::sink::{self, Conduct};
+
+use super::{
+    INVALID_RUN,
+    run::{show, workshop},
+};
+use crate::{
+    failure::{Failure, Outcome},
+    output::Output,
+};
+
+/// Check the bench against a server of known delays, and measure what its drivers cost
+///
+/// Wants an idle host. Exit code 3 says that a bound was missed.
+#[derive(Debug, Args)]
+pub struct SelfTest {
+    /// Drivers to measure against a null sink, separated by commas
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "native")]
+    drivers: Vec<Driver>,
+    /// Loads of each at either record size, 3 s each
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    #[arg(value_parser = value_parser!(u32).range(1..1000))]
+    repetitions: u32,
+}
+
+impl SelfTest {
+    /// Prints each check as it is done.
+    pub fn run(&self) -> Outcome {
+        let mut missed = print(&self_test::virtual_time())?;
+        missed += print(&self_test::wall_time()?)?;
+        missed += print(&self_test::overhead()?)?;
+        show("measuring drivers; the first use of one builds it, which takes minutes");
+        let folder = std::env::temp_dir().join(format!("millrace-sink-{}", std::process::id()));
+        let sink = Target::sink(&workshop(folder)?)?;
+        let costs = self_test::cost(&sink, &self.drivers, self.repetitions);
+        show("");
+        match missed + print(&costs?)? {
+            0 => Ok(()),
+            missed => {
+                Err(Failure::Coded(format!("{missed} missed; is this host idle?"), INVALID_RUN))
+            }
+        }
+    }
+}
+
+/// Returns how many do not hold.
+fn print(checks: &[Check]) -> Outcome<usize> {
+    let mut output = Output::new();
+    checks.iter().try_for_each(|check| output.line(&check.to_string()))?;
+    output.flush()?;
+    Ok(checks.iter().filter(|check| check.holds == Some(false)).count())
+}
+
+/// Acknowledge and drop whatever producers send, to measure any client by itself
+#[derive(Debug, Args)]
+pub struct Sink {
+    /// Its port on loopback
+    #[arg(long, default_value_t = 9092)]
+    port: u16,
+}
+
+impl Sink {
+    /// Serves until a signal ends the process.
+    pub fn run(&self) -> Outcome {
+        let address = sink::start(self.port, Conduct::default())
+            .map_err(|error| Failure::line(format!("--port {}: {error}", self.port)))?;
+        millrace_engine::notice!("a null sink listens on {address}");
+        loop {
+            std::thread::park();
+        }
+    }
+}

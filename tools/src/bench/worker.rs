@@ -1,0 +1,59 @@
+//! `millrace bench worker`: producers and consumers for a run that is led from elsewhere.
+
+use std::{fs, net::TcpListener, path::PathBuf};
+
+use clap::Args;
+use millrace_bench::run::serve;
+
+use crate::{
+    failure::{Failure, Outcome},
+    output::Output,
+};
+
+/// Put load on brokers for runs that name this process in --workers
+///
+/// Whoever may talk to a worker can have it send load anywhere and, by the settings of a client,
+/// run code as its user. Nothing is encrypted: keep it to a host or a network that you trust.
+#[derive(Debug, Args)]
+pub struct Worker {
+    /// Where runners reach it
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9190")]
+    listen: String,
+    #[command(flatten)]
+    secret: Secret,
+}
+
+/// What a runner and its workers know each other by.
+#[derive(Debug, Args)]
+pub struct Secret {
+    /// File with a line of text that runner and workers share
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+}
+
+impl Secret {
+    /// Empty where none is given.
+    pub fn read(&self) -> Outcome<String> {
+        let Some(path) = &self.secret_file else { return Ok(String::new()) };
+        let failed = |error| Failure::line(format!("--secret-file {}: {error}", path.display()));
+        Ok(fs::read_to_string(path).map_err(failed)?.trim().to_owned())
+    }
+}
+
+impl Worker {
+    /// Works until a signal ends the process.
+    pub fn run(&self) -> Outcome {
+        let secret = self.secret.read()?;
+        if secret.is_empty() {
+            return Err(Failure::line("anybody could use this worker: give --secret-file"));
+        }
+        let failed = |error| Failure::line(format!("--listen {}: {error}", self.listen));
+        let listener = TcpListener::bind(&self.listen).map_err(failed)?;
+        let address = listener.local_addr().map_err(failed)?;
+        let mut output = Output::new();
+        output.line(&format!("a worker listens on {address}"))?;
+        output.flush()?;
+        serve(&listener, &secret);
+        Ok(())
+    }
+}
