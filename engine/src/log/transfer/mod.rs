@@ -168,6 +168,14 @@ impl<E: Env> Transfer<E> {
         let is_over =
             name.ends_with(DELETED_SUFFIX) || is_unfinished(name) || name == moved::FILE_NAME;
         let of_segment = |suffix| parse_name(name, suffix);
+        // What retention could not rename yet is not the log's any more. As a segment without its
+        // batches it would end the copy there.
+        let removing = self.log.state.borrow().removing;
+        if removing.is_some()
+            && removing == [LOG_SUFFIX].into_iter().chain(BESIDE).find_map(of_segment)
+        {
+            return false;
+        }
         let known = self.segments.borrow();
         let is_there = match of_segment(LOG_SUFFIX) {
             Some(base) => known.get(&base).is_some_and(|copied| copied.bytes > 0),

@@ -41,6 +41,18 @@ fn move_to(node: &Node, shard: &Shard<FakeEnv>, to: i64) -> Result<(), failure::
     node.sim.block_on(asked).map(|_| ())
 }
 
+fn delete_before(node: &Node, shard: &Shard<FakeEnv>, offset: i64) {
+    let asking = shard.clone();
+    let asked = async move { asking.call(partition_of(ORDERS), Call::DeleteRecords, offset).await };
+    assert_eq!(node.sim.block_on(asked).expect("deleted").offset, offset);
+}
+
+fn apply_retention(node: &Node, shard: &Shard<FakeEnv>) -> crate::error::Result<usize> {
+    let log = shard.find(partition_of(ORDERS)).expect("open").log();
+    let now_ms = node.sim.env().wall_ms();
+    node.sim.block_on(async move { log.apply_retention(now_ms).await })
+}
+
 /// Reads the whole log: whole batches with good checksums, each behind the one before. Returns the
 /// offsets of the first and the last, as a range.
 fn read_through(node: &Node, shard: &Shard<FakeEnv>) -> std::ops::Range<i64> {
@@ -256,12 +268,8 @@ fn what_is_deleted_during_a_move_stays_deleted() {
         let shard = filled(&mut node);
         assert_eq!(move_to(&node, &shard, 1), Ok(()));
         node.sim.run_through(steps);
-        let asking = shard.clone();
-        let asked = async move { asking.call(partition_of(ORDERS), Call::DeleteRecords, 11).await };
-        assert_eq!(node.sim.block_on(asked).expect("deleted").offset, 11, "{steps}");
-        let log = shard.find(partition_of(ORDERS)).expect("open").log();
-        let now_ms = node.sim.env().wall_ms();
-        drop(node.sim.block_on(async move { log.apply_retention(now_ms).await }));
+        delete_before(&node, &shard, 11);
+        drop(apply_retention(&node, &shard));
         node.pass(30);
         assert_eq!((place(&shard, ORDERS), read_through(&node, &shard)), (Some(1), 11..BATCHES));
         drop(shard);
@@ -285,4 +293,22 @@ fn a_partition_that_has_moved_away_is_not_served_from_where_it_was() {
     node.disk(0).edit(&record, |bytes| bytes[20] ^= 1);
     node.pass(60);
     assert!(place(&shard, ORDERS).is_none(), "a damaged record says no less");
+}
+
+/// A segment that retention found no room to rename came into the copy as an empty file. The copy
+/// ended there, with it the process, and the next start removed the directory that had the records.
+#[test]
+fn a_segment_that_is_half_removed_does_not_move() {
+    for renamed in 0..4 {
+        let mut node = Node::new(2);
+        let shard = filled(&mut node);
+        delete_before(&node, &shard, 11);
+        node.pass(60);
+        node.disk(0).fail(FaultPoint::Other, renamed, libc::ENOSPC);
+        apply_retention(&node, &shard).expect_err("no room for a name");
+        assert_eq!(move_to(&node, &shard, 1), Ok(()));
+        node.pass(30);
+        assert_eq!((place(&shard, ORDERS), read_through(&node, &shard)), (Some(1), 11..BATCHES));
+        assert_eq!(taken(&produce(&node.sim, &shard, ORDERS, 1, 10)), 1, "{renamed}");
+    }
 }
