@@ -115,10 +115,13 @@ impl<E: Env> Partition<E> {
         self.directory.get()
     }
 
-    /// Goes on with `log`, which lies in `directory` and has all that was acknowledged. Returns the
-    /// one before, which stands still and may have readers.
+    /// Goes on with `log`, which lies in `directory` and has all that was acknowledged, or has
+    /// failed. Returns the one before, which stands still and may have readers.
     pub(super) fn go_on_with(self: &Rc<Self>, log: Log<E>, directory: usize) -> Rc<Log<E>> {
         assert!(self.standstill.is_on(), "nothing is appended between the two");
+        if log.may_have_lost_its_end() {
+            self.notified.set(log.marks().high_watermark());
+        }
         let before = self.log.replace(Rc::new(log));
         before.set_on_advance(Box::new(|_| {}));
         self.shard.count_partition(self.directory.replace(directory), -1);

@@ -108,7 +108,10 @@ impl<E: Env> Shard<E> {
             Err(_) => way.from,
         };
         match self.open_log(way.topic, &way.name, at).await {
-            Ok(opened) => drop(way.partition.go_on_with(opened, at)),
+            Ok(opened) => {
+                fail_if_shorter(&way.name, &opened, &log);
+                drop(way.partition.go_on_with(opened, at));
+            }
             Err(error) => self.close_for_now(way, &error).await,
         }
         moved.map(|()| log)
@@ -180,5 +183,18 @@ impl<E: Env> Shard<E> {
             }
             Err(error) => crate::notice!("millrace: {}: {error}", to.path.display()),
         }
+    }
+}
+
+/// Opening reads what has no seal, and may meet damage that nobody knew of `before`. Offsets that
+/// readers have seen are not given out again then.
+fn fail_if_shorter<E: Env>(name: &str, opened: &Log<E>, before: &Log<E>) {
+    let (end, seen) = (opened.marks().high_watermark(), before.marks().high_watermark());
+    if end < seen {
+        let text = format!(
+            "{name} is readable up to offset {end} of {seen}, and refuses writes until a restart"
+        );
+        crate::notice!(error: "millrace: {text}");
+        opened.fail(Error::until_restart(text));
     }
 }

@@ -312,3 +312,23 @@ fn a_segment_that_is_half_removed_does_not_move() {
         assert_eq!(taken(&produce(&node.sim, &shard, ORDERS, 1, 10)), 1, "{renamed}");
     }
 }
+
+/// The copy was found to end at the damage, and an assertion on its high watermark ended the
+/// process.
+#[test]
+fn damage_that_a_move_brings_to_light_ends_the_appends_of_its_partition_alone() {
+    let mut node = Node::new(2);
+    let shard = filled(&mut node);
+    node.pass(60);
+    let dir = root(0).join("orders-0");
+    // Batches, and the seal that would have vouched for them unread.
+    for name in node.disk(0).names(&dir) {
+        if name.starts_with("00000000000000000003.") {
+            node.disk(0).edit(&dir.join(name), |bytes| bytes.fill(0xff));
+        }
+    }
+    assert_eq!(move_to(&node, &shard, 1), Ok(()));
+    node.pass(30);
+    assert_eq!(read_through(&node, &shard), 0..3);
+    assert_eq!(taken(&produce(&node.sim, &shard, ORDERS, 1, 10)), 0);
+}
