@@ -211,6 +211,9 @@ impl<E: Env> Shard<E> {
         if moving.is_behind() {
             return Ok(Turn::Behind);
         }
+        // Here, where neither appends nor changes of the metadata wait for it.
+        let partition = self.admit(moving)?;
+        let _announced = partition.standstill.announce().await;
         self.queue_work(Work::Switch(moving.clone()));
         moving.switched.wait().await
     }

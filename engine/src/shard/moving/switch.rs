@@ -79,12 +79,8 @@ impl<E: Env> Shard<E> {
         let name = format!("{}-{}", topic.name, moving.partition.partition.0);
         let from = partition.directory();
         let way = Way { moving, partition, topic, name, from };
-        let still = way.partition.standstill.begin().await;
-        // Whoever it waited for may have taken the move back.
-        let switched = match self.admit(moving) {
-            Ok(_) => self.hand_over(&way).await,
-            Err(over) => Err(over),
-        };
+        let still = way.partition.standstill.begin();
+        let switched = self.hand_over(&way).await;
         drop(still);
         way.partition.unstall();
         let before = switched?;

@@ -332,3 +332,48 @@ fn damage_that_a_move_brings_to_light_ends_the_appends_of_its_partition_alone() 
     assert_eq!(read_through(&node, &shard), 0..3);
     assert_eq!(taken(&produce(&node.sim, &shard, ORDERS, 1, 10)), 0);
 }
+
+/// The log stood still first and waited for retention then, and so did every new topic.
+#[test]
+fn a_move_that_waits_for_retention_holds_nobody_up() {
+    let mut node = Node::new(2);
+    let shard = filled(&mut node);
+    let (env, found) = (node.sim.env(), shard.find(partition_of(ORDERS)).expect("open"));
+    node.sim.env().spawn(async move {
+        let _as_retention_does = found.standstill.change().await;
+        env.sleep(Duration::from_secs(60)).await;
+    });
+    assert_eq!(move_to(&node, &shard, 1), Ok(()));
+    node.pass(10);
+    let written = write_on(&node, &shard, 5);
+    node.create("other", OTHER);
+    node.publish(&shard);
+    node.pass(10);
+    assert_eq!((written.get(), place(&shard, ORDERS)), (5, Some(0)));
+    assert!(place(&shard, OTHER).is_some());
+    node.pass(60);
+    assert_eq!((place(&shard, ORDERS), read_through(&node, &shard)), (Some(1), 0..BATCHES + 5));
+}
+
+/// Why a partition is moved at all: its disk runs full, and retention is at work on it.
+#[test]
+fn a_partition_leaves_a_disk_that_runs_full_at_any_moment() {
+    for steps in (0..1_200).step_by(48) {
+        let mut node = Node::new(2);
+        let shard = filled(&mut node);
+        delete_before(&node, &shard, 11);
+        assert_eq!(move_to(&node, &shard, 1), Ok(()));
+        let written = write_on(&node, &shard, 60);
+        node.sim.run_through(steps);
+        node.disk(0).set_room(node.disk(0).used_bytes() + steps % 5 * 1_000);
+        node.sim.env().spawn(shard.clone().run_upkeep(Duration::from_millis(5)));
+        node.pass(3);
+        node.disk(0).set_room(usize::MAX);
+        node.pass(6);
+        assert_eq!(move_to(&node, &shard, 1), Ok(()), "{steps}");
+        node.pass(3);
+        let read = read_through(&node, &shard);
+        assert!(read.start == 11 && read.end >= BATCHES + written.get(), "{steps}: {read:?}");
+        assert_eq!(place(&shard, ORDERS), Some(1), "{steps}");
+    }
+}
