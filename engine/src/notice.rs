@@ -79,7 +79,15 @@ macro_rules! notice {
 
 /// See [`crate::notice!`].
 pub fn write(level: Level, line: fmt::Arguments<'_>) {
+    #[cfg(test)]
+    TOLD.with_borrow_mut(|told| told.push(line.to_string()));
     write_to(&mut io::stderr().lock(), level, line);
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The lines of this thread, whatever the level.
+    pub(crate) static TOLD: std::cell::RefCell<Vec<String>> = std::cell::RefCell::default();
 }
 
 fn write_to(out: &mut impl Write, of: Level, line: fmt::Arguments<'_>) {

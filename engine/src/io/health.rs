@@ -44,9 +44,12 @@ impl DiskHealth {
         Ok(known.into_iter().map(|(_, health)| health).collect())
     }
 
-    /// Marks the file system as failed; the first reason stays.
+    /// Marks the file system as failed; the first reason stays, and the operator is told of it.
     pub fn fail(&self, reason: impl Into<String>) {
-        let _already_failed = self.reason.set(reason.into());
+        let reason = reason.into();
+        if self.reason.set(reason.clone()).is_ok() {
+            crate::notice!(error: "millrace: {reason}");
+        }
     }
 
     /// The failure, if there was one.
@@ -72,7 +75,9 @@ impl DiskHealth {
         match &changed {
             Err(error) if FlushFailed::is(error) => {
                 let what = what.display();
-                self.fail(format!("{what}: {error}; nothing there is written until a restart"));
+                self.fail(format!(
+                    "{what}: {error}; nothing on its disk is written until a restart"
+                ));
             }
             Err(_) => {}
             Ok(_) => self.admit()?,

@@ -43,6 +43,11 @@ impl<D: Disk> StickyDisk<D> {
     pub(crate) fn health(&self) -> &DiskHealth {
         &self.health
     }
+
+    /// As [`Disk::flush`]; a failure names `path`, by which the operator knows which disk it is.
+    pub(crate) async fn flush_for(&self, path: &Path) -> io::Result<()> {
+        change(&self.health, path, self.disk.flush()).await
+    }
 }
 
 /// Does `change` to `path` unless the file system has failed, and fails with it.
@@ -63,7 +68,7 @@ impl<D: Disk> Disk for StickyDisk<D> {
     }
 
     async fn flush(&self) -> io::Result<()> {
-        change(&self.health, Path::new("the disk"), self.disk.flush()).await
+        self.flush_for(Path::new("the disk")).await
     }
 
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Self::File> {

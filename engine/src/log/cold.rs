@@ -112,9 +112,10 @@ fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &io::Error) -
     Error::from_io(&path.display().to_string(), error)
 }
 
-/// Tells the operator of damage, once for a segment: its readers come again and again.
+/// Tells the operator of damage, or of a device that does not give the bytes, once for a segment:
+/// its readers come again and again.
 fn tell_damage<E: Env>(shared: &Shared<E>, base: Offset, error: &Error) {
-    if error.kind() != Kind::Corrupt {
+    if error.kind() != Kind::Corrupt && !error.is_final() {
         return;
     }
     let mut state = shared.state.borrow_mut();

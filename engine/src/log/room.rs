@@ -3,7 +3,8 @@
 //!
 //! What waits in memory stays and is written then; nobody was told that it is safe. Retention and
 //! deletions go on meanwhile, so that a disk which the log itself has filled becomes free again.
-//! Only what touched no acknowledged byte may come here; a failed flush never does.
+//! Only what touched no acknowledged byte may come here; a failed flush never does. The operator
+//! hears of the first log of a volume that is short and of the last that goes on, not of thousands.
 
 use std::{cell::Cell, io, rc::Rc, time::Duration};
 
@@ -53,6 +54,9 @@ pub(super) fn missed<E: Env>(shared: &Rc<Shared<E>>, error: &io::Error) {
         if state.has_failed() {
             return;
         }
+        if !shared.volume.is_short() && !state.has_ended() {
+            crate::notice!(error: "millrace: {text}");
+        }
         let error = Error::new(Kind::Full, text);
         state.shortage = Some(Shortage::new(error, shared.volume.short_logs()));
         state.prepare_step_bytes = PREPARE_STEP_MIN_BYTES;
@@ -77,6 +81,9 @@ pub(super) fn missed_ahead<E: Env>(shared: &Rc<Shared<E>>) {
 /// There is room for the next write.
 pub(super) fn found<E: Env>(shared: &Rc<Shared<E>>) {
     if shared.state.borrow_mut().shortage.take().is_some() {
+        if !shared.volume.is_short() && !shared.state.borrow().has_ended() {
+            crate::notice!(info: "millrace: {}: there is room again", shared.dir.display());
+        }
         writer::kick(shared);
     }
 }

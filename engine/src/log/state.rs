@@ -303,6 +303,10 @@ impl<E: Env> Shared<E> {
         let cause = Error::from_io(what, error);
         let text = format!("{path}: {cause}; the partition refuses writes until a restart");
         let kind = if cause.kind() == Kind::Full { Kind::Full } else { Kind::Fatal };
+        // Who closes a log hears of its failure, and tells of it.
+        if !self.state.borrow().has_ended() {
+            crate::notice!(error: "millrace: {text}");
+        }
         self.fail(Error::new(kind, text));
     }
 

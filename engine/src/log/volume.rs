@@ -345,7 +345,8 @@ async fn flush_group<E: Env>(volume: &Volume<E>, group: &mut Group<E>) {
 
 async fn flush<E: Env>(volume: &Volume<E>, group: &[Rc<Shared<E>>]) -> std::io::Result<()> {
     if volume.disk().flush_scope() == FlushScope::Disk {
-        return volume.disk().flush().await;
+        let first = group.first().expect("somebody has asked for it");
+        return volume.disk().flush_for(&first.dir).await;
     }
     sync_each(&volume.inner.env, group.iter().flat_map(|log| files_to_sync(log))).await?;
     // Another shard's failed flush may have taken our writes' only error with it.

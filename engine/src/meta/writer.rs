@@ -242,7 +242,7 @@ pub(super) fn run<J: Journal + Send + 'static, H: Send + 'static>(
     held: H,
 ) -> Result<MetaHandle> {
     let (sender, receiver) = channel::bounded(limits::METADATA_COMMANDS_QUEUED);
-    let writer = Writer { state, journal, publish, now, failure: None };
+    let writer = Writer { state, journal, publish, now, failure: None, is_short: false };
     let queue = Arc::new(Queue { receiver, ended: AtomicBool::new(false) });
     let end = End(queue.clone());
     #[expect(clippy::disallowed_methods, reason = "the one thread of the metadata log")]
@@ -267,6 +267,8 @@ struct Writer<J> {
     publish: Publish,
     now: Now,
     failure: Option<Refusal>,
+    /// The last append found no room, and the operator knows.
+    is_short: bool,
 }
 
 /// Commands that one flush commits.
@@ -324,7 +326,7 @@ impl<J: Journal> Writer<J> {
         if !records.is_empty() {
             if let Err(error) = self.journal.append(&records) {
                 let failure = match error.kind() {
-                    Kind::Full => refusal_of(&error),
+                    Kind::Full => self.miss_room(&error),
                     _ => self.fail(&error),
                 };
                 for (submission, _) in answers {
@@ -336,6 +338,7 @@ impl<J: Journal> Writer<J> {
             let (old, new) = (self.state.image().version(), after.image().version());
             assert_eq!(new, old + records.len() as u64, "each record counts once");
             self.state = after;
+            self.is_short = false;
             (self.publish)(Arc::new(self.state.image().clone()));
         }
         for (submission, answer) in answers {
@@ -346,7 +349,17 @@ impl<J: Journal> Writer<J> {
         }
     }
 
+    fn miss_room(&mut self, error: &Error) -> Refusal {
+        if !std::mem::replace(&mut self.is_short, true) {
+            crate::notice!(error: "millrace: the metadata log has no room for a change: {error}");
+        }
+        refusal_of(error)
+    }
+
     fn fail(&mut self, error: &Error) -> Refusal {
+        if self.failure.is_none() {
+            crate::notice!(error: "millrace: no metadata changes until a restart: {error}");
+        }
         let refusal = refusal_of(error);
         self.failure = Some(refusal.clone());
         refusal

@@ -8,6 +8,7 @@ mod failed_disk;
 mod groups;
 mod log_directories;
 mod moving;
+mod notices;
 mod shortage;
 mod stalled;
 mod unmarked;

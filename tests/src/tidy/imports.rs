@@ -31,7 +31,7 @@ const ENGINE: [(&str, &[&str]); 17] = [
     ("log", &["batch", "io", "config", "types", "limits", "error", "notice"]),
     ("replica", &["batch", "config", "types", "limits", "error"]),
     ("quota", &["limits"]),
-    ("meta", &["io", "config", "quota", "types", "limits", "error"]),
+    ("meta", &["io", "config", "quota", "types", "limits", "error", "notice", "notice"]),
     ("group", &["log", "batch", "config", "types", "limits", "error"]),
     ("txn", &["log", "batch", "config", "types", "limits", "error"]),
     ("metrics", &["types"]),
