@@ -129,7 +129,8 @@ impl Connection {
         for (name, value) in settings {
             body.string(name).string(value);
         }
-        body.i32(30_000).u8(0);
+        // The socket's timeout is the one that counts.
+        body.i32(600_000).u8(0);
         let answer = self.call(ApiKey::CreateTopics, 2, &body.bytes)?;
         let mut answer = Reader::new(&answer);
         let (_throttle, _topics, _name) = (answer.i32()?, answer.i32()?, answer.string()?);

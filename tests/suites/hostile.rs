@@ -327,13 +327,19 @@ fn who_waits_for_new_topics_keeps_no_description_of_others() {
     const PARTITIONS: i32 = 2_000;
     const WAITING: usize = 200;
     const GROWTH_BYTES: u64 = 40 << 20;
+    // An answer waits for thousands of flushes, on a disk that other tests use too.
+    const PATIENCE: Duration = Duration::from_secs(180);
     let broker = Broker::start(Options::default().with_shards(1));
-    let mut link = Connection::open(broker.address()).expect("it answers");
-    link.create_topic("wide", PARTITIONS).expect("made");
+    let connect = || {
+        let link = Connection::open(broker.address()).expect("it answers");
+        link.stream().set_read_timeout(Some(PATIENCE)).expect("a socket");
+        link
+    };
+    connect().create_topic("wide", PARTITIONS).expect("made");
     let peak = || kernel::peak_resident_bytes(broker.pid()).expect("it runs");
     let before = peak();
     let ask = |number| {
-        let mut link = Connection::open(broker.address()).expect("it answers");
+        let mut link = connect();
         let mut body = Writer::default();
         body.i32(4).string("wide");
         for new in 0..3 {
