@@ -1,7 +1,7 @@
 //! One consumer of a real librdkafka, from its joining a group to its leaving, with its journal.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::Path,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -34,9 +34,34 @@ struct Progress {
     read: BTreeMap<i32, (i64, i64)>,
     /// The next offset of each partition that is its own and was read of.
     uncommitted: BTreeMap<i32, i64>,
+    owned: BTreeSet<i32>,
+    /// The library has been told to leave the group.
+    is_closing: bool,
 }
 
 impl Progress {
+    fn new(journal: Journal) -> Self {
+        let (read, uncommitted, owned) = Default::default();
+        Self { journal, read, uncommitted, owned, is_closing: false }
+    }
+
+    /// Takes note of a rebalance. A library that is closing gives back all that it has at any of
+    /// them, whatever it calls it, and tells of no other (`rd_kafka_cgrp_handle_assign_op`).
+    fn rebalance(&mut self, event: &Event) {
+        match event {
+            Event::Assigned(new) => self.owned.extend(new),
+            Event::Revoked(gone) | Event::Lost(gone) => {
+                self.owned.retain(|partition| !gone.contains(partition));
+                self.uncommitted.retain(|partition, _| !gone.contains(partition));
+            }
+            _ => {}
+        }
+        self.write(Some(event));
+        if self.is_closing && !self.owned.is_empty() {
+            self.rebalance(&Event::Revoked(self.owned.iter().copied().collect()));
+        }
+    }
+
     /// Writes what was read, then `event`. A journal that cannot be written proves nothing, so that
     /// is the end.
     fn write(&mut self, event: Option<&Event>) {
@@ -95,11 +120,7 @@ impl ConsumerContext for Watch {
             Rebalance::Revoke(list) => Event::Revoked(partitions(list)),
             Rebalance::Error(error) => Event::Failed(format!("a rebalance: {error}")),
         };
-        let mut progress = self.progress();
-        if let Event::Revoked(gone) | Event::Lost(gone) = &event {
-            progress.uncommitted.retain(|partition, _| !gone.contains(partition));
-        }
-        progress.write(Some(&event));
+        self.progress().rebalance(&event);
     }
 }
 
@@ -113,9 +134,7 @@ pub fn live(
     journal: &Path,
     leaves: &AtomicBool,
 ) -> Outcome<()> {
-    let journal = Journal::create(journal)?;
-    let progress = Progress { journal, read: BTreeMap::new(), uncommitted: BTreeMap::new() };
-    let watch = Watch(Mutex::new(progress));
+    let watch = Watch(Mutex::new(Progress::new(Journal::create(journal)?)));
     let consumer: BaseConsumer<Watch> = settings(bootstrap, protocol).create_with_context(watch)?;
     let watch = Arc::clone(consumer.context());
     consumer.subscribe(&[TOPIC])?;
@@ -124,6 +143,7 @@ pub fn live(
         commit(&consumer)?;
     }
     // It gives its partitions back, which the journal hears of, and leaves.
+    watch.progress().is_closing = true;
     drop(consumer);
     watch.progress().write(Some(&Event::Closed));
     Ok(())
@@ -189,4 +209,24 @@ fn commit(consumer: &BaseConsumer<Watch>) -> Outcome<()> {
         progress.write(Some(&Event::Committed { since_us, offsets }));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::journal;
+
+    /// It had them until its threads had ended, by its journal, and the next owner came sooner.
+    #[test]
+    fn who_is_given_partitions_while_it_closes_gives_all_back() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut progress = Progress::new(Journal::create(&folder.path().join("a")).expect("made"));
+        let [first, second] = [1, 2].map(|partition| Event::Assigned(vec![partition]));
+        progress.rebalance(&first);
+        progress.is_closing = true;
+        progress.rebalance(&second);
+        let lives = journal::read_all(folder.path(), "a").expect("readable");
+        let events: Vec<_> = lives[0].events.iter().map(|(_, event)| event.clone()).collect();
+        assert_eq!(events, [first, second, Event::Revoked(vec![1, 2])]);
+    }
 }
