@@ -71,8 +71,12 @@ impl Trial {
         let patience = Duration::from_millis(self.session_timeout_ms) + SETTLING;
         group.until(patience.saturating_sub(died.elapsed()), |group| Ok(group.left_alone()))?;
         group.until(PATIENCE, |group| Ok(group.unread()))?;
+        // What a rebalance kept its reader from committing, the next owner has yet to read again.
+        group.until(PATIENCE, Group::uncommitted)?;
         group.end()?;
-        group.check_committed()?;
+        if let Some(text) = group.uncommitted()? {
+            return Err(text.into());
+        }
         drop(group);
         plants_are_caught(&corpus, self.shape, &self.folder)?;
         Ok(fs::remove_dir_all(&self.folder)?)
@@ -247,8 +251,8 @@ impl<'a> Group<'a> {
         Ok(committed)
     }
 
-    /// The group has committed the end of each log.
-    fn check_committed(&mut self) -> Outcome<()> {
+    /// The group is to have committed the end of each log.
+    fn uncommitted(&mut self) -> Outcome<Option<String>> {
         let committed = self.committed()?;
         let mut partitions = Partitions::new();
         for &(topic, partition, _) in &self.job.lanes {
@@ -260,10 +264,10 @@ impl<'a> Group<'a> {
             let (at, end) = (committed.get(&lane).copied().unwrap_or(0), end?.offset);
             if at != end {
                 let place = place(&self.job, lane);
-                return Err(format!("{place}: {at} committed, the log ends at {end}").into());
+                return Ok(Some(format!("{place}: {at} committed, the log ends at {end}")));
             }
         }
-        Ok(())
+        Ok(None)
     }
 }
 
