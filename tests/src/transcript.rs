@@ -42,6 +42,14 @@ impl Transcript {
     }
 }
 
+/// The last lines of a long text.
+#[must_use]
+pub fn tail(text: &str) -> String {
+    const LINES: usize = 60;
+    let lines: Vec<&str> = text.lines().collect();
+    lines[lines.len().saturating_sub(LINES)..].join("\n")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,7 +13,7 @@ use millrace_tests::{
     install::{self, Outcome, run, venv},
     kernel,
     server::Server,
-    transcript::Transcript,
+    transcript::{Transcript, tail},
 };
 
 use crate::{
@@ -115,6 +115,8 @@ impl Case {
             Ok(()) => format!("{}: passed", self.name),
             Err(error) => {
                 said = format!("{said}\n---- the broker\n{}", server.log());
+                // The transcript may go with the machine.
+                println!("{}", tail(&said));
                 format!("{}: {error}", self.name)
             }
         };

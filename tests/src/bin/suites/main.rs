@@ -29,7 +29,7 @@ use millrace_tests::{
     install::{self, Outcome},
     kafka,
     server::Server,
-    transcript::Transcript,
+    transcript::{Transcript, tail},
 };
 use score::Score;
 use suite::Suite;
@@ -144,11 +144,4 @@ fn judge(
     println!("the broker has ended:\n{}", tail(&server.log()));
     server.restart();
     Ok(Verdict::Failed)
-}
-
-/// The last lines of a long text.
-fn tail(text: &str) -> String {
-    const LINES: usize = 60;
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(LINES)..].join("\n")
 }
