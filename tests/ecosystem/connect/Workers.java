@@ -40,8 +40,10 @@ public final class Workers {
                 .PUT(BodyPublishers.ofString(new ObjectMapper().writeValueAsString(connector)))
                 .build();
         HttpResponse<String> answer;
+        HttpClient client = HttpClient.newHttpClient();
         do {
-            answer = HttpClient.newHttpClient().send(request, BodyHandlers.ofString());
+            Thread.sleep(100);
+            answer = client.send(request, BodyHandlers.ofString());
             System.out.println(place + ": " + answer.statusCode() + " " + answer.body());
             // While members come and go there is nobody to take it.
         } while (answer.statusCode() == CONFLICT);
