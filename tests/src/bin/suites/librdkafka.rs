@@ -149,7 +149,11 @@ fn names(source: &str) -> Vec<String> {
     let table = source.split("struct test tests[] = {").nth(1).unwrap_or_default();
     let table = table.split("\n};").next().unwrap_or_default();
     let entries = table.split("_TEST(").skip(1);
-    let wanted = entries.filter(|entry| !OTHERS.iter().any(|flag| entry.contains(flag)));
+    let wanted = entries.filter(|entry| {
+        // Whole words: `TEST_F_KNOWN_ISSUE_WIN32` is no issue here.
+        let mut words = entry.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        !words.any(|word| OTHERS.contains(&word))
+    });
     let mut names: Vec<String> = wanted
         .filter_map(|entry| entry.split(',').next())
         .map(|name| name.trim().to_owned())
@@ -169,6 +173,13 @@ mod tests {
                       _TEST(0102_a,\n          0,\n          TEST_BRKVER(2, 3, 0, 0)),\n    \
                       _TEST(0102_b, 0),\n    _TEST(8000_idle, TEST_F_MANUAL),\n    {NULL}\n};\n";
         assert_eq!(names(source), ["0001_multiobj", "0102_a"]);
+    }
+
+    #[test]
+    fn what_fails_on_another_system_is_run() {
+        let source = "struct test tests[] = { _TEST(0047_a, TEST_F_KNOWN_ISSUE), \
+                      _TEST(0055_b, TEST_F_KNOWN_ISSUE_WIN32),";
+        assert_eq!(names(source), ["0055_b"]);
     }
 
     #[test]
