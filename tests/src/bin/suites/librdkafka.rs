@@ -36,13 +36,23 @@ pub const TERMS: Terms = Terms {
             ],
             reason: "an authorizer",
         },
-        LeftOut { tests: &["0103_transactions"], reason: "several brokers" },
+        LeftOut {
+            tests: &["0101_fetch_from_follower", "0103_transactions"],
+            reason: "several brokers",
+        },
+        LeftOut {
+            tests: &["0098_consumer_txn"],
+            reason: "transactions, which Millrace does not have yet",
+        },
     ],
     ..Terms::PLAIN
 };
 
 /// Version of the broker by which tests skip themselves.
 const BROKER_VERSION: &str = "4.2.0";
+
+/// Debian's package without which the tests of statistics and of batch sizes skip themselves.
+const JSON: &str = "rapidjson-dev";
 
 /// A few send and read for minutes.
 const LIMIT: Duration = Duration::from_secs(600);
@@ -54,8 +64,9 @@ const LIMIT: Duration = Duration::from_secs(600);
 pub fn install() -> Outcome<PathBuf> {
     let source = source()?;
     let home = install::cache("suites/librdkafka")?;
-    install::once(&home, &source.display().to_string(), |home| {
+    install::once(&home, &format!("{} {JSON}", source.display()), |home| {
         tool_chain()?;
+        debian_packages(&[JSON])?;
         run(Command::new("cp").arg("-r").arg(source.join(".")).arg(home))?;
         let configure = ["--disable-gssapi", "--disable-curl"];
         run(Command::new("./configure").args(configure).current_dir(home))?;
