@@ -48,6 +48,22 @@ pub const TERMS: Terms = Terms {
     ..Terms::PLAIN
 };
 
+/// The authors' scenario of a broker that makes no topic by itself; its tests run in no other.
+const NO_AUTO_CREATE: &str = "noautocreate";
+
+/// What a broker is given in that scenario.
+pub const NO_AUTO_CREATE_TERMS: Terms = Terms {
+    settings: &[
+        ("num.partitions", "4"),
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("auto.create.topics.enable", "false"),
+    ],
+    ..Terms::PLAIN
+};
+
+/// The tests that have it, or a variant that has.
+const NO_AUTO_CREATE_TESTS: [&str; 3] = ["0045", "0107", "0111"];
+
 /// Version of the broker by which tests skip themselves.
 const BROKER_VERSION: &str = "4.2.0";
 
@@ -127,6 +143,19 @@ pub fn cases(home: &Path, bootstrap: &str, protocol: &str) -> Outcome<Vec<Case>>
         Case { name, command, limit: LIMIT, read: verdict }
     };
     Ok(names.into_iter().map(case).collect())
+}
+
+/// The tests of the scenario in which a broker makes no topic by itself.
+///
+/// # Errors
+/// As [`cases`].
+pub fn no_auto_create_cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+    let mut cases = cases(home, bootstrap, "classic")?;
+    cases.retain(|case| NO_AUTO_CREATE_TESTS.contains(&number(&case.name)));
+    for case in &mut cases {
+        case.command.env("TEST_SCENARIO", NO_AUTO_CREATE);
+    }
+    Ok(cases)
 }
 
 /// A folder with the one script of Apache Kafka's distribution that tests call.

@@ -17,6 +17,8 @@ pub enum Suite {
     Librdkafka,
     /// The same over the consumer protocol of KIP-848.
     LibrdkafkaConsumer,
+    /// Those of its tests that want a broker which makes no topic by itself.
+    LibrdkafkaNoauto,
     /// franz-go's `kgo`.
     FranzGo,
     /// segmentio's kafka-go.
@@ -42,6 +44,7 @@ impl Suite {
         match self {
             Self::Librdkafka => "librdkafka",
             Self::LibrdkafkaConsumer => "librdkafka-consumer",
+            Self::LibrdkafkaNoauto => "librdkafka-noauto",
             Self::FranzGo => "franz-go",
             Self::KafkaGo => "kafka-go",
             Self::Sarama => "sarama",
@@ -58,6 +61,7 @@ impl Suite {
     pub fn terms(self) -> &'static Terms {
         match self {
             Self::Librdkafka | Self::LibrdkafkaConsumer => &librdkafka::TERMS,
+            Self::LibrdkafkaNoauto => &librdkafka::NO_AUTO_CREATE_TERMS,
             Self::FranzGo => &franz_go::TERMS,
             Self::KafkaGo => &kafka_go::TERMS,
             Self::Sarama => &sarama::TERMS,
@@ -75,7 +79,9 @@ impl Suite {
     /// The package managers' and compilers'.
     pub fn install(self) -> Outcome<PathBuf> {
         match self {
-            Self::Librdkafka | Self::LibrdkafkaConsumer => librdkafka::install(),
+            Self::Librdkafka | Self::LibrdkafkaConsumer | Self::LibrdkafkaNoauto => {
+                librdkafka::install()
+            }
             Self::FranzGo => franz_go::install(),
             Self::KafkaGo => kafka_go::install(),
             Self::Sarama => sarama::install(),
@@ -107,6 +113,7 @@ impl Suite {
         let mut cases = match self {
             Self::Librdkafka => librdkafka::cases(home, bootstrap, "classic"),
             Self::LibrdkafkaConsumer => librdkafka::cases(home, bootstrap, "consumer"),
+            Self::LibrdkafkaNoauto => librdkafka::no_auto_create_cases(home, bootstrap),
             Self::FranzGo => franz_go::cases(home, bootstrap),
             Self::KafkaGo => kafka_go::cases(home),
             Self::Sarama => sarama::cases(home),
