@@ -64,6 +64,25 @@ pub const NO_AUTO_CREATE_TERMS: Terms = Terms {
 /// The tests that have it, or a variant that has.
 const NO_AUTO_CREATE_TESTS: [&str; 3] = ["0045", "0107", "0111"];
 
+/// The parts of `0081_admin` that want neither an authorizer nor SASL, each run by itself.
+const ADMIN_PARTS: [&str; 15] = [
+    "AlterConfigs",
+    "AlterConsumerGroupOffsets",
+    "CreatePartitions",
+    "CreateTopics",
+    "DeleteConsumerGroupOffsets",
+    "DeleteGroups",
+    "DeleteRecords",
+    "DeleteTopics",
+    "DescribeConfigs",
+    "DescribeConfigs_groups",
+    "DescribeConsumerGroups",
+    "IncrementalAlterConfigs",
+    "ListConsumerGroupOffsets",
+    "ListConsumerGroups",
+    "ListOffsets",
+];
+
 /// Version of the broker by which tests skip themselves.
 const BROKER_VERSION: &str = "4.2.0";
 
@@ -142,7 +161,12 @@ pub fn cases(home: &Path, bootstrap: &str, protocol: &str) -> Outcome<Vec<Case>>
         command.env("BROKERS", bootstrap).env("KAFKA_PATH", &distribution);
         Case { name, command, limit: LIMIT, read: verdict }
     };
-    Ok(names.into_iter().map(case).collect())
+    let parts = ADMIN_PARTS.map(|part| {
+        let mut case = Case { read: verdict_of_part, ..case(format!("0081_admin/{part}")) };
+        case.command.env("SUBTESTS", format!("do_test_{part}:"));
+        case
+    });
+    Ok(names.into_iter().map(case).chain(parts).collect())
 }
 
 /// The tests of the scenario in which a broker makes no topic by itself.
@@ -175,6 +199,11 @@ fn distribution(home: &Path) -> Outcome<PathBuf> {
 fn verdict(said: &str) -> Verdict {
     let has_passed = said.contains(" PASSED =================");
     if has_passed { Verdict::Passed } else { Verdict::Skipped }
+}
+
+/// A test passes also where it has no part of the name that was asked for.
+fn verdict_of_part(said: &str) -> Verdict {
+    if said.contains("[ do_test_") { verdict(said) } else { Verdict::Skipped }
 }
 
 /// What a test is chosen by; variants share it, and run together.
