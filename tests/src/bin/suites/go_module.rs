@@ -62,7 +62,7 @@ impl Module {
         Ok(names.map(|name| self.case(home, name, limit, environment)).collect())
     }
 
-    /// One of its tests.
+    /// One of its tests, or a part of one, as `test/part`.
     #[must_use]
     pub fn case(
         &self,
@@ -72,7 +72,8 @@ impl Module {
         environment: &[(&str, &str)],
     ) -> Case {
         let mut command = Command::new(home.join(PROGRAM));
-        command.args(["-test.v", "-test.run", &format!("^{name}$")]);
+        let levels: Vec<_> = name.split('/').map(|level| format!(r"^\Q{level}\E$")).collect();
+        command.args(["-test.v", "-test.run", &levels.join("/")]);
         command.current_dir(self.folder(home)).envs(environment.iter().copied());
         Case { name: name.to_owned(), command, limit, read: verdict }
     }

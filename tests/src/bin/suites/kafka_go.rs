@@ -1,6 +1,8 @@
 //! The tests of segmentio's kafka-go.
 
 use std::{
+    collections::BTreeSet,
+    fs,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -23,7 +25,7 @@ pub const TERMS: Terms = Terms {
         ("auto.create.topics.enable", "true"),
     ],
     left_out: &[
-        LeftOut { tests: &["TestUnsupportedSASLMechanism"], reason: "SASL" },
+        LeftOut { tests: &["TestUnsupportedSASLMechanism", "TestWriter/*_SASL_*"], reason: "SASL" },
         LeftOut {
             tests: &["TestClientCreateACLs", "TestClientDeleteACLs", "TestClientDescribeACLs"],
             reason: "an authorizer",
@@ -39,6 +41,16 @@ const MODULE: Module = Module {
     tags: "",
 };
 
+/// Tests with dozens of scenarios, by their files. Apache Kafka fails one of each at least, so that
+/// as wholes they would pass for nobody and prove nothing.
+const IN_SCENARIOS: [(&str, &str); 3] = [
+    ("TestConn", "conn_test.go"),
+    ("TestReaderConsumerGroup", "reader_test.go"),
+    ("TestWriter", "writer_test.go"),
+];
+
+const LIMIT: Duration = Duration::from_secs(120);
+
 /// Fetches and builds it.
 ///
 /// # Errors
@@ -53,5 +65,35 @@ pub fn install() -> Outcome<PathBuf> {
 /// They cannot be listed.
 pub fn cases(home: &Path) -> Outcome<Vec<Case>> {
     let environment = [("KAFKA_VERSION", "4.2.0"), ("KAFKA_SKIP_NETTEST", "1")];
-    MODULE.cases(home, Duration::from_secs(120), &environment)
+    let mut cases = MODULE.cases(home, LIMIT, &environment)?;
+    for (test, file) in IN_SCENARIOS {
+        let names = scenarios(&fs::read_to_string(MODULE.folder(home).join(file))?, test);
+        if names.is_empty() {
+            return Err(format!("{file} has no scenarios of {test}").into());
+        }
+        cases.retain(|case| case.name != test);
+        cases.extend(names.iter().map(|name| MODULE.case(home, name, LIMIT, &environment)));
+    }
+    Ok(cases)
+}
+
+/// The scenarios in the table of a test function, as Go names them.
+fn scenarios(source: &str, test: &str) -> BTreeSet<String> {
+    let head = format!("func {test}(");
+    let lines = source.lines().skip_while(|line| !line.starts_with(&head));
+    let body = lines.take_while(|line| *line != "}");
+    let titles = body.filter_map(|line| line.trim().strip_prefix("scenario:")?.split('"').nth(1));
+    titles.map(|title| format!("{test}/{}", title.replace(' ', "_"))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scenarios_of_one_function_are_found() {
+        let source = "func TestA(t) {\n\tscenario:  \"a (b)\",\n\t// scenario: \"c\",\n}\n\
+                      func TestAb(t) {\n\tscenario: \"d\",\n}\n";
+        assert_eq!(scenarios(source, "TestA"), ["TestA/a_(b)".to_owned()].into());
+    }
 }
