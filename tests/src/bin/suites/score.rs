@@ -35,6 +35,7 @@ impl Line {
             (Some(Verdict::Failed), Some(Verdict::Failed), true) => None,
             (Some(Verdict::Failed), None, true) => Some("Apache Kafka was not asked yet"),
             (Some(Verdict::Failed), _, true) => Some("Apache Kafka does not fail it"),
+            (Some(Verdict::Skipped), Some(Verdict::Passed), true) => Some("Apache Kafka passes it"),
             (Some(Verdict::Passed), _, false) => Some("has a reason to fail: take it out"),
             _ => None,
         }
@@ -169,6 +170,7 @@ mod tests {
         assert!(line(Some(Passed), Passed, "no transactions yet"));
         assert!(!line(Some(Passed), Failed, "no transactions yet"));
         assert!(!line(Some(Failed), Failed, "") && !line(Some(Passed), Passed, ""));
-        assert!(!line(Some(Passed), Skipped, ""));
+        assert!(line(Some(Passed), Skipped, ""), "it may skip itself for what we lack");
+        assert!(!line(Some(Passed), Skipped, "share groups") && !line(Some(Skipped), Skipped, ""));
     }
 }
