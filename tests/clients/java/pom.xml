@@ -4,7 +4,7 @@
   <artifactId>client-java</artifactId>
   <version>0</version>
   <properties>
-    <!-- The runner gives the version: 3.9 and 4.4 are both run. -->
+    <!-- The runner gives the version: 3.9, 4.0 and 4.4 are run. -->
     <kafka.version>4.4.0</kafka.version>
   </properties>
   <dependencies>

@@ -32,6 +32,8 @@ pub enum Client {
     FranzGo,
     /// kafka-clients 3.9.
     Java39,
+    /// kafka-clients 4.0.
+    Java40,
     /// kafka-clients 4.4.
     Java44,
 }
@@ -61,7 +63,7 @@ impl Task {
 
 impl Client {
     /// All clients in the order in which they run; `rdkafka` first, which also reads for another.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Rdkafka,
         Self::Kcat,
         Self::ConfluentKafka,
@@ -70,6 +72,7 @@ impl Client {
         Self::Kafkajs,
         Self::FranzGo,
         Self::Java39,
+        Self::Java40,
         Self::Java44,
     ];
 
@@ -85,6 +88,7 @@ impl Client {
             Self::Kafkajs => "kafkajs",
             Self::FranzGo => "franz-go",
             Self::Java39 => "java39",
+            Self::Java40 => "java40",
             Self::Java44 => "java44",
         }
     }
@@ -112,7 +116,7 @@ impl Client {
     #[must_use]
     pub fn protocols(self) -> &'static [Protocol] {
         match self {
-            Self::Rdkafka | Self::ConfluentKafka | Self::FranzGo | Self::Java44 => {
+            Self::Rdkafka | Self::ConfluentKafka | Self::FranzGo | Self::Java40 | Self::Java44 => {
                 &[Protocol::Classic, Protocol::Consumer]
             }
             _ => &[Protocol::Classic],
@@ -155,6 +159,7 @@ impl Client {
             }
             Self::FranzGo => Command::new(places.franz_go()?),
             Self::Java39 => java(places, "3.9.2")?,
+            Self::Java40 => java(places, "4.0.1")?,
             Self::Java44 => java(places, "4.4.0")?,
         })
     }
