@@ -13,8 +13,15 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
+import org.apache.kafka.clients.admin.NewPartitions;
+import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
@@ -23,6 +30,8 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.errors.RetriableException;
 import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
@@ -58,7 +67,10 @@ public final class Client {
         try (DataOutputStream dump = new DataOutputStream(
                 new BufferedOutputStream(Files.newOutputStream(Path.of(words[2])), 1 << 20))) {
             switch (words[1]) {
-                case "produce" -> client.produce(dump);
+                case "produce" -> {
+                    client.administer();
+                    client.produce(dump);
+                }
                 case "consume" -> client.consume(dump);
                 case "share" -> client.share(dump, Path.of(words[2] + ".end"));
                 default -> throw new IllegalArgumentException(words[1]);
@@ -89,6 +101,53 @@ public final class Client {
     private TopicPartition lane(String[] words) {
         String topic = topics.get(Integer.parseInt(words[1]));
         return new TopicPartition(topic, Integer.parseInt(words[2]));
+    }
+
+    /** The life of a topic and of a group's offset in it, by this version's admin client. */
+    private void administer() throws Exception {
+        String name = topics.get(ACKED_TOPIC) + "-administered";
+        List<String> names = List.of(name);
+        var settings = new ConfigResource(ConfigResource.Type.TOPIC, name);
+        var change = new AlterConfigOp(
+                new ConfigEntry("retention.ms", "60000"), AlterConfigOp.OpType.SET);
+        var offsets = Map.of(new TopicPartition(name, 2), new OffsetAndMetadata(7));
+        try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
+            admin.createTopics(List.of(new NewTopic(name, 1, (short) 1))).all().get();
+            admin.createPartitions(Map.of(name, NewPartitions.increaseTo(3))).all().get();
+            becomes(3, () -> admin.describeTopics(names)
+                    .allTopicNames().get().get(name).partitions().size());
+            admin.incrementalAlterConfigs(Map.of(settings, List.of(change))).all().get();
+            becomes("60000", () -> admin.describeConfigs(List.of(settings))
+                    .all().get().get(settings).get("retention.ms").value());
+            admin.alterConsumerGroupOffsets(name, offsets).all().get();
+            becomes(offsets, () -> admin.listConsumerGroupOffsets(name)
+                    .partitionsToOffsetAndMetadata().get());
+            becomes(0, () -> admin.describeConsumerGroups(names)
+                    .all().get().get(name).members().size());
+            admin.deleteConsumerGroups(names).all().get();
+            admin.deleteTopics(names).all().get();
+            becomes(false, () -> admin.listTopics().names().get().contains(name));
+        }
+    }
+
+    /** Apache Kafka shows a change a little after it has answered for it. */
+    private static void becomes(Object wanted, Callable<Object> question) throws Exception {
+        long end = System.currentTimeMillis() + TIMEOUT_MS;
+        Object answer = null;
+        while (!wanted.equals(answer)) {
+            if (System.currentTimeMillis() > end) {
+                throw new IOException(answer + " instead of " + wanted);
+            }
+            Thread.sleep(20);
+            try {
+                answer = question.call();
+            } catch (ExecutionException error) {
+                if (!(error.getCause() instanceof RetriableException)) {
+                    throw error;
+                }
+                answer = error;
+            }
+        }
     }
 
     private void produce(DataOutputStream dump) throws Exception {
