@@ -54,6 +54,8 @@ pub enum Program {
     Java(Java),
     /// A script in Python, with its packages in `requirements.txt`.
     Python(&'static str),
+    /// A script for Node.js, with its packages in `package-lock.json`.
+    Node(&'static str),
     /// Of Debian.
     Unpacked(Unpacked),
 }
@@ -69,6 +71,17 @@ impl Case {
         match &self.program {
             Program::Java(_) => Java::install(self.folder, &folder, &home)?,
             Program::Unpacked(program) => program.install(&home)?,
+            Program::Node(_) => {
+                install::npm()?;
+                let lock = fs::read_to_string(folder.join("package-lock.json"))?;
+                install::once(&home, &lock, |home| {
+                    fs::write(home.join("package-lock.json"), &lock)?;
+                    fs::copy(folder.join("package.json"), home.join("package.json"))?;
+                    let options =
+                        ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
+                    run(Command::new("npm").arg("ci").args(options).current_dir(home))
+                })?;
+            }
             Program::Python(_) => {
                 let packages = folder.join("requirements.txt");
                 install::once(&home, &fs::read_to_string(&packages)?, |home| {
@@ -128,6 +141,12 @@ impl Case {
         let (mut command, modules) = match &self.program {
             Program::Java(program) => (program.command(home, setting.folder), String::new()),
             Program::Unpacked(program) => program.command(home)?,
+            Program::Node(script) => {
+                let mut command = Command::new("node");
+                command.arg(self.sources().join(script));
+                command.env("NODE_PATH", home.join("node_modules"));
+                (command, String::new())
+            }
             Program::Python(script) => {
                 let mut command = Command::new(home.join("bin/python"));
                 command.arg(self.sources().join(script));

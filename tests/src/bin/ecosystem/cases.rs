@@ -46,7 +46,7 @@ const SPARK: Program = Program::Java(Java {
 });
 
 /// The cases.
-pub const ALL: [Case; 13] = [
+pub const ALL: [Case; 14] = [
     Case {
         name: "streams",
         folder: "streams",
@@ -185,6 +185,15 @@ pub const ALL: [Case; 13] = [
         ends: true,
         pending: None,
     },
+    Case {
+        name: "platformatic",
+        folder: "platformatic",
+        program: Program::Node("round_trip.js"),
+        arguments: &["@BOOTSTRAP@"],
+        wanted: words::nothing,
+        ends: true,
+        pending: None,
+    },
 ];
 
 #[cfg(test)]
@@ -207,6 +216,11 @@ mod tests {
                 Program::Python(script) => {
                     assert!(
                         sources.join(script).exists() && sources.join("requirements.txt").exists()
+                    );
+                }
+                Program::Node(script) => {
+                    assert!(
+                        sources.join(script).exists() && sources.join("package-lock.json").exists()
                     );
                 }
                 Program::Unpacked(_) => {
