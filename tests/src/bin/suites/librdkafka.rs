@@ -58,6 +58,10 @@ pub const NO_AUTO_CREATE_TERMS: Terms = Terms {
         ("group.initial.rebalance.delay.ms", "0"),
         ("auto.create.topics.enable", "false"),
     ],
+    left_out: &[LeftOut {
+        tests: &["0107_topic_recreate", "0111_delay_create_topics"],
+        reason: "several brokers",
+    }],
     ..Terms::PLAIN
 };
 
