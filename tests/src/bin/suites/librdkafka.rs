@@ -23,8 +23,8 @@ use crate::{
 pub const TERMS: Terms = Terms {
     settings: &[
         ("num.partitions", "4"),
-        ("group.initial.rebalance.delay.ms", "0"),
         ("group.min.session.timeout.ms", "1000"),
+        ("group.initial.rebalance.delay.ms", "3000"),
     ],
     left_out: &[
         LeftOut {
@@ -53,11 +53,7 @@ const NO_AUTO_CREATE: &str = "noautocreate";
 
 /// What a broker is given in that scenario.
 pub const NO_AUTO_CREATE_TERMS: Terms = Terms {
-    settings: &[
-        ("num.partitions", "4"),
-        ("group.initial.rebalance.delay.ms", "0"),
-        ("auto.create.topics.enable", "false"),
-    ],
+    settings: &[("num.partitions", "4"), ("auto.create.topics.enable", "false")],
     left_out: &[LeftOut {
         tests: &["0107_topic_recreate", "0111_delay_create_topics"],
         reason: "several brokers",
