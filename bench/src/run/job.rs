@@ -8,11 +8,7 @@ use std::{
 use millrace_net::client::error::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    arrivals::Arrivals,
-    payload::new_run,
-    scenario::{Mode, Scenario},
-};
+use crate::{arrivals::Arrivals, payload::new_run, scenario::Scenario};
 
 /// One load on one target.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -85,15 +81,6 @@ impl Job {
         (0..self.subscriptions() * each)
             .filter(move |number| place.has(self.scenario.producers as usize + number))
             .map(move |number| (number / each, starts(number % each)))
-    }
-
-    /// When the records of a producer are due: as scheduled, or whenever it asks.
-    pub fn instants(&self, producer: u32, clock: Clock) -> Box<dyn Iterator<Item = Duration> + '_> {
-        let (nows, end) = (std::iter::repeat_with(move || clock.now()), self.scenario.end());
-        match self.scenario.mode {
-            Mode::Paced => Box::new(self.arrivals.of_producer(producer)),
-            Mode::Saturate => Box::new(nows.take_while(move |now| *now < end)),
-        }
     }
 }
 

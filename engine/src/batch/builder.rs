@@ -10,7 +10,10 @@ use super::{
     header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType},
     varint::{put_i32, put_i64, size_i32, size_i64},
 };
-use crate::types::{LeaderEpoch, Offset, ProducerId};
+use crate::{
+    io::buf::{Slice, TailBuf},
+    types::{LeaderEpoch, Offset, ProducerId},
+};
 
 /// A header of a record to be encoded: key and value, the value possibly null.
 pub type NewRecordHeader<'a> = (&'a [u8], Option<&'a [u8]>);
@@ -126,23 +129,26 @@ impl BatchBuilder {
     #[must_use]
     pub fn size_with_bytes(&self, record: &NewRecord<'_>) -> usize {
         let body = body_bytes(record, self.timestamp_delta_ms(record), self.count);
+        self.size_with_body_bytes(body)
+    }
+
+    fn size_with_body_bytes(&self, body: usize) -> usize {
         let prefix = i32::try_from(body).map_or(5, size_i32);
         self.size_bytes().saturating_add(prefix).saturating_add(body)
     }
 
     /// Adds a record; returns its place in the batch, from 0. On an error nothing was added.
     pub fn push(&mut self, record: &NewRecord<'_>) -> Result<i32, BuildError> {
-        let total = self.size_with_bytes(record);
+        let (delta_ms, offset_delta) = (self.timestamp_delta_ms(record), self.count);
+        let body = body_bytes(record, delta_ms, offset_delta);
         let next = self.count.checked_add(1).ok_or(BuildError::TooLarge)?;
-        i32::try_from(total).map_err(|_| BuildError::TooLarge)?;
-        let delta_ms = self.timestamp_delta_ms(record);
-        let offset_delta = self.count;
+        i32::try_from(self.size_with_body_bytes(body)).map_err(|_| BuildError::TooLarge)?;
         if self.is_empty() {
             self.base_timestamp_ms = record.timestamp_ms;
             self.max_timestamp_ms = record.timestamp_ms;
         }
         self.max_timestamp_ms = self.max_timestamp_ms.max(record.timestamp_ms);
-        put_length(&mut self.records, body_bytes(record, delta_ms, offset_delta));
+        put_length(&mut self.records, body);
         self.records.push(0);
         put_i64(&mut self.records, delta_ms);
         put_i32(&mut self.records, offset_delta);
@@ -175,6 +181,26 @@ impl BatchBuilder {
             Err(_) => out.truncate(start),
         }
         sealed.map(|()| header)
+    }
+
+    /// As [`BatchBuilder::finish`], into memory that a socket can be given. Only records that are
+    /// compressed go by way of `scratch`, which is reused memory.
+    pub fn finish_shared(
+        &mut self,
+        options: &BatchOptions,
+        scratch: &mut Vec<u8>,
+    ) -> Result<Slice, BuildError> {
+        if options.codec != Codec::None || self.is_empty() {
+            scratch.clear();
+            return self.finish(options, scratch).map(|_| Slice::copy_of(scratch));
+        }
+        let mut header = self.header(options);
+        complete(&mut header, &self.records)?;
+        let mut batch = TailBuf::unpooled(self.size_bytes());
+        batch.append(&header.encode());
+        batch.append(&self.records);
+        self.clear();
+        Ok(batch.freeze())
     }
 
     /// Forgets all records; keeps their memory for the next.
@@ -224,11 +250,17 @@ pub(super) fn seal(
     let codec = header.codec().unwrap_or_default();
     compress(codec, level, records, out).map_err(BuildError::Codec)?;
     let batch = out.get_mut(start..).unwrap_or_default();
-    let counted = batch.len().saturating_sub(LENGTH_PREFIX_BYTES);
-    header.batch_length = i32::try_from(counted).map_err(|_| BuildError::TooLarge)?;
     let (head, payload) = batch.split_first_chunk_mut().ok_or(BuildError::TooLarge)?;
-    header.crc = checksum(&header.encode(), [&*payload]);
+    complete(header, payload)?;
     *head = header.encode();
+    Ok(())
+}
+
+/// Gives `header` the length and the CRC of a batch with this payload.
+fn complete(header: &mut Header, payload: &[u8]) -> Result<(), BuildError> {
+    let counted = payload.len().saturating_add(HEADER_BYTES - LENGTH_PREFIX_BYTES);
+    header.batch_length = i32::try_from(counted).map_err(|_| BuildError::TooLarge)?;
+    header.crc = checksum(&header.encode(), [payload]);
     Ok(())
 }
 

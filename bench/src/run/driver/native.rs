@@ -13,6 +13,7 @@ use crate::{
         job::{Clock, Job},
         producers::Share,
     },
+    scenario::Mode,
 };
 
 /// Longest wait for records or answers before the end of the run is looked for.
@@ -44,11 +45,19 @@ impl Producing for Writer {
 
     fn produce(&mut self, share: &mut Share<'_>) -> Result<()> {
         let (job, clock, producer) = (share.job, share.clock, share.number);
-        for (sequence, due) in (0..).zip(job.instants(producer, clock)) {
+        let is_paced = job.scenario.mode == Mode::Paced;
+        let mut schedule = is_paced.then(|| job.arrivals.of_producer(producer));
+        for sequence in 0.. {
+            let now = Instant::now();
+            let due = match &mut schedule {
+                Some(schedule) => schedule.next(),
+                None => Some(clock.at(now)).filter(|now| *now < job.scenario.end()),
+            };
+            let Some(due) = due else { break };
             let stamp = Stamp { producer, sequence, due };
             let key = stamp.key(job.scenario.keys).map(u64::to_be_bytes);
             let key = key.as_ref().map(<[u8; 8]>::as_slice);
-            let mut now = self.wait_until(clock.start() + due, share)?;
+            let mut now = self.wait_until(now, clock.start() + due, share)?;
             let ticket = (stamp, clock.at(now));
             while !self.producer.offer(now, key, self.payload.next(stamp), ticket)? {
                 now = self.turn(now + POLL, share)?;
@@ -62,9 +71,13 @@ impl Producing for Writer {
 }
 
 impl Writer {
-    /// Sees to the sockets until it is `due`; returns the time.
-    fn wait_until(&mut self, due: Instant, share: &mut Share<'_>) -> Result<Instant> {
-        let mut now = Instant::now();
+    /// Sees to the sockets from `now` until it is `due`; returns the time.
+    fn wait_until(
+        &mut self,
+        mut now: Instant,
+        due: Instant,
+        share: &mut Share<'_>,
+    ) -> Result<Instant> {
         while now < due || now > self.turned_at + UNATTENDED_MAX {
             now = self.turn(due - share.job.scenario.pacer.spin(), share)?;
         }

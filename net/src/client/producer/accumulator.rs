@@ -176,15 +176,11 @@ impl<O> Accumulator<O> {
         owner: &mut Option<O>,
     ) -> Result<Added> {
         let queue = &mut self.queues[slot];
-        let open = queue.batches.back_mut().filter(|batch| {
-            !batch.is_sealed()
-                && batch.stamp.is_none()
-                && batch.builder.size_with_bytes(record) <= self.batch_size
-        });
-        let before = open.as_ref().map_or(0, |batch| batch.builder.size_bytes());
-        let after = match &open {
-            Some(batch) => batch.builder.size_with_bytes(record),
-            None => BatchBuilder::new().size_with_bytes(record),
+        let open = queue.batches.back_mut().filter(|it| !it.is_sealed() && it.stamp.is_none());
+        let grown = open.map(|batch| (batch.builder.size_with_bytes(record), batch));
+        let (before, after, open) = match grown.filter(|(after, _)| *after <= self.batch_size) {
+            Some((after, batch)) => (batch.builder.size_bytes(), after, Some(batch)),
+            None => (0, BatchBuilder::new().size_with_bytes(record), None),
         };
         let charge = after - before;
         if after > self.max_request_size.min(self.memory_bytes) {

@@ -157,8 +157,8 @@ impl<O> Batch<O> {
         match self.sealed.take() {
             None => {
                 let options = options(codec, self.stamp);
-                self.builder.finish(&options, scratch).map_err(unencodable)?;
-                self.sealed = Some(Slice::copy_of(scratch));
+                let sealed = self.builder.finish_shared(&options, scratch);
+                self.sealed = Some(sealed.map_err(unencodable)?);
             }
             Some(sealed) => self.sealed = Some(restamped(sealed, self.stamp, scratch)),
         }
@@ -227,9 +227,7 @@ impl<O> Batch<O> {
             builders[usize::from(index >= half)].push(&copy).map_err(unencodable)?;
         }
         let [first, second] = builders.map(|mut builder| {
-            let mut bytes = Vec::new();
-            builder.finish(&options(codec, None), &mut bytes).map_err(unencodable)?;
-            Ok(Slice::copy_of(&bytes))
+            builder.finish_shared(&options(codec, None), &mut Vec::new()).map_err(unencodable)
         });
         Ok((first?, second?))
     }

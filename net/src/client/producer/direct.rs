@@ -38,6 +38,9 @@ use crate::{
     wire::{ApiKey, frame::response_length},
 };
 
+/// How long one look at the wall clock serves: it costs as much as the copy of a record.
+const TIMESTAMP_LASTS: Duration = Duration::from_micros(100);
+
 /// A producer to one topic, for the thread that made it. Each record has a ticket `T` of the
 /// caller's, which comes back with its fate.
 pub struct DirectProducer<T> {
@@ -52,6 +55,8 @@ pub struct DirectProducer<T> {
     done: Vec<Done<T>>,
     /// When leaders, the producer id and the age of batches are looked after next.
     upkeep_at: Instant,
+    /// The timestamp in ms that records get, and until when.
+    timestamp: (i64, Instant),
     scratch: Vec<u8>,
 }
 
@@ -93,6 +98,7 @@ impl<T> DirectProducer<T> {
             connections: BTreeMap::new(),
             done: Vec::new(),
             upkeep_at: Instant::now(),
+            timestamp: (wall_ms(), Instant::now()),
             scratch: Vec::new(),
         };
         leaders.into_iter().try_for_each(|node| producer.open(node))?;
@@ -119,7 +125,10 @@ impl<T> DirectProducer<T> {
         let value = Some(value);
         let place = ProducerRecord { topic: &self.topic, key, value, ..ProducerRecord::default() };
         let slot = slot_of(&mut self.state, &place)?;
-        let record = NewRecord { timestamp_ms: wall_ms(), key, value, headers: &[] };
+        if now >= self.timestamp.1 {
+            self.timestamp = (wall_ms(), now + TIMESTAMP_LASTS);
+        }
+        let record = NewRecord { timestamp_ms: self.timestamp.0, key, value, headers: &[] };
         Ok(self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full)
     }
 
