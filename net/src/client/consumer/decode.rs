@@ -69,6 +69,12 @@ impl Fetched {
         Self { topic, partition, records, check_crcs, aborted, aborting: HashSet::new() }
     }
 
+    /// Bytes of the batches that have not been taken.
+    #[must_use]
+    pub fn left_bytes(&self) -> usize {
+        self.records.len()
+    }
+
     /// The offset behind the last whole batch, or `None` when there is none.
     #[must_use]
     pub fn end(&self) -> Option<i64> {

@@ -34,6 +34,9 @@ use super::{
     links::Links,
 };
 
+/// So many fetched bytes are shown in about the time that sending a request takes.
+const LITTLE_BYTES: usize = 32 << 10;
+
 /// A record of the caller's own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -256,11 +259,19 @@ impl Consumer {
                 None => drop(self.fetched.pop_front()),
             }
             if count > 0 {
-                self.fetches.send_ahead(&self.config, &mut self.positions);
+                if !self.has_a_little_left() {
+                    self.fetches.send_ahead(&self.config, &mut self.positions);
+                }
                 break;
             }
         }
         Ok(count)
+    }
+
+    /// Whether records wait that are shown sooner than a request is sent.
+    fn has_a_little_left(&self) -> bool {
+        let add = |sum, it: &Fetched| Some(sum + it.left_bytes()).filter(|sum| *sum < LITTLE_BYTES);
+        self.fetched.iter().try_fold(0, add).is_some_and(|bytes| bytes > 0)
     }
 
     /// Asks for the offsets that positions without a number stand for.
