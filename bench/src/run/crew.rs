@@ -14,7 +14,10 @@ use std::{
     time::Instant,
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_net::client::{
+    error::{ClientError, Result},
+    keep_on,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -78,6 +81,7 @@ pub struct Harvest {
 pub struct Local {
     processes: Processes,
     load: Option<Load>,
+    producer_cpu: Option<usize>,
 }
 
 struct Load {
@@ -88,6 +92,7 @@ struct Load {
 
 struct Shared {
     job: Job,
+    producer_cpu: Option<usize>,
     process: Option<Arc<Process>>,
     /// `None` where the load was given up before its start.
     clock: OnceLock<Option<Clock>>,
@@ -103,6 +108,11 @@ struct Shared {
 type Ready = SyncSender<Result<Option<String>>>;
 
 impl Local {
+    /// One whose native producers run on this CPU alone, if one is given.
+    pub fn producing_on(producer_cpu: Option<usize>) -> Self {
+        Self { producer_cpu, ..Self::default() }
+    }
+
     fn load(&self) -> Result<&Load> {
         self.load.as_ref().ok_or_else(unprepared)
     }
@@ -112,6 +122,7 @@ impl Crew for Local {
     fn prepare(&mut self, job: &Job, place: Place) -> Result<Option<String>> {
         let shared = Arc::new(Shared {
             job: job.clone(),
+            producer_cpu: self.producer_cpu,
             process: self.processes.of(job.scenario.driver)?,
             clock: OnceLock::new(),
             may_read: OnceLock::new(),
@@ -219,6 +230,7 @@ impl Shared {
 
     fn produce(&self, number: u32, turn: usize, ready: &Ready) -> Option<Handed> {
         wake_on_time();
+        self.producer_cpu.map_or(Ok(()), |cpu| keep_on(&[cpu])).ok()?;
         let producer = driver::producer(&self.job, self.process.as_deref(), number);
         ready.send(producer.as_ref().map(|it| Some(it.client())).map_err(Clone::clone)).ok()?;
         let mut producer = producer.ok()?;

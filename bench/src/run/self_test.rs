@@ -10,7 +10,11 @@ use std::{
 };
 
 use millrace_net::{
-    client::error::{ClientError, Result},
+    client::{
+        allowed_cpus,
+        error::{ClientError, Result},
+        keep_on,
+    },
     sink::{self, Conduct},
 };
 
@@ -82,7 +86,8 @@ pub fn wall_time() -> Result<Vec<Check>> {
     let producer_property = vec!["buffer.memory=40000".to_owned()];
     let scenario =
         Scenario { rate: 2_000.0, warmup_s: 0, duration_s: 5, producer_property, ..small() };
-    let seen = against(Conduct { partitions: 1, keeps_records: false, before_answer }, &scenario)?;
+    let conduct = Conduct { partitions: 1, keeps_records: false, before_answer };
+    let seen = against(conduct, &scenario, None)?;
     let (_, start) = seen.started.expect("it has run");
     let answers = answers.lock().unwrap_or_else(PoisonError::into_inner);
     let due = |number: u32| start + Duration::from_secs_f64(f64::from(number) / scenario.rate);
@@ -100,13 +105,14 @@ fn compared(title: &str, truth: &Truth, reported: &Latency, one_in: usize) -> Ve
 
 /// What the native driver adds to a record at 20,000 records/s, in 4 s: from its instant until its
 /// request is ready for the kernel, and from the kernel's word that it can be read to its delivery.
+/// The pacer has a core to itself where there are two.
 ///
 /// # Errors
 /// When there is no port on loopback.
 pub fn overhead() -> Result<Vec<Check>> {
     let scenario = Scenario { rate: 20_000.0, pacer: Pacer::Spin, duration_s: 3, ..small() };
     let conduct = Conduct { partitions: 1, keeps_records: true, ..Conduct::default() };
-    let seen = against(conduct, &scenario)?;
+    let seen = with_an_idle_core(|cpu| against(conduct, &scenario, cpu))?;
     let mut own = Distribution::new();
     let both = seen.acks.overheads.pairs(&seen.read[0].overheads, &seen.handed.first);
     both.for_each(|(sending, reading)| own.record(sending + reading));
@@ -122,12 +128,22 @@ fn small() -> Scenario {
     Scenario { record_size_bytes: 100, linger_ms: 0, warmup_s: 1, ..Scenario::default() }
 }
 
-fn against(conduct: Conduct, scenario: &Scenario) -> Result<Measurement> {
+/// Gives `work` a CPU that the threads which it starts keep off, unless there is only one.
+fn with_an_idle_core<T>(work: impl FnOnce(Option<usize>) -> Result<T>) -> Result<T> {
+    let failed = |error: io::Error| ClientError::from_io("this host", &error);
+    let cpus = allowed_cpus().map_err(failed)?;
+    let Some((idle, others @ [_, ..])) = cpus.split_last() else { return work(None) };
+    keep_on(others).map_err(failed)?;
+    let done = work(Some(*idle));
+    keep_on(&cpus).map_err(failed).and(done)
+}
+
+fn against(conduct: Conduct, scenario: &Scenario, cpu: Option<usize>) -> Result<Measurement> {
     let starts = if conduct.keeps_records { vec![(0, 0)] } else { Vec::new() };
     let failed = |error: io::Error| ClientError::from_io("the sink", &error);
     let address = sink::start(0, conduct).map_err(failed)?.to_string();
     let job = Job::new(scenario, &address, "self-test", starts)?;
-    load(&job, &mut [Box::new(Local::default())], None, &mut |_, _| true)
+    load(&job, &mut [Box::new(Local::producing_on(cpu))], None, &mut |_, _| true)
 }
 
 /// The highest rate of one producer of each driver, and its CPU per record, against a null `sink`

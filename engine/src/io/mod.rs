@@ -32,6 +32,7 @@ use std::{
 };
 
 use buf::{IoRange, Slice};
+pub use sys::{allowed_cpus, keep_on};
 
 /// Time. Wall time stamps records and decides retention; everything else uses monotonic time.
 pub trait Clock {

@@ -50,7 +50,7 @@ pub(super) fn fill_random(target: &mut [u8]) {
 }
 
 /// The CPUs this process may run on, ascending: affinity mask and cpuset, not merely "online".
-pub(super) fn allowed_cpus() -> io::Result<Vec<usize>> {
+pub fn allowed_cpus() -> io::Result<Vec<usize>> {
     let mut set = MaybeUninit::<libc::cpu_set_t>::zeroed();
     // SAFETY: pointer and size describe `set`; 0 means the calling thread.
     check(unsafe { libc::sched_getaffinity(0, size_of::<libc::cpu_set_t>(), set.as_mut_ptr()) })?;
@@ -83,7 +83,7 @@ pub(super) fn pin_to(cpu: usize) -> io::Result<()> {
 }
 
 /// Keeps the calling thread on these CPUs; it may run on any of them.
-pub(super) fn keep_on(cpus: &[usize]) -> io::Result<()> {
+pub fn keep_on(cpus: &[usize]) -> io::Result<()> {
     let set = set_of(cpus);
     // SAFETY: pointer and size describe `set`; 0 means the calling thread.
     check(unsafe { libc::sched_setaffinity(0, size_of::<libc::cpu_set_t>(), &raw const set) })

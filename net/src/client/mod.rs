@@ -22,3 +22,6 @@ pub mod producer;
 pub mod protocol;
 #[cfg(test)]
 mod tests;
+
+/// The choice of CPUs, for who gives a client's thread a core of its own.
+pub use millrace_engine::io::{allowed_cpus, keep_on};
