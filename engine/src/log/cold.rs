@@ -1,8 +1,8 @@
 //! Reading from the file: what the tail no longer has. Bytes go from disk into pooled buffers and
-//! out as they lie; only headers are looked at, to cut at batch boundaries.
+//! out as they lie; headers say where to cut, and checksums whether the disk has kept them.
 //!
-//! Failure: a header that cannot be, or not there, is `Corrupt`, told to the operator and neither
-//! served nor stepped over; nothing is repaired here.
+//! Failure: a header that cannot be, or not there, and a wrong checksum are `Corrupt`, told to the
+//! operator and neither served nor stepped over; nothing is repaired here.
 
 use std::{io, rc::Rc};
 
@@ -14,7 +14,7 @@ use super::{
     read_ahead::{self, Place, Taken},
     recover::load_indexes,
     reindex::{self, Remade},
-    scan::{self, DenseFrom},
+    scan::{self, DenseFrom, REMEDY},
     seal::SealRecord,
     segment::{LOG_SUFFIX, Phase, Segment, file_name, in_memory},
     state::{FileOf, Naming, Shared},
@@ -121,7 +121,7 @@ fn tell_damage<E: Env>(shared: &Shared<E>, base: Offset, error: &Error) {
     let mut state = shared.state.borrow_mut();
     let Some(segment) = state.segment(base) else { return };
     if !std::mem::replace(&mut segment.damage_told, true) {
-        crate::notice!(error: "millrace: {error}: what is damaged there is not served");
+        crate::notice!(error: "millrace: {error}: what is damaged there is not served; {REMEDY}");
     }
 }
 
@@ -312,9 +312,7 @@ struct Met {
 /// Where an answer ends.
 #[derive(Clone, Copy)]
 struct Reached {
-    /// Where in the chain its last batch begins.
-    last: usize,
-    /// Where in the chain that ends.
+    /// Where in the chain its last batch ends.
     end: usize,
     /// Offset behind it.
     next: Offset,
@@ -357,13 +355,9 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Self { source, pool, at: 0, chain, from, passed, first, whole, reached, doubtful }
     }
 
-    /// Where a reader goes on, with the bytes read beyond the answer. Whoever goes on there does
-    /// not see the last batch, which has to be whole for a gap behind it to be believed.
+    /// Where a reader goes on, with the bytes read beyond the answer.
     fn place(self) -> Option<Place<F>> {
-        let Reached { last, end, next } = self.reached?;
-        if self.source.order.allows_gap_at(next) && !is_whole(&self.chain.sub(last..end)) {
-            return None;
-        }
+        let Reached { end, next } = self.reached?;
         let Source { file, base, generation, position, .. } = self.source;
         let rest = self.chain.sub(end.min(self.chain.len())..self.chain.len());
         let position = position + end as u64;
@@ -389,7 +383,27 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             }
         }
         assert!(self.source.position + end as u64 <= self.source.size, "within the segment");
-        Ok(self.chain.sub(first..end))
+        self.intact_part(first, end)
+    }
+
+    /// The batches from `first` to `end` of the chain, or those before one with a wrong checksum.
+    fn intact_part(&mut self, first: usize, end: usize) -> io::Result<Chain> {
+        let mut at = first;
+        while at < end {
+            let header = Header::from_chain(&self.chain, at).expect("it was walked over");
+            let payload = self.chain.sub(at + HEADER_BYTES..at + header.size_bytes());
+            let pieces = payload.slices().iter().map(|slice| &**slice);
+            if header.crc != checksum(&header.encode(), pieces) {
+                if at == first {
+                    return Err(scan::wrong_checksum(&header, self.source.position + at as u64));
+                }
+                self.reached = None;
+                break;
+            }
+            at += header.size_bytes();
+        }
+        assert!(at <= end, "an answer ends with a batch");
+        Ok(self.chain.sub(first..at))
     }
 
     /// Finds the batches of the answer: of `max_bytes` but one at least, none that ends behind
@@ -414,7 +428,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
                 }
                 break;
             }
-            self.doubtful = Some(Reached { last: self.at, end, next: batch.next });
+            self.doubtful = Some(Reached { end, next: batch.next });
             self.at = end;
             if self.source.order.is_certain() {
                 self.believe();
@@ -451,7 +465,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         if scan::is_intact_at(file, position, &header).await? {
             return Ok(());
         }
-        Err(damaged("a damaged batch before a gap", position))
+        Err(scan::wrong_checksum(&header, position))
     }
 
     /// The batch at `at`; `None` at the end of the segment.
@@ -459,7 +473,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         let position = self.source.position + self.at as u64;
         if position >= self.source.size {
             if !self.source.order.is_complete() {
-                return Err(damaged("batches are missing", position));
+                return Err(scan::no_batch(self.from, position));
             }
             self.believe();
             return Ok(None);
@@ -480,7 +494,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             let is_last = position + bytes as u64 == self.source.size;
             (!is_last || self.source.order.is_complete()).then_some(Met { header, bytes, next })
         });
-        met.map(Some).ok_or_else(|| damaged("no batch", position))
+        met.map(Some).ok_or_else(|| scan::no_batch(self.from, position))
     }
 
     /// Whether a whole batch of the answer is there.
@@ -506,16 +520,4 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         self.chain.push(piece);
         Ok(())
     }
-}
-
-/// Whether this is one batch whose checksum fits.
-fn is_whole(batch: &Chain) -> bool {
-    let Some(header) = Header::from_chain(batch, 0) else { return false };
-    let payload = batch.sub(HEADER_BYTES..batch.len());
-    header.crc == checksum(&header.encode(), payload.slices().iter().map(|slice| &**slice))
-}
-
-fn damaged(what: &str, position: u64) -> io::Error {
-    let text = format!("{what} at file position {position}");
-    io::Error::new(io::ErrorKind::InvalidData, text)
 }

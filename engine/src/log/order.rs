@@ -112,11 +112,6 @@ impl Order {
         self.expected.is_some_and(|expected| header.base_offset < expected)
     }
 
-    /// Whether the batch behind one that ends before `next` may begin later than there.
-    pub(super) fn allows_gap_at(&self, next: Offset) -> bool {
-        next < self.dense_from.0
-    }
-
     /// Whether the last batch ends where the segment does.
     pub(super) fn is_complete(&self) -> bool {
         self.expected == Some(self.span.end)

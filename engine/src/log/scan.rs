@@ -21,6 +21,25 @@ use crate::{
 /// Header bytes under the checksum start here.
 const CHECKED_FROM: usize = 21;
 
+/// What an operator can do about batches that are damaged.
+pub const REMEDY: &str = "stop the broker and restore the file from a copy, or have consumers seek \
+                          past the damage";
+
+/// The batch with this header, at a file position, is not what was written.
+pub(super) fn wrong_checksum(header: &Header, position: u64) -> io::Error {
+    let (first, last) = (header.base_offset, header.last_offset());
+    let text = format!(
+        "a wrong checksum in the batch of offsets {first} to {last} at file position {position}"
+    );
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
+/// What lies at a file position is no batch that leads on to `offset`.
+pub(super) fn no_batch(offset: Offset, position: u64) -> io::Error {
+    let text = format!("no batch at file position {position}, where offset {offset} is looked for");
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
 /// The offset below which gaps are legal, in a log that Kafka wrote or that was compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DenseFrom(pub(super) Offset);

@@ -13,6 +13,7 @@ mod producers;
 mod read_ahead;
 mod real;
 mod retention;
+mod rot;
 mod sealing;
 mod shortage;
 mod tail;
