@@ -247,6 +247,9 @@ pub const SEGMENT_BASES: std::ops::RangeInclusive<i64> = 0..=i64::MAX / 4;
 /// bits for them.
 pub const SEGMENT_OFFSETS_MAX: i64 = 1 << 31;
 
+/// Longest time from a start to the first round of the scrubber.
+pub const SCRUB_FIRST_AFTER: Duration = Duration::from_secs(600);
+
 /// Largest index file read into memory, in bytes: twice Kafka's default of `segment.index.bytes`.
 pub const INDEX_FILE_CAP_BYTES: u64 = 20 << 20;
 

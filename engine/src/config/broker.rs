@@ -76,6 +76,10 @@ pub struct BrokerConfig {
     pub check_records: bool,
     /// `millrace.forgotten.directory.ids`.
     pub forgotten_directories: Vec<String>,
+    /// `millrace.scrub.bytes.per.second`, of all shards together; 0 is never.
+    pub scrub_bytes_per_second: u64,
+    /// `millrace.scrub.interval.ms`.
+    pub scrub_interval_ms: u64,
     /// `millrace.shards`: `None` takes every CPU of the process.
     pub shards: Option<usize>,
     /// `millrace.shards.share.cpus`.
@@ -140,6 +144,7 @@ impl BrokerConfig {
             ConfigError::new(error.name(), format!("{origin}: {error}"))
         })?;
         let reader = Reader(&settings);
+        let dedupe_bytes = reader.integer("log.cleaner.dedupe.buffer.size");
         Ok(Self {
             node_id: node_id(&reader)?,
             broker_rack: reader.text("broker.rack").filter(|rack| !rack.is_empty()),
@@ -153,10 +158,7 @@ impl BrokerConfig {
             delete_topic_enable: reader.boolean("delete.topic.enable"),
             log_cleaner_enable: reader.boolean("log.cleaner.enable"),
             log_cleaner_backoff_ms: reader.number("log.cleaner.backoff.ms"),
-            log_cleaner_dedupe_buffer_size: {
-                let bytes = reader.integer("log.cleaner.dedupe.buffer.size");
-                u64::try_from(bytes).unwrap_or(0)
-            },
+            log_cleaner_dedupe_buffer_size: u64::try_from(dedupe_bytes).unwrap_or(0),
             log_cleaner_io_buffer_load_factor: reader.double("log.cleaner.io.buffer.load.factor"),
             log_cleaner_io_max_bytes_per_second: reader
                 .double("log.cleaner.io.max.bytes.per.second"),
@@ -175,6 +177,8 @@ impl BrokerConfig {
             quotas: quotas::read(&reader),
             check_records: reader.boolean("millrace.check.records"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
+            scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
+            scrub_interval_ms: reader.number("millrace.scrub.interval.ms"),
             shards: Some(reader.number("millrace.shards")).filter(|shards| *shards > 0),
             shards_share_cpus: reader.boolean("millrace.shards.share.cpus"),
             buffer_bytes: reader.number("millrace.buffer.bytes"),

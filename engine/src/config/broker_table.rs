@@ -452,6 +452,18 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          third and so on, its id `node.id` plus 1000000, 2000000 and so on.",
     ),
     row(
+        "millrace.scrub.bytes.per.second",
+        Rule::Integer(Long, 0, MAX),
+        Some("8388608"),
+        "Most that all shards together read of sealed segments to find rot; 0 reads nothing.",
+    ),
+    row(
+        "millrace.scrub.interval.ms",
+        Rule::Integer(Long, 1, MAX),
+        Some("86400000"),
+        "Time between two such readings of all logs. The first begins within ten minutes.",
+    ),
+    row(
         "millrace.shards",
         Rule::Integer(Int, 0, SHARDS_MAX),
         Some("0"),

@@ -100,7 +100,7 @@ pub(super) async fn read_or_retry<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead
     }
 }
 
-fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &io::Error) -> Error {
+pub(super) fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &io::Error) -> Error {
     let path = shared.dir.join(file_name(base, LOG_SUFFIX));
     if is_short(error) {
         // No fault of the disk.
@@ -132,7 +132,7 @@ fn next_base<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<Offset> {
 }
 
 /// Whether the segment is in the log, and not another of its base.
-fn is_current<E: Env>(shared: &Shared<E>, base: Offset, generation: u64) -> bool {
+pub(super) fn is_current<E: Env>(shared: &Shared<E>, base: Offset, generation: u64) -> bool {
     let mut state = shared.state.borrow_mut();
     state.segment(base).is_some_and(|segment| segment.generation == generation)
 }

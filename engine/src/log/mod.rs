@@ -40,6 +40,7 @@ mod remove;
 mod retain;
 mod room;
 mod scan;
+mod scrub;
 mod seal;
 mod segment;
 mod settings;
@@ -63,6 +64,7 @@ pub use marks::Marks;
 pub use producers::ActiveProducer;
 pub use read::{ColdRead, Read};
 pub use remove::{delete_directory, is_deleted_name, name_aside, remove_later};
+pub use scan::REMEDY;
 pub use settings::Settings;
 pub use volume::Volume;
 
@@ -302,6 +304,12 @@ impl<E: Env> Log<E> {
     /// of the log.
     pub async fn compact(&self, limits: &CleanerLimits) -> Result<bool> {
         compact::clean(&self.shared, limits).await
+    }
+
+    /// Reads all sealed segments from the disk, at `bytes_per_second` at most, and has damaged
+    /// index files made again. Returns the first damage of each segment, with file and offset.
+    pub async fn scrub(&self, bytes_per_second: f64) -> Vec<Error> {
+        scrub::scrub(&self.shared, bytes_per_second).await
     }
 
     /// Deletes the log: appends fail from now on, and when it completes the name of its directory

@@ -99,6 +99,21 @@ impl<F: DiskFile> Scanner<F> {
         self.position
     }
 
+    /// Offset behind the last batch that counted.
+    pub(super) fn end(&self) -> Offset {
+        self.expected
+    }
+
+    /// Why [`Scanner::next`] has come to an end here.
+    pub(super) async fn flaw(&mut self) -> io::Result<io::Error> {
+        Ok(match self.peek().await? {
+            Some(header) if self.checksum(&header).await? != header.crc => {
+                wrong_checksum(&header, self.position)
+            }
+            _ => no_batch(self.expected, self.position),
+        })
+    }
+
     /// The next batch that counts, checksum included; `None` at the first that does not.
     pub(super) async fn next(&mut self) -> io::Result<Option<Header>> {
         let Some(header) = self.peek().await? else { return Ok(None) };

@@ -26,6 +26,7 @@ mod quotas;
 pub mod reads;
 mod recovered;
 mod reopen;
+mod scrubber;
 mod settings;
 pub mod signal;
 mod stalled;

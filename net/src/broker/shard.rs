@@ -46,14 +46,7 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
             }
         }
     }
-    let interval = Duration::from_millis(plan.config.log_retention_check_interval_ms);
-    env.spawn_background(shard.clone().run_upkeep(interval));
-    if plan.config.log_cleaner_enable {
-        let shards = shard.count();
-        env.spawn_background(shard.clone().run_cleaner(move |config| {
-            (Duration::from_millis(config.log_cleaner_backoff_ms), cleaner_limits(config, shards))
-        }));
-    }
+    look_after_logs(&shard, &plan.config);
     let broker = Rc::new(broker_of(&plan, shard.clone()));
     let connections = Connections::new(broker.clone());
     env.spawn(conn::sweep::run(connections.clone()));
@@ -63,6 +56,23 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     plan.hops.fetch_add(shard.counters().hops, Ordering::AcqRel);
     if let Err(error) = closed {
         plan.unclean(Error::new(error.kind(), format!("not closed clean: {error}")));
+    }
+}
+
+/// Starts retention, compaction and scrubbing.
+fn look_after_logs(shard: &Shard<RealEnv>, config: &BrokerConfig) {
+    let (env, shards) = (shard.env(), shard.count());
+    let interval = Duration::from_millis(config.log_retention_check_interval_ms);
+    env.spawn_background(shard.clone().run_upkeep(interval));
+    if config.log_cleaner_enable {
+        env.spawn_background(shard.clone().run_cleaner(move |config| {
+            (Duration::from_millis(config.log_cleaner_backoff_ms), cleaner_limits(config, shards))
+        }));
+    }
+    if config.scrub_bytes_per_second > 0 {
+        let interval = Duration::from_millis(config.scrub_interval_ms);
+        let share = config.scrub_bytes_per_second as f64 / f64::from(shards);
+        env.spawn_background(shard.clone().run_scrubber(interval, share));
     }
 }
 

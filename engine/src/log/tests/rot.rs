@@ -1,9 +1,12 @@
 //! Bits that flip in a sealed segment, which no start reads.
 
-use std::ops::Range;
+use std::{ops::Range, time::Duration};
 
 use super::*;
-use crate::error::{Kind, Result};
+use crate::{
+    error::{Error, Kind, Result},
+    io::Spawn,
+};
 
 const LOG: &str = "00000000000000000000.log";
 
@@ -45,5 +48,52 @@ fn no_flipped_bit_is_served() {
         assert_eq!(error.kind(), Kind::Corrupt, "byte {at}");
         assert!(error.to_string().contains(LOG), "{error}");
         read(&world, &log, 4).expect("the index leads on");
+    }
+}
+
+/// At a megabyte a second.
+fn scrub(world: &World, log: &Log<FakeEnv>) -> Vec<Error> {
+    let log = log.clone();
+    world.sim.block_on(async move { log.scrub(1e6).await })
+}
+
+#[test]
+fn the_scrubber_finds_every_flipped_bit() {
+    for at in every_byte() {
+        let (world, log, first) = rotten(at);
+        let [damage] = &scrub(&world, &log)[..] else { panic!("byte {at}: not one finding") };
+        let (text, place) = (damage.to_string(), format!("file position {}", first.len()));
+        assert!(text.contains(LOG) && text.contains(&place), "byte {at}: {text}");
+    }
+}
+
+#[test]
+fn the_scrubber_keeps_its_rate_and_mends_an_index() {
+    let world = World::fresh();
+    let (log, _) = world.open(&Settings { segment_bytes: 2 << 20, ..Settings::default() });
+    for _ in 0..21 {
+        world.send(&log, &[&vec![7; 100_000]], &BatchOptions::default()).expect("taken");
+        world.sim.advance(Duration::from_secs(1));
+    }
+    let (disk, index) = (world.sim.disk(), file(LOG).with_extension("index"));
+    let (good, since_ms) = (disk.content(&index), world.sim.env().wall_ms());
+    disk.edit(&index, |bytes| bytes[3] ^= 1);
+    assert!(scrub(&world, &log).is_empty());
+    assert!((2_000..2_300).contains(&(world.sim.env().wall_ms() - since_ms)));
+    world.sim.advance(Duration::from_secs(1));
+    assert_eq!(disk.content(&index), good);
+}
+
+#[test]
+fn a_segment_that_goes_while_it_is_scrubbed_is_no_damage() {
+    for steps in 0..40 {
+        let (world, log) = World::with_batches::<200>(9);
+        let none = Settings { retention_bytes: 0, file_delete_delay_ms: 0, ..small_segments() };
+        log.set_settings(none).expect("valid");
+        let scrubbed = log.clone();
+        world.sim.env().spawn(async move { assert!(scrubbed.scrub(f64::MAX).await.is_empty()) });
+        world.sim.run(steps);
+        assert!(retention::apply(&world, &log) > 0);
+        world.sim.advance(Duration::from_secs(1));
     }
 }
