@@ -25,6 +25,8 @@ pub struct Now {
     pub monotonic_ms: u64,
     /// Since the Unix epoch, in ms: what outlives a restart.
     pub wall_ms: i64,
+    /// How much of that is a jump of the clock, by which nothing expires, in ms.
+    pub jumped_ms: i64,
 }
 
 /// The driver's name for somebody who waits for an answer.

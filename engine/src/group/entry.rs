@@ -268,7 +268,8 @@ impl Entry {
     /// Forgets the offsets that were kept for long enough.
     pub(super) fn expire_offsets(&mut self, turn: &mut Turn<'_>) {
         let in_use = self.use_of_offsets();
-        let (wall_ms, retention_ms) = (turn.now.wall_ms, turn.settings.offsets_retention_ms);
+        let wall_ms = turn.now.wall_ms - turn.now.jumped_ms;
+        let retention_ms = turn.settings.offsets_retention_ms;
         let is_over = |topic: &str, stored: &StoredOffset| {
             in_use.is_over(topic, stored, wall_ms, retention_ms)
         };

@@ -13,6 +13,7 @@ mod append;
 mod cache;
 mod care;
 mod checkpoint;
+mod clock_guard;
 mod close;
 mod cold;
 mod compact;
@@ -272,6 +273,12 @@ impl<E: Env> Log<E> {
     /// short of ([`Error::is_of_shortage`]): then it has moved, and may be back after a restart.
     pub async fn delete_records(&self, to: Offset) -> Result<Offset> {
         retain::delete_records(&self.shared, to).await
+    }
+
+    /// The wall time in ms by which to delete and compact: it follows no large jump ahead.
+    #[must_use]
+    pub fn guarded_wall_ms(&self) -> i64 {
+        self.shared.volume.guarded_wall_ms()
     }
 
     /// Removes what retention allows at `now_ms` (wall time) and forgets silent producers; to be

@@ -21,6 +21,7 @@ use smallvec::SmallVec;
 use super::{
     cache::{Cache, Cached},
     care,
+    clock_guard::ClockGuard,
     event::Event,
     gate::Gate,
     headcount::Headcount,
@@ -56,6 +57,7 @@ struct Inner<E: Env> {
     env: E,
     disk: StickyDisk<E::Disk>,
     tail_budget_bytes: usize,
+    clock_guard: ClockGuard,
     gate: Gate,
     ration: Ration,
     read_ahead: ReadAhead<E>,
@@ -98,6 +100,7 @@ impl<E: Env> Volume<E> {
         };
         let state = RefCell::new(state);
         let inner = Inner {
+            clock_guard: ClockGuard::new(&env),
             env,
             disk: StickyDisk::new(disk, health),
             tail_budget_bytes,
@@ -122,6 +125,11 @@ impl<E: Env> Volume<E> {
     #[must_use]
     pub fn health(&self) -> &DiskHealth {
         self.inner.disk.health()
+    }
+
+    /// See [`ClockGuard`].
+    pub(crate) fn guarded_wall_ms(&self) -> i64 {
+        self.inner.clock_guard.now_ms(&self.inner.env)
     }
 
     /// What the writes of flushed logs pass through.

@@ -59,7 +59,7 @@ impl<E: Env> Shard<E> {
                 return false;
             }
             // Those before it took their time.
-            if partition.log().dirt(self.inner.env.wall_ms()).is_none() {
+            if partition.log().dirt(partition.log().guarded_wall_ms()).is_none() {
                 continue;
             }
             match partition.log().compact(limits).await {
@@ -82,10 +82,9 @@ impl<E: Env> Shard<E> {
 
     /// The partitions that are due, the most urgent first.
     fn dirty(&self) -> Vec<(Rc<Partition<E>>, Dirt)> {
-        let now_ms = self.inner.env.wall_ms();
         let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
         let with_dirt = |partition: Rc<Partition<E>>| {
-            let dirt = partition.log().dirt(now_ms)?;
+            let dirt = partition.log().dirt(partition.log().guarded_wall_ms())?;
             Some((partition, dirt))
         };
         let mut dirty: Vec<_> = partitions.into_iter().filter_map(with_dirt).collect();

@@ -92,7 +92,7 @@ impl<E: Env> Shard<E> {
                     return;
                 }
                 let _change = partition.standstill.change().await;
-                let now_ms = self.inner.env.wall_ms();
+                let now_ms = partition.log().guarded_wall_ms();
                 if let Err(error) = partition.log().apply_retention(now_ms).await {
                     crate::notice!(
                         "millrace: retention of {}: {error}",

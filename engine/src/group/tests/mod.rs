@@ -83,7 +83,7 @@ impl Rig {
         let mut rig = Self {
             settings,
             coordinator: Coordinator::new(settings),
-            now: Now { monotonic_ms: 1_000, wall_ms: 1_700_000_000_000 },
+            now: Now { monotonic_ms: 1_000, wall_ms: 1_700_000_000_000, jumped_ms: 0 },
             tickets: 0,
             answers: BTreeMap::new(),
             is_log_slow: false,

@@ -78,6 +78,18 @@ fn a_commit_is_a_sign_of_life() {
 }
 
 #[test]
+fn no_offset_expires_by_a_jump_of_the_clock() {
+    let mut rig = Rig::quick();
+    rig.ask(commit(nobody(), vec![committed("t", 0, 1)])).expect("taken");
+    rig.now.jumped_ms = 365 * DAY_MS.cast_signed();
+    rig.now.wall_ms += rig.now.jumped_ms;
+    rig.pass(6 * DAY_MS);
+    assert_eq!(all(&mut rig), [1]);
+    rig.pass(2 * DAY_MS);
+    assert_eq!(all(&mut rig), [0; 0]);
+}
+
+#[test]
 fn offsets_expire_a_week_after_the_last_member_left_or_the_commit() {
     let mut rig = Rig::quick();
     let (leader, follower) = rig.pair();

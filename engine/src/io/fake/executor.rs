@@ -42,6 +42,8 @@ impl Wake for TaskWaker {
 pub(super) struct World {
     random: RefCell<Random>,
     now_ns: Cell<u64>,
+    /// How far the wall clock is ahead of the truth.
+    ahead_ms: Cell<i64>,
     next_id: Cell<u64>,
     tasks: RefCell<HashMap<u64, Task>>,
     spawned: RefCell<Vec<(u64, Task)>>,
@@ -130,6 +132,7 @@ impl Sim {
         let world = Rc::new(World {
             random: RefCell::new(Random::new(seed)),
             now_ns: Cell::new(0),
+            ahead_ms: Cell::new(0),
             next_id: Cell::new(0),
             tasks: RefCell::default(),
             spawned: RefCell::default(),
@@ -173,6 +176,11 @@ impl Sim {
     /// Panics after some millions of steps.
     pub fn settle(&self) {
         assert!(!self.run(STEPS_MAX), "the world settles");
+    }
+
+    /// Sets the wall clock so far ahead of the truth, or behind it, until a restart.
+    pub fn set_clock_ahead(&self, ahead_ms: i64) {
+        self.world.ahead_ms.set(ahead_ms);
     }
 
     /// Lets virtual time pass, with all that happens meanwhile.
@@ -267,7 +275,7 @@ impl Env for FakeEnv {
 impl Clock for FakeEnv {
     fn wall_ms(&self) -> i64 {
         let passed_ms = self.world.now_ns.get() / 1_000_000;
-        START_WALL_MS + i64::try_from(passed_ms).unwrap_or(i64::MAX / 2)
+        START_WALL_MS + self.world.ahead_ms.get() + i64::try_from(passed_ms).unwrap_or(i64::MAX / 2)
     }
 
     fn monotonic_ns(&self) -> u64 {

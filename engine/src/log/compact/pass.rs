@@ -38,7 +38,7 @@ pub(super) async fn run<E: Env>(
     let Some(_naming) = Naming::begin(shared) else { return Err(Halt::Over) };
     let pace = Pace::new(limits.bytes_per_second, shared.env.monotonic_ns());
     let mut pass = Pass { shared, pace };
-    let reach = plan::reach(&shared.state.borrow(), shared.env.wall_ms());
+    let reach = plan::reach(&shared.state.borrow(), shared.volume.guarded_wall_ms());
     if reach.dirty_bytes == 0 {
         return Ok(false);
     }
@@ -126,7 +126,13 @@ impl<E: Env> Pass<'_, E> {
             (state.producers.clone(), state.settings.delete_retention_ms)
         };
         let named = self.shared.env.run_long(move || producers.named_before(end)).await;
-        Ok(Rules { map, end, now_ms: self.shared.env.wall_ms(), delete_retention_ms, named })
+        Ok(Rules {
+            map,
+            end,
+            now_ms: self.shared.volume.guarded_wall_ms(),
+            delete_retention_ms,
+            named,
+        })
     }
 
     /// Cleans all segments that begin before `end`.

@@ -155,7 +155,9 @@ impl<E: Env> Driver<E> {
 
     fn now(&self) -> Now {
         let env = self.shard.env();
-        Now { monotonic_ms: env.monotonic_ns() / 1_000_000, wall_ms: env.wall_ms() }
+        let wall_ms = env.wall_ms();
+        let jumped_ms = wall_ms - self.shard.inner.directories[0].volume.guarded_wall_ms();
+        Now { monotonic_ms: env.monotonic_ns() / 1_000_000, wall_ms, jumped_ms }
     }
 
     fn refuse(&self, askers: impl IntoIterator<Item = Asker>, refusal: &Refusal) {

@@ -1,4 +1,4 @@
-//! Which logs a shard compacts, and when, over the fake disk.
+//! Which logs a shard compacts or shortens, and when, over the fake disk.
 
 use std::rc::Rc;
 
@@ -89,4 +89,29 @@ fn records_that_come_overdue_end_no_segment_at_every_look() {
         ends += usize::from(copied.log().size_bytes() <= before);
     }
     assert!((3..10).contains(&ends), "compacted {ends} times in 50 minutes");
+}
+
+#[test]
+fn no_jump_of_the_clock_takes_a_record_before_its_time_or_keeps_it_beyond() {
+    const HOUR_MS: i64 = 3_600_000;
+    for jumps_ms in [[HOUR_MS; 2], [87_600 * HOUR_MS, 0], [-87_600 * HOUR_MS, 0]] {
+        let mut world = World::new();
+        let partition = compacted(&mut world, "kept", 1, Settings::default());
+        let (log, small) =
+            (partition.log(), Settings { segment_bytes: 1_000, ..Settings::default() });
+        let (retention_ms, min_compaction_lag_ms) = (3 * HOUR_MS, 3 * HOUR_MS);
+        let settings = Settings { compact: true, retention_ms, min_compaction_lag_ms, ..small };
+        log.set_settings(settings).expect("valid");
+        (0..20).for_each(|_| append(&partition, world.sim.env().wall_ms(), 0));
+        let before = log.size_bytes();
+        run_cleaner(&world, f64::MAX);
+        world.sim.env().spawn(world.shard.clone().run_upkeep(BACKOFF));
+        for ahead_ms in jumps_ms {
+            world.sim.set_clock_ahead(ahead_ms);
+            world.sim.advance(Duration::from_secs(25 * 60));
+            assert_eq!(log.size_bytes(), before, "{jumps_ms:?}");
+        }
+        world.sim.advance(Duration::from_secs(15 * 60));
+        assert_eq!(log.size_bytes(), 0, "{jumps_ms:?}");
+    }
 }
