@@ -253,6 +253,9 @@ pub const SCRUB_FIRST_AFTER: Duration = Duration::from_secs(600);
 /// Largest jump ahead of the wall clock that retention and compaction follow, in milliseconds.
 pub const CLOCK_JUMP_GUARD_MS: i64 = 300_000;
 
+/// Longest flush that the operator does not hear of.
+pub const FLUSH_BUDGET: Duration = Duration::from_millis(500);
+
 /// Largest index file read into memory, in bytes: twice Kafka's default of `segment.index.bytes`.
 pub const INDEX_FILE_CAP_BYTES: u64 = 20 << 20;
 

@@ -23,6 +23,7 @@ use super::{
     care,
     clock_guard::ClockGuard,
     event::Event,
+    flush_budget::FlushTimes,
     gate::Gate,
     headcount::Headcount,
     planted::{Bug, is_planted},
@@ -60,6 +61,7 @@ struct Inner<E: Env> {
     clock_guard: ClockGuard,
     gate: Gate,
     ration: Ration,
+    flush_times: Cell<FlushTimes>,
     read_ahead: ReadAhead<E>,
     misindexed: Misindexed<E>,
     headcount: Headcount,
@@ -106,6 +108,7 @@ impl<E: Env> Volume<E> {
             tail_budget_bytes,
             gate: Gate::default(),
             ration: Ration::default(),
+            flush_times: Cell::default(),
             read_ahead: ReadAhead::new(tail_budget_bytes),
             misindexed: Misindexed::new(),
             headcount: Headcount::default(),
@@ -167,6 +170,12 @@ impl<E: Env> Volume<E> {
     #[must_use]
     pub fn flushes(&self) -> u64 {
         self.inner.state.borrow().flushes
+    }
+
+    /// What the flushes took since this was last asked.
+    #[must_use]
+    pub fn take_flush_times(&self) -> FlushTimes {
+        self.inner.flush_times.take()
     }
 
     pub(super) fn join(&self, shared: &Rc<Shared<E>>) {
@@ -329,6 +338,7 @@ async fn flush_groups<E: Env>(volume: Volume<E>) {
         let began_ns = clock();
         flush_group(&volume, &mut group).await;
         let now_ns = clock();
+        volume.inner.flush_times.update(|it| it.with(Duration::from_nanos(now_ns - began_ns)));
         let rest = gate.rest(now_ns - opened_ns, now_ns);
         let rest = rest.or_else(|| volume.inner.ration.after(now_ns - began_ns, now_ns));
         if let Some(rest) = rest {

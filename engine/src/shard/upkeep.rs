@@ -102,6 +102,16 @@ impl<E: Env> Shard<E> {
                 self.inner.env.yield_now().await;
             }
             self.inner.pool.trim(limits::BUFFERS_KEPT_PER_CLASS);
+            self.report_slow_disks();
+        }
+    }
+
+    fn report_slow_disks(&self) {
+        for directory in &self.inner.directories {
+            let (path, times) = (directory.path.display(), directory.volume.take_flush_times());
+            if times.over_budget > 0 {
+                crate::notice!("millrace: {path}: {times}; look at the disk, and who else uses it");
+            }
         }
     }
 
