@@ -256,6 +256,9 @@ pub const CLOCK_JUMP_GUARD_MS: i64 = 300_000;
 /// Longest flush that the operator does not hear of.
 pub const FLUSH_BUDGET: Duration = Duration::from_millis(500);
 
+/// A log that grows by so many bytes between two flushes has its space reserved instead of zeroed.
+pub const RESERVE_FROM_BYTES_PER_FLUSH: u64 = 128 << 10;
+
 /// Largest index file read into memory, in bytes: twice Kafka's default of `segment.index.bytes`.
 pub const INDEX_FILE_CAP_BYTES: u64 = 20 << 20;
 

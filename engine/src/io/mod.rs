@@ -172,8 +172,9 @@ pub trait DiskFile: Clone + 'static {
     /// device has the bytes, not when they are durable. A short write is an error.
     fn write_at(&self, ranges: &[IoRange], offset: u64) -> impl Future<Output = io::Result<()>>;
     /// Asks for the space of `[offset, offset + length)` in one piece, where the file system has a
-    /// way and it is worth one. What is read there before something is written is not defined.
-    fn allocate(&self, offset: u64, length: u64) -> impl Future<Output = io::Result<()>>;
+    /// way and it is worth one. Returns whether it did: then the file is that long, and reads as
+    /// zeros there. No [`Disk::flush`] covers the first write to such space.
+    fn allocate(&self, offset: u64, length: u64) -> impl Future<Output = io::Result<bool>>;
     /// Writes zeros over `[offset, offset + length)`, extending the file; both aligned.
     fn write_zeros(&self, offset: u64, length: u64) -> impl Future<Output = io::Result<()>>;
     /// Reads at most `length` bytes (at most `READ_CHUNK_BYTES` or 1 MiB) from `offset` into one

@@ -130,7 +130,7 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
         change(&self.health, &self.path, self.file.write_at(ranges, offset)).await
     }
 
-    async fn allocate(&self, offset: u64, length: u64) -> io::Result<()> {
+    async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
         change(&self.health, &self.path, self.file.allocate(offset, length)).await
     }
 

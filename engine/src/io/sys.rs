@@ -203,13 +203,14 @@ fn signed(bytes: u64) -> io::Result<i64> {
     i64::try_from(bytes).map_err(|_| io::Error::from_raw_os_error(libc::EFBIG))
 }
 
-/// Reserves space for a range of a file, where the file system can; it reads as zeros.
-pub(super) fn allocate(file: BorrowedFd<'_>, offset: u64, length: u64) -> io::Result<()> {
+/// Reserves space for a range of a file, where the file system can; it reads as zeros. Returns
+/// whether it can.
+pub(super) fn allocate(file: BorrowedFd<'_>, offset: u64, length: u64) -> io::Result<bool> {
     let (offset, length) = (signed(offset)?, signed(length)?);
     // SAFETY: plain numbers on an open descriptor.
     match check(unsafe { libc::fallocate(file.as_raw_fd(), 0, offset, length) }) {
-        Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => Ok(()),
-        other => other.map(drop),
+        Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => Ok(false),
+        other => other.map(|_| true),
     }
 }
 

@@ -39,6 +39,8 @@ pub(super) async fn look_after<E: Env>(shared: &Rc<Shared<E>>) -> bool {
             _ if ended => Record::None,
             _ if quiet => Record::Synced,
             DURABLE_RECORD_SYNC_BYTES.. => Record::Synced,
+            // There may be no flush of the whole disk to take it along.
+            DURABLE_RECORD_BYTES.. if state.recorded < state.reserved_end => Record::Synced,
             DURABLE_RECORD_BYTES.. => Record::Noted,
             _ => Record::None,
         };

@@ -8,6 +8,8 @@ pub(super) enum Bug {
     AcknowledgeAtWrite,
     /// Let a flush cover a write that was still in flight when it was submitted.
     CoverUnreaped,
+    /// Let a flush of the device cover a write to space that was never written before.
+    TakeReservedForZeroed,
     /// Let compaction drop tombstones before their time.
     DropTombstonesAtOnce,
     /// Give a cleaned segment its names without a record of what it replaces.

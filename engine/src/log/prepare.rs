@@ -1,7 +1,9 @@
 //! Space for the appends: files are made and zeros are written and synced ahead, in growing steps,
 //! so that an append overwrites initialised extents and a device flush alone makes it durable.
+//! For a log that grows much between two flushes, writing everything twice costs more than a sync
+//! of its own file at each: its space is only reserved.
 //!
-//! Invariant: `prepared` of a segment covers only what is written *and* synced, its name included.
+//! Invariant: `prepared` of a segment covers only what is there *and* synced, its name included.
 //! Zeros never touch bytes below `prepared`. A failure here is a failed write: final for the log.
 //! Want of room or descriptors is not: nothing was acknowledged of what was to go there.
 
@@ -36,6 +38,7 @@ struct Plan<F> {
     length: u64,
     /// Between pieces, while nobody waits for them.
     pause: Duration,
+    may_be_reserved: bool,
 }
 
 /// Who wants the space.
@@ -113,11 +116,13 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     };
     assert!(plan.length > 0, "a step prepares something");
     assert!(plan.from.is_multiple_of(ALIGNMENT), "zeros are written directly");
-    file.allocate(plan.from, plan.length).await?;
-    let is_awaited =
-        || shared.state.borrow_mut().segment(base).is_some_and(|it| it.size > it.prepared);
-    let range = plan.from..plan.from + plan.length;
-    write_zeros(&shared.env, &*file, range, plan.pause, is_awaited).await?;
+    let is_reserved = file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
+    if !is_reserved {
+        let is_awaited =
+            || shared.state.borrow_mut().segment(base).is_some_and(|it| it.size > it.prepared);
+        let range = plan.from..plan.from + plan.length;
+        write_zeros(&shared.env, &*file, range, plan.pause, is_awaited).await?;
+    }
     file.sync().await?;
     if made {
         shared.disk().sync_dir(&shared.dir).await?;
@@ -128,6 +133,10 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
         assert!(segment.prepared <= plan.from, "one preparation at a time");
         segment.prepared = plan.from + plan.length;
         segment.file = Some(file);
+        let end = segment.origin + segment.prepared;
+        if is_reserved {
+            state.reserved_end = state.reserved_end.max(end);
+        }
     }
     Ok(())
 }
@@ -162,6 +171,10 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     }
     let now_ms = monotonic_ms(&shared.env);
     let lasted_ms = now_ms - std::mem::replace(&mut state.prepared_at_ms, now_ms);
+    let end = state.tail.end();
+    let grown_bytes = end - std::mem::replace(&mut state.prepared_at_end, end);
+    let flushes = std::mem::take(&mut state.flushes_since_prepared).max(1);
+    let may_be_reserved = grown_bytes / flushes >= state.settings.reserve_from_bytes_per_flush;
     let step = state.prepare_step_bytes;
     state.prepare_step_bytes = if lasted_ms < FAST_STEP_MS {
         (step * 4).min(PREPARE_STEP_MAX_BYTES)
@@ -179,7 +192,13 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     let least = if from > segment.prepared { needed.max(from + ALIGNMENT) } else { needed };
     let until = (from.max(needed) + step).min(cap.next_multiple_of(ALIGNMENT)).max(least);
     let pause = pause(lasted_ms, until.saturating_sub(from));
-    (until > from).then(|| Plan { file: segment.file.clone(), from, length: until - from, pause })
+    (until > from).then(|| Plan {
+        file: segment.file.clone(),
+        from,
+        length: until - from,
+        pause,
+        may_be_reserved,
+    })
 }
 
 /// How long to wait between the pieces of a step: done in a quarter of the time that the last one

@@ -2,7 +2,7 @@
 //!
 //! Knows neither where they come from nor how they are written; the shard converts.
 
-use crate::{error::Kind, error::Result};
+use crate::{error::Kind, error::Result, limits::RESERVE_FROM_BYTES_PER_FLUSH};
 
 /// Settings of one log; the defaults are Kafka's but for `flush_messages`, which is 1 here.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,6 +38,8 @@ pub struct Settings {
     pub max_compaction_lag_ms: i64,
     /// `min.cleanable.dirty.ratio`: share of the log that must not have been compacted yet.
     pub min_cleanable_dirty_ratio: f64,
+    /// See [`RESERVE_FROM_BYTES_PER_FLUSH`]: no setting, and less in tests.
+    pub reserve_from_bytes_per_flush: u64,
 }
 
 impl Default for Settings {
@@ -58,6 +60,7 @@ impl Default for Settings {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
             min_cleanable_dirty_ratio: 0.5,
+            reserve_from_bytes_per_flush: RESERVE_FROM_BYTES_PER_FLUSH,
         }
     }
 }

@@ -108,6 +108,13 @@ pub(super) struct State<E: Env> {
     pub(super) preparing: Option<Offset>,
     pub(super) prepare_step_bytes: u64,
     pub(super) prepared_at_ms: i64,
+    /// Virtual position of the log's end at that time.
+    pub(super) prepared_at_end: u64,
+    pub(super) flushes_since_prepared: u64,
+    /// Virtual position below which space may be reserved and not zeroed.
+    pub(super) reserved_end: u64,
+    /// A write to such space has completed since the last flush began.
+    pub(super) needs_own_sync: bool,
     /// Monotonic time at which space ahead of the writer was wanted in vain.
     pub(super) missed_ahead_ms: i64,
     pub(super) sealing: bool,
@@ -130,6 +137,7 @@ impl<E: Env> State<E> {
         let chained = segments.iter().is_sorted_by(|earlier, later| earlier.end <= later.base);
         assert!(chained, "segments follow one another");
         Self {
+            prepared_at_end: tail.end(),
             settings,
             marks,
             failure: None,
@@ -165,6 +173,9 @@ impl<E: Env> State<E> {
             preparing: None,
             prepare_step_bytes: PREPARE_STEP_MIN_BYTES,
             prepared_at_ms: i64::MIN / 2,
+            flushes_since_prepared: 0,
+            reserved_end: 0,
+            needs_own_sync: false,
             missed_ahead_ms: i64::MIN / 2,
             sealing: false,
             awaits_flush: false,

@@ -3,7 +3,8 @@
 //!
 //! At most one flush is in flight. It covers what each log had *written and seen completed* before
 //! the flush was submitted, nothing else: a write still in flight belongs to the next group. Where
-//! the disk's flush does not cover all files, each file is synced by itself.
+//! the disk's flush does not cover all files, or a log's space was reserved and not zeroed, each
+//! file is synced by itself.
 //!
 //! Failure: a failed flush, also one of a single file or directory, is final for every log of the
 //! volume and, through [`DiskHealth`], of the other shards' volumes on the disk. Nothing is flushed
@@ -166,7 +167,7 @@ impl<E: Env> Volume<E> {
         self.inner.short_logs.get() > 0
     }
 
-    /// Device flushes (or file syncs) completed so far, for metrics.
+    /// Flushes of the whole device completed so far.
     #[must_use]
     pub fn flushes(&self) -> u64 {
         self.inner.state.borrow().flushes
@@ -352,21 +353,25 @@ async fn flush_groups<E: Env>(volume: Volume<E>) {
 /// Flushes what the group's logs have written and tells them, or fails them all.
 async fn flush_group<E: Env>(volume: &Volume<E>, group: &mut Group<E>) {
     match flush(volume, group).await {
-        Ok(()) => {
-            volume.inner.state.borrow_mut().flushes += 1;
-            group.drain(..).for_each(|log| end(&log));
-        }
+        Ok(()) => group.drain(..).for_each(|log| end(&log)),
         Err(error) => volume.fail(&error.to_string()),
     }
     group.clear();
 }
 
 async fn flush<E: Env>(volume: &Volume<E>, group: &[Rc<Shared<E>>]) -> std::io::Result<()> {
-    if volume.disk().flush_scope() == FlushScope::Disk {
-        let first = group.first().expect("somebody has asked for it");
-        return volume.disk().flush_for(&first.dir).await;
+    let covers_all = volume.disk().flush_scope() == FlushScope::Disk;
+    let (alone, together): (Group<E>, Group<E>) = group
+        .iter()
+        .cloned()
+        .partition(|log| std::mem::take(&mut log.state.borrow_mut().needs_own_sync) || !covers_all);
+    if !alone.is_empty() {
+        sync_each(&volume.inner.env, alone.iter().flat_map(|log| files_to_sync(log))).await?;
     }
-    sync_each(&volume.inner.env, group.iter().flat_map(|log| files_to_sync(log))).await?;
+    if let Some(first) = together.first() {
+        volume.disk().flush_for(&first.dir).await?;
+        volume.inner.state.borrow_mut().flushes += 1;
+    }
     // Another shard's failed flush may have taken our writes' only error with it.
     volume.health().admit()
 }
@@ -412,6 +417,7 @@ fn begin<E: Env>(log: &Shared<E>) {
     assert!(state.awaits_flush, "a log is flushed when it asked for it");
     assert!(state.written_end >= state.marks.durable_end(), "durable bytes were written");
     state.awaits_flush = false;
+    state.flushes_since_prepared += 1;
     state.flush_target =
         if is_planted(Bug::CoverUnreaped) { state.submitted_end } else { state.written_end };
 }

@@ -122,6 +122,8 @@ fn complete<E: Env>(shared: &Rc<Shared<E>>, write: &Write<FileOf<E>>) {
         assert!(write.end > state.written, "each write brings the log forward");
         assert!(write.end <= state.tail.end(), "only what was appended is written");
         assert!(write.end_offset > state.written_end, "offsets follow positions");
+        state.needs_own_sync |=
+            state.written < state.reserved_end && !is_planted(Bug::TakeReservedForZeroed);
         state.written = write.end;
         state.written_end = write.end_offset;
         let relaxed = !state.settings.flushes_every_message();

@@ -30,5 +30,6 @@ pub(super) fn of_topic(config: &TopicConfig, producer_id_expiration_ms: i64) -> 
         min_compaction_lag_ms: or(Some(config.min_compaction_lag_ms), i64::MAX),
         max_compaction_lag_ms: or(Some(config.max_compaction_lag_ms), i64::MAX),
         min_cleanable_dirty_ratio: config.min_cleanable_dirty_ratio,
+        ..Settings::default()
     }
 }

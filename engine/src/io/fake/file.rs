@@ -15,6 +15,9 @@ use crate::{
     limits::DIRECT_ALIGNMENT_BYTES,
 };
 
+/// Less than a real disk finds worth it, as the segments of tests are small.
+const ALLOCATE_BYTES: u64 = 16 << 10;
+
 /// An open file.
 #[derive(Clone)]
 pub struct FakeFile {
@@ -88,11 +91,14 @@ impl DiskFile for FakeFile {
         .await
     }
 
-    /// A promise that this disk does not need.
-    async fn allocate(&self, offset: u64, length: u64) -> io::Result<()> {
+    async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
         assert_aligned(offset);
         assert_aligned(length);
-        Ok(())
+        if length < ALLOCATE_BYTES {
+            return Ok(false);
+        }
+        self.change(FaultPoint::Zeros, move || Change::Length(size(offset + length))).await?;
+        Ok(true)
     }
 
     async fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {

@@ -146,9 +146,9 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
-    async fn allocate(&self, offset: u64, length: u64) -> io::Result<()> {
+    async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
         if length < ALLOCATE_BYTES {
-            return Ok(());
+            return Ok(false);
         }
         let fd = self.open.fd.clone();
         self.open.disk.local.blocking.run(move || sys::allocate(fd.as_fd(), offset, length)).await

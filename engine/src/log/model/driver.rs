@@ -84,6 +84,7 @@ fn settings(random: &mut Random) -> Settings {
         retention_ms: [3_000, 1 << 40][random.below(2)],
         retention_bytes: [10_000, -1][random.below(2)],
         flush_messages: if random.chance(20) { 5 } else { 1 },
+        reserve_from_bytes_per_flush: [0, 4_000, u64::MAX][random.below(3)],
         ..Settings::default()
     }
 }

@@ -99,3 +99,8 @@ fn tombstones_that_go_too_early_are_caught() {
 fn a_swap_without_a_record_is_caught() {
     assert_caught(Bug::SwapWithoutRecord, 200, compacted::run);
 }
+
+#[test]
+fn a_device_flush_for_reserved_space_is_caught() {
+    assert_caught(Bug::TakeReservedForZeroed, 100, driver::run);
+}
