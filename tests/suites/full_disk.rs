@@ -296,3 +296,26 @@ fn what_is_refused_on_a_full_file_system_in_memory_is_not_there_and_the_rest_goe
     assert_goes_on(&mut link, "t", 0);
     broker.kill();
 }
+
+#[test]
+fn the_ballast_gives_a_full_disk_room_and_comes_back_only_when_there_is_more() {
+    if !may_mount() {
+        return;
+    }
+    let mount = Mount::ext4(160, 400);
+    let options = Options::default().with_shards(1).with("millrace.ballast.bytes", "20000000");
+    let mut broker = Broker::start(Options { data_dir: Some(mount.path().to_owned()), ..options });
+    let (mut link, ballast) = (link_to(&broker), mount.path().join("ballast"));
+    link.create_topic("starved", 1).expect("made");
+    let filler = mount.fill_blocks().expect("full");
+    link.produce("starved", 0, &vec![7; 900_000]).expect_err("there is no room");
+    fs::remove_file(&ballast).expect("it is there");
+    assert_goes_on(&mut link, "starved", 0);
+    broker.kill();
+    broker.restart();
+    assert!(!ballast.exists() && lines_about(&broker, "ballast").len() == 1, "{}", broker.log());
+    fs::remove_file(filler).expect("it is there");
+    broker.kill();
+    broker.restart();
+    assert_eq!(fs::metadata(&ballast).expect("it is back").len(), 20_000_000);
+}

@@ -72,6 +72,8 @@ pub struct BrokerConfig {
     pub groups: GroupConfig,
     /// `quota.window.*`.
     pub quotas: QuotaConfig,
+    /// `millrace.ballast.bytes`, in each of `log.dirs`.
+    pub ballast_bytes: u64,
     /// `millrace.check.records`: whether all records are looked at.
     pub check_records: bool,
     /// `millrace.forgotten.directory.ids`.
@@ -175,6 +177,7 @@ impl BrokerConfig {
             producer_id_expiration_ms: reader.number("producer.id.expiration.ms"),
             groups: groups::read(&reader)?,
             quotas: quotas::read(&reader),
+            ballast_bytes: reader.number("millrace.ballast.bytes"),
             check_records: reader.boolean("millrace.check.records"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),

@@ -421,6 +421,13 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          `millrace.buffer.bytes` is refused whatever is set here; start says so.",
     ),
     row(
+        "millrace.ballast.bytes",
+        Rule::Integer(Long, 0, MAX),
+        Some("0"),
+        "Size of a file `ballast` in each data directory. Remove it when the disk is full, for the \
+         room to clear up in; a start makes it again once twice as much is free.",
+    ),
+    row(
         "millrace.buffer.bytes",
         Rule::Integer(Long, 4 << 20, 1 << 40),
         Some("268435456"),

@@ -23,6 +23,7 @@ use millrace_engine::{
     config::{BrokerConfig, QuotaConfig},
     error::{Error, Kind, Result},
     io::{
+        file::keep_ballast,
         health::DiskHealth,
         mesh::Remote,
         net::Listener,
@@ -85,11 +86,7 @@ pub struct Running {
 pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let config = Arc::new(config);
     probe::machine(&options)?;
-    for directory in &config.log_dirs {
-        // The lock taken here is given back: the metadata's writer takes it for good.
-        probe::data_dir(directory)?;
-    }
-    probe::distinct(&config.log_dirs)?;
+    prepare_directories(&config)?;
     let sockets = sockets::bind(&config, options.shards)?;
     let addresses: Vec<_> = sockets.iter().flatten().map(Listener::local_address).collect();
     let route = Arc::<Route<Arc<Image>>>::default();
@@ -137,6 +134,20 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     }
     let summary = summarize(&plan, &addresses, options.shards, &ready.disks);
     Ok(Running { plan, shards, meta, addresses, summary })
+}
+
+fn prepare_directories(config: &BrokerConfig) -> Result<()> {
+    for directory in &config.log_dirs {
+        // The lock taken here is given back: the metadata's writer takes it for good.
+        let _locked = probe::data_dir(directory)?;
+        if let Err(error) = keep_ballast(directory, config.ballast_bytes) {
+            let path = directory.display();
+            millrace_engine::notice!(
+                "millrace: {path}: millrace.ballast.bytes is not kept: {error}"
+            );
+        }
+    }
+    probe::distinct(&config.log_dirs)
 }
 
 impl Running {

@@ -4,6 +4,7 @@
 //! the shard's ring, all that may block on metadata through the blocking threads. Failures are
 //! returned as they come, those of a flush marked as such, and nothing here tries again.
 
+mod ballast;
 mod directory;
 mod disk;
 mod nature;
@@ -12,8 +13,8 @@ mod steady;
 mod zeros;
 
 pub(crate) use self::directory::create_dir_durably;
+pub use self::{ballast::keep_ballast, disk::RealDisk, open_file::RealFile};
 pub(super) use self::{directory::create_data_dir, nature::examine};
-pub use self::{disk::RealDisk, open_file::RealFile};
 
 #[cfg(test)]
 mod tests;
