@@ -19,6 +19,7 @@ pub mod limits;
 pub mod log;
 pub mod meta;
 pub mod notice;
+mod planted;
 pub mod quota;
 pub mod shard;
 pub mod types;

@@ -17,6 +17,7 @@ use super::{
     buf::{IoRange, Slice},
     health::DiskHealth,
 };
+use crate::planted::{Bug, is_planted};
 
 /// A disk that obeys the health of its file system; clones are the same disk.
 #[derive(Clone, Debug)]
@@ -46,6 +47,9 @@ impl<D: Disk> StickyDisk<D> {
 
     /// As [`Disk::flush`]; a failure names `path`, by which the operator knows which disk it is.
     pub(crate) async fn flush_for(&self, path: &Path) -> io::Result<()> {
+        if is_planted(Bug::FlushTwice) && self.disk.flush().await.is_ok() {
+            return Ok(());
+        }
         change(&self.health, path, self.disk.flush()).await
     }
 }

@@ -30,7 +30,6 @@ mod marks;
 mod model;
 mod order;
 mod pace;
-mod planted;
 mod prepare;
 mod producers;
 mod ration;

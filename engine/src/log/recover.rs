@@ -31,6 +31,7 @@ use crate::{
         sticky::StickyDisk,
     },
     limits::{DIRECT_ALIGNMENT_BYTES, INDEX_FILE_CAP_BYTES, READ_CHUNK_BYTES},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -280,7 +281,7 @@ impl<E: Env> Recovery<'_, E> {
     /// behind the end can ever be taken for a batch.
     async fn cut(&mut self, active: &mut Segment<FileOf<E>>) -> io::Result<()> {
         let Some(file) = &active.file else { return Ok(()) };
-        if active.prepared > active.size {
+        if active.prepared > active.size && !is_planted(Bug::KeepStaleBytes) {
             self.report.cut_bytes += torn_bytes(&**file, active.size, active.prepared).await?;
             file.set_length(active.size).await?;
             file.sync().await?;
@@ -327,6 +328,9 @@ async fn torn_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<u64
 /// The largest offset known to have been durable. Kafka keeps no such record, so of a log of its
 /// own all but the last segment counts as durable.
 fn durable_end(inventory: &Inventory) -> Offset {
+    if is_planted(Bug::IgnoreDurableEnd) {
+        return Offset(0);
+    }
     let sealed = inventory.segments.iter().filter_map(|found| found.seal);
     let durable =
         sealed.map(|record| record.end).fold(inventory.checkpoint.durable_end, Offset::max);

@@ -27,7 +27,6 @@ use super::{
     flush_budget::FlushTimes,
     gate::Gate,
     headcount::Headcount,
-    planted::{Bug, is_planted},
     ration::Ration,
     read_ahead::ReadAhead,
     reindex::Misindexed,
@@ -38,6 +37,7 @@ use super::{
 use crate::{
     io::{Disk, DiskFile, Env, FlushScope, health::DiskHealth, sticky::StickyDisk},
     limits::CARE_INTERVAL_MS,
+    planted::{Bug, is_planted},
     types::Offset,
 };
 

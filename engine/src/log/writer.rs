@@ -9,7 +9,6 @@
 use std::{rc::Rc, time::Duration};
 
 use super::{
-    planted::{Bug, is_planted},
     prepare,
     state::{FileOf, Shared, State},
     tail::Ranges,
@@ -17,6 +16,7 @@ use super::{
 use crate::{
     io::{DiskFile, Env, buf::IoRange},
     limits::{DIRECT_ALIGNMENT_BYTES, FLUSH_TIMER_STEP, WRITE_DURING_FLUSH_BYTES},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 

@@ -19,19 +19,20 @@ const CRATES: [(&str, &[&str]); 5] = [
 const DEV_CRATES: [(&str, &[&str]); 1] = [("bench", &["engine"])];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 17] = [
+const ENGINE: [(&str, &[&str]); 18] = [
     ("notice", &[]),
+    ("planted", &[]),
     ("types", &[]),
     ("limits", &["types"]),
     ("error", &["types"]),
-    ("io", &["types", "limits", "error", "notice"]),
+    ("io", &["types", "limits", "error", "notice", "planted"]),
     ("fuzz", &["io", "notice"]),
     ("batch", &["io", "types", "limits", "error", "fuzz"]),
     ("config", &["types", "limits", "error"]),
-    ("log", &["batch", "io", "config", "types", "limits", "error", "notice"]),
+    ("log", &["batch", "io", "config", "types", "limits", "error", "notice", "planted"]),
     ("replica", &["batch", "config", "types", "limits", "error"]),
     ("quota", &["limits"]),
-    ("meta", &["io", "config", "quota", "types", "limits", "error", "notice", "notice"]),
+    ("meta", &["io", "config", "quota", "types", "limits", "error", "notice"]),
     ("group", &["log", "batch", "config", "types", "limits", "error"]),
     ("txn", &["log", "batch", "config", "types", "limits", "error"]),
     ("metrics", &["types"]),

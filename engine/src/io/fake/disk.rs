@@ -55,7 +55,7 @@ pub(super) struct DiskState {
     /// Directories that were renamed, with no sync of the one above since: old and new path.
     renamed_directories: Vec<(PathBuf, PathBuf)>,
     next_id: u64,
-    faults: Faults,
+    pub(super) faults: Faults,
     /// Most bytes that all files together may take.
     room_bytes: Option<usize>,
     /// Small files being replaced, each through one temporary file of its name.
@@ -304,21 +304,6 @@ impl FakeDisk {
         state.inodes.values_mut().for_each(Inode::reap_all);
         state.restart();
         Self { world, state: Rc::new(RefCell::new(state)), scope: self.scope }
-    }
-
-    /// Makes the operation of kind `point` fail that comes after `after` more of them.
-    pub fn fail(&self, point: FaultPoint, after: usize, errno: i32) {
-        self.state.borrow_mut().faults.set(point, after, errno);
-    }
-
-    /// Makes every operation of kind `point` fail until [`FakeDisk::heal`] or a restart.
-    pub fn fail_until_healed(&self, point: FaultPoint, errno: i32) {
-        self.state.borrow_mut().faults.set_lasting(point, errno);
-    }
-
-    /// Takes a fault back.
-    pub fn heal(&self) {
-        self.state.borrow_mut().faults.heal();
     }
 
     /// Lets all files together take `bytes` at most from now on: beyond it, ENOSPC.

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use super::disk::FakeDisk;
+
 /// Kinds of operation that can be made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultPoint {
@@ -23,6 +25,8 @@ pub enum FaultPoint {
     Descriptor,
     /// Everything else: names, directories, lengths, small files that are written.
     Other,
+    /// All of these.
+    Any,
 }
 
 /// The fault that is set, if one is.
@@ -45,9 +49,14 @@ impl Faults {
         self.0 = Some(Fault { point, left, errno, lasts: false });
     }
 
-    /// Every operation of kind `point` fails.
-    pub(super) fn set_lasting(&mut self, point: FaultPoint, errno: i32) {
-        self.0 = Some(Fault { point, left: 0, errno, lasts: true });
+    /// Every operation of kind `point` fails, after `left` more of them.
+    pub(super) fn set_lasting(&mut self, point: FaultPoint, left: usize, errno: i32) {
+        self.0 = Some(Fault { point, left, errno, lasts: true });
+    }
+
+    /// Whether operations are still to succeed before the one that fails.
+    pub(super) fn lies_ahead(&self) -> bool {
+        self.0.as_ref().is_some_and(|fault| fault.left > 0)
     }
 
     /// No operation fails any more.
@@ -57,7 +66,8 @@ impl Faults {
 
     /// What becomes of an operation that is of the kinds `points`.
     pub(super) fn meet(&mut self, points: &[FaultPoint]) -> io::Result<()> {
-        let Some(fault) = self.0.as_mut().filter(|fault| points.contains(&fault.point)) else {
+        let is_met = |point| point == FaultPoint::Any || points.contains(&point);
+        let Some(fault) = self.0.as_mut().filter(|fault| is_met(fault.point)) else {
             return Ok(());
         };
         if fault.left > 0 {
@@ -69,5 +79,33 @@ impl Faults {
             self.heal();
         }
         Err(error)
+    }
+}
+
+impl FakeDisk {
+    /// Makes the operation of kind `point` fail that comes after `after` more of them.
+    pub fn fail(&self, point: FaultPoint, after: usize, errno: i32) {
+        self.state.borrow_mut().faults.set(point, after, errno);
+    }
+
+    /// Makes every operation of kind `point` fail until [`FakeDisk::heal`] or a restart.
+    pub fn fail_until_healed(&self, point: FaultPoint, errno: i32) {
+        self.state.borrow_mut().faults.set_lasting(point, 0, errno);
+    }
+
+    /// Takes a fault back.
+    pub fn heal(&self) {
+        self.state.borrow_mut().faults.heal();
+    }
+
+    /// Lets `after` more operations reach the disk, and none behind them until a restart.
+    pub fn die_after(&self, after: usize) {
+        self.state.borrow_mut().faults.set_lasting(FaultPoint::Any, after, libc::EIO);
+    }
+
+    /// Whether the work so far has not come to the fault that was set.
+    #[must_use]
+    pub fn fault_lies_ahead(&self) -> bool {
+        self.state.borrow().faults.lies_ahead()
     }
 }

@@ -8,7 +8,7 @@ use super::map::OffsetMap;
 use crate::{
     batch::{Filtered, Header, Record, Remains, filter, for_each_record, is_intact},
     limits::DECOMPRESSED_BATCH_CAP_BYTES,
-    log::planted::{Bug, is_planted},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 

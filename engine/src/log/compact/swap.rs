@@ -22,7 +22,6 @@ use crate::{
     limits::SHORTAGE_PAUSE_MS,
     log::{
         frame::{Fields, Format},
-        planted::{Bug, is_planted},
         recover::sealed_segment,
         remove::{self, ignore_missing},
         scan::{DenseFrom, Scanner},
@@ -33,6 +32,7 @@ use crate::{
         },
         state::{FileOf, Shared, State},
     },
+    planted::{Bug, is_planted},
     types::Offset,
 };
 

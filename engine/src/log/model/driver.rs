@@ -21,7 +21,7 @@ const TAIL_BYTES: usize = 128 << 10;
 
 /// How a life of the process ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
+pub(super) enum End {
     PowerCut,
     Kill,
     CleanStop,
@@ -32,16 +32,9 @@ pub(super) fn run(seed: u64) {
     let mut random = Random::new(seed ^ 0x5EED);
     let mut sim = Sim::new(seed);
     let (mut volume, mut pool) = start(&sim);
-    let mut partitions: Vec<Partition> = (0..1 + random.below(4))
-        .map(|index| {
-            let dir = PathBuf::from(format!("/data/topic-{index}"));
-            let settings = settings(&mut random);
-            let (log, report) = open(&sim, &volume, &pool, &dir, &settings);
-            assert_eq!(report, super::super::RecoveryReport::default());
-            Partition::new(log, dir, settings, i64::try_from(index).expect("small"))
-        })
-        .collect();
+    let mut partitions = begin(&sim, &volume, &pool, &mut random);
     for _ in 0..1 + random.below(4) {
+        perhaps_fail(&sim, &mut random);
         let end = live(&sim, &mut partitions, &mut random);
         let required: Vec<Offset> =
             partitions.iter().map(|partition| required(partition, end)).collect();
@@ -70,7 +63,25 @@ pub(super) fn run(seed: u64) {
     }
 }
 
-fn start(sim: &Sim) -> (Volume<FakeEnv>, Pool) {
+/// A few new logs.
+pub(super) fn begin(
+    sim: &Sim,
+    volume: &Volume<FakeEnv>,
+    pool: &Pool,
+    random: &mut Random,
+) -> Vec<Partition> {
+    (0..1 + random.below(4))
+        .map(|index| {
+            let dir = PathBuf::from(format!("/data/topic-{index}"));
+            let settings = settings(random);
+            let (log, report) = open(sim, volume, pool, &dir, &settings);
+            assert_eq!(report, super::super::RecoveryReport::default());
+            Partition::new(log, dir, settings, i64::try_from(index).expect("small"))
+        })
+        .collect()
+}
+
+pub(super) fn start(sim: &Sim) -> (Volume<FakeEnv>, Pool) {
     let volume = Volume::new(sim.env(), sim.disk(), DiskHealth::new(), TAIL_BYTES);
     (volume, Pool::new(POOL_BYTES))
 }
@@ -90,7 +101,7 @@ fn settings(random: &mut Random) -> Settings {
 }
 
 /// What must be there after the restart.
-fn required(partition: &Partition, end: End) -> Offset {
+pub(super) fn required(partition: &Partition, end: End) -> Offset {
     let marks = partition.log.marks();
     let relaxed = partition.settings.flush_messages > 1;
     if relaxed && end != End::Kill {
@@ -100,8 +111,7 @@ fn required(partition: &Partition, end: End) -> Offset {
     }
 }
 
-/// Random work until the process ends.
-fn live(sim: &Sim, partitions: &mut [Partition], random: &mut Random) -> End {
+fn perhaps_fail(sim: &Sim, random: &mut Random) {
     if random.chance(10) {
         let point = [
             FaultPoint::Write,
@@ -114,6 +124,10 @@ fn live(sim: &Sim, partitions: &mut [Partition], random: &mut Random) -> End {
         let errno = [libc::EIO, libc::ENOSPC][random.below(2)];
         sim.disk().fail(point, random.below(40), errno);
     }
+}
+
+/// Random work until the process ends.
+pub(super) fn live(sim: &Sim, partitions: &mut [Partition], random: &mut Random) -> End {
     for _ in 0..5 + random.below(80) {
         let which = random.below(partitions.len());
         let partition = &mut partitions[which];

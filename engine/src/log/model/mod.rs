@@ -8,6 +8,7 @@
 #![expect(clippy::disallowed_methods, reason = "a seed that fails is told apart from the run")]
 
 mod compacted;
+mod crash_points;
 mod driver;
 mod partition;
 
@@ -16,7 +17,8 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
-use super::planted::{Bug, plant};
+use super::tests::damage;
+use crate::planted::{Bug, plant};
 
 /// Seeds of a normal test run.
 const SEEDS: u64 = 300;
@@ -58,10 +60,10 @@ fn assert_caught(bug: Bug, seeds: u64, run: fn(u64)) {
     println!("caught by {failing} of {seeds} seeds");
 }
 
-/// Runs all seeds of a test run.
-fn run_seeds(run: fn(u64)) {
+/// Runs so many seeds.
+fn run_seeds(count: u64, run: fn(u64)) {
     let first = first_seed();
-    for seed in first..first + seeds() {
+    for seed in first..first + count {
         let outcome = catch_unwind(AssertUnwindSafe(|| run(seed)));
         if let Err(panic) = outcome {
             eprintln!("seed {seed} fails; run it alone with MILLRACE_LOG_SEED={seed}");
@@ -72,12 +74,18 @@ fn run_seeds(run: fn(u64)) {
 
 #[test]
 fn nothing_acknowledged_is_lost() {
-    run_seeds(driver::run);
+    run_seeds(seeds(), driver::run);
+}
+
+/// A seed is a thousand runs here.
+#[test]
+fn nothing_is_lost_to_a_fault_at_any_step() {
+    run_seeds(seeds().div_ceil(100), crash_points::run);
 }
 
 #[test]
 fn compaction_keeps_the_last_value_of_each_key() {
-    run_seeds(compacted::run);
+    run_seeds(seeds(), compacted::run);
 }
 
 #[test]
@@ -103,4 +111,22 @@ fn a_swap_without_a_record_is_caught() {
 #[test]
 fn a_device_flush_for_reserved_space_is_caught() {
     assert_caught(Bug::TakeReservedForZeroed, 100, driver::run);
+}
+
+#[test]
+fn crash_points_catch_an_early_acknowledgement_and_a_second_flush() {
+    assert_caught(Bug::AcknowledgeAtWrite, 2, crash_points::run);
+    assert_caught(Bug::FlushTwice, 2, crash_points::run);
+}
+
+#[test]
+fn a_start_that_ignores_the_durable_end_is_caught() {
+    let test = |_| damage::a_bad_batch_before_the_durable_end_is_kept_and_refuses_appends();
+    assert_caught(Bug::IgnoreDurableEnd, 1, test);
+}
+
+#[test]
+fn old_bytes_that_are_left_for_new_appends_are_caught() {
+    let test = |_| damage::a_tear_at_any_byte_leaves_the_longest_whole_prefix();
+    assert_caught(Bug::KeepStaleBytes, 1, test);
 }

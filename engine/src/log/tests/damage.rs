@@ -26,7 +26,7 @@ fn cut_with_segment(pieces: &[&[u8]]) -> World {
 }
 
 #[test]
-fn a_tear_at_any_byte_leaves_the_longest_whole_prefix() {
+pub(in crate::log) fn a_tear_at_any_byte_leaves_the_longest_whole_prefix() {
     let world = World::fresh();
     let (bytes, size) = three_batches(&world);
     let mut random = Random::new(1);
@@ -45,7 +45,7 @@ fn a_tear_at_any_byte_leaves_the_longest_whole_prefix() {
 }
 
 #[test]
-fn a_bad_batch_before_the_durable_end_is_kept_and_refuses_appends() {
+pub(in crate::log) fn a_bad_batch_before_the_durable_end_is_kept_and_refuses_appends() {
     let world = World::fresh();
     let (bytes, size) = three_batches(&world);
     // Quiet for long enough, so the durable end is on disk.

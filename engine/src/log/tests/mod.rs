@@ -1,7 +1,7 @@
 //! Tests of the log over the fake disk, one story each.
 
 mod compaction;
-mod damage;
+pub(super) mod damage;
 mod durability;
 mod failed_flush;
 mod foreign;

@@ -3,13 +3,19 @@
 
 /// A bug that the model test must catch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Bug {
+pub(crate) enum Bug {
     /// Acknowledge once the device has taken the write, before any flush.
     AcknowledgeAtWrite,
     /// Let a flush cover a write that was still in flight when it was submitted.
     CoverUnreaped,
     /// Let a flush of the device cover a write to space that was never written before.
     TakeReservedForZeroed,
+    /// Try a flush again that has failed.
+    FlushTwice,
+    /// Take damage before the durable end for a torn tail.
+    IgnoreDurableEnd,
+    /// Leave what lies behind the end of a recovered log in place, for appends to overwrite.
+    KeepStaleBytes,
     /// Let compaction drop tombstones before their time.
     DropTombstonesAtOnce,
     /// Give a cleaned segment its names without a record of what it replaces.
@@ -23,18 +29,18 @@ thread_local! {
 
 /// Plants a bug on this thread, or takes it away.
 #[cfg(test)]
-pub(super) fn plant(bug: Option<Bug>) {
+pub(crate) fn plant(bug: Option<Bug>) {
     PLANTED.set(bug);
 }
 
 /// Whether this bug is planted.
 #[cfg(test)]
-pub(super) fn is_planted(bug: Bug) -> bool {
+pub(crate) fn is_planted(bug: Bug) -> bool {
     PLANTED.get() == Some(bug)
 }
 
 /// Whether this bug is planted: never.
 #[cfg(not(test))]
-pub(super) const fn is_planted(_bug: Bug) -> bool {
+pub(crate) const fn is_planted(_bug: Bug) -> bool {
     false
 }

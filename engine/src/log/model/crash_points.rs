@@ -1,0 +1,77 @@
+//! The work of one seed, again and again, with a fault at each of its I/O steps in turn, first to
+//! last: those of its life, and those of the recovery behind it.
+
+use super::{
+    super::Log,
+    driver::{End, begin, live, required, start},
+    partition::Partition,
+};
+use crate::io::fake::{FaultPoint, Random, Sim};
+
+/// What happens at a step.
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    /// It is the first that does not reach the disk.
+    Crash,
+    /// It fails with this error, and the work goes on.
+    Error(i32),
+}
+
+impl Fault {
+    fn set(self, sim: &Sim, step: usize) {
+        match self {
+            Self::Crash => sim.disk().die_after(step),
+            Self::Error(errno) => sim.disk().fail(FaultPoint::Any, step, errno),
+        }
+    }
+}
+
+/// Runs one seed; panics when something does not hold.
+pub(super) fn run(seed: u64) {
+    for fault in [Fault::Crash, Fault::Error(libc::EIO), Fault::Error(libc::ENOSPC)] {
+        let [life, recovery] = [false, true].map(|in_recovery| {
+            (0..).take_while(|step| survive(seed, fault, *step, in_recovery)).count()
+        });
+        println!("seed {seed}, {fault:?}: {life} steps of its life, {recovery} of its recovery");
+    }
+}
+
+/// One life, a power cut, a recovery, another cut, and the comparison. Returns whether there is
+/// such a step.
+fn survive(seed: u64, fault: Fault, step: usize, in_recovery: bool) -> bool {
+    let (mut sim, mut random) = (Sim::new(seed), Random::new(seed));
+    let (volume, pool) = start(&sim);
+    let mut partitions = begin(&sim, &volume, &pool, &mut random);
+    if !in_recovery {
+        fault.set(&sim, step);
+    }
+    live(&sim, &mut partitions, &mut random);
+    let ends: Vec<_> = partitions.iter().map(|it| required(it, End::PowerCut)).collect();
+    if in_recovery {
+        sim = sim.crash(seed);
+        fault.set(&sim, step);
+        recover(&sim, &partitions);
+    }
+    let is_met = !sim.disk().fault_lies_ahead();
+    let sim = sim.crash(seed ^ step as u64);
+    let (volume, pool) = start(&sim);
+    for (partition, end) in partitions.iter_mut().zip(ends) {
+        partition.reopen(&sim, &volume, &pool, end);
+        if in_recovery && matches!(fault, Fault::Error(libc::EIO)) {
+            // Where a snapshot cannot be read, producers are known by the batches that are left.
+            partition.history.retain(|batch| batch.header.base_offset >= partition.log_start);
+        }
+        partition.repeat(&mut random, 0);
+    }
+    is_met
+}
+
+fn recover(sim: &Sim, partitions: &[Partition]) {
+    let (volume, pool) = start(sim);
+    for Partition { dir, settings, .. } in partitions {
+        let opening =
+            Log::open(sim.env(), volume.clone(), pool.clone(), dir.clone(), settings.clone());
+        let _may_fail = sim.block_on(opening);
+    }
+    sim.settle();
+}
