@@ -9,7 +9,7 @@ use super::{
     },
     Gathering, GivenId, Group, Turn,
 };
-use crate::types::hyphenated_uuid;
+use crate::{limits::GROUP_MEMBER_ID_PREFIX_BYTES, types::hyphenated_uuid};
 
 impl Group {
     /// Joins, or refuses. The ticket is answered when the next generation is made, or at once where
@@ -36,7 +36,10 @@ impl Group {
         if !turn.memory.has_room(had_bytes, join.said_bytes()) {
             return Err(Refusal::NoMemory);
         }
-        let new_id = |prefix: &str| format!("{prefix}-{}", hyphenated_uuid(&fresh_id));
+        let new_id = |prefix: &str| {
+            let prefix = &prefix[..prefix.floor_char_boundary(GROUP_MEMBER_ID_PREFIX_BYTES)];
+            format!("{prefix}-{}", hyphenated_uuid(&fresh_id))
+        };
         match &join.instance_id {
             None if join.member_id.is_empty() => {
                 let id = new_id(&join.client_id);

@@ -125,3 +125,14 @@ fn what_no_record_can_hold_is_refused_or_not_remembered() {
     let longest = rig.log.iter().map(Record::bytes).max();
     assert!(longest.is_some_and(|bytes| bytes <= 10_000), "{longest:?}");
 }
+
+/// The leader could not be told of such a member, and the group never had an assignment again.
+#[test]
+fn the_id_of_a_member_fits_a_string_whatever_it_calls_itself() {
+    let longest = "\u{20ac}".repeat(32_767 / 3);
+    let by_client = Join { client_id: longest.clone(), ..talkative("g", 0) };
+    for join in [by_client, Join { instance_id: Some(longest), ..talkative("g", 0) }] {
+        let Ok(Answer::Joined(joined)) = ask(&mut Rig::quick(), join) else { panic!("refused") };
+        assert!(i16::try_from(joined.member_id.len()).is_ok());
+    }
+}
