@@ -426,6 +426,9 @@ pub const GROUP_RECORD_FRAME_BYTES: usize = 128;
 /// bytes. A consumer takes 1 or 2 KiB; beyond it there are no new members.
 pub const GROUP_MEMBERS_BYTES_MAX: usize = 128 << 20;
 
+/// What their committed offsets may take is so many times that: some two million offsets.
+pub const GROUP_OFFSETS_TIMES_MEMBERS: usize = 2;
+
 /// Most of a client's own id that begins that of a member, in bytes: all of it must fit a string.
 pub const GROUP_MEMBER_ID_PREFIX_BYTES: usize = 16 << 10;
 

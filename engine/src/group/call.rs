@@ -367,6 +367,8 @@ pub enum Refusal {
     SubscribedToTopic,
     /// The text of a committed offset is longer than `offset.metadata.max.bytes`.
     MetadataTooLarge,
+    /// The records of one commit would be longer than those of a group may be.
+    CommitTooLarge,
     /// The group's coordinator is not here, or has just given up: look it up again.
     NotCoordinator,
     /// The group's records are being read; the same call may succeed later.

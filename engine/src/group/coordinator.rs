@@ -199,6 +199,7 @@ impl Coordinator {
         if entry.is_unborn() {
             return self.forget(id);
         }
+        entry.count_offsets(&self.memory);
         let Some(wake_ms) = entry.wake_at_ms() else { return };
         if entry.noted_ms.is_some_and(|noted_ms| noted_ms <= wake_ms) {
             return;
@@ -333,6 +334,7 @@ impl Coordinator {
         let mut out = Actions::default();
         for (id, entry) in &mut self.groups {
             entry.offsets.remove_where(id, |other, _| other == topic, &mut out.records);
+            entry.count_offsets(&self.memory);
         }
         out
     }

@@ -12,7 +12,8 @@ use super::{
     call::{CommitOffsets, DeleteOffsets, FetchOffsets, GroupType, Listed, Refusal},
     classic::{self, Turn},
     consumer,
-    offsets::{Offsets, Use},
+    memory::{Held, Memory},
+    offsets::{Offsets, Use, offset_bytes},
     record::{self, Record, Stored, StoredGroup, StoredOffset, consumer::Part},
 };
 
@@ -25,6 +26,7 @@ pub(super) struct Entry {
     id: String,
     pub(super) group: Group,
     pub(super) offsets: Offsets,
+    offsets_held: Option<Held>,
     /// For which time the coordinator has noted this group.
     pub(super) noted_ms: Option<u64>,
 }
@@ -43,6 +45,7 @@ impl Entry {
             id: id.to_owned(),
             group: Group::Classic(classic::Group::new(id)),
             offsets: Offsets::default(),
+            offsets_held: None,
             noted_ms: None,
         }
     }
@@ -51,10 +54,10 @@ impl Entry {
     pub(super) fn replay(&mut self, stored: Stored) {
         match stored {
             Stored::Offset { topic, partition, value: Some(value), .. } => {
-                self.offsets.set(topic, partition, value);
+                self.offsets.set(&self.id, &topic, partition, value);
             }
             Stored::Offset { topic, partition, value: None, .. } => {
-                self.offsets.remove(&topic, partition);
+                self.offsets.remove(&self.id, &topic, partition);
             }
             Stored::Group { value, .. } => self.replay_classic(value),
             Stored::Consumer { part, .. } => self.replay_consumer(part),
@@ -198,6 +201,7 @@ impl Entry {
             Group::Classic(classic) => classic.check_commit(&commit.caller, turn)?,
             Group::Consumer(consumer) => consumer.check_commit(&commit)?,
         }
+        self.check_room(&commit, turn)?;
         let commit_timestamp_ms = turn.now.wall_ms;
         let expires = |kept_ms: i64| commit_timestamp_ms.saturating_add(kept_ms.max(0));
         let expire_timestamp_ms = commit.retention_ms.map_or(-1, expires);
@@ -217,10 +221,28 @@ impl Entry {
                 commit_timestamp_ms,
                 expire_timestamp_ms,
             };
-            self.offsets.set(offset.topic, offset.partition, stored);
+            self.offsets.set(&self.id, &offset.topic, offset.partition, stored);
             Ok(())
         });
         Ok(outcomes.collect())
+    }
+
+    /// Asked before any record is made: each repeats the group's id, which a request has once.
+    fn check_room(&self, commit: &CommitOffsets, turn: &Turn<'_>) -> Result<(), Refusal> {
+        let records =
+            commit.offsets.iter().map(|it| offset_bytes(&self.id, &it.topic, &it.metadata));
+        if records.sum::<usize>() > turn.settings.record_bytes_max {
+            return Err(Refusal::CommitTooLarge);
+        }
+        let more_bytes =
+            commit.offsets.iter().map(|it| self.offsets.growth_bytes(&self.id, it)).sum();
+        turn.memory.of_offsets().has_room(0, more_bytes).then_some(()).ok_or(Refusal::NoMemory)
+    }
+
+    /// Has `memory` know what its offsets take now.
+    pub(super) fn count_offsets(&mut self, memory: &Memory) {
+        let held = || Held::new(&memory.of_offsets(), &self.id, self.offsets.bytes());
+        self.offsets_held = (!self.offsets.is_empty()).then(held);
     }
 
     /// Whether this one may ask for offsets. Who does not ask as a member may.
@@ -257,7 +279,7 @@ impl Entry {
             if in_use.is_read(topic) {
                 return Err(Refusal::SubscribedToTopic);
             }
-            if self.offsets.remove(topic, *partition) {
+            if self.offsets.remove(&self.id, topic, *partition) {
                 records.push(record::offset_deleted(&self.id, topic, *partition));
             }
             Ok(())
@@ -274,5 +296,6 @@ impl Entry {
             in_use.is_over(topic, stored, wall_ms, retention_ms)
         };
         self.offsets.remove_where(&self.id, is_over, &mut turn.out.records);
+        self.count_offsets(turn.memory);
     }
 }

@@ -1,4 +1,4 @@
-//! What the members of groups take in memory, all coordinators of a shard together.
+//! What the members and offsets of groups take in memory, all coordinators of a shard together.
 //!
 //! Clients choose what they say of themselves, and it is kept until their sessions end, for long
 //! after their connections. Invariant: what is counted for somebody is given back when he is
@@ -7,7 +7,7 @@
 use std::{cell::Cell, rc::Rc};
 
 use super::call::Opaque;
-use crate::limits::GROUP_MEMBERS_BYTES_MAX;
+use crate::limits::{GROUP_MEMBERS_BYTES_MAX, GROUP_OFFSETS_TIMES_MEMBERS};
 
 /// Of each member beside its texts and protocols, in bytes, about: what is kept of it and, where it
 /// is the only one, of its group.
@@ -21,6 +21,8 @@ const PROTOCOL_BYTES: usize = 96;
 pub struct Memory {
     held_bytes: Rc<Cell<usize>>,
     bound_bytes: usize,
+    /// Counted apart: they stay for days, and are to keep no member out.
+    offsets_bytes: Rc<Cell<usize>>,
 }
 
 impl Default for Memory {
@@ -33,7 +35,13 @@ impl Memory {
     /// Memory for members that take up to `bound_bytes` together.
     #[must_use]
     pub fn new(bound_bytes: usize) -> Self {
-        Self { held_bytes: Rc::default(), bound_bytes }
+        Self { held_bytes: Rc::default(), bound_bytes, offsets_bytes: Rc::default() }
+    }
+
+    /// The count and the bound of committed offsets.
+    pub(super) fn of_offsets(&self) -> Self {
+        let bound_bytes = self.bound_bytes.saturating_mul(GROUP_OFFSETS_TIMES_MEMBERS);
+        Self { held_bytes: self.offsets_bytes.clone(), bound_bytes, ..self.clone() }
     }
 
     /// What all members take now, in bytes.
@@ -50,7 +58,7 @@ impl Memory {
     }
 }
 
-/// What is counted for one member, or for an id that was given to a client.
+/// What is counted for a member, the offsets of a group, or an id that was given to a client.
 #[derive(Debug, Default)]
 pub(super) struct Held {
     /// Where it is counted; nowhere yet for one that is still being read from the log.

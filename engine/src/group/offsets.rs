@@ -10,6 +10,14 @@ use super::{
     record::{self, Record, StoredOffset},
 };
 
+/// Of each offset beside its texts, in bytes, about: in memory, and in a record.
+const OWN_BYTES: usize = 64;
+
+/// What an offset counts as, in bytes. With the names: the record that removes it has them too.
+pub(super) fn offset_bytes(group: &str, topic: &str, metadata: &str) -> usize {
+    OWN_BYTES + group.len() + topic.len() + metadata.len()
+}
+
 /// Which offsets a group may still need.
 #[derive(Debug)]
 pub(super) struct Use {
@@ -51,6 +59,8 @@ impl Use {
 #[derive(Debug, Default)]
 pub(super) struct Offsets {
     by_topic: BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>,
+    /// The sum of their [`offset_bytes`].
+    bytes: usize,
 }
 
 impl Offsets {
@@ -58,18 +68,39 @@ impl Offsets {
         self.by_topic.is_empty()
     }
 
-    pub(super) fn set(&mut self, topic: Arc<str>, partition: i32, stored: StoredOffset) {
-        self.by_topic.entry(topic).or_default().insert(partition, stored);
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// By how many bytes they grow with this commit.
+    pub(super) fn growth_bytes(&self, group: &str, new: &Committed) -> usize {
+        match self.by_topic.get(&new.topic).and_then(|partitions| partitions.get(&new.partition)) {
+            Some(old) => new.metadata.len().saturating_sub(old.metadata.len()),
+            None => offset_bytes(group, &new.topic, &new.metadata),
+        }
+    }
+
+    pub(super) fn set(
+        &mut self,
+        group: &str,
+        topic: &Arc<str>,
+        partition: i32,
+        stored: StoredOffset,
+    ) {
+        self.bytes += offset_bytes(group, topic, &stored.metadata);
+        let old = self.by_topic.entry(topic.clone()).or_default().insert(partition, stored);
+        self.bytes -= old.map_or(0, |old| offset_bytes(group, topic, &old.metadata));
     }
 
     /// Forgets an offset; whether there was one.
-    pub(super) fn remove(&mut self, topic: &str, partition: i32) -> bool {
+    pub(super) fn remove(&mut self, group: &str, topic: &str, partition: i32) -> bool {
         let Some(partitions) = self.by_topic.get_mut(topic) else { return false };
-        let removed = partitions.remove(&partition).is_some();
+        let Some(old) = partitions.remove(&partition) else { return false };
+        self.bytes -= offset_bytes(group, topic, &old.metadata);
         if partitions.is_empty() {
             self.by_topic.remove(topic);
         }
-        removed
+        true
     }
 
     /// What is committed for a partition; the offset -1 where nothing is.
@@ -109,6 +140,7 @@ impl Offsets {
             partitions.retain(|partition, stored| {
                 let over = is_over(topic, stored);
                 if over {
+                    self.bytes -= offset_bytes(group, topic, &stored.metadata);
                     records.push(record::offset_deleted(group, topic, *partition));
                 }
                 !over

@@ -89,6 +89,7 @@ pub fn code_of_group_refusal(refusal: &GroupRefusal) -> ErrorCode {
         GroupRefusal::MemberIdRequired(_) => ErrorCode::MemberIdRequired,
         GroupRefusal::NotEmpty => ErrorCode::NonEmptyGroup,
         GroupRefusal::SubscribedToTopic => ErrorCode::GroupSubscribedToTopic,
+        GroupRefusal::CommitTooLarge => ErrorCode::InvalidCommitOffsetSize,
         GroupRefusal::MetadataTooLarge => ErrorCode::OffsetMetadataTooLarge,
         // As Kafka has it of a log that failed to load: members look for another coordinator.
         GroupRefusal::NotCoordinator | GroupRefusal::Unreadable => ErrorCode::NotCoordinator,

@@ -9,7 +9,7 @@ use super::{
 const ROOM_BYTES: usize = 1 << 20;
 
 /// A coordinator with little memory for members.
-fn small() -> (Rig, Memory) {
+pub(super) fn small() -> (Rig, Memory) {
     let (mut rig, memory) = (Rig::quick(), Memory::new(ROOM_BYTES));
     rig.coordinator = Coordinator::new(rig.settings).sharing(memory.clone());
     rig.coordinator.begin(rig.now);

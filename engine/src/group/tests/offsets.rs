@@ -169,3 +169,32 @@ fn the_text_of_an_offset_is_as_long_as_java_says() {
         assert_eq!(told(character, most + 1), Err(Refusal::MetadataTooLarge));
     }
 }
+
+/// A request of 450 KB became records of a gigabyte, and held its shard up for seconds.
+#[test]
+fn a_commit_whose_records_are_too_long_is_refused_whole() {
+    let mut rig = Rig::quick();
+    let caller = Caller { group: "g".repeat(32_000), ..nobody() };
+    let outcome = rig.ask(commit(caller, vec![committed("t", 0, 1); 300]));
+    assert!(outcome == Err(Refusal::CommitTooLarge) && rig.log.is_empty());
+}
+
+/// Who made up groups took a hundred megabytes a second, for a week.
+#[test]
+fn there_are_no_more_offsets_than_memory_for_them() {
+    let (mut rig, memory) = memory::small();
+    let of = |group: usize| {
+        commit(Caller { group: format!("{group:10000}"), ..nobody() }, vec![committed("t", 0, 1)])
+    };
+    let ends: [fn(&mut Rig); 2] =
+        [|rig| rig.pass(8 * DAY_MS), |rig| drop(rig.coordinator.forget_topic("t"))];
+    for end in ends {
+        let taken = (0..1_000).take_while(|group| rig.ask(of(*group)).is_ok()).count();
+        assert!((45..55).contains(&taken), "{taken}");
+        assert_eq!(rig.ask(of(taken)), Err(Refusal::NoMemory));
+        assert!(rig.ask(of(0)).is_ok(), "who is there goes on");
+        assert_eq!(memory.held_bytes(), 0, "no member is kept out");
+        end(&mut rig);
+        assert_eq!(memory.of_offsets().held_bytes(), 0);
+    }
+}
