@@ -33,6 +33,8 @@ pub(super) fn new_topic(config: &BrokerConfig, name: &str) -> NewTopic {
         let configs = [
             ("cleanup.policy", "compact"),
             ("compression.type", "producer"),
+            // Also where topics are relaxed by default.
+            ("flush.messages", "1"),
             ("segment.bytes", segment_bytes.as_str()),
         ];
         let owned = |(name, value): (&str, &str)| (name.to_owned(), Some(value.to_owned()));
@@ -56,6 +58,7 @@ mod tests {
         let topic = new_topic(&config, OFFSETS_TOPIC);
         assert_eq!((topic.partitions, topic.replication_factor), (7, 1));
         assert_eq!(topic.configs["cleanup.policy"].as_deref(), Some("compact"));
+        assert_eq!(topic.configs["flush.messages"].as_deref(), Some("1"));
         assert_eq!(topic.configs["segment.bytes"].as_deref(), Some("104857600"));
         assert_eq!(new_topic(&config, "orders"), NewTopic::with_defaults("orders"));
     }
