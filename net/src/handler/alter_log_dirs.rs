@@ -10,7 +10,7 @@ use millrace_engine::{
     types::{PartitionIndex, TopicPartition},
 };
 
-use super::{Broker, Peer, each::answers, errors::code_of_failure, filled};
+use super::{Broker, Peer, each::answers, errors::code_of_failure, filled, log_dirs::name_of};
 use crate::wire::{
     ErrorCode,
     typed::alter_replica_log_dirs::{
@@ -51,7 +51,7 @@ pub(super) async fn alter_replica_log_dirs(
 /// Has a partition moved to the directory `path`, which is named as DescribeLogDirs does.
 async fn alter(broker: &Broker, topic: &str, index: i32, path: &str) -> ErrorCode {
     let shard = &broker.shard;
-    let Some(place) = shard.directories().position(|known| known.to_string_lossy() == path) else {
+    let Some(place) = shard.directories().position(|known| name_of(known) == path) else {
         return ErrorCode::LogDirNotFound;
     };
     // Kafka looks at the directory first, whatever the partition.

@@ -4,7 +4,10 @@
 //! Tools ask all nodes and add up what they tell. So each tells of its own partitions, and the
 //! first node alone of the room, which is there once.
 
-use std::collections::{BTreeMap, HashSet};
+use std::{
+    collections::{BTreeMap, HashSet},
+    path::{self, Path},
+};
 
 use millrace_engine::{meta::Image, shard::survey::OpenLog};
 
@@ -38,8 +41,7 @@ pub(super) async fn describe_log_dirs(
     let image = broker.image();
     let mut results = Vec::new();
     for (at, path) in broker.shard.directories().enumerate() {
-        let path = path.to_string_lossy().into_owned();
-        let mut result = filled!(DescribeLogDirsResult { log_dir: path.into() });
+        let mut result = filled!(DescribeLogDirsResult { log_dir: name_of(path).into() });
         match broker.shard.space_of_directory(at).await {
             Ok(space) => {
                 if is_first {
@@ -56,6 +58,11 @@ pub(super) async fn describe_log_dirs(
         results.push(result);
     }
     filled!(DescribeLogDirsResponse { results: results })
+}
+
+/// What clients know a directory by: its absolute path, as the protocol has it.
+pub(super) fn name_of(directory: &Path) -> String {
+    path::absolute(directory).as_deref().unwrap_or(directory).to_string_lossy().into_owned()
 }
 
 /// Those of `logs` that are wanted, by topic. A log whose topic has just been deleted is none.
@@ -85,4 +92,15 @@ fn describe<'a>(
         filled!(DescribeLogDirsTopic { name: name.into(), partitions: partitions })
     });
     topics.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_that_was_given_from_the_working_one_is_named_from_the_root() {
+        let here = std::env::current_dir().expect("there is one");
+        assert_eq!(Path::new(&name_of("./data".as_ref())), here.join("data"));
+    }
 }
