@@ -27,6 +27,7 @@ mod record;
 mod sorted;
 mod state;
 mod store;
+mod unheeded;
 pub mod writer;
 
 pub use assignment::check_replicas;

@@ -27,6 +27,7 @@ use super::{
     record::Record,
     state::State,
     store,
+    unheeded::Unheeded,
 };
 use crate::{
     config::BrokerConfig,
@@ -242,7 +243,8 @@ pub(super) fn run<J: Journal + Send + 'static, H: Send + 'static>(
     held: H,
 ) -> Result<MetaHandle> {
     let (sender, receiver) = channel::bounded(limits::METADATA_COMMANDS_QUEUED);
-    let writer = Writer { state, journal, publish, now, failure: None, is_short: false };
+    let unheeded = Unheeded::default();
+    let writer = Writer { state, journal, publish, now, unheeded, failure: None, is_short: false };
     let queue = Arc::new(Queue { receiver, ended: AtomicBool::new(false) });
     let end = End(queue.clone());
     #[expect(clippy::disallowed_methods, reason = "the one thread of the metadata log")]
@@ -266,6 +268,7 @@ struct Writer<J> {
     journal: J,
     publish: Publish,
     now: Now,
+    unheeded: Unheeded,
     failure: Option<Refusal>,
     /// The last append found no room, and the operator knows.
     is_short: bool,
@@ -339,6 +342,7 @@ impl<J: Journal> Writer<J> {
             assert_eq!(new, old + records.len() as u64, "each record counts once");
             self.state = after;
             self.is_short = false;
+            records.iter().for_each(|record| self.unheeded.tell(record));
             (self.publish)(Arc::new(self.state.image().clone()));
         }
         for (submission, answer) in answers {
