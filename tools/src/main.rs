@@ -14,6 +14,7 @@ mod consume;
 mod failure;
 mod groups;
 mod json;
+mod log;
 mod manual;
 mod offsets;
 mod output;
@@ -50,6 +51,9 @@ enum Command {
     /// Prepare data directories, which a start does by itself too
     #[command(subcommand)]
     Storage(storage::Storage),
+    /// Look into the files of partitions
+    #[command(subcommand)]
+    Log(log::Log),
     /// Create, list, describe, alter and delete topics
     #[command(subcommand)]
     Topics(topics::Topics),
@@ -87,6 +91,7 @@ impl Command {
             Self::Serve(command) => command.run(),
             Self::Config(command) => command.run(),
             Self::Storage(command) => command.run(),
+            Self::Log(command) => command.run(),
             Self::Topics(command) => command.run(),
             Self::Groups(command) => command.run(),
             Self::Offsets(command) => command.run(),

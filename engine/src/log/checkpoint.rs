@@ -45,7 +45,7 @@ impl Checkpoint {
         FORMAT.encode(&content)
     }
 
-    fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(FORMAT.decode(bytes)?);
         let record = Self {
             sequence: fields.u64()?,

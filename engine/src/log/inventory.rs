@@ -32,7 +32,7 @@ pub(super) struct Names {
     pub(super) snapshots: Vec<Offset>,
     pub(super) deleted: Vec<String>,
     /// Swaps that a crash may have cut short.
-    swaps: Vec<Offset>,
+    pub(super) swaps: Vec<Offset>,
     /// What is left of cleanings that did not come to their swap.
     pub(super) unfinished: Vec<String>,
     has_progress: bool,

@@ -24,6 +24,7 @@ mod frame;
 mod gate;
 mod headcount;
 mod index;
+pub mod inspect;
 mod inventory;
 mod marks;
 #[cfg(test)]

@@ -309,7 +309,7 @@ impl<E: Env> Recovery<'_, E> {
 
 /// Bytes of a file from `from` up to the last one before `to` that is not zero: what is not just
 /// space prepared for writes to come.
-async fn torn_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<u64> {
+pub(super) async fn torn_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<u64> {
     let (mut at, mut torn) = (from, 0);
     while at < to {
         let wanted = super::segment::in_memory(to - at).min(READ_CHUNK_BYTES);
@@ -327,7 +327,7 @@ async fn torn_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<u64
 
 /// The largest offset known to have been durable. Kafka keeps no such record, so of a log of its
 /// own all but the last segment counts as durable.
-fn durable_end(inventory: &Inventory) -> Offset {
+pub(super) fn durable_end(inventory: &Inventory) -> Offset {
     if is_planted(Bug::IgnoreDurableEnd) {
         return Offset(0);
     }

@@ -124,6 +124,14 @@ impl<F: DiskFile> Scanner<F> {
         Ok(Some(header))
     }
 
+    /// The next header that fits the chain, and whether the checksum of its batch fits too.
+    pub(super) async fn next_judged(&mut self) -> io::Result<Option<(Header, bool)>> {
+        if let Some(header) = self.next().await? {
+            return Ok(Some((header, true)));
+        }
+        Ok(self.next_header().await?.map(|header| (header, false)))
+    }
+
     /// The next header that fits the chain, without a look at the records.
     pub(super) async fn next_header(&mut self) -> io::Result<Option<Header>> {
         let Some(header) = self.peek().await? else { return Ok(None) };

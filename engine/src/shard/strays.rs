@@ -14,7 +14,7 @@ use crate::{
     error::{Error, Result},
     io::{Disk, Env},
     limits::STRAYS_NAMED_MAX,
-    log::name_aside,
+    log::{inspect::partition_named, name_aside},
     meta::Image,
     types::{PartitionIndex, TopicId, TopicPartition},
 };
@@ -27,11 +27,8 @@ pub(super) fn stray_name(name: &str, topic: TopicId) -> String {
 /// Whether `name` is a partition's directory that no partition of `image` would have. Those of
 /// partitions that there are their owners look at.
 pub(super) fn is_unclaimed(image: &Image, name: &str) -> bool {
-    let Some((topic, index)) = name.rsplit_once('-') else { return false };
-    let plain = index.bytes().all(|byte| byte.is_ascii_digit());
-    let Some(index) = index.parse().ok().filter(|_| plain) else { return false };
-    let claimed = image.topic(topic).and_then(|topic| topic.partition(PartitionIndex(index)));
-    !topic.is_empty() && claimed.is_none()
+    let Some((topic, index)) = partition_named(name) else { return false };
+    image.topic(topic).and_then(|topic| topic.partition(PartitionIndex(index))).is_none()
 }
 
 impl<E: Env> Shard<E> {

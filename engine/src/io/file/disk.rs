@@ -117,15 +117,7 @@ impl Disk for RealDisk {
 
     async fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let dir = dir.to_owned();
-        self.blocking(move || {
-            let mut names = Vec::new();
-            for entry in fs::read_dir(dir)? {
-                names.push(entry?.file_name().to_string_lossy().into_owned());
-            }
-            names.sort_unstable();
-            Ok(names)
-        })
-        .await
+        self.blocking(move || list(&dir)).await
     }
 
     async fn create_dir(&self, dir: &Path) -> io::Result<()> {
@@ -165,22 +157,34 @@ impl Disk for RealDisk {
 
     async fn read_file(&self, path: &Path, cap_bytes: u64) -> io::Result<Vec<u8>> {
         let path = path.to_owned();
-        self.blocking(move || {
-            let mut bytes = Vec::new();
-            File::open(&path)?.take(cap_bytes.saturating_add(1)).read_to_end(&mut bytes)?;
-            if u64::try_from(bytes.len()).is_ok_and(|length| length <= cap_bytes) {
-                return Ok(bytes);
-            }
-            let text = format!("{}: longer than {cap_bytes} bytes", path.display());
-            Err(io::Error::new(io::ErrorKind::InvalidData, text))
-        })
-        .await
+        self.blocking(move || read_file(&path, cap_bytes)).await
     }
 
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let (path, bytes) = (path.to_owned(), bytes.to_owned());
         self.blocking(move || replace_file(&path, &bytes)).await
     }
+}
+
+/// See [`Disk::list`]; blocks.
+pub(super) fn list(dir: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        names.push(entry?.file_name().to_string_lossy().into_owned());
+    }
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// See [`Disk::read_file`]; blocks.
+pub(super) fn read_file(path: &Path, cap_bytes: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(cap_bytes.saturating_add(1)).read_to_end(&mut bytes)?;
+    if u64::try_from(bytes.len()).is_ok_and(|length| length <= cap_bytes) {
+        return Ok(bytes);
+    }
+    let text = format!("{}: longer than {cap_bytes} bytes", path.display());
+    Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }
 
 fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {

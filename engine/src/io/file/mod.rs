@@ -9,11 +9,17 @@ mod directory;
 mod disk;
 mod nature;
 mod open_file;
+mod read_only;
 mod steady;
 mod zeros;
 
 pub(crate) use self::directory::create_dir_durably;
-pub use self::{ballast::keep_ballast, disk::RealDisk, open_file::RealFile};
+pub use self::{
+    ballast::keep_ballast,
+    disk::RealDisk,
+    open_file::RealFile,
+    read_only::{ReadOnlyDisk, ReadOnlyFile},
+};
 pub(super) use self::{directory::create_data_dir, nature::examine};
 
 #[cfg(test)]

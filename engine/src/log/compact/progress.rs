@@ -26,10 +26,12 @@ pub(super) async fn write(disk: &impl Disk, dir: &Path, first_dirty: Offset) -> 
 /// The first dirty offset by the file, which is there; 0 where it is damaged.
 pub(in crate::log) async fn read(disk: &impl Disk, dir: &Path) -> io::Result<Offset> {
     let bytes = read_remakable(disk, &dir.join(FILE_NAME), SMALL_FILE_CAP_BYTES).await?;
-    let known = bytes.as_deref().and_then(|bytes| {
-        let mut fields = Fields(FORMAT.decode(bytes)?);
-        let offset = fields.i64()?;
-        (fields.0.is_empty() && OFFSETS.contains(&offset)).then_some(Offset(offset))
-    });
-    Ok(known.unwrap_or_default())
+    Ok(bytes.as_deref().and_then(decode).unwrap_or_default())
+}
+
+/// The offset in the file's bytes; `None` for damage.
+pub(in crate::log) fn decode(bytes: &[u8]) -> Option<Offset> {
+    let mut fields = Fields(FORMAT.decode(bytes)?);
+    let offset = fields.i64()?;
+    (fields.0.is_empty() && OFFSETS.contains(&offset)).then_some(Offset(offset))
 }

@@ -2,7 +2,7 @@
 //! last: those of its life, and those of the recovery behind it.
 
 use super::{
-    super::Log,
+    super::{Log, inspect},
     driver::{End, begin, live, required, start},
     partition::Partition,
 };
@@ -56,6 +56,9 @@ fn survive(seed: u64, fault: Fault, step: usize, in_recovery: bool) -> bool {
     let sim = sim.crash(seed ^ step as u64);
     let (volume, pool) = start(&sim);
     for (partition, end) in partitions.iter_mut().zip(ends) {
+        let (disk, dir) = (sim.disk(), partition.dir.clone());
+        let verified = sim.block_on(async move { inspect::verify(&disk, &dir).await });
+        assert_eq!(verified.expect("read").damage, [""; 0], "no crash looks like damage");
         partition.reopen(&sim, &volume, &pool, end);
         if in_recovery && matches!(fault, Fault::Error(libc::EIO)) {
             // Where a snapshot cannot be read, producers are known by the batches that are left.

@@ -6,6 +6,7 @@ use super::*;
 use crate::{
     error::{Error, Kind, Result},
     io::Spawn,
+    log::inspect,
 };
 
 const LOG: &str = "00000000000000000000.log";
@@ -95,5 +96,40 @@ fn a_segment_that_goes_while_it_is_scrubbed_is_no_damage() {
         world.sim.run(steps);
         assert!(retention::apply(&world, &log) > 0);
         world.sim.advance(Duration::from_secs(1));
+    }
+}
+
+fn verify(world: &World) -> Vec<String> {
+    let disk = world.sim.disk();
+    world.sim.block_on(async move { inspect::verify(&disk, dir()).await }).expect("read").damage
+}
+
+#[test]
+fn verifying_names_the_batch_of_every_flipped_bit() {
+    for at in every_byte() {
+        let (world, _, first) = rotten(at);
+        let (found, place) = (verify(&world), format!("file position {}", first.len()));
+        assert!(found[0].contains(LOG) && found[0].contains(&place), "byte {at}: {found:?}");
+    }
+}
+
+#[test]
+fn verifying_names_each_file_that_is_cut_or_changed_and_a_dump_survives_it() {
+    let (world, log) = World::with_batches::<200>(9);
+    world.close(&log);
+    assert_eq!(verify(&world), [""; 0]);
+    let files = world.files().into_iter().filter(|(name, _)| name != "leader-epoch-checkpoint");
+    for (name, good) in files {
+        let changed = good.iter().map(|byte| byte ^ 0x55).collect();
+        // One that is empty was never written.
+        let cut = (name != "durable-end").then(Vec::new);
+        for bad in cut.into_iter().chain([changed]) {
+            let (disk, path) = (world.sim.disk(), file(&name));
+            disk.edit(&path, |bytes| *bytes = bad);
+            assert_eq!(verify(&world).len(), 1, "{name}");
+            let dump = async move { inspect::dump(&disk, &path, true, &mut Vec::new()).await };
+            let _may_be_refused = world.sim.block_on(dump);
+        }
+        world.sim.disk().edit(&file(&name), |bytes| *bytes = good);
     }
 }

@@ -1,0 +1,180 @@
+//! Every batch of a log, and every file that vouches for one, against its checksum.
+
+use std::{
+    collections::BTreeSet,
+    fmt::Display,
+    io,
+    path::{Path, PathBuf},
+};
+
+use super::{Stats, take_stock, while_files_go};
+use crate::{
+    batch::Header,
+    io::{Disk, OpenMode},
+    limits::SMALL_FILE_CAP_BYTES,
+    log::{
+        checkpoint,
+        inventory::{FoundSegment, Inventory},
+        recover::{load_indexes, torn_bytes},
+        scan::{self, REMEDY, Scanner},
+        seal::SealRecord,
+        segment::{INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name},
+        snapshot,
+    },
+    types::Offset,
+};
+
+const REMADE: &str = "no record is lost, and the broker does without or makes it again";
+
+/// What was found of a log.
+#[derive(Clone, Debug, Default)]
+pub struct Verified {
+    /// Its figures.
+    pub stats: Stats,
+    /// Records in batches that are intact.
+    pub records: u64,
+    /// What no crash explains, a line each: file, place, and what to do.
+    pub damage: Vec<String>,
+    /// What a crash leaves and a start clears up, a line each.
+    pub remarks: Vec<String>,
+}
+
+/// Reads all of the log in `dir`; once more where something is found, as a broker at work makes a
+/// log look wrong for moments, but not twice in the same way.
+///
+/// # Errors
+/// The disk's, but for those of reading a segment, which are damage.
+pub async fn verify(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
+    let first = pass(disk, dir).await?;
+    if first.damage.is_empty() && first.remarks.is_empty() {
+        return Ok(first);
+    }
+    let mut second = pass(disk, dir).await?;
+    let before: BTreeSet<_> = first.damage.iter().chain(&first.remarks).collect();
+    second.damage.retain(|line| before.contains(line));
+    second.remarks.retain(|line| before.contains(line));
+    Ok(second)
+}
+
+async fn pass(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
+    let inventory = &while_files_go(async || take_stock(disk, dir).await).await?;
+    let seen = Verified { stats: Stats::before_batches(inventory), ..Verified::default() };
+    let mut pass = Pass { disk, dir, inventory, seen };
+    for (at, found) in inventory.segments.iter().enumerate() {
+        let next = inventory.segments.get(at + 1).map(|next| next.base);
+        if let Err(error) = pass.segment(found, next).await {
+            pass.damaged(&pass.path(found.base, LOG_SUFFIX), error, REMEDY);
+        }
+    }
+    if inventory.segments.is_empty() {
+        pass.check_continued(pass.seen.stats.log_start, None);
+    }
+    pass.side_files().await?;
+    Ok(pass.seen)
+}
+
+struct Pass<'a, D> {
+    disk: &'a D,
+    dir: &'a Path,
+    inventory: &'a Inventory,
+    seen: Verified,
+}
+
+impl<D: Disk> Pass<'_, D> {
+    fn path(&self, offset: Offset, suffix: &str) -> PathBuf {
+        self.dir.join(file_name(offset, suffix))
+    }
+
+    fn damaged(&mut self, path: &Path, what: impl Display, remedy: &str) {
+        self.seen.damage.push(format!("{}: {what}; {remedy}", path.display()));
+    }
+
+    /// Old and new segments lie side by side then, under each other's indexes.
+    fn is_amid_a_swap(&self) -> bool {
+        !self.inventory.names.swaps.is_empty()
+    }
+
+    async fn segment(&mut self, found: &FoundSegment, next: Option<Offset>) -> io::Result<()> {
+        let (path, durable_end) = (self.path(found.base, LOG_SUFFIX), self.seen.stats.durable_end);
+        let file = self.disk.open(&path, OpenMode::Read).await?;
+        let scanner =
+            Scanner::new(file.clone(), found.length, found.base, self.inventory.dense_from);
+        let mut scanner = scanner.up_to(next.filter(|_| !self.is_amid_a_swap()));
+        let (mut size, mut end) = (0, found.base);
+        while let Some((header, is_intact)) = scanner.next_judged().await? {
+            match is_intact {
+                true => self.count(&header),
+                false if end < durable_end => {
+                    self.damaged(&path, scan::wrong_checksum(&header, size), REMEDY)
+                }
+                false => break,
+            }
+            (size, end) = (scanner.position(), scanner.end());
+        }
+        self.seen.stats.add(found, size, end);
+        let torn_bytes = torn_bytes(&file, size, found.length).await?;
+        let belies_its_seal = found.seal.is_some_and(|it| (it.size, it.end) != (size, end));
+        if belies_its_seal || torn_bytes > 0 && end < durable_end {
+            return Err(scan::no_batch(end, size));
+        }
+        if torn_bytes > 0 && !self.inventory.is_ours {
+            // Nothing says how much of it was durable.
+            self.damaged(&path, scan::no_batch(end, size), "start its broker if that has crashed");
+        } else if torn_bytes > 0 {
+            self.seen.remarks.push(format!(
+                "{}: {torn_bytes} bytes from file position {size} and offset {end} on are torn or \
+                 damaged; they are not known to have been durable, and a start cuts them off",
+                path.display()
+            ));
+        }
+        self.check_continued(end, next);
+        Ok(())
+    }
+
+    fn count(&mut self, header: &Header) {
+        self.seen.records += u64::try_from(header.record_count).expect("it is plausible");
+    }
+
+    /// Whether all that was durable behind `end` is in the segments from `next` on.
+    fn check_continued(&mut self, end: Offset, next: Option<Offset>) {
+        let Stats { log_start, durable_end, .. } = self.seen.stats;
+        let goes_on = next.is_some_and(|next| self.inventory.dense_from.continues(end, next));
+        if !goes_on && end.max(log_start) < durable_end && !self.is_amid_a_swap() {
+            self.damaged(self.dir, format!("records from offset {end} on are missing"), REMEDY);
+        }
+    }
+
+    async fn side_files(&mut self) -> io::Result<()> {
+        let Inventory { names, segments, record_lost, .. } = self.inventory;
+        if *record_lost {
+            let remedy = "remove it to take the log as it is";
+            self.damaged(&self.dir.join(checkpoint::FILE_NAME), "both copies are damaged", remedy);
+        }
+        for base in &names.seals {
+            self.small_file(self.path(*base, SEAL_SUFFIX), SealRecord::decode).await;
+        }
+        for offset in &names.snapshots {
+            self.small_file(self.path(*offset, PRODUCERS_SUFFIX), snapshot::decode).await;
+        }
+        if self.is_amid_a_swap() {
+            let dir = self.dir.display();
+            self.seen.remarks.push(format!("{dir}: a start finishes a compaction; verify it then"));
+            return Ok(());
+        }
+        for record in segments.iter().filter_map(|found| found.seal) {
+            if load_indexes(self.disk, self.dir, &record).await?.is_none() {
+                let what = "it or its time index is missing or damaged";
+                self.damaged(&self.path(record.base, INDEX_SUFFIX), what, REMADE);
+            }
+        }
+        Ok(())
+    }
+
+    async fn small_file<T>(&mut self, path: PathBuf, decode: fn(&[u8]) -> Option<T>) {
+        match self.disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
+            Ok(bytes) if decode(&bytes).is_some() => {}
+            Ok(_) => self.damaged(&path, "damaged", REMADE),
+            Err(error) => self.damaged(&path, error, REMADE),
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! `millrace log`: the files of partitions, without a word to any broker.
+
+use std::{
+    io::{self, BufWriter, Write},
+    path::{Path, PathBuf},
+};
+
+use clap::{Args, Subcommand};
+use millrace_engine::{
+    io::{Disk, file::ReadOnlyDisk},
+    log::inspect::{self, Stats},
+};
+
+use crate::{
+    failure::{Failure, Outcome},
+    json::Json,
+    output::Output,
+    table::Table,
+};
+
+/// The figures of a log, for people and for programs.
+const FIGURES: [(&str, &str); 6] = [
+    ("LOG-START", "log_start_offset"),
+    ("DURABLE-END", "durable_end_offset"),
+    ("LOG-END", "log_end_offset"),
+    ("SEGMENTS", "segments"),
+    ("BATCH-BYTES", "batch_bytes"),
+    ("FILE-BYTES", "file_bytes"),
+];
+
+/// The actions on files of partitions.
+#[derive(Debug, Subcommand)]
+pub enum Log {
+    /// Print segments, indexes, producers' state and checkpoints
+    Dump {
+        /// Files in a partition's directory
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+        /// Print each record too, with key, value and headers
+        #[arg(long)]
+        records: bool,
+    },
+    /// Read every batch and name what is damaged; fails if anything is
+    Verify(Partitions),
+    /// Print offsets and sizes of partitions
+    Stats {
+        #[command(flatten)]
+        partitions: Partitions,
+        /// Print JSON instead of a table
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+/// Partitions by where they lie.
+#[derive(Debug, Args)]
+pub struct Partitions {
+    /// Data directories, or those of single partitions; a broker may be running on them
+    #[arg(required = true)]
+    directories: Vec<PathBuf>,
+}
+
+impl Log {
+    /// Does it.
+    pub fn run(self) -> Outcome {
+        match self {
+            Self::Dump { files, records } => {
+                files.iter().try_for_each(|file| dump(file, records).map_err(at(file)))
+            }
+            Self::Verify(partitions) => verify(&partitions.find()?),
+            Self::Stats { partitions, json } => stats(&partitions.find()?, json),
+        }
+    }
+}
+
+impl Partitions {
+    fn find(&self) -> Outcome<Vec<PathBuf>> {
+        let mut found = Vec::new();
+        for dir in &self.directories {
+            let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(dir)).map_err(at(dir))?;
+            let mut inside: Vec<_> =
+                names.iter().filter_map(|it| inspect::partition_named(it)).collect();
+            inside.sort_unstable();
+            let inside = inside.iter().map(|(topic, index)| dir.join(format!("{topic}-{index}")));
+            let before = found.len();
+            found.extend(inside.filter(|path| path.is_dir()));
+            if names.iter().any(|name| name == "partition.metadata" || inspect::is_segment(name)) {
+                found.push(dir.clone());
+            }
+            if found.len() == before && !names.iter().any(|name| name == "millrace.meta") {
+                let advice = "name a data directory, or that of a partition";
+                return Err(Failure::line(format!("{}: no log is there; {advice}", dir.display())));
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn at(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| match error.kind() {
+        io::ErrorKind::BrokenPipe => Failure::ReaderGone,
+        _ => Failure::line(format!("{}: {error}", path.display())),
+    }
+}
+
+/// `None` for a partition that has been deleted or moved since it was found.
+fn look<T>(dir: &Path, work: impl Future<Output = io::Result<T>>) -> Outcome<Option<T>> {
+    match ReadOnlyDisk::wait(work) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound && !dir.exists() => Ok(None),
+        seen => seen.map(Some).map_err(at(dir)),
+    }
+}
+
+fn dump(file: &Path, with_records: bool) -> io::Result<()> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    writeln!(out, "Dumping {}", file.display())?;
+    ReadOnlyDisk::wait(inspect::dump(&ReadOnlyDisk, file, with_records, &mut out))?;
+    out.flush()
+}
+
+fn verify(dirs: &[PathBuf]) -> Outcome {
+    let (mut output, mut damaged, mut torn, mut records) = (Output::new(), 0, 0, 0);
+    // Whoever reads the first lines alone still wants the exit code.
+    let mut print = |line: &String| match output.line(line).and_then(|()| output.flush()) {
+        Err(Failure::ReaderGone) => Ok(()),
+        printed => printed,
+    };
+    for dir in dirs {
+        let Some(seen) = look(dir, inspect::verify(&ReadOnlyDisk, dir))? else { continue };
+        seen.damage.iter().chain(&seen.remarks).try_for_each(&mut print)?;
+        damaged += usize::from(!seen.damage.is_empty());
+        torn += usize::from(!seen.remarks.is_empty());
+        records += seen.records;
+    }
+    match damaged {
+        0 if torn > 0 => {
+            print(&format!("Partitions as a crash leaves them: {torn} of {}.", dirs.len()))
+        }
+        0 => print(&format!("No damage. Partitions: {}, records: {records}.", dirs.len())),
+        _ => Err(Failure::line(format!("damaged partitions: {damaged} of {}", dirs.len()))),
+    }
+}
+
+fn stats(dirs: &[PathBuf], json: bool) -> Outcome {
+    let columns = ["DIRECTORY"].into_iter().chain(FIGURES.map(|(title, _)| title));
+    let mut table = Table::new(&columns.map(|title| (title, 0)).collect::<Vec<_>>());
+    let mut objects = Vec::new();
+    for dir in dirs {
+        let Some(stats) = look(dir, inspect::stats(&ReadOnlyDisk, dir))? else { continue };
+        let (name, figures) = (dir.display().to_string(), figures(&stats));
+        let fields = FIGURES.iter().zip(figures).map(|((_, key), it)| (*key, it.into()));
+        objects.push(Json::Object(
+            [("directory", Json::from(&*name))].into_iter().chain(fields).collect(),
+        ));
+        table.row([name].into_iter().chain(figures.map(|it| it.to_string())).collect());
+    }
+    if json {
+        return Json::List(objects).print();
+    }
+    let mut output = Output::new();
+    table.print_lines(&mut output)?;
+    output.flush()
+}
+
+fn figures(stats: &Stats) -> [i64; FIGURES.len()] {
+    let [segments, batch_bytes, file_bytes] =
+        [stats.segments as u64, stats.batch_bytes, stats.file_bytes].map(u64::cast_signed);
+    [stats.log_start.0, stats.durable_end.0, stats.log_end.0, segments, batch_bytes, file_bytes]
+}
