@@ -14,6 +14,7 @@ pub mod error;
 #[cfg(any(test, feature = "fake-io"))]
 pub mod fuzz;
 pub mod group;
+pub mod import;
 pub mod io;
 pub mod limits;
 pub mod log;

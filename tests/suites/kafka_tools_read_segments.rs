@@ -8,6 +8,7 @@ use std::{
 
 use millrace_tests::{
     broker::{self, Broker, Options},
+    command,
     kafka::{self, Installation, Kafka},
     kernel::Signal,
     wire::Connection,
@@ -148,6 +149,16 @@ fn assert_damage_is_seen(installation: &Installation, log: &Path) {
     assert!(COMPLAINTS.iter().any(|complaint| text.contains(complaint)), "no complaint");
 }
 
+fn assert_imports(kafka_dir: &Path) {
+    let data = broker::fresh_folder("imported");
+    let [from, to] = [kafka_dir, data.path()].map(Path::to_string_lossy);
+    let output = command::run(&["log", "import", &from, "--data-dir", &to], "");
+    assert!(output.status.success(), "{output:?}");
+    let broker =
+        Broker::start(Options { data_dir: Some(data.path().into()), ..Options::default() });
+    assert_reads_back(&broker.bootstrap());
+}
+
 #[test]
 #[ignore = "needs Java and Maven: cargo test -p millrace-tests --test kafka_tools_read_segments \
             -- --ignored"]
@@ -187,11 +198,14 @@ fn a_partition_written_by_apache_kafka_opens_here() {
     let mut link = Connection::open(kafka.address()).expect("it answers");
     link.create_topic_with(TOPIC, 1, &[SEGMENT]).expect("made");
     produce(&kafka.address().to_string());
+    let too_early = command::failed(&["log", "import", &kafka.data_dir().to_string_lossy()], "");
+    assert!(too_early.contains("a broker runs"), "{too_early}");
     kafka.stop();
     let theirs = partition_folder(&kafka.data_dir());
     let sealed = &files(&theirs, "log")[0];
     dump_in_order(kafka.installation(), sealed);
     assert_damage_is_seen(kafka.installation(), sealed);
+    assert_imports(&kafka.data_dir());
 
     let mut broker = Broker::start(Options::default());
     let mut link = Connection::open(broker.address()).expect("it answers");

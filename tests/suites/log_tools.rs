@@ -8,8 +8,8 @@ use std::{
 };
 
 use millrace_tests::{
-    broker::{Broker, Options},
-    command::{PATIENCE, failed, run},
+    broker::{Broker, Options, fresh_folder},
+    command::{PATIENCE, done, failed, run},
     kernel::Signal,
     wire::Connection,
 };
@@ -110,4 +110,54 @@ fn two_flipped_bits_are_named_by_the_tool_and_by_the_scrubber_and_never_served()
     let read =
         run(&[&consume[..], &PATIENCE, &["--consumer-property=check.crcs=false"]].concat(), "");
     assert_eq!(read.stdout.len(), 4 * 100_001, "{}", String::from_utf8_lossy(&read.stderr));
+}
+
+/// A new producer gets the id of the one that wrote the old records, and begins at its sequence.
+#[test]
+fn an_import_keeps_the_start_and_the_epoch_of_a_log_and_forgets_its_producers() {
+    let (mut old, data) = (Broker::start(Options::default().with_shards(1)), fresh_folder("new"));
+    done(&old, &["produce", "--topic=t"], "deleted\n");
+    done(&old, &["produce", "--topic=t"], "old\n");
+    old.stop(Signal::Terminate);
+    let mut bytes = fs::read(old.data_dir().join(FIRST)).expect("there");
+    let second = 12 + usize::from(bytes[11]);
+    bytes[second + 15] = 7;
+    fs::write(old.data_dir().join(FIRST), bytes).expect("written");
+    fs::write(old.data_dir().join("log-start-offset-checkpoint"), "0\n1\nt 0 1\n")
+        .expect("written");
+    log(&["import", "--data-dir", &data.path().to_string_lossy()], old.data_dir(), 0);
+    let mut new =
+        Broker::start(Options { data_dir: Some(data.path().into()), ..Options::default() });
+    new.kill();
+    new.restart();
+    done(&new, &["produce", "--topic=t"], "new\n");
+    let consume = ["consume", "--topic=t", "--from-beginning", "--max-messages=2"];
+    assert_eq!(done(&new, &[&consume[..], &PATIENCE].concat(), ""), "old\nnew\n");
+    let last = log(&["dump"], &data.path().join("t-0/00000000000000000002.log"), 0);
+    assert!(last.contains("partitionLeaderEpoch: 7"), "{last}");
+}
+
+#[test]
+fn what_cannot_be_imported_whole_is_refused_and_leaves_nothing() {
+    let ((mut old, _), data) = (filled(Options::default()), fresh_folder("new"));
+    let [from, to] = [old.data_dir(), data.path()].map(|it| it.display().to_string());
+    let refusal = |to: &str, flag| failed(&["log", "import", &from, "--data-dir", to, flag], "");
+    assert!(refusal(&to, "--topic=t").contains("a broker runs"));
+    old.stop(Signal::Terminate);
+    for name in ["log-start", "recovery-point"] {
+        let path = old.data_dir().join(format!("{name}-offset-checkpoint"));
+        for (text, why) in [("0\n1\nt 0 26\n", "segment is missing"), ("0\n2\n", "is damaged")] {
+            fs::write(&path, text).expect("written");
+            assert!(refusal(&to, "--topic=t").contains(why), "{name}: {text}");
+        }
+        fs::remove_file(path).expect("there");
+    }
+    old.restart();
+    rot(&mut old);
+    assert!(refusal(&from, "--topic=t").contains("is a source"));
+    assert!(refusal(&to, "--topic=t").contains("offsets 4 to 4"));
+    assert!(refusal(&to, "--topic-config=retention.mss=1").contains("retention.mss"));
+    fs::create_dir(old.data_dir().join("t-2")).expect("made");
+    assert!(refusal(&to, "--topic=t").contains("t-1 is missing"));
+    assert_eq!(log(&["stats", "--json"], data.path(), 0), "[]\n");
 }

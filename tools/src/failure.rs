@@ -39,6 +39,12 @@ impl From<ClientError> for Failure {
     }
 }
 
+impl From<millrace_engine::error::Error> for Failure {
+    fn from(error: millrace_engine::error::Error) -> Self {
+        Self::Line(error.to_string())
+    }
+}
+
 /// Says what went wrong, if anything, and makes the process's exit code.
 pub fn exit_code(outcome: Outcome) -> ExitCode {
     match outcome {

@@ -51,7 +51,7 @@ enum Command {
     /// Prepare data directories, which a start does by itself too
     #[command(subcommand)]
     Storage(storage::Storage),
-    /// Look into the files of partitions
+    /// Look into the files of partitions, and import Apache Kafka's
     #[command(subcommand)]
     Log(log::Log),
     /// Create, list, describe, alter and delete topics

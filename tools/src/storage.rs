@@ -36,7 +36,7 @@ impl Storage {
     /// Does it.
     pub fn run(self) -> Outcome {
         let line = match self {
-            Self::RandomUuid => meta::new_cluster_id().map_err(failure)?,
+            Self::RandomUuid => meta::new_cluster_id()?,
             Self::Format(action) => action.run()?,
         };
         let mut output = Output::new();
@@ -54,9 +54,9 @@ impl Format {
         let dirs = dirs.join(", ");
         let id = match self.cluster_id {
             Some(id) => id,
-            None => meta::new_cluster_id().map_err(failure)?,
+            None => meta::new_cluster_id()?,
         };
-        match meta::begin(broker, &id).map_err(failure)? {
+        match meta::begin(broker, &id)? {
             None => Ok(format!("Formatting {dirs} for cluster {id}.")),
             Some(old) if self.ignore_formatted => {
                 Ok(format!("{dirs} is already formatted for cluster {old}."))
@@ -66,10 +66,6 @@ impl Format {
             ))),
         }
     }
-}
-
-fn failure(error: millrace_engine::error::Error) -> Failure {
-    Failure::line(error.to_string())
 }
 
 fn cluster_id(text: &str) -> Result<String, String> {

@@ -9,7 +9,7 @@ use std::{
     fs::{self, File, OpenOptions, TryLockError},
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    os::unix::fs::MetadataExt,
+    os::{fd::AsFd, unix::fs::MetadataExt},
     path::{Path, PathBuf},
 };
 
@@ -180,6 +180,14 @@ pub fn data_dir(path: &Path) -> Result<DataDir> {
     let nature = file::examine(path, &scratch).map_err(|error| explain(&error))?;
     let description = nature.describe();
     Ok(DataDir { path: path.to_owned(), description, free_bytes, _lock: lock })
+}
+
+/// Whether a broker runs on the data directory `path`: ours, or Kafka, with its own kind of lock.
+pub(crate) fn is_in_use(path: &Path) -> bool {
+    File::open(path.join(LOCK_FILE)).is_ok_and(|lock| {
+        matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))
+            || sys::has_record_lock(lock.as_fd()).unwrap_or(false)
+    })
 }
 
 /// Whether an earlier process has stored something there: what is read, and retention, which makes

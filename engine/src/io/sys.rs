@@ -214,6 +214,15 @@ pub(super) fn allocate(file: BorrowedFd<'_>, offset: u64, length: u64) -> io::Re
     }
 }
 
+/// Whether another process holds a record lock (fcntl(2)) on any part of a file.
+pub(super) fn has_record_lock(file: BorrowedFd<'_>) -> io::Result<bool> {
+    let l_type = libc::F_WRLCK.try_into().expect("a small number");
+    let mut lock = libc::flock { l_type, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
+    // SAFETY: an open descriptor, and `lock` outlives the call that fills it in.
+    check(unsafe { libc::fcntl(file.as_raw_fd(), libc::F_GETLK, &raw mut lock) })?;
+    Ok(i32::from(lock.l_type) != libc::F_UNLCK)
+}
+
 /// Cuts or extends a file.
 pub(super) fn set_length(file: BorrowedFd<'_>, length: u64) -> io::Result<()> {
     let length = signed(length)?;

@@ -36,7 +36,7 @@ pub(super) struct Checkpoint {
 }
 
 impl Checkpoint {
-    fn encode(&self) -> Vec<u8> {
+    pub(super) fn encode(&self) -> Vec<u8> {
         let mut content = Vec::with_capacity(32);
         content.extend_from_slice(&self.sequence.to_be_bytes());
         content.extend_from_slice(&self.durable_end.0.to_be_bytes());

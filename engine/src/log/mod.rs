@@ -9,6 +9,7 @@
 //! final for its log, a failed flush for its disk: appends are refused, reads go on. Want of room
 //! is neither: appends are refused until there is some.
 
+mod adopt;
 mod append;
 mod cache;
 mod care;
@@ -59,6 +60,7 @@ mod writer;
 
 use std::{cell::RefCell, path::PathBuf, rc::Rc};
 
+pub(crate) use adopt::adoption;
 pub use append::{AppendError, Appended};
 pub use compact::{CleanerLimits, Dirt};
 pub(crate) use event::Event;
@@ -66,6 +68,7 @@ pub use flush_budget::FlushTimes;
 pub use marks::Marks;
 pub use producers::ActiveProducer;
 pub use read::{ColdRead, Read};
+pub(crate) use remove::stray_name;
 pub use remove::{delete_directory, is_deleted_name, name_aside, remove_later};
 pub use scan::REMEDY;
 pub use settings::Settings;

@@ -18,7 +18,7 @@ use crate::{
     error::{Error, Kind, Result},
     io::{Disk, DiskFile, Env, OpenMode},
     limits::{FILE_NAME_BYTES_MAX, SHORTAGE_PAUSE_MS, TRUNCATE_STEP_BYTES},
-    types::Offset,
+    types::{Offset, TopicId},
 };
 
 /// Suffixes of a segment's files; the batches go first, as all else means nothing without them.
@@ -165,6 +165,11 @@ pub fn name_aside(name: &str, suffix: &str) -> String {
     let (topic, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
     let room = FILE_NAME_BYTES_MAX.saturating_sub(partition.len() + suffix.len());
     format!("{}{partition}{suffix}", &topic[..topic.floor_char_boundary(room)])
+}
+
+/// The name under which the directory `name` of `topic` is kept while no such topic is known.
+pub(crate) fn stray_name(name: &str, topic: TopicId) -> String {
+    name_aside(name, &format!(".{topic}-stray"))
 }
 
 /// Gives a partition's directory up as Kafka does: renamed to `<topic>-<partition>.<id>-delete`,

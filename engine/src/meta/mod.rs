@@ -26,6 +26,7 @@ mod quotas;
 mod record;
 mod sorted;
 mod state;
+mod stopped;
 mod store;
 mod unheeded;
 pub mod writer;
@@ -41,6 +42,7 @@ pub use opening::{begin, new_cluster_id};
 pub use plan::Plan;
 pub use record::Record;
 pub use state::State;
+pub(crate) use stopped::Stopped;
 pub use writer::MetaHandle;
 
 #[cfg(test)]

@@ -105,7 +105,8 @@ fn format(
     commit(state, store, &records)
 }
 
-fn commit(state: &mut State, store: &mut Store, records: &[Record]) -> Result<()> {
+/// Makes `records` durable, then part of `state`.
+pub(super) fn commit(state: &mut State, store: &mut Store, records: &[Record]) -> Result<()> {
     if records.is_empty() {
         return Ok(());
     }

@@ -163,7 +163,7 @@ impl<E: Env> Shard<E> {
             self.inner.leftovers.borrow_mut().keep(leftover.clone());
         }
         let own = (!claimed).then(|| leftover.name.clone());
-        let aside = strays::stray_name(&leftover.name, leftover.topic);
+        let aside = crate::log::stray_name(&leftover.name, leftover.topic);
         let names: Vec<_> = own.into_iter().chain([aside]).collect();
         for error in self.delete_directories(&leftover, &names).await {
             // The same shortage was told when it began.

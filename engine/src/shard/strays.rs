@@ -14,15 +14,10 @@ use crate::{
     error::{Error, Result},
     io::{Disk, Env},
     limits::STRAYS_NAMED_MAX,
-    log::{inspect::partition_named, name_aside},
+    log::{inspect::partition_named, stray_name},
     meta::Image,
     types::{PartitionIndex, TopicId, TopicPartition},
 };
-
-/// The name under which the directory `name` of `topic` is kept.
-pub(super) fn stray_name(name: &str, topic: TopicId) -> String {
-    name_aside(name, &format!(".{topic}-stray"))
-}
 
 /// Whether `name` is a partition's directory that no partition of `image` would have. Those of
 /// partitions that there are their owners look at.

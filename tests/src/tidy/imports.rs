@@ -19,7 +19,7 @@ const CRATES: [(&str, &[&str]); 5] = [
 const DEV_CRATES: [(&str, &[&str]); 1] = [("bench", &["engine"])];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 18] = [
+const ENGINE: [(&str, &[&str]); 19] = [
     ("notice", &[]),
     ("planted", &[]),
     ("types", &[]),
@@ -35,6 +35,7 @@ const ENGINE: [(&str, &[&str]); 18] = [
     ("meta", &["io", "config", "quota", "types", "limits", "error", "notice"]),
     ("group", &["log", "batch", "config", "types", "limits", "error"]),
     ("txn", &["log", "batch", "config", "types", "limits", "error"]),
+    ("import", &["log", "meta", "io", "config", "types", "error"]),
     ("metrics", &["types"]),
     ("shard", &["*"]),
     ("lib", &["*"]),

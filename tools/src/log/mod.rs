@@ -1,5 +1,7 @@
 //! `millrace log`: the files of partitions, without a word to any broker.
 
+mod import;
+
 use std::{
     io::{self, BufWriter, Write},
     path::{Path, PathBuf},
@@ -50,6 +52,7 @@ pub enum Log {
         #[arg(long)]
         json: bool,
     },
+    Import(Box<import::Import>),
 }
 
 /// Partitions by where they lie.
@@ -67,6 +70,7 @@ impl Log {
             Self::Dump { files, records } => {
                 files.iter().try_for_each(|file| dump(file, records).map_err(at(file)))
             }
+            Self::Import(action) => action.run(),
             Self::Verify(partitions) => verify(&partitions.find()?),
             Self::Stats { partitions, json } => stats(&partitions.find()?, json),
         }

@@ -37,6 +37,12 @@ pub struct Verified {
     pub damage: Vec<String>,
     /// What a crash leaves and a start clears up, a line each.
     pub remarks: Vec<String>,
+    /// The files that have batches, each with the bytes of those.
+    pub(crate) files: Vec<(PathBuf, u64)>,
+    /// The largest leader epoch of any batch, and 0 at least.
+    pub(crate) leader_epoch: i32,
+    /// Whether a batch is part of a transaction.
+    pub(crate) has_transactions: bool,
 }
 
 /// Reads all of the log in `dir`; once more where something is found, as a broker at work makes a
@@ -112,6 +118,7 @@ impl<D: Disk> Pass<'_, D> {
             (size, end) = (scanner.position(), scanner.end());
         }
         self.seen.stats.add(found, size, end);
+        self.seen.files.extend((size > 0).then(|| (path.clone(), size)));
         let torn_bytes = torn_bytes(&file, size, found.length).await?;
         let belies_its_seal = found.seal.is_some_and(|it| (it.size, it.end) != (size, end));
         if belies_its_seal || torn_bytes > 0 && end < durable_end {
@@ -133,6 +140,8 @@ impl<D: Disk> Pass<'_, D> {
 
     fn count(&mut self, header: &Header) {
         self.seen.records += u64::try_from(header.record_count).expect("it is plausible");
+        self.seen.leader_epoch = self.seen.leader_epoch.max(header.partition_leader_epoch.0);
+        self.seen.has_transactions |= header.is_transactional();
     }
 
     /// Whether all that was durable behind `end` is in the segments from `next` on.

@@ -4,7 +4,6 @@
 use super::{
     directories::ORDERS,
     log_directories::{Node, OTHER, partition, place, root},
-    strays::stray_name,
     *,
 };
 use crate::{
@@ -132,7 +131,7 @@ fn a_directory_that_was_only_begun_is_taken() {
 fn no_unmarked_directory_hides_the_partition_that_was_set_aside() {
     for (files, at) in [(false, 0), (false, 1), (true, 0), (true, 1)] {
         let mut node = Node::new(2);
-        let stray = stray_name("orders-0", ORDERS);
+        let stray = crate::log::stray_name("orders-0", ORDERS);
         node.make_partition(1, &stray, ORDERS);
         node.disk(1).edit(&root(1).join(stray).join("kept"), |bytes| bytes.push(1));
         if files {

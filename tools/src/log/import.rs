@@ -1,0 +1,63 @@
+//! `millrace log import`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use millrace_engine::import;
+
+use crate::{
+    failure::{Failure, Outcome},
+    serve::Settings,
+    settings,
+};
+
+/// Copy topics out of the data directories of Apache Kafka, while neither broker runs
+///
+/// Offsets and timestamps stay as they are. Settings of topics and offsets of groups are not taken
+/// along: a topic keeps everything until it is told otherwise.
+#[derive(Debug, Args)]
+pub struct Import {
+    /// Kafka's log.dirs; together they have each partition of the topics once
+    #[arg(required = true, value_name = "KAFKA_DIR")]
+    sources: Vec<PathBuf>,
+    /// Only these, separated by commas [default: all whose names do not begin with __]
+    #[arg(long, value_delimiter = ',')]
+    topic: Vec<String>,
+    /// A setting of the imported topics, as cleanup.policy=compact; may be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    topic_config: Vec<String>,
+    #[command(flatten)]
+    settings: Settings,
+}
+
+impl Import {
+    /// One topic that cannot be imported keeps no other from it.
+    pub(super) fn run(mut self) -> Outcome {
+        let configs = self.topic_config.iter().map(|it| settings::parse("--topic-config", it));
+        let configs = configs.collect::<Outcome<_>>()?;
+        let mut import = import::Import::begin(&self.sources, self.settings.load()?)?;
+        if self.topic.is_empty() {
+            self.topic.extend(import.topics().filter(|name| !name.starts_with("__")).cloned());
+        }
+        let mut left_out = 0;
+        for name in &self.topic {
+            match import.topic(name, &configs) {
+                Ok((partitions, records)) => millrace_engine::notice!(
+                    info: "Imported {name}. Partitions: {partitions}, records: {records}."
+                ),
+                Err(error) if self.topic.len() == 1 => return Err(error.into()),
+                Err(error) => {
+                    millrace_engine::notice!(error: "millrace: {error}");
+                    left_out += 1;
+                }
+            }
+        }
+        match left_out {
+            0 => Ok(()),
+            _ => Err(Failure::line(format!(
+                "topics not imported: {left_out} of {}",
+                self.topic.len()
+            ))),
+        }
+    }
+}
