@@ -438,3 +438,26 @@ fn a_consumer_says_once_what_it_waits_for_and_goes_on_when_it_is_served() {
         assert_eq!(more, "", "once");
     }
 }
+
+#[test]
+fn topics_are_told_to_programs() {
+    let broker = Broker::start(Options::default().with_shards(1));
+    let json =
+        |arguments: &[&str]| done(&broker, &[&["topics"], arguments, &["--json"]].concat(), "");
+    assert_eq!(json(&["list"]), "[]\n");
+    done(&broker, &["topics", "create", "--topic", "t", "--config", "retention.ms=5000"], "");
+    let listed = json(&["list"]);
+    let end = "\"internal\":false,\"partition_count\":1,\"replication_factor\":1}]\n";
+    assert!(
+        listed.starts_with(r#"[{"topic":"t","topic_id":"#) && listed.ends_with(end),
+        "{listed}"
+    );
+    let described = json(&["describe"]);
+    for part in [
+        r#"{"name":"retention.ms","value":"5000"}"#,
+        r#""partitions":[{"partition":0,"leader":1,"replicas":[1],"isr":[1]}]}]"#,
+    ] {
+        assert!(described.contains(part), "{described}");
+    }
+    assert_eq!(json(&["describe", "--unavailable-partitions"]), "[]\n");
+}

@@ -11,6 +11,7 @@ use millrace_net::client::{
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    json::Json,
     output::Output,
     pattern::{Pattern, resolve},
 };
@@ -37,6 +38,9 @@ pub struct Describe {
     /// Only topics with settings that were changed, without their partitions
     #[arg(long)]
     topics_with_overrides: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
 }
 
 /// Which partitions to print, without their topics; each flag adds its own. All if none is given.
@@ -64,6 +68,13 @@ impl Selection {
             || self.unavailable_partitions
     }
 
+    /// The partitions that it takes of a topic with these settings.
+    fn of<'a>(self, topic: &'a TopicInfo, configs: &[ConfigEntry]) -> Vec<&'a PartitionInfo> {
+        let in_sync_min = in_sync_min(configs);
+        let all = topic.partitions.iter();
+        all.filter(|it| !self.is_given() || self.takes(it, in_sync_min)).collect()
+    }
+
     /// Whether it takes a partition of a topic with this `min.insync.replicas`.
     fn takes(self, partition: &PartitionInfo, in_sync_min: usize) -> bool {
         let (in_sync, leaderless) = (partition.isr.len(), partition.leader < 0);
@@ -79,6 +90,7 @@ impl Describe {
         let mut admin = self.administration.connect()?;
         let cluster = self.chosen(&mut admin)?;
         let mut output = Output::new();
+        let mut objects = Vec::new();
         for topic in cluster.topics.values() {
             if let Some(error) = topic.failure() {
                 if self.if_exists {
@@ -86,11 +98,17 @@ impl Describe {
                 }
                 return Err(Failure::from(error));
             }
-            if !(self.exclude_internal && topic.internal) {
-                self.describe(&mut admin, topic, &mut output)?;
+            if self.exclude_internal && topic.internal {
+                continue;
+            }
+            let configs = admin.describe_configs(&Resource::Topic(topic.name.clone()), None)?;
+            if self.json {
+                objects.extend(self.object(topic, &configs));
+            } else {
+                self.describe(topic, &configs, &mut output)?;
             }
         }
-        output.flush()
+        if self.json { Json::List(objects).print() } else { output.flush() }
     }
 
     /// The cluster with the topics that the flags choose.
@@ -110,10 +128,9 @@ impl Describe {
         Ok(cluster)
     }
 
-    fn describe(&self, admin: &mut Admin, topic: &TopicInfo, output: &mut Output) -> Outcome {
-        let configs = admin.describe_configs(&Resource::Topic(topic.name.clone()), None)?;
+    fn describe(&self, topic: &TopicInfo, configs: &[ConfigEntry], output: &mut Output) -> Outcome {
         if !self.selection.is_given() {
-            let changed = changed(&configs);
+            let changed = changed(configs);
             if self.topics_with_overrides && changed.is_empty() {
                 return Ok(());
             }
@@ -122,14 +139,57 @@ impl Describe {
         if self.topics_with_overrides {
             return Ok(());
         }
-        let in_sync_min = in_sync_min(&configs);
-        for partition in &topic.partitions {
-            if !self.selection.is_given() || self.selection.takes(partition, in_sync_min) {
-                output.line(&partition_line(&topic.name, partition))?;
-            }
-        }
-        Ok(())
+        let partitions = self.selection.of(topic, configs);
+        partitions.iter().try_for_each(|it| output.line(&partition_line(&topic.name, it)))
     }
+
+    /// `None` where the flags choose nothing of the topic.
+    fn object(&self, topic: &TopicInfo, configs: &[ConfigEntry]) -> Option<Json> {
+        let partitions = self.selection.of(topic, configs);
+        let changed: Vec<Json> = configs.iter().filter(is_changed).map(config_object).collect();
+        if partitions.is_empty() || (self.topics_with_overrides && changed.is_empty()) {
+            return None;
+        }
+        let mut fields = of_topic(topic);
+        fields.push(("configs", Json::List(changed)));
+        if !self.topics_with_overrides {
+            fields.push(("partitions", partitions.into_iter().map(partition_object).collect()));
+        }
+        Some(Json::Object(fields))
+    }
+}
+
+/// What JSON says of every topic.
+pub(super) fn of_topic(topic: &TopicInfo) -> Vec<(&'static str, Json)> {
+    let count = |count: usize| Json::from(i64::try_from(count).ok());
+    vec![
+        ("topic", topic.name.as_str().into()),
+        ("topic_id", uuid_text(&topic.topic_id.0).as_str().into()),
+        ("internal", topic.internal.into()),
+        ("partition_count", count(topic.partitions.len())),
+        ("replication_factor", count(topic.partitions.first().map_or(0, |it| it.replicas.len()))),
+    ]
+}
+
+fn config_object(entry: &ConfigEntry) -> Json {
+    Json::Object(vec![
+        ("name", entry.name.as_str().into()),
+        ("value", entry.value.as_deref().into()),
+    ])
+}
+
+fn partition_object(partition: &PartitionInfo) -> Json {
+    let nodes = |ids: &[i32]| ids.iter().copied().map(Json::from).collect();
+    Json::Object(vec![
+        ("partition", partition.partition.into()),
+        ("leader", (partition.leader >= 0).then_some(partition.leader).into()),
+        ("replicas", nodes(&partition.replicas)),
+        ("isr", nodes(&partition.isr)),
+    ])
+}
+
+fn is_changed(entry: &&ConfigEntry) -> bool {
+    entry.source != ConfigSource::DefaultConfig
 }
 
 fn topic_id(text: &str) -> Result<TopicId, String> {
@@ -138,7 +198,7 @@ fn topic_id(text: &str) -> Result<TopicId, String> {
 
 /// `name=value` of every setting that is not at its default, in the broker's order.
 fn changed(configs: &[ConfigEntry]) -> Vec<String> {
-    let changed = configs.iter().filter(|entry| entry.source != ConfigSource::DefaultConfig);
+    let changed = configs.iter().filter(is_changed);
     changed
         .map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or_default()))
         .collect()

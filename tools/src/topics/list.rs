@@ -2,7 +2,10 @@
 
 use clap::Args;
 
-use crate::{bootstrap::Administration, failure::Outcome, output::Output, pattern::Pattern};
+use super::describe::of_topic;
+use crate::{
+    bootstrap::Administration, failure::Outcome, json::Json, output::Output, pattern::Pattern,
+};
 
 /// Print the names of all topics
 #[derive(Debug, Args)]
@@ -15,19 +18,25 @@ pub struct List {
     /// Leave out the topics that the broker keeps for itself
     #[arg(long)]
     exclude_internal: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
 }
 
 impl List {
     pub(super) fn run(self) -> Outcome {
         let cluster = self.administration.connect()?.metadata(None)?;
-        let mut output = Output::new();
         let is_wanted =
             |name: &str| self.topic.is_empty() || self.topic.iter().any(|it| it.takes(name));
-        for topic in cluster.topics.values() {
-            if is_wanted(&topic.name) && !(self.exclude_internal && topic.internal) {
-                output.line(&topic.name)?;
-            }
+        let mut topics = cluster
+            .topics
+            .values()
+            .filter(|topic| is_wanted(&topic.name) && !(self.exclude_internal && topic.internal));
+        if self.json {
+            return topics.map(|topic| Json::Object(of_topic(topic))).collect::<Json>().print();
         }
+        let mut output = Output::new();
+        topics.try_for_each(|topic| output.line(&topic.name))?;
         output.flush()
     }
 }
