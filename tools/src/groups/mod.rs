@@ -6,6 +6,7 @@ mod describe;
 mod lag;
 mod list;
 mod moment;
+mod plan;
 mod remove_members;
 mod reset;
 mod rows;

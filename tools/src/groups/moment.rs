@@ -15,9 +15,13 @@ pub fn now_ms() -> i64 {
 
 /// Reads `2026-01-31T12:30:00.000`, with `Z` or an offset such as `+02:00` behind it; UTC without.
 pub fn parse_time(text: &str) -> Result<i64, String> {
-    read_time(text).ok_or_else(|| {
-        "give a time as in 2026-01-31T12:30:00.000, with Z or +02:00 behind it".to_owned()
-    })
+    let time_ms = read_time(text)
+        .ok_or("give a time as in 2026-01-31T12:30:00.000, with Z or +02:00 behind it")?;
+    // To a broker, times below zero are other questions: -1 asks for the end.
+    if time_ms < 0 {
+        return Err("no record is older than 1970; give a later time, or --to-earliest".to_owned());
+    }
+    Ok(time_ms)
 }
 
 fn read_time(text: &str) -> Option<i64> {

@@ -1,6 +1,9 @@
 //! `millrace groups reset-offsets`. Nothing is changed without `--execute`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use clap::Args;
 use millrace_net::client::{
@@ -10,6 +13,7 @@ use millrace_net::client::{
 
 use super::{
     moment::{now_ms, parse_duration, parse_time},
+    plan::{self, Places, Plan},
     scope::Scope,
 };
 use crate::{
@@ -41,14 +45,18 @@ pub struct ResetOffsets {
     /// Print JSON
     #[arg(long)]
     json: bool,
+    /// Print CSV, as --from-file takes it
+    #[arg(long, conflicts_with = "json")]
+    export: bool,
 }
 
 /// Of what.
 #[derive(Debug, Args)]
-#[group(required = true, multiple = false)]
+#[group(multiple = false)]
 struct Topics {
     /// A topic, or some partitions of it; may be given several times
     #[arg(long, value_name = "TOPIC[:0,1]")]
+    #[arg(required_unless_present_any = ["all_topics", "from_file"])]
     topic: Vec<String>,
     /// All topics that the group has offsets of
     #[arg(long)]
@@ -80,18 +88,41 @@ struct Target {
     /// To the first record of the time so long ago, as in P7D or PT1H30M
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     by_duration: Option<i64>,
+    /// To the offsets in this file, as --export prints them; with --topic, only to those of it
+    #[arg(long, value_name = "FILE")]
+    from_file: Option<PathBuf>,
 }
-
-type Places = BTreeMap<(Arc<str>, i32), i64>;
 
 impl ResetOffsets {
     pub(super) fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
+        let groups = self.scope.ids(&mut admin)?;
+        let plan = match &self.target.from_file {
+            Some(path) => self.plan_of_file(&mut admin, &groups, path)?,
+            None => self.plan_of_flags(&mut admin, groups)?,
+        };
+        if self.execute {
+            plan.iter().try_for_each(|(group, places)| commit(&mut admin, group, places))?;
+        }
+        if self.export { self.print_csv(&plan) } else { self.print(plan) }
+    }
+
+    fn print_csv(&self, plan: &Plan) -> Outcome {
+        let mut output = Output::new();
+        for (group, places) in plan {
+            let group = self.scope.only().is_none().then_some(group.as_str());
+            for ((topic, partition), offset) in places {
+                output.line(&plan::line(group, topic, *partition, *offset))?;
+            }
+        }
+        output.flush()
+    }
+
+    fn print(&self, plan: Plan) -> Outcome {
         let mut table =
             Table::new(&[("GROUP", 30), ("TOPIC", 30), ("PARTITION", 10), ("NEW-OFFSET", 15)]);
         let mut rows = Vec::new();
-        for group in self.scope.ids(&mut admin)? {
-            let places = self.reset(&mut admin, &group)?;
+        for (group, places) in plan {
             for ((topic, partition), offset) in places {
                 rows.push(Json::Object(vec![
                     ("group", group.as_str().into()),
@@ -111,28 +142,57 @@ impl ResetOffsets {
         output.flush()
     }
 
-    /// Where a group goes on, or would.
-    fn reset(&self, admin: &mut Admin, group: &str) -> Outcome<Places> {
-        refuse_members(admin, group)?;
-        let committed = admin.group_offsets(group)?;
-        let wanted = if self.topics.all_topics {
-            committed.keys().cloned().collect()
-        } else {
-            partitions(admin, &self.topics.topic)?
-        };
-        let places = self.target.places(admin, &wanted, &committed)?;
-        if self.execute {
-            let offsets: Offsets = places
-                .iter()
-                .map(|(place, offset)| (place.clone(), Committed::at(*offset)))
-                .collect();
-            let refused = admin.alter_group_offsets(group, &offsets)?;
-            if let Some(((topic, partition), error)) = refused.into_iter().next() {
-                let place = format!("group {group}: {topic}-{partition}");
-                return Err(error.during(&place).into());
+    /// Where groups go on, or would.
+    fn plan_of_flags(&self, admin: &mut Admin, groups: Vec<String>) -> Outcome<Plan> {
+        let mut plan = Plan::new();
+        for group in groups {
+            refuse_members(admin, &group)?;
+            let committed = admin.group_offsets(&group)?;
+            let wanted = if self.topics.all_topics {
+                committed.keys().cloned().collect()
+            } else {
+                partitions(admin, &self.topics.topic)?
+            };
+            plan.insert(group, self.target.places(admin, &wanted, &committed)?);
+        }
+        Ok(plan)
+    }
+
+    /// The same for those of them that a file has offsets of.
+    fn plan_of_file(&self, admin: &mut Admin, groups: &[String], path: &Path) -> Outcome<Plan> {
+        let mut plan = plan::read(path, self.scope.only())?;
+        let chosen = partitions(admin, &self.topics.topic)?;
+        plan.retain(|group, places| {
+            places.retain(|place, _| chosen.is_empty() || chosen.contains(place));
+            groups.contains(group) && !places.is_empty()
+        });
+        if plan.is_empty() {
+            return Err(Failure::line("--from-file: it has no offset of these groups and topics"));
+        }
+        for group in groups.iter().filter(|group| !plan.contains_key(*group)) {
+            millrace_engine::notice!("millrace: --from-file: it has no offset of group {group}");
+        }
+        for (group, places) in &mut plan {
+            refuse_members(admin, group)?;
+            let wanted = places.keys().cloned().collect();
+            let first = listed(admin, &wanted, OffsetSpec::Earliest)?;
+            let last = listed(admin, &wanted, OffsetSpec::Latest)?;
+            for (place, offset) in places {
+                *offset = within(place, *offset, first[place], last[place]);
             }
         }
-        Ok(places)
+        Ok(plan)
+    }
+}
+
+fn commit(admin: &mut Admin, group: &str, places: &Places) -> Outcome {
+    let offsets: Offsets =
+        places.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect();
+    match admin.alter_group_offsets(group, &offsets)?.into_iter().next() {
+        None => Ok(()),
+        Some(((topic, partition), error)) => {
+            Err(error.during(&format!("group {group}: {topic}-{partition}")).into())
+        }
     }
 }
 
@@ -160,7 +220,7 @@ impl Target {
             return listed(admin, wanted, OffsetSpec::Earliest);
         }
         let since_ms =
-            self.to_datetime.or(self.by_duration.map(|ago_ms| now_ms().saturating_sub(ago_ms)));
+            self.to_datetime.or(self.by_duration.map(|ago_ms| (now_ms() - ago_ms).max(0)));
         let last = listed(admin, wanted, OffsetSpec::Latest)?;
         if let Some(since_ms) = since_ms {
             let mut found = listed(admin, wanted, OffsetSpec::Timestamp(since_ms))?;

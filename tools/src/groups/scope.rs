@@ -18,6 +18,14 @@ pub struct Scope {
 }
 
 impl Scope {
+    /// The id, where just one is given.
+    pub fn only(&self) -> Option<&str> {
+        match self.group.as_slice() {
+            [group] => Some(group),
+            _ => None,
+        }
+    }
+
     /// Their ids.
     pub fn ids(&self, admin: &mut Admin) -> Outcome<Vec<String>> {
         if !self.all_groups {
