@@ -27,6 +27,15 @@ pub fn read(flag: &str, path: &Path) -> Outcome<(String, String)> {
     Ok((name, text))
 }
 
+/// The settings of the file that `flag` was given, if it was, each as `name=value`.
+pub fn listed(flag: &str, path: Option<&Path>) -> Outcome<Vec<String>> {
+    let Some(path) = path else { return Ok(Vec::new()) };
+    let (file, text) = read(flag, path)?;
+    let properties = parse_properties(&text)
+        .map_err(|(line, reason)| Failure::line(format!("{file}:{line}: {reason}")))?;
+    Ok(properties.iter().map(|it| format!("{}={}", it.name, it.value)).collect())
+}
+
 /// The text of a file; the error is the number of the line that is not UTF-8.
 fn text_of(bytes: Vec<u8>) -> Result<String, usize> {
     String::from_utf8(bytes).map_err(|error| {

@@ -1,5 +1,7 @@
 //! Which fields of a record are printed, in which form.
 
+use std::path::PathBuf;
+
 use clap::Args;
 
 use super::format::Format;
@@ -38,6 +40,13 @@ pub struct Fields {
     /// key.separator, line.separator, null.literal, as kafka-console-consumer takes them
     #[arg(long, visible_alias = "formatter-property", value_name = "NAME=VALUE")]
     property: Vec<String>,
+    /// File of such properties; --property goes before it
+    #[arg(long, value_name = "FILE")]
+    formatter_config: Option<PathBuf>,
+    /// Print the commits among the records of __consumer_offsets, each as a line of JSON
+    #[arg(long, conflicts_with_all = ["format", "property", "formatter_config"])]
+    #[arg(conflicts_with_all = ["print_key", "print_timestamp", "print_offset", "print_headers"])]
+    commits: bool,
 }
 
 /// What stands on the line of a record, in this order.
@@ -57,6 +66,9 @@ struct Line {
 impl Fields {
     /// The format that the flags ask for.
     pub fn format(&self) -> Outcome<Format> {
+        if self.commits {
+            return Ok(Format::commits());
+        }
         let mut line = Line {
             timestamp: self.print_timestamp,
             partition: self.print_offset,
@@ -68,7 +80,8 @@ impl Fields {
             end: "\n".to_owned(),
             null: self.null.clone(),
         };
-        for property in &self.property {
+        let of_file = settings::listed("--formatter-config", self.formatter_config.as_deref())?;
+        for property in of_file.iter().chain(&self.property) {
             let (name, value) = settings::parse("--property", property)?;
             line.set(&name, value)?;
         }

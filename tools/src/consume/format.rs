@@ -24,6 +24,7 @@ enum Piece {
     KafkaHeaders,
     KeyLength,
     ValueLength,
+    Commit,
 }
 
 /// A format, understood.
@@ -56,6 +57,11 @@ impl Format {
         Ok(Self { pieces, null: null.as_bytes().to_vec() })
     }
 
+    /// The one for records of `__consumer_offsets`.
+    pub fn commits() -> Self {
+        Self { pieces: vec![Piece::Commit], null: Vec::new() }
+    }
+
     /// Adds `record` to `out`, formatted.
     pub fn print(&self, record: &RecordView<'_>, out: &mut Vec<u8>) {
         for piece in &self.pieces {
@@ -69,6 +75,7 @@ impl Format {
                 Piece::Value => out.extend_from_slice(record.value.unwrap_or(&self.null)),
                 Piece::KeyLength => length(record.key, out),
                 Piece::ValueLength => length(record.value, out),
+                Piece::Commit => super::commits::print(record, out),
                 Piece::Headers => self.headers(record, b'=', out),
                 Piece::KafkaHeaders if record.headers.len() == 0 => {
                     out.extend_from_slice(b"NO_HEADERS");

@@ -2,8 +2,10 @@
 //! them. With a group its members share the topic, and what was printed is committed; without one,
 //! partitions are read from offsets.
 
+mod commits;
 mod fields;
 mod format;
+mod included;
 mod progress;
 mod start;
 
@@ -16,6 +18,7 @@ use std::{
 use clap::Args;
 use fields::Fields;
 use format::Format;
+use included::Included;
 use millrace_net::client::{
     config::{ConsumerConfig, OffsetReset},
     consumer::{Consumer, RecordView},
@@ -27,6 +30,7 @@ use crate::{
     bootstrap::{Bootstrap, DEFAULT_SERVERS, tell_of_retry},
     failure::{Failure, Outcome},
     output::Output,
+    pattern::Pattern,
     settings, signal,
 };
 
@@ -39,8 +43,11 @@ pub struct Consume {
     #[command(flatten)]
     bootstrap: Bootstrap,
     /// Name of the topic
-    #[arg(long)]
-    topic: String,
+    #[arg(long, required_unless_present = "include")]
+    topic: Option<String>,
+    /// All topics whose whole name matches, also those that are made later
+    #[arg(long, value_name = "REGEX", conflicts_with_all = ["topic", "partition"])]
+    include: Option<Pattern>,
     /// Only this partition; may be given several times. All if not given
     #[arg(long)]
     partition: Vec<i32>,
@@ -91,19 +98,14 @@ impl Consume {
         }
         let mut consumer = Consumer::connect(config)?;
         consumer.on_long_retry(tell_of_retry);
-        let partitions = self.partitions(&mut consumer)?;
+        let included = self.begin(&mut consumer, has_group, start)?;
         let idle_limit = self.timeout_ms.map(Duration::from_millis);
         let mut progress = Progress::new(self.max_messages, self.exit_at_end, idle_limit);
         // Without a group and a count there is nothing left to do where a signal ends the process.
         let stop = (has_group || self.count).then(signal::flag).transpose();
         let stop =
             stop.map_err(|error| Failure::line(format!("cannot wait for signals: {error}")))?;
-        if has_group && self.partition.is_empty() {
-            consumer.subscribe(&[&self.topic])?;
-        } else {
-            self.assign(&mut consumer, &partitions, start)?;
-        }
-        let copied = self.copy(&mut consumer, &format, &mut progress, stop.as_deref());
+        let copied = self.copy(&mut consumer, included, &format, &mut progress, stop.as_deref());
         if self.count {
             // In the words of Kafka's tool, which scripts look for.
             let count = progress.count();
@@ -113,15 +115,32 @@ impl Consume {
         if has_group { Ok(consumer.close()?) } else { Ok(()) }
     }
 
-    /// Reads these partitions, from `start`.
-    fn assign(&self, consumer: &mut Consumer, partitions: &[i32], start: Start) -> Outcome {
-        let assigned: Vec<(&str, i32)> =
-            partitions.iter().map(|&partition| (self.topic.as_str(), partition)).collect();
-        consumer.assign(&assigned);
-        for &partition in partitions {
-            start.seek(consumer, &self.topic, partition)?;
+    /// Tells the consumer what to read; returns what has to be followed from then on.
+    fn begin(
+        &self,
+        consumer: &mut Consumer,
+        has_group: bool,
+        start: Start,
+    ) -> Outcome<Option<Included>> {
+        if let Some(pattern) = &self.include {
+            let included = Included::begin(consumer, pattern.clone(), has_group, start)?;
+            if included.is_empty() {
+                if self.exit_at_end {
+                    return Err(Failure::line("--include: no topic has such a name"));
+                }
+                millrace_engine::notice!("millrace: --include: waiting for a topic of such a name");
+            }
+            return Ok(Some(included));
         }
-        Ok(())
+        let topic = self.topic.as_deref().expect("required without --include");
+        let partitions = self.partitions(consumer, topic)?;
+        if has_group && self.partition.is_empty() {
+            consumer.subscribe(&[topic])?;
+        } else {
+            consumer.assign(&partitions.iter().map(|&at| (topic, at)).collect::<Vec<_>>());
+            partitions.iter().try_for_each(|&at| start.seek(consumer, topic, at))?;
+        }
+        Ok(None)
     }
 
     /// Where to start: as the flags say, or as one without a position does.
@@ -135,29 +154,38 @@ impl Consume {
     fn copy(
         &self,
         consumer: &mut Consumer,
+        mut included: Option<Included>,
         format: &Format,
         progress: &mut Progress,
         stop: Option<&AtomicBool>,
     ) -> Outcome {
         let mut output = Output::new();
         let mut text = Vec::new();
-        progress.look_at_positions(consumer, &self.topic)?;
+        progress.look_at_positions(consumer)?;
         let is_stopped = || stop.is_some_and(|stop| stop.load(Ordering::Relaxed));
         while !progress.is_done() && !is_stopped() {
             text.clear();
             let wait = Duration::from_millis(self.timeout_ms.unwrap_or(POLL_MS).min(POLL_MS));
+            if let Some(included) = &mut included {
+                included.follow(consumer);
+                if included.is_empty() {
+                    output.flush()?;
+                    std::thread::sleep(wait);
+                    continue;
+                }
+            }
             let count = consumer.poll_each(wait, &mut |record: &RecordView<'_>| {
                 if progress.take(record) {
                     format.print(record, &mut text);
                 }
             })?;
             output.bytes(&text)?;
-            progress.look_at_positions(consumer, &self.topic)?;
+            progress.look_at_positions(consumer)?;
             if count == 0 || stop.is_some() || output.is_watched() {
                 output.flush()?;
             }
             if stop.is_some() {
-                progress.give_back(consumer, &self.topic);
+                progress.give_back(consumer);
             }
         }
         output.flush()
@@ -186,17 +214,16 @@ impl Consume {
         Ok(config)
     }
 
-    fn partitions(&self, consumer: &mut Consumer) -> Outcome<Vec<i32>> {
-        let cluster = consumer.metadata(Some(&[&self.topic]))?;
-        let Some(topic) = cluster.topics.get(&self.topic) else {
-            return Err(Failure::line(format!("topic {} does not exist", self.topic)));
+    fn partitions(&self, consumer: &mut Consumer, name: &str) -> Outcome<Vec<i32>> {
+        let cluster = consumer.metadata(Some(&[name]))?;
+        let Some(topic) = cluster.topics.get(name) else {
+            return Err(Failure::line(format!("topic {name} does not exist")));
         };
         topic.failure().map_or(Ok(()), Err)?;
         for &partition in &self.partition {
             if topic.partition(partition).is_none() {
                 return Err(Failure::line(format!(
-                    "topic {} has {} partitions, so none with number {partition}",
-                    self.topic,
+                    "topic {name} has {} partitions, so none with number {partition}",
                     topic.partitions.len()
                 )));
             }

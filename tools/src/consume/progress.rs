@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -16,10 +17,10 @@ pub struct Progress {
     count: u64,
     /// Where each partition is to stop, as its end was when it was first looked at; `None` where
     /// ends are not looked at.
-    ends: Option<BTreeMap<i32, i64>>,
+    ends: Option<BTreeMap<Arc<str>, BTreeMap<i32, i64>>>,
     is_at_end: bool,
     /// The first record of each partition that came with the last poll and was not wanted.
-    refused: BTreeMap<i32, i64>,
+    refused: BTreeMap<(Arc<str>, i32), i64>,
     last_record: Instant,
     idle_limit: Option<Duration>,
 }
@@ -42,10 +43,11 @@ impl Progress {
     /// Counts a record; whether it is to be printed.
     pub fn take(&mut self, record: &RecordView<'_>) -> bool {
         self.last_record = Instant::now();
-        let end = self.ends.as_ref().and_then(|ends| ends.get(&record.partition));
+        let end =
+            self.ends.as_ref().and_then(|ends| ends.get(record.topic)?.get(&record.partition));
         let is_beyond = end.is_some_and(|&end| record.offset >= end);
         if is_beyond || self.left == Some(0) {
-            self.refused.entry(record.partition).or_insert(record.offset);
+            self.refused.entry((record.topic.into(), record.partition)).or_insert(record.offset);
             return false;
         }
         self.left = self.left.map(|left| left - 1);
@@ -60,21 +62,22 @@ impl Progress {
 
     /// Looks whether all partitions that are read were read to their end, also where the last
     /// offsets hold no record. Without any there is nothing that could be at its end.
-    pub fn look_at_positions(&mut self, consumer: &mut Consumer, topic: &str) -> Outcome {
+    pub fn look_at_positions(&mut self, consumer: &mut Consumer) -> Outcome {
         let Some(ends) = &mut self.ends else { return Ok(()) };
         let read = consumer.assignment();
         let mut is_at_end = !read.is_empty();
-        for (_, partition) in read {
+        for (topic, partition) in read {
+            let ends = ends.entry(topic.clone()).or_default();
             let end = match ends.get(&partition) {
                 Some(&end) => end,
                 None => {
-                    let end = Start::Latest.resolve(consumer, topic, partition)?;
+                    let end = Start::Latest.resolve(consumer, &topic, partition)?;
                     ends.insert(partition, end);
                     end
                 }
             };
             // Where it is not known yet, the next poll asks again.
-            is_at_end &= consumer.position(topic, partition).is_ok_and(|at| at >= end);
+            is_at_end &= consumer.position(&topic, partition).is_ok_and(|at| at >= end);
         }
         self.is_at_end = is_at_end;
         Ok(())
@@ -88,10 +91,10 @@ impl Progress {
     }
 
     /// Goes back to what came and was not printed, so that it is not committed as read.
-    pub fn give_back(&mut self, consumer: &mut Consumer, topic: &str) {
-        for (partition, offset) in std::mem::take(&mut self.refused) {
+    pub fn give_back(&mut self, consumer: &mut Consumer) {
+        for ((topic, partition), offset) in std::mem::take(&mut self.refused) {
             // What is not this consumer's any more is not committed either.
-            let _ = consumer.seek(topic, partition, offset);
+            let _ = consumer.seek(&topic, partition, offset);
         }
     }
 }

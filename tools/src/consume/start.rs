@@ -30,7 +30,7 @@ impl FromStr for Start {
             _ => {}
         }
         if let Some(time) = text.strip_prefix("timestamp:").or(text.strip_prefix("s@")) {
-            return time.parse().map(Self::Time).map_err(|_| wrong());
+            return time.parse().ok().filter(|ms| *ms >= 0).map(Self::Time).ok_or_else(wrong);
         }
         match text.parse::<i64>().map_err(|_| wrong())? {
             offset if offset < 0 => Ok(Self::BeforeEnd(offset.saturating_neg())),
@@ -83,6 +83,7 @@ mod tests {
         for (text, start) in cases {
             assert_eq!(text.parse(), Ok(start));
         }
+        assert!("timestamp:-9".parse::<Start>().is_err());
         assert!("soon".parse::<Start>().is_err());
     }
 }

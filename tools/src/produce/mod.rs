@@ -76,6 +76,9 @@ pub struct Produce {
     /// kafka-console-producer takes them
     #[arg(long, visible_alias = "reader-property", value_name = "NAME=VALUE")]
     property: Vec<String>,
+    /// File of such properties; --property goes before it
+    #[arg(long, value_name = "FILE")]
+    reader_config: Option<PathBuf>,
     /// File of client settings under Kafka's names; all other flags go before it
     #[arg(long, visible_alias = "producer.config", value_name = "FILE")]
     command_config: Option<PathBuf>,
@@ -86,7 +89,9 @@ pub struct Produce {
 
 impl Produce {
     /// Does it.
-    pub fn run(self) -> Outcome {
+    pub fn run(mut self) -> Outcome {
+        let of_file = settings::listed("--reader-config", self.reader_config.as_deref())?;
+        self.property.splice(..0, of_file);
         let layout = self.layout()?;
         let headers = self.headers()?;
         let producer = Producer::connect(self.config()?)?;

@@ -1,0 +1,77 @@
+//! The topics of `--include`, which come and go while they are read.
+
+use std::time::{Duration, Instant};
+
+use millrace_net::client::{consumer::Consumer, group::Partitions};
+
+use super::start::Start;
+use crate::{failure::Outcome, pattern::Pattern};
+
+/// Time between two looks at the cluster, each of which asks for all its topics.
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Keeps a consumer on the topics that match; as in Kafka, never on those of the broker itself.
+pub struct Included {
+    pattern: Pattern,
+    has_group: bool,
+    partitions: Partitions,
+    looked: Instant,
+}
+
+impl Included {
+    /// Has `consumer` read those that there are: where its group is, or else from `start`.
+    pub fn begin(
+        consumer: &mut Consumer,
+        pattern: Pattern,
+        has_group: bool,
+        start: Start,
+    ) -> Outcome<Self> {
+        let mut included =
+            Self { pattern, has_group, partitions: Partitions::new(), looked: Instant::now() };
+        included.look(consumer, start)?;
+        Ok(included)
+    }
+
+    /// Whether no topic matches.
+    pub fn is_empty(&self) -> bool {
+        self.partitions.is_empty()
+    }
+
+    /// Looks again if it is time to. All records of a new partition are new.
+    pub fn follow(&mut self, consumer: &mut Consumer) {
+        if self.looked.elapsed() >= LOOK_INTERVAL {
+            // Polls tell of a broker that is away, and outlast it; the next look makes up for this.
+            let _ = self.look(consumer, Start::Earliest);
+            self.looked = Instant::now();
+        }
+    }
+
+    fn look(&mut self, consumer: &mut Consumer, start: Start) -> Outcome {
+        let cluster = consumer.metadata(None)?;
+        let (mut names, mut found) = (Vec::new(), Vec::new());
+        for topic in cluster.topics.values() {
+            if !topic.internal && self.pattern.takes(&topic.name) {
+                names.push(topic.name.as_str());
+                found.extend(topic.partitions.iter().map(|it| (topic.name.as_str(), it.partition)));
+            }
+        }
+        let partitions: Partitions = found.iter().map(|&(topic, at)| (topic.into(), at)).collect();
+        if partitions == self.partitions {
+            return Ok(());
+        }
+        if self.has_group {
+            consumer.subscribe(&names)?;
+        } else {
+            consumer.assign(&found);
+            for (topic, partition) in partitions.difference(&self.partitions) {
+                match start {
+                    // Asks no broker, so that a later look cannot fail half way.
+                    Start::Earliest => consumer.seek_to_beginning(topic, *partition)?,
+                    _ => start.seek(consumer, topic, *partition)?,
+                }
+            }
+        }
+        self.partitions = partitions;
+        Ok(())
+    }
+}
