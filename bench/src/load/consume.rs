@@ -23,6 +23,9 @@ use crate::{accounting::process::Usage, latency::Quantiles, payload::Stamp, topi
 /// Longest wait for records before the end of the run is looked for.
 const POLL: Duration = Duration::from_millis(100);
 
+/// Longest wait for a group to assign partitions, unless `--wait-ms` is given.
+const JOIN_LIMIT: Duration = Duration::from_secs(60);
+
 /// Largest number of bytes of one partition in one answer, when reading alone.
 const BULK_FETCH_BYTES: i32 = 4 << 20;
 
@@ -137,39 +140,82 @@ fn assigned(config: ConsumerConfig, topic: &Topic) -> Result<Consumer> {
     Ok(consumer)
 }
 
-/// Reads what the topic holds, from its beginning to its present end, or `--records` of it; with
-/// `--wait-ms` also what comes meanwhile.
-pub fn drain(load: &Load, topic: Topic) -> Result<Report> {
-    let mut consumer = assigned(load.consumer_config(BULK_FETCH_BYTES)?, &topic)?;
-    let mut left = 0;
+/// A consumer at the place where the load starts, and how many offsets the topic has.
+fn positioned(load: &Load, topic: &Topic) -> Result<(Consumer, u64)> {
+    let mut config = load.consumer_config(BULK_FETCH_BYTES)?;
+    let mut consumer = match &load.group {
+        None => assigned(config, topic)?,
+        Some(group) => {
+            config.set("group.id", group)?;
+            config
+                .set("auto.offset.reset", if load.from_latest { "latest" } else { "earliest" })?;
+            let mut member = Consumer::connect(config)?;
+            member.subscribe(&[&topic.name])?;
+            member
+        }
+    };
+    let mut held = 0;
     for &partition in &topic.partitions {
         let end = consumer.offset(&topic.name, partition, OffsetSpec::Latest)?.offset;
         let first = consumer.offset(&topic.name, partition, OffsetSpec::Earliest)?.offset;
-        consumer.seek(&topic.name, partition, first)?;
-        left += u64::try_from(end - first).unwrap_or(0);
+        if load.group.is_none() {
+            consumer.seek(&topic.name, partition, if load.from_latest { end } else { first })?;
+        }
+        held += u64::try_from(end - first).unwrap_or(0);
     }
-    let idle_limit = load.wait_ms.map_or(POLL * 20, Duration::from_millis);
+    Ok((consumer, held))
+}
+
+/// What a consumer has read alone.
+#[derive(Default)]
+struct Drained {
+    records: u64,
+    bytes: u64,
+    joining: Duration,
+}
+
+fn read_alone(load: &Load, consumer: &mut Consumer, wanted: u64) -> Result<Drained> {
+    let start = Instant::now();
+    let limit = load.duration.map(Duration::from_secs);
+    let (mut read, mut idle_since) = (Drained::default(), start);
+    let mut is_joining = load.group.is_some();
+    while read.records < wanted && limit.is_none_or(|limit| start.elapsed() < limit) {
+        let count = consumer.poll_each(POLL, &mut |record| {
+            let length = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+            read.bytes += length as u64;
+        })?;
+        read.records += u64::try_from(count).unwrap_or(0);
+        if is_joining && consumer.assignment().is_empty() {
+            // The poll that brings partitions may fetch as well, and counts as fetching.
+            read.joining = start.elapsed();
+        } else if is_joining || count > 0 {
+            (is_joining, idle_since) = (false, Instant::now());
+            continue;
+        }
+        let patience = if is_joining { JOIN_LIMIT } else { POLL * 20 };
+        if idle_since.elapsed() > load.wait_ms.map_or(patience, Duration::from_millis) {
+            // Offsets without a record, as behind compaction or a marker, or read by the group.
+            break;
+        }
+    }
+    Ok(read)
+}
+
+/// Reads what the topic holds, up to its present end, or `--records` of it; with `--wait-ms` also
+/// what comes meanwhile.
+pub fn drain(load: &Load, topic: Topic) -> Result<Report> {
+    let (mut consumer, held) = positioned(load, &topic)?;
     let wanted = match load.wait_ms {
         Some(_) => load.records.unwrap_or(u64::MAX),
-        None => load.records.unwrap_or(left).min(left),
+        None => load.records.unwrap_or(held).min(held),
     };
     let start = Instant::now();
     let broker = load.broker_pid.and_then(Usage::of);
     let own = Usage::own();
-    let limit = load.duration.map(Duration::from_secs);
-    let (mut records, mut bytes, mut idle_since) = (0_u64, 0_u64, Instant::now());
-    while records < wanted && limit.is_none_or(|limit| start.elapsed() < limit) {
-        let count = consumer.poll_each(POLL, &mut |record| {
-            let length = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
-            bytes += length as u64;
-        })?;
-        records += u64::try_from(count).unwrap_or(0);
-        if count > 0 {
-            idle_since = Instant::now();
-        } else if idle_since.elapsed() > idle_limit {
-            // Offsets without a record, as behind compaction or a marker.
-            break;
-        }
+    let Drained { records, bytes, joining } = read_alone(load, &mut consumer, wanted)?;
+    let elapsed = start.elapsed();
+    if load.group.is_some() {
+        consumer.close()?;
     }
     Ok(Report {
         load: load.clone(),
@@ -177,7 +223,8 @@ pub fn drain(load: &Load, topic: Topic) -> Result<Report> {
         records,
         bytes,
         failed: 0,
-        elapsed: start.elapsed(),
+        elapsed,
+        joining,
         ack: None,
         end_to_end: None,
         missing: 0,

@@ -31,6 +31,26 @@ impl Report {
         }
     }
 
+    /// The table of `--print-metrics`, with those metrics of Java's client that a run measures too.
+    #[must_use]
+    pub fn metrics(&self) -> String {
+        let (group, counts) = if self.load.mode == Mode::Consume {
+            let counts = [("bytes-consumed", self.bytes), ("records-consumed", self.records)];
+            ("consumer-fetch-manager-metrics", counts)
+        } else {
+            ("producer-metrics", [("record-error", self.failed), ("record-send", self.records)])
+        };
+        let mut table = format!("\n{:<82}   Value\n", "Metric Name");
+        for (name, count) in counts {
+            let rate = per_second(count, self.elapsed);
+            for (kind, value) in [("rate", rate), ("total", count_as_f64(count))] {
+                let name = format!("{group}:{name}-{kind}:{{client-id=millrace-bench}}");
+                table += &format!("{name:<82} : {value:.3}\n");
+            }
+        }
+        table
+    }
+
     fn produced(&self, latency: &Quantiles) -> String {
         let ms = |latency: Duration| latency.as_secs_f64() * 1e3;
         format!(
@@ -48,18 +68,21 @@ impl Report {
         )
     }
 
-    /// Of a run that ended at `end` since 1970. There was no group, so nobody waited for one.
+    /// Of a run that ended at `end` since 1970.
     fn consumed(&self, end: Duration) -> String {
         let mib = count_as_f64(self.bytes) / MIB;
         let mib_per_second = per_second(self.bytes, self.elapsed) / MIB;
-        let per_second = per_second(self.records, self.elapsed);
+        let rate = per_second(self.records, self.elapsed);
+        let fetching = self.elapsed.saturating_sub(self.joining);
         format!(
-            "{}, {}, {mib:.4}, {mib_per_second:.4}, {}, {per_second:.4}, 0, {}, \
-             {mib_per_second:.4}, {per_second:.4}",
+            "{}, {}, {mib:.4}, {mib_per_second:.4}, {}, {rate:.4}, {}, {}, {:.4}, {:.4}",
             calendar::java(end.saturating_sub(self.elapsed)),
             calendar::java(end),
             self.records,
-            self.elapsed.as_millis(),
+            self.joining.as_millis(),
+            fetching.as_millis(),
+            per_second(self.bytes, fetching) / MIB,
+            per_second(self.records, fetching),
         )
     }
 }

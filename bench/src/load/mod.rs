@@ -12,8 +12,9 @@ mod latency;
 mod produce;
 mod report;
 mod schedule;
+mod values;
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use millrace_net::client::{
@@ -73,6 +74,15 @@ pub struct Load {
     /// Bytes of a record's value
     #[arg(long, default_value_t = 1024, value_name = "BYTES")]
     pub record_size: usize,
+    /// Take each value at random from those in this file
+    #[arg(long, value_name = "FILE", conflicts_with = "record_size")]
+    pub payload_file: Option<PathBuf>,
+    /// Between the values of that file: text with \n, \r and \t, not a regular expression
+    #[arg(long, default_value = r"\n", value_name = "TEXT", requires = "payload_file")]
+    pub payload_delimiter: String,
+    /// Values are 0, 1, 2 and so on, as text
+    #[arg(long, conflicts_with_all = ["record_size", "payload_file"])]
+    pub payload_monotonic: bool,
     /// 0, 1 or all
     #[arg(long, default_value = "all")]
     pub acks: String,
@@ -94,6 +104,12 @@ pub struct Load {
     /// When only reading, wait so long for records beyond those that are there, in ms
     #[arg(long, value_name = "MS")]
     pub wait_ms: Option<u64>,
+    /// When only reading, do so as a member of this group, from where it has read to
+    #[arg(long, value_name = "ID")]
+    pub group: Option<String>,
+    /// When only reading, start at the end; of a group, where it has read nothing yet
+    #[arg(long, requires = "wait_ms")]
+    pub from_latest: bool,
     /// The broker's process on this host, for its CPU time and memory
     #[arg(long, value_name = "PID")]
     pub broker_pid: Option<u32>,
@@ -122,6 +138,15 @@ impl Load {
                 self.record_size,
                 payload::MIN_BYTES
             )));
+        }
+        if self.mode != Mode::Produce && (self.payload_file.is_some() || self.payload_monotonic) {
+            return Err(ClientError::invalid(
+                "--payload-file, --payload-monotonic: give --mode produce; such records hold no \
+                 due time",
+            ));
+        }
+        if self.mode != Mode::Consume && (self.group.is_some() || self.from_latest) {
+            return Err(ClientError::invalid("--group, --from-latest: give --mode consume"));
         }
         if self.rate.is_some_and(|rate| !rate.is_finite() || rate <= 0.0) {
             return Err(ClientError::invalid("--rate: give a number above 0"));

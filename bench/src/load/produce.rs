@@ -21,11 +21,12 @@ use super::{
     latency::Latency,
     report::{Punctuality, Report, count_as_f64},
     schedule::{Next, Schedule},
+    values::Values,
 };
 use crate::{
     accounting::process::Usage,
     arrivals::LATE_AFTER,
-    payload::{Payload, Stamp, new_run},
+    payload::{Stamp, new_run},
     topic::Topic,
 };
 
@@ -37,6 +38,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(60);
 struct Acknowledged {
     latency: Latency,
     count: AtomicU64,
+    bytes: AtomicU64,
     failed: AtomicU64,
     first_error: Mutex<Option<String>>,
     /// When the last one came, in ns since the start.
@@ -77,6 +79,7 @@ pub fn run(load: &Load, config: ProducerConfig, topic: Topic) -> Result<Report> 
         return Err(ClientError::invalid(format!("--broker-pid {pid}: there is no such process")));
     }
     let run = new_run();
+    let values = Values::of(load, run)?;
     let schedule = Schedule::of(load);
     let producer = Producer::connect(config)?;
     producer.partitions(&load.topic)?;
@@ -89,7 +92,7 @@ pub fn run(load: &Load, config: ProducerConfig, topic: Topic) -> Result<Report> 
     if let Some(tail) = &tail {
         tail.begin(start);
     }
-    let sent = send_all(load, &producer, schedule, run, start, &acknowledged);
+    let sent = send_all(load, &producer, schedule, values, start, &acknowledged);
     producer.flush();
     let end = Snapshot::take(load, start);
     let sent = sent?;
@@ -103,11 +106,10 @@ fn send_all(
     load: &Load,
     producer: &Producer,
     schedule: Schedule,
-    run: u32,
+    mut values: Values,
     start: Instant,
     acknowledged: &Arc<Acknowledged>,
 ) -> Result<Sent> {
-    let mut payload = Payload::new(run, load.record_size);
     let mut sent = Sent {
         measured: 0,
         late: 0,
@@ -130,16 +132,15 @@ fn send_all(
             }
         }
         let told = acknowledged.clone();
-        let record = ProducerRecord {
-            topic: &load.topic,
-            value: Some(payload.next(Stamp { producer: 0, sequence: number, due })),
-            ..ProducerRecord::default()
-        };
+        let value = values.next(Stamp { producer: 0, sequence: number, due });
+        let bytes = value.len() as u64;
+        let record =
+            ProducerRecord { topic: &load.topic, value: Some(value), ..ProducerRecord::default() };
         producer.send(
             &record,
             Some(Box::new(move |result| {
                 if is_measured {
-                    told.take(start, due, result.err());
+                    told.take(start, due, bytes, result.err());
                 }
             })),
         )?;
@@ -152,13 +153,14 @@ impl Acknowledged {
         Self {
             latency: Latency::new(),
             count: AtomicU64::new(0),
+            bytes: AtomicU64::new(0),
             failed: AtomicU64::new(0),
             first_error: Mutex::new(None),
             last_ns: AtomicU64::new(0),
         }
     }
 
-    fn take(&self, start: Instant, due: Duration, error: Option<ClientError>) {
+    fn take(&self, start: Instant, due: Duration, bytes: u64, error: Option<ClientError>) {
         let now = start.elapsed();
         if let Some(error) = error {
             self.failed.fetch_add(1, Ordering::Relaxed);
@@ -168,6 +170,7 @@ impl Acknowledged {
         }
         self.latency.record(now.saturating_sub(due));
         self.count.fetch_add(1, Ordering::Relaxed);
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
         let now_ns = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         self.last_ns.fetch_max(now_ns, Ordering::Relaxed);
     }
@@ -190,9 +193,10 @@ fn report(
         load: load.clone(),
         topic,
         records,
-        bytes: records * load.record_size as u64,
+        bytes: acknowledged.bytes.load(Ordering::Relaxed),
         failed: acknowledged.failed.load(Ordering::Relaxed),
         elapsed: last.saturating_sub(sent.at_warmup.elapsed),
+        joining: Duration::ZERO,
         ack: Some(acknowledged.latency.quantiles()),
         end_to_end: read.map(|read| read.latency),
         missing: read.map_or(0, |read| records.saturating_sub(read.records)),

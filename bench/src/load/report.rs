@@ -37,6 +37,8 @@ pub struct Report {
     pub(super) bytes: u64,
     pub(super) failed: u64,
     pub(super) elapsed: Duration,
+    /// How much of that passed before a group had assigned partitions.
+    pub(super) joining: Duration,
     pub(super) ack: Option<Quantiles>,
     pub(super) end_to_end: Option<Quantiles>,
     pub(super) missing: u64,
@@ -90,7 +92,7 @@ impl Report {
         format!(
             "{pace}, warm-up {} s, {} B, acks={}, linger.ms={}, batch.size={}, compression.type={}",
             load.warmup,
-            load.record_size,
+            self.bytes.checked_div(self.records).unwrap_or(load.record_size as u64),
             load.acks,
             load.linger_ms,
             load.batch_size,

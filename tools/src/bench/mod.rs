@@ -59,6 +59,9 @@ pub struct Single {
     /// Leave out the names of the fields that kafka-consumer-perf-test prints
     #[arg(long, requires = "as_kafka")]
     hide_header: bool,
+    /// Print totals and rates at the end, under the names that Java's client has for them
+    #[arg(long)]
+    print_metrics: bool,
 }
 
 impl Bench {
@@ -89,6 +92,9 @@ impl Single {
             if self.as_kafka { report.as_kafka(!self.hide_header) } else { report.to_string() };
         let mut output = Output::new();
         output.bytes(text.as_bytes())?;
+        if self.print_metrics {
+            output.bytes(report.metrics().as_bytes())?;
+        }
         output.flush()?;
         if !self.as_kafka {
             let invalid =

@@ -1,0 +1,79 @@
+//! What the records of a load hold.
+
+use std::fs;
+
+use millrace_net::client::error::{ClientError, Result};
+
+use super::Load;
+use crate::{
+    payload::{Payload, Stamp},
+    random::Random,
+};
+
+/// Where values come from.
+#[derive(Debug)]
+pub enum Values {
+    /// A stamp and noise.
+    Stamped(Payload),
+    /// Any of these, of which there is at least one.
+    Drawn(Vec<String>, Random),
+    /// The number of the record; this is the last.
+    Counted(String),
+}
+
+impl Values {
+    /// Those that `load` asks for, in the run `run`.
+    pub fn of(load: &Load, run: u32) -> Result<Self> {
+        if load.payload_monotonic {
+            return Ok(Self::Counted(String::new()));
+        }
+        let Some(path) = &load.payload_file else {
+            return Ok(Self::Stamped(Payload::new(run, load.record_size)));
+        };
+        let wrong = |reason: &str| {
+            ClientError::invalid(format!("--payload-file {}: {reason}", path.display()))
+        };
+        let text = fs::read_to_string(path).map_err(|error| wrong(&error.to_string()))?;
+        let delimiter = unescaped(&load.payload_delimiter).ok_or_else(|| {
+            ClientError::invalid("--payload-delimiter: give text, not a regular expression")
+        })?;
+        let values: Vec<String> = text.split_terminator(&delimiter).map(str::to_owned).collect();
+        if values.is_empty() {
+            return Err(wrong("it is empty"));
+        }
+        Ok(Self::Drawn(values, Random::new(run.into())))
+    }
+
+    /// The value of the record that `stamp` describes.
+    pub fn next(&mut self, stamp: Stamp) -> &[u8] {
+        match self {
+            Self::Stamped(payload) => payload.next(stamp),
+            Self::Drawn(values, random) => {
+                let at = usize::try_from(random.draw() % values.len() as u64);
+                values[at.expect("below a length")].as_bytes()
+            }
+            Self::Counted(text) => {
+                *text = stamp.sequence.to_string();
+                text.as_bytes()
+            }
+        }
+    }
+}
+
+/// Kafka's tool takes a regular expression, so scripts write `\|` for a bar. `None` for what is
+/// empty or has a class such as `\s`.
+fn unescaped(delimiter: &str) -> Option<String> {
+    let (mut text, mut rest) = (String::new(), delimiter.chars());
+    while let Some(letter) = rest.next() {
+        text.push(match letter {
+            '\\' => match rest.next()? {
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                sign => sign.is_ascii_punctuation().then_some(sign)?,
+            },
+            other => other,
+        });
+    }
+    (!text.is_empty()).then_some(text)
+}
