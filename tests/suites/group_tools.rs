@@ -81,13 +81,14 @@ fn offsets_and_lags_are_shown_and_moved() {
                     \"lag\":2,\"member\":null}";
     assert!(json.contains(expected) && json.contains("\"state\":\"Empty\""), "{json}");
 
-    let cases: [(&[&str], [&str; 2]); 7] = [
+    let cases: [(&[&str], [&str; 2]); 8] = [
         (&["--to-earliest"], ["0", "0"]),
         (&["--to-latest"], ["4", "3"]),
         (&["--to-current"], ["4", "1"]),
         (&["--to-offset", "2"], ["2", "2"]),
         (&["--shift-by", "-1"], ["3", "0"]),
         (&["--to-datetime", "2020-01-01T00:00:00.000"], ["0", "0"]),
+        (&["--by-duration", "P99999D"], ["0", "0"]),
         (&["--by-duration", "PT0S"], ["4", "3"]),
     ];
     let reset = ["groups", "reset-offsets", "--group", "g", "--all-topics"];
@@ -100,6 +101,69 @@ fn offsets_and_lags_are_shown_and_moved() {
     let chosen = ["groups", "reset-offsets", "--group", "g", "--topic", "line:0"];
     done(&broker, &[&chosen[..], &["--shift-by", "-2", "--execute"]].concat(), "");
     assert_eq!(consumed(&broker, "g", &["--exit-at-end"]), ["0c", "0d", "1f", "1g"]);
+}
+
+#[test]
+fn a_time_before_1970_is_refused_in_words() {
+    let reset = ["groups", "reset-offsets", "--group", "g", "--all-topics", "--to-datetime"];
+    let complaint = failed(&[&reset[..], &["1960-01-01T00:00:00.000"]].concat(), "");
+    assert!(complaint.contains("older than 1970"), "{complaint}");
+}
+
+#[test]
+fn offsets_are_saved_to_a_file_and_brought_back() {
+    let broker = start();
+    let reset = |arguments: &[&str]| {
+        let command = ["kafka-consumer-groups", "--reset-offsets", "--export"];
+        done_saying(&broker, &[&command[..], arguments].concat(), "").0
+    };
+    let saved = reset(&["--group", "g", "--topic", "line", "--to-offset", "3"]);
+    assert_eq!(saved, "line,0,3\nline,1,1\n");
+    let folder = fresh_folder("plan");
+    let file = folder.path().join("offsets.csv");
+    let file = file.to_str().expect("our own name");
+    std::fs::write(file, &saved).expect("written");
+    assert_eq!(reset(&["--group", "g", "--from-file", file, "--topic", "line:1"]), "line,1,1\n");
+    assert_eq!(reset(&["--group", "g", "--from-file", file, "--execute"]), saved);
+    assert_eq!(consumed(&broker, "g", &["--exit-at-end"]), ["0d"]);
+    std::fs::write(file, "g,line,0,99\nother,line,0,1\n").expect("written");
+    assert_eq!(reset(&["--all-groups", "--from-file", file]), "g,line,0,4\n");
+}
+
+#[test]
+fn topics_that_match_are_read_each_to_its_own_end() {
+    let broker = start();
+    for topic in ["link", "online"] {
+        done(&broker, &["produce", "--topic", topic], "x\n");
+    }
+    let read = ["consume", "--include", "lin.*|_.*", "--from-beginning", "--exit-at-end"];
+    for (group, expected) in [(&["--group=g"][..], "abcdex"), (&["--group=g"], ""), (&[], "abcdex")]
+    {
+        let (printed, _) = done_saying(&broker, &[&read[..], group, &PATIENCE].concat(), "");
+        let mut lines: Vec<&str> = printed.lines().collect();
+        lines.sort_unstable();
+        assert_eq!(lines.concat(), expected, "{group:?}");
+    }
+}
+
+#[test]
+fn topics_that_match_are_found_when_they_are_made() {
+    let broker = start();
+    let readers = [&["--group=g"][..], &[]].map(|group| {
+        let mut command = millrace(binary());
+        command.args(["kafka-console-consumer", "--include", "lin.*", "--from-beginning"]);
+        command.args(["--max-messages", "6", "--bootstrap-server", &broker.bootstrap()]);
+        command.args(group).args(PATIENCE).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut reader = command.spawn().expect("the binary starts");
+        let mut lines = BufReader::new(reader.stdout.take().expect("piped above")).lines();
+        assert_eq!(lines.by_ref().take(RECORDS).count(), RECORDS);
+        (reader, lines)
+    });
+    done(&broker, &["produce", "--topic", "link"], "late\n");
+    for (mut reader, mut lines) in readers {
+        assert_eq!(lines.next().expect("one more").expect("text"), "late");
+        assert!(reader.wait().expect("our own child").success());
+    }
 }
 
 /// Records of the topic that [`start`] makes.

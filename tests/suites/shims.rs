@@ -1,6 +1,7 @@
 //! Scripts that call Kafka's tools go on working: a day of somebody who knows no others.
 
 use std::{
+    collections::BTreeSet,
     fs,
     os::unix::fs::{PermissionsExt, symlink},
     path::Path,
@@ -9,7 +10,7 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
-    command::{failed, finish, run},
+    command::{PATIENCE, failed, finish, run},
 };
 use tempfile::TempDir;
 
@@ -35,6 +36,19 @@ impl Day {
         command.arg(self.scripts.path().join(script)).args(arguments);
         command.args(["--bootstrap-server", &self.broker.bootstrap()]);
         finish(command, input)
+    }
+
+    /// Writes a file and returns its path.
+    fn file(&self, name: &str, text: &str) -> String {
+        let path = self.scripts.path().join(name);
+        fs::write(&path, text).expect("written");
+        path.display().to_string()
+    }
+
+    /// The first records of a topic, as the console consumer prints them.
+    fn read(&self, topic: &str, count: &str, arguments: &[&str]) -> String {
+        let read = ["--topic", topic, "--from-beginning", "--max-messages", count];
+        self.done("kafka-console-consumer.sh", &[&read[..], arguments, &PATIENCE].concat(), "")
     }
 
     /// What a script prints that does as it is told.
@@ -146,8 +160,67 @@ fn loads_and_the_cluster_are_looked_at() {
 }
 
 #[test]
+fn loads_send_the_values_that_they_are_given() {
+    let day = Day::begin();
+    let send = |topic: &str, values: &[&str]| {
+        let load = ["--topic", topic, "--num-records", "64", "--print-metrics"];
+        let sent = day.done("kafka-producer-perf-test.sh", &[&load[..], values].concat(), "");
+        let total = sent.lines().find(|line| line.contains(":record-send-total:"));
+        assert!(total.is_some_and(|line| line.ends_with(" : 64.000")), "{sent}");
+        day.read(topic, "64", &[])
+    };
+    assert!(send("counted", &["--payload-monotonic"]).starts_with("0\n1\n2\n"));
+    let (lines, bars) = (day.file("lines", "a\nbb\n"), day.file("bars", "a|bb"));
+    for read in [
+        send("lines", &["--payload-file", &lines]),
+        send("bars", &["--payload-file", &bars, "--payload-delimiter", r"\|"]),
+    ] {
+        assert_eq!(read.lines().collect::<BTreeSet<_>>(), ["a", "bb"].into());
+    }
+}
+
+#[test]
+fn a_load_goes_on_where_its_group_is() {
+    let day = Day::begin();
+    let read = |arguments: &[&str]| {
+        let load = ["--topic", "t", "--hide-header", "--print-metrics"];
+        let output = day.call("kafka-consumer-perf-test.sh", &[&load[..], arguments].concat(), "");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(printed.contains(":records-consumed-total:"), "{output:?}");
+        printed.split(", ").nth(4).expect("the number of records").to_owned()
+    };
+    for (lines, count) in [("a\nb\nc\n", "3"), ("d\n", "1")] {
+        day.done("kafka-console-producer.sh", &["--topic", "t"], lines);
+        assert_eq!(read(&["--group", "g", "--num-records", count, "--timeout", "20000"]), count);
+    }
+    let described = day.done("kafka-consumer-groups.sh", &["--describe", "--group", "g"], "");
+    assert_eq!(table(&described)[0][3], "4", "{described}");
+    assert_eq!(read(&["--from-latest", "--timeout", "300"]), "0");
+}
+
+#[test]
+fn readers_and_formatters_are_set_up_as_in_kafka() {
+    let day = Day::begin();
+    let reader = day.file("reader", "parse.key=true\nkey.separator=:\n");
+    day.done("kafka-console-producer.sh", &["--topic", "t", "--reader-config", &reader], "k:v\n");
+    let formatter = day.file("formatter", "print.key=true\nkey.separator=-\n");
+    let shown = ["--formatter-config", &formatter, "--property", "key.separator=+"];
+    assert_eq!(day.read("t", "1", &shown), "k+v\n");
+
+    let reset = ["--reset-offsets", "--group", "g", "--topic", "t", "--to-latest", "--execute"];
+    day.done("kafka-consumer-groups.sh", &reset, "");
+    day.done("kafka-consumer-groups.sh", &["--delete", "--group", "g"], "");
+    let class = "org.apache.kafka.tools.consumer.OffsetsMessageFormatter";
+    let commits = day.read("__consumer_offsets", "2", &["--formatter", class]);
+    let key = r#"{"key":{"type":1,"data":{"group":"g","topic":"t","partition":0}},"value":"#;
+    let values: Vec<&str> = commits.lines().filter_map(|line| line.strip_prefix(key)).collect();
+    assert!(values[0].contains(r#""data":{"offset":1,"leaderEpoch":-1,"#), "{commits}");
+    assert_eq!(values[1], "null}");
+}
+
+#[test]
 fn what_cannot_be_obeyed_is_one_line_with_advice() {
-    let complaint = failed(&["kafka-console-consumer.sh", "--include", "a.*"], "");
+    let complaint = failed(&["kafka-consumer-perf-test.sh", "--include", "a.*"], "");
     assert!(complaint.contains("--include: give --topic"), "{complaint}");
     let complaint = failed(&["kafka-server-start", "-daemon", "server.properties"], "");
     assert!(complaint.contains("-daemon: ") && complaint.contains("nohup"), "{complaint}");

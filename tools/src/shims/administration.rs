@@ -153,8 +153,8 @@ const CONSUMER_GROUPS: Tool = Tool {
             same("by-duration"),
             same("shift-by"),
             renamed("timeout", "timeout-ms"),
-            refused("export", "leave it out and read the table; there is no CSV"),
-            refused_value("from-file", "give --to-offset for each partition; there is no CSV"),
+            switch("export"),
+            same("from-file"),
             refused_value(
                 "validate-regex",
                 "`kafka-topics --list --topic REGEX` shows what it takes",

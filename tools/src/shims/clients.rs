@@ -20,7 +20,7 @@ const SERVERS: &[Flag] = &[
 
 const BUFFERS: &str = "leave it out; the kernel sizes the buffers of sockets";
 const TRANSACTIONS: &str = "leave it out; there are no transactions yet";
-const METRICS: &str = "leave it out; only the line of results is printed";
+const METRICS: &str = "leave it out; results are printed once, at the end";
 
 const CONSOLE_PRODUCER: Tool = Tool {
     name: "kafka-console-producer",
@@ -45,7 +45,7 @@ const CONSOLE_PRODUCER: Tool = Tool {
             renamed("command-property", "producer-property"),
             same("property"),
             renamed("reader-property", "property"),
-            refused_value("reader-config", "give each of its lines as --reader-property"),
+            same("reader-config"),
             Flag { name: "line-reader", takes: Takes::Value, effect: Effect::Becomes(reader) },
             refused_value("socket-buffer-size", BUFFERS),
         ],
@@ -60,8 +60,8 @@ const CONSOLE_CONSUMER: Tool = Tool {
         SERVERS,
         &[
             same("topic"),
-            refused_value("include", "give --topic; one is read at a time"),
-            refused_value("whitelist", "give --topic; one is read at a time"),
+            same("include"),
+            renamed("whitelist", "include"),
             same("partition"),
             same("offset"),
             same("group"),
@@ -73,11 +73,11 @@ const CONSOLE_CONSUMER: Tool = Tool {
             renamed("command-property", "consumer-property"),
             same("property"),
             renamed("formatter-property", "property"),
-            refused_value("formatter-config", "give each of its lines as --formatter-property"),
+            same("formatter-config"),
             Flag { name: "formatter", takes: Takes::Value, effect: Effect::Becomes(formatter) },
             sets("key-deserializer", "property", "key.deserializer"),
             sets("value-deserializer", "property", "value.deserializer"),
-            // There is no record that could not be printed.
+            // No record ends the reading.
             holds("skip-message-on-error"),
             refused("enable-systest-events", "leave it out; it is for Kafka's own tests"),
         ],
@@ -99,13 +99,13 @@ const PRODUCER_PERF_TEST: Tool = Tool {
             Flag { name: "producer-props", takes: Takes::Several, effect: PROPERTY },
             Flag { name: "command-property", takes: Takes::Several, effect: PROPERTY },
             refused_value("warmup-records", "use `millrace bench load --warmup SECONDS`"),
-            refused_value("payload-file", "give --record-size; what records hold is random"),
-            refused_value("payload-delimiter", "give --record-size; what records hold is random"),
-            refused("payload-monotonic", "give --record-size; what records hold is random"),
+            same("payload-file"),
+            same("payload-delimiter"),
+            switch("payload-monotonic"),
             refused_value("transactional-id", TRANSACTIONS),
             refused_value("transaction-duration-ms", TRANSACTIONS),
             refused_value("reporting-interval", METRICS),
-            refused("print-metrics", METRICS),
+            switch("print-metrics"),
         ],
     ],
     adds: &["--as-kafka", "--partitions=-1"],
@@ -128,13 +128,13 @@ const CONSUMER_PERF_TEST: Tool = Tool {
             sets("fetch-size", "consumer-property", "max.partition.fetch.bytes"),
             renamed("command-property", "consumer-property"),
             switch("hide-header"),
-            refused_value("group", "leave it out; the whole topic is read, without a group"),
-            refused("from-latest", "leave it out; the whole topic is read"),
+            same("group"),
+            switch("from-latest"),
             refused_value("socket-buffer-size", BUFFERS),
             refused_value("date-format", "leave it out; times are as without it, in UTC"),
             refused_value("reporting-interval", METRICS),
             refused("show-detailed-stats", METRICS),
-            refused("print-metrics", METRICS),
+            switch("print-metrics"),
         ],
     ],
     adds: &["--mode=consume", "--as-kafka", "--partitions=-1", "--wait-ms=10000"],
@@ -154,7 +154,10 @@ fn formatter(class: &str) -> Result<Vec<String>, String> {
     if class.ends_with("DefaultMessageFormatter") {
         return Ok(Vec::new());
     }
-    Err("leave it out; records are printed as by DefaultMessageFormatter".to_owned())
+    if class.ends_with("OffsetsMessageFormatter") {
+        return Ok(vec!["--commits".to_owned()]);
+    }
+    Err("give DefaultMessageFormatter or OffsetsMessageFormatter".to_owned())
 }
 
 /// -1 stands for as fast as possible.

@@ -149,7 +149,10 @@ fn what_is_not_obeyed_is_named_with_what_to_do() {
         ("kafka-topics --list --delete", "list and delete are two things to do; give one"),
         ("kafka-topics --list --topic", "--topic: give a value"),
         ("kafka-topics --list all", "`all` is not known here; kafka-topics --help lists what is"),
-        ("kafka-console-consumer --include a.*", "--include: give --topic; one is read at a time"),
+        (
+            "kafka-consumer-perf-test --include a.*",
+            "--include: give --topic; one is read at a time",
+        ),
         (
             "kafka-producer-perf-test --throughput fast",
             "--throughput: give records per second, or -1 for as many as possible",
@@ -173,5 +176,20 @@ fn every_tool_explains_itself() {
         known.sort_unstable();
         known.dedup();
         assert_eq!(known.len(), names.len(), "{}: a flag is there twice", tool.name);
+    }
+}
+
+#[test]
+fn the_docs_list_the_flags_that_are_refused_and_no_others() {
+    let page = include_str!("../../../docs/tools.md");
+    for tool in tools() {
+        let own = format!("| `{}` |", tool.name);
+        let rows = page.lines().filter(|row| row.starts_with(&own) || row.starts_with("| all "));
+        let listed: Vec<&str> = rows.flat_map(|row| row.split('`')).collect();
+        for flag in tool.flags() {
+            let is_listed = listed.iter().any(|it| it.trim_start_matches('-') == flag.name);
+            let is_refused = matches!(flag.effect, Effect::Refused(_));
+            assert_eq!(is_listed, is_refused, "{} --{}", tool.name, flag.name);
+        }
     }
 }
