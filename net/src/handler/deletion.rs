@@ -31,7 +31,7 @@ const DISABLED_SINCE: i16 = 3;
 
 pub(super) async fn delete_topics(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     toll: &Toll,
     version: i16,
     request: DeleteTopicsRequest,
@@ -46,6 +46,7 @@ pub(super) async fn delete_topics(
     if !broker.config.delete_topic_enable {
         return disabled(version, named);
     }
+    peer.has_deleted_topics.set(true);
     let Sorted { wanted, refused: mut responses } = sort(&broker.image(), named);
     for topic in wanted {
         responses.push(delete(broker, toll, topic, deadline).await);

@@ -55,7 +55,7 @@ pub(super) async fn metadata(
                 request.allow_auto_topic_creation && broker.settings.auto_create_topics;
             let mut found = Vec::with_capacity(wanted.len());
             for topic in wanted {
-                found.push(find(broker, toll, &mut image, topic, may_create).await);
+                found.push(find(broker, peer, toll, &mut image, topic, may_create).await);
             }
             // Not before: a description takes many times as much as the topic that others share,
             // and counts nowhere while further topics are made.
@@ -139,6 +139,7 @@ type Missing = (Wanted, ErrorCode);
 
 async fn find(
     broker: &Broker,
+    peer: &Peer,
     toll: &Toll,
     image: &mut Arc<Image>,
     wanted: Wanted,
@@ -164,7 +165,13 @@ async fn find(
     if toll.mutations.is_spent(broker) {
         return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
     }
-    create(broker, toll, image, name).await
+    let made = create(broker, toll, image, name.clone()).await?;
+    // Kafka says of every topic that it makes this way that it is not there. Only who looks whether
+    // a deletion is done relies on that, and would wait for ever.
+    if peer.has_deleted_topics.get() {
+        return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
+    }
+    Ok(made)
 }
 
 /// Makes the topic and answers when its partitions are served, so that no client has to ask twice.

@@ -49,7 +49,7 @@ mod unregistration;
 mod versions;
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     net::IpAddr,
     pin::pin,
     rc::Rc,
@@ -151,13 +151,21 @@ pub struct Peer {
     pub address: IpAddr,
     /// Whether it is held back for being over its quotas.
     pub throttle: Throttle,
+    /// Whether it has asked for topics to be deleted; clones share it.
+    has_deleted_topics: Rc<Cell<bool>>,
 }
 
 impl Peer {
     /// The peer of a connection that came from `address` through the listener of that index.
     #[must_use]
     pub fn of(listener: usize, address: IpAddr) -> Self {
-        Self { listener, authenticated: true, address, throttle: Throttle::default() }
+        Self {
+            listener,
+            authenticated: true,
+            address,
+            throttle: Throttle::default(),
+            has_deleted_topics: Rc::default(),
+        }
     }
 
     /// Kafka's name of its user, to whom quotas belong: all that nobody asks who they are are one.

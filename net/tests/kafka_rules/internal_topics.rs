@@ -5,6 +5,7 @@ use millrace_net::wire::{
     ErrorCode, Topic,
     typed::{
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
+        delete_topics::DeleteTopicsRequest,
         find_coordinator::FindCoordinatorRequest,
         metadata::{MetadataRequest, MetadataRequestTopic},
     },
@@ -109,4 +110,19 @@ fn clients_leave_the_offsets_topic_as_it_is() {
     let error = link.call(3, &request, |response| response.results[0].error_code);
     assert_eq!(error, ErrorCode::InvalidPartitions.code());
     assert_eq!(look(&link, OFFSETS, false), (0, true, 50));
+}
+
+/// kafka-go lets every question make topics: none that it had deleted ever seemed to be gone.
+#[test]
+fn who_has_deleted_a_topic_hears_that_it_is_gone_though_asking_makes_it_again() {
+    let rig = Rig::start();
+    let link = rig.connect();
+    for name in [OFFSETS, "orders"] {
+        assert_eq!(look(&rig.connect(), name, true).0, 0, "others need not ask twice");
+        let mut request = DeleteTopicsRequest::default();
+        (request.topic_names, request.timeout_ms) = (vec![name.into()], 30_000);
+        assert_eq!(link.call(1, &request, |answer| answer.responses[0].error_code), 0);
+        let asked = [(); 2].map(|()| look(&link, name, true).0);
+        assert_eq!(asked, [ErrorCode::UnknownTopicOrPartition.code(), 0], "{name}");
+    }
 }
