@@ -6,7 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_tests::broker::{Broker, Options};
+use millrace_tests::{
+    broker::{Broker, Options},
+    kafka::Installation,
+    random::Random,
+    server::Server,
+    wire::Connection,
+};
 use rdkafka::{
     Message, Offset, TopicPartitionList,
     config::ClientConfig,
@@ -122,7 +128,7 @@ fn log_bytes(broker: &Broker) -> u64 {
 #[test]
 fn the_last_value_of_each_key_is_left_whenever_the_broker_dies() {
     let mut broker = Broker::start(options());
-    let mut admin = millrace_tests::wire::Connection::open(broker.address()).expect("it answers");
+    let mut admin = Connection::open(broker.address()).expect("it answers");
     admin.create_topic(TOPIC, 1).expect("made");
     drop(admin);
     let mut expected = Table::new();
@@ -156,4 +162,69 @@ fn the_last_value_of_each_key_is_left_whenever_the_broker_dies() {
     broker.restart();
     assert_eq!(read(&broker.bootstrap()).0, expected, "after the last kill");
     assert!(!broker.log().contains("compaction of"), "{}", broker.log());
+}
+
+const MANY_KEYS: usize = 100_000;
+const MANY_UPDATES: usize = 10_000_000;
+
+/// Feeds a broker all updates, with four kills on the way; the table that they make.
+fn feed_and_kill(broker: &mut Server) -> Table {
+    let producer: BaseProducer =
+        client(&broker.bootstrap()).set("enable.idempotence", "true").create().expect("a producer");
+    let (mut table, mut random) = (Table::new(), Random::new(1));
+    for update in 0..MANY_UPDATES {
+        // Ever fewer keys, so that last values lie all over the log.
+        let keys = MANY_KEYS - update / (MANY_UPDATES / MANY_KEYS);
+        let key = if update < MANY_KEYS { update } else { random.below(keys) };
+        let (key, value) = (key.to_string(), update.to_string());
+        let mut record = BaseRecord::to(TOPIC).key(&key).payload(&value);
+        while let Err((_full, again)) = producer.send(record) {
+            record = again;
+            producer.poll(Duration::from_millis(10));
+        }
+        table.insert(key, update);
+        if update % (MANY_UPDATES / 4) == MANY_UPDATES / 8 {
+            broker.kill();
+            broker.restart();
+        }
+    }
+    producer.flush(PATIENCE).expect("acknowledged");
+    table
+}
+
+/// As [`read`], by the consumer of Apache Kafka.
+fn read_by_java(bootstrap: &str) -> (Table, usize) {
+    let arguments = format!(
+        "--bootstrap-server {bootstrap} --topic {TOPIC} --partition 0 --offset earliest \
+         --timeout-ms 15000 --formatter-property print.key=true"
+    );
+    let arguments: Vec<_> = arguments.split(' ').collect();
+    let java = Installation::fetch().expect("Kafka's jars");
+    let text =
+        java.tool("org.apache.kafka.tools.consumer.ConsoleConsumer", &arguments).expect("read");
+    let records = text.lines().filter_map(|line| line.split_once('\t'));
+    let mut table = Table::new();
+    table
+        .extend(records.clone().map(|(key, value)| (key.into(), value.parse().expect("a number"))));
+    (table, records.count())
+}
+
+#[test]
+#[ignore = "takes minutes, and needs Java and Maven"]
+fn ten_million_updates_leave_the_same_table_here_and_in_apache_kafka() {
+    let settings = [
+        ("log.cleanup.policy", "compact"),
+        ("log.cleaner.backoff.ms", "200"),
+        ("log.segment.bytes", "4194304"),
+    ];
+    for is_kafka in [false, true] {
+        let mut broker = Server::start_one(is_kafka, None, None, &settings);
+        let made = Connection::open(broker.address()).and_then(|mut it| it.create_topic(TOPIC, 1));
+        made.expect("made");
+        let expected = feed_and_kill(&mut broker);
+        let (table, records) = read_by_java(&broker.bootstrap());
+        println!("Apache Kafka: {is_kafka}; {} keys in {records} records", table.len());
+        assert!(table == expected && table.len() == MANY_KEYS, "Apache Kafka: {is_kafka}");
+        assert!(is_kafka || records < MANY_UPDATES / 2, "it was compacted meanwhile");
+    }
 }
