@@ -27,6 +27,7 @@ pub enum ApiKey {
     ApiVersions = 18,
     CreateTopics = 19,
     DeleteTopics = 20,
+    InitProducerId = 22,
 }
 
 /// A connection that speaks raw frames.
@@ -156,11 +157,34 @@ impl Connection {
     /// Appends one record to a partition with acks=all (Produce version 7) and returns its offset.
     pub fn produce(&mut self, topic: &str, partition: i32, value: &[u8]) -> io::Result<i64> {
         let body = produce_body(topic, partition, &one_record_batch(value));
-        let answer = self.call(ApiKey::Produce, 7, &body)?;
+        produced_at(&self.call(ApiKey::Produce, 7, &body)?)
+    }
+
+    /// A new id for an idempotent producer, whose epoch is 0 (InitProducerId version 0).
+    pub fn producer_id(&mut self) -> io::Result<i64> {
+        let answer =
+            self.call(ApiKey::InitProducerId, 0, &Writer::default().i16(-1).i32(0).bytes)?;
         let mut answer = Reader::new(&answer);
-        let (_topics, _name) = (answer.i32()?, answer.string()?);
-        let (_partitions, _index, error) = (answer.i32()?, answer.i32()?, answer.i16()?);
+        let (_throttle, error) = (answer.i32()?, answer.i16()?);
         if error == 0 { answer.i64() } else { Err(io::Error::other(format!("error {error}"))) }
+    }
+
+    /// About a MiB of a partition's batches from `offset` on, the last of which may be cut off;
+    /// none where there is none within 100 ms (Fetch version 4).
+    pub fn fetch(&mut self, topic: &str, partition: i32, offset: i64) -> io::Result<Vec<u8>> {
+        let mut body = Writer::default();
+        body.i32(-1).i32(100).i32(1).i32(1 << 20).u8(0);
+        body.i32(1).string(topic).i32(1).i32(partition).i64(offset).i32(1 << 20);
+        let answer = self.call(ApiKey::Fetch, 4, &body.bytes)?;
+        let mut answer = Reader::new(&answer);
+        let (_throttle, _topics, _name) = (answer.i32()?, answer.i32()?, answer.string()?);
+        let (_partitions, _index, error) = (answer.i32()?, answer.i32()?, answer.i16()?);
+        if error != 0 {
+            return Err(io::Error::other(format!("Fetch at {offset}: error {error}")));
+        }
+        let (_high_watermark, _last_stable) = (answer.i64()?, answer.i64()?);
+        let (_aborted, _length) = (answer.i32()?, answer.i32()?);
+        Ok(answer.rest.to_vec())
     }
 
     /// The offset that the partition's next record gets (ListOffsets version 1, latest).
@@ -204,6 +228,14 @@ pub fn produce_body(topic: &str, partition: i32, batch: &[u8]) -> Vec<u8> {
     body.i32(i32::try_from(batch.len()).expect("a test's batch is small"));
     body.bytes.extend_from_slice(batch);
     body.bytes
+}
+
+/// The offset that the answer to a [`produce_body`] gives the batch.
+pub fn produced_at(answer: &[u8]) -> io::Result<i64> {
+    let mut answer = Reader::new(answer);
+    let (_topics, _name) = (answer.i32()?, answer.string()?);
+    let (_partitions, _index, error) = (answer.i32()?, answer.i32()?, answer.i16()?);
+    if error == 0 { answer.i64() } else { Err(io::Error::other(format!("error {error}"))) }
 }
 
 /// A version 2 record batch with one record, no key, no headers, no producer id.
