@@ -3,7 +3,7 @@
 use super::{Finding, Source, source};
 
 /// Packages with a home: the path in code, and the files or folders that may name it.
-const HOMES: [(&str, &[&str]); 29] = [
+const HOMES: [(&str, &[&str]); 30] = [
     ("async_task", &["engine/src/io/runtime/"]),
     ("glommio", &["engine/src/io/runtime/"]),
     ("io_uring", &["engine/src/io/uring/", "engine/src/io/probe.rs"]),
@@ -33,6 +33,7 @@ const HOMES: [(&str, &[&str]); 29] = [
         "rdkafka",
         &["bench/drivers/", "tests/suites/", "tests/src/bin/clients/", "tests/src/bin/churn/"],
     ),
+    ("fuser", &["tests/src/bin/faults/device.rs"]),
     ("criterion", &["bench/benches/"]),
     ("smallvec", SMALLVEC),
     ("libc", LIBC),

@@ -1,0 +1,95 @@
+//! A real file system on a loop device on a [`Device`]. Knows no broker.
+//!
+//! Invariant: this process opens nothing on either. It serves the device, and would wait for itself
+//! beyond any signal if it died meanwhile. Failure behaviour: however it ends, a process of its own
+//! takes both mounts away, and the loop device goes with its mount.
+
+use std::{
+    os::unix::process::CommandExt,
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    sync::MutexGuard,
+};
+
+use millrace_tests::{install::Outcome, random::Random};
+
+use crate::{
+    device::Device,
+    medium::{Cut, Medium},
+    patience,
+};
+
+/// `mkfs.xfs` refuses less than 300 MiB.
+const SIZE_BYTES: usize = 320 << 20;
+
+/// A mounted file system whose power can be cut.
+pub struct Disk {
+    kind: &'static str,
+    point: PathBuf,
+    file: PathBuf,
+    device: Option<Device>,
+    janitor: Child,
+}
+
+impl Disk {
+    /// Makes a file system of this kind and mounts it on the directory `point`.
+    pub fn new(kind: &'static str, point: &Path) -> Outcome<Self> {
+        let file = point.with_extension("device");
+        // Its input ends with this process; in a group of its own, Ctrl-C does not reach it.
+        let mut janitor = Command::new("sh");
+        janitor.args(["-c", r#"read -r _; umount -lc "$@""#, "janitor"]).args([point, &file]);
+        janitor.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let janitor = janitor.process_group(0).spawn()?;
+        let mut disk = Self { kind, point: point.to_owned(), file, device: None, janitor };
+        let (sector_bytes, options) = match kind {
+            // With smaller sectors a block of a directory can tear, and xfs may then refuse to
+            // replay its log: seen once in 260 cuts, on Linux 7.3.
+            "xfs" => (4096, ["-q", "-s", "size=4096"]),
+            // Blocks as on a disk of real size; a small ext4 would get some of 1 KiB.
+            _ => (512, ["-q", "-b", "4096"]),
+        };
+        disk.device = Some(Device::plug(Medium::new(SIZE_BYTES, sector_bytes), &disk.file)?);
+        run(Command::new(format!("mkfs.{kind}")).args(options).arg(&disk.file))?;
+        disk.mount()?;
+        Ok(disk)
+    }
+
+    /// What lies below; all I/O waits while it is held.
+    pub fn medium(&self) -> Option<MutexGuard<'_, Medium>> {
+        self.device.as_ref().map(Device::medium)
+    }
+
+    /// Cuts the power unless it is gone, and mounts what is left; returns how many writes were not
+    /// flushed. Whoever used the file system has ended.
+    pub fn reboot(&mut self, cut: Cut, random: &mut Random) -> Outcome<usize> {
+        self.medium().ok_or("no device")?.cut_after(0);
+        // The ring of a killed process holds its files a little longer.
+        patience::retry(|| run(Command::new("umount").arg("-c").arg(&self.point)))?;
+        // Another file below another loop device: no cache of the kernel outlives the cut.
+        let mut medium = self.device.take().ok_or("no device")?.unplug();
+        let unflushed = medium.power_on(cut, random);
+        self.device = Some(Device::plug(medium, &self.file)?);
+        self.mount().map_err(|error| format!("{cut:?}: {error}"))?;
+        Ok(unflushed)
+    }
+
+    fn mount(&self) -> Outcome<()> {
+        let options = ["-t", self.kind, "-o", "loop"];
+        run(Command::new("mount").args(options).args([&self.file, &self.point]))
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        // Closes its input first.
+        let _ = self.janitor.wait();
+    }
+}
+
+fn run(command: &mut Command) -> Outcome<()> {
+    let output = command.output().map_err(|error| format!("{command:?}: {error}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr).trim()).into())
+}

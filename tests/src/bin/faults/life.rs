@@ -1,0 +1,263 @@
+//! The life of one data directory: cycles of load, a fault, a start, and a check of all its logs.
+//!
+//! Invariant: logs are checked before any producer has sent again, which could hide a loss. Failure
+//! behaviour: the first harm or error ends the life, and its folder is kept.
+
+use std::{
+    fs,
+    path::Path,
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    thread,
+    time::Instant,
+};
+
+use millrace_tests::{
+    broker::{self, Broker, Options},
+    install::Outcome,
+    random::Random,
+    wire::Connection,
+};
+
+use crate::{
+    check,
+    clients::{Producer, Reader, TOPIC},
+    disk::Disk,
+    medium::{Cut, Medium},
+    patience,
+    suite::{Bug, Suite},
+    tally::Tally,
+};
+
+const PARTITIONS: i32 = 4;
+/// Some share a partition.
+const PRODUCERS: i32 = 6;
+/// Acknowledgements before a fault, at most.
+const ANSWERS_MAX: usize = 200;
+/// Batches of a producer in a cycle, should the fault be late.
+const BATCHES_MAX: usize = 2_000;
+/// Writes and flushes between the decision to cut the power and the cut, at most.
+const REQUESTS_MAX: usize = 40;
+/// Segments end after a few batches, after many, or when they are full.
+const SEGMENT_MS: [&str; 3] = ["10", "100", "100000000"];
+/// What a broker calls a disk on which one flush covers all files.
+const ONE_FLUSH: &str = "direct pre-written";
+
+/// What a life is to be.
+#[derive(Clone, Copy)]
+pub struct Plan {
+    /// Its faults.
+    pub suite: Suite,
+    /// What is wrong on purpose.
+    pub bug: Option<Bug>,
+    /// Of all choices; the timing is the host's.
+    pub seed: u64,
+    /// It ends after so many cycles,
+    pub cycles: usize,
+    /// or with the first that ends after this.
+    pub deadline: Option<Instant>,
+    /// Where its brokers listen.
+    pub port: u16,
+}
+
+impl Plan {
+    /// Whether its time is used up.
+    pub fn is_over(&self) -> bool {
+        self.deadline.is_some_and(|deadline| Instant::now() > deadline)
+    }
+}
+
+/// Lives one life; what was done and found, and what ended it early.
+pub fn live(plan: Plan) -> (Tally, Outcome<()>) {
+    let mut folder = broker::fresh_folder("faults");
+    let data_dir = folder.path().join("data");
+    let mut life = Life {
+        plan,
+        data_dir: &data_dir,
+        disk: None,
+        producers: Vec::new(),
+        readers: (0..PARTITIONS).map(Reader::new).collect(),
+        random: Random::new(plan.seed),
+        tally: Tally::default(),
+    };
+    let mut outcome = life.run();
+    life.tally.records = life.producers.iter().map(Producer::records).sum();
+    if let (Err(error), None) = (&outcome, plan.bug) {
+        folder.disable_cleanup(true);
+        on_medium(life.disk.as_ref(), |medium| {
+            fs::write(folder.path().join("image"), medium.bytes())
+        });
+        let (cycles, kept) = (life.tally.cycles, folder.path().display());
+        outcome = Err(format!("after {cycles} cycles: {error}; see {kept}").into());
+    }
+    (life.tally, outcome)
+}
+
+struct Life<'a> {
+    plan: Plan,
+    data_dir: &'a Path,
+    disk: Option<Disk>,
+    producers: Vec<Producer>,
+    readers: Vec<Reader>,
+    random: Random,
+    tally: Tally,
+}
+
+impl Life<'_> {
+    fn run(&mut self) -> Outcome<()> {
+        let mut broker = self.begin()?;
+        for _ in 0..self.plan.cycles {
+            let mut answers = self.random.below(ANSWERS_MAX);
+            if self.disk.is_some() && self.random.below(4) == 0 {
+                // A start after a kill finds what nobody has flushed, and must not vouch for it.
+                self.load(broker, answers, None)?;
+                broker = self.start()?;
+                self.check(&broker)?;
+                answers = 0;
+            }
+            let scale = 1 + self.random.below(REQUESTS_MAX);
+            let requests = self.disk.is_some().then(|| self.random.below(scale));
+            self.load(broker, answers, requests)?;
+            self.tally.cycles += 1;
+            self.tally.unanswered += self.producers.iter().map(Producer::unanswered).sum::<usize>();
+            self.reboot()?;
+            if self.disk.is_some() && self.random.below(4) == 0 {
+                self.cut_a_start()?;
+            }
+            broker = self.start()?;
+            self.check(&broker)?;
+            if self.plan.is_over() {
+                break;
+            }
+        }
+        for producer in &mut self.producers {
+            producer.run(broker.address(), 1, &AtomicUsize::new(0))?;
+        }
+        self.check(&broker)
+    }
+
+    /// Makes the disk, the first broker, the topic and its producers.
+    fn begin(&mut self) -> Outcome<Broker> {
+        let Plan { suite, bug, .. } = self.plan;
+        fs::create_dir(self.data_dir)?;
+        self.disk =
+            suite.cuts_power().then(|| Disk::new(suite.name(), self.data_dir)).transpose()?;
+        let broker = self.start()?;
+        if suite.cuts_power() && !broker.log().contains(ONE_FLUSH) {
+            return Err("the broker does not flush this disk as a whole".into());
+        }
+        let segment_ms = SEGMENT_MS[self.random.below(SEGMENT_MS.len())];
+        let mut settings = vec![("segment.bytes", "1048576"), ("segment.ms", segment_ms)];
+        if bug == Some(Bug::AcknowledgeBeforeFlush) {
+            settings.push(("flush.messages", "1000000"));
+        }
+        let mut link = Connection::open(broker.address())?;
+        link.create_topic_with(TOPIC, PARTITIONS, &settings)?;
+        for number in 0..PRODUCERS {
+            let id = (bug != Some(Bug::NoIdempotence)).then(|| link.producer_id()).transpose()?;
+            let random = Random::new(self.random.bits());
+            self.producers.push(Producer::new(number % PARTITIONS, id, random)?);
+        }
+        self.check(&broker)?;
+        if bug == Some(Bug::LyingDevice) {
+            on_medium(self.disk.as_ref(), Medium::lie);
+        }
+        Ok(broker)
+    }
+
+    fn start(&mut self) -> Outcome<Broker> {
+        let (data_dir, port) = (Some(self.data_dir.to_owned()), Some(self.plan.port));
+        let options = Options { data_dir, port, ..Options::default() };
+        Broker::try_start(options.with_shards(1 + self.random.below(2))).map_err(|failed| {
+            format!("no start: {}", failed.stderr.lines().last().unwrap_or_default()).into()
+        })
+    }
+
+    /// The power goes once more, during the recovery or right after it.
+    fn cut_a_start(&mut self) -> Outcome<()> {
+        let requests = self.random.below(3 * REQUESTS_MAX);
+        on_medium(self.disk.as_ref(), |medium| medium.cut_after(requests));
+        let started = self.start().map(drop);
+        if !is_dark(self.disk.as_ref()) {
+            started?;
+        }
+        self.reboot()
+    }
+
+    fn reboot(&mut self) -> Outcome<()> {
+        let Some(disk) = &mut self.disk else { return Ok(()) };
+        let cut = match self.plan.bug {
+            // Any other breaks the file system, and no check would get to see a log.
+            Some(Bug::LyingDevice) => Cut::Dropped,
+            _ => [Cut::Dropped, Cut::Reordered, Cut::Torn][self.random.below(3)],
+        };
+        self.tally.unflushed += disk.reboot(cut, &mut self.random)?;
+        Ok(())
+    }
+
+    /// Lets all clients work, and kills the broker after so many `answers`: at once, or when the
+    /// power has gone after so many more `requests`. Whatever it says until it is dead counts.
+    fn load(&mut self, mut broker: Broker, answers: usize, requests: Option<usize>) -> Outcome<()> {
+        let (address, disk) = (broker.address(), self.disk.as_ref());
+        let (answered, killed) = (AtomicUsize::new(0), AtomicBool::new(false));
+        let early = OnceLock::new();
+        let ended = |outcome: Outcome<()>| {
+            if let Err(error) = outcome
+                && !killed.load(Ordering::SeqCst)
+                && !is_dark(disk)
+            {
+                let _ = early.set(format!("a client failed before the fault: {error}"));
+            }
+        };
+        let waited = thread::scope(|scope| {
+            for producer in &mut self.producers {
+                scope.spawn(|| ended(producer.run(address, BATCHES_MAX, &answered)));
+            }
+            for reader in &mut self.readers {
+                scope.spawn(|| ended(reader.follow(address)));
+            }
+            let enough = || answered.load(Ordering::Relaxed) >= answers || early.get().is_some();
+            let waited = patience::until("acknowledgements", enough).and_then(|()| {
+                let Some(requests) = requests else { return Ok(()) };
+                on_medium(disk, |medium| medium.cut_after(requests));
+                patience::until("writes", || is_dark(disk) || early.get().is_some())
+            });
+            killed.store(true, Ordering::SeqCst);
+            broker.kill();
+            waited
+        });
+        early.into_inner().map_or(waited, |error| Err(error.into()))
+    }
+
+    /// Reads all logs from their beginnings; what they have now they must have for ever.
+    fn check(&mut self, broker: &Broker) -> Outcome<()> {
+        let mut link = Connection::open(broker.address())?;
+        let mut found = Vec::new();
+        for reader in &mut self.readers {
+            let partition = reader.partition;
+            let served = std::mem::take(&mut reader.log);
+            reader
+                .catch_up(&mut link)
+                .map_err(|error| format!("partition {partition}: {error}"))?;
+            let producers = self.producers.iter().filter(|one| one.partition == partition);
+            let sent = producers.clone().flat_map(|producer| &producer.sent);
+            let promised = producers.flat_map(|producer| &producer.promised).chain(&served);
+            let harms = check::harms(&reader.log, sent, promised);
+            harms.iter().for_each(|(harm, _)| *self.tally.harmed(*harm) += 1);
+            if let Some((harm, offset)) = harms.first() {
+                found.push(format!("{harm:?} in partition {partition} at offset {offset}"));
+            }
+        }
+        if found.is_empty() { Ok(()) } else { Err(found.join(", ").into()) }
+    }
+}
+
+fn on_medium<T>(disk: Option<&Disk>, act: impl FnOnce(&mut Medium) -> T) -> Option<T> {
+    Some(act(&mut *disk?.medium()?))
+}
+
+fn is_dark(disk: Option<&Disk>) -> bool {
+    on_medium(disk, |medium| medium.is_dark()) == Some(true)
+}

@@ -1,0 +1,124 @@
+//! A real broker under load is killed, or loses its power below ext4 and xfs, again and again. It
+//! has to start each time and serve all that it has acknowledged: once, unchanged, at its offset.
+//!
+//! `cargo run --release -p millrace-tests --bin faults`; see `tests/README.md`.
+
+mod check;
+mod clients;
+mod device;
+mod disk;
+mod life;
+mod medium;
+mod patience;
+mod suite;
+mod tally;
+
+use std::{
+    path::Path,
+    process::ExitCode,
+    time::{Duration, Instant, UNIX_EPOCH},
+};
+
+use check::Harm;
+use clap::Parser;
+use life::Plan;
+use millrace_tests::{broker, install::Outcome, kernel, port::free_port, random::Random};
+use suite::{Bug, Suite};
+use tally::Tally;
+
+/// Each check reads all that a data directory has, so it is given up after so many cycles.
+const LIFE_CYCLES: usize = 25;
+/// A life takes seconds.
+const LIFE_LIMIT: Duration = Duration::from_secs(300);
+/// A planted bug shows within a few cycles. That it hides in so many is not chance.
+const PLANTED_CYCLES: usize = 300;
+
+/// Kills and power cuts under load
+#[derive(Parser)]
+struct Arguments {
+    /// Which faults
+    #[arg(value_enum, default_values_t = [Suite::Kill, Suite::Ext4, Suite::Xfs])]
+    suites: Vec<Suite>,
+    /// Seconds for all suites, in equal parts; each does its planted bugs and a cycle at least
+    #[arg(long, default_value_t = 600)]
+    budget_s: u32,
+    /// End a suite after so many cycles, even with time left
+    #[arg(long)]
+    cycles: Option<usize>,
+    /// Seed of records, faults and their moments [default: the time]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Leave tests/faults.tsv as it is
+    #[arg(long)]
+    no_record: bool,
+}
+
+fn main() -> ExitCode {
+    match run(&Arguments::parse()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("faults: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(arguments: &Arguments) -> Outcome<()> {
+    let able = kernel::is_root() && Path::new("/dev/fuse").exists();
+    if !able && arguments.suites.iter().any(|suite| suite.cuts_power()) {
+        return Err("not run: power cuts need root and /dev/fuse; the suite 'kill' does not".into());
+    }
+    let seed = arguments.seed.unwrap_or(UNIX_EPOCH.elapsed()?.as_secs());
+    println!("seed {seed}, {}", broker::binary().display());
+    let share =
+        Duration::from_secs(arguments.budget_s.into()) / arguments.suites.len().try_into()?;
+    let (cycles, port) = (arguments.cycles.unwrap_or(usize::MAX), free_port());
+    for &suite in &arguments.suites {
+        let (name, started) = (suite.name(), Instant::now());
+        let plan = Plan { suite, bug: None, seed, cycles, deadline: Some(started + share), port };
+        for &(bug, harm) in suite.bugs() {
+            catch(plan, bug, harm)?;
+        }
+        let (tally, outcome) = lives(plan);
+        println!("{name}: {tally} in {:.0?}", started.elapsed());
+        let total = (!arguments.no_record).then(|| tally.record(suite, seed));
+        outcome?;
+        if let Some(total) = total {
+            println!("{name}, all runs: {}", total?);
+        }
+    }
+    Ok(())
+}
+
+/// Fails unless the suite finds the very harm that `bug` does.
+fn catch(plan: Plan, bug: Bug, harm: Harm) -> Outcome<()> {
+    let name = plan.suite.name();
+    let planted = Plan { bug: Some(bug), cycles: PLANTED_CYCLES, deadline: None, ..plan };
+    let (mut tally, outcome) = lives(planted);
+    if *tally.harmed(harm) == 0 {
+        let instead = outcome.map_or_else(|error| error.to_string(), |()| tally.to_string());
+        return Err(format!("planted {bug:?} is not caught by {name}: {instead}").into());
+    }
+    println!("{name}: planted {bug:?} caught after {} cycles", tally.cycles);
+    Ok(())
+}
+
+/// One life after the other, until the cycles or the time of `plan` are used up, or one fails.
+fn lives(mut plan: Plan) -> (Tally, Outcome<()>) {
+    let mut total = Tally::default();
+    loop {
+        let one = Plan { cycles: LIFE_CYCLES.min(plan.cycles - total.cycles), ..plan };
+        let lived = patience::within(LIFE_LIMIT, move || life::live(one));
+        let (tally, outcome) = lived.unwrap_or_else(|error| (Tally::default(), Err(error)));
+        total += tally;
+        if let Err(error) = outcome {
+            total.failed += 1;
+            let (name, seed) = (plan.suite.name(), plan.seed);
+            return (total, Err(format!("{name} --seed {seed}: {error}").into()));
+        }
+        if total.cycles == plan.cycles || plan.is_over() {
+            return (total, Ok(()));
+        }
+        plan.seed = Random::new(plan.seed).bits();
+    }
+}

@@ -1,0 +1,54 @@
+//! No wait is for ever.
+
+use std::{
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
+    time::{Duration, Instant},
+};
+
+use millrace_tests::install::Outcome;
+
+/// For what takes milliseconds.
+const STEP_LIMIT: Duration = Duration::from_secs(30);
+const LOOK_AGAIN: Duration = Duration::from_millis(2);
+
+/// Tries until it works; the last error where it does not in time.
+pub fn retry<T>(mut attempt: impl FnMut() -> Outcome<T>) -> Outcome<T> {
+    let started = Instant::now();
+    loop {
+        match attempt() {
+            Err(_) if started.elapsed() < STEP_LIMIT => thread::sleep(LOOK_AGAIN),
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Waits until `what` has come about.
+pub fn until(what: &str, done: impl Fn() -> bool) -> Outcome<()> {
+    retry(|| if done() { Ok(()) } else { Err(format!("waited in vain for {what}").into()) })
+}
+
+/// Does `work` on a thread, which is left to the end of the process where it takes too long.
+pub fn within<T: Send + 'static>(
+    limit: Duration,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Outcome<T> {
+    let (sender, receiver) = mpsc::sync_channel(1);
+    thread::spawn(move || sender.send(work()));
+    receiver.recv_timeout(limit).map_err(|error| match error {
+        RecvTimeoutError::Timeout => format!("not done within {limit:?}").into(),
+        RecvTimeoutError::Disconnected => "ended in a panic".into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn work_that_hangs_or_panics_is_an_error() {
+        assert!(within(LOOK_AGAIN, || thread::sleep(STEP_LIMIT)).is_err());
+        assert!(within(STEP_LIMIT, || panic!("planted")).is_err());
+        assert_eq!(within(STEP_LIMIT, || 1).ok(), Some(1));
+    }
+}
