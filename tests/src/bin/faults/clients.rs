@@ -37,6 +37,8 @@ pub struct Producer {
     pub sent: Vec<Batch>,
     /// A batch at its offset for each acknowledgement.
     pub promised: Vec<Batch>,
+    /// Whether all its batches are of hundreds of kilobytes.
+    pub is_heavy: bool,
     /// So many of `sent` are acknowledged.
     acknowledged: usize,
     next: BatchOptions,
@@ -53,7 +55,16 @@ impl Producer {
         }
         let time_ms = UNIX_EPOCH.elapsed()?.as_millis().try_into()?;
         let (sent, promised) = (Vec::new(), Vec::new());
-        Ok(Self { partition, sent, promised, acknowledged: 0, next, time_ms, random })
+        Ok(Self {
+            partition,
+            sent,
+            promised,
+            is_heavy: false,
+            acknowledged: 0,
+            next,
+            time_ms,
+            random,
+        })
     }
 
     /// How many of its records are acknowledged.
@@ -97,6 +108,7 @@ impl Producer {
     fn make_batch(&mut self) {
         let mut builder = BatchBuilder::new();
         let longest = if self.random.below(8) == 0 { 20_000 } else { 400 };
+        let longest = if self.is_heavy { 200_000 } else { longest };
         self.time_ms += 1;
         for _ in 0..self.random.between(1, 4) {
             let length = 8 + self.random.below(longest);

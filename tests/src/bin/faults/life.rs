@@ -42,6 +42,8 @@ const BATCHES_MAX: usize = 2_000;
 const REQUESTS_MAX: usize = 40;
 /// Segments end after a few batches, after many, or when they are full.
 const SEGMENT_MS: [&str; 3] = ["10", "100", "100000000"];
+/// Cycles of a life in which one log grows so fast that its space is reserved instead of zeroed.
+const HEAVY_CYCLES: usize = 4;
 /// What a broker calls a disk on which one flush covers all files.
 const ONE_FLUSH: &str = "direct pre-written";
 
@@ -107,8 +109,9 @@ struct Life<'a> {
 
 impl Life<'_> {
     fn run(&mut self) -> Outcome<()> {
-        let mut broker = self.begin()?;
-        for _ in 0..self.plan.cycles {
+        let is_heavy = self.plan.bug.is_none() && self.random.below(2) == 0;
+        let mut broker = self.begin(is_heavy)?;
+        for _ in 0..self.plan.cycles.min(if is_heavy { HEAVY_CYCLES } else { usize::MAX }) {
             let mut answers = self.random.below(ANSWERS_MAX);
             if self.disk.is_some() && self.random.below(4) == 0 {
                 // A start after a kill finds what nobody has flushed, and must not vouch for it.
@@ -139,7 +142,7 @@ impl Life<'_> {
     }
 
     /// Makes the disk, the first broker, the topic and its producers.
-    fn begin(&mut self) -> Outcome<Broker> {
+    fn begin(&mut self, is_heavy: bool) -> Outcome<Broker> {
         let Plan { suite, bug, .. } = self.plan;
         fs::create_dir(self.data_dir)?;
         self.disk =
@@ -149,7 +152,10 @@ impl Life<'_> {
             return Err("the broker does not flush this disk as a whole".into());
         }
         let segment_ms = SEGMENT_MS[self.random.below(SEGMENT_MS.len())];
-        let mut settings = vec![("segment.bytes", "1048576"), ("segment.ms", segment_ms)];
+        let mut settings = match is_heavy {
+            true => vec![("segment.bytes", "8388608")],
+            false => vec![("segment.bytes", "1048576"), ("segment.ms", segment_ms)],
+        };
         if bug == Some(Bug::AcknowledgeBeforeFlush) {
             settings.push(("flush.messages", "1000000"));
         }
@@ -158,7 +164,9 @@ impl Life<'_> {
         for number in 0..PRODUCERS {
             let id = (bug != Some(Bug::NoIdempotence)).then(|| link.producer_id()).transpose()?;
             let random = Random::new(self.random.bits());
-            self.producers.push(Producer::new(number % PARTITIONS, id, random)?);
+            let mut producer = Producer::new(number % PARTITIONS, id, random)?;
+            producer.is_heavy = is_heavy && producer.partition == 0;
+            self.producers.push(producer);
         }
         self.check(&broker)?;
         if bug == Some(Bug::LyingDevice) {
