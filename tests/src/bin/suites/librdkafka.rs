@@ -89,8 +89,8 @@ const BROKER_VERSION: &str = "4.2.0";
 /// Debian's package without which the tests of statistics and of batch sizes skip themselves.
 const JSON: &str = "rapidjson-dev";
 
-/// A few send and read for minutes.
-const LIMIT: Duration = Duration::from_secs(600);
+/// A few send and read for minutes, and `0113` waits through ten of them with any broker.
+const LIMIT: Duration = Duration::from_secs(1_200);
 
 /// Copies librdkafka's source out of the crate and builds the library and its tests.
 ///
