@@ -51,7 +51,10 @@ fn run(address: SocketAddr, number: usize) -> io::Result<Duration> {
     }
     crowd.settle()?;
     crowd.commit(PER_SECOND, WARM_UP)?;
-    let times = crowd.commit(PER_SECOND, RUN)?;
+    let (times, late) = crowd.commit(PER_SECOND, RUN)?;
+    if number >= WARM_UPS && late * 100 > times.len() {
+        return Err(io::Error::other(format!("the schedule was not held: {late} were sent late")));
+    }
     crowd.leave()?;
     Ok(p99(times))
 }

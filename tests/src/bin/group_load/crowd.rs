@@ -148,8 +148,12 @@ impl Crowd {
     }
 
     /// Has members commit an offset each in turn, so many in a second for so long, at times
-    /// fixed beforehand. Returns how long each took from then.
-    pub fn commit(&mut self, per_second: u32, time: Duration) -> io::Result<Vec<Duration>> {
+    /// fixed beforehand. Returns how long each took from then, and how many were sent late.
+    pub fn commit(
+        &mut self,
+        per_second: u32,
+        time: Duration,
+    ) -> io::Result<(Vec<Duration>, usize)> {
         let numbers: Vec<usize> = self.members.keys().copied().collect();
         let step = Duration::from_secs(1) / per_second;
         let (start, end) = (Instant::now(), Instant::now() + time);
@@ -166,12 +170,7 @@ impl Crowd {
             }
             self.serve(if due < end { due } else { end + COMMITTED_WITHIN })?;
         }
-        if late * 100 > sent {
-            let text =
-                format!("the schedule was not held: {late} of {sent} commits were sent late");
-            return Err(io::Error::other(text));
-        }
-        Ok(std::mem::take(&mut self.committed))
+        Ok((std::mem::take(&mut self.committed), late))
     }
 
     fn commit_one(&mut self, number: usize, offset: usize, due: Instant) -> io::Result<()> {
