@@ -361,14 +361,19 @@ async fn flush_group<E: Env>(volume: &Volume<E>, group: &mut Group<E>) {
 
 async fn flush<E: Env>(volume: &Volume<E>, group: &[Rc<Shared<E>>]) -> std::io::Result<()> {
     let covers_all = volume.disk().flush_scope() == FlushScope::Disk;
-    let (alone, together): (Group<E>, Group<E>) = group
-        .iter()
-        .cloned()
-        .partition(|log| std::mem::take(&mut log.state.borrow_mut().needs_own_sync) || !covers_all);
+    let (mut alone, mut first_covered) = (Vec::new(), None);
+    for log in group {
+        let needs_own_sync = std::mem::take(&mut log.state.borrow_mut().needs_own_sync);
+        if needs_own_sync || !covers_all {
+            alone.push(log);
+        } else {
+            first_covered.get_or_insert(log);
+        }
+    }
     if !alone.is_empty() {
         sync_each(&volume.inner.env, alone.iter().flat_map(|log| files_to_sync(log))).await?;
     }
-    if let Some(first) = together.first() {
+    if let Some(first) = first_covered {
         volume.disk().flush_for(&first.dir).await?;
         volume.inner.state.borrow_mut().flushes += 1;
     }
