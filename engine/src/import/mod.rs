@@ -21,7 +21,8 @@ use std::{
 use crate::{
     config::{BrokerConfig, Overrides},
     error::{Error, Kind, Result},
-    log::{adoption, inspect::Verified, name_aside, stray_name},
+    io::file::sync_dir,
+    log::{adoption, deleted_name, inspect::Verified, stray_name},
     meta::{NewTopic, Stopped, mark},
     types::{LeaderEpoch, TopicId},
 };
@@ -29,9 +30,6 @@ use crate::{
 /// What an imported topic has unless told otherwise: the node's defaults might delete all of it.
 const KEEP_ALL: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
-
-/// Ends the name of a copy that is not complete, as it does that of a deleted partition.
-const UNFINISHED: &str = ".0000000000000000-delete";
 
 /// An import under way; holds the locks of the node's directories.
 pub struct Import {
@@ -117,7 +115,7 @@ impl Import {
         }
         let dir = &self.log_dirs[self.placed % self.log_dirs.len()];
         self.placed += 1;
-        let (unfinished, target) = (dir.join(name_aside(name, UNFINISHED)), dir.join(name));
+        let (unfinished, target) = (dir.join(deleted_name(name, 0)), dir.join(name));
         Ok(Transfer {
             seen: partition.verify()?,
             unfinished,
@@ -142,7 +140,7 @@ impl Transfer {
             self.write(name.as_ref(), &bytes[..])?;
         }
         self.write(mark::FILE_NAME.as_ref(), mark::text_of(id).as_bytes())?;
-        File::open(&self.unfinished)?.sync_all()
+        sync_dir(&self.unfinished)
     }
 
     /// Makes a file of the copy durably; returns its length.
@@ -159,7 +157,7 @@ impl Transfer {
 
 fn rename(from: &Path, to: &Path) -> Result<()> {
     let dir = to.parent().expect("it lies in a data directory");
-    fs::rename(from, to).and_then(|()| File::open(dir)?.sync_all()).map_err(at(to))
+    fs::rename(from, to).and_then(|()| sync_dir(dir)).map_err(at(to))
 }
 
 fn at(path: &Path) -> impl Fn(io::Error) -> Error {

@@ -125,6 +125,11 @@ async fn shrink_in_steps<E: Env>(
     Ok(())
 }
 
+/// A name for the directory `name` under which a start removes it; `id` tells several apart.
+pub(crate) fn deleted_name(name: &str, id: u64) -> String {
+    name_aside(name, &format!(".{id:016x}{DELETED_DIRECTORY_SUFFIX}"))
+}
+
 /// Whether a directory of this name is a partition's that [`super::Log::delete`] has renamed.
 #[must_use]
 pub fn is_deleted_name(name: &str) -> bool {
@@ -180,9 +185,7 @@ pub(crate) fn stray_name(name: &str, topic: TopicId) -> String {
 /// that, it is removed.
 pub async fn delete_directory<E: Env>(env: &E, disk: &impl Disk, dir: &Path) -> io::Result<()> {
     let name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let id = env.next_u64();
-    let suffix = format!(".{id:016x}{DELETED_DIRECTORY_SUFFIX}");
-    let target = dir.with_file_name(name_aside(&name, &suffix));
+    let target = dir.with_file_name(deleted_name(&name, env.next_u64()));
     disk.rename(dir, &target).await?;
     let synced = match target.parent() {
         Some(parent) => disk.sync_dir(parent).await,

@@ -16,7 +16,7 @@ use crate::error::FlushFailed;
 
 /// Makes the entries of a directory durable. What keeps it from being opened, want of descriptors
 /// for one, is no failed flush.
-pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
+pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all().map_err(FlushFailed::mark)
 }
 

@@ -13,7 +13,7 @@ mod read_only;
 mod steady;
 mod zeros;
 
-pub(crate) use self::directory::create_dir_durably;
+pub(crate) use self::directory::{create_dir_durably, sync_dir};
 pub use self::{
     ballast::keep_ballast,
     disk::RealDisk,
