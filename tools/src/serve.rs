@@ -101,8 +101,7 @@ impl Serve {
         let options = options(&config);
         let watch = Watch::begin()
             .map_err(|error| Failure::line(format!("cannot wait for signals: {error}")))?;
-        let running =
-            broker::start(config, options).map_err(|error| Failure::line(error.to_string()))?;
+        let running = broker::start(config, options)?;
         watch.running(running.stopper());
         let (version, summary) = (env!("CARGO_PKG_VERSION"), running.summary());
         millrace_engine::notice!(info: "millrace {version} {summary}");
@@ -111,7 +110,7 @@ impl Serve {
         }
         let outcome = running.wait();
         watch.end();
-        let hops = outcome.map_err(|error| Failure::line(error.to_string()))?;
+        let hops = outcome?;
         let text = format!("stopped; the shards sent each other {hops} messages");
         millrace_engine::notice!(info: "millrace: {text}");
         Ok(())

@@ -89,10 +89,11 @@ impl Run {
 
     /// The same, of one that must have them.
     pub fn sweep(self) -> Outcome {
-        if self.scenario()?.vary.is_empty() {
+        let scenario = self.scenario()?;
+        if scenario.vary.is_empty() {
             return Err(Failure::line("nothing to sweep over: give, say, --vary linger.ms=0,5,20"));
         }
-        self.run()
+        self.setup.measure(&scenario, None)
     }
 
     fn scenario(&self) -> Outcome<Scenario> {
