@@ -23,6 +23,18 @@ impl Change {
             Self::Length(length) => *length,
         }
     }
+
+    /// Takes the bytes of a `later` write where the two overlap.
+    fn give_way_to(&mut self, later: &Self) {
+        let end = self.end().min(later.end());
+        if let (Self::Write(at, bytes), Self::Write(later_at, later)) = (self, later) {
+            let start = (*at).max(*later_at);
+            if start < end {
+                let later = &later[start - later_at..end - later_at];
+                bytes[start - *at..end - *at].copy_from_slice(later);
+            }
+        }
+    }
 }
 
 pub(super) struct Pending {
@@ -100,6 +112,10 @@ impl Inode {
         self.pending = rest;
         let done: Vec<Pending> = done;
         for pending in done {
+            // No device brings back what a durable write has overwritten.
+            for earlier in self.pending.iter_mut().filter(|other| other.id < pending.id) {
+                earlier.change.give_way_to(&pending.change);
+            }
             apply_to(&mut self.durable, &pending.change);
             self.initialised.resize(self.durable.len().div_ceil(SECTOR), false);
             if let Change::Write(at, bytes) = pending.change {

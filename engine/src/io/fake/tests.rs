@@ -89,3 +89,18 @@ fn a_seed_is_a_whole_run() {
     assert_eq!(run(3), run(3));
     assert_ne!(run(3), run(4));
 }
+
+/// A flush of the device covered the later of two writes, and the earlier one was put over it.
+#[test]
+fn what_is_durably_overwritten_does_not_come_back() {
+    use super::inode::{Change, Inode, Survival};
+    for settled in [&[][..], &[1]] {
+        let mut inode = Inode::of_durable(&[0; 1024]);
+        inode.apply(1, Change::Write(0, vec![1; 1536]));
+        inode.apply(2, Change::Write(512, vec![2; 512]));
+        inode.settle(&[2]);
+        inode.settle(settled);
+        inode.crash(&mut Random::new(1), Survival { keep: 100, tear: 0 });
+        assert_eq!(inode.current[..1024], [[1; 512], [2; 512]].concat());
+    }
+}
