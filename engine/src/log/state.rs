@@ -24,7 +24,7 @@ use crate::{
         buf::Pool,
         sticky::{StickyDisk, StickyFile},
     },
-    limits::{PREPARE_STEP_MIN_BYTES, SHORTAGE_PAUSE_MS},
+    limits::{DIRECT_ALIGNMENT_BYTES, PREPARE_STEP_MIN_BYTES, SHORTAGE_PAUSE_MS},
     types::Offset,
 };
 
@@ -138,6 +138,8 @@ impl<E: Env> State<E> {
         assert!(chained, "segments follow one another");
         Self {
             prepared_at_end: tail.end(),
+            // A batch that ends in zeros reads as whole though its last block was never written.
+            reserved_end: tail.end().next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64),
             settings,
             marks,
             failure: None,
@@ -174,7 +176,6 @@ impl<E: Env> State<E> {
             prepare_step_bytes: PREPARE_STEP_MIN_BYTES,
             prepared_at_ms: i64::MIN / 2,
             flushes_since_prepared: 0,
-            reserved_end: 0,
             needs_own_sync: false,
             missed_ahead_ms: i64::MIN / 2,
             sealing: false,

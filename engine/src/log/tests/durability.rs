@@ -263,3 +263,21 @@ fn repeated_batches_are_known_after_a_power_cut_and_a_gap_is_refused() {
     let older = world.send(&log, &[b"x"], &options(30));
     assert!(matches!(older, Err(AppendError::InvalidProducerEpoch { current: 1 })));
 }
+
+/// The append behind it went into a block that was only reserved, and no sync of the file followed.
+#[test]
+fn a_recovered_batch_may_end_in_a_block_that_was_never_written() {
+    let settings = Settings { reserve_from_bytes_per_flush: 0, ..Settings::default() };
+    for (steps, seed) in (2..5).cycle().zip(0..6_000) {
+        let world = World::fresh();
+        let (log, _) = world.open(&settings);
+        world.append(&log, &[b"first"]);
+        world.send(&log, &[&[0; 5_000]], &BatchOptions::default()).expect("taken");
+        world.sim.run(steps);
+        let world = World::new(world.sim.crash(seed));
+        let (log, _) = world.open(&Settings::default());
+        let last = world.append(&log, &[b"acknowledged"]).last_offset;
+        let world = World::new(world.sim.crash(seed));
+        assert!(end(&world.open(&settings).0) > last, "{steps} steps, seed {seed}");
+    }
+}
