@@ -1,0 +1,146 @@
+//! The bounds of a log and of the volume that it lies on.
+
+use std::time::Duration;
+
+use super::READ_CHUNK_BYTES;
+
+/// Largest append chunk of one log, in bytes; a quiet log starts with the smallest buffer class.
+pub const TAIL_CHUNK_MAX_BYTES: usize = 256 << 10;
+
+/// Bytes of batches between two remembered batch positions of a log's tail in memory.
+pub const TAIL_POINT_BYTES: u64 = 4096;
+
+/// Bytes of one log appended but not yet taken by the device, beyond which appends wait.
+pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
+
+/// Unwritten bytes of one log from which on its write does not wait for a flush in flight.
+pub const WRITE_DURING_FLUSH_BYTES: u64 = 256 << 10;
+
+/// Rate of writes to one disk by one shard from which on the disk rests between flushes, so that
+/// each covers more, in bytes per second. What one client sends with `linger.ms=0` stays below.
+pub const FLUSH_REST_FROM_BYTES_PER_S: u64 = 32 << 20;
+
+/// Time over which that rate is taken, in nanoseconds: several groups of writes with their flush.
+pub const FLUSH_RATE_WINDOW_NS: u64 = 10_000_000;
+
+/// The rest in units of the time that the writes and the flush before it took.
+pub const FLUSH_REST_SHARE: u64 = 8;
+
+/// The longest rest of a disk, in nanoseconds.
+pub const FLUSH_REST_MAX_NS: u64 = 2_000_000;
+
+/// A flush is held up that takes longer than this, in nanoseconds, and than so many usual ones.
+pub const FLUSH_STALL_NS: u64 = 4_000_000;
+/// See [`FLUSH_STALL_NS`].
+pub const FLUSH_STALL_TIMES: u64 = 8;
+
+/// Flushes that are held up follow one another where they are less than this apart, in nanoseconds:
+/// who rations counts anew each tenth of a second.
+pub const FLUSH_STALLS_APART_NS: u64 = 150_000_000;
+
+/// The pause between flushes after the first two that were held up in a row, in nanoseconds. Each
+/// further one doubles it.
+pub const FLUSH_PAUSE_MIN_NS: u64 = 125_000;
+
+/// The longest such pause, in nanoseconds: a thousand flushes a second cover all writes.
+pub const FLUSH_PAUSE_MAX_NS: u64 = 1_000_000;
+
+/// A pause shorter than this is none: timers are no more exact.
+pub const FLUSH_PAUSE_LEAST_NS: u64 = 20_000;
+
+/// Without a flush that is held up the pause falls to about a third in this time, in nanoseconds.
+pub const FLUSH_CALM_NS: u64 = 4_000_000_000;
+
+/// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
+pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
+
+/// Longest sleep of a relaxed log's timer, after which it looks at `flush.ms` again.
+pub const FLUSH_TIMER_STEP: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// Smallest and first step of zeroing ahead of the appends, in bytes.
+pub const PREPARE_STEP_MIN_BYTES: u64 = 64 << 10;
+
+/// Largest step of zeroing ahead of the appends, in bytes.
+pub const PREPARE_STEP_MAX_BYTES: u64 = 8 << 20;
+
+/// What of a step is written at once, in bytes: the next flush takes it along.
+pub const PREPARE_PIECE_BYTES: u64 = 128 << 10;
+
+/// Longest pause between two pieces of a step. A write that runs out of space, a seal or a stop
+/// waits for the rest of a step: 64 pauses at most.
+pub const PREPARE_PAUSE_MAX: Duration = Duration::from_millis(5);
+
+/// Offsets that are taken from a file or its name: what is counted on from them stays within an
+/// `i64`. No log reaches the last of them by appends.
+pub const OFFSETS: std::ops::RangeInclusive<i64> = 0..=i64::MAX / 2;
+
+/// Offsets at which a segment may begin: no log that is found reaches the last of [`OFFSETS`] by
+/// appends either.
+pub const SEGMENT_BASES: std::ops::RangeInclusive<i64> = 0..=i64::MAX / 4;
+
+/// Offsets that one segment spans at most, its first and its last included: Kafka's indexes have 31
+/// bits for them.
+pub const SEGMENT_OFFSETS_MAX: i64 = 1 << 31;
+
+/// Longest time from a start to the first round of the scrubber.
+pub const SCRUB_FIRST_AFTER: Duration = Duration::from_secs(600);
+
+/// Largest jump ahead of the wall clock that retention and compaction follow, in milliseconds.
+pub const CLOCK_JUMP_GUARD_MS: i64 = 300_000;
+
+/// Longest flush that the operator does not hear of.
+pub const FLUSH_BUDGET: Duration = Duration::from_millis(500);
+
+/// A log that grows by so many bytes between two flushes has its space reserved instead of zeroed.
+pub const RESERVE_FROM_BYTES_PER_FLUSH: u64 = 128 << 10;
+
+/// Largest index file read into memory, in bytes: twice Kafka's default of `segment.index.bytes`.
+pub const INDEX_FILE_CAP_BYTES: u64 = 20 << 20;
+
+/// Largest of the log's other small files, in bytes.
+pub const SMALL_FILE_CAP_BYTES: u64 = 64 << 20;
+
+/// Memory of the indexes of sealed segments that one volume caches, in bytes.
+pub const INDEX_CACHE_BYTES: usize = 32 << 20;
+
+/// Pause before each piece of [`READ_CHUNK_BYTES`] that is read to make a damaged index file again,
+/// in milliseconds: 64 MB a second at most, which leaves most of any disk to others.
+pub const REINDEX_PAUSE_MS: u64 = 4;
+
+/// Files of sealed segments that one volume keeps open for readers.
+pub const OPEN_SEALED_FILES: usize = 256;
+
+/// Bytes by which a deleted segment shrinks at a time before it is unlinked.
+pub const TRUNCATE_STEP_BYTES: u64 = 64 << 20;
+
+/// Bytes read at a time in a search by timestamp.
+pub const TIMESTAMP_READ_BYTES: usize = 64 << 10;
+
+/// Share of a shard's buffers that written tail chunks may hold for readers.
+pub const TAIL_BUDGET_SHARE: usize = 2;
+
+/// Bytes read ahead for one reader from disk, below which more are read: Kafka's default of
+/// `max.partition.fetch.bytes`, and what is cut off at its end.
+pub const READ_AHEAD_WINDOW_BYTES: usize = (1 << 20) + READ_CHUNK_BYTES;
+
+/// Readers from disk, by their place in a log, that one volume remembers.
+pub const READ_AHEAD_STREAMS: usize = 256;
+
+/// Share of the memory for written tail chunks that may be held besides by what is read ahead.
+pub const READ_AHEAD_BUDGET_SHARE: usize = 4;
+
+/// Silence of a reader from disk after which what was read ahead for it goes, in milliseconds.
+pub const READ_AHEAD_IDLE_MS: u64 = 2_000;
+
+/// Silence after which a log gives its tail back, in milliseconds.
+pub const TAIL_IDLE_MS: i64 = 10_000;
+
+/// Pause between two rounds of a volume's care for quiet logs, in milliseconds.
+pub const CARE_INTERVAL_MS: u64 = 2_000;
+
+/// Bytes written since the last durable-end record, beyond which the next round of care writes a
+/// new one for the next flush to cover.
+pub const DURABLE_RECORD_BYTES: u64 = 1 << 20;
+
+/// Bytes written since the last durable-end record, beyond which the next one is synced by itself.
+pub const DURABLE_RECORD_SYNC_BYTES: u64 = 64 << 20;
