@@ -16,6 +16,8 @@ pub(crate) enum Bug {
     IgnoreDurableEnd,
     /// Leave what lies behind the end of a recovered log in place, for appends to overwrite.
     KeepStaleBytes,
+    /// Tell the old batches of a recycled file by their offsets alone.
+    BelieveRecycledBytes,
     /// Let compaction drop tombstones before their time.
     DropTombstonesAtOnce,
     /// Give a cleaned segment its names without a record of what it replaces.

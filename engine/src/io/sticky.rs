@@ -157,4 +157,8 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     fn length(&self) -> impl Future<Output = io::Result<u64>> {
         self.file.length()
     }
+
+    fn is_overwritable(&self) -> impl Future<Output = bool> {
+        self.file.is_overwritable()
+    }
 }

@@ -232,11 +232,52 @@ pub(super) fn set_length(file: BorrowedFd<'_>, length: u64) -> io::Result<()> {
 
 /// The length of a file in bytes.
 pub(super) fn length(file: BorrowedFd<'_>) -> io::Result<u64> {
+    Ok(u64::try_from(status(file)?.st_size).unwrap_or(0))
+}
+
+fn status(file: BorrowedFd<'_>) -> io::Result<libc::stat> {
     let mut answer = MaybeUninit::<libc::stat>::zeroed();
     // SAFETY: `answer` is a valid place for the result.
     check(unsafe { libc::fstat(file.as_raw_fd(), answer.as_mut_ptr()) })?;
     // SAFETY: all zeros is a valid value, and the call filled it in.
-    Ok(u64::try_from(unsafe { answer.assume_init() }.st_size).unwrap_or(0))
+    Ok(unsafe { answer.assume_init() })
+}
+
+/// `struct fiemap` of `linux/fiemap.h`, with one `struct fiemap_extent` from `logical` on.
+#[derive(Default)]
+#[repr(C)]
+struct ExtentMap {
+    start: u64,
+    length: u64,
+    flags: u32,
+    mapped_extents: u32,
+    extent_count: u32,
+    reserved: u32,
+    logical: u64,
+    physical: u64,
+    extent_length: u64,
+    extent_reserved: [u64; 2],
+    extent_flags: u32,
+    extent_padding: [u32; 3],
+}
+
+/// Whether a file has one name, no hole, and plain extents only: none unwritten, none shared.
+pub(super) fn is_overwritable(file: BorrowedFd<'_>) -> io::Result<bool> {
+    const FS_IOC_FIEMAP: libc::Ioctl = libc::_IOWR::<[u64; 4]>(b'f' as u32, 11);
+    const FIEMAP_EXTENT_LAST: u32 = 1;
+    let (mut start, end) = (0, length(file)?);
+    while start < end {
+        let mut map =
+            ExtentMap { start, length: end - start, extent_count: 1, ..ExtentMap::default() };
+        // SAFETY: an open descriptor, and `map` has room for the one extent that it asks for.
+        check(unsafe { libc::ioctl(file.as_raw_fd(), FS_IOC_FIEMAP, &raw mut map) })?;
+        let extent = map.logical..map.logical + map.extent_length;
+        if !extent.contains(&start) || map.extent_flags & !FIEMAP_EXTENT_LAST != 0 {
+            return Ok(false);
+        }
+        start = extent.end;
+    }
+    Ok(status(file)?.st_nlink == 1)
 }
 
 /// Writes ranges one after the other at `offset` of a file, now; returns how many bytes.

@@ -144,3 +144,7 @@ pub const DURABLE_RECORD_BYTES: u64 = 1 << 20;
 
 /// Bytes written since the last durable-end record, beyond which the next one is synced by itself.
 pub const DURABLE_RECORD_SYNC_BYTES: u64 = 64 << 20;
+
+/// Longest time for which a segment in a recycled file stays the active one, in milliseconds:
+/// deleted records lie behind its end. Only logs that end segments twice as fast recycle files.
+pub const RECYCLED_SEGMENT_MS: i64 = 600_000;

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use super::{
     headcount,
     producers::Verdict,
+    recycle,
     room::Shortage,
     segment::Segment,
     state::{FileOf, Shared, State},
@@ -58,14 +59,6 @@ pub enum AppendError {
     /// The log takes no appends: failed, read-only, closing or deleted; or, of kind `Full`, none
     /// until it has room or descriptors again.
     Failed(Error),
-}
-
-/// What of a batch decides whether a new segment starts.
-struct Arrival {
-    size: u64,
-    max_timestamp_ms: i64,
-    last_offset: Offset,
-    now_ms: i64,
 }
 
 /// Appends one batch that passed `batch::check`: its header and the bytes behind it.
@@ -180,38 +173,36 @@ fn make_room<E: Env>(
     if waiting > 0 && waiting + size as u64 > UNWRITTEN_PER_LOG_BYTES as u64 {
         return Err(AppendError::Busy);
     }
-    let arrival = Arrival {
-        size: size as u64,
-        max_timestamp_ms: header.max_timestamp_ms,
-        last_offset: header.last_offset(),
-        now_ms,
-    };
-    let roll = is_roll_due(state, &arrival);
+    let roll = is_roll_due(state, header, now_ms);
     if !state.tail.make_room(&shared.pool, size, roll, now_ms) {
         return Err(AppendError::Busy);
     }
     if roll {
+        let fence = recycle::fence_for(shared, state, header, now_ms);
         roll_segment(state, now_ms);
+        state.active().fence = fence;
     }
     Ok(())
 }
 
 /// Kafka's rule (`LogSegment.shouldRoll`): size, age by record timestamps, full index, or an offset
-/// too far from the base.
-fn is_roll_due<E: Env>(state: &mut State<E>, arrival: &Arrival) -> bool {
+/// too far from the base. And those of a recycled file.
+fn is_roll_due<E: Env>(state: &mut State<E>, header: &Header, now_ms: i64) -> bool {
     let settings = state.settings.clone();
     let segment: &Segment<FileOf<E>> = state.active();
     if segment.size == 0 {
         return false;
     }
     let waited_ms = match segment.first_timestamp_ms {
-        Some(first) if first >= 0 => arrival.max_timestamp_ms.saturating_sub(first),
-        _ => arrival.now_ms.saturating_sub(segment.begun_ms),
+        Some(first) if first >= 0 => header.max_timestamp_ms.saturating_sub(first),
+        _ => now_ms.saturating_sub(segment.begun_ms),
     };
-    segment.size + arrival.size > settings.segment_bytes
+    segment.size + header.size_bytes() as u64 > settings.segment_bytes
         || waited_ms > settings.segment_ms
         || segment.growing.is_full(settings.segment_index_bytes)
-        || arrival.last_offset.distance_from(segment.base) > i64::from(i32::MAX)
+        || header.last_offset().distance_from(segment.base) > i64::from(i32::MAX)
+        || segment.fence.is_some_and(|fence| !fence.admits(header))
+        || recycle::has_lingered(segment, now_ms)
 }
 
 /// Ends the active segment and begins the next one; the writer makes its file.

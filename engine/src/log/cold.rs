@@ -71,6 +71,7 @@ pub(super) async fn read_or_retry<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead
         let (base, generation) = (source.base, source.generation);
         let mut walk = Walk::new(source, from, &shared.pool, ahead.take());
         let chain = match walk.collect(read.max_bytes, read.up_to).await {
+            Ok(_) if shared.state.borrow().spares.may_have_reused(base) => continue,
             Ok(chain) => chain,
             Err(error) if is_short(&error) && !evicted => {
                 evicted = true;

@@ -7,12 +7,13 @@ use super::{
     checkpoint::{self, Checkpoint},
     compact::{progress, swap},
     epochs::{self, Epochs},
+    fence::Fence,
     producers::Producers,
     scan::DenseFrom,
     seal::{FileMark, SealRecord},
     segment::{
-        CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
-        SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name, parse_name,
+        CLEANED_SUFFIX, DELETED_SUFFIX, FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX,
+        SEAL_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name, parse_name,
     },
     snapshot,
 };
@@ -27,6 +28,7 @@ use crate::{
 pub(super) struct Names {
     pub(super) logs: Vec<Offset>,
     pub(super) seals: BTreeSet<Offset>,
+    pub(super) fences: BTreeSet<Offset>,
     /// Bases with an index or a time index.
     indexes: BTreeSet<Offset>,
     pub(super) snapshots: Vec<Offset>,
@@ -55,6 +57,8 @@ impl Names {
                 names.logs.push(base);
             } else if let Some(base) = parse_name(&name, SEAL_SUFFIX) {
                 names.seals.insert(base);
+            } else if let Some(base) = parse_name(&name, FENCE_SUFFIX) {
+                names.fences.insert(base);
             } else if let Some(base) =
                 parse_name(&name, INDEX_SUFFIX).or_else(|| parse_name(&name, TIME_INDEX_SUFFIX))
             {
@@ -104,8 +108,8 @@ impl Names {
 /// Whether a file of this name is part of a cleaning that did not come to its swap, or of another
 /// small file that was being written when the process ended.
 pub(super) fn is_unfinished(name: &str) -> bool {
-    const SMALL: [&str; 5] =
-        [INDEX_SUFFIX, TIME_INDEX_SUFFIX, SEAL_SUFFIX, PRODUCERS_SUFFIX, SWAP_SUFFIX];
+    const SMALL: [&str; 6] =
+        [INDEX_SUFFIX, TIME_INDEX_SUFFIX, SEAL_SUFFIX, PRODUCERS_SUFFIX, SWAP_SUFFIX, FENCE_SUFFIX];
     match name.strip_suffix(TEMPORARY_SUFFIX) {
         Some(whole) => {
             let is_small = SMALL.iter().any(|suffix| parse_name(whole, suffix).is_some());
@@ -124,6 +128,10 @@ pub(super) struct FoundSegment {
     pub(super) seal: Option<SealRecord>,
     /// Both index files have the lengths that the record names.
     pub(super) indexes_fit: bool,
+    /// Behind its batches lie those of an earlier segment.
+    pub(super) is_recycled: bool,
+    /// What tells them apart. Where that is damaged, their offsets have to do.
+    pub(super) fence: Option<Fence>,
 }
 
 /// All that is known before batches are read.
@@ -213,7 +221,12 @@ async fn find_segment<D: Disk>(
     };
     let indexes_fit =
         seal.is_some_and(|record| fits(index, record.index) && fits(time_index, record.time_index));
-    Ok(FoundSegment { base, length, seal, indexes_fit })
+    let is_recycled = names.fences.contains(&base);
+    let fence = match is_recycled {
+        true => Fence::decode(&disk.read_file(&path(FENCE_SUFFIX), SMALL_FILE_CAP_BYTES).await?),
+        false => None,
+    };
+    Ok(FoundSegment { base, length, seal, indexes_fit, is_recycled, fence })
 }
 
 /// The bytes of a file that can be made again from batches: one that is gone, too long, or that the

@@ -10,7 +10,7 @@
 use std::{io, ops::Range, rc::Rc, time::Duration};
 
 use super::{
-    checkpoint, room,
+    checkpoint, recycle, room,
     segment::{LOG_SUFFIX, Phase, file_name},
     state::{FileOf, Shared},
 };
@@ -106,6 +106,9 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     let (file, made) = match plan.file {
         Some(file) => (file, false),
         None => {
+            if recycle::reuse(shared, base).await? {
+                return Ok(());
+            }
             // A directory with a segment but no durable-end file would be taken for Kafka's.
             if shared.state.borrow().checkpoint_sequence == 0 {
                 checkpoint::write(shared).await?;

@@ -17,7 +17,8 @@ use super::{
     scan::Scanner,
     seal::{FileMark, SealRecord},
     segment::{
-        INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, Segment, TIME_INDEX_SUFFIX, file_name,
+        FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, Segment,
+        TIME_INDEX_SUFFIX, file_name,
     },
     settings::Settings,
     state::{FileOf, State},
@@ -77,8 +78,10 @@ impl<E: Env> Recovery<'_, E> {
                 segments.push_back(self.read_segment(inventory, found, next).await?);
             } else if is_left_over {
                 // Gone before anything is appended.
-                let file = self.open(found.base).await?;
-                self.report.cut_bytes += torn_bytes(&*file, 0, found.length).await?;
+                if !found.is_recycled {
+                    let file = self.open(found.base).await?;
+                    self.report.cut_bytes += torn_bytes(&*file, 0, found.length).await?;
+                }
                 remove::remove_segment_files(self.disk, self.dir, found.base).await?;
             } else {
                 self.broken = true;
@@ -133,7 +136,8 @@ impl<E: Env> Recovery<'_, E> {
         let file = self.open(found.base).await?;
         let mut scanner =
             Scanner::new((*file).clone(), found.length, found.base, inventory.dense_from)
-                .up_to(next);
+                .up_to(next)
+                .within(found.fence);
         while let Some(header) = scanner.next().await? {
             segment.add(&header, self.settings.index_interval_bytes);
             inventory.epochs.note(header.partition_leader_epoch, header.base_offset);
@@ -145,7 +149,7 @@ impl<E: Env> Recovery<'_, E> {
         self.broken = match next {
             // What follows seems to continue the log whatever is missing before it.
             Some(next) if next <= inventory.dense_from.0 => {
-                torn_bytes(&*file, segment.size, found.length).await? > 0
+                !found.is_recycled && torn_bytes(&*file, segment.size, found.length).await? > 0
             }
             None if !inventory.is_ours => scanner.ends_at_misplaced().await?,
             _ => false,
@@ -190,16 +194,12 @@ impl<E: Env> Recovery<'_, E> {
         if !damaged {
             self.remove_empty(&mut segments).await?;
             self.clear_left(&inventory, &segments).await?;
+            self.cut(&inventory, segments.back_mut().expect("there is one by now")).await?;
+            self.remove_void(&inventory, &segments).await?;
         }
         let first = segments.front().map_or(log_start, |segment| segment.base);
         assert!(log_end >= first, "a log does not end before it begins");
         let active = segments.back_mut().expect("there is one by now");
-        if !damaged {
-            if active.prepared > 0 && active.file.is_none() {
-                active.file = Some(self.open(active.base).await?);
-            }
-            self.cut(active).await?;
-        }
         active.phase = Phase::Open;
         let tail = self.tail(active, damaged).await?;
         let log_start = inventory.checkpoint.log_start.max(first).min(log_end);
@@ -256,6 +256,24 @@ impl<E: Env> Recovery<'_, E> {
         Ok(())
     }
 
+    /// Removes, durably, what would be held against batches to come: the fences of all segments but
+    /// those that wait for their seal.
+    async fn remove_void(
+        &self,
+        inventory: &Inventory,
+        segments: &VecDeque<Segment<FileOf<E>>>,
+    ) -> io::Result<()> {
+        let waiting =
+            segments.iter().rev().skip(1).filter(|segment| segment.phase != Phase::Sealed);
+        let waiting = waiting.map(|segment| segment.base).collect();
+        let fences = inventory.names.fences.difference(&waiting);
+        for name in fences.map(|base| file_name(*base, FENCE_SUFFIX)) {
+            self.disk.remove_file(&self.dir.join(name)).await?;
+            self.disk.sync_dir(self.dir).await?;
+        }
+        Ok(())
+    }
+
     /// What is wrong with a log that ends at `log_end`, as a line for the operator.
     fn damage(&self, inventory: &Inventory, durable: Offset, log_end: Offset) -> Option<String> {
         let kept =
@@ -279,10 +297,19 @@ impl<E: Env> Recovery<'_, E> {
 
     /// Takes the torn tail and all prepared space off the active segment, durably, so that no byte
     /// behind the end can ever be taken for a batch.
-    async fn cut(&mut self, active: &mut Segment<FileOf<E>>) -> io::Result<()> {
+    async fn cut(
+        &mut self,
+        inventory: &Inventory,
+        active: &mut Segment<FileOf<E>>,
+    ) -> io::Result<()> {
+        if active.prepared > 0 && active.file.is_none() {
+            active.file = Some(self.open(active.base).await?);
+        }
         let Some(file) = &active.file else { return Ok(()) };
         if active.prepared > active.size && !is_planted(Bug::KeepStaleBytes) {
-            self.report.cut_bytes += torn_bytes(&**file, active.size, active.prepared).await?;
+            if !inventory.names.fences.contains(&active.base) {
+                self.report.cut_bytes += torn_bytes(&**file, active.size, active.prepared).await?;
+            }
             file.set_length(active.size).await?;
             file.sync().await?;
         }

@@ -9,6 +9,7 @@ use std::{
 };
 
 use super::{
+    recycle,
     segment::{
         DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, file_name,
     },
@@ -85,6 +86,7 @@ pub(super) fn unlink_later<E: Env>(shared: &Rc<Shared<E>>, base: Offset, delay: 
         let mut pause = delay;
         loop {
             shared.env.sleep(pause).await;
+            recycle::withdraw(&shared, base).await;
             let Some(_naming) = Naming::begin(&shared) else { return };
             match unlink_in_steps(&shared, base).await {
                 Err(error) if Error::is_shortage(&error) => pause = PAUSE,

@@ -9,7 +9,7 @@ use std::{io, rc::Rc, time::Duration};
 
 use super::{
     append::roll_segment,
-    checkpoint, remove, seal,
+    checkpoint, recycle, remove, seal,
     segment::{PRODUCERS_SUFFIX, Phase, Segment, file_name},
     state::{FileOf, Naming, Shared, State},
 };
@@ -102,7 +102,9 @@ fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64) -> bool {
     let (retention_ms, end) = (state.settings.retention_ms, state.marks.log_end());
     let settled = state.marks.durable_end() == end && state.marks.high_watermark() == end;
     let segment = state.active();
-    let aged = segment.size > 0 && has_aged(segment_age_ms(segment, now_ms), retention_ms);
+    let is_due = has_aged(segment_age_ms(segment, now_ms), retention_ms)
+        || recycle::has_lingered(segment, now_ms);
+    let aged = segment.size > 0 && is_due;
     if aged && settled {
         roll_segment(state, now_ms);
     }
@@ -143,7 +145,7 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
         return None;
     }
     let base = oldest.base;
-    state.segments.pop_front();
+    let oldest = state.segments.pop_front()?;
     let start = state.segments.front().map_or(state.marks.log_end(), |segment| segment.base);
     assert!(start >= base, "the log starts at or behind what was removed");
     let start = start.max(state.marks.log_start());
@@ -152,6 +154,7 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
     state.epochs.start_at(start);
     state.epochs_changed = true;
     state.removing = Some(base);
+    recycle::offer(&mut state, &oldest);
     Some(base)
 }
 

@@ -2,8 +2,7 @@
 //! disk become a log again after an unclean stop.
 //!
 //! A batch counts when its header is plausible, its checksum fits and its offset continues the
-//! chain. The last rule is what rejects the stale batches of recycled space: they have offsets
-//! below the segment's base. Nothing here writes.
+//! chain; in a recycled file its [`Fence`] has to admit it too. Nothing here writes.
 //!
 //! The checksum does not cover the offset, and where gaps are legal a flipped bit of it continues
 //! the chain. So no batch counts that reaches the next segment, or further from the base than an
@@ -11,10 +10,12 @@
 
 use std::io;
 
+use super::fence::Fence;
 use crate::{
     batch::{HEADER_BYTES, Header},
     io::{DiskFile, buf::Slice},
     limits::{OFFSETS, READ_CHUNK_BYTES, SEGMENT_OFFSETS_MAX},
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -76,6 +77,7 @@ pub(super) struct Scanner<F> {
     most: Offset,
     expected: Offset,
     dense_from: DenseFrom,
+    fence: Option<Fence>,
     piece: Slice,
     piece_at: u64,
 }
@@ -85,12 +87,28 @@ impl<F: DiskFile> Scanner<F> {
     pub(super) fn new(file: F, length: u64, base: Offset, dense_from: DenseFrom) -> Self {
         let most = Offset(base.0.saturating_add(SEGMENT_OFFSETS_MAX));
         let piece = Slice::copy_of(&[]);
-        Self { file, length, position: 0, most, expected: base, dense_from, piece, piece_at: 0 }
+        Self {
+            file,
+            length,
+            position: 0,
+            most,
+            expected: base,
+            dense_from,
+            fence: None,
+            piece,
+            piece_at: 0,
+        }
     }
 
     /// The same where the segment behind this one, if there is one, begins at `next`.
     pub(super) fn up_to(mut self, next: Option<Offset>) -> Self {
         self.most = next.map_or(self.most, |next| next.min(self.most));
+        self
+    }
+
+    /// The same where the file may be a recycled one.
+    pub(super) fn within(mut self, fence: Option<Fence>) -> Self {
+        self.fence = fence.filter(|_| !is_planted(Bug::BelieveRecycledBytes));
         self
     }
 
@@ -175,7 +193,8 @@ impl<F: DiskFile> Scanner<F> {
         Ok(header.filter(|header| {
             let follows = self.dense_from.continues(self.expected, header.base_offset);
             let fits = follows && header.last_offset() < self.most;
-            header.is_plausible() && fits && self.is_inside(header)
+            let is_new = self.fence.is_none_or(|fence| fence.admits(header));
+            header.is_plausible() && fits && is_new && self.is_inside(header)
         }))
     }
 

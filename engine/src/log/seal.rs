@@ -12,10 +12,11 @@ use super::{
     frame::{Fields, Format},
     index::Indexes,
     producers::Producers,
+    remove::ignore_missing,
     room,
     segment::{
-        INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, SEAL_SUFFIX, Segment, TIME_INDEX_SUFFIX,
-        file_name,
+        FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, SEAL_SUFFIX, Segment,
+        TIME_INDEX_SUFFIX, file_name,
     },
     snapshot,
     state::{FileOf, Shared, State},
@@ -195,6 +196,8 @@ pub(super) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
     };
     file.set_length(record.size).await?;
     file.sync().await?;
+    // Durable with the first of the files below, and so before the record.
+    ignore_missing(disk.remove_file(&path(base, FENCE_SUFFIX)).await)?;
     if let Some(text) = work.epochs {
         disk.write_file(&shared.dir.join(epochs::FILE_NAME), text.as_bytes()).await?;
         let mut state = shared.state.borrow_mut();
@@ -262,6 +265,7 @@ fn finish<E: Env>(shared: &Shared<E>, base: Offset, record: SealRecord) {
         segment.growing = super::index::SegmentIndex::default();
         segment.producers_at_end = None;
         segment.file = None;
+        segment.fence = None;
     }
     state.seal_pause_ms = SHORTAGE_PAUSE_MS;
 }

@@ -8,6 +8,7 @@
 use std::rc::Rc;
 
 use super::{
+    fence::Fence,
     index::{Indexes, SegmentIndex},
     producers::Producers,
     seal::SealRecord,
@@ -26,6 +27,8 @@ pub(super) const SEAL_SUFFIX: &str = "seal";
 pub(super) const PRODUCERS_SUFFIX: &str = "producers";
 /// Our record that a cleaned segment takes the place of others.
 pub(super) const SWAP_SUFFIX: &str = "swap";
+/// Our record that a segment's file has held another one's batches.
+pub(super) const FENCE_SUFFIX: &str = "fence";
 /// Added to the name of a file of a segment that a cleaning makes.
 pub(super) const CLEANED_SUFFIX: &str = ".cleaned";
 /// Added to the name of a file that is to be removed.
@@ -79,6 +82,8 @@ pub(super) struct Segment<F> {
     /// The file, once opened (an open segment's is made at the first write).
     pub(super) file: Option<Rc<F>>,
     pub(super) phase: Phase,
+    /// What its batches keep to while its file may be a recycled one.
+    pub(super) fence: Option<Fence>,
     /// Largest record timestamp, -1 for none.
     pub(super) max_timestamp_ms: i64,
     /// Last offset of the batch that brought it.
@@ -117,6 +122,7 @@ impl<F> Segment<F> {
             prepared: 0,
             file: None,
             phase: Phase::Open,
+            fence: None,
             max_timestamp_ms: -1,
             max_timestamp_offset: base,
             first_timestamp_ms: None,

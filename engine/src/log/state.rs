@@ -11,6 +11,7 @@ use super::{
     event::Event,
     marks::Marks,
     producers::Producers,
+    recycle::Spares,
     room::Shortage,
     segment::{Phase, Segment},
     settings::Settings,
@@ -71,6 +72,7 @@ pub(super) struct State<E: Env> {
     pub(super) damaged: bool,
     /// Oldest first, never empty; the last one takes the appends.
     pub(super) segments: VecDeque<Segment<FileOf<E>>>,
+    pub(super) spares: Spares,
     pub(super) tail: Tail,
     pub(super) producers: Producers,
     pub(super) epochs: Epochs,
@@ -153,6 +155,7 @@ impl<E: Env> State<E> {
             closed: None,
             damaged: false,
             segments,
+            spares: Spares::default(),
             written: tail.end(),
             recorded: tail.end(),
             tail,

@@ -82,7 +82,7 @@ impl Inode {
         self.pending.push(Pending { id, change, reaped: false, overwrite });
     }
 
-    fn is_initialised(&self, at: usize, length: usize) -> bool {
+    pub(super) fn is_initialised(&self, at: usize, length: usize) -> bool {
         let sectors = at / SECTOR..(at + length).div_ceil(SECTOR);
         at + length <= self.durable.len() && self.initialised[sectors].iter().all(|set| *set)
     }

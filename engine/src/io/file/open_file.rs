@@ -201,4 +201,10 @@ impl DiskFile for RealFile {
     async fn length(&self) -> io::Result<u64> {
         sys::length(self.open.fd.as_fd())
     }
+
+    async fn is_overwritable(&self) -> bool {
+        let fd = self.open.fd.clone();
+        let asked = self.open.disk.local.blocking.run(move || sys::is_overwritable(fd.as_fd()));
+        asked.await.unwrap_or(false)
+    }
 }

@@ -104,4 +104,8 @@ impl DiskFile for ReadOnlyFile {
     async fn length(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())
     }
+
+    async fn is_overwritable(&self) -> bool {
+        false
+    }
 }

@@ -14,13 +14,14 @@ use crate::{
         checkpoint::{self, Checkpoint},
         compact::progress,
         epochs,
+        fence::Fence,
         frame::Fields,
         recover::torn_bytes,
         scan::{self, DenseFrom, Scanner},
         seal::SealRecord,
         segment::{
-            INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, in_memory,
-            parse_name,
+            FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
+            TIME_INDEX_SUFFIX, in_memory, parse_name,
         },
         snapshot,
     },
@@ -49,6 +50,11 @@ pub async fn dump(
         (Some(base), TIME_INDEX_SUFFIX) => time_index(&read().await?, base, out),
         (Some(_), SEAL_SUFFIX) => seal(&read().await?, out),
         (Some(_), PRODUCERS_SUFFIX) => producers(&read().await?, out),
+        (Some(_), FENCE_SUFFIX) => {
+            let Fence { newest_stale_ms, leader_epoch } =
+                Fence::decode(&read().await?).ok_or_else(damaged)?;
+            writeln!(out, "newestStaleTimestamp: {newest_stale_ms} leaderEpoch: {}", leader_epoch.0)
+        }
         (None, checkpoint::FILE_NAME) => durable_end(&read().await?, out),
         (None, progress::FILE_NAME) => {
             let first_dirty = progress::decode(&read().await?).ok_or_else(damaged)?;
@@ -58,7 +64,7 @@ pub async fn dump(
         _ => Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             "name a file of a partition: .log, .index, .timeindex, .seal, .producers, durable-end, \
-             cleaner-offset or leader-epoch-checkpoint",
+             .fence, cleaner-offset or leader-epoch-checkpoint",
         )),
     }
 }

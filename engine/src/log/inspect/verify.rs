@@ -14,11 +14,14 @@ use crate::{
     limits::SMALL_FILE_CAP_BYTES,
     log::{
         checkpoint,
+        fence::Fence,
         inventory::{FoundSegment, Inventory},
         recover::{load_indexes, torn_bytes},
         scan::{self, REMEDY, Scanner},
         seal::SealRecord,
-        segment::{INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name},
+        segment::{
+            FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name,
+        },
         snapshot,
     },
     types::Offset,
@@ -104,7 +107,8 @@ impl<D: Disk> Pass<'_, D> {
         let (path, durable_end) = (self.path(found.base, LOG_SUFFIX), self.seen.stats.durable_end);
         let file = self.disk.open(&path, OpenMode::Read).await?;
         let scanner =
-            Scanner::new(file.clone(), found.length, found.base, self.inventory.dense_from);
+            Scanner::new(file.clone(), found.length, found.base, self.inventory.dense_from)
+                .within(found.fence);
         let mut scanner = scanner.up_to(next.filter(|_| !self.is_amid_a_swap()));
         let (mut size, mut end) = (0, found.base);
         while let Some((header, is_intact)) = scanner.next_judged().await? {
@@ -119,7 +123,8 @@ impl<D: Disk> Pass<'_, D> {
         }
         self.seen.stats.add(found, size, end);
         self.seen.files.extend((size > 0).then(|| (path.clone(), size)));
-        let torn_bytes = torn_bytes(&file, size, found.length).await?;
+        let torn_bytes =
+            if found.is_recycled { 0 } else { torn_bytes(&file, size, found.length).await? };
         let belies_its_seal = found.seal.is_some_and(|it| (it.size, it.end) != (size, end));
         if belies_its_seal || torn_bytes > 0 && end < durable_end {
             return Err(scan::no_batch(end, size));
@@ -161,6 +166,9 @@ impl<D: Disk> Pass<'_, D> {
         }
         for base in &names.seals {
             self.small_file(self.path(*base, SEAL_SUFFIX), SealRecord::decode).await;
+        }
+        for base in &names.fences {
+            self.small_file(self.path(*base, FENCE_SUFFIX), Fence::decode).await;
         }
         for offset in &names.snapshots {
             self.small_file(self.path(*offset, PRODUCERS_SUFFIX), snapshot::decode).await;

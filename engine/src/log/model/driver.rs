@@ -94,6 +94,7 @@ fn settings(random: &mut Random) -> Settings {
         segment_index_bytes: [64, 10 << 20][random.below(2)],
         retention_ms: [3_000, 1 << 40][random.below(2)],
         retention_bytes: [10_000, -1][random.below(2)],
+        file_delete_delay_ms: [50, 60_000][random.below(2)],
         flush_messages: if random.chance(20) { 5 } else { 1 },
         reserve_from_bytes_per_flush: [0, 4_000, u64::MAX][random.below(3)],
         ..Settings::default()
@@ -140,6 +141,11 @@ pub(super) fn live(sim: &Sim, partitions: &mut [Partition], random: &mut Random)
             65..66 => sim.settle(),
             66..67 => partition.note_durable_end(sim),
             67..69 => sim.advance(Duration::from_millis(random.below(20_000) as u64)),
+            // What a log needs to come by a spare file that is older than its next batch.
+            69..75 => {
+                sim.advance(Duration::from_millis(random.below(100) as u64));
+                partition.delete(sim, random);
+            }
             _ => {
                 sim.run(random.below(60));
             }

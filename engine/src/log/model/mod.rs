@@ -17,7 +17,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
-use super::tests::damage;
+use super::tests::{damage, recycling};
 use crate::planted::{Bug, plant};
 
 /// Seeds of a normal test run.
@@ -129,4 +129,10 @@ fn a_start_that_ignores_the_durable_end_is_caught() {
 fn old_bytes_that_are_left_for_new_appends_are_caught() {
     let test = |_| damage::a_tear_at_any_byte_leaves_the_longest_whole_prefix();
     assert_caught(Bug::KeepStaleBytes, 1, test);
+}
+
+#[test]
+fn old_batches_of_a_recycled_file_that_are_believed_are_caught() {
+    let test = |_| recycling::no_tear_makes_an_old_batch_the_next_one();
+    assert_caught(Bug::BelieveRecycledBytes, 1, test);
 }

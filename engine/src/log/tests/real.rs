@@ -256,3 +256,21 @@ impl Load {
         (latencies.len(), latencies, start.elapsed().as_secs_f64())
     }
 }
+
+#[test]
+fn only_a_written_file_with_one_name_may_be_overwritten() {
+    use crate::io::{Disk, DiskFile, FlushScope, OpenMode};
+    const MIB: u64 = 1 << 20;
+    let folder = tempfile::tempdir().expect("a directory");
+    on_shard(folder.path(), async |_, volume, path| {
+        let file = volume.disk().open(&path, OpenMode::Write).await.expect("made");
+        file.write_zeros(MIB, MIB).await.expect("written");
+        assert!(!file.is_overwritable().await, "a hole");
+        file.allocate(0, MIB).await.expect("room");
+        assert!(!file.is_overwritable().await, "reserved");
+        file.write_zeros(0, MIB).await.expect("written");
+        assert!(file.is_overwritable().await || volume.disk().flush_scope() == FlushScope::File);
+        std::fs::hard_link(&path, path.with_extension("backup")).expect("linked");
+        assert!(!file.is_overwritable().await, "a second name");
+    });
+}
