@@ -148,3 +148,16 @@ pub const DURABLE_RECORD_SYNC_BYTES: u64 = 64 << 20;
 /// Longest time for which a segment in a recycled file stays the active one, in milliseconds:
 /// deleted records lie behind its end. Only logs that end segments twice as fast recycle files.
 pub const RECYCLED_SEGMENT_MS: i64 = 600_000;
+
+/// Logs that may sync a small file in one round of a volume's care. Each holds the flushes of
+/// appends up; thousands of logs that fall quiet take turns.
+pub const CARE_SYNCS_PER_ROUND: usize = 16;
+
+/// Pause behind each of them.
+pub const CARE_PAUSE: Duration = Duration::from_millis(20);
+
+/// Largest first step of a segment, in bytes: an append waits for it.
+pub const PREPARE_FIRST_STEP_BYTES: u64 = 256 << 10;
+
+/// A step lasts for so many flushes at least, as it costs some itself.
+pub const PREPARE_STEP_FLUSHES: u64 = 16;

@@ -1,70 +1,96 @@
-//! What a log does once it is quiet: give its tail's memory back, note its durable end on disk.
+//! What a log does now and then, and once it is quiet: give its tail's memory back, note its
+//! durable end on disk.
 
-use std::rc::Rc;
+use std::{io, rc::Rc};
 
-use super::{checkpoint, state::Shared};
+use super::{
+    checkpoint,
+    state::{Shared, State},
+};
 use crate::{
     error::Error,
     io::Env,
-    limits::{DURABLE_RECORD_BYTES, DURABLE_RECORD_SYNC_BYTES, TAIL_IDLE_MS},
+    limits::{CARE_PAUSE, DURABLE_RECORD_BYTES, DURABLE_RECORD_SYNC_BYTES, TAIL_IDLE_MS},
 };
 
-/// What becomes of the durable-end record.
-enum Record {
-    None,
-    Noted,
-    Synced,
+/// What is to be written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Chore {
+    /// A durable-end record that the next flush takes along.
+    NotedRecord,
+    SyncedRecord,
 }
 
-/// One look; whether another is wanted.
-pub(super) async fn look_after<E: Env>(shared: &Rc<Shared<E>>) -> bool {
+/// When a log wants the next look.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    /// After its next append.
+    Never,
+    InItsPlace,
+    /// It has had its turn to sync.
+    BehindAll,
+}
+
+/// One look, in a round that has so many syncs left.
+pub(super) async fn look_after<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
+    let is_quiet = calm_down(shared);
+    let chore = chore(&shared.state.borrow(), is_quiet);
+    let mut next = Next::InItsPlace;
+    if let Some(chore) = chore {
+        if chore != Chore::NotedRecord {
+            let Some(left) = syncs_left.checked_sub(1) else { return next };
+            (*syncs_left, next) = (left, Next::BehindAll);
+        }
+        match carry_out(shared, chore).await {
+            Err(error) if !Error::is_shortage(&error) => {
+                shared.fail_io("record the durable end", &error)
+            }
+            _done_or_put_off => {}
+        }
+    } else if is_quiet {
+        shared.state.borrow_mut().cared_for = false;
+        next = Next::Never;
+    }
+    next
+}
+
+/// Has a silent log flushed, and its memory given back. Returns whether it is quiet.
+fn calm_down<E: Env>(shared: &Rc<Shared<E>>) -> bool {
     let now_ms = shared.env.wall_ms();
-    let (quiet, record, flush) = {
-        let mut state = shared.state.borrow_mut();
-        let ended = state.has_failed() || state.closed.is_some();
-        let silent_ms = now_ms.saturating_sub(state.last_append_ms);
-        let settled = state.marks.durable_end() == state.marks.log_end();
-        let quiet = ended || (silent_ms >= TAIL_IDLE_MS && settled);
+    let mut state = shared.state.borrow_mut();
+    assert!(state.cared_for, "who is looked after stands in the list");
+    if state.has_ended() || now_ms.saturating_sub(state.last_append_ms) < TAIL_IDLE_MS {
+        return state.has_ended();
+    }
+    let is_settled = state.marks.durable_end() == state.marks.log_end();
+    if is_settled {
+        state.tail.shrink(&shared.pool, now_ms);
+    } else if state.has_unflushed() {
+        drop(state);
         // The settings of a relaxed log may never ask for its last records.
-        let flush = !ended && silent_ms >= TAIL_IDLE_MS && state.has_unflushed();
-        if quiet {
-            state.cared_for = false;
-        }
-        if quiet && !ended {
-            state.tail.shrink(&shared.pool, now_ms);
-        }
-        let unrecorded = state.written - state.recorded;
-        let record = match unrecorded {
-            0 => Record::None,
-            _ if ended => Record::None,
-            _ if quiet => Record::Synced,
-            DURABLE_RECORD_SYNC_BYTES.. => Record::Synced,
-            // There may be no flush of the whole disk to take it along.
-            DURABLE_RECORD_BYTES.. if state.recorded < state.reserved_end => Record::Synced,
-            DURABLE_RECORD_BYTES.. => Record::Noted,
-            _ => Record::None,
-        };
-        (quiet, record, flush)
-    };
-    if flush {
         shared.volume.request_flush(shared);
     }
-    let written = match record {
-        Record::None => Ok(()),
-        Record::Noted => checkpoint::note(shared).await,
-        Record::Synced => checkpoint::write(shared).await,
-    };
-    match written {
-        Ok(()) => {}
-        Err(error) if Error::is_shortage(&error) => {
-            // Whoever appended meanwhile had it listed again.
-            let listed = std::mem::replace(&mut shared.state.borrow_mut().cared_for, true);
-            return !quiet || !listed;
-        }
-        Err(error) => shared.fail_io("record the durable end", &error),
+    is_settled
+}
+
+fn chore<E: Env>(state: &State<E>, is_quiet: bool) -> Option<Chore> {
+    match state.written - state.recorded {
+        _ if state.has_ended() => None,
+        0 => None,
+        _ if is_quiet => Some(Chore::SyncedRecord),
+        DURABLE_RECORD_SYNC_BYTES.. => Some(Chore::SyncedRecord),
+        // There may be no flush of the whole disk to take it along.
+        DURABLE_RECORD_BYTES.. if state.recorded < state.reserved_end => Some(Chore::SyncedRecord),
+        DURABLE_RECORD_BYTES.. => Some(Chore::NotedRecord),
+        _ => None,
     }
-    if quiet {
-        shared.state.borrow_mut().record_file = None;
+}
+
+async fn carry_out<E: Env>(shared: &Rc<Shared<E>>, chore: Chore) -> io::Result<()> {
+    match chore {
+        Chore::NotedRecord => return checkpoint::note(shared).await,
+        Chore::SyncedRecord => checkpoint::write(shared).await?,
     }
-    !quiet
+    shared.env.sleep(CARE_PAUSE).await;
+    Ok(())
 }

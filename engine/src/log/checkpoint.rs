@@ -185,20 +185,18 @@ fn is_last_undurable<E: Env>(shared: &Shared<E>) -> bool {
 }
 
 /// The file, made and with both slots written and synced, so that a flush of the disk covers them.
-async fn open<E: Env>(shared: &Shared<E>) -> io::Result<Rc<FileOf<E>>> {
-    let known = shared.state.borrow().record_file.clone();
-    if let Some(file) = known {
-        return Ok(file);
-    }
-    let path = shared.dir.join(FILE_NAME);
-    let file = Rc::new(shared.disk().open(&path, OpenMode::Write).await?);
+/// Not kept open: that would be a second descriptor for each log.
+async fn open<E: Env>(shared: &Shared<E>) -> io::Result<FileOf<E>> {
+    let file = shared.disk().open(&shared.dir.join(FILE_NAME), OpenMode::Write).await?;
     if file.length().await? < 2 * SLOT_BYTES {
         file.write_zeros(0, 2 * SLOT_BYTES).await?;
+    } else if shared.state.borrow().has_record_file {
+        return Ok(file);
     }
     // One that was found may lie in a cache that a killed process filled.
     file.sync().await?;
     shared.disk().sync_dir(&shared.dir).await?;
-    shared.state.borrow_mut().record_file = Some(file.clone());
+    shared.state.borrow_mut().has_record_file = true;
     Ok(file)
 }
 

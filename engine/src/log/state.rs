@@ -94,8 +94,8 @@ pub(super) struct State<E: Env> {
     pub(super) cleaner: Cleaner,
     /// Flushes of the volume when the last durable-end record was written without a sync.
     pub(super) noted_at_flush: Option<u64>,
-    /// The durable-end file, while the log is busy.
-    pub(super) record_file: Option<Rc<FileOf<E>>>,
+    /// The durable-end file and its name have been synced by this process.
+    pub(super) has_record_file: bool,
     /// A durable-end record is being written.
     pub(super) recording: bool,
     /// Sequence number of the last one.
@@ -168,7 +168,7 @@ impl<E: Env> State<E> {
             dense_from: Offset(0),
             cleaner: Cleaner::default(),
             noted_at_flush: None,
-            record_file: None,
+            has_record_file: false,
             recording: false,
             checkpoint_sequence: 0,
             deleted: false,
@@ -246,7 +246,6 @@ impl<E: Env> State<E> {
         segment.producers_at_end = None;
         segment.file = None;
         segment.cached = None;
-        self.record_file = None;
     }
 
     /// Whether nothing of the log's files is to be begun any more: it is deleted, closed or

@@ -21,7 +21,7 @@ use smallvec::SmallVec;
 
 use super::{
     cache::{Cache, Cached},
-    care,
+    care::{self, Next},
     clock_guard::ClockGuard,
     event::Event,
     flush_budget::FlushTimes,
@@ -36,7 +36,7 @@ use super::{
 };
 use crate::{
     io::{Disk, DiskFile, Env, FlushScope, health::DiskHealth, sticky::StickyDisk},
-    limits::CARE_INTERVAL_MS,
+    limits::{CARE_INTERVAL_MS, CARE_SYNCS_PER_ROUND},
     planted::{Bug, is_planted},
     types::Offset,
 };
@@ -181,7 +181,9 @@ impl<E: Env> Volume<E> {
 
     pub(super) fn join(&self, shared: &Rc<Shared<E>>) {
         let mut state = self.inner.state.borrow_mut();
-        state.members.retain(|member| member.strong_count() > 0);
+        if state.members.len() == state.members.capacity() {
+            state.members.retain(|member| member.strong_count() > 0);
+        }
         state.members.push(Rc::downgrade(shared));
     }
 
@@ -451,12 +453,19 @@ async fn care_rounds<E: Env>(volume: Volume<E>) {
     loop {
         volume.inner.env.sleep(Duration::from_millis(CARE_INTERVAL_MS)).await;
         let logs = std::mem::take(&mut volume.inner.state.borrow_mut().cared_for);
+        let (mut waiting, mut served, mut syncs_left) =
+            (Vec::new(), Vec::new(), CARE_SYNCS_PER_ROUND);
         for log in logs.iter().filter_map(Weak::upgrade) {
-            if care::look_after(&log).await {
-                volume.inner.state.borrow_mut().cared_for.push(Rc::downgrade(&log));
+            match care::look_after(&log, &mut syncs_left).await {
+                Next::Never => {}
+                Next::InItsPlace => waiting.push(Rc::downgrade(&log)),
+                Next::BehindAll => served.push(Rc::downgrade(&log)),
             }
+            volume.inner.env.yield_now().await;
         }
         let mut state = volume.inner.state.borrow_mut();
+        waiting.extend(state.cared_for.drain(..).chain(served));
+        state.cared_for = waiting;
         if state.cared_for.is_empty() {
             state.caring = false;
             return;

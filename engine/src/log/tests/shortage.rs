@@ -259,16 +259,15 @@ fn a_log_is_listed_once_for_care() {
         world.append(&log, &[b"goes silent"]);
         (world, log)
     };
-    let (world, _log) = begun();
+    let (world, log) = begun();
     let mut quiet_ms = 0;
-    while world.volume.cared_for() > 0 {
+    while log.shared.state.borrow().recorded == 0 {
         world.sim.advance(Duration::from_millis(1));
         quiet_ms += 1;
     }
     let (world, log) = begun();
     world.sim.advance(Duration::from_millis(quiet_ms - 1));
     world.sim.disk().fail_until_healed(FaultPoint::Descriptor, libc::EMFILE);
-    log.shared.state.borrow_mut().record_file = None;
     let (env, seen) = (world.sim.env(), log.shared.clone());
     world.sim.block_on(async move {
         while !seen.state.borrow().recording {
