@@ -3,7 +3,7 @@
 //! Invariant: a waiter polls its condition after registering, so no change is missed; wake-ups may
 //! be spurious, the condition decides.
 
-use std::{cell::RefCell, future::poll_fn, task::Poll, task::Waker};
+use std::{cell::RefCell, future::poll_fn, pin::pin, task::Poll, task::Waker};
 
 /// Wakes everybody who waits for a change.
 #[derive(Default)]
@@ -16,6 +16,20 @@ impl Event {
     pub(crate) fn notify(&self) {
         let waiting = std::mem::take(&mut *self.waiting.borrow_mut());
         waiting.into_iter().for_each(Waker::wake);
+    }
+
+    /// Completes when `timer` does, or before that when `condition` holds.
+    pub(crate) async fn wait_within(
+        &self,
+        timer: impl Future<Output = ()>,
+        condition: impl Fn() -> bool,
+    ) {
+        let (mut timer, mut met) = (pin!(timer), pin!(self.wait_for(|| condition().then_some(()))));
+        poll_fn(|context| match met.as_mut().poll(context) {
+            Poll::Pending => timer.as_mut().poll(context),
+            ready => ready,
+        })
+        .await;
     }
 
     /// Completes when `condition` gives a value, asked now and after each notification.

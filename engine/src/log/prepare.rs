@@ -10,7 +10,9 @@
 use std::{io, ops::Range, rc::Rc, time::Duration};
 
 use super::{
-    checkpoint, recycle, room,
+    checkpoint,
+    event::Event,
+    recycle, room,
     segment::{LOG_SUFFIX, Phase, file_name},
     state::{FileOf, Shared},
 };
@@ -18,8 +20,8 @@ use crate::{
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode},
     limits::{
-        DIRECT_ALIGNMENT_BYTES, PREPARE_PAUSE_MAX, PREPARE_PIECE_BYTES, PREPARE_STEP_MAX_BYTES,
-        PREPARE_STEP_MIN_BYTES, SHORTAGE_PAUSE_MS,
+        DIRECT_ALIGNMENT_BYTES, PREPARE_FIRST_STEP_BYTES, PREPARE_PAUSE_MAX, PREPARE_PIECE_BYTES,
+        PREPARE_STEP_FLUSHES, PREPARE_STEP_MAX_BYTES, PREPARE_STEP_MIN_BYTES, SHORTAGE_PAUSE_MS,
     },
     types::Offset,
 };
@@ -54,6 +56,8 @@ enum Wanted {
 /// prepared already.
 pub(super) fn start<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
     start_for(shared, base, Wanted::Now);
+    // A step that is under way pauses no longer.
+    shared.changed.notify();
 }
 
 /// At normal priority: it is little work but much waiting, and at low shares a busy shard would
@@ -124,7 +128,7 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
         let is_awaited =
             || shared.state.borrow_mut().segment(base).is_some_and(|it| it.size > it.prepared);
         let range = plan.from..plan.from + plan.length;
-        write_zeros(&shared.env, &*file, range, plan.pause, is_awaited).await?;
+        write_zeros(&shared.env, &*file, range, plan.pause, &shared.changed, is_awaited).await?;
     }
     file.sync().await?;
     if made {
@@ -152,6 +156,7 @@ async fn write_zeros<E: Env>(
     file: &impl DiskFile,
     range: Range<u64>,
     pause: Duration,
+    changed: &Event,
     is_awaited: impl Fn() -> bool,
 ) -> io::Result<()> {
     let mut from = range.start;
@@ -160,8 +165,8 @@ async fn write_zeros<E: Env>(
         let length = if is_awaited() { left } else { left.min(PREPARE_PIECE_BYTES) };
         file.write_zeros(from, length).await?;
         from += length;
-        if from < range.end && !pause.is_zero() && !is_awaited() {
-            env.sleep(pause).await;
+        if from < range.end && !pause.is_zero() {
+            changed.wait_within(env.sleep(pause), &is_awaited).await;
         }
     }
     Ok(())
@@ -178,15 +183,14 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     let grown_bytes = end - std::mem::replace(&mut state.prepared_at_end, end);
     let flushes = std::mem::take(&mut state.flushes_since_prepared).max(1);
     let may_be_reserved = grown_bytes / flushes >= state.settings.reserve_from_bytes_per_flush;
-    let step = state.prepare_step_bytes;
-    state.prepare_step_bytes = if lasted_ms < FAST_STEP_MS {
-        (step * 4).min(PREPARE_STEP_MAX_BYTES)
-    } else if lasted_ms > SLOW_STEP_MS {
-        (step / 4).max(PREPARE_STEP_MIN_BYTES)
-    } else {
-        step
-    };
-    let step = state.prepare_step_bytes;
+    let mut step = next_step_bytes(state.prepare_step_bytes, lasted_ms);
+    if state.shortage.is_none() && flushes > 1 {
+        step = step.max(lasting_step_bytes(grown_bytes / flushes));
+    }
+    if !may_be_reserved && state.segment(base)?.file.is_none() {
+        step = step.min(PREPARE_FIRST_STEP_BYTES);
+    }
+    state.prepare_step_bytes = step;
     let cap = state.settings.segment_bytes;
     let segment = state.segment(base)?;
     let from = segment.prepared.next_multiple_of(ALIGNMENT);
@@ -202,6 +206,20 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
         pause,
         may_be_reserved,
     })
+}
+
+/// The step behind one that lasted so long.
+fn next_step_bytes(step: u64, lasted_ms: i64) -> u64 {
+    match lasted_ms {
+        ..FAST_STEP_MS => (step * 4).min(PREPARE_STEP_MAX_BYTES),
+        FAST_STEP_MS..=SLOW_STEP_MS => step,
+        _ => (step / 4).max(PREPARE_STEP_MIN_BYTES),
+    }
+}
+
+/// The least step for a log that grows by so much at a time, however seldom.
+fn lasting_step_bytes(bytes_per_flush: u64) -> u64 {
+    (bytes_per_flush * PREPARE_STEP_FLUSHES).next_power_of_two().min(PREPARE_FIRST_STEP_BYTES)
 }
 
 /// How long to wait between the pieces of a step: done in a quarter of the time that the last one
@@ -235,7 +253,15 @@ mod tests {
         let file = disk.open("/d/zeros".as_ref(), OpenMode::Write).await?;
         let since_ns = env.monotonic_ns();
         let is_awaited = || Duration::from_nanos(env.monotonic_ns() - since_ns) >= AWAITED_AFTER;
-        write_zeros(&env, &file, 0..PIECES * PREPARE_PIECE_BYTES, pause, is_awaited).await?;
+        write_zeros(
+            &env,
+            &file,
+            0..PIECES * PREPARE_PIECE_BYTES,
+            pause,
+            &Event::default(),
+            is_awaited,
+        )
+        .await?;
         Ok(Duration::from_nanos(env.monotonic_ns() - since_ns))
     }
 
