@@ -161,3 +161,12 @@ pub const PREPARE_FIRST_STEP_BYTES: u64 = 256 << 10;
 
 /// A step lasts for so many flushes at least, as it costs some itself.
 pub const PREPARE_STEP_FLUSHES: u64 = 16;
+
+/// Bytes of a growing segment behind its recovery point from which on the next one is due.
+pub const RECOVERY_POINT_BYTES: u64 = 64 << 20;
+
+/// The same for a log that is quiet, or whose point is [`RECOVERY_POINT_MS`] old.
+pub const RECOVERY_POINT_MIN_BYTES: u64 = 1 << 20;
+
+/// Kafka's default of `log.flush.offset.checkpoint.interval.ms`.
+pub const RECOVERY_POINT_MS: i64 = 60_000;

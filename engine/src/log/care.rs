@@ -1,10 +1,10 @@
 //! What a log does now and then, and once it is quiet: give its tail's memory back, note its
-//! durable end on disk.
+//! durable end and its recovery point on disk.
 
 use std::{io, rc::Rc};
 
 use super::{
-    checkpoint,
+    checkpoint, point,
     state::{Shared, State},
 };
 use crate::{
@@ -19,6 +19,7 @@ enum Chore {
     /// A durable-end record that the next flush takes along.
     NotedRecord,
     SyncedRecord,
+    RecoveryPoint,
 }
 
 /// When a log wants the next look.
@@ -34,7 +35,11 @@ pub(super) enum Next {
 /// One look, in a round that has so many syncs left.
 pub(super) async fn look_after<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
     let is_quiet = calm_down(shared);
-    let chore = chore(&shared.state.borrow(), is_quiet);
+    let wants_point = point::is_due(&shared.state.borrow(), is_quiet);
+    let chore = match wants_point && *syncs_left > 0 {
+        true => Some(Chore::RecoveryPoint),
+        false => record_due(&shared.state.borrow(), is_quiet),
+    };
     let mut next = Next::InItsPlace;
     if let Some(chore) = chore {
         if chore != Chore::NotedRecord {
@@ -43,11 +48,11 @@ pub(super) async fn look_after<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut 
         }
         match carry_out(shared, chore).await {
             Err(error) if !Error::is_shortage(&error) => {
-                shared.fail_io("record the durable end", &error)
+                shared.fail_io("record the durable end or recovery point", &error)
             }
             _done_or_put_off => {}
         }
-    } else if is_quiet {
+    } else if is_quiet && !wants_point {
         shared.state.borrow_mut().cared_for = false;
         next = Next::Never;
     }
@@ -73,7 +78,7 @@ fn calm_down<E: Env>(shared: &Rc<Shared<E>>) -> bool {
     is_settled
 }
 
-fn chore<E: Env>(state: &State<E>, is_quiet: bool) -> Option<Chore> {
+fn record_due<E: Env>(state: &State<E>, is_quiet: bool) -> Option<Chore> {
     match state.written - state.recorded {
         _ if state.has_ended() => None,
         0 => None,
@@ -90,6 +95,13 @@ async fn carry_out<E: Env>(shared: &Rc<Shared<E>>, chore: Chore) -> io::Result<(
     match chore {
         Chore::NotedRecord => return checkpoint::note(shared).await,
         Chore::SyncedRecord => checkpoint::write(shared).await?,
+        Chore::RecoveryPoint => {
+            point::write(shared).await?;
+            // Behind the point's flush, so that the record knows as much.
+            if !shared.state.borrow().has_ended() {
+                checkpoint::write(shared).await?;
+            }
+        }
     }
     shared.env.sleep(CARE_PAUSE).await;
     Ok(())

@@ -12,8 +12,8 @@ use super::{
     scan::DenseFrom,
     seal::{FileMark, SealRecord},
     segment::{
-        CLEANED_SUFFIX, DELETED_SUFFIX, FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX,
-        SEAL_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name, parse_name,
+        CLEANED_SUFFIX, DELETED_SUFFIX, FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX,
+        PRODUCERS_SUFFIX, SEAL_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name, parse_name,
     },
     snapshot,
 };
@@ -29,6 +29,7 @@ pub(super) struct Names {
     pub(super) logs: Vec<Offset>,
     pub(super) seals: BTreeSet<Offset>,
     pub(super) fences: BTreeSet<Offset>,
+    pub(super) points: BTreeSet<Offset>,
     /// Bases with an index or a time index.
     indexes: BTreeSet<Offset>,
     pub(super) snapshots: Vec<Offset>,
@@ -59,6 +60,8 @@ impl Names {
                 names.seals.insert(base);
             } else if let Some(base) = parse_name(&name, FENCE_SUFFIX) {
                 names.fences.insert(base);
+            } else if let Some(base) = parse_name(&name, POINT_SUFFIX) {
+                names.points.insert(base);
             } else if let Some(base) =
                 parse_name(&name, INDEX_SUFFIX).or_else(|| parse_name(&name, TIME_INDEX_SUFFIX))
             {
@@ -108,8 +111,15 @@ impl Names {
 /// Whether a file of this name is part of a cleaning that did not come to its swap, or of another
 /// small file that was being written when the process ended.
 pub(super) fn is_unfinished(name: &str) -> bool {
-    const SMALL: [&str; 6] =
-        [INDEX_SUFFIX, TIME_INDEX_SUFFIX, SEAL_SUFFIX, PRODUCERS_SUFFIX, SWAP_SUFFIX, FENCE_SUFFIX];
+    const SMALL: [&str; 7] = [
+        INDEX_SUFFIX,
+        TIME_INDEX_SUFFIX,
+        SEAL_SUFFIX,
+        PRODUCERS_SUFFIX,
+        SWAP_SUFFIX,
+        FENCE_SUFFIX,
+        POINT_SUFFIX,
+    ];
     match name.strip_suffix(TEMPORARY_SUFFIX) {
         Some(whole) => {
             let is_small = SMALL.iter().any(|suffix| parse_name(whole, suffix).is_some());

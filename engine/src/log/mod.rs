@@ -33,6 +33,7 @@ mod marks;
 mod model;
 mod order;
 mod pace;
+mod point;
 mod prepare;
 mod producers;
 mod ration;

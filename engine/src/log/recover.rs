@@ -4,7 +4,7 @@
 //! The border between the two is the largest offset known to have been durable: the durable-end
 //! record's and the ends of sealed segments. Damage behind it cannot be told from a torn tail
 //! and is cut as one. Nothing is appended before what was cut is gone for good: lengths and names
-//! are synced here. A start reads the unsealed part only.
+//! are synced here. A start reads only what neither a seal nor a recovery point vouches for.
 
 use std::{collections::VecDeque, io, path::Path, rc::Rc};
 
@@ -13,11 +13,12 @@ use super::{
     index::{Indexes, SegmentIndex},
     inventory::{self, FoundSegment, Inventory},
     marks::Marks,
+    point::{self, Point},
     remove,
     scan::Scanner,
     seal::{FileMark, SealRecord},
     segment::{
-        FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, Segment,
+        FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, Phase, Segment,
         TIME_INDEX_SUFFIX, file_name,
     },
     settings::Settings,
@@ -125,6 +126,28 @@ impl<E: Env> Recovery<'_, E> {
         Ok(Rc::new(self.disk.open(&path, OpenMode::Write).await?))
     }
 
+    /// A segment up to its recovery point, or empty; the inventory has the producers of that place.
+    async fn known_part(
+        &self,
+        inventory: &mut Inventory,
+        found: &FoundSegment,
+    ) -> io::Result<Segment<FileOf<E>>> {
+        let has_one =
+            inventory.names.points.contains(&found.base) && found.base >= inventory.replay_from;
+        let point = if has_one { point::read(self.disk, self.dir, found).await? } else { None };
+        let Some(Point { record, indexes, producers }) = point else {
+            return Ok(Segment::empty(found.base, 0, self.now_ms));
+        };
+        inventory.producers = producers;
+        Ok(Segment {
+            phase: Phase::Open,
+            seal: None,
+            growing: SegmentIndex::resumed(indexes),
+            point_bytes: record.size,
+            ..sealed_segment(&record, self.now_ms)
+        })
+    }
+
     async fn scan_segment(
         &mut self,
         inventory: &mut Inventory,
@@ -132,10 +155,11 @@ impl<E: Env> Recovery<'_, E> {
         next: Option<Offset>,
     ) -> io::Result<Segment<FileOf<E>>> {
         let is_last = next.is_none();
-        let mut segment = Segment::empty(found.base, 0, self.now_ms);
+        let mut segment = self.known_part(inventory, &found).await?;
         let file = self.open(found.base).await?;
         let mut scanner =
             Scanner::new((*file).clone(), found.length, found.base, inventory.dense_from)
+                .behind(segment.size, segment.end)
                 .up_to(next)
                 .within(found.fence);
         while let Some(header) = scanner.next().await? {
@@ -160,7 +184,7 @@ impl<E: Env> Recovery<'_, E> {
             let producers = || inventory.producers.clone();
             segment.producers_at_end = (segment.base >= inventory.replay_from).then(producers);
         }
-        self.report.scanned_bytes += segment.size;
+        self.report.scanned_bytes += segment.size - segment.point_bytes;
         // Read back is not durable: bytes and name may lie in a cache that a killed process filled.
         file.sync().await?;
         self.disk.sync_dir(self.dir).await?;
@@ -257,7 +281,7 @@ impl<E: Env> Recovery<'_, E> {
     }
 
     /// Removes, durably, what would be held against batches to come: the fences of all segments but
-    /// those that wait for their seal.
+    /// those that wait for their seal, and recovery points that were not used.
     async fn remove_void(
         &self,
         inventory: &Inventory,
@@ -267,7 +291,11 @@ impl<E: Env> Recovery<'_, E> {
             segments.iter().rev().skip(1).filter(|segment| segment.phase != Phase::Sealed);
         let waiting = waiting.map(|segment| segment.base).collect();
         let fences = inventory.names.fences.difference(&waiting);
-        for name in fences.map(|base| file_name(*base, FENCE_SUFFIX)) {
+        let fences = fences.map(|base| file_name(*base, FENCE_SUFFIX));
+        let used = segments.iter().filter(|segment| segment.point_bytes > 0);
+        let used = used.map(|segment| segment.base).collect();
+        let points = inventory.names.points.difference(&used);
+        for name in fences.chain(points.map(|base| file_name(*base, POINT_SUFFIX))) {
             self.disk.remove_file(&self.dir.join(name)).await?;
             self.disk.sync_dir(self.dir).await?;
         }

@@ -106,6 +106,13 @@ impl<F: DiskFile> Scanner<F> {
         self
     }
 
+    /// The same from file position `position` on, where the batches before `end` end.
+    pub(super) fn behind(mut self, position: u64, end: Offset) -> Self {
+        assert!(position <= self.length, "a walk begins within its file");
+        (self.position, self.expected) = (position, end);
+        self
+    }
+
     /// The same where the file may be a recycled one.
     pub(super) fn within(mut self, fence: Option<Fence>) -> Self {
         self.fence = fence.filter(|_| !is_planted(Bug::BelieveRecycledBytes));

@@ -15,8 +15,8 @@ use super::{
     remove::ignore_missing,
     room,
     segment::{
-        FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, SEAL_SUFFIX, Segment,
-        TIME_INDEX_SUFFIX, file_name,
+        FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, Phase, SEAL_SUFFIX,
+        Segment, TIME_INDEX_SUFFIX, file_name,
     },
     snapshot,
     state::{FileOf, Shared, State},
@@ -29,6 +29,9 @@ use crate::{
 };
 
 const FORMAT: Format = Format { magic: *b"MRSL", version: 1 };
+
+/// Length of a record within its frame.
+pub(super) const RECORD_BYTES: usize = 64;
 
 /// What a seal record says of its segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +85,7 @@ impl SealRecord {
 
     /// The bytes of the record's file.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut content = Vec::with_capacity(64);
+        let mut content = Vec::with_capacity(RECORD_BYTES);
         content.extend_from_slice(&self.base.0.to_be_bytes());
         content.extend_from_slice(&self.end.0.to_be_bytes());
         content.extend_from_slice(&self.size.to_be_bytes());
@@ -178,7 +181,6 @@ struct Work<F> {
     file: Option<Rc<F>>,
     indexes: Indexes,
     producers: Option<Producers>,
-    epochs: Option<String>,
     record: SealRecord,
     older_snapshot: Option<Offset>,
 }
@@ -197,12 +199,10 @@ pub(super) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
     file.set_length(record.size).await?;
     file.sync().await?;
     // Durable with the first of the files below, and so before the record.
-    ignore_missing(disk.remove_file(&path(base, FENCE_SUFFIX)).await)?;
-    if let Some(text) = work.epochs {
-        disk.write_file(&shared.dir.join(epochs::FILE_NAME), text.as_bytes()).await?;
-        let mut state = shared.state.borrow_mut();
-        state.epochs_changed = state.epochs.encode() != text;
+    for suffix in [FENCE_SUFFIX, POINT_SUFFIX] {
+        ignore_missing(disk.remove_file(&path(base, suffix)).await)?;
     }
+    write_epochs(shared).await?;
     if let Some(producers) = work.producers {
         let bytes = snapshot_of(&shared.env, producers, record.end).await;
         disk.write_file(&path(record.end, PRODUCERS_SUFFIX), &bytes).await?;
@@ -212,6 +212,18 @@ pub(super) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
     if let Some(older) = work.older_snapshot {
         let _may_be_gone = disk.remove_file(&path(older, PRODUCERS_SUFFIX)).await;
     }
+    Ok(())
+}
+
+/// Brings the file of the leader epochs up to date.
+pub(super) async fn write_epochs<E: Env>(shared: &Shared<E>) -> io::Result<()> {
+    if !shared.state.borrow().epochs_changed {
+        return Ok(());
+    }
+    let text = shared.state.borrow().epochs.encode();
+    shared.disk().write_file(&shared.dir.join(epochs::FILE_NAME), text.as_bytes()).await?;
+    let mut state = shared.state.borrow_mut();
+    state.epochs_changed = state.epochs.encode() != text;
     Ok(())
 }
 
@@ -242,7 +254,6 @@ fn begin<E: Env>(state: &mut State<E>, base: Offset) -> Option<Work<FileOf<E>>> 
     assert!(!state.damaged, "a damaged log is not written to");
     let at = state.segments.partition_point(|segment| segment.base < base);
     let older_snapshot = at.checked_sub(1).map(|before| state.segments[before].base);
-    let epochs = state.epochs_changed.then(|| state.epochs.encode());
     let durable_end = state.marks.durable_end();
     let segment = state.segment(base)?;
     assert!(segment.end <= durable_end, "only durable bytes are vouched for");
@@ -252,7 +263,7 @@ fn begin<E: Env>(state: &mut State<E>, base: Offset) -> Option<Work<FileOf<E>>> 
     let record = SealRecord::of(segment, &indexes);
     let producers = segment.producers_at_end.clone();
     let file = segment.file.clone();
-    Some(Work { file, indexes, producers, epochs, record, older_snapshot })
+    Some(Work { file, indexes, producers, record, older_snapshot })
 }
 
 fn finish<E: Env>(shared: &Shared<E>, base: Offset, record: SealRecord) {

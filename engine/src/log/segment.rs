@@ -29,6 +29,8 @@ pub(super) const PRODUCERS_SUFFIX: &str = "producers";
 pub(super) const SWAP_SUFFIX: &str = "swap";
 /// Our record that a segment's file has held another one's batches.
 pub(super) const FENCE_SUFFIX: &str = "fence";
+/// Our record of a growing segment, from which a start reads on.
+pub(super) const POINT_SUFFIX: &str = "point";
 /// Added to the name of a file of a segment that a cleaning makes.
 pub(super) const CLEANED_SUFFIX: &str = ".cleaned";
 /// Added to the name of a file that is to be removed.
@@ -92,6 +94,10 @@ pub(super) struct Segment<F> {
     pub(super) first_timestamp_ms: Option<i64>,
     /// Wall time at which it was begun here, for records without a timestamp.
     pub(super) begun_ms: i64,
+    /// Its size at its last recovery point; 0 without one.
+    pub(super) point_bytes: u64,
+    /// Wall time of that, or at which it was begun here.
+    pub(super) point_ms: i64,
     /// Index of an open segment.
     pub(super) growing: SegmentIndex,
     /// Index of a sealed one, while cached.
@@ -127,6 +133,8 @@ impl<F> Segment<F> {
             max_timestamp_offset: base,
             first_timestamp_ms: None,
             begun_ms: now_ms,
+            point_bytes: 0,
+            point_ms: now_ms,
             growing: SegmentIndex::default(),
             cached: None,
             seal: None,

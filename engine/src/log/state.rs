@@ -119,6 +119,7 @@ pub(super) struct State<E: Env> {
     pub(super) needs_own_sync: bool,
     /// Monotonic time at which space ahead of the writer was wanted in vain.
     pub(super) missed_ahead_ms: i64,
+    /// A seal or a recovery point is being written.
     pub(super) sealing: bool,
     /// Stands in the volume's list of logs to flush.
     pub(super) awaits_flush: bool,

@@ -16,11 +16,12 @@ use crate::{
         epochs,
         fence::Fence,
         frame::Fields,
+        point::Point,
         recover::torn_bytes,
         scan::{self, DenseFrom, Scanner},
         seal::SealRecord,
         segment::{
-            FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
+            FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
             TIME_INDEX_SUFFIX, in_memory, parse_name,
         },
         snapshot,
@@ -48,7 +49,8 @@ pub async fn dump(
         }
         (Some(base), INDEX_SUFFIX) => index(&read().await?, base, out),
         (Some(base), TIME_INDEX_SUFFIX) => time_index(&read().await?, base, out),
-        (Some(_), SEAL_SUFFIX) => seal(&read().await?, out),
+        (Some(_), SEAL_SUFFIX) => seal(SealRecord::decode(&read().await?), out),
+        (Some(_), POINT_SUFFIX) => seal(Point::decode(&read().await?).map(|it| it.record), out),
         (Some(_), PRODUCERS_SUFFIX) => producers(&read().await?, out),
         (Some(_), FENCE_SUFFIX) => {
             let Fence { newest_stale_ms, leader_epoch } =
@@ -64,7 +66,7 @@ pub async fn dump(
         _ => Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             "name a file of a partition: .log, .index, .timeindex, .seal, .producers, durable-end, \
-             .fence, cleaner-offset or leader-epoch-checkpoint",
+             .fence, .point, cleaner-offset or leader-epoch-checkpoint",
         )),
     }
 }
@@ -165,9 +167,9 @@ fn time_index(bytes: &[u8], base: Offset, out: &mut dyn Write) -> io::Result<()>
     Ok(())
 }
 
-fn seal(bytes: &[u8], out: &mut dyn Write) -> io::Result<()> {
+fn seal(record: Option<SealRecord>, out: &mut dyn Write) -> io::Result<()> {
     let SealRecord { base, end, size, max_timestamp_ms, index, time_index, .. } =
-        SealRecord::decode(bytes).ok_or_else(damaged)?;
+        record.ok_or_else(damaged)?;
     writeln!(
         out,
         "baseOffset: {base} endOffset: {end} size: {size} maxTimestamp: {max_timestamp_ms} \

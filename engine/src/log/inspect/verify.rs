@@ -16,11 +16,13 @@ use crate::{
         checkpoint,
         fence::Fence,
         inventory::{FoundSegment, Inventory},
+        point::Point,
         recover::{load_indexes, torn_bytes},
         scan::{self, REMEDY, Scanner},
         seal::SealRecord,
         segment::{
-            FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name,
+            FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
+            file_name,
         },
         snapshot,
     },
@@ -169,6 +171,9 @@ impl<D: Disk> Pass<'_, D> {
         }
         for base in &names.fences {
             self.small_file(self.path(*base, FENCE_SUFFIX), Fence::decode).await;
+        }
+        for base in &names.points {
+            self.small_file(self.path(*base, POINT_SUFFIX), Point::decode).await;
         }
         for offset in &names.snapshots {
             self.small_file(self.path(*offset, PRODUCERS_SUFFIX), snapshot::decode).await;

@@ -146,6 +146,7 @@ pub(super) fn live(sim: &Sim, partitions: &mut [Partition], random: &mut Random)
                 sim.advance(Duration::from_millis(random.below(100) as u64));
                 partition.delete(sim, random);
             }
+            75..79 => partition.write_point(sim),
             _ => {
                 sim.run(random.below(60));
             }

@@ -6,7 +6,7 @@ use std::{
     rc::Rc,
 };
 
-use super::super::{AppendError, Log, Read, Settings, Volume, checkpoint};
+use super::super::{AppendError, Log, Read, Settings, Volume, checkpoint, point};
 use crate::{
     batch::{BatchBuilder, BatchOptions, HEADER_BYTES, Header, NewRecord, first_at_or_after},
     error::Kind,
@@ -58,12 +58,17 @@ pub(super) fn open(
     sim.block_on(opening).expect("a log opens after any crash")
 }
 
-/// Cuts or changes some of the index files of a log that is not open.
+/// Cuts or changes some of the index files and recovery points of a log that is not open.
 pub(super) fn harm_indexes(sim: &Sim, dir: &Path, random: &mut Random) {
     if random.chance(70) {
         return;
     }
-    for name in sim.disk().names(dir).iter().filter(|name| name.ends_with("index")) {
+    for name in sim
+        .disk()
+        .names(dir)
+        .iter()
+        .filter(|name| name.ends_with("index") || name.ends_with("point"))
+    {
         let (is_cut, is_changed) = (random.chance(20), random.chance(20));
         sim.disk().edit(&dir.join(name), |bytes| match bytes.last_mut() {
             Some(last) if is_changed => *last = !*last,
@@ -261,6 +266,14 @@ impl Partition {
                 let _fails_with_the_log = checkpoint::note(&shared).await;
             });
         }
+    }
+
+    /// Has a recovery point written while the work goes on.
+    pub(super) fn write_point(&self, sim: &Sim) {
+        let shared = self.log.shared.clone();
+        sim.env().spawn(async move {
+            let _fails_with_the_log = point::write(&shared).await;
+        });
     }
 
     /// Looks a random timestamp up and compares with a walk over all records.

@@ -281,3 +281,21 @@ fn a_recovered_batch_may_end_in_a_block_that_was_never_written() {
         assert!(end(&world.open(&settings).0) > last, "{steps} steps, seed {seed}");
     }
 }
+
+/// A start after a crash read all of each log's last segment, of up to a gigabyte.
+#[test]
+fn a_start_reads_only_what_came_since_the_recovery_point() {
+    let world = World::fresh();
+    let (log, _) = world.open(&Settings::default());
+    for _ in 0..20 {
+        world.append(&log, &[&vec![1; 100_000]]);
+    }
+    world.sim.advance(std::time::Duration::from_secs(20));
+    let known_bytes = log.size_bytes();
+    world.append(&log, &[b"since"]);
+    let all = world.read_all(&log);
+    let world = world.power_cut();
+    let (log, report) = world.open(&Settings::default());
+    assert_eq!(report.scanned_bytes, log.size_bytes() - known_bytes);
+    assert!(world.read_all(&log) == all);
+}
