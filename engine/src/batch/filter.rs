@@ -22,8 +22,8 @@ const CUT: RecordError = RecordError::Malformed { index: 0, what: "its batch is 
 /// What is to become of a batch beyond the choice of its records.
 #[derive(Clone, Copy, Debug)]
 pub struct Remains {
-    /// When tombstones that stay may go, in ms since the Unix epoch, where the batch does not say
-    /// yet; `None` leaves it unsaid.
+    /// When tombstones or a marker that stay may go, in ms since the Unix epoch, where the batch
+    /// does not say yet; `None` leaves it unsaid.
     pub horizon_ms: Option<i64>,
     /// A batch that loses its last record stays, empty: something still needs its header.
     pub keep_empty: bool,
@@ -150,7 +150,7 @@ struct Chosen {
     stays: Vec<bool>,
     count: i32,
     max_timestamp_ms: i64,
-    /// One of them has no value.
+    /// One of them has no value, or is a marker.
     tombstones: bool,
 }
 
@@ -168,7 +168,7 @@ fn choose(
         if stays {
             chosen.count = chosen.count.saturating_add(1);
             chosen.max_timestamp_ms = chosen.max_timestamp_ms.max(record.timestamp_ms(header));
-            chosen.tombstones |= record.value.is_none();
+            chosen.tombstones |= record.value.is_none() || header.is_control();
         }
     }
     Ok(chosen)

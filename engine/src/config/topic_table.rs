@@ -55,7 +55,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "What happens to old segments: `delete` drops them by age and size, `compact` keeps the \
          last record of each key, both may be given, an empty list keeps everything. Old \
          segments only are compacted, never the one that is written to, and of a log with \
-         transactions the part before the first one.",
+         transactions the part before the first open one.",
     ),
     row(
         "compression.gzip.level",

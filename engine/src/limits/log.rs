@@ -170,3 +170,7 @@ pub const RECOVERY_POINT_MIN_BYTES: u64 = 1 << 20;
 
 /// Kafka's default of `log.flush.offset.checkpoint.interval.ms`.
 pub const RECOVERY_POINT_MS: i64 = 60_000;
+
+/// Open and aborted transactions that one cleaning keeps track of, some 50 bytes each; it ends
+/// before the next one.
+pub const CLEAN_TRANSACTIONS_MAX: usize = 100_000;

@@ -7,7 +7,8 @@
 //! understood stays as it is, and ends the cleaning of its log until a restart.
 //!
 //! Invariants: nothing is removed before what replaces it is durable; the last batch of a segment
-//! and those that the producers' state names stay, as headers at least; no transaction is touched.
+//! and those that the producers' state names stay, as headers at least; no open transaction is
+//! touched, and no marker goes before the last batch of its transaction.
 //! Memory: the keys' map, one piece of work, one buffer and one segment's indexes.
 
 mod map;
@@ -18,6 +19,7 @@ mod plan;
 pub(super) mod progress;
 mod source;
 pub(super) mod swap;
+mod transactions;
 
 use std::{io, rc::Rc};
 
@@ -60,8 +62,8 @@ pub(super) struct Cleaner {
     pub(super) swapping: bool,
     /// Swaps so far, which number the segments that they made.
     pub(super) swaps: u64,
-    /// The first dirty offset, where a pass has found that nothing can be cleaned behind it.
-    blocked_at: Option<Offset>,
+    /// What was in reach when a pass found that none of it can be cleaned.
+    blocked_at: Option<plan::Reach>,
     /// Monotonic time until which it is not due: a pass has found no room.
     rests_until_ns: u64,
     /// Something in the log is not understood: it is left alone.
@@ -118,7 +120,11 @@ pub(super) fn look<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Option<Dirt> 
     let reach = plan::reach(&state, now_ms);
     let cleaner = &state.cleaner;
     let rests = shared.env.monotonic_ns() < cleaner.rests_until_ns;
-    let blocked = rests || cleaner.blocked_at == Some(reach.first_dirty);
+    // The marker that it waits for may never come, and each look for it reads all that is dirty.
+    let blocked = rests
+        || cleaner.blocked_at.is_some_and(|then| {
+            then.first_dirty == reach.first_dirty && reach.dirty_bytes < 2 * then.dirty_bytes
+        });
     if cleaner.running || cleaner.given_up || state.damaged || blocked || reach.dirty_bytes == 0 {
         return None;
     }

@@ -11,14 +11,16 @@ use super::{
     CleanerLimits, Halt,
     map::OffsetMap,
     output::{self, Output},
-    piece::{self, Cleaned, Rules},
+    piece::{self, Cleaned, Learned, Rules, Stop, Unmarked},
     plan::{self, Member, Reach},
     progress,
     source::Source,
     swap,
+    transactions::Outcomes,
 };
 use crate::{
     io::Env,
+    limits::CLEAN_TRANSACTIONS_MAX,
     log::{
         checkpoint,
         pace::Pace,
@@ -37,7 +39,7 @@ pub(super) async fn run<E: Env>(
 ) -> Result<bool, Halt> {
     let Some(_naming) = Naming::begin(shared) else { return Err(Halt::Over) };
     let pace = Pace::new(limits.bytes_per_second, shared.env.monotonic_ns());
-    let mut pass = Pass { shared, pace };
+    let mut pass = Pass { shared, pace, unmarked: Unmarked::new() };
     let reach = plan::reach(&shared.state.borrow(), shared.volume.guarded_wall_ms());
     if reach.dirty_bytes == 0 {
         return Ok(false);
@@ -46,7 +48,7 @@ pub(super) async fn run<E: Env>(
     let end = rules.end;
     assert!((reach.first_dirty..=reach.end).contains(&end), "what was learned is in reach");
     if end == reach.first_dirty {
-        shared.state.borrow_mut().cleaner.blocked_at = Some(end);
+        shared.state.borrow_mut().cleaner.blocked_at = Some(reach);
         return Ok(false);
     }
     let rules = Arc::new(rules);
@@ -80,6 +82,15 @@ async fn allow_gaps<E: Env>(shared: &Rc<Shared<E>>, end: Offset) -> Result<(), H
 struct Pass<'a, E: Env> {
     shared: &'a Rc<Shared<E>>,
     pace: Pace,
+    unmarked: Unmarked,
+}
+
+/// What has been learned of the records before `end`.
+struct Lesson {
+    map: OffsetMap,
+    outcomes: Outcomes,
+    end: Offset,
+    stop: Option<Stop>,
 }
 
 impl<E: Env> Pass<'_, E> {
@@ -89,38 +100,62 @@ impl<E: Env> Pass<'_, E> {
         let records = reach.end.distance_from(reach.first_dirty);
         let records = u64::try_from(records).expect("what is dirty ends behind its begin");
         let secret = [env.next_u64(), env.next_u64()];
-        let mut map = OffsetMap::new(records, limits.keys_bytes, limits.load_factor, secret);
-        let dirty = self.dirty_segments(reach);
-        let mut end = reach.first_dirty;
-        'segments: for member in dirty {
+        let map = OffsetMap::new(records, limits.keys_bytes, limits.load_factor, secret);
+        let mut lesson =
+            Lesson { map, outcomes: Outcomes::default(), end: reach.first_dirty, stop: None };
+        lesson = self.learn_on(lesson, reach).await?;
+        // Most logs have no transaction, and are not read for their markers.
+        if lesson.stop == Some(Stop::Undecided) {
+            lesson.outcomes = self.survey(lesson.end, reach).await?;
+            lesson = self.learn_on(lesson, reach).await?;
+        }
+        self.rules(lesson).await
+    }
+
+    async fn learn_on(&mut self, mut lesson: Lesson, reach: &Reach) -> Result<Lesson, Halt> {
+        for member in self.segments_from(lesson.end, reach) {
             let mut source = Source::open(self.shared, member).await?;
             while let Some(piece) = source.next().await? {
                 let bytes = piece.len();
                 let work = move || {
-                    let learned = piece::learn(&mut map, &piece, end);
-                    (map, learned)
+                    let Learned { end, stop } =
+                        piece::learn(&mut lesson.map, &lesson.outcomes, &piece, lesson.end)?;
+                    assert!(end >= lesson.end, "learning goes on where it ended");
+                    Ok(Lesson { end, stop, ..lesson })
                 };
-                let learned;
-                (map, learned) = env.run_long(work).await;
-                let learned = learned.map_err(Halt::Unreadable)?;
-                assert!(learned.end >= end, "learning goes on where it ended");
-                end = learned.end;
-                if learned.ended {
-                    break 'segments;
+                lesson = self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
+                if lesson.stop.is_some() {
+                    return Ok(lesson);
                 }
                 self.keep_pace(bytes).await?;
             }
-            end = end.max(member.end);
+            lesson.end = lesson.end.max(member.end);
         }
-        self.rules(map, end).await
+        Ok(lesson)
     }
 
-    fn dirty_segments(&self, reach: &Reach) -> Vec<Member> {
+    /// How the transactions from offset `from` on end, as far as they do within reach.
+    async fn survey(&mut self, from: Offset, reach: &Reach) -> Result<Outcomes, Halt> {
+        let mut outcomes = Outcomes::new(CLEAN_TRANSACTIONS_MAX);
+        for member in self.segments_from(from, reach) {
+            let mut source = Source::open(self.shared, member).await?;
+            while let Some(piece) = source.next().await? {
+                let bytes = piece.len();
+                let work = move || piece::survey(&mut outcomes, &piece, from).map(|()| outcomes);
+                outcomes = self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
+                self.keep_pace(bytes).await?;
+            }
+        }
+        Ok(outcomes)
+    }
+
+    fn segments_from(&self, from: Offset, reach: &Reach) -> Vec<Member> {
         let members = plan::groups(&self.shared.state.borrow(), reach.end).into_iter().flatten();
-        members.filter(|member| member.end > reach.first_dirty).collect()
+        members.filter(|member| member.end > from).collect()
     }
 
-    async fn rules(&self, map: OffsetMap, end: Offset) -> Result<Rules, Halt> {
+    async fn rules(&self, lesson: Lesson) -> Result<Rules, Halt> {
+        let Lesson { map, outcomes, end, .. } = lesson;
         let (producers, delete_retention_ms) = {
             let state = self.shared.state.borrow();
             (state.producers.clone(), state.settings.delete_retention_ms)
@@ -128,6 +163,7 @@ impl<E: Env> Pass<'_, E> {
         let named = self.shared.env.run_long(move || producers.named_before(end)).await;
         Ok(Rules {
             map,
+            outcomes,
             end,
             now_ms: self.shared.volume.guarded_wall_ms(),
             delete_retention_ms,
@@ -168,10 +204,13 @@ impl<E: Env> Pass<'_, E> {
 
     /// Whether a segment loses anything by `rules`.
     async fn changes(&mut self, member: Member, rules: &Arc<Rules>) -> Result<bool, Halt> {
+        let before = self.unmarked.clone();
         let mut source = Source::open(self.shared, member).await?;
         while let Some(piece) = source.next().await? {
             let cleaned = self.clean_piece(piece, rules, member.end).await?;
             if cleaned.changed {
+                // It is read again from its start.
+                self.unmarked = before;
                 return Ok(true);
             }
         }
@@ -205,8 +244,12 @@ impl<E: Env> Pass<'_, E> {
         end: Offset,
     ) -> Result<Cleaned, Halt> {
         let (rules, read) = (rules.clone(), piece.len());
-        let work = move || piece::clean(&rules, &piece, end);
-        let cleaned = self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
+        let mut unmarked = std::mem::take(&mut self.unmarked);
+        let work =
+            move || piece::clean(&rules, &mut unmarked, &piece, end).map(|it| (it, unmarked));
+        let cleaned;
+        (cleaned, self.unmarked) =
+            self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
         self.keep_pace(read).await?;
         Ok(cleaned)
     }

@@ -4,7 +4,12 @@
 //! Invariant: what is not understood is never left out nor stepped over, it ends the cleaning; each
 //! batch's CRC is checked first, since a changed batch gets a new one.
 
-use super::map::OffsetMap;
+use std::collections::BTreeSet;
+
+use super::{
+    map::OffsetMap,
+    transactions::{Marker, Outcomes, is_in_transaction},
+};
 use crate::{
     batch::{Filtered, Header, Record, Remains, filter, for_each_record, is_intact},
     limits::DECOMPRESSED_BATCH_CAP_BYTES,
@@ -20,14 +25,26 @@ pub(super) type Refused = String;
 pub(super) struct Learned {
     /// All records before it, and behind where learning began, are in the map.
     pub(super) end: Offset,
-    /// Nothing behind that can be learned: the map is full, or a transaction begins.
-    pub(super) ended: bool,
+    /// Why nothing behind that can be learned.
+    pub(super) stop: Option<Stop>,
 }
+
+/// What ends the learning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    MapIsFull,
+    /// A transaction whose end is not known.
+    Undecided,
+}
+
+/// Ids of the producers of whose transactions a pass has met batches, and not yet the marker.
+pub(super) type Unmarked = BTreeSet<i64>;
 
 /// By what records are judged in one pass.
 pub(super) struct Rules {
     /// The last offset of each key that has one between the first dirty offset and `end`.
     pub(super) map: OffsetMap,
+    pub(super) outcomes: Outcomes,
     /// Records from here on stay as they are.
     pub(super) end: Offset,
     pub(super) now_ms: i64,
@@ -65,16 +82,52 @@ fn unreadable(header: &Header, error: &impl std::fmt::Display) -> Refused {
     format!("the batch at offset {}: {error}", header.base_offset)
 }
 
+/// The marker in a batch, if it has one.
+fn marker_in(header: &Header, batch: &[u8]) -> Result<Option<Marker>, Refused> {
+    let mut marker = None;
+    if header.is_control() {
+        for_each_record(batch, DECOMPRESSED_BATCH_CAP_BYTES, |_, record| {
+            marker = Marker::of(record);
+            false
+        })
+        .map_err(|error| unreadable(header, &error))?;
+    }
+    Ok(marker)
+}
+
+/// Notes where transactions begin and end in a piece, from offset `from` on.
+pub(super) fn survey(
+    outcomes: &mut Outcomes,
+    mut piece: &[u8],
+    from: Offset,
+) -> Result<(), Refused> {
+    while let Some((header, batch)) = next_batch(&mut piece)? {
+        if header.next_offset() > from {
+            outcomes.note(&header, marker_in(&header, batch)?);
+        }
+    }
+    Ok(())
+}
+
 /// Notes the keys of a piece's records from offset `from` on.
-pub(super) fn learn(map: &mut OffsetMap, piece: &[u8], from: Offset) -> Result<Learned, Refused> {
+pub(super) fn learn(
+    map: &mut OffsetMap,
+    outcomes: &Outcomes,
+    piece: &[u8],
+    from: Offset,
+) -> Result<Learned, Refused> {
     let mut rest = piece;
     let mut end = from;
     while let Some((header, batch)) = next_batch(&mut rest)? {
         if header.next_offset() <= from {
             continue;
         }
-        if header.is_transactional() || header.is_control() {
-            return Ok(Learned { end: end.max(header.base_offset), ended: true });
+        if is_in_transaction(&header) && !outcomes.is_decided(&header) {
+            return Ok(Learned { end: end.max(header.base_offset), stop: Some(Stop::Undecided) });
+        }
+        end = header.next_offset();
+        if header.is_control() || outcomes.is_aborted(&header) {
+            continue;
         }
         let mut full_at = None;
         for_each_record(batch, DECOMPRESSED_BATCH_CAP_BYTES, |header, record| {
@@ -85,21 +138,24 @@ pub(super) fn learn(map: &mut OffsetMap, piece: &[u8], from: Offset) -> Result<L
         })
         .map_err(|error| unreadable(&header, &error))?;
         if let Some(offset) = full_at {
-            return Ok(Learned { end: offset, ended: true });
+            return Ok(Learned { end: offset, stop: Some(Stop::MapIsFull) });
         }
-        end = header.next_offset();
     }
-    Ok(Learned { end, ended: false })
+    Ok(Learned { end, stop: None })
 }
 
 /// What is left of a piece by `rules`. The batch that ends before `last`, where the segment being
 /// made ends, stays at least as a header.
-pub(super) fn clean(rules: &Rules, piece: &[u8], last: Offset) -> Result<Cleaned, Refused> {
+pub(super) fn clean(
+    rules: &Rules,
+    unmarked: &mut Unmarked,
+    piece: &[u8],
+    last: Offset,
+) -> Result<Cleaned, Refused> {
     let mut cleaned = Cleaned::default();
     let mut rest = piece;
     while let Some((header, batch)) = next_batch(&mut rest)? {
-        let foreign = header.is_transactional() || header.is_control();
-        if foreign || header.base_offset >= rules.end {
+        if header.base_offset >= rules.end || is_needed_control(unmarked, &header, batch)? {
             cleaned.bytes.extend_from_slice(batch);
             cleaned.headers.push(header);
             continue;
@@ -112,7 +168,9 @@ pub(super) fn clean(rules: &Rules, piece: &[u8], last: Offset) -> Result<Cleaned
             keep_empty: named || header.next_offset() == last,
             cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
         };
-        let judge = |header: &Header, record: &Record<'_>| rules.retains(header, record);
+        let is_aborted = rules.outcomes.is_aborted(&header);
+        let judge =
+            |header: &Header, record: &Record<'_>| !is_aborted && rules.retains(header, record);
         let left = filter(batch, &remains, judge, &mut cleaned.bytes)
             .map_err(|error| unreadable(&header, &error))?;
         cleaned.changed |= !matches!(left, Filtered::Whole(_));
@@ -121,9 +179,26 @@ pub(super) fn clean(rules: &Rules, piece: &[u8], last: Offset) -> Result<Cleaned
     Ok(cleaned)
 }
 
+/// Follows the transactions by the next batch. Returns whether that is a control batch that stays
+/// as it is: one that is not understood, or a marker behind batches of its transaction. The time of
+/// a marker counts from the pass that finds none.
+fn is_needed_control(
+    unmarked: &mut Unmarked,
+    header: &Header,
+    batch: &[u8],
+) -> Result<bool, Refused> {
+    if is_in_transaction(header) {
+        unmarked.insert(header.producer_id.0);
+    }
+    Ok(match marker_in(header, batch)? {
+        Some(_) => unmarked.remove(&header.producer_id.0),
+        None => header.is_control() && header.record_count > 0,
+    })
+}
+
 impl Rules {
-    /// Kafka's `Cleaner.shouldRetainRecord`: nothing newer of the key is known, and a tombstone's
-    /// time has not come.
+    /// Kafka's `Cleaner.shouldRetainRecord`: nothing newer of the key is known, and the time of a
+    /// tombstone or marker has not come.
     fn retains(&self, header: &Header, record: &Record<'_>) -> bool {
         let offset = record.offset(header);
         if offset >= self.end {
@@ -133,7 +208,7 @@ impl Rules {
         let newest = self.map.get(key).is_none_or(|last| offset >= last);
         let due = header.delete_horizon_ms().is_some_and(|horizon_ms| self.now_ms >= horizon_ms);
         let due = due || is_planted(Bug::DropTombstonesAtOnce);
-        newest && (record.value.is_some() || !due)
+        if header.is_control() { !due } else { newest && (record.value.is_some() || !due) }
     }
 }
 

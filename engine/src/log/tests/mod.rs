@@ -19,6 +19,7 @@ mod sealing;
 mod shortage;
 mod tail;
 mod timestamps;
+pub(super) mod transactions;
 
 use std::path::{Path, PathBuf};
 

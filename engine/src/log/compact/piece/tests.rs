@@ -1,7 +1,10 @@
 //! Pieces of a few batches, learned and cleaned.
 
 use super::*;
-use crate::batch::{BatchBuilder, BatchOptions, NewRecord};
+use crate::{
+    batch::{BatchBuilder, BatchOptions, NewRecord},
+    log::tests::transactions::{ABORT, COMMIT, of_transaction},
+};
 
 /// A batch of one-letter keys; a capital is a tombstone, a dash no key.
 fn batch(base: i64, keys: &str) -> Vec<u8> {
@@ -43,9 +46,16 @@ fn shown(cleaned: &Cleaned) -> Vec<String> {
 /// What is learned of a piece with memory for so many bytes of keys.
 fn rules(piece: &[u8], keys_bytes: u64) -> Rules {
     let mut map = OffsetMap::new(1_000, keys_bytes, 0.9, [1, 2]);
-    let learned = learn(&mut map, piece, Offset(0)).expect("good");
+    let learned = learn(&mut map, &Outcomes::default(), piece, Offset(0)).expect("good");
     let (now_ms, delete_retention_ms) = (5_000, 1_000);
-    Rules { map, end: learned.end, now_ms, delete_retention_ms, named: Vec::new() }
+    Rules {
+        map,
+        outcomes: Outcomes::default(),
+        end: learned.end,
+        now_ms,
+        delete_retention_ms,
+        named: Vec::new(),
+    }
 }
 
 #[test]
@@ -53,7 +63,7 @@ fn the_last_of_each_key_stays() {
     let piece = [batch(0, "abc"), batch(3, "-"), batch(4, "bAd"), batch(9, "ce-")].concat();
     let rules = rules(&piece, 10_000);
     assert_eq!(rules.end, Offset(12));
-    let cleaned = clean(&rules, &piece, Offset(100)).expect("good");
+    let cleaned = clean(&rules, &mut Unmarked::new(), &piece, Offset(100)).expect("good");
     assert_eq!(shown(&cleaned), ["4b", "5A", "6d", "9c", "10e"]);
     assert!(cleaned.changed);
     let horizons: Vec<_> = cleaned.headers.iter().map(Header::delete_horizon_ms).collect();
@@ -64,11 +74,11 @@ fn the_last_of_each_key_stays() {
 fn tombstones_go_once_their_horizon_has_passed() {
     let piece = batch(0, "aBc");
     let mut rules = rules(&piece, 10_000);
-    let once = clean(&rules, &piece, Offset(100)).expect("good");
+    let once = clean(&rules, &mut Unmarked::new(), &piece, Offset(100)).expect("good");
     assert_eq!(shown(&once), ["0a", "1B", "2c"]);
     for (now_ms, left) in [(5_999, &["0a", "1B", "2c"][..]), (6_000, &["0a", "2c"])] {
         rules.now_ms = now_ms;
-        let twice = clean(&rules, &once.bytes, Offset(100)).expect("good");
+        let twice = clean(&rules, &mut Unmarked::new(), &once.bytes, Offset(100)).expect("good");
         assert_eq!(shown(&twice), left);
         assert_eq!(twice.changed, left.len() == 2);
     }
@@ -80,32 +90,35 @@ fn a_full_map_ends_the_pass_within_a_batch_and_nothing_behind_is_touched() {
     // Three places, of which one stays free.
     let rules = rules(&piece, 72);
     assert_eq!(rules.end, Offset(4));
-    let cleaned = clean(&rules, &piece, Offset(100)).expect("good");
+    let cleaned = clean(&rules, &mut Unmarked::new(), &piece, Offset(100)).expect("good");
     assert_eq!(shown(&cleaned), ["2b", "3A", "4c", "5a", "6D"]);
     // Part of the batch is still dirty.
     assert_eq!(cleaned.headers[0].delete_horizon_ms(), None);
     // The next pass goes on there.
     let mut map = OffsetMap::new(9, 1 << 20, 0.9, [1, 2]);
-    let learned = learn(&mut map, &piece, Offset(4)).expect("good");
-    assert_eq!((learned.end, learned.ended, map.len()), (Offset(7), false, 3));
+    let learned = learn(&mut map, &Outcomes::default(), &piece, Offset(4)).expect("good");
+    assert_eq!((learned.end, learned.stop, map.len()), (Offset(7), None, 3));
     assert_eq!(map.get(b"b"), None);
 }
 
 #[test]
-fn a_transaction_ends_the_pass() {
-    for control in [false, true] {
-        let mut tail = batch(5, "ab");
-        let mut header = Header::from_prefix(&tail).expect("whole");
-        header.set_transactional(true);
-        header.set_control(control);
-        header.crc = crate::batch::checksum(&header.encode(), [&tail[61..]]);
-        tail[..61].copy_from_slice(&header.encode());
-        let piece = [batch(0, "aab"), tail.clone()].concat();
-        let rules = rules(&piece, 10_000);
-        assert_eq!(rules.end, Offset(5));
-        let cleaned = clean(&rules, &piece, Offset(7)).expect("good");
-        assert!(cleaned.bytes.ends_with(&tail));
-        assert_eq!(shown(&cleaned), ["1a", "2b", "5a", "6b"]);
+fn a_transaction_ends_the_pass_if_it_is_open_or_finds_no_room() {
+    let piece = [
+        batch(0, "aab"),
+        of_transaction(3, 1, "a"),
+        of_transaction(4, 2, "b"),
+        of_transaction(5, 1, ABORT),
+        of_transaction(6, 2, COMMIT),
+        of_transaction(7, 1, "a"),
+    ]
+    .concat();
+    for (room, end) in [(0, 3), (1, 4), (9, 7)] {
+        let (mut map, mut outcomes) =
+            (OffsetMap::new(9, 1 << 20, 0.9, [1, 2]), Outcomes::new(room));
+        survey(&mut outcomes, &piece, Offset(0)).expect("good");
+        let learned = learn(&mut map, &outcomes, &piece, Offset(0)).expect("good");
+        assert_eq!(learned, Learned { end: Offset(end), stop: Some(Stop::Undecided) });
+        assert_eq!(map.get(b"a"), Some(Offset(1)));
     }
 }
 
@@ -115,7 +128,7 @@ fn headers_stay_that_something_needs() {
     let mut rules = rules(&piece, 10_000);
     rules.map.put(b"a", Offset(9));
     rules.named = vec![Offset(1)];
-    let cleaned = clean(&rules, &piece, Offset(5)).expect("good");
+    let cleaned = clean(&rules, &mut Unmarked::new(), &piece, Offset(5)).expect("good");
     let left: Vec<_> = cleaned.headers.iter().map(|header| header.base_offset.0).collect();
     assert_eq!((left, shown(&cleaned)), (vec![1, 3], Vec::<String>::new()));
 }
@@ -149,11 +162,15 @@ fn records_that_are_not_where_their_batch_says_are_refused() {
     ] {
         let piece = misplaced(10, last, deltas);
         let map = &mut OffsetMap::new(9, 1 << 20, 0.9, [1, 2]);
-        let learned = learn(map, &piece, Offset(0));
+        let learned = learn(map, &Outcomes::default(), &piece, Offset(0));
         assert_eq!(learned.is_ok(), good, "{last} {deltas:?}: {learned:?}");
         let rules = rules(&batch(0, "b"), 10_000);
         let rules = Rules { end: Offset(100), ..rules };
-        assert_eq!(clean(&rules, &piece, Offset(100)).is_ok(), good, "{last} {deltas:?}");
+        assert_eq!(
+            clean(&rules, &mut Unmarked::new(), &piece, Offset(100)).is_ok(),
+            good,
+            "{last} {deltas:?}"
+        );
     }
 }
 
@@ -164,11 +181,19 @@ fn damage_is_refused() {
         let mut bad = piece.clone();
         bad[at] ^= 0x10;
         let map = &mut OffsetMap::new(9, 1 << 20, 0.9, [1, 2]);
-        let learned = learn(map, &bad, Offset(0));
+        let learned = learn(map, &Outcomes::default(), &bad, Offset(0));
         // Offset and leader epoch are under no checksum.
         let unchecked =
             [0..8, 12..16].iter().any(|range| range.contains(&(at % batch(0, "abc").len())));
         assert!(learned.is_err() || unchecked || at >= batch(0, "abc").len(), "byte {at}");
     }
-    assert!(learn(&mut OffsetMap::new(9, 0, 0.9, [1, 2]), &piece[..90], Offset(0)).is_err());
+    assert!(
+        learn(
+            &mut OffsetMap::new(9, 0, 0.9, [1, 2]),
+            &Outcomes::default(),
+            &piece[..90],
+            Offset(0)
+        )
+        .is_err()
+    );
 }

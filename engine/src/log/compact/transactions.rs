@@ -1,0 +1,91 @@
+//! How the transactions of a log have ended (KIP-98), by their markers. No I/O.
+//!
+//! Compaction has to know before it meets their records: an aborted one makes no older record
+//! superfluous, and nobody knows yet whether an open one does.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    batch::{Header, Record},
+    types::Offset,
+};
+
+/// What ends a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Marker {
+    Abort,
+    Commit,
+}
+
+impl Marker {
+    /// What a record of a control batch says; `None` for those of other types.
+    pub(super) fn of(record: &Record<'_>) -> Option<Self> {
+        match record.key? {
+            [_, _, 0, 0, ..] => Some(Self::Abort),
+            [_, _, 0, 1, ..] => Some(Self::Commit),
+            _ => None,
+        }
+    }
+}
+
+/// What the batches that were shown to it, in order, tell.
+#[derive(Debug, Default)]
+pub(super) struct Outcomes {
+    /// How many more it may keep.
+    room: usize,
+    /// First offsets, by producer id.
+    open: BTreeMap<i64, Offset>,
+    /// Offsets of the markers, by producer id and first offset.
+    aborted: BTreeMap<(i64, Offset), Offset>,
+    /// First offset of the first one that found no room. None behind it is kept either.
+    unknown_from: Option<Offset>,
+    /// Offset behind the last batch.
+    end: Offset,
+}
+
+impl Outcomes {
+    /// With room for so many open or aborted transactions.
+    pub(super) fn new(room: usize) -> Self {
+        Self { room, ..Self::default() }
+    }
+
+    /// Takes note of the next batch, and of the marker in it.
+    pub(super) fn note(&mut self, header: &Header, marker: Option<Marker>) {
+        let (producer, offset) = (header.producer_id.0, header.base_offset);
+        self.end = header.next_offset();
+        if let Some(marker) = marker {
+            match self.open.remove(&producer) {
+                Some(first) if marker == Marker::Abort => {
+                    self.aborted.insert((producer, first), offset);
+                }
+                Some(_) => self.room += 1,
+                None => {}
+            }
+        } else if is_in_transaction(header) && !self.open.contains_key(&producer) {
+            if self.room == 0 || self.unknown_from.is_some() {
+                self.unknown_from.get_or_insert(offset);
+            } else {
+                self.room -= 1;
+                self.open.insert(producer, offset);
+            }
+        }
+    }
+
+    /// Whether the transaction of this batch is known to have ended.
+    pub(super) fn is_decided(&self, header: &Header) -> bool {
+        let until = [self.open.get(&header.producer_id.0).copied(), self.unknown_from];
+        header.base_offset < until.into_iter().flatten().fold(self.end, Offset::min)
+    }
+
+    /// Whether this batch has records of a transaction that was aborted.
+    pub(super) fn is_aborted(&self, header: &Header) -> bool {
+        let (producer, offset) = (header.producer_id.0, header.base_offset);
+        let mut begun = self.aborted.range((producer, Offset(0))..=(producer, offset));
+        is_in_transaction(header) && begun.next_back().is_some_and(|(_, marker)| offset < *marker)
+    }
+}
+
+/// Whether this is a batch whose fate a marker decides.
+pub(super) fn is_in_transaction(header: &Header) -> bool {
+    header.is_transactional() && !header.is_control()
+}
