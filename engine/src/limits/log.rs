@@ -174,3 +174,6 @@ pub const RECOVERY_POINT_MS: i64 = 60_000;
 /// Open and aborted transactions that one cleaning keeps track of, some 50 bytes each; it ends
 /// before the next one.
 pub const CLEAN_TRANSACTIONS_MAX: usize = 100_000;
+
+/// Longest wait of retention for one log's seal before it goes on to the next.
+pub const SEAL_WAIT: Duration = Duration::from_millis(100);

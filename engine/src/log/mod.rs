@@ -300,6 +300,11 @@ impl<E: Env> Log<E> {
         retain::apply_retention(&self.shared, now_ms).await
     }
 
+    /// Completes once no seal is being written, as that of a segment which retention has ended.
+    pub async fn sealed(&self) {
+        self.shared.changed.wait_for(|| (!self.shared.state.borrow().sealing).then_some(())).await;
+    }
+
     /// How dirty the log is at `now_ms` (wall time), where its settings ask for compaction and it
     /// is due; to be asked every few seconds (`log.cleaner.backoff.ms`). An active segment that has
     /// waited for too long is ended.

@@ -99,6 +99,9 @@ impl<E: Env> Shard<E> {
                         self.name_of(partition.id)
                     );
                 }
+                // Appends that need a file would wait behind thousands of seals. Not for ever: a
+                // log may end segments as fast as it seals them.
+                race(partition.log().sealed(), self.inner.env.sleep(limits::SEAL_WAIT)).await;
                 self.inner.env.yield_now().await;
             }
             self.inner.pool.trim(limits::BUFFERS_KEPT_PER_CLASS);
