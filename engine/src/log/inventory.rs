@@ -7,7 +7,7 @@ use super::{
     checkpoint::{self, Checkpoint},
     compact::{progress, swap},
     epochs::{self, Epochs},
-    fence::Fence,
+    filling::Filling,
     producers::Producers,
     scan::DenseFrom,
     seal::{FileMark, SealRecord},
@@ -138,10 +138,7 @@ pub(super) struct FoundSegment {
     pub(super) seal: Option<SealRecord>,
     /// Both index files have the lengths that the record names.
     pub(super) indexes_fit: bool,
-    /// Behind its batches lie those of an earlier segment.
-    pub(super) is_recycled: bool,
-    /// What tells them apart. Where that is damaged, their offsets have to do.
-    pub(super) fence: Option<Fence>,
+    pub(super) filling: Filling,
 }
 
 /// All that is known before batches are read.
@@ -231,12 +228,12 @@ async fn find_segment<D: Disk>(
     };
     let indexes_fit =
         seal.is_some_and(|record| fits(index, record.index) && fits(time_index, record.time_index));
-    let is_recycled = names.fences.contains(&base);
-    let fence = match is_recycled {
-        true => Fence::decode(&disk.read_file(&path(FENCE_SUFFIX), SMALL_FILE_CAP_BYTES).await?),
-        false => None,
+    let filling = if names.fences.contains(&base) {
+        Filling::read(disk, dir, base).await?
+    } else {
+        Filling::Zeros
     };
-    Ok(FoundSegment { base, length, seal, indexes_fit, is_recycled, fence })
+    Ok(FoundSegment { base, length, seal, indexes_fit, filling })
 }
 
 /// The bytes of a file that can be made again from batches: one that is gone, too long, or that the

@@ -21,6 +21,7 @@ mod compact;
 mod epochs;
 mod event;
 mod fence;
+mod filling;
 mod flush_budget;
 mod frame;
 mod gate;

@@ -10,6 +10,7 @@ use std::{collections::VecDeque, io, path::Path, rc::Rc};
 
 use super::{
     RecoveryReport, checkpoint,
+    filling::Filling,
     index::{Indexes, SegmentIndex},
     inventory::{self, FoundSegment, Inventory},
     marks::Marks,
@@ -32,7 +33,7 @@ use crate::{
         buf::{Pool, TailBuf},
         sticky::StickyDisk,
     },
-    limits::{DIRECT_ALIGNMENT_BYTES, INDEX_FILE_CAP_BYTES, READ_CHUNK_BYTES},
+    limits::{DIRECT_ALIGNMENT_BYTES, INDEX_FILE_CAP_BYTES},
     planted::{Bug, is_planted},
     types::Offset,
 };
@@ -79,10 +80,9 @@ impl<E: Env> Recovery<'_, E> {
                 segments.push_back(self.read_segment(inventory, found, next).await?);
             } else if is_left_over {
                 // Gone before anything is appended.
-                if !found.is_recycled {
-                    let file = self.open(found.base).await?;
-                    self.report.cut_bytes += torn_bytes(&*file, 0, found.length).await?;
-                }
+                let file = self.open(found.base).await?;
+                self.report.cut_bytes +=
+                    found.filling.torn_bytes(&*file, 0..found.length, found.base).await?;
                 remove::remove_segment_files(self.disk, self.dir, found.base).await?;
             } else {
                 self.broken = true;
@@ -161,7 +161,7 @@ impl<E: Env> Recovery<'_, E> {
             Scanner::new((*file).clone(), found.length, found.base, inventory.dense_from)
                 .behind(segment.size, segment.end)
                 .up_to(next)
-                .within(found.fence);
+                .within(found.filling.fence());
         while let Some(header) = scanner.next().await? {
             segment.add(&header, self.settings.index_interval_bytes);
             inventory.epochs.note(header.partition_leader_epoch, header.base_offset);
@@ -173,9 +173,11 @@ impl<E: Env> Recovery<'_, E> {
         self.broken = match next {
             // What follows seems to continue the log whatever is missing before it.
             Some(next) if next <= inventory.dense_from.0 => {
-                !found.is_recycled && torn_bytes(&*file, segment.size, found.length).await? > 0
+                found.filling.torn_bytes(&*file, segment.size..found.length, segment.end).await? > 0
             }
-            None if !inventory.is_ours => scanner.ends_at_misplaced().await?,
+            None if !inventory.is_ours && found.filling == Filling::Zeros => {
+                scanner.ends_at_misplaced().await?
+            }
             _ => false,
         };
         if !is_last {
@@ -218,7 +220,7 @@ impl<E: Env> Recovery<'_, E> {
         if !damaged {
             self.remove_empty(&mut segments).await?;
             self.clear_left(&inventory, &segments).await?;
-            self.cut(&inventory, segments.back_mut().expect("there is one by now")).await?;
+            self.cut(segments.back_mut().expect("there is one by now")).await?;
             self.remove_void(&inventory, &segments).await?;
         }
         let first = segments.front().map_or(log_start, |segment| segment.base);
@@ -325,19 +327,15 @@ impl<E: Env> Recovery<'_, E> {
 
     /// Takes the torn tail and all prepared space off the active segment, durably, so that no byte
     /// behind the end can ever be taken for a batch.
-    async fn cut(
-        &mut self,
-        inventory: &Inventory,
-        active: &mut Segment<FileOf<E>>,
-    ) -> io::Result<()> {
+    async fn cut(&mut self, active: &mut Segment<FileOf<E>>) -> io::Result<()> {
         if active.prepared > 0 && active.file.is_none() {
             active.file = Some(self.open(active.base).await?);
         }
         let Some(file) = &active.file else { return Ok(()) };
         if active.prepared > active.size && !is_planted(Bug::KeepStaleBytes) {
-            if !inventory.names.fences.contains(&active.base) {
-                self.report.cut_bytes += torn_bytes(&**file, active.size, active.prepared).await?;
-            }
+            let filling = Filling::read(self.disk, self.dir, active.base).await?;
+            self.report.cut_bytes +=
+                filling.torn_bytes(&**file, active.size..active.prepared, active.end).await?;
             file.set_length(active.size).await?;
             file.sync().await?;
         }
@@ -360,24 +358,6 @@ impl<E: Env> Recovery<'_, E> {
         block.append(&bytes);
         Ok(Tail::resumed(active.origin + start, block, self.now_ms))
     }
-}
-
-/// Bytes of a file from `from` up to the last one before `to` that is not zero: what is not just
-/// space prepared for writes to come.
-pub(super) async fn torn_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<u64> {
-    let (mut at, mut torn) = (from, 0);
-    while at < to {
-        let wanted = super::segment::in_memory(to - at).min(READ_CHUNK_BYTES);
-        let piece = file.read_at(at, wanted).await?;
-        if piece.is_empty() {
-            break;
-        }
-        if let Some(last) = piece.iter().rposition(|byte| *byte != 0) {
-            torn = at + last as u64 + 1 - from;
-        }
-        at += piece.len() as u64;
-    }
-    Ok(torn)
 }
 
 /// The largest offset known to have been durable. Kafka keeps no such record, so of a log of its

@@ -15,9 +15,9 @@ use crate::{
         compact::progress,
         epochs,
         fence::Fence,
+        filling::Filling,
         frame::Fields,
         point::Point,
-        recover::torn_bytes,
         scan::{self, DenseFrom, Scanner},
         seal::SealRecord,
         segment::{
@@ -45,7 +45,8 @@ pub async fn dump(
     let read = async || disk.read_file(path, SMALL_FILE_CAP_BYTES).await;
     match (parse_name(&name, kind), kind) {
         (Some(base), LOG_SUFFIX) => {
-            batches(&disk.open(path, OpenMode::Read).await?, base, with_records, out).await
+            let filling = Filling::read(disk, &path.with_file_name(""), base).await?;
+            batches(&disk.open(path, OpenMode::Read).await?, base, filling, with_records, out).await
         }
         (Some(base), INDEX_SUFFIX) => index(&read().await?, base, out),
         (Some(base), TIME_INDEX_SUFFIX) => time_index(&read().await?, base, out),
@@ -78,11 +79,13 @@ fn damaged() -> io::Error {
 async fn batches(
     file: &impl DiskFile,
     base: Offset,
+    filling: Filling,
     with_records: bool,
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let length = file.length().await?;
-    let mut scanner = Scanner::new(file.clone(), length, base, DenseFrom::NEVER);
+    let mut scanner =
+        Scanner::new(file.clone(), length, base, DenseFrom::NEVER).within(filling.fence());
     while let Some((header, is_intact)) = scanner.next_judged().await? {
         let position = scanner.position() - header.size_bytes() as u64;
         writeln!(out, "{} position: {position} isvalid: {is_intact}", batch_line(&header))?;
@@ -96,7 +99,7 @@ async fn batches(
             records(&header, &payload, out)?;
         }
     }
-    if torn_bytes(file, scanner.position(), length).await? > 0 {
+    if filling.torn_bytes(file, scanner.position()..length, scanner.end()).await? > 0 {
         writeln!(out, "{}", scan::no_batch(scanner.end(), scanner.position()))?;
     }
     Ok(())

@@ -72,7 +72,7 @@ pub async fn stats(disk: &impl Disk, dir: &Path) -> io::Result<Stats> {
             let file =
                 disk.open(&dir.join(file_name(found.base, LOG_SUFFIX)), OpenMode::Read).await?;
             let mut scanner = Scanner::new(file, found.length, found.base, inventory.dense_from)
-                .within(found.fence);
+                .within(found.filling.fence());
             while scanner.next_header().await?.is_some() {}
             stats.add(found, scanner.position(), scanner.end());
         }

@@ -17,7 +17,7 @@ use crate::{
         fence::Fence,
         inventory::{FoundSegment, Inventory},
         point::Point,
-        recover::{load_indexes, torn_bytes},
+        recover::load_indexes,
         scan::{self, REMEDY, Scanner},
         seal::SealRecord,
         segment::{
@@ -110,7 +110,7 @@ impl<D: Disk> Pass<'_, D> {
         let file = self.disk.open(&path, OpenMode::Read).await?;
         let scanner =
             Scanner::new(file.clone(), found.length, found.base, self.inventory.dense_from)
-                .within(found.fence);
+                .within(found.filling.fence());
         let mut scanner = scanner.up_to(next.filter(|_| !self.is_amid_a_swap()));
         let (mut size, mut end) = (0, found.base);
         while let Some((header, is_intact)) = scanner.next_judged().await? {
@@ -125,8 +125,7 @@ impl<D: Disk> Pass<'_, D> {
         }
         self.seen.stats.add(found, size, end);
         self.seen.files.extend((size > 0).then(|| (path.clone(), size)));
-        let torn_bytes =
-            if found.is_recycled { 0 } else { torn_bytes(&file, size, found.length).await? };
+        let torn_bytes = found.filling.torn_bytes(&file, size..found.length, end).await?;
         let belies_its_seal = found.seal.is_some_and(|it| (it.size, it.end) != (size, end));
         if belies_its_seal || torn_bytes > 0 && end < durable_end {
             return Err(scan::no_batch(end, size));

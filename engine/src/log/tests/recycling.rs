@@ -89,3 +89,14 @@ fn deleted_records_go_though_the_log_falls_silent() {
     world.sim.settle();
     assert!(!has_deleted_records(&world));
 }
+
+#[test]
+fn what_a_start_cuts_off_a_recycled_file_is_reported() {
+    for at in [7, 500] {
+        let (world, log) = with_a_spare();
+        append(&world, &log, 16..20);
+        let world = world.power_cut();
+        world.sim.disk().edit(&file(RECYCLED), |bytes| bytes[2 * BATCH_BYTES + at] ^= 1);
+        assert!(world.open(&settings()).1.cut_bytes > BATCH_BYTES as u64);
+    }
+}
