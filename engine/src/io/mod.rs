@@ -187,6 +187,8 @@ pub trait DiskFile: Clone + 'static {
     fn set_length(&self, length: u64) -> impl Future<Output = io::Result<()>>;
     /// The file's length in bytes.
     fn length(&self) -> impl Future<Output = io::Result<u64>>;
+    /// How many names the file has; a backup may be a hard link.
+    fn links(&self) -> io::Result<u64>;
     /// Whether [`Disk::flush`] covers a write anywhere in the file, and no copy would see it: all
     /// blocks have been written, and neither they nor the file are shared. In doubt it is not.
     fn is_overwritable(&self) -> impl Future<Output = bool>;

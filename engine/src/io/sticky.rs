@@ -158,6 +158,10 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
         self.file.length()
     }
 
+    fn links(&self) -> io::Result<u64> {
+        self.file.links()
+    }
+
     fn is_overwritable(&self) -> impl Future<Output = bool> {
         self.file.is_overwritable()
     }

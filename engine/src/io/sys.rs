@@ -235,6 +235,11 @@ pub(super) fn length(file: BorrowedFd<'_>) -> io::Result<u64> {
     Ok(u64::try_from(status(file)?.st_size).unwrap_or(0))
 }
 
+/// How many names a file has.
+pub(super) fn links(file: BorrowedFd<'_>) -> io::Result<u64> {
+    Ok(status(file)?.st_nlink as _)
+}
+
 fn status(file: BorrowedFd<'_>) -> io::Result<libc::stat> {
     let mut answer = MaybeUninit::<libc::stat>::zeroed();
     // SAFETY: `answer` is a valid place for the result.
@@ -277,7 +282,7 @@ pub(super) fn is_overwritable(file: BorrowedFd<'_>) -> io::Result<bool> {
         }
         start = extent.end;
     }
-    Ok(status(file)?.st_nlink == 1)
+    Ok(links(file)? == 1)
 }
 
 /// Writes ranges one after the other at `offset` of a file, now; returns how many bytes.

@@ -110,7 +110,7 @@ async fn unlink_in_steps<E: Env>(shared: &Shared<E>, base: Offset) -> io::Result
 }
 
 /// Takes a file's extents away step by step, since freeing a large file at once holds the file
-/// system up.
+/// system up. Not those of a file that somebody keeps under another name.
 async fn shrink_in_steps<E: Env>(
     env: &E,
     disk: &impl Disk,
@@ -118,8 +118,21 @@ async fn shrink_in_steps<E: Env>(
     goes_on: impl Fn() -> bool,
 ) -> io::Result<()> {
     let file = disk.open(path, OpenMode::WriteExisting).await?;
+    if file.links()? > 1 {
+        return Ok(());
+    }
+    shrink_towards(env, &file, 0, goes_on).await
+}
+
+/// Shortens a file step by step, until less than a step lies behind `kept_bytes`.
+pub(super) async fn shrink_towards<E: Env>(
+    env: &E,
+    file: &impl DiskFile,
+    kept_bytes: u64,
+    goes_on: impl Fn() -> bool,
+) -> io::Result<()> {
     let mut length = file.length().await?;
-    while length > TRUNCATE_STEP_BYTES && goes_on() {
+    while length > kept_bytes + TRUNCATE_STEP_BYTES && goes_on() {
         length -= TRUNCATE_STEP_BYTES;
         file.set_length(length).await?;
         env.yield_now().await;

@@ -12,7 +12,7 @@ use super::{
     frame::{Fields, Format},
     index::Indexes,
     producers::Producers,
-    remove::ignore_missing,
+    remove::{ignore_missing, shrink_towards},
     room,
     segment::{
         FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, Phase, SEAL_SUFFIX,
@@ -196,6 +196,7 @@ pub(super) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
         // Found complete at the start.
         None => Rc::new(disk.open(&path(base, LOG_SUFFIX), OpenMode::WriteExisting).await?),
     };
+    shrink_towards(&shared.env, &*file, record.size, || true).await?;
     file.set_length(record.size).await?;
     file.sync().await?;
     // Durable with the first of the files below, and so before the record.

@@ -147,6 +147,10 @@ impl DiskFile for FakeFile {
         self.change(FaultPoint::Other, move || Change::Length(size(length))).await
     }
 
+    fn links(&self) -> io::Result<u64> {
+        Ok(1)
+    }
+
     async fn is_overwritable(&self) -> bool {
         let state = self.disk.state.borrow();
         state.inodes.get(&self.id).is_some_and(|inode| inode.is_initialised(0, inode.current.len()))

@@ -202,6 +202,10 @@ impl DiskFile for RealFile {
         sys::length(self.open.fd.as_fd())
     }
 
+    fn links(&self) -> io::Result<u64> {
+        sys::links(self.open.fd.as_fd())
+    }
+
     async fn is_overwritable(&self) -> bool {
         let fd = self.open.fd.clone();
         let asked = self.open.disk.local.blocking.run(move || sys::is_overwritable(fd.as_fd()));

@@ -105,6 +105,10 @@ impl DiskFile for ReadOnlyFile {
         Ok(self.0.metadata()?.len())
     }
 
+    fn links(&self) -> io::Result<u64> {
+        Ok(std::os::unix::fs::MetadataExt::nlink(&self.0.metadata()?))
+    }
+
     async fn is_overwritable(&self) -> bool {
         false
     }

@@ -274,3 +274,21 @@ fn only_a_written_file_with_one_name_may_be_overwritten() {
         assert!(!file.is_overwritable().await, "a second name");
     });
 }
+
+/// It was cut to 64 MiB on the way.
+#[test]
+fn a_backup_by_hard_link_outlives_the_removal_of_its_segment() {
+    use crate::io::Clock;
+    let folder = tempfile::tempdir().expect("a directory");
+    on_shard(folder.path(), async |shard, volume, path| {
+        let backup = path.with_extension("backup");
+        std::fs::create_dir(&path).expect("made");
+        std::fs::File::create(&backup).and_then(|file| file.set_len(1 << 30)).expect("made");
+        std::fs::hard_link(&backup, path.join("0.log")).expect("linked");
+        crate::log::remove_later(&shard.env, volume.disk(), path.clone());
+        while path.exists() {
+            shard.env.sleep(Duration::from_millis(1)).await;
+        }
+        assert_eq!(backup.metadata().expect("there").len(), 1 << 30);
+    });
+}
