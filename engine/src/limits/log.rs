@@ -26,7 +26,7 @@ pub const FLUSH_RATE_WINDOW_NS: u64 = 10_000_000;
 /// The rest in units of the time that the writes and the flush before it took.
 pub const FLUSH_REST_SHARE: u64 = 8;
 
-/// The longest rest of a disk, in nanoseconds.
+/// The longest rest of a disk together with the writes and the flush before it, in nanoseconds.
 pub const FLUSH_REST_MAX_NS: u64 = 2_000_000;
 
 /// A flush is held up that takes longer than this, in nanoseconds, and than so many usual ones.

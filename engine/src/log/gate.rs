@@ -107,9 +107,10 @@ impl Gate {
     }
 
     /// How long the disk had better rest at `now_ns`, after a flush that took `busy_ns` with its
-    /// writes.
+    /// writes. What was long enough to gather much is followed by a rest of no length.
     pub(super) fn rest(&self, busy_ns: u64, now_ns: u64) -> Option<Duration> {
-        let rest_ns = busy_ns.saturating_mul(FLUSH_REST_SHARE).min(FLUSH_REST_MAX_NS);
+        let rest_ns =
+            busy_ns.saturating_mul(FLUSH_REST_SHARE).min(FLUSH_REST_MAX_NS.saturating_sub(busy_ns));
         self.rate.is_high(now_ns).then(|| Duration::from_nanos(rest_ns))
     }
 
@@ -199,7 +200,12 @@ mod tests {
         let rest = gate.rest(100_000, 3 * window);
         assert_eq!(rest, Some(Duration::from_micros(800)), "many bytes per window");
         let longest = gate.rest(1_000_000, 3 * window + 1);
-        assert_eq!(longest, Some(Duration::from_nanos(FLUSH_REST_MAX_NS)), "still");
+        assert_eq!(longest, Some(Duration::from_nanos(FLUSH_REST_MAX_NS - 1_000_000)), "still");
+        assert_eq!(
+            gate.rest(FLUSH_REST_MAX_NS, 3 * window + 2),
+            Some(Duration::ZERO),
+            "it is busy"
+        );
         write(1_000_000);
         assert_eq!(gate.rest(100_000, 1000 * window), None, "one group after a long silence");
     }
