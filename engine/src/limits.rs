@@ -14,6 +14,9 @@ pub const DIRECT_ALIGNMENT_BYTES: usize = 4096;
 /// Sizes of pooled buffers, in bytes, ascending.
 pub const BUFFER_CLASS_BYTES: [usize; 5] = [4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20];
 
+/// Buffers in use from which on a shard takes its tail chunks out of huge pages, in bytes.
+pub const HUGE_PAGES_FROM_BYTES: usize = 16 << 20;
+
 /// Free buffers of each class that a shard keeps after its regular upkeep.
 pub const BUFFERS_KEPT_PER_CLASS: usize = 64;
 

@@ -7,8 +7,9 @@
 //! Invariant: the bytes a [`Slice`] covers never change. Exhaustion is an answer (`None`), never a
 //! panic: the caller waits or refuses.
 
+mod memory;
+
 use std::{
-    alloc::{Layout, alloc, dealloc, handle_alloc_error},
     cell::Cell,
     fmt,
     ops::{Deref, Range},
@@ -22,7 +23,10 @@ use std::{
 use crossbeam::queue::ArrayQueue;
 use smallvec::SmallVec;
 
-use crate::limits::{BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES};
+use self::memory::{HugePage, free_block, new_block};
+use crate::limits::{
+    BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, HUGE_PAGES_FROM_BYTES, TAIL_CHUNK_MAX_BYTES,
+};
 
 const CLASSES: usize = BUFFER_CLASS_BYTES.len();
 
@@ -41,6 +45,8 @@ struct Block {
     memory: NonNull<u8>,
     capacity: usize,
     class: usize,
+    /// What its memory is a part of; `None` for the allocator's.
+    page: Option<Arc<HugePage>>,
     /// The pool that lent the block out; `None` for a cached or unpooled one, so that a cached
     /// block does not keep its pool alive.
     home: Option<Arc<Home>>,
@@ -101,6 +107,10 @@ impl Pool {
             self.home.in_use_bytes.fetch_sub(size, Ordering::Relaxed);
             return None;
         }
+        let is_busy = size == TAIL_CHUNK_MAX_BYTES && before >= HUGE_PAGES_FROM_BYTES;
+        if is_busy && self.home.free[class].is_empty() {
+            HugePage::blocks(size, class).for_each(|block| recycle(&self.home, block));
+        }
         let block = match self.home.free[class].pop() {
             Some(handle) => handle.0,
             None => new_block(size, class),
@@ -140,26 +150,6 @@ impl Pool {
             }
         }
     }
-}
-
-fn block_layout(capacity: usize) -> Layout {
-    Layout::from_size_align(capacity, DIRECT_ALIGNMENT_BYTES).expect("class sizes make a layout")
-}
-
-fn new_block(capacity: usize, class: usize) -> NonNull<Block> {
-    let layout = block_layout(capacity);
-    // SAFETY: the layout is not empty: callers round zero up to one alignment unit.
-    let memory = unsafe { alloc(layout) };
-    let Some(memory) = NonNull::new(memory) else { handle_alloc_error(layout) };
-    let block = Block { references: AtomicUsize::new(1), memory, capacity, class, home: None };
-    NonNull::from(Box::leak(Box::new(block)))
-}
-
-fn free_block(block: NonNull<Block>) {
-    // SAFETY: the caller holds the only handle, and the block came from `Box::leak`.
-    let block = unsafe { Box::from_raw(block.as_ptr()) };
-    // SAFETY: the memory was allocated with this layout and no handle to it is left.
-    unsafe { dealloc(block.memory.as_ptr(), block_layout(block.capacity)) };
 }
 
 fn retain(block: NonNull<Block>) {
@@ -210,6 +200,11 @@ impl TailBuf {
     /// As [`TailBuf::unpooled`], filled with zeros.
     #[must_use]
     pub fn zeros(bytes: usize) -> Self {
+        // Never written to, it is the kernel's own page of zeros: in one piece, and for nothing.
+        let length = bytes.max(1).next_multiple_of(DIRECT_ALIGNMENT_BYTES);
+        if let Some(block) = HugePage::blocks(length, 0).next() {
+            return Self { block, length };
+        }
         let mut this = Self::unpooled(bytes);
         // SAFETY: the target is the whole of a block that nobody else knows.
         unsafe { ptr::write_bytes(this.spare_pointer(), 0, this.capacity()) };

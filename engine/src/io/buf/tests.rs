@@ -70,3 +70,18 @@ fn a_chain_pins_the_blocks_that_it_lies_in() {
     chain.push(large.sub(0..1));
     assert_eq!(chain.pinned_bytes(), 4096 + 65536);
 }
+
+#[test]
+fn blocks_of_one_huge_page_outlive_their_neighbours() {
+    let pool = Pool::new(2 * HUGE_PAGES_FROM_BYTES);
+    let filled = |byte: u8| {
+        let mut buffer = pool.take(TAIL_CHUNK_MAX_BYTES)?;
+        buffer.append(&vec![byte; TAIL_CHUNK_MAX_BYTES]);
+        Some((byte, buffer))
+    };
+    let mut buffers: Vec<_> = (1..).map_while(filled).collect();
+    buffers.retain(|(byte, _)| byte % 3 == 0);
+    pool.trim(0);
+    assert!(buffers.iter().any(|(_, buffer)| buffer.block().page.is_some()));
+    assert!(buffers.iter().all(|(byte, buffer)| buffer.iter().all(|held| held == byte)));
+}

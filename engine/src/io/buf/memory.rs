@@ -1,0 +1,101 @@
+//! Where blocks get their memory: from the allocator, or as parts of a transparent huge page.
+//!
+//! Direct I/O pins each page of a buffer and names each piece of it to the device; within a huge
+//! page that is one. Where the kernel gives none, the same memory consists of small pages.
+
+use std::{
+    alloc::{Layout, alloc, dealloc, handle_alloc_error},
+    ptr::{self, NonNull},
+    sync::{Arc, atomic::AtomicUsize},
+};
+
+use super::Block;
+use crate::limits::DIRECT_ALIGNMENT_BYTES;
+
+const HUGE_PAGE_BYTES: usize = 2 << 20;
+/// Wherever it begins, so much holds an aligned one. The rest is never touched.
+const MAPPED_BYTES: usize = 2 * HUGE_PAGE_BYTES - DIRECT_ALIGNMENT_BYTES;
+
+/// A mapping that lasts as long as any block in it.
+pub(super) struct HugePage(NonNull<u8>);
+
+// SAFETY: a mapping belongs to no thread.
+unsafe impl Send for HugePage {}
+// SAFETY: nothing is read or written through it, only through its blocks.
+unsafe impl Sync for HugePage {}
+
+impl HugePage {
+    /// The blocks of a new one, all zeros; none where there is no mapping to be had.
+    pub(super) fn blocks(capacity: usize, class: usize) -> impl Iterator<Item = NonNull<Block>> {
+        let page = Self::map().map(Arc::new);
+        (0..HUGE_PAGE_BYTES / capacity).map_while(move |at| {
+            let mapping = page.as_ref()?.0;
+            let skipped = mapping.addr().get().wrapping_neg() % HUGE_PAGE_BYTES;
+            // SAFETY: the block lies in the aligned page, and that in the mapping.
+            let memory = unsafe { mapping.add(skipped + at * capacity) };
+            Some(block_at(memory, capacity, class, page.clone()))
+        })
+    }
+
+    fn map() -> Option<Self> {
+        let (access, kind) =
+            (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
+        // SAFETY: new memory, at an address of the kernel's choice.
+        let mapped = unsafe { libc::mmap(ptr::null_mut(), MAPPED_BYTES, access, kind, -1, 0) };
+        let page = Self(NonNull::new(mapped.cast()).filter(|_| mapped != libc::MAP_FAILED)?);
+        page.advise(libc::MADV_HUGEPAGE);
+        Some(page)
+    }
+
+    /// Says whether it is to be huge; a kernel may ignore that.
+    fn advise(&self, advice: libc::c_int) {
+        // SAFETY: the mapping is ours, and neither advice changes what it holds.
+        unsafe { libc::madvise(self.0.as_ptr().cast(), MAPPED_BYTES, advice) };
+    }
+}
+
+impl Drop for HugePage {
+    fn drop(&mut self) {
+        // SAFETY: each block keeps its page, so none is left.
+        unsafe { libc::munmap(self.0.as_ptr().cast(), MAPPED_BYTES) };
+    }
+}
+
+fn block_layout(capacity: usize) -> Layout {
+    Layout::from_size_align(capacity, DIRECT_ALIGNMENT_BYTES).expect("class sizes make a layout")
+}
+
+/// A block of the allocator's memory, with one reference.
+pub(super) fn new_block(capacity: usize, class: usize) -> NonNull<Block> {
+    let layout = block_layout(capacity);
+    // SAFETY: the layout is not empty: callers round zero up to one alignment unit.
+    let memory = unsafe { alloc(layout) };
+    let Some(memory) = NonNull::new(memory) else { handle_alloc_error(layout) };
+    block_at(memory, capacity, class, None)
+}
+
+fn block_at(
+    memory: NonNull<u8>,
+    capacity: usize,
+    class: usize,
+    page: Option<Arc<HugePage>>,
+) -> NonNull<Block> {
+    let block =
+        Block { references: AtomicUsize::new(1), memory, capacity, class, page, home: None };
+    NonNull::from(Box::leak(Box::new(block)))
+}
+
+/// Gives up a block to which no other handle is left.
+pub(super) fn free_block(block: NonNull<Block>) {
+    // SAFETY: the caller holds the only handle, and the block came from `Box::leak`.
+    let block = unsafe { Box::from_raw(block.as_ptr()) };
+    if let Some(page) = &block.page {
+        // Else one block that stays would keep all of the page, or have it filled again.
+        page.advise(libc::MADV_NOHUGEPAGE);
+        // SAFETY: whole pages of a live mapping, to which no handle is left.
+        unsafe { libc::madvise(block.memory.as_ptr().cast(), block.capacity, libc::MADV_DONTNEED) };
+        return;
+    }
+    // SAFETY: the memory was allocated with this layout and no handle to it is left.
+    unsafe { dealloc(block.memory.as_ptr(), block_layout(block.capacity)) };
+}
