@@ -189,8 +189,17 @@ impl Connection {
 
     /// The offset that the partition's next record gets (ListOffsets version 1, latest).
     pub fn end_offset(&mut self, topic: &str, partition: i32) -> io::Result<i64> {
+        self.offset_at(topic, partition, -1)
+    }
+
+    /// The partition's log start offset (the same, earliest).
+    pub fn start_offset(&mut self, topic: &str, partition: i32) -> io::Result<i64> {
+        self.offset_at(topic, partition, -2)
+    }
+
+    fn offset_at(&mut self, topic: &str, partition: i32, timestamp: i64) -> io::Result<i64> {
         let mut body = Writer::default();
-        body.i32(-1).i32(1).string(topic).i32(1).i32(partition).i64(-1);
+        body.i32(-1).i32(1).string(topic).i32(1).i32(partition).i64(timestamp);
         let answer = self.call(ApiKey::ListOffsets, 1, &body.bytes)?;
         let mut answer = Reader::new(&answer);
         let (_topics, _name) = (answer.i32()?, answer.string()?);

@@ -32,7 +32,10 @@ pub(super) fn run(seed: u64) {
         let [life, recovery] = [false, true].map(|in_recovery| {
             (0..).take_while(|step| survive(seed, fault, *step, in_recovery)).count()
         });
-        println!("seed {seed}, {fault:?}: {life} steps of its life, {recovery} of its recovery");
+        println!(
+            "seed {seed}, {fault:?}: {} steps met, {recovery} in its recovery",
+            life + recovery
+        );
     }
 }
 

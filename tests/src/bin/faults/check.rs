@@ -3,7 +3,7 @@
 //! Batches are compared byte by byte with those that were sent, no two of which are alike, so that
 //! neither a checksum nor a decoder has to be believed.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use millrace_tests::wire::Reader;
 
@@ -71,17 +71,18 @@ pub enum Harm {
     Corrupt,
 }
 
-/// All harm in `log`, a partition from its beginning, with the offsets. `promised` is what was
+/// All harm in `log`, a partition from offset `start` on, with the offsets. `promised` is what was
 /// acknowledged or served earlier, each at its offset.
 pub fn harms<'a>(
     log: &[Batch],
+    start: i64,
     sent: impl IntoIterator<Item = &'a Batch>,
     promised: impl IntoIterator<Item = &'a Batch>,
 ) -> Vec<(Harm, i64)> {
     let mut sent: HashMap<_, _> =
         sent.into_iter().map(|batch| (batch.name(), (batch, 0))).collect();
     let mut harms = Vec::new();
-    let mut end = 0;
+    let mut end = start;
     for batch in log {
         match sent.get_mut(batch.name()) {
             Some((ours, seen)) if ours.content() == batch.content() && batch.offset() == end => {
@@ -93,7 +94,7 @@ pub fn harms<'a>(
         end = batch.end();
     }
     let there: HashMap<_, _> = log.iter().map(|batch| (batch.offset(), batch.content())).collect();
-    for batch in promised {
+    for batch in promised.into_iter().filter(|batch| batch.offset() >= start) {
         if there.get(&batch.offset()) != Some(&batch.content()) {
             let ours =
                 sent.get(batch.name()).is_some_and(|(ours, _)| ours.content() == batch.content());
@@ -103,6 +104,17 @@ pub fn harms<'a>(
     harms.sort_by_key(|&(harm, offset)| (offset, harm as u8));
     harms.dedup();
     harms
+}
+
+/// Most bytes that a partition can have had from offset `start` on.
+pub fn bytes_from<'a>(
+    start: i64,
+    sent: impl IntoIterator<Item = &'a Batch>,
+    promised: impl IntoIterator<Item = &'a Batch>,
+) -> usize {
+    let before = promised.into_iter().filter(|batch| batch.offset() < start);
+    let before: HashSet<_> = before.map(Batch::name).collect();
+    sent.into_iter().filter(|batch| !before.contains(batch.name())).map(|batch| batch.0.len()).sum()
 }
 
 #[cfg(test)]
@@ -118,7 +130,7 @@ mod tests {
     }
 
     fn judge(served: &[Batch]) -> Vec<(Harm, i64)> {
-        harms(served, &log("abc"), &log("ab"))
+        harms(served, 0, &log("abc"), &log("ab"))
     }
 
     #[test]
@@ -146,7 +158,7 @@ mod tests {
             let mut served = whole.clone();
             served[2].0[at] ^= 1;
             assert_eq!(judge(&served), [(Corrupt, 2)], "byte {at}");
-            assert_eq!(harms(&whole, &whole, &served), [(Corrupt, 2)], "byte {at}");
+            assert_eq!(harms(&whole, 0, &whole, &served), [(Corrupt, 2)], "byte {at}");
         }
     }
 

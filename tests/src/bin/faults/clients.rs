@@ -129,14 +129,16 @@ impl Producer {
 pub struct Reader {
     /// Which one.
     pub partition: i32,
-    /// All that it was served, from the beginning.
+    /// Where the partition began when it was last asked.
+    pub start: i64,
+    /// All that it was served, from there on.
     pub log: Vec<Batch>,
 }
 
 impl Reader {
     /// One that has read nothing.
     pub fn new(partition: i32) -> Self {
-        Self { partition, log: Vec::new() }
+        Self { partition, start: 0, log: Vec::new() }
     }
 
     /// Reads all that there is.
@@ -158,7 +160,17 @@ impl Reader {
 
     fn read(&mut self, link: &mut Connection) -> Outcome<()> {
         let from = self.end();
-        let bytes = link.fetch(TOPIC, self.partition, from)?;
+        let bytes = match link.fetch(TOPIC, self.partition, from) {
+            Ok(bytes) => bytes,
+            Err(error) => {
+                let start = link.start_offset(TOPIC, self.partition)?;
+                if start <= from {
+                    return Err(error.into());
+                }
+                (self.start, self.log) = (start, Vec::new());
+                return Ok(());
+            }
+        };
         self.log.extend(Batch::split(&bytes));
         if !bytes.is_empty() && self.end() <= from {
             return Err(format!("what is served at offset {from} is no batch of it").into());
@@ -167,6 +179,6 @@ impl Reader {
     }
 
     fn end(&self) -> i64 {
-        self.log.last().map_or(0, Batch::end)
+        self.log.last().map_or(self.start, Batch::end)
     }
 }

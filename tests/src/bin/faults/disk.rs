@@ -25,6 +25,7 @@ const SIZE_BYTES: usize = 320 << 20;
 /// A mounted file system whose power can be cut.
 pub struct Disk {
     kind: &'static str,
+    options: &'static str,
     point: PathBuf,
     file: PathBuf,
     device: Option<Device>,
@@ -33,14 +34,15 @@ pub struct Disk {
 
 impl Disk {
     /// Makes a file system of this kind and mounts it on the directory `point`.
-    pub fn new(kind: &'static str, point: &Path) -> Outcome<Self> {
+    pub fn new(kind: &'static str, journals_data: bool, point: &Path) -> Outcome<Self> {
         let file = point.with_extension("device");
         // Its input ends with this process; in a group of its own, Ctrl-C does not reach it.
         let mut janitor = Command::new("sh");
         janitor.args(["-c", r#"read -r _; umount -lc "$@""#, "janitor"]).args([point, &file]);
         janitor.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let janitor = janitor.process_group(0).spawn()?;
-        let mut disk = Self { kind, point: point.to_owned(), file, device: None, janitor };
+        let options = if journals_data { "loop,data=journal" } else { "loop" };
+        let mut disk = Self { kind, options, point: point.to_owned(), file, device: None, janitor };
         let (sector_bytes, options) = match kind {
             // With smaller sectors a block of a directory can tear, and xfs may then refuse to
             // replay its log: seen once in 260 cuts, on Linux 7.3.
@@ -74,7 +76,7 @@ impl Disk {
     }
 
     fn mount(&self) -> Outcome<()> {
-        let options = ["-t", self.kind, "-o", "loop"];
+        let options = ["-t", self.kind, "-o", self.options];
         run(Command::new("mount").args(options).args([&self.file, &self.point]))
     }
 }

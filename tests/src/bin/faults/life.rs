@@ -6,6 +6,7 @@
 use std::{
     fs,
     path::Path,
+    process::Command,
     sync::{
         OnceLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -27,7 +28,7 @@ use crate::{
     disk::Disk,
     medium::{Cut, Medium},
     patience,
-    suite::{Bug, Suite},
+    suite::{Bug, Space, Suite},
     tally::Tally,
 };
 
@@ -42,8 +43,10 @@ const BATCHES_MAX: usize = 2_000;
 const REQUESTS_MAX: usize = 40;
 /// Segments end after a few batches, after many, or when they are full.
 const SEGMENT_MS: [&str; 3] = ["10", "100", "100000000"];
-/// Cycles of a life in which one log grows so fast that its space is reserved instead of zeroed.
+/// Cycles of a life in which one log gets large batches and keeps them all.
 const HEAVY_CYCLES: usize = 4;
+/// Of each partition, where files are to be recycled.
+const RETENTION_BYTES: usize = 1 << 20;
 /// What a broker calls a disk on which one flush covers all files.
 const ONE_FLUSH: &str = "direct pre-written";
 
@@ -65,6 +68,12 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// By the seed, so that lives one behind the other have each in turn.
+    fn space(&self) -> Space {
+        let spaces = if self.bug.is_some() { &[Space::Zeroed] } else { self.suite.spaces() };
+        spaces[usize::try_from(self.seed % spaces.len() as u64).expect("they are few")]
+    }
+
     /// Whether its time is used up.
     pub fn is_over(&self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() > deadline)
@@ -109,8 +118,8 @@ struct Life<'a> {
 
 impl Life<'_> {
     fn run(&mut self) -> Outcome<()> {
-        let is_heavy = self.plan.bug.is_none() && self.random.below(2) == 0;
-        let mut broker = self.begin(is_heavy)?;
+        let is_heavy = self.plan.space() == Space::Reserved;
+        let mut broker = self.begin()?;
         for _ in 0..self.plan.cycles.min(if is_heavy { HEAVY_CYCLES } else { usize::MAX }) {
             let mut answers = self.random.below(ANSWERS_MAX);
             if self.disk.is_some() && self.random.below(4) == 0 {
@@ -126,6 +135,7 @@ impl Life<'_> {
             self.tally.cycles += 1;
             self.tally.unanswered += self.producers.iter().map(Producer::unanswered).sum::<usize>();
             self.reboot()?;
+            self.tally.recycled += usize::from(has_a_fence(self.data_dir)?);
             if self.disk.is_some() && self.random.below(4) == 0 {
                 self.cut_a_start()?;
             }
@@ -142,19 +152,29 @@ impl Life<'_> {
     }
 
     /// Makes the disk, the first broker, the topic and its producers.
-    fn begin(&mut self, is_heavy: bool) -> Outcome<Broker> {
+    fn begin(&mut self) -> Outcome<Broker> {
         let Plan { suite, bug, .. } = self.plan;
         fs::create_dir(self.data_dir)?;
-        self.disk =
-            suite.cuts_power().then(|| Disk::new(suite.name(), self.data_dir)).transpose()?;
+        let space = self.plan.space();
+        let is_journaled = space == Space::Journaled;
+        self.disk = suite
+            .file_system()
+            .map(|kind| Disk::new(kind, is_journaled, self.data_dir))
+            .transpose()?;
         let broker = self.start()?;
-        if suite.cuts_power() && !broker.log().contains(ONE_FLUSH) {
-            return Err("the broker does not flush this disk as a whole".into());
+        if self.disk.is_some() && broker.log().contains(ONE_FLUSH) == is_journaled {
+            return Err(format!("the broker is wrong about one flush for {space:?} space").into());
         }
         let segment_ms = SEGMENT_MS[self.random.below(SEGMENT_MS.len())];
-        let mut settings = match is_heavy {
-            true => vec![("segment.bytes", "8388608")],
-            false => vec![("segment.bytes", "1048576"), ("segment.ms", segment_ms)],
+        let retention_bytes = RETENTION_BYTES.to_string();
+        let mut settings = match space {
+            Space::Reserved => vec![("segment.bytes", "8388608")],
+            Space::Recycled => {
+                vec![("segment.bytes", "1048576"), ("retention.bytes", &retention_bytes)]
+            }
+            Space::Zeroed | Space::Journaled => {
+                vec![("segment.bytes", "1048576"), ("segment.ms", segment_ms)]
+            }
         };
         if bug == Some(Bug::AcknowledgeBeforeFlush) {
             settings.push(("flush.messages", "1000000"));
@@ -165,7 +185,8 @@ impl Life<'_> {
             let id = (bug != Some(Bug::NoIdempotence)).then(|| link.producer_id()).transpose()?;
             let random = Random::new(self.random.bits());
             let mut producer = Producer::new(number % PARTITIONS, id, random)?;
-            producer.is_heavy = is_heavy && producer.partition == 0;
+            producer.is_heavy =
+                matches!(space, Space::Reserved | Space::Recycled) && producer.partition == 0;
             self.producers.push(producer);
         }
         self.check(&broker)?;
@@ -178,6 +199,7 @@ impl Life<'_> {
     fn start(&mut self) -> Outcome<Broker> {
         let (data_dir, port) = (Some(self.data_dir.to_owned()), Some(self.plan.port));
         let options = Options { data_dir, port, ..Options::default() };
+        let options = options.with("log.retention.check.interval.ms", "10");
         Broker::try_start(options.with_shards(1 + self.random.below(2))).map_err(|failed| {
             format!("no start: {}", failed.stderr.lines().last().unwrap_or_default()).into()
         })
@@ -252,7 +274,10 @@ impl Life<'_> {
             let producers = self.producers.iter().filter(|one| one.partition == partition);
             let sent = producers.clone().flat_map(|producer| &producer.sent);
             let promised = producers.flat_map(|producer| &producer.promised).chain(&served);
-            let harms = check::harms(&reader.log, sent, promised);
+            let kept_bytes = check::bytes_from(reader.start, sent.clone(), promised.clone());
+            let was_due = self.plan.space() == Space::Recycled && kept_bytes >= RETENTION_BYTES;
+            let start = if was_due { reader.start } else { 0 };
+            let harms = check::harms(&reader.log, start, sent, promised);
             harms.iter().for_each(|(harm, _)| *self.tally.harmed(*harm) += 1);
             if let Some((harm, offset)) = harms.first() {
                 found.push(format!("{harm:?} in partition {partition} at offset {offset}"));
@@ -260,6 +285,11 @@ impl Life<'_> {
         }
         if found.is_empty() { Ok(()) } else { Err(found.join(", ").into()) }
     }
+}
+
+/// Asked of another process: this one serves the disk.
+fn has_a_fence(data_dir: &Path) -> Outcome<bool> {
+    Ok(!Command::new("find").arg(data_dir).args(["-name", "*.fence"]).output()?.stdout.is_empty())
 }
 
 fn on_medium<T>(disk: Option<&Disk>, act: impl FnOnce(&mut Medium) -> T) -> Option<T> {

@@ -10,6 +10,7 @@ mod disk;
 mod life;
 mod medium;
 mod patience;
+mod steps;
 mod suite;
 mod tally;
 
@@ -20,9 +21,9 @@ use std::{
 };
 
 use check::Harm;
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use life::Plan;
-use millrace_tests::{broker, install::Outcome, kernel, port::free_port, random::Random};
+use millrace_tests::{broker, install::Outcome, kernel, port::free_port};
 use suite::{Bug, Suite};
 use tally::Tally;
 
@@ -37,7 +38,7 @@ const PLANTED_CYCLES: usize = 300;
 #[derive(Parser)]
 struct Arguments {
     /// Which faults
-    #[arg(value_enum, default_values_t = [Suite::Kill, Suite::Ext4, Suite::Xfs])]
+    #[arg(value_enum, default_values_t = Suite::value_variants().to_vec())]
     suites: Vec<Suite>,
     /// Seconds for all suites, in equal parts; each does its planted bugs and a cycle at least
     #[arg(long, default_value_t = 600)]
@@ -65,8 +66,8 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Outcome<()> {
     let able = kernel::is_root() && Path::new("/dev/fuse").exists();
-    if !able && arguments.suites.iter().any(|suite| suite.cuts_power()) {
-        return Err("not run: power cuts need root and /dev/fuse; the suite 'kill' does not".into());
+    if !able && arguments.suites.iter().any(|suite| suite.file_system().is_some()) {
+        return Err("not run: power cuts need root and /dev/fuse; 'kill' and 'steps' do not".into());
     }
     let seed = arguments.seed.unwrap_or(UNIX_EPOCH.elapsed()?.as_secs());
     println!("seed {seed}, {}", broker::binary().display());
@@ -79,7 +80,7 @@ fn run(arguments: &Arguments) -> Outcome<()> {
         for &(bug, harm) in suite.bugs() {
             catch(plan, bug, harm)?;
         }
-        let (tally, outcome) = lives(plan);
+        let (tally, outcome) = if suite == Suite::Steps { steps::run(plan) } else { lives(plan) };
         println!("{name}: {tally} in {:.0?}", started.elapsed());
         let total = (!arguments.no_record).then(|| tally.record(suite, seed));
         outcome?;
@@ -119,6 +120,6 @@ fn lives(mut plan: Plan) -> (Tally, Outcome<()>) {
         if total.cycles == plan.cycles || plan.is_over() {
             return (total, Ok(()));
         }
-        plan.seed = Random::new(plan.seed).bits();
+        plan.seed = plan.seed.wrapping_add(1);
     }
 }

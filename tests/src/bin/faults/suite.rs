@@ -13,32 +13,70 @@ pub enum Suite {
     Ext4,
     /// Power cuts below xfs
     Xfs,
+    /// One flush for all files of ext4, over each kind of space in turn, and its fallback
+    FlushExt4,
+    /// One flush for all files of xfs, over each kind of space in turn
+    FlushXfs,
+    /// A crash, EIO and ENOSPC at each I/O step, on the fake disk
+    Steps,
 }
 
 impl Suite {
-    /// Its name, and that of its file system if it has one.
+    /// Its name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
             Self::Ext4 => "ext4",
             Self::Xfs => "xfs",
+            Self::FlushExt4 => "flush-ext4",
+            Self::FlushXfs => "flush-xfs",
+            Self::Steps => "steps",
         }
     }
 
-    /// Whether it has a disk of its own.
-    pub fn cuts_power(self) -> bool {
-        self != Self::Kill
+    /// That of its own disk, if it has one.
+    pub fn file_system(self) -> Option<&'static str> {
+        match self {
+            Self::Kill | Self::Steps => None,
+            Self::Ext4 | Self::FlushExt4 => Some("ext4"),
+            Self::Xfs | Self::FlushXfs => Some("xfs"),
+        }
+    }
+
+    /// What its lives choose from.
+    pub fn spaces(self) -> &'static [Space] {
+        use Space::{Journaled, Recycled, Reserved, Zeroed};
+        match self {
+            Self::FlushExt4 => &[Recycled, Reserved, Zeroed, Journaled],
+            Self::FlushXfs => &[Recycled, Reserved, Zeroed],
+            Self::Kill => &[Zeroed, Reserved, Recycled],
+            Self::Ext4 | Self::Xfs | Self::Steps => &[Zeroed, Reserved],
+        }
     }
 
     /// What it has to catch, and by what harm.
     pub fn bugs(self) -> &'static [(Bug, Harm)] {
         match self {
             Self::Kill => &[(Bug::NoIdempotence, Harm::Doubled)],
-            Self::Ext4 | Self::Xfs => {
+            Self::Steps => &[],
+            Self::Ext4 | Self::Xfs | Self::FlushExt4 | Self::FlushXfs => {
                 &[(Bug::AcknowledgeBeforeFlush, Harm::Lost), (Bug::LyingDevice, Harm::Lost)]
             }
         }
     }
+}
+
+/// What the appends of a life go into.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Space {
+    /// Zeros that were written ahead.
+    Zeroed,
+    /// Extents that were never written, as one log grows so fast.
+    Reserved,
+    /// Files of segments that retention has removed.
+    Recycled,
+    /// A file system that journals data: the start has to see that no flush covers all its files.
+    Journaled,
 }
 
 /// Planted around the broker, which is the one that users get.

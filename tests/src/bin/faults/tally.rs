@@ -23,6 +23,8 @@ pub struct Tally {
     pub unanswered: usize,
     /// Block writes that were not flushed at a cut.
     pub unflushed: usize,
+    /// Faults that left a segment in a recycled file.
+    pub recycled: usize,
     lost: usize,
     doubled: usize,
     corrupt: usize,
@@ -40,12 +42,13 @@ impl Tally {
         }
     }
 
-    fn columns(&mut self) -> [(&'static str, &mut usize); 8] {
+    fn columns(&mut self) -> [(&'static str, &mut usize); 9] {
         [
             ("cycles", &mut self.cycles),
             ("records", &mut self.records),
             ("unanswered", &mut self.unanswered),
             ("unflushed", &mut self.unflushed),
+            ("recycled", &mut self.recycled),
             ("lost", &mut self.lost),
             ("doubled", &mut self.doubled),
             ("corrupt", &mut self.corrupt),
