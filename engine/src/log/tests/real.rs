@@ -1,15 +1,15 @@
 //! The log on this machine's disks: the same code over the ring.
 
-#![expect(clippy::disallowed_methods, reason = "the test times a real disk")]
+#![expect(clippy::disallowed_methods, reason = "the tests put files on a real disk")]
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::RefCell,
     ffi::OsStr,
     future::{Future, poll_fn},
     os::unix::ffi::OsStrExt,
     rc::Rc,
     task::{Poll, Waker},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use super::*;
@@ -162,99 +162,6 @@ fn a_name_that_is_no_text_is_nobodys() {
     });
     let left = std::fs::read_dir(&partition).expect("there").filter_map(Result::ok);
     assert_eq!(left.filter(|entry| entry.file_name().to_str().is_none()).count(), 3);
-}
-
-/// Closed loop over some partitions, for a first impression: `cargo test --release -p
-/// millrace-engine --lib log::tests::real::closed_loop -- --ignored --nocapture`.
-#[test]
-#[ignore = "a measurement, not a check"]
-fn closed_loop() {
-    for (partitions, outstanding, value_bytes) in
-        [(1, 1, 1_000), (1, 64, 16_000), (12, 256, 16_000), (200, 256, 16_000)]
-    {
-        let dir = tempfile::tempdir().expect("the directory can be written to");
-        on_shard(dir.path(), move |shard, volume, path| async move {
-            let advances = Advances::default();
-            let mut logs = Vec::new();
-            for n in 0..partitions {
-                let path = path.with_file_name(format!("topic-{n}"));
-                let (log, _) = open(&shard, &volume, &path, &Settings::default()).await;
-                advances.listen(&log);
-                logs.push(log);
-            }
-            let run = Load { logs, advances, outstanding, value_bytes };
-            run.measure(Duration::from_secs(1)).await;
-            let flushes = volume.flushes();
-            let (count, latencies, elapsed) = run.measure(Duration::from_secs(3)).await;
-            let flushes = volume.flushes() - flushes;
-            report(&run, count, latencies, elapsed, flushes);
-        });
-    }
-}
-
-fn report(run: &Load, count: usize, mut latencies: Vec<f64>, elapsed: f64, flushes: u64) {
-    latencies.sort_by(f64::total_cmp);
-    let at = |percent: usize| latencies[latencies.len() * percent / 1_000];
-    let megabytes = [count, run.value_bytes].iter().map(|n| *n as f64).product::<f64>() / 1e6;
-    println!(
-        "{} partitions, {} outstanding, {} B: {:.0} MB/s, {:.0}/s, {:.0} flushes/s, \
-         p50 {:.2} p99 {:.2} p99.9 {:.2} ms",
-        run.logs.len(),
-        run.outstanding,
-        run.value_bytes,
-        megabytes / elapsed,
-        count as f64 / elapsed,
-        flushes as f64 / elapsed,
-        at(500),
-        at(990),
-        at(999),
-    );
-}
-
-struct Load {
-    logs: Vec<Log<RealEnv>>,
-    advances: Advances,
-    outstanding: usize,
-    value_bytes: usize,
-}
-
-impl Load {
-    async fn measure(&self, length: Duration) -> (usize, Vec<f64>, f64) {
-        let value = vec![7; self.value_bytes];
-        let (header, bytes) = batch(&[&value], 1_000, &BatchOptions::default());
-        let payload = Slice::copy_of(&bytes[HEADER_BYTES..]).into();
-        let start = Instant::now();
-        let mut waiting: Vec<std::collections::VecDeque<(Offset, Instant)>> = Vec::new();
-        waiting.resize_with(self.logs.len(), Default::default);
-        let (mut open, mut next, mut latencies) = (0, 0, Vec::new());
-        let in_flight = Cell::new(0);
-        while start.elapsed() < length || open > 0 {
-            while open < self.outstanding && start.elapsed() < length {
-                let at = next % self.logs.len();
-                next += 1;
-                let sent = self.logs[at].append_parts(&header, &payload, LeaderEpoch(0), 1_000);
-                let Ok(appended) = sent else { break };
-                waiting[at].push_back((appended.last_offset, Instant::now()));
-                open += 1;
-            }
-            in_flight.set(open);
-            self.advances
-                .until(|| {
-                    let before = latencies.len();
-                    for (log, queue) in self.logs.iter().zip(&mut waiting) {
-                        let ack_end = log.marks().ack_end();
-                        while queue.front().is_some_and(|front| front.0 < ack_end) {
-                            let (_, sent) = queue.pop_front().expect("just seen");
-                            latencies.push(sent.elapsed().as_secs_f64() * 1e3);
-                        }
-                    }
-                    open -= latencies.len() - before;
-                    latencies.len() > before
-                })
-                .await;
-        }
-        (latencies.len(), latencies, start.elapsed().as_secs_f64())
-    }
 }
 
 #[test]

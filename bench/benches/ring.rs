@@ -1,0 +1,134 @@
+//! The append path against the ring below it, on the disk of the build. A round is what one
+//! producer has in flight: five batches of 16 KiB to each of twelve files, then one flush.
+//!
+//! The ring is the shard's, with a task for each write and nothing else; it overwrites files that
+//! were written before, from one buffer. Logs get batches that are checked and of no producer, and
+//! seal their segments: those that grow write zeros ahead, the others recycle.
+
+mod batches;
+
+use std::{cell::Cell, path::Path};
+
+use millrace_bench::spread::Spread;
+use millrace_engine::{
+    batch::{Rules, TimestampType, check},
+    io::{
+        Clock, Disk, DiskFile, OpenMode, Spawn,
+        buf::Pool,
+        file::{RealDisk, RealFile},
+        health::DiskHealth,
+        oneshot,
+        runtime::{RealEnv, RuntimeOptions, ShardContext, run_shards},
+    },
+    limits::HUGE_PAGES_FROM_BYTES,
+    log::{Log, Settings, Volume},
+    types::{LeaderEpoch, ProducerId},
+};
+
+const FILES: usize = 12;
+const BATCHES: usize = 5;
+const BATCH_BYTES: usize = 16 << 10;
+const WRITE_BYTES: usize = BATCHES * BATCH_BYTES;
+/// Of one run, which fills one segment of each log.
+const ROUNDS: usize = 400;
+const FILE_BYTES: u64 = (ROUNDS * WRITE_BYTES) as u64;
+/// Until there are files to recycle.
+const WARM_UP_RUNS: usize = 3;
+const RUNS: usize = 10;
+
+fn main() {
+    let dir = Path::new(concat!(env!("CARGO_TARGET_TMPDIR"), "/ring"));
+    let options = RuntimeOptions { shards: 1, ..RuntimeOptions::default() };
+    let shards = run_shards(&options, |shard| compare(shard, dir));
+    shards.and_then(|shards| shards.join()).expect("a shard runs");
+    std::fs::remove_dir_all(dir).expect("removed");
+}
+
+async fn compare(shard: ShardContext<()>, dir: &Path) {
+    let (env, disk) = (&shard.env, RealDisk::open(dir).await.expect("a disk"));
+    let volume = Volume::new(env.clone(), disk.clone(), DiskHealth::new(), 128 << 20);
+    let (mut files, mut growing, mut recycling) = (Vec::new(), Vec::new(), Vec::new());
+    for number in 0..FILES {
+        files.push(disk.open(&dir.join(number.to_string()), OpenMode::Write).await.expect("made"));
+        files[number].write_zeros(0, FILE_BYTES).await.expect("room");
+        files[number].sync().await.expect("synced");
+        for (logs, retention_bytes) in [(&mut growing, -1), (&mut recycling, 1)] {
+            let settings =
+                Settings { segment_bytes: FILE_BYTES, retention_bytes, ..Settings::default() };
+            let path = dir.join(format!("log{retention_bytes}-{number}"));
+            let log = Log::open(env.clone(), volume.clone(), shard.pool.clone(), path, settings);
+            logs.push(log.await.expect("opened").0);
+        }
+    }
+    let mut runs = Vec::new();
+    for _ in 0..WARM_UP_RUNS + RUNS {
+        runs.push([
+            megabytes_per_s(env, write(env, &disk, &files)).await,
+            megabytes_per_s(env, append(env, &recycling)).await,
+            megabytes_per_s(env, append(env, &growing)).await,
+        ]);
+    }
+    let rounds = 2 * runs.len() * ROUNDS;
+    println!("the logs took {} flushes for {rounds} rounds", volume.flushes());
+    let spread = |at: usize| Spread::of(runs[WARM_UP_RUNS..].iter().map(|run| run[at]));
+    for (at, name) in ["ring", "logs that recycle", "logs that grow"].into_iter().enumerate() {
+        let (median, percent) = (spread(at).median, spread(at).percent());
+        let ratio = median / spread(0).median;
+        println!("{name}: {median:.0} MB/s, {ratio:.2} of the ring, spread {percent:.0} %");
+    }
+}
+
+async fn megabytes_per_s(env: &RealEnv, run: impl Future<Output = ()>) -> f64 {
+    let began_ns = env.monotonic_ns();
+    run.await;
+    (FILES * ROUNDS * WRITE_BYTES) as f64 * 1e3 / (env.monotonic_ns() - began_ns) as f64
+}
+
+async fn write(env: &RealEnv, disk: &RealDisk, files: &[RealFile]) {
+    // Enough of them that the last lies in a huge page, as those of the logs do.
+    let pool = Pool::new(2 * HUGE_PAGES_FROM_BYTES);
+    let mut buffers: Vec<_> = std::iter::from_fn(|| pool.take(WRITE_BYTES)).collect();
+    let mut bytes = buffers.pop().expect("within the budget");
+    bytes.append(&batches::batch_of(BATCH_BYTES).repeat(BATCHES));
+    for at in (0..FILE_BYTES).step_by(WRITE_BYTES) {
+        let start = |file: RealFile| {
+            let ((done, written), ranges) = (oneshot::channel(), [bytes.io_range(0..WRITE_BYTES)]);
+            env.spawn(async move { done.send(file.write_at(&ranges, at).await) });
+            written
+        };
+        for written in files.iter().cloned().map(start).collect::<Vec<_>>() {
+            written.await.expect("it ends").expect("written");
+        }
+        disk.flush().await.expect("flushed");
+    }
+}
+
+async fn append(env: &RealEnv, logs: &[Log<RealEnv>]) {
+    let bytes = batches::received(&batches::batch_of(BATCH_BYTES));
+    let rules = Rules { timestamp_type: TimestampType::LogAppendTime, ..Rules::default() };
+    for _ in 0..ROUNDS {
+        let mut batch = check(&bytes, &rules, env.wall_ms()).expect("a good batch");
+        batch.header.producer_id = ProducerId::NONE;
+        let start = |log: &Log<RealEnv>| {
+            for _ in 0..BATCHES {
+                log.append(&batch, LeaderEpoch(0), env.wall_ms()).expect("taken");
+            }
+            let (done, durable) = oneshot::channel();
+            let done = Cell::new(Some(done));
+            log.set_on_advance(Box::new(move |marks| {
+                if marks.durable_end() == marks.log_end()
+                    && let Some(done) = done.take()
+                {
+                    done.send(());
+                }
+            }));
+            durable
+        };
+        for durable in logs.iter().map(start).collect::<Vec<_>>() {
+            durable.await.expect("flushed");
+        }
+    }
+    for log in logs {
+        log.apply_retention(env.wall_ms()).await.expect("applied");
+    }
+}
