@@ -68,6 +68,9 @@ pub(super) fn run(seed: u64) {
         for _ in 0..20 + random.below(100) {
             world.step(&mut random);
         }
+        if random.chance(50) {
+            world.run_into_a_swap(&mut random);
+        }
         world = world.restart(&mut random);
     }
 }
@@ -188,6 +191,19 @@ impl World {
             cleaned.map(drop).unwrap_or_else(explained);
         };
         if random.chance(50) { self.sim.block_on(cleaning) } else { self.sim.env().spawn(cleaning) }
+    }
+
+    /// Goes on until a swap is half done, if one is due: chance alone seldom ends a life there.
+    fn run_into_a_swap(&self, random: &mut Random) {
+        self.sim.settle();
+        self.clean(random);
+        for _ in 0..1_000 {
+            if self.log.shared.state.borrow().cleaner.swapping {
+                break;
+            }
+            self.sim.run(1);
+        }
+        self.sim.run(random.below(40));
     }
 
     /// Moves the start of the log to anywhere before its end.
