@@ -94,11 +94,13 @@ pub fn harms<'a>(
         end = batch.end();
     }
     let there: HashMap<_, _> = log.iter().map(|batch| (batch.offset(), batch.content())).collect();
-    for batch in promised.into_iter().filter(|batch| batch.offset() >= start) {
+    for batch in promised {
         if there.get(&batch.offset()) != Some(&batch.content()) {
             let ours =
                 sent.get(batch.name()).is_some_and(|(ours, _)| ours.content() == batch.content());
-            harms.push((if ours { Harm::Lost } else { Harm::Corrupt }, batch.offset()));
+            if !ours || batch.offset() >= start {
+                harms.push((if ours { Harm::Lost } else { Harm::Corrupt }, batch.offset()));
+            }
         }
     }
     harms.sort_by_key(|&(harm, offset)| (offset, harm as u8));
@@ -144,6 +146,11 @@ mod tests {
         assert_eq!(judge(&[]), [(Lost, 0), (Lost, 1)]);
         assert_eq!(judge(&log("a")), [(Lost, 1)]);
         assert_eq!(judge(&log("acb")), [(Lost, 1)]);
+    }
+
+    #[test]
+    fn what_lies_before_the_start_may_be_gone_but_was_not_corrupt() {
+        assert_eq!(harms(&[], 2, &log("abc"), &log("axc")), [(Corrupt, 1), (Lost, 2)]);
     }
 
     #[test]

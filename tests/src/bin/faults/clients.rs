@@ -37,8 +37,8 @@ pub struct Producer {
     pub sent: Vec<Batch>,
     /// A batch at its offset for each acknowledgement.
     pub promised: Vec<Batch>,
-    /// Whether all its batches are of hundreds of kilobytes.
-    pub is_heavy: bool,
+    /// Longest value in bytes, if all its batches are to be large.
+    pub heavy_bytes: Option<usize>,
     /// So many of `sent` are acknowledged.
     acknowledged: usize,
     next: BatchOptions,
@@ -59,7 +59,7 @@ impl Producer {
             partition,
             sent,
             promised,
-            is_heavy: false,
+            heavy_bytes: None,
             acknowledged: 0,
             next,
             time_ms,
@@ -108,7 +108,7 @@ impl Producer {
     fn make_batch(&mut self) {
         let mut builder = BatchBuilder::new();
         let longest = if self.random.below(8) == 0 { 20_000 } else { 400 };
-        let longest = if self.is_heavy { 200_000 } else { longest };
+        let longest = self.heavy_bytes.unwrap_or(longest);
         self.time_ms += 1;
         for _ in 0..self.random.between(1, 4) {
             let length = 8 + self.random.below(longest);
@@ -133,12 +133,14 @@ pub struct Reader {
     pub start: i64,
     /// All that it was served, from there on.
     pub log: Vec<Batch>,
+    /// What it was served before retention overtook it.
+    pub passed: Vec<Batch>,
 }
 
 impl Reader {
     /// One that has read nothing.
     pub fn new(partition: i32) -> Self {
-        Self { partition, start: 0, log: Vec::new() }
+        Self { partition, start: 0, log: Vec::new(), passed: Vec::new() }
     }
 
     /// Reads all that there is.
@@ -167,7 +169,8 @@ impl Reader {
                 if start <= from {
                     return Err(error.into());
                 }
-                (self.start, self.log) = (start, Vec::new());
+                self.start = start;
+                self.passed.append(&mut self.log);
                 return Ok(());
             }
         };

@@ -12,7 +12,7 @@ use std::{
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use millrace_tests::{
@@ -45,8 +45,10 @@ const REQUESTS_MAX: usize = 40;
 const SEGMENT_MS: [&str; 3] = ["10", "100", "100000000"];
 /// Cycles of a life in which one log gets large batches and keeps them all.
 const HEAVY_CYCLES: usize = 4;
-/// Of each partition, where files are to be recycled.
-const RETENTION_BYTES: usize = 1 << 20;
+/// Of each partition, where files are to be recycled; more than is ever without an answer.
+const RETENTION_BYTES: usize = 4 << 20;
+/// A log that is silent for so long writes a recovery point.
+const SILENCE: Duration = Duration::from_secs(13);
 /// What a broker calls a disk on which one flush covers all files.
 const ONE_FLUSH: &str = "direct pre-written";
 
@@ -120,6 +122,10 @@ impl Life<'_> {
     fn run(&mut self) -> Outcome<()> {
         let is_heavy = self.plan.space() == Space::Reserved;
         let mut broker = self.begin()?;
+        if is_heavy && self.random.below(3) == 0 {
+            self.producers[0].run(broker.address(), 10, &AtomicUsize::new(0))?;
+            thread::sleep(SILENCE);
+        }
         for _ in 0..self.plan.cycles.min(if is_heavy { HEAVY_CYCLES } else { usize::MAX }) {
             let mut answers = self.random.below(ANSWERS_MAX);
             if self.disk.is_some() && self.random.below(4) == 0 {
@@ -185,8 +191,11 @@ impl Life<'_> {
             let id = (bug != Some(Bug::NoIdempotence)).then(|| link.producer_id()).transpose()?;
             let random = Random::new(self.random.bits());
             let mut producer = Producer::new(number % PARTITIONS, id, random)?;
-            producer.is_heavy =
-                matches!(space, Space::Reserved | Space::Recycled) && producer.partition == 0;
+            producer.heavy_bytes = match (space, producer.partition) {
+                (Space::Reserved, 0) => Some(200_000),
+                (Space::Recycled, 0) => Some(100_000),
+                _ => None,
+            };
             self.producers.push(producer);
         }
         self.check(&broker)?;
@@ -267,10 +276,11 @@ impl Life<'_> {
         let mut found = Vec::new();
         for reader in &mut self.readers {
             let partition = reader.partition;
-            let served = std::mem::take(&mut reader.log);
+            let mut served = std::mem::take(&mut reader.log);
             reader
                 .catch_up(&mut link)
                 .map_err(|error| format!("partition {partition}: {error}"))?;
+            served.append(&mut reader.passed);
             let producers = self.producers.iter().filter(|one| one.partition == partition);
             let sent = producers.clone().flat_map(|producer| &producer.sent);
             let promised = producers.flat_map(|producer| &producer.promised).chain(&served);

@@ -84,6 +84,10 @@ fn run(arguments: &Arguments) -> Outcome<()> {
         println!("{name}: {tally} in {:.0?}", started.elapsed());
         let total = (!arguments.no_record).then(|| tally.record(suite, seed));
         outcome?;
+        let must_recycle = matches!(suite, Suite::FlushExt4 | Suite::FlushXfs);
+        if must_recycle && tally.cycles >= PLANTED_CYCLES && tally.recycled == 0 {
+            return Err(format!("{name}: no fault has met a recycled file").into());
+        }
         if let Some(total) = total {
             println!("{name}, all runs: {}", total?);
         }
