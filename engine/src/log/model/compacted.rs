@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use super::{
     super::{AppendError, CleanerLimits, Log, Read, Settings, Volume, seal},
+    crash_points::Fault,
     partition::{harm_indexes, open},
 };
 use crate::{
@@ -73,6 +74,24 @@ pub(super) fn run(seed: u64) {
         }
         world = world.restart(&mut random);
     }
+}
+
+/// One cleaning with a fault at one of its I/O steps, a restart, and the comparison. Returns
+/// whether there is such a step.
+pub(super) fn survive(seed: u64, fault: Fault, step: usize) -> bool {
+    let mut random = Random::new(seed);
+    let mut world = World::new(seed, &mut random);
+    while world.log.segment_count() < 4 {
+        world.append(&mut random);
+        world.sim.settle();
+    }
+    world.sim.advance(Duration::from_secs(3));
+    fault.set(&world.sim, step);
+    world.clean(&mut random);
+    world.sim.settle();
+    let is_met = !world.sim.disk().fault_lies_ahead();
+    world.restart(&mut Random::new(seed ^ step as u64));
+    is_met
 }
 
 fn settings(random: &mut Random) -> Settings {

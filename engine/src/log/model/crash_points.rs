@@ -1,8 +1,9 @@
 //! The work of one seed, again and again, with a fault at each of its I/O steps in turn, first to
-//! last: those of its life, and those of the recovery behind it.
+//! last: those of its life, those of the recovery behind it, and those of a compaction.
 
 use super::{
     super::{Log, inspect},
+    compacted,
     driver::{End, begin, live, required, start},
     partition::Partition,
 };
@@ -10,7 +11,7 @@ use crate::io::fake::{FaultPoint, Random, Sim};
 
 /// What happens at a step.
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+pub(super) enum Fault {
     /// It is the first that does not reach the disk.
     Crash,
     /// It fails with this error, and the work goes on.
@@ -18,7 +19,7 @@ enum Fault {
 }
 
 impl Fault {
-    fn set(self, sim: &Sim, step: usize) {
+    pub(super) fn set(self, sim: &Sim, step: usize) {
         match self {
             Self::Crash => sim.disk().die_after(step),
             Self::Error(errno) => sim.disk().fail(FaultPoint::Any, step, errno),
@@ -32,9 +33,10 @@ pub(super) fn run(seed: u64) {
         let [life, recovery] = [false, true].map(|in_recovery| {
             (0..).take_while(|step| survive(seed, fault, *step, in_recovery)).count()
         });
+        let cleaning = (0..).take_while(|step| compacted::survive(seed, fault, *step)).count();
         println!(
             "seed {seed}, {fault:?}: {} steps met, {recovery} in its recovery",
-            life + recovery
+            life + recovery + cleaning
         );
     }
 }
