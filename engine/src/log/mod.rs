@@ -59,6 +59,7 @@ mod tail;
 mod tests;
 mod timestamps;
 pub mod transfer;
+mod truncate;
 mod volume;
 mod writer;
 
@@ -348,6 +349,17 @@ impl<E: Env> Log<E> {
     /// The failure of the log or of its disk; what was acknowledged before is safe.
     pub async fn close(&self) -> Result<()> {
         close::close(&self.shared).await
+    }
+
+    /// Closes the log and durably removes the batch that holds offset `to`, and all behind it. This
+    /// handle is not to be read from meanwhile, nor used afterwards: [`Log::open`] goes on.
+    ///
+    /// # Errors
+    /// `Invalid`, with nothing done, where `to` is not in the log or in what compaction has left
+    /// alone, during a cleaning, and where the log has ended. Else the disk's; the log then ends
+    /// anywhere between the two ends.
+    pub async fn close_and_truncate(&self, to: Offset) -> Result<()> {
+        truncate::close_and_truncate(&self.shared, to).await
     }
 
     /// As [`Log::close`], for a log that goes on in another directory: also where it is short of

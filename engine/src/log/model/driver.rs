@@ -48,11 +48,14 @@ pub(super) fn run(seed: u64) {
             harm_indexes(&sim, &partition.dir, &mut random);
             partition.reopen(&sim, &volume, &pool, required);
         }
-        if random.chance(30) {
-            // A second cut during or right after recovery.
+        if random.chance(50) {
+            // A second cut during or right after recovery, or a truncation.
             sim.run(random.below(30));
-            let required: Vec<Offset> =
+            let mut required: Vec<Offset> =
                 partitions.iter().map(|partition| partition.log.marks().ack_end()).collect();
+            if random.chance(40) {
+                required[0] = partitions[0].truncate(&sim, &mut random);
+            }
             drop((volume, pool));
             sim = sim.crash(random.bits());
             (volume, pool) = start(&sim);

@@ -268,6 +268,28 @@ impl Partition {
         }
     }
 
+    /// Truncates the log anywhere, or begins to. Returns what has to be there after a restart.
+    pub(super) fn truncate(&mut self, sim: &Sim, random: &mut Random) -> Offset {
+        let (log, start) = (self.log.clone(), self.log.marks().log_start());
+        // As in Kafka, producers are known by the snapshots and batches that are left.
+        self.history.retain(|batch| batch.header.next_offset() > start);
+        let kept = random.below(self.history.len());
+        let Some(first_gone) = self.history.get(kept).map(|batch| batch.header) else {
+            return start;
+        };
+        let truncation = async move {
+            log.close_and_truncate(first_gone.last_offset()).await.expect("truncated")
+        };
+        if random.chance(50) {
+            sim.block_on(truncation);
+            self.history.truncate(kept);
+        } else {
+            sim.env().spawn(truncation);
+            sim.run(random.below(200));
+        }
+        first_gone.base_offset
+    }
+
     /// Has a recovery point written while the work goes on.
     pub(super) fn write_point(&self, sim: &Sim) {
         let shared = self.log.shared.clone();
@@ -317,6 +339,10 @@ impl Partition {
         self.log_start = marks.log_start();
         self.log = log;
         self.history.retain(|batch| batch.header.base_offset < marks.log_end());
+        // A truncation takes all of the batch that the log starts in.
+        self.history.retain(|batch| {
+            batch.header.next_offset() <= marks.log_end() || marks.log_start() < marks.log_end()
+        });
         if self.settings.flush_messages > 1 && marks.log_start() == marks.log_end() {
             // A relaxed log may have lost records behind a deletion and then goes on at its start.
             self.history.clear();
