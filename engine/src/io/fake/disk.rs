@@ -11,6 +11,7 @@
 //! | a renamed one that was not synced there has its old name again | crash | as a name |
 //! | an operation in flight at the cut happened or not | crash | nothing was answered |
 //! | EIO or ENOSPC at a chosen operation | [`FakeDisk::fail`] | sticky failure, no second flush |
+//! | a write ends at any of its bytes | [`FaultPoint::ShortWrite`] | sticky, then cut as a tear |
 //! | a flush inside another call fails | `write_file`, `create_dir` | as any other flush |
 //! | no room, no descriptor | [`FakeDisk::set_room`], [`FakeDisk::fail_until_healed`] | waits |
 //!

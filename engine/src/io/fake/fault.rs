@@ -9,6 +9,8 @@ use super::disk::FakeDisk;
 pub enum FaultPoint {
     /// `DiskFile::write_at`.
     Write,
+    /// The same, after any number of its bytes have reached the file.
+    ShortWrite,
     /// `DiskFile::write_zeros`.
     Zeros,
     /// `DiskFile::read_at`.
@@ -57,6 +59,11 @@ impl Faults {
     /// Whether operations are still to succeed before the one that fails.
     pub(super) fn lies_ahead(&self) -> bool {
         self.0.as_ref().is_some_and(|fault| fault.left > 0)
+    }
+
+    /// Whether the fault that is set is of this very kind.
+    pub(super) fn is_at(&self, point: FaultPoint) -> bool {
+        self.0.as_ref().is_some_and(|fault| fault.point == point)
     }
 
     /// No operation fails any more.

@@ -6,6 +6,7 @@ use super::{
     disk::FakeDisk,
     fault::FaultPoint,
     inode::{Change, Inode},
+    random::Random,
 };
 use crate::{
     io::{
@@ -53,23 +54,29 @@ impl FakeFile {
     ) -> io::Result<()> {
         assert!(self.mode != OpenMode::Read, "a file opened for reading is not written");
         let id = self.id;
-        let change_id = self
+        let (change_id, outcome) = self
             .disk
             .operation(move |state| {
                 state.inject(&[point])?;
-                let change = change();
+                let (mut change, mut outcome) = (change(), Ok(()));
+                if point == FaultPoint::Write && state.faults.is_at(FaultPoint::ShortWrite) {
+                    outcome = state.inject(&[FaultPoint::ShortWrite]);
+                }
+                if let (Err(_), Change::Write(_, bytes)) = (&outcome, &mut change) {
+                    bytes.truncate(Random::new(state.fresh_id()).below(bytes.len()));
+                }
                 state.take_room(Some(id), change.end())?;
                 let change_id = state.fresh_id();
                 if let Some(inode) = state.inodes.get_mut(&id) {
                     inode.apply(change_id, change);
                 }
-                Ok(change_id)
+                Ok((change_id, outcome))
             })
             .await?;
         if let Some(inode) = self.disk.state.borrow_mut().inodes.get_mut(&id) {
             inode.reap(change_id);
         }
-        Ok(())
+        outcome
     }
 }
 

@@ -119,12 +119,13 @@ fn perhaps_fail(sim: &Sim, random: &mut Random) {
     if random.chance(10) {
         let point = [
             FaultPoint::Write,
+            FaultPoint::ShortWrite,
             FaultPoint::Zeros,
             FaultPoint::Sync,
             FaultPoint::Flush,
             FaultPoint::ReadFile,
             FaultPoint::Other,
-        ][random.below(6)];
+        ][random.below(7)];
         let errno = [libc::EIO, libc::ENOSPC][random.below(2)];
         sim.disk().fail(point, random.below(40), errno);
     }
