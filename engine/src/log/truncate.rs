@@ -14,7 +14,7 @@ use super::{
     scan::{self, DenseFrom, Scanner},
     seal,
     segment::{LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name},
-    state::{Naming, Shared},
+    state::{Naming, Shared, State},
 };
 use crate::{
     error::{Error, Kind, Result},
@@ -50,8 +50,7 @@ async fn cut<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
     let file = disk.open(&dir.join(file_name(base, LOG_SUFFIX)), OpenMode::WriteExisting).await?;
     let (size, end) = last_border(&file, base, to).await?;
     assert!(end <= to, "nothing from there on stays");
-    let start = shared.state.borrow().marks.log_start();
-    shared.state.borrow_mut().marks = Marks::recovered(start, end.max(start));
+    move_back(&mut shared.state.borrow_mut(), end);
     // Into both copies: by the older one alone, the cut would be a loss.
     for _ in 0..2 {
         checkpoint::write(shared).await?;
@@ -70,6 +69,13 @@ async fn cut<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
     shared.state.borrow_mut().epochs.cut(end);
     shared.state.borrow_mut().epochs_changed = true;
     seal::write_epochs(shared).await
+}
+
+/// The marks, and what a flush that is still under way would move them to.
+fn move_back<E: Env>(state: &mut State<E>, end: Offset) {
+    let (start, end) = (state.marks.log_start(), end.max(state.marks.log_start()));
+    state.marks = Marks::recovered(start, end);
+    (state.written_end, state.submitted_end, state.flush_target) = (end, end, end);
 }
 
 /// File position and offset behind the last batch of a segment that ends at or before `to`.

@@ -77,6 +77,12 @@ fn nothing_acknowledged_is_lost() {
     run_seeds(seeds(), driver::run);
 }
 
+/// Seeds in which the flush of its close ended after a truncation had moved the marks.
+#[test]
+fn nothing_is_flushed_beyond_a_truncation() {
+    [1_798_197_032, 1_798_198_962, 1_798_205_788].into_iter().for_each(driver::run);
+}
+
 /// A seed is a thousand runs here.
 #[test]
 fn nothing_is_lost_to_a_fault_at_any_step() {
