@@ -7,7 +7,7 @@ use std::{
 };
 
 use millrace_tests::{
-    broker::{Broker, Options},
+    broker::{self, Broker, Options},
     wire::Connection,
 };
 
@@ -20,8 +20,12 @@ const VALUE_BYTES: usize = 600_000;
 #[test]
 #[ignore = "minutes, and more than 10,000 descriptors"]
 fn appends_go_on_while_all_partitions_are_emptied() {
-    let mut broker =
-        Broker::start(Options::default().with_shards(1).with("log.retention.ms", "-1"));
+    let options = Options::default()
+        .with_shards(1)
+        .with("log.retention.ms", "-1")
+        .with("log.retention.check.interval.ms", "5000")
+        .with("log.segment.delete.delay.ms", "100");
+    let broker = Broker::start(options);
     let mut link = Connection::open(broker.address()).expect("it answers");
     let aged = || (0..PARTITIONS).map(|number| (format!("aged{}", number / 500), number % 500));
     for (topic, partition) in aged() {
@@ -30,14 +34,14 @@ fn appends_go_on_while_all_partitions_are_emptied() {
         }
         link.produce(&topic, partition, b"of 1970").expect("taken");
     }
-    broker.kill();
-    broker.restart_with(&[
-        ("log.retention.ms", "1000"),
-        ("log.retention.check.interval.ms", "1000"),
-        ("log.segment.delete.delay.ms", "100"),
-    ]);
-    let mut link = Connection::open(broker.address()).expect("it answers");
-    link.create_topic_with("busy", 1, &[("segment.bytes", "1048576")]).expect("made");
+    for (topic, _) in aged().filter(|(_, partition)| *partition == 0) {
+        let mut alter = broker::millrace(broker::binary());
+        alter.args(["configs", "alter", "--bootstrap-server", &broker.bootstrap()]);
+        alter.args(["--topic", &topic, "--add-config", "retention.ms=1000"]);
+        assert!(alter.output().expect("it runs").status.success());
+    }
+    link.create_topic_with("busy", 1, &[("segment.bytes", "1048576"), ("retention.ms", "1000")])
+        .expect("made");
     let mut spread = aged().cycle().step_by(7);
     let (started, mut waits) = (Instant::now(), Vec::new());
     for (topic, partition) in aged() {
