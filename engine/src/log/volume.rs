@@ -76,7 +76,7 @@ struct State<E: Env> {
     dirty: Vec<Weak<Shared<E>>>,
     flushing: bool,
     members: Vec<Weak<Shared<E>>>,
-    /// Full tail chunks over all logs, oldest first, with their size.
+    /// The tail chunks that each append has opened, over all logs, oldest first, with their size.
     chunks: VecDeque<(Weak<Shared<E>>, usize)>,
     chunk_bytes: usize,
     cache: Cache<E>,
@@ -247,10 +247,11 @@ impl<E: Env> Volume<E> {
             }
             let Some((log, chunk_bytes)) = self.pop_chunk() else { return };
             let Some(log) = log.upgrade() else { continue };
-            let (given_back, held) = give_back(&log);
+            let (given_back, held) = give_back(&log, chunk_bytes);
             freed += given_back;
-            if given_back == 0 && held >= chunk_bytes {
-                self.push_chunk(&log, chunk_bytes);
+            let owed = chunk_bytes.saturating_sub(given_back);
+            if owed > 0 && held >= owed {
+                self.push_chunk(&log, owed);
             }
         }
     }
@@ -306,15 +307,17 @@ impl<E: Env> Volume<E> {
     }
 }
 
-/// Gives back the oldest chunk of a log, or the unused part of its only one; returns the bytes
-/// given back and still held. A log whose bytes are not written yet keeps them.
-fn give_back<E: Env>(log: &Shared<E>) -> (usize, usize) {
+/// Gives back `wanted_bytes` of a log's oldest chunks, and of the unused part of its last one;
+/// returns the bytes given back and still held. A log whose bytes are not written yet keeps them.
+fn give_back<E: Env>(log: &Shared<E>, wanted_bytes: usize) -> (usize, usize) {
     let mut state = log.state.borrow_mut();
     let written = state.written;
     let held = state.tail.held_bytes();
-    if state.tail.front_is_evictable(written) {
-        state.tail.evict_front();
-    } else if written == state.tail.end() && state.tail.can_shrink() {
+    let mut freed = 0;
+    while freed < wanted_bytes && state.tail.front_is_evictable(written) {
+        freed += state.tail.evict_front();
+    }
+    if freed < wanted_bytes && written == state.tail.end() && state.tail.can_shrink() {
         state.tail.shrink(&log.pool, log.env.wall_ms());
     }
     let left = state.tail.held_bytes();

@@ -90,3 +90,17 @@ fn the_largest_batch_spans_chunks_and_segments_of_any_size() {
     assert_eq!(world.read_all(&log), all);
     assert_eq!(end(&log), Offset(5));
 }
+
+/// Of the chunks of one batch only the first was given back. The others filled the pool, and
+/// appends waited until the log counted as quiet.
+#[test]
+fn batches_of_any_size_keep_the_tail_within_its_budget() {
+    for value_bytes in [100_000, 300_000, 600_000, 1_000_000] {
+        let world = World::fresh();
+        let (log, _) = world.open(&Settings::default());
+        for _ in 0..20 {
+            world.append(&log, &[&vec![1; value_bytes]]);
+            assert!(world.pool.in_use_bytes() <= 2 << 20, "{value_bytes}: {:?}", world.pool);
+        }
+    }
+}
