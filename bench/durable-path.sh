@@ -53,7 +53,7 @@ median() { column "$@" | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)
 profile() {
   perf record -q -e cpu-clock -p "${pid[ours]}" -o "$data/perf" -- \
     millrace bench load --bootstrap-server "${at[ours]}" --duration 3 "${@:2}" > /dev/null || true
-  perf report -q -i "$data/perf" --stdio --sort symbol --percent-limit 1 | cut -c-120 > "$out/profile-$1.txt"
+  perf report -q -i "$data/perf" --stdio --sort symbol --percent-limit 1 | sed "s/ *$//" > "$out/profile-$1.txt"
 }
 
 # Without a warm-up of its own: what that leaves in the producer's buffer would count against a slow broker.
@@ -124,7 +124,7 @@ soak() {
   start_kafka
   for who in ours kafka; do
     for minute in warm-up $(seq -w 10); do
-      warmup=0 seconds=60 timed $who "minute $minute" --topic soak \
+      seconds=60 timed $who "minute $minute" --topic soak \
         --rate $(($(median "kafka 10 GiB written" 2) * 60 / 100)) \
         --topic-config={segment.bytes=134217728,retention.bytes=268435456,file.delete.delay.ms=30000}
     done
@@ -137,7 +137,7 @@ partitions() {
   for count in 1 100 1000 12 10000; do
     start_ours
     seconds=$((2 + count / 140)) timed ours warm-up --rate 20000 --partitions $count
-    for _ in $runs; do warmup=0 seconds=5 timed ours "$count partitions" --rate 20000; done
+    for _ in $runs; do seconds=4 timed ours "$count partitions" --rate 20000; done
   done
   profile 10000-partitions --rate 20000
 }
