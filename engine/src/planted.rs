@@ -1,6 +1,9 @@
 //! Bugs planted on purpose, so that the model test proves it would catch them. Outside of tests
 //! nothing is planted and the question costs nothing.
 
+#[cfg(test)]
+pub(crate) mod seeds;
+
 /// A bug that the model test must catch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {

@@ -31,6 +31,31 @@ pub enum FaultPoint {
     Any,
 }
 
+/// What happens at one I/O step, for tests that go through all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepFault {
+    /// It is the first that does not reach the disk.
+    Crash,
+    /// It fails with EIO, and the work goes on.
+    Io,
+    /// It fails with ENOSPC, and the work goes on.
+    NoSpace,
+}
+
+impl StepFault {
+    /// Each of them.
+    pub const ALL: [Self; 3] = [Self::Crash, Self::Io, Self::NoSpace];
+
+    /// Has it happen to the operation of `disk` that comes after `step` more of them.
+    pub fn set(self, disk: &FakeDisk, step: usize) {
+        match self {
+            Self::Crash => disk.die_after(step),
+            Self::Io => disk.fail(FaultPoint::Any, step, libc::EIO),
+            Self::NoSpace => disk.fail(FaultPoint::Any, step, libc::ENOSPC),
+        }
+    }
+}
+
 /// The fault that is set, if one is.
 #[derive(Default)]
 pub(super) struct Faults(Option<Fault>);

@@ -14,7 +14,7 @@ mod random;
 
 pub use disk::FakeDisk;
 pub use executor::{FakeEnv, Sim};
-pub use fault::FaultPoint;
+pub use fault::{FaultPoint, StepFault};
 pub use file::FakeFile;
 pub use random::Random;
 

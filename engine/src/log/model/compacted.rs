@@ -9,7 +9,6 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use super::{
     super::{AppendError, CleanerLimits, Log, Read, Settings, Volume, seal},
-    crash_points::Fault,
     partition::{harm_indexes, open},
 };
 use crate::{
@@ -18,7 +17,7 @@ use crate::{
     io::{
         Clock, Spawn,
         buf::{Pool, Slice},
-        fake::{FakeEnv, FaultPoint, Random, Sim},
+        fake::{FakeEnv, FaultPoint, Random, Sim, StepFault},
         health::DiskHealth,
     },
     types::{LeaderEpoch, Offset, ProducerId},
@@ -78,7 +77,7 @@ pub(super) fn run(seed: u64) {
 
 /// One cleaning with a fault at one of its I/O steps, a restart, and the comparison. Returns
 /// whether there is such a step.
-pub(super) fn survive(seed: u64, fault: Fault, step: usize) -> bool {
+pub(super) fn survive(seed: u64, fault: StepFault, step: usize) -> bool {
     let mut random = Random::new(seed);
     let mut world = World::new(seed, &mut random);
     while world.log.segment_count() < 4 {
@@ -86,7 +85,7 @@ pub(super) fn survive(seed: u64, fault: Fault, step: usize) -> bool {
         world.sim.settle();
     }
     world.sim.advance(Duration::from_secs(3));
-    fault.set(&world.sim, step);
+    fault.set(&world.sim.disk(), step);
     world.clean(&mut random);
     world.sim.settle();
     let is_met = !world.sim.disk().fault_lies_ahead();

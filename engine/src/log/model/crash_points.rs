@@ -7,29 +7,11 @@ use super::{
     driver::{End, begin, live, required, start},
     partition::Partition,
 };
-use crate::io::fake::{FaultPoint, Random, Sim};
-
-/// What happens at a step.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Fault {
-    /// It is the first that does not reach the disk.
-    Crash,
-    /// It fails with this error, and the work goes on.
-    Error(i32),
-}
-
-impl Fault {
-    pub(super) fn set(self, sim: &Sim, step: usize) {
-        match self {
-            Self::Crash => sim.disk().die_after(step),
-            Self::Error(errno) => sim.disk().fail(FaultPoint::Any, step, errno),
-        }
-    }
-}
+use crate::io::fake::{Random, Sim, StepFault};
 
 /// Runs one seed; panics when something does not hold.
 pub(super) fn run(seed: u64) {
-    for fault in [Fault::Crash, Fault::Error(libc::EIO), Fault::Error(libc::ENOSPC)] {
+    for fault in StepFault::ALL {
         let [life, recovery] = [false, true].map(|in_recovery| {
             (0..).take_while(|step| survive(seed, fault, *step, in_recovery)).count()
         });
@@ -43,18 +25,18 @@ pub(super) fn run(seed: u64) {
 
 /// One life, a power cut, a recovery, another cut, and the comparison. Returns whether there is
 /// such a step.
-fn survive(seed: u64, fault: Fault, step: usize, in_recovery: bool) -> bool {
+fn survive(seed: u64, fault: StepFault, step: usize, in_recovery: bool) -> bool {
     let (mut sim, mut random) = (Sim::new(seed), Random::new(seed));
     let (volume, pool) = start(&sim);
     let mut partitions = begin(&sim, &volume, &pool, &mut random);
     if !in_recovery {
-        fault.set(&sim, step);
+        fault.set(&sim.disk(), step);
     }
     live(&sim, &mut partitions, &mut random);
     let ends: Vec<_> = partitions.iter().map(|it| required(it, End::PowerCut)).collect();
     if in_recovery {
         sim = sim.crash(seed);
-        fault.set(&sim, step);
+        fault.set(&sim.disk(), step);
         recover(&sim, &partitions);
     }
     let is_met = !sim.disk().fault_lies_ahead();
@@ -65,7 +47,7 @@ fn survive(seed: u64, fault: Fault, step: usize, in_recovery: bool) -> bool {
         let verified = sim.block_on(async move { inspect::verify(&disk, &dir).await });
         assert_eq!(verified.expect("read").damage, [""; 0], "no crash looks like damage");
         partition.reopen(&sim, &volume, &pool, end);
-        if in_recovery && matches!(fault, Fault::Error(libc::EIO)) {
+        if in_recovery && fault == StepFault::Io {
             // Where a snapshot cannot be read, producers are known by the batches that are left.
             partition.history.retain(|batch| batch.header.base_offset >= partition.log_start);
         }

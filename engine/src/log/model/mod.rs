@@ -5,72 +5,16 @@
 //! appended byte for byte, a repeated batch of an idempotent producer gets its old offset, reads
 //! return whole batches of exactly these bytes. `MILLRACE_LOG_SEEDS` sets the number of seeds.
 
-#![expect(clippy::disallowed_methods, reason = "a seed that fails is told apart from the run")]
-
 mod compacted;
 mod crash_points;
 mod driver;
 mod partition;
 
-use std::{
-    cell::Cell,
-    panic::{AssertUnwindSafe, catch_unwind},
-};
-
 use super::tests::{damage, recycling};
-use crate::planted::{Bug, plant};
-
-/// Seeds of a normal test run.
-const SEEDS: u64 = 300;
-
-fn seeds() -> u64 {
-    std::env::var("MILLRACE_LOG_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SEEDS)
-}
-
-fn first_seed() -> u64 {
-    std::env::var("MILLRACE_LOG_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(0)
-}
-
-thread_local! {
-    static QUIET: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Seeds of these for which `run` fails with `bug` planted; their panics are expected and not
-/// shown.
-fn failing_seeds(bug: Bug, seeds: u64, run: fn(u64)) -> u64 {
-    let hook = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        if !QUIET.get() {
-            hook(panic);
-        }
-    }));
-    QUIET.set(true);
-    plant(Some(bug));
-    let fails = |seed: &u64| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err();
-    let failing = (0..seeds).filter(fails).count() as u64;
-    plant(None);
-    QUIET.set(false);
-    failing
-}
-
-/// Of so many seeds, one at least fails for the planted bug.
-fn assert_caught(bug: Bug, seeds: u64, run: fn(u64)) {
-    let failing = failing_seeds(bug, seeds, run);
-    assert!(failing > 0, "the model test misses a planted bug");
-    println!("caught by {failing} of {seeds} seeds");
-}
-
-/// Runs so many seeds.
-fn run_seeds(count: u64, run: fn(u64)) {
-    let first = first_seed();
-    for seed in first..first + count {
-        let outcome = catch_unwind(AssertUnwindSafe(|| run(seed)));
-        if let Err(panic) = outcome {
-            eprintln!("seed {seed} fails; run it alone with MILLRACE_LOG_SEED={seed}");
-            std::panic::resume_unwind(panic);
-        }
-    }
-}
+use crate::planted::{
+    Bug,
+    seeds::{assert_caught, run_seeds, seeds},
+};
 
 #[test]
 fn nothing_acknowledged_is_lost() {
