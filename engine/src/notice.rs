@@ -81,6 +81,10 @@ macro_rules! notice {
 pub fn write(level: Level, line: fmt::Arguments<'_>) {
     #[cfg(test)]
     TOLD.with_borrow_mut(|told| told.push(line.to_string()));
+    #[cfg(test)]
+    if HUSHED.get() {
+        return;
+    }
     write_to(&mut io::stderr().lock(), level, line);
 }
 
@@ -88,6 +92,8 @@ pub fn write(level: Level, line: fmt::Arguments<'_>) {
 thread_local! {
     /// The lines of this thread, whatever the level.
     pub(crate) static TOLD: std::cell::RefCell<Vec<String>> = std::cell::RefCell::default();
+    /// Whether they go nowhere else: a test that has thousands of faults would bury all others.
+    pub(crate) static HUSHED: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
 fn write_to(out: &mut impl Write, of: Level, line: fmt::Arguments<'_>) {

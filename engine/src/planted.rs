@@ -25,6 +25,14 @@ pub(crate) enum Bug {
     DropTombstonesAtOnce,
     /// Give a cleaned segment its names without a record of what it replaces.
     SwapWithoutRecord,
+    /// Answer a change of the metadata that is written and not flushed.
+    AnswerUnflushedMetadata,
+    /// Seal a frame of the metadata log that a start has found, before it is flushed.
+    SealWhatWasFound,
+    /// Take the names that a start finds of the metadata for durable.
+    BelieveFoundNames,
+    /// Make an imported topic before the names of its copies are durable.
+    ImportUnsyncedNames,
 }
 
 #[cfg(test)]

@@ -5,25 +5,29 @@
 //!
 //! Invariant: a topic is there whole or not at all. Its copies have names that a start removes
 //! until all are durable, then those of strays, which a start takes back once the record that makes
-//! the topic is durable too. Kafka's files are only read.
-
-#![expect(clippy::disallowed_methods, reason = "no shard runs, and the first failure ends all")]
+//! the topic is durable too. Kafka's files are only read. A failed flush ends all imports of
+//! the process.
 
 mod source;
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
-    io::{self, Read},
+    io,
     path::{Path, PathBuf},
 };
 
 use crate::{
     config::{BrokerConfig, Overrides},
-    error::{Error, Kind, Result},
-    io::file::sync_dir,
+    error::{Error, FlushFailed, Kind, Result},
+    io::{
+        file::plain::{Opening, PlainFile, files},
+        health::DiskHealth,
+    },
     log::{adoption, deleted_name, inspect::Verified, stray_name},
     meta::{NewTopic, Stopped, mark},
+    planted::{Bug, is_planted},
     types::{LeaderEpoch, TopicId},
 };
 
@@ -31,11 +35,16 @@ use crate::{
 const KEEP_ALL: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
 
+/// What is said of a topic whose record could not be written.
+const IN_DOUBT: &str = "is there whole or not at all, as the next start will show";
+
 /// An import under way; holds the locks of the node's directories.
 pub struct Import {
     found: BTreeMap<String, source::Partitions>,
     node: Stopped,
     log_dirs: Vec<PathBuf>,
+    /// One for all directories.
+    health: DiskHealth,
     /// Partitions so far, which go to the directories in turn.
     placed: usize,
 }
@@ -46,6 +55,7 @@ struct Transfer {
     unfinished: PathBuf,
     stray: PathBuf,
     target: PathBuf,
+    health: DiskHealth,
 }
 
 impl Import {
@@ -68,7 +78,8 @@ impl Import {
                 dir.display()
             )));
         }
-        Ok(Self { found, node: Stopped::open(broker)?, log_dirs, placed: 0 })
+        let health = DiskHealth::new();
+        Ok(Self { found, node: Stopped::open(broker, &health)?, log_dirs, health, placed: 0 })
     }
 
     /// The names of all topics that were found, sorted.
@@ -80,8 +91,10 @@ impl Import {
     ///
     /// # Errors
     /// One line, and the topic is not there: it exists already, a partition is missing or damaged
-    /// or has transactions, a setting is wrong, the disk is full.
+    /// or has transactions, a setting is wrong, the disk is full or has failed. Only where the
+    /// metadata log fails it may be there, whole, and the line says so.
     pub fn topic(&mut self, name: &str, settings: &Overrides) -> Result<(usize, u64)> {
+        self.health.failure().map_or(Ok(()), Err)?;
         let partitions = self.found.get(name).cloned().unwrap_or_default();
         let count = source::count(name, &partitions)?;
         let given = settings.iter().map(|(name, value)| (&**name, &**value));
@@ -96,11 +109,17 @@ impl Import {
             partitions.iter().map(|(index, it)| self.place(&format!("{name}-{index}"), id, it));
         let transfers = transfers.collect::<Result<Vec<_>>>()?;
         let copied = transfers.iter().try_for_each(|it| it.copy(id).map_err(at(&it.target)));
-        copied.inspect_err(|_| transfers.iter().for_each(Transfer::give_up))?;
-        transfers.iter().try_for_each(|it| rename(&it.unfinished, &it.stray))?;
+        copied
+            .and_then(|()| transfers.iter().try_for_each(|it| it.rename(&it.unfinished, &it.stray)))
+            .inspect_err(|_| transfers.iter().for_each(Transfer::give_up))?;
         let epochs: Vec<_> = transfers.iter().map(|it| LeaderEpoch(it.seen.leader_epoch)).collect();
-        self.node.create(&topic, id, &epochs)?;
-        transfers.iter().try_for_each(|it| rename(&it.stray, &it.target))?;
+        // Its record may be on the disk whatever the error is, so the copies stay.
+        self.node
+            .create(&topic, id, &epochs)
+            .map_err(|error| Error::new(error.kind(), format!("{error}; {name} {IN_DOUBT}")))?;
+        if let Err(error) = transfers.iter().try_for_each(|it| it.rename(&it.stray, &it.target)) {
+            crate::notice!("millrace: {error}; the next start gives the copies their names");
+        }
         Ok((transfers.len(), transfers.iter().map(|it| it.seen.records).sum()))
     }
 
@@ -110,8 +129,11 @@ impl Import {
         id: TopicId,
         partition: &source::Partition,
     ) -> Result<Transfer> {
-        if let Some(other) = self.log_dirs.iter().map(|dir| dir.join(name)).find(|it| it.exists()) {
-            return Err(invalid(format!("{} is in the way; move it elsewhere", other.display())));
+        for other in self.log_dirs.iter().map(|dir| dir.join(name)) {
+            if files().exists(&other).map_err(at(&other))? {
+                let other = other.display();
+                return Err(invalid(format!("{other} is in the way; move it elsewhere")));
+            }
         }
         let dir = &self.log_dirs[self.placed % self.log_dirs.len()];
         self.placed += 1;
@@ -121,6 +143,7 @@ impl Import {
             unfinished,
             stray: dir.join(stray_name(name, id)),
             target,
+            health: self.health.clone(),
         })
     }
 }
@@ -129,35 +152,60 @@ impl Transfer {
     fn copy(&self, id: TopicId) -> io::Result<()> {
         // What an import has left that was killed.
         self.give_up();
-        fs::create_dir(&self.unfinished)?;
+        files().create_dir(&self.unfinished)?;
         for (path, bytes) in &self.seen.files {
             let name = path.file_name().expect("it was found by its name");
-            if self.write(name.as_ref(), File::open(path)?.take(*bytes))? != *bytes {
+            if self.write(name.as_ref(), |file| file.copy_from(path, *bytes))? != *bytes {
                 return Err(io::Error::other("its source has changed; stop that broker"));
             }
         }
-        for (name, bytes) in adoption(self.seen.stats.log_start, self.seen.stats.log_end) {
-            self.write(name.as_ref(), &bytes[..])?;
+        let mark = (mark::FILE_NAME.to_owned(), mark::text_of(id).into_bytes());
+        let ours = adoption(self.seen.stats.log_start, self.seen.stats.log_end);
+        for (name, bytes) in ours.into_iter().chain([mark]) {
+            self.write(name.as_ref(), |file| file.write_all_at(&bytes, 0))?;
         }
-        self.write(mark::FILE_NAME.as_ref(), mark::text_of(id).as_bytes())?;
-        sync_dir(&self.unfinished)
+        self.sync_dir(&self.unfinished)
     }
 
-    /// Makes a file of the copy durably; returns its length.
-    fn write(&self, name: &Path, mut content: impl Read) -> io::Result<u64> {
-        let mut file = File::create_new(self.unfinished.join(name))?;
-        let bytes = io::copy(&mut content, &mut file)?;
-        file.sync_all().map(|()| bytes)
+    /// Makes a file of the copy durably, with what `fill` writes.
+    fn write<T>(
+        &self,
+        name: &Path,
+        fill: impl FnOnce(&dyn PlainFile) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let path = self.unfinished.join(name);
+        let file = files().open(&path, Opening::New)?;
+        let filled = fill(&*file)?;
+        self.sync(&path, &*file).map(|()| filled)
     }
 
+    fn rename(&self, from: &Path, to: &Path) -> Result<()> {
+        let dir = to.parent().expect("it lies in a data directory");
+        self.health.admit().and_then(|()| files().rename(from, to)).map_err(at(to))?;
+        if is_planted(Bug::ImportUnsyncedNames) {
+            return Ok(());
+        }
+        self.sync_dir(dir).map_err(at(to))
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.sync(dir, &*files().open(dir, Opening::Directory)?)
+    }
+
+    fn sync(&self, path: &Path, file: &dyn PlainFile) -> io::Result<()> {
+        self.health.admit()?;
+        self.health.judge(path, file.sync_all().map_err(FlushFailed::mark))
+    }
+
+    /// Removes the copy of a topic that has no record.
     fn give_up(&self) {
-        let _left_to_a_start = fs::remove_dir_all(&self.unfinished);
+        if self.health.is_failed() {
+            return;
+        }
+        for dir in [&self.unfinished, &self.stray] {
+            let _absent_or_left = files().remove_dir_all(dir);
+        }
     }
-}
-
-fn rename(from: &Path, to: &Path) -> Result<()> {
-    let dir = to.parent().expect("it lies in a data directory");
-    fs::rename(from, to).and_then(|()| sync_dir(dir)).map_err(at(to))
 }
 
 fn at(path: &Path) -> impl Fn(io::Error) -> Error {

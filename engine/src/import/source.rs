@@ -1,5 +1,7 @@
 //! What the data directories of Apache Kafka hold: which partitions, and where each begins.
 
+#![expect(clippy::disallowed_methods, reason = "Kafka's files are only read, and no shard runs")]
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,

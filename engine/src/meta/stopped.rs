@@ -19,9 +19,15 @@ use crate::{
 pub(crate) struct Stopped(Opened);
 
 impl Stopped {
-    /// Opens or begins it; fails as a start does.
-    pub(crate) fn open(broker: BrokerConfig) -> Result<Self> {
-        opening::open(Arc::new(broker), &DiskHealth::new()).map(Self)
+    /// Opens or begins it on a file system of this health; fails as a start does.
+    pub(crate) fn open(broker: BrokerConfig, health: &DiskHealth) -> Result<Self> {
+        opening::open(Arc::new(broker), health).map(Self)
+    }
+
+    /// What a start would serve.
+    #[cfg(test)]
+    pub(crate) fn image(&self) -> &super::Image {
+        self.0.state.image()
     }
 
     /// The id for `topic`; `Invalid` where it cannot be made.

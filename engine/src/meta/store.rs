@@ -9,16 +9,11 @@
 //! flush for all of the file system ([`DiskHealth`]). Want of room or descriptors is not: what was
 //! begun is cut back.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the one file that flushes metadata; its failure is final there"
-)]
-
 mod end;
 
 use std::{
-    fs::{self, File, TryLockError},
-    io::{self, Read, Write},
+    fs::{File, TryLockError},
+    io::{self, Read},
     path::{Path, PathBuf},
 };
 
@@ -31,8 +26,12 @@ use super::{
 };
 use crate::{
     error::{Error, Kind, Result},
-    io::{file::create_dir_durably, health::DiskHealth},
+    io::{
+        file::plain::{Opening, PlainFile, files},
+        health::DiskHealth,
+    },
     limits,
+    planted::{Bug, is_planted},
     types::TopicId,
 };
 
@@ -45,7 +44,7 @@ const LOCK_FILE: &str = ".lock";
 #[derive(Debug)]
 pub(super) struct Store {
     dir: PathBuf,
-    file: File,
+    file: Box<dyn PlainFile>,
     path: PathBuf,
     salt: u64,
     /// Bytes that count; zeros follow.
@@ -66,7 +65,7 @@ pub(super) struct Store {
 struct Replacement {
     store: Store,
     /// Where it lies.
-    directory: File,
+    directory: Box<dyn PlainFile>,
 }
 
 impl Store {
@@ -126,6 +125,7 @@ impl Store {
                 let (header, kept_bytes) = (recovered.header, recovered.kept_bytes);
                 let health = health.clone();
                 let mut store = Self::open_log(dir, header, &path, kept_bytes, next_index, health)?;
+                sync_found(&store.dir, &store.health)?;
                 store.mend(&recovered)?;
                 store.compact_at = compact_at(snapshot_bytes);
                 return Ok(store);
@@ -143,9 +143,9 @@ impl Store {
         next_index: u64,
         health: DiskHealth,
     ) -> Result<Self> {
-        let file = File::options().read(true).write(true).open(opened_at);
+        let file = files().open(opened_at, Opening::Existing);
         let file = file.map_err(|error| failed(opened_at, &error))?;
-        let ahead_end = file.metadata().map_err(|error| failed(opened_at, &error))?.len();
+        let ahead_end = file.length().map_err(|error| failed(opened_at, &error))?;
         Ok(Self {
             file,
             path: dir.join(file_name(FileKind::Log, header.index)),
@@ -159,6 +159,12 @@ impl Store {
             health,
             failure: None,
         })
+    }
+
+    /// Has the next checkpoint make a snapshot, however short the log is.
+    #[cfg(test)]
+    pub fn make_snapshot_due(&mut self) {
+        self.compact_at = 0;
     }
 
     /// Makes what was written durable.
@@ -176,7 +182,7 @@ impl Store {
             Err(error) if error.kind() == Kind::Full => {
                 for kind in [FileKind::Log, FileKind::Snapshot] {
                     // What is left of them is removed at the next start.
-                    drop(fs::remove_file(temporary(&self.dir.join(file_name(kind, index)))));
+                    drop(files().remove_file(&temporary(&self.dir.join(file_name(kind, index)))));
                 }
                 self.compact_at = self.length + limits::METADATA_LOG_BYTES;
                 return Ok(());
@@ -187,8 +193,8 @@ impl Store {
         self.flush()?;
         for kind in [FileKind::Log, FileKind::Snapshot] {
             let path = self.dir.join(file_name(kind, index));
-            fs::rename(temporary(&path), &path).map_err(|error| failed(&path, &error))?;
-            sync_opened(&self.dir, &prepared.directory, &self.health)?;
+            files().rename(&temporary(&path), &path).map_err(|error| failed(&path, &error))?;
+            sync_opened(&self.dir, &*prepared.directory, &self.health)?;
         }
         *self = prepared.store;
         self.remove_old().or_else(|error| match error.kind() {
@@ -210,7 +216,7 @@ impl Store {
         self.pay_seal()?;
         write_temporary(&self.dir, &log_name, &end::with_room(&start), &health)?;
         write_temporary(&self.dir, &snapshot_name, &snapshot, &health)?;
-        let directory = File::open(&self.dir).map_err(|error| failed(&self.dir, &error))?;
+        let directory = open_dir(&self.dir)?;
         let opened_at = temporary(&self.dir.join(log_name));
         let mut store =
             Self::open_log(self.dir.clone(), header, &opened_at, start.len(), index, health)?;
@@ -231,7 +237,7 @@ impl Store {
         };
         for name in old(FileKind::Snapshot, snapshots).chain(old(FileKind::Log, logs)) {
             let path = self.dir.join(name);
-            fs::remove_file(&path).map_err(|error| failed(&path, &error))?;
+            files().remove_file(&path).map_err(|error| failed(&path, &error))?;
         }
         Ok(())
     }
@@ -327,23 +333,20 @@ fn file_name(kind: FileKind, index: u64) -> String {
 /// a crash left half written is removed.
 fn list(dir: &Path) -> Result<(Vec<u64>, Vec<u64>)> {
     let (mut logs, mut snapshots) = (Vec::new(), Vec::new());
-    let entries = match fs::read_dir(dir) {
+    let names = match files().list(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((logs, snapshots)),
         other => other.map_err(|error| failed(dir, &error))?,
     };
-    for entry in entries {
-        let entry = entry.map_err(|error| failed(dir, &error))?;
-        let name = entry.file_name();
-        let Some((stem, extension)) = name.to_str().and_then(|name| name.split_once('.')) else {
-            continue;
-        };
+    for name in names {
+        let Some((stem, extension)) = name.split_once('.') else { continue };
         let is_index = stem.len() == 20 && stem.bytes().all(|byte| byte.is_ascii_digit());
         let index = stem.parse().ok().filter(|_| is_index);
         match (index, extension) {
             (Some(index), "log") => logs.push(index),
             (Some(index), "snapshot") => snapshots.push(index),
             (Some(_), "log.tmp" | "snapshot.tmp") => {
-                fs::remove_file(entry.path()).map_err(|error| failed(&entry.path(), &error))?;
+                let path = dir.join(&name);
+                files().remove_file(&path).map_err(|error| failed(&path, &error))?;
             }
             _ => {}
         }
@@ -383,17 +386,17 @@ pub(super) fn holds(dir: &Path, name: &str, topic: TopicId) -> Holding {
 /// Holds a data directory for this process; the lock goes with the value or the process.
 #[derive(Debug)]
 pub(super) struct Lock {
-    _file: File,
+    _file: Box<dyn PlainFile>,
 }
 
-/// Makes `dir` if need be and takes its lock; another process that has it is an error.
+/// Makes `dir` if need be, takes its lock, and makes the names in it durable; another process that
+/// has the lock is an error.
 pub(super) fn lock(dir: &Path, health: &DiskHealth) -> Result<Lock> {
     create_dir(dir, health)?;
     let path = dir.join(LOCK_FILE);
-    let file = File::options().write(true).create(true).truncate(false).open(&path);
-    let file = file.map_err(|error| failed(&path, &error))?;
+    let file = files().open(&path, Opening::Any).map_err(|error| failed(&path, &error))?;
     match file.try_lock() {
-        Ok(()) => Ok(Lock { _file: file }),
+        Ok(()) => sync_found(dir, health).map(|()| Lock { _file: file }),
         Err(TryLockError::WouldBlock) => {
             let dir = dir.display();
             let message = format!(
@@ -412,7 +415,8 @@ pub(super) fn read_identity(dir: &Path) -> Result<Option<Identity>> {
     if let Some(bytes) = read_whole(&path, limits::IDENTITY_FILE_CAP_BYTES)? {
         return Identity::decode(&bytes).map(Some).map_err(|reason| corrupt(&path, &reason));
     }
-    if dir.join(identity::KAFKA_FILE_NAME).exists() {
+    let kafkas = dir.join(identity::KAFKA_FILE_NAME);
+    if files().exists(&kafkas).map_err(|error| failed(&kafkas, &error))? {
         let message = format!(
             "{} belongs to an Apache Kafka broker; choose another directory (log.dirs or \
              --data-dir)",
@@ -450,6 +454,7 @@ fn random_u64() -> Result<u64> {
     Ok(u64::from_le_bytes(bytes))
 }
 
+#[expect(clippy::disallowed_methods, reason = "no file of a disk, and no shard reads it")]
 fn random(bytes: &mut [u8]) -> Result<()> {
     let path = Path::new("/dev/urandom");
     let read = File::open(path).and_then(|mut file| file.read_exact(bytes));
@@ -457,13 +462,10 @@ fn random(bytes: &mut [u8]) -> Result<()> {
 }
 
 fn read_whole(path: &Path, cap_bytes: u64) -> Result<Option<Vec<u8>>> {
-    let file = match File::open(path) {
+    let bytes = match files().read(path, cap_bytes.saturating_add(1)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(|error| failed(path, &error))?,
     };
-    let mut bytes = Vec::new();
-    let read = file.take(cap_bytes.saturating_add(1)).read_to_end(&mut bytes);
-    read.map_err(|error| failed(path, &error))?;
     if bytes.len() as u64 > cap_bytes {
         return Err(corrupt(path, &format!("longer than {cap_bytes} bytes")));
     }
@@ -474,7 +476,7 @@ fn read_whole(path: &Path, cap_bytes: u64) -> Result<Option<Vec<u8>>> {
 fn write_whole(dir: &Path, name: &str, bytes: &[u8], health: &DiskHealth) -> Result<()> {
     write_temporary(dir, name, bytes, health)?;
     let path = dir.join(name);
-    fs::rename(temporary(&path), &path).map_err(|error| failed(&path, &error))?;
+    files().rename(&temporary(&path), &path).map_err(|error| failed(&path, &error))?;
     sync_dir(dir, health)
 }
 
@@ -486,25 +488,34 @@ fn temporary(path: &Path) -> PathBuf {
 
 fn write_temporary(dir: &Path, name: &str, bytes: &[u8], health: &DiskHealth) -> Result<()> {
     let path = temporary(&dir.join(name));
-    let mut file = File::create(&path).map_err(|error| failed(&path, &error))?;
-    file.write_all(bytes).map_err(|error| failed(&path, &error))?;
+    let file = files().open(&path, Opening::Emptied).map_err(|error| failed(&path, &error))?;
+    file.write_all_at(bytes, 0).map_err(|error| failed(&path, &error))?;
     health.flush(&path, || file.sync_all())
 }
 
 /// Makes a directory and those above it that are missing, durably: else a power cut could take all
 /// that was flushed in it.
 fn create_dir(dir: &Path, health: &DiskHealth) -> Result<()> {
-    let made = health.admit().and_then(|()| create_dir_durably(dir));
+    let made = health.admit().and_then(|()| files().create_data_dir(dir));
     health.judge(dir, made).map_err(|error| failed(dir, &error))
 }
 
 fn sync_dir(dir: &Path, health: &DiskHealth) -> Result<()> {
-    let file = File::open(dir).map_err(|error| failed(dir, &error))?;
-    sync_opened(dir, &file, health)
+    sync_opened(dir, &*open_dir(dir)?, health)
+}
+
+/// Makes the names durable that a start finds in `dir`: a process that was killed may have given
+/// them and not synced them, and a power cut would take all that is built on them.
+fn sync_found(dir: &Path, health: &DiskHealth) -> Result<()> {
+    if is_planted(Bug::BelieveFoundNames) { Ok(()) } else { sync_dir(dir, health) }
+}
+
+fn open_dir(dir: &Path) -> Result<Box<dyn PlainFile>> {
+    files().open(dir, Opening::Directory).map_err(|error| failed(dir, &error))
 }
 
 /// As [`sync_dir`], of a directory that is open as `file`.
-fn sync_opened(dir: &Path, file: &File, health: &DiskHealth) -> Result<()> {
+fn sync_opened(dir: &Path, file: &dyn PlainFile, health: &DiskHealth) -> Result<()> {
     health.flush(dir, || file.sync_all())
 }
 

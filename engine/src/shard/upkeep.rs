@@ -28,6 +28,14 @@ impl<E: Env> Shard<E> {
         shard
     }
 
+    /// As [`Shard::start`] in a world without other shards, which has no messages to take.
+    #[cfg(test)]
+    pub(crate) async fn start_alone(parts: Parts<E>) -> Self {
+        let shard = Self::without_partitions(parts);
+        shard.take_up().await;
+        shard
+    }
+
     /// Opens what there is at the start, and has tried again later what could not be opened.
     pub(super) async fn take_up(&self) {
         let image = self.image();

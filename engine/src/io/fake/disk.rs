@@ -17,6 +17,9 @@
 //!
 //! Not modelled: bit rot (tests flip bytes themselves, [`FakeDisk::edit`]) and lying flushes.
 
+#[cfg(test)]
+pub(super) mod mount;
+
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet, HashMap},

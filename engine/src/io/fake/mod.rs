@@ -13,6 +13,8 @@ mod names;
 mod random;
 
 pub use disk::FakeDisk;
+#[cfg(test)]
+pub(crate) use disk::mount::Mount;
 pub use executor::{FakeEnv, Sim};
 pub use fault::{FaultPoint, StepFault};
 pub use file::FakeFile;

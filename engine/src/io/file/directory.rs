@@ -16,13 +16,13 @@ use crate::error::FlushFailed;
 
 /// Makes the entries of a directory durable. What keeps it from being opened, want of descriptors
 /// for one, is no failed flush.
-pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+pub(super) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all().map_err(FlushFailed::mark)
 }
 
 /// Makes `dir` and those above it that are missing, each durably in the one above it. One that is
 /// there is left as it is.
-pub(crate) fn create_dir_durably(dir: &Path) -> io::Result<()> {
+pub(super) fn create_dir_durably(dir: &Path) -> io::Result<()> {
     create(dir, &mut sync_dir)
 }
 

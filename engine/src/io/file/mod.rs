@@ -9,11 +9,11 @@ mod directory;
 mod disk;
 mod nature;
 mod open_file;
+pub(crate) mod plain;
 mod read_only;
 mod steady;
 mod zeros;
 
-pub(crate) use self::directory::{create_dir_durably, sync_dir};
 pub use self::{
     ballast::keep_ballast,
     disk::RealDisk,

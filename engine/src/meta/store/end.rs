@@ -6,7 +6,7 @@
 //! Invariant: nothing but zeros lies behind the end when a write that found no room has returned,
 //! so no bytes that a client chose are ever found where a frame is looked for.
 
-use std::{io, os::unix::fs::FileExt};
+use std::io;
 
 use super::{
     super::{
@@ -18,6 +18,7 @@ use super::{
 use crate::{
     error::{Error, Kind, Result},
     limits::METADATA_AHEAD_BYTES,
+    planted::{Bug, is_planted},
 };
 
 /// `start`, the first bytes of a new log, with the room ahead of them.
@@ -34,6 +35,11 @@ impl Store {
             self.clear_ahead().map_err(|error| failed(&self.path, &error))?;
         }
         if !recovered.sealed {
+            // Read back is not durable: the process may have been killed before its flush, and a
+            // seal that reaches the disk before its frame makes a torn write look like damage.
+            if !is_planted(Bug::SealWhatWasFound) {
+                self.flush()?;
+            }
             self.write_seal()?;
         }
         if !(recovered.is_clear_behind && recovered.sealed) {
@@ -49,7 +55,9 @@ impl Store {
         let mut bytes = Vec::new();
         journal::put_frame(&mut bytes, self.next_index, records);
         self.put(&bytes)?;
-        self.flush()?;
+        if !is_planted(Bug::AnswerUnflushedMetadata) {
+            self.flush()?;
+        }
         self.next_index += records.len() as u64;
         self.owes_seal = true;
         self.pay_seal().or_else(|error| match error.kind() {
@@ -70,7 +78,7 @@ impl Store {
 
     /// Gives up the room ahead of a log that nothing is appended to any more.
     pub(super) fn close_end(&self) -> Result<()> {
-        self.file.set_len(self.length).map_err(|error| failed(&self.path, &error))
+        self.file.set_length(self.length).map_err(|error| failed(&self.path, &error))
     }
 
     fn write_seal(&mut self) -> Result<()> {
@@ -98,9 +106,9 @@ impl Store {
     /// wanted, since a disk without room would not give it back. What is written next is flushed
     /// with them, before its seal says that it counts.
     pub(super) fn clear_ahead(&mut self) -> io::Result<()> {
-        let end = self.file.metadata()?.len().min(self.length + METADATA_AHEAD_BYTES as u64);
+        let end = self.file.length()?.min(self.length + METADATA_AHEAD_BYTES as u64);
         let Some(bytes) = end.checked_sub(self.length) else { return Ok(()) };
-        self.file.set_len(end)?;
+        self.file.set_length(end)?;
         let zeros = [0; METADATA_AHEAD_BYTES];
         let count = usize::try_from(bytes).unwrap_or(zeros.len());
         self.ahead_end = end;
@@ -110,7 +118,7 @@ impl Store {
                 return Err(error);
             }
             self.ahead_end = self.length;
-            self.file.set_len(self.length)
+            self.file.set_length(self.length)
         })
     }
 

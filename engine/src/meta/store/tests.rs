@@ -1,6 +1,8 @@
 //! Restarts after cuts, damage and half-done snapshots, on a real directory.
 
-use std::{os::unix::fs::FileExt, sync::Arc};
+#![expect(clippy::disallowed_methods, reason = "the tests change real files")]
+
+use std::{fs, sync::Arc};
 
 use super::*;
 use crate::{
@@ -221,9 +223,9 @@ fn a_failure_is_final() {
     let temp = tempfile::tempdir().expect("a directory");
     let (mut store, state) = store_with_two(temp.path());
     // A descriptor that refuses writes stands in for a disk that fails.
-    store.file = File::open(&store.path).expect("opened for reading");
+    store.file = Box::new(File::open(&store.path).expect("opened for reading"));
     let first = store.append(&[topic(3)]).expect_err("cannot be written").to_string();
-    store.file = File::options().write(true).open(&store.path).expect("opened for writing");
+    store.file = files().open(&store.path, Opening::Existing).expect("opened for writing");
     assert_eq!(store.append(&[topic(3)]).expect_err("stays failed").to_string(), first);
     store.compact_at = 0;
     store.checkpoint(&state).expect_err("stays failed");
@@ -251,7 +253,7 @@ fn a_failed_flush_is_everybodys_on_the_file_system() {
     let health = DiskHealth::new();
     let mut store = Store::create(temp.path(), &health).expect("made");
     // Takes writes and has nothing that could be flushed.
-    store.file = File::options().write(true).open("/dev/null").expect("there");
+    store.file = files().open(Path::new("/dev/null"), Opening::Existing).expect("there");
     store.append(&[Record::FormatLevel(1)]).expect_err("cannot be flushed");
     assert!(health.is_failed(), "for all who write there");
 }
@@ -262,7 +264,7 @@ fn a_full_disk_is_no_failure_and_leaves_nothing_half_written() {
     let temp = tempfile::tempdir().expect("a directory");
     let (mut store, mut state) = store_with_two(temp.path());
     // Takes nothing, for want of room.
-    let full = || File::options().read(true).write(true).open("/dev/full").expect("there");
+    let full = || files().open(Path::new("/dev/full"), Opening::Existing).expect("there");
     let whole = std::mem::replace(&mut store.file, full());
     let error = store.append(&[topic(3)]).expect_err("there is no room");
     assert_eq!(error.kind(), Kind::Full);

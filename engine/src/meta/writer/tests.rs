@@ -2,6 +2,8 @@
 
 #![expect(clippy::disallowed_methods, reason = "the tests look at a real directory")]
 
+mod crash_points;
+
 use std::{
     fs,
     path::{Path, PathBuf},

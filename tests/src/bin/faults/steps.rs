@@ -11,6 +11,9 @@ use millrace_tests::install::Outcome;
 use crate::{life::Plan, tally::Tally};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+/// The tests of partitions' logs, of the metadata log, and of imports.
+const MODELS: [&str; 3] =
+    ["log::model::", "meta::writer::tests::crash_points::", "import::tests::"];
 /// Seeds of random work in one round; the first one also has a fault at each of its steps.
 const ROUND_SEEDS: u64 = 100;
 
@@ -54,7 +57,7 @@ fn build() -> Outcome<PathBuf> {
 /// What the model tests print that `filter` leaves.
 fn test(binary: &Path, seed: u64, filter: &[&str]) -> Outcome<String> {
     let mut command = Command::new(binary);
-    command.args(["log::model::", "--show-output", "--test-threads", "1"]).args(filter);
+    command.args(MODELS).args(["--show-output", "--test-threads", "1"]).args(filter);
     command.env("MILLRACE_LOG_SEED", seed.to_string());
     let output = command.env("MILLRACE_LOG_SEEDS", ROUND_SEEDS.to_string()).output()?;
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
