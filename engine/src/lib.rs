@@ -19,6 +19,7 @@ pub mod io;
 pub mod limits;
 pub mod log;
 pub mod meta;
+pub mod metrics;
 pub mod notice;
 mod planted;
 pub mod quota;

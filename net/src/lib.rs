@@ -4,6 +4,7 @@
 
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
+mod admin;
 pub mod broker;
 pub mod client;
 pub mod conn;

@@ -253,6 +253,18 @@ pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Shortest time between two complaints about failed accepts.
 pub const ACCEPT_REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Connections to the page of metrics, each with a thread; the oldest gives way to one more.
+pub const METRICS_CLIENTS: usize = 16;
+
+/// Longest life of such a connection: as long as Prometheus waits by default.
+pub const METRICS_DEADLINE: Duration = Duration::from_secs(10);
+
+/// Longest request for that page, in bytes.
+pub const METRICS_REQUEST_BYTES: usize = 8 << 10;
+
+/// Most header fields of one.
+pub const METRICS_HEADERS: usize = 64;
+
 /// Partitions of every topic of a sink that is told no other number.
 pub const SINK_PARTITIONS: i32 = 12;
 

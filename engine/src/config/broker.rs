@@ -78,6 +78,8 @@ pub struct BrokerConfig {
     pub check_records: bool,
     /// `millrace.forgotten.directory.ids`.
     pub forgotten_directories: Vec<String>,
+    /// `millrace.metrics.listener`: host, empty for every address, and port; `None` is no page.
+    pub metrics_listener: Option<(String, u16)>,
     /// `millrace.scrub.bytes.per.second`, of all shards together; 0 is never.
     pub scrub_bytes_per_second: u64,
     /// `millrace.scrub.interval.ms`.
@@ -141,10 +143,7 @@ impl BrokerConfig {
         dynamic::put_over(&mut settings, &dynamic)?;
         let texts: BTreeMap<_, _> =
             settings.iter().map(|(name, given)| (*name, given.value.to_string())).collect();
-        let topic_defaults = TopicConfig::defaults(&texts).map_err(|error| {
-            let origin = settings.get(error.name()).map_or(Origin::Default, |it| it.origin.clone());
-            ConfigError::new(error.name(), format!("{origin}: {error}"))
-        })?;
+        let topic_defaults = topic_defaults(&settings, &texts)?;
         let reader = Reader(&settings);
         let dedupe_bytes = reader.integer("log.cleaner.dedupe.buffer.size");
         Ok(Self {
@@ -180,6 +179,7 @@ impl BrokerConfig {
             ballast_bytes: reader.number("millrace.ballast.bytes"),
             check_records: reader.boolean("millrace.check.records"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
+            metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
             scrub_interval_ms: reader.number("millrace.scrub.interval.ms"),
             shards: Some(reader.number("millrace.shards")).filter(|shards| *shards > 0),
@@ -353,6 +353,23 @@ fn listeners(reader: &Reader<'_>) -> Result<Vec<Listener>, ConfigError> {
         controllers: &reader.list("controller.listener.names"),
     })
     .map_err(|error| reader.placed(error))
+}
+
+fn topic_defaults(
+    settings: &Settings,
+    texts: &BTreeMap<&'static str, String>,
+) -> Result<TopicConfig, ConfigError> {
+    TopicConfig::defaults(texts).map_err(|error| {
+        let origin = settings.get(error.name()).map_or(Origin::Default, |it| it.origin.clone());
+        ConfigError::new(error.name(), format!("{origin}: {error}"))
+    })
+}
+
+fn metrics_listener(reader: &Reader<'_>) -> Result<Option<(String, u16)>, ConfigError> {
+    const NAME: &str = "millrace.metrics.listener";
+    let Some(text) = reader.text(NAME).filter(|text| !text.is_empty()) else { return Ok(None) };
+    let wrong = || ConfigError::new(NAME, format!("{NAME}: {text} is not HOST:PORT"));
+    listener::host_and_port(&text).map(Some).ok_or_else(|| reader.placed(wrong()))
 }
 
 fn log_dirs(reader: &Reader<'_>) -> Result<Vec<PathBuf>, ConfigError> {

@@ -459,6 +459,13 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          third and so on, its id `node.id` plus 1000000, 2000000 and so on.",
     ),
     row(
+        "millrace.metrics.listener",
+        Rule::Text,
+        None,
+        "`HOST:PORT` at which `/metrics` tells Prometheus of flushes and disks, over HTTP and to \
+         whoever asks; no host is every address. Without it there is no such page.",
+    ),
+    row(
         "millrace.scrub.bytes.per.second",
         Rule::Integer(Long, 0, MAX),
         Some("8388608"),

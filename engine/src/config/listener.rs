@@ -165,20 +165,24 @@ impl Address {
     fn parse(setting: &str, text: &str) -> Result<Self, ConfigError> {
         let wrong = || error(setting, &format!("{text} is not NAME://HOST:PORT"));
         let (name, rest) = text.split_once("://").ok_or_else(wrong)?;
-        let (host, port) = rest.rsplit_once(':').ok_or_else(wrong)?;
-        let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-        let host = match bare {
-            Some(inside) => inside,
-            None if host.contains(['[', ']', ':', '/', ' ']) => return Err(wrong()),
-            None => host,
-        };
+        let (host, port) = host_and_port(rest).ok_or_else(wrong)?;
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');
         if name.is_empty() || !name.bytes().all(allowed) {
             return Err(wrong());
         }
-        let port = port.parse().map_err(|_| wrong())?;
-        Ok(Self { name: name.to_ascii_uppercase(), host: host.to_owned(), port })
+        Ok(Self { name: name.to_ascii_uppercase(), host, port })
     }
+}
+
+/// The parts of `HOST:PORT`, an address of IPv6 without its brackets.
+pub(super) fn host_and_port(text: &str) -> Option<(String, u16)> {
+    let (host, port) = text.rsplit_once(':')?;
+    let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(inside) => inside,
+        None if host.contains(['[', ']', ':', '/', ' ']) => return None,
+        None => host,
+    };
+    Some((host.to_owned(), port.parse().ok()?))
 }
 
 fn error(setting: &str, reason: &str) -> ConfigError {

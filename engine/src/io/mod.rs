@@ -15,6 +15,7 @@ pub mod file;
 pub mod health;
 mod local;
 pub mod mesh;
+pub(crate) mod meter;
 pub mod net;
 pub mod oneshot;
 mod port;

@@ -16,6 +16,7 @@ use super::{
     Disk, DiskFile, FlushScope, OpenMode, Space,
     buf::{IoRange, Slice},
     health::DiskHealth,
+    meter::Metering,
 };
 use crate::planted::{Bug, is_planted};
 
@@ -24,6 +25,7 @@ use crate::planted::{Bug, is_planted};
 pub struct StickyDisk<D> {
     disk: D,
     health: DiskHealth,
+    metering: Rc<Metering>,
 }
 
 /// An open file of a [`StickyDisk`].
@@ -32,12 +34,18 @@ pub struct StickyFile<F> {
     file: F,
     path: Rc<Path>,
     health: DiskHealth,
+    metering: Rc<Metering>,
 }
 
 impl<D: Disk> StickyDisk<D> {
     /// `disk` with the health of its file system, which all who write there share.
-    pub(crate) fn new(disk: D, health: DiskHealth) -> Self {
-        Self { disk, health }
+    pub(crate) fn new(disk: D, health: DiskHealth, metering: Metering) -> Self {
+        Self { disk, health, metering: Rc::new(metering) }
+    }
+
+    /// What this shard waits for at the disk.
+    pub(crate) fn metering(&self) -> &Metering {
+        &self.metering
     }
 
     /// The health of the file system.
@@ -50,17 +58,19 @@ impl<D: Disk> StickyDisk<D> {
         if is_planted(Bug::FlushTwice) && self.disk.flush().await.is_ok() {
             return Ok(());
         }
-        change(&self.health, path, self.disk.flush()).await
+        change(&self.health, &self.metering, path, self.disk.flush()).await
     }
 }
 
 /// Does `change` to `path` unless the file system has failed, and fails with it.
 async fn change<T>(
     health: &DiskHealth,
+    metering: &Metering,
     path: &Path,
     change: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
     health.admit()?;
+    let _under_way = metering.begin_change();
     health.judge(path, change.await)
 }
 
@@ -80,9 +90,10 @@ impl<D: Disk> Disk for StickyDisk<D> {
         let file = match mode {
             OpenMode::Read | OpenMode::WriteExisting => opening.await?,
             // It makes a file that is absent.
-            OpenMode::Write => change(&self.health, path, opening).await?,
+            OpenMode::Write => change(&self.health, &self.metering, path, opening).await?,
         };
-        Ok(StickyFile { file, path: path.into(), health: self.health.clone() })
+        let (health, metering) = (self.health.clone(), self.metering.clone());
+        Ok(StickyFile { file, path: path.into(), health, metering })
     }
 
     fn list(&self, dir: &Path) -> impl Future<Output = io::Result<Vec<String>>> {
@@ -90,23 +101,23 @@ impl<D: Disk> Disk for StickyDisk<D> {
     }
 
     async fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        change(&self.health, dir, self.disk.create_dir(dir)).await
+        change(&self.health, &self.metering, dir, self.disk.create_dir(dir)).await
     }
 
     async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        change(&self.health, from, self.disk.rename(from, to)).await
+        change(&self.health, &self.metering, from, self.disk.rename(from, to)).await
     }
 
     async fn remove_file(&self, path: &Path) -> io::Result<()> {
-        change(&self.health, path, self.disk.remove_file(path)).await
+        change(&self.health, &self.metering, path, self.disk.remove_file(path)).await
     }
 
     async fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        change(&self.health, path, self.disk.remove_dir(path)).await
+        change(&self.health, &self.metering, path, self.disk.remove_dir(path)).await
     }
 
     async fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        change(&self.health, dir, self.disk.sync_dir(dir)).await
+        change(&self.health, &self.metering, dir, self.disk.sync_dir(dir)).await
     }
 
     fn file_lengths<const N: usize>(
@@ -125,21 +136,22 @@ impl<D: Disk> Disk for StickyDisk<D> {
     }
 
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        change(&self.health, path, self.disk.write_file(path, bytes)).await
+        change(&self.health, &self.metering, path, self.disk.write_file(path, bytes)).await
     }
 }
 
 impl<F: DiskFile> DiskFile for StickyFile<F> {
     async fn write_at(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
-        change(&self.health, &self.path, self.file.write_at(ranges, offset)).await
+        change(&self.health, &self.metering, &self.path, self.file.write_at(ranges, offset)).await
     }
 
     async fn allocate(&self, offset: u64, length: u64) -> io::Result<bool> {
-        change(&self.health, &self.path, self.file.allocate(offset, length)).await
+        change(&self.health, &self.metering, &self.path, self.file.allocate(offset, length)).await
     }
 
     async fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {
-        change(&self.health, &self.path, self.file.write_zeros(offset, length)).await
+        change(&self.health, &self.metering, &self.path, self.file.write_zeros(offset, length))
+            .await
     }
 
     fn read_at(&self, offset: u64, length: usize) -> impl Future<Output = io::Result<Slice>> {
@@ -147,11 +159,11 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
     }
 
     async fn sync(&self) -> io::Result<()> {
-        change(&self.health, &self.path, self.file.sync()).await
+        change(&self.health, &self.metering, &self.path, self.file.sync()).await
     }
 
     async fn set_length(&self, length: u64) -> io::Result<()> {
-        change(&self.health, &self.path, self.file.set_length(length)).await
+        change(&self.health, &self.metering, &self.path, self.file.set_length(length)).await
     }
 
     fn length(&self) -> impl Future<Output = io::Result<u64>> {

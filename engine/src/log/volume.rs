@@ -35,7 +35,9 @@ use super::{
     state::{FileOf, Shared},
 };
 use crate::{
-    io::{Disk, DiskFile, Env, FlushScope, health::DiskHealth, sticky::StickyDisk},
+    io::{
+        Disk, DiskFile, Env, FlushScope, health::DiskHealth, meter::Metering, sticky::StickyDisk,
+    },
     limits::{CARE_INTERVAL_MS, CARE_SYNCS_PER_ROUND},
     planted::{Bug, is_planted},
     types::Offset,
@@ -104,8 +106,8 @@ impl<E: Env> Volume<E> {
         let state = RefCell::new(state);
         let inner = Inner {
             clock_guard: ClockGuard::new(&env),
+            disk: StickyDisk::new(disk, health, Metering::new(env.clone())),
             env,
-            disk: StickyDisk::new(disk, health),
             tail_budget_bytes,
             gate: Gate::default(),
             ration: Ration::default(),
@@ -342,8 +344,10 @@ async fn flush_groups<E: Env>(volume: Volume<E>) {
         gate.flush();
         group.iter().for_each(|log| begin(log));
         let began_ns = clock();
+        volume.disk().metering().begin_flush(began_ns);
         flush_group(&volume, &mut group).await;
         let now_ns = clock();
+        volume.disk().metering().end_flush(now_ns);
         volume.inner.flush_times.update(|it| it.with(Duration::from_nanos(now_ns - began_ns)));
         let rest = gate.rest(now_ns - opened_ns, now_ns);
         let rest = rest.or_else(|| volume.inner.ration.after(now_ns - began_ns, now_ns));

@@ -14,6 +14,7 @@ use super::{
 use crate::{
     io::{Env, buf::Chain},
     limits,
+    metrics::DiskMetrics,
     types::ShardId,
 };
 
@@ -115,6 +116,16 @@ impl<E: Env> Shard<E> {
             self.inner.pool.trim(limits::BUFFERS_KEPT_PER_CLASS);
             self.report_slow_disks();
         }
+    }
+
+    /// What [`crate::metrics::page`] tells of this shard, for each of its log directories.
+    #[must_use]
+    pub fn disk_metrics(&self) -> Vec<DiskMetrics> {
+        let metrics = self.inner.directories.iter().map(|directory| {
+            let (meter, health) = (directory.disk.metering().meter(), directory.disk.health());
+            DiskMetrics::new(&directory.path, self.id(), meter, health.clone())
+        });
+        metrics.collect()
     }
 
     fn report_slow_disks(&self) {

@@ -11,7 +11,7 @@ mod sockets;
 
 use std::{
     hash::{BuildHasher, RandomState},
-    net::SocketAddr,
+    net::{SocketAddr, TcpListener},
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
@@ -31,13 +31,14 @@ use millrace_engine::{
         runtime::{RuntimeOptions, Shards, run_shards},
     },
     meta::{Image, MetaHandle, writer},
+    metrics::{self, DiskMetrics},
     quota,
     shard::{OfflinePartitions, Recovered, message::Message},
     types::ShardId,
 };
 
 use self::route::Route;
-use crate::handler::Nodes;
+use crate::{admin, handler::Nodes};
 
 /// What every shard is started from.
 struct Plan {
@@ -68,6 +69,8 @@ struct Ready {
     disks: Vec<String>,
     /// What its recovery cut or found damaged.
     recovered: Recovered,
+    /// What the page of metrics is made from.
+    metrics: Vec<DiskMetrics>,
 }
 
 /// A running broker.
@@ -76,6 +79,7 @@ pub struct Running {
     shards: Shards<Message>,
     meta: MetaHandle,
     addresses: Vec<SocketAddr>,
+    metrics: Option<admin::Server>,
     summary: String,
 }
 
@@ -88,6 +92,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     probe::machine(&options)?;
     prepare_directories(&config)?;
     let sockets = sockets::bind(&config, options.shards)?;
+    let metrics_socket = sockets::bind_metrics(&config)?;
     let addresses: Vec<_> = sockets.iter().flatten().map(Listener::local_address).collect();
     let route = Arc::<Route<Arc<Image>>>::default();
     let published = Arc::<AtomicU64>::default();
@@ -120,8 +125,10 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         .inspect_err(|_| meta.stop())?;
     let remote = shards.remote();
     route.open(Box::new(move |image| give_to_all(&remote, &image)));
-    let ready = match wait_ready(&ready, options.shards) {
-        Ok(ready) => ready,
+    let started = wait_ready(&ready, options.shards)
+        .and_then(|ready| Ok((serve_metrics(metrics_socket, &ready.metrics)?, ready)));
+    let (metrics, ready) = match started {
+        Ok(started) => started,
         Err(error) => {
             stop_shards(&shards.remote());
             let _ = shards.join();
@@ -132,8 +139,20 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     if let Some(line) = ready.recovered.summary() {
         millrace_engine::notice!("millrace: {line}");
     }
-    let summary = summarize(&plan, &addresses, options.shards, &ready.disks);
-    Ok(Running { plan, shards, meta, addresses, summary })
+    let mut summary = summarize(&plan, &addresses, options.shards, &ready.disks);
+    summary
+        .extend(metrics.iter().map(|it| format!(", metrics on http://{}/metrics", it.address())));
+    Ok(Running { plan, shards, meta, addresses, metrics, summary })
+}
+
+fn serve_metrics(
+    socket: Option<TcpListener>,
+    disks: &[DiskMetrics],
+) -> Result<Option<admin::Server>> {
+    let disks = disks.to_vec();
+    let page = Arc::new(move || metrics::page(&disks));
+    let started = socket.map(|socket| admin::Server::start(socket, page)).transpose();
+    started.map_err(|error| Error::from_io("starting the thread of the metrics", &error))
 }
 
 fn prepare_directories(config: &BrokerConfig) -> Result<()> {
@@ -152,7 +171,7 @@ fn prepare_directories(config: &BrokerConfig) -> Result<()> {
 
 impl Running {
     /// One line: addresses, what the shards are to clients, how many there are, data directories
-    /// with the disk path in use, durability mode.
+    /// with the disk path in use, durability mode, the page of metrics if there is one.
     #[must_use]
     pub fn summary(&self) -> &str {
         &self.summary
@@ -163,6 +182,12 @@ impl Running {
     #[must_use]
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
+    }
+
+    /// The address of the page of metrics, if there is one.
+    #[must_use]
+    pub fn metrics_address(&self) -> Option<SocketAddr> {
+        self.metrics.as_ref().map(admin::Server::address)
     }
 
     /// Asks every shard to stop; [`Running::wait`] returns when they have.
@@ -223,7 +248,7 @@ fn quota_settings(config: &QuotaConfig) -> quota::Settings {
 
 /// All shards' reports in one.
 fn wait_ready(reports: &mpsc::Receiver<Result<Ready>>, shards: usize) -> Result<Ready> {
-    let mut all = Ready { disks: Vec::new(), recovered: Recovered::default() };
+    let mut all = Ready { disks: Vec::new(), recovered: Recovered::default(), metrics: Vec::new() };
     for _ in 0..shards {
         let report = reports
             .recv()
@@ -231,6 +256,7 @@ fn wait_ready(reports: &mpsc::Receiver<Result<Ready>>, shards: usize) -> Result<
         let ready = report?;
         all.disks = ready.disks;
         all.recovered += ready.recovered;
+        all.metrics.extend(ready.metrics);
     }
     Ok(all)
 }

@@ -50,7 +50,8 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     let broker = Rc::new(broker_of(&plan, shard.clone()));
     let connections = Connections::new(broker.clone());
     env.spawn(conn::sweep::run(connections.clone()));
-    plan.report(Ok(Ready { disks, recovered: broker.shard.counters().recovered }));
+    let (recovered, metrics) = (shard.counters().recovered, shard.disk_metrics());
+    plan.report(Ok(Ready { disks, recovered, metrics }));
     serve(&broker, &connections).await;
     let closed = shard.close().await;
     plan.hops.fetch_add(shard.counters().hops, Ordering::AcqRel);

@@ -3,7 +3,7 @@
 //! The first node has the ports of the settings, and each further one the ports that follow: a
 //! firewall needs one range for each listener. Port 0 has the system choose a port for each.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 
 use millrace_engine::{
     config::BrokerConfig,
@@ -95,6 +95,26 @@ fn bind_one(host: &str, port: u16, backlog: i32) -> Result<Listener> {
     let addresses = (host, port).to_socket_addrs().map_err(|e| unknown(e.to_string()))?;
     let address = first_choice(addresses).ok_or_else(|| unknown("no such host".into()))?;
     probe::listen(address, backlog)
+}
+
+/// Listens for who asks for the page of metrics, if there is to be one.
+///
+/// # Errors
+/// One line: why it cannot be, and the setting.
+pub(super) fn bind_metrics(config: &BrokerConfig) -> Result<Option<TcpListener>> {
+    let Some((host, port)) = &config.metrics_listener else { return Ok(None) };
+    let bind = || {
+        if host.is_empty() {
+            return TcpListener::bind((probe::every_address(), *port));
+        }
+        let address = first_choice((host.as_str(), *port).to_socket_addrs()?);
+        TcpListener::bind(address.as_slice())
+    };
+    bind().map(Some).map_err(|why| {
+        let text =
+            format!("cannot listen on {host}:{port}: {why}; change `millrace.metrics.listener`");
+        Error::new(Kind::Invalid, text)
+    })
 }
 
 /// Which of a name's addresses is bound: the first of IPv4, as by Kafka, whatever order the system

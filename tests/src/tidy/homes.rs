@@ -3,7 +3,7 @@
 use super::{Finding, Source, source};
 
 /// Packages with a home: the path in code, and the files or folders that may name it.
-const HOMES: [(&str, &[&str]); 30] = [
+const HOMES: [(&str, &[&str]); 31] = [
     ("async_task", &["engine/src/io/runtime/"]),
     ("glommio", &["engine/src/io/runtime/"]),
     ("io_uring", &["engine/src/io/uring/", "engine/src/io/probe.rs"]),
@@ -18,6 +18,7 @@ const HOMES: [(&str, &[&str]); 30] = [
     ("lz4_flex", &["engine/src/batch/compress.rs", "engine/src/batch/check/tests.rs"]),
     ("zstd", &["engine/src/batch/compress.rs"]),
     ("futures_util", &["net/src/handler/each.rs"]),
+    ("httparse", &["net/src/admin/"]),
     ("kafka_wire", &["net/src/wire/typed.rs", DIFFERENTIAL]),
     ("kafka_wire_core", &["net/src/wire/typed.rs", "net/src/wire/encoder.rs", DIFFERENTIAL]),
     ("clap", CLAP),

@@ -36,7 +36,7 @@ const ENGINE: [(&str, &[&str]); 19] = [
     ("group", &["log", "batch", "config", "types", "limits", "error"]),
     ("txn", &["log", "batch", "config", "types", "limits", "error"]),
     ("import", &["log", "meta", "io", "config", "types", "error", "notice", "planted"]),
-    ("metrics", &["types"]),
+    ("metrics", &["io", "types", "limits"]),
     ("shard", &["*"]),
     ("lib", &["*"]),
 ];
@@ -51,7 +51,7 @@ const NET: [(&str, &[&str]); 13] = [
     ("session", &["wire", "limits"]),
     ("handler", &["wire", "auth", "route", "session", "limits"]),
     ("peer", &["wire", "limits"]),
-    ("admin", &[]),
+    ("admin", &["limits"]),
     ("client", &["wire"]),
     ("sink", &["wire", "limits"]),
     ("broker", &["*"]),

@@ -196,6 +196,19 @@ impl Sim {
         self.world.now_ns.set(self.world.now_ns.get().max(until_ns));
     }
 
+    /// How many operations of the disks have been asked for and have not happened.
+    #[must_use]
+    pub fn operations_under_way(&self) -> usize {
+        self.world.operations.borrow().len()
+    }
+
+    /// As [`Sim::advance`] on a slow disk: the operations under way still are when it returns.
+    pub fn hold_operations(&self, duration: Duration) {
+        let held = self.world.operations.take();
+        self.advance(duration);
+        self.world.operations.borrow_mut().extend(held);
+    }
+
     /// Runs `future` to its end, with all other tasks, time passing as needed.
     ///
     /// Panics when it can never end.

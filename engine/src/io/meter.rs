@@ -1,0 +1,132 @@
+//! What one shard has waited for at one disk, in numbers that any thread may read.
+//!
+//! Invariant: the shard alone writes them, so it takes no lock and waits for no reader; a reader
+//! may see one number of a flush before another. Ages are kept as the instants at which they began,
+//! so they grow while the shard hears nothing.
+
+use std::{
+    cell::Cell,
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use super::Clock;
+use crate::limits::FLUSH_BUDGET;
+
+/// In the place of an instant: nothing is under way. No clock gets there, so its age is zero.
+const NEVER: u64 = u64::MAX;
+
+/// The numbers, in a cache line that no other shard writes to.
+#[derive(Debug)]
+#[repr(align(64))]
+pub(crate) struct Meter {
+    flushes: AtomicU64,
+    flushes_ns: AtomicU64,
+    over_budget: AtomicU64,
+    flush_began_ns: AtomicU64,
+    unanswered_since_ns: AtomicU64,
+}
+
+/// A [`Meter`] at one instant.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reading {
+    /// Flushes that have ended, well or not.
+    pub(crate) flushes: u64,
+    /// What they took together.
+    pub(crate) in_flushes: Duration,
+    /// Those of them that took longer than [`FLUSH_BUDGET`].
+    pub(crate) over_budget: u64,
+    /// Age of the flush in flight; zero without one.
+    pub(crate) flush_age: Duration,
+    /// For how long changes have been under way and none has ended; zero without any.
+    pub(crate) unanswered: Duration,
+}
+
+impl Meter {
+    /// What it says at `now_ns` of the monotonic clock.
+    pub(crate) fn read(&self, now_ns: u64) -> Reading {
+        let age = |at: &AtomicU64| Duration::from_nanos(now_ns.saturating_sub(at.load(Relaxed)));
+        Reading {
+            flushes: self.flushes.load(Relaxed),
+            in_flushes: Duration::from_nanos(self.flushes_ns.load(Relaxed)),
+            over_budget: self.over_budget.load(Relaxed),
+            flush_age: age(&self.flush_began_ns),
+            unanswered: age(&self.unanswered_since_ns),
+        }
+    }
+}
+
+/// The shard's end of a [`Meter`].
+pub(crate) struct Metering {
+    meter: Arc<Meter>,
+    monotonic_ns: Box<dyn Fn() -> u64>,
+    under_way: Cell<usize>,
+}
+
+impl fmt::Debug for Metering {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.meter.fmt(out)
+    }
+}
+
+impl Metering {
+    /// Nothing so far.
+    pub(crate) fn new(clock: impl Clock + 'static) -> Self {
+        let meter = Arc::new(Meter {
+            flushes: AtomicU64::new(0),
+            flushes_ns: AtomicU64::new(0),
+            over_budget: AtomicU64::new(0),
+            flush_began_ns: AtomicU64::new(NEVER),
+            unanswered_since_ns: AtomicU64::new(NEVER),
+        });
+        let monotonic_ns = Box::new(move || clock.monotonic_ns());
+        Self { meter, monotonic_ns, under_way: Cell::new(0) }
+    }
+
+    /// The readers' end.
+    pub(crate) fn meter(&self) -> Arc<Meter> {
+        self.meter.clone()
+    }
+
+    /// The flush of a group of logs begins at `now_ns` of the monotonic clock.
+    pub(crate) fn begin_flush(&self, now_ns: u64) {
+        self.meter.flush_began_ns.store(now_ns, Relaxed);
+    }
+
+    /// It has ended at `now_ns`.
+    pub(crate) fn end_flush(&self, now_ns: u64) {
+        let meter = &*self.meter;
+        let took_ns = now_ns.checked_sub(meter.flush_began_ns.load(Relaxed));
+        let took_ns = took_ns.expect("a flush ends after it has begun");
+        let add = |sum: &AtomicU64, more| sum.store(sum.load(Relaxed) + more, Relaxed);
+        add(&meter.flushes, 1);
+        add(&meter.flushes_ns, took_ns);
+        add(&meter.over_budget, u64::from(Duration::from_nanos(took_ns) > FLUSH_BUDGET));
+        meter.flush_began_ns.store(NEVER, Relaxed);
+    }
+
+    /// A change of the disk is under way until the result is dropped. A disk that hangs at a write
+    /// is never asked for the flush, so flushes alone would not show it.
+    pub(super) fn begin_change(&self) -> UnderWay<'_> {
+        if self.under_way.replace(self.under_way.get() + 1) == 0 {
+            self.meter.unanswered_since_ns.store((self.monotonic_ns)(), Relaxed);
+        }
+        UnderWay(self)
+    }
+}
+
+/// See [`Metering::begin_change`].
+pub(super) struct UnderWay<'a>(&'a Metering);
+
+impl Drop for UnderWay<'_> {
+    fn drop(&mut self) {
+        let Metering { meter, monotonic_ns, under_way } = self.0;
+        under_way.update(|count| count - 1);
+        let since_ns = if under_way.get() == 0 { NEVER } else { monotonic_ns() };
+        meter.unanswered_since_ns.store(since_ns, Relaxed);
+    }
+}
