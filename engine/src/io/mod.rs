@@ -20,6 +20,7 @@ pub mod net;
 pub mod oneshot;
 mod port;
 pub mod probe;
+mod race;
 pub mod runtime;
 pub mod sticky;
 mod sys;
@@ -33,6 +34,7 @@ use std::{
 };
 
 use buf::{IoRange, Slice};
+pub use race::race;
 pub use sys::{allowed_cpus, keep_on};
 
 /// Time. Wall time stamps records and decides retention; everything else uses monotonic time.

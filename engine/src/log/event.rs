@@ -3,7 +3,9 @@
 //! Invariant: a waiter polls its condition after registering, so no change is missed; wake-ups may
 //! be spurious, the condition decides.
 
-use std::{cell::RefCell, future::poll_fn, pin::pin, task::Poll, task::Waker};
+use std::{cell::RefCell, future::poll_fn, task::Poll, task::Waker};
+
+use crate::io::race;
 
 /// Wakes everybody who waits for a change.
 #[derive(Default)]
@@ -24,12 +26,7 @@ impl Event {
         timer: impl Future<Output = ()>,
         condition: impl Fn() -> bool,
     ) {
-        let (mut timer, mut met) = (pin!(timer), pin!(self.wait_for(|| condition().then_some(()))));
-        poll_fn(|context| match met.as_mut().poll(context) {
-            Poll::Pending => timer.as_mut().poll(context),
-            ready => ready,
-        })
-        .await;
+        race(self.wait_for(|| condition().then_some(())), timer).await;
     }
 
     /// Completes when `condition` gives a value, asked now and after each notification.

@@ -7,10 +7,10 @@
 
 use std::{collections::BTreeSet, rc::Rc, time::Duration};
 
-use super::{Shard, partition::Partition, signal::race};
+use super::{Shard, partition::Partition};
 use crate::{
     config::BrokerConfig,
-    io::Env,
+    io::{Env, race},
     limits::{CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE},
     log::{CleanerLimits, Dirt},
     types::TopicPartition,

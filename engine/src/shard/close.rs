@@ -9,14 +9,10 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    Shard,
-    partition::Partition,
-    signal::{Signal, race},
-};
+use super::{Shard, partition::Partition, signal::Signal};
 use crate::{
     error::{Error, Kind, Result},
-    io::Env,
+    io::{Env, race},
     limits::{CLOSE_DEADLINE_MS, LOGS_CLOSED_AT_ONCE},
 };
 

@@ -13,11 +13,11 @@ use super::{
     failure::Failure,
     frame::{Header, ReadCode},
     join::{Join, Slot},
-    signal::{Signal, race},
+    signal::Signal,
 };
 use crate::{
     batch,
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, race},
     limits,
     log::{ColdRead, Marks},
     types::{ShardId, TopicPartition},

@@ -11,10 +11,10 @@ use std::{
     time::Duration,
 };
 
-use super::{OfflinePartitions, Shard, failure::Failure, images::Work, signal::race};
+use super::{OfflinePartitions, Shard, failure::Failure, images::Work};
 use crate::{
     error::{Error, Kind, Result},
-    io::Env,
+    io::{Env, race},
     limits::{REOPEN_PAUSE_MAX_MS, REOPEN_PAUSE_MIN_MS, REOPEN_ROUND},
     meta::Topic,
     types::TopicPartition,

@@ -6,8 +6,12 @@
 
 use std::time::Duration;
 
-use super::{Shard, signal::race};
-use crate::{io::Env, limits::SCRUB_FIRST_AFTER, log::REMEDY};
+use super::Shard;
+use crate::{
+    io::{Env, race},
+    limits::SCRUB_FIRST_AFTER,
+    log::REMEDY,
+};
 
 impl<E: Env> Shard<E> {
     /// Scrubs all logs at `bytes_per_second` at most, with `interval` between two rounds, until the

@@ -9,10 +9,10 @@ use std::{
 
 use super::{
     Inner, Parts, Shard, frame::Header, groups::Coordinators, images::Applied, moving::Moves,
-    placing::AtStart, quotas::Accounts, signal::race, stalled::StalledMemory,
+    placing::AtStart, quotas::Accounts, stalled::StalledMemory,
 };
 use crate::{
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, race},
     limits,
     metrics::DiskMetrics,
     types::ShardId,

@@ -13,8 +13,9 @@ use millrace_engine::{
     io::{
         Env,
         net::{self, Accepted, Listener},
+        race,
     },
-    shard::{Shard, message::Arrival, signal::race},
+    shard::{Shard, message::Arrival},
     types::ShardId,
 };
 

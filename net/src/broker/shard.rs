@@ -14,11 +14,12 @@ use millrace_engine::{
         Clock, Spawn,
         buf::Pool,
         file::RealDisk,
+        race,
         runtime::{RealEnv, ShardContext},
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::CleanerLimits,
-    shard::{LogDirectory, Parts, Shard, message::Message, signal::race},
+    shard::{LogDirectory, Parts, Shard, message::Message},
 };
 
 use super::{Plan, Ready, accept};

@@ -27,11 +27,9 @@ use millrace_engine::{
         Clock, Spawn,
         buf::{Chain, Pool, Slice, TailBuf},
         net::Stream,
+        race,
     },
-    shard::{
-        message::Arrival,
-        signal::{Signal, race},
-    },
+    shard::{message::Arrival, signal::Signal},
 };
 
 use self::{

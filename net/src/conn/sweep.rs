@@ -16,7 +16,7 @@ pub async fn run(connections: Rc<Connections>) {
     let idle_rounds = rounds_per_idle_sweep(connections.broker.settings.idle_timeout);
     for round in 0_u128.. {
         let pause = shard.env().sleep(limits::SWEEP_INTERVAL);
-        millrace_engine::shard::signal::race(shard.stopped(), pause).await;
+        millrace_engine::io::race(shard.stopped(), pause).await;
         // Who holds nothing can only idle too long.
         let all_idle = connections.holds_nothing() && !shard.is_stopping();
         if !all_idle || round.is_multiple_of(idle_rounds) {

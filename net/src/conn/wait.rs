@@ -13,7 +13,7 @@ use std::{
     task::Poll,
 };
 
-use millrace_engine::{io::Clock, shard::signal::race};
+use millrace_engine::io::{Clock, race};
 
 use super::{Shared, frames::Frames, transform::Transform};
 

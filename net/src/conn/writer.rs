@@ -2,12 +2,10 @@
 
 use std::rc::Rc;
 
-use millrace_engine::{
-    io::{
-        Clock,
-        buf::{Chain, Pool},
-    },
-    shard::signal::race,
+use millrace_engine::io::{
+    Clock,
+    buf::{Chain, Pool},
+    race,
 };
 
 use super::{Queued, Shared, Transform, Work};

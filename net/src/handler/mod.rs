@@ -59,12 +59,9 @@ use std::{
 
 use millrace_engine::{
     config::BrokerConfig,
-    io::{buf::Chain, runtime::RealEnv},
+    io::{buf::Chain, race, runtime::RealEnv},
     meta::{Image, MetaHandle},
-    shard::{
-        Shard,
-        signal::{Signal, race},
-    },
+    shard::{Shard, signal::Signal},
 };
 
 pub use self::{

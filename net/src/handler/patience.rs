@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, future::Future};
 
-use millrace_engine::shard::signal::{Signal, race};
+use millrace_engine::{io::race, shard::signal::Signal};
 
 /// Until when the answer that a connection waits for is worth waiting for. One look at all
 /// connections in a while ends the wait, so that a request costs no timer.

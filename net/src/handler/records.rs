@@ -1,8 +1,8 @@
 //! DeleteRecords (key 21): raising the start of a log, on disk before the answer.
 
 use millrace_engine::{
-    io::{Clock, Spawn},
-    shard::{calls::Call, join::Join, signal::race},
+    io::{Clock, Spawn, race},
+    shard::{calls::Call, join::Join},
     types::{PartitionIndex, TopicPartition},
 };
 

@@ -3,9 +3,8 @@
 use std::{future::Future, sync::atomic::Ordering, time::Duration};
 
 use millrace_engine::{
-    io::{Clock, oneshot},
+    io::{Clock, oneshot, race},
     meta::{Command, Outcome, Refusal},
-    shard::signal::race,
 };
 
 use super::Broker;

@@ -3,8 +3,8 @@
 use std::{future::Future, pin::Pin, rc::Rc};
 
 use millrace_engine::{
-    io::buf::Chain,
-    shard::signal::{Signal, race},
+    io::{buf::Chain, race},
+    shard::signal::Signal,
 };
 
 use super::{

@@ -12,9 +12,8 @@ use std::{
 };
 
 use millrace_engine::{
-    io::{Clock, runtime::RealEnv},
+    io::{Clock, race, runtime::RealEnv},
     quota::{Account, Key},
-    shard::signal::race,
 };
 
 use super::{Broker, Peer, mutations::Mutations};

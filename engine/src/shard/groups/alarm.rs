@@ -6,8 +6,8 @@
 use std::{cell::Cell, time::Duration};
 
 use crate::{
-    io::Env,
-    shard::signal::{Signal, race},
+    io::{Env, race},
+    shard::signal::Signal,
 };
 
 /// See the module.
