@@ -17,6 +17,7 @@ mod golden;
 mod header;
 #[cfg(test)]
 mod hostile;
+mod marker;
 #[cfg(any(test, feature = "fake-io"))]
 mod mend;
 mod recompress;
@@ -30,6 +31,7 @@ pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
 pub use filter::{Filtered, Remains, filter, for_each_record, is_intact};
 pub use header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType};
+pub use marker::Marker;
 #[cfg(any(test, feature = "fake-io"))]
 pub use mend::mend;
 pub use recompress::recompress;

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use super::{
     map::OffsetMap,
-    transactions::{Marker, Outcomes, is_in_transaction},
+    transactions::{Outcomes, is_in_transaction},
 };
 use crate::{
-    batch::{Filtered, Header, Record, Remains, filter, for_each_record, is_intact},
+    batch::{Filtered, Header, Marker, Record, Remains, filter, for_each_record, is_intact},
     limits::DECOMPRESSED_BATCH_CAP_BYTES,
     planted::{Bug, is_planted},
     types::Offset,

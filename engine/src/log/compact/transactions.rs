@@ -6,27 +6,9 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    batch::{Header, Record},
+    batch::{Header, Marker},
     types::Offset,
 };
-
-/// What ends a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Marker {
-    Abort,
-    Commit,
-}
-
-impl Marker {
-    /// What a record of a control batch says; `None` for those of other types.
-    pub(super) fn of(record: &Record<'_>) -> Option<Self> {
-        match record.key? {
-            [_, _, 0, 0, ..] => Some(Self::Abort),
-            [_, _, 0, 1, ..] => Some(Self::Commit),
-            _ => None,
-        }
-    }
-}
 
 /// What the batches that were shown to it, in order, tell.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 
 use millrace_engine::{
-    batch::{HEADER_BYTES, Header, Record, RecordHeaders, Records, checksum, record_bytes},
+    batch::{HEADER_BYTES, Header, Marker, Record, RecordHeaders, Records, checksum, record_bytes},
     io::buf::Chain,
     limits::FRAME_CAP_BYTES,
 };
@@ -16,9 +16,6 @@ use crate::client::error::{ClientError, Kind, Result};
 
 /// Most bytes that a batch may unfold to: what the largest frame could have carried plain.
 const DECOMPRESSED_CAP_BYTES: usize = FRAME_CAP_BYTES;
-
-/// Type of the control record that aborts a transaction; its key is version and type, 16 bits each.
-const ABORT_MARKER: [u8; 2] = [0, 0];
 
 /// A record where it lies.
 #[derive(Clone, Copy, Debug)]
@@ -128,8 +125,8 @@ impl Fetched {
         let producer_id = header.producer_id.0;
         if header.is_control() {
             let bytes = self.plain(header, payload)?;
-            let key = Records::new(header, &bytes).next().and_then(|it| it.ok()?.key);
-            if key.is_some_and(|key| key.get(2..4) == Some(&ABORT_MARKER)) {
+            let marker = Records::new(header, &bytes).next().and_then(|it| Marker::of(&it.ok()?));
+            if marker == Some(Marker::Abort) {
                 self.aborting.remove(&producer_id);
             }
             return Ok(false);
