@@ -104,6 +104,13 @@ pub(super) async fn write<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
     write_in_turn(shared, Durable::Now).await
 }
 
+/// As [`write()`], into both copies: for a change by which the older record would be wrong, were it
+/// the only one left.
+pub(super) async fn write_both<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
+    write(shared).await?;
+    write(shared).await
+}
+
 /// Writes a record that the next flush of the disk will cover; where a flush covers single files
 /// only, nothing.
 pub(super) async fn note<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {

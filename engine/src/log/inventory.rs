@@ -9,7 +9,7 @@ use super::{
     epochs::{self, Epochs},
     filling::Filling,
     producers::Producers,
-    scan::DenseFrom,
+    scan::{DenseFrom, Scanner},
     seal::{FileMark, SealRecord},
     segment::{
         CLEANED_SUFFIX, DELETED_SUFFIX, FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX,
@@ -18,7 +18,7 @@ use super::{
     snapshot,
 };
 use crate::{
-    io::{Disk, TEMPORARY_SUFFIX},
+    io::{Disk, DiskFile, TEMPORARY_SUFFIX},
     limits::SMALL_FILE_CAP_BYTES,
     types::Offset,
 };
@@ -139,6 +139,13 @@ pub(super) struct FoundSegment {
     /// Both index files have the lengths that the record names.
     pub(super) indexes_fit: bool,
     pub(super) filling: Filling,
+}
+
+impl FoundSegment {
+    /// Walks over its `file`, and takes nothing for a batch that an earlier segment has left there.
+    pub(super) fn scanner<F: DiskFile>(&self, file: F, dense_from: DenseFrom) -> Scanner<F> {
+        Scanner::new(file, self.length, self.base, dense_from).within(self.filling.fence())
+    }
 }
 
 /// All that is known before batches are read.

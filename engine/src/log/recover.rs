@@ -16,7 +16,6 @@ use super::{
     marks::Marks,
     point::{self, Point},
     remove,
-    scan::Scanner,
     seal::{FileMark, SealRecord},
     segment::{
         FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, Phase, Segment,
@@ -157,11 +156,10 @@ impl<E: Env> Recovery<'_, E> {
         let is_last = next.is_none();
         let mut segment = self.known_part(inventory, &found).await?;
         let file = self.open(found.base).await?;
-        let mut scanner =
-            Scanner::new((*file).clone(), found.length, found.base, inventory.dense_from)
-                .behind(segment.size, segment.end)
-                .up_to(next)
-                .within(found.filling.fence());
+        let mut scanner = found
+            .scanner((*file).clone(), inventory.dense_from)
+            .behind(segment.size, segment.end)
+            .up_to(next);
         while let Some(header) = scanner.next().await? {
             segment.add(&header, self.settings.index_interval_bytes);
             inventory.epochs.note(header.partition_leader_epoch, header.base_offset);

@@ -51,10 +51,8 @@ async fn cut<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
     let (size, end) = last_border(&file, base, to).await?;
     assert!(end <= to, "nothing from there on stays");
     move_back(&mut shared.state.borrow_mut(), end);
-    // Into both copies: by the older one alone, the cut would be a loss.
-    for _ in 0..2 {
-        checkpoint::write(shared).await?;
-    }
+    // By the older record the cut would be a loss.
+    checkpoint::write_both(shared).await?;
     for base in behind.iter().rev() {
         remove::remove_segment_files(disk, dir, *base).await?;
     }

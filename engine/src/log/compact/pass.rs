@@ -71,12 +71,8 @@ async fn allow_gaps<E: Env>(shared: &Rc<Shared<E>>, end: Offset) -> Result<(), H
         assert!(end <= state.marks.durable_end(), "only durable records are cleaned");
         state.dense_from = state.dense_from.max(end);
     }
-    // Into both copies of the record: readers would take gaps for damage where only the older one
-    // was left.
-    for _ in 0..2 {
-        checkpoint::write(shared).await.map_err(Halt::of_write)?;
-    }
-    Ok(())
+    // By the older record readers would take gaps for damage.
+    checkpoint::write_both(shared).await.map_err(Halt::of_write)
 }
 
 struct Pass<'a, E: Env> {

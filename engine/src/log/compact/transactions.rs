@@ -13,8 +13,8 @@ use crate::{
 /// What the batches that were shown to it, in order, tell.
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
-    /// How many more it may keep.
-    room: usize,
+    /// How many transactions it may keep, open and aborted ones together.
+    capacity: usize,
     /// First offsets, by producer id.
     open: BTreeMap<i64, Offset>,
     /// Offsets of the markers, by producer id and first offset.
@@ -27,8 +27,8 @@ pub(super) struct Outcomes {
 
 impl Outcomes {
     /// With room for so many open or aborted transactions.
-    pub(super) fn new(room: usize) -> Self {
-        Self { room, ..Self::default() }
+    pub(super) fn new(capacity: usize) -> Self {
+        Self { capacity, ..Self::default() }
     }
 
     /// Takes note of the next batch, and of the marker in it.
@@ -36,18 +36,14 @@ impl Outcomes {
         let (producer, offset) = (header.producer_id.0, header.base_offset);
         self.end = header.next_offset();
         if let Some(marker) = marker {
-            match self.open.remove(&producer) {
-                Some(first) if marker == Marker::Abort => {
-                    self.aborted.insert((producer, first), offset);
-                }
-                Some(_) => self.room += 1,
-                None => {}
+            if let (Some(first), Marker::Abort) = (self.open.remove(&producer), marker) {
+                self.aborted.insert((producer, first), offset);
             }
         } else if is_in_transaction(header) && !self.open.contains_key(&producer) {
-            if self.room == 0 || self.unknown_from.is_some() {
+            if self.open.len() + self.aborted.len() >= self.capacity || self.unknown_from.is_some()
+            {
                 self.unknown_from.get_or_insert(offset);
             } else {
-                self.room -= 1;
                 self.open.insert(producer, offset);
             }
         }

@@ -14,7 +14,6 @@ pub use verify::{Verified, verify};
 use super::{
     inventory::{self, FoundSegment, Inventory, Names},
     recover::durable_end,
-    scan::Scanner,
     segment::{LOG_SUFFIX, file_name, parse_name},
 };
 use crate::{
@@ -71,8 +70,7 @@ pub async fn stats(disk: &impl Disk, dir: &Path) -> io::Result<Stats> {
             }
             let file =
                 disk.open(&dir.join(file_name(found.base, LOG_SUFFIX)), OpenMode::Read).await?;
-            let mut scanner = Scanner::new(file, found.length, found.base, inventory.dense_from)
-                .within(found.filling.fence());
+            let mut scanner = found.scanner(file, inventory.dense_from);
             while scanner.next_header().await?.is_some() {}
             stats.add(found, scanner.position(), scanner.end());
         }

@@ -18,7 +18,7 @@ use crate::{
         inventory::{FoundSegment, Inventory},
         point::Point,
         recover::load_indexes,
-        scan::{self, REMEDY, Scanner},
+        scan::{self, REMEDY},
         seal::SealRecord,
         segment::{
             FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
@@ -108,9 +108,7 @@ impl<D: Disk> Pass<'_, D> {
     async fn segment(&mut self, found: &FoundSegment, next: Option<Offset>) -> io::Result<()> {
         let (path, durable_end) = (self.path(found.base, LOG_SUFFIX), self.seen.stats.durable_end);
         let file = self.disk.open(&path, OpenMode::Read).await?;
-        let scanner =
-            Scanner::new(file.clone(), found.length, found.base, self.inventory.dense_from)
-                .within(found.filling.fence());
+        let scanner = found.scanner(file.clone(), self.inventory.dense_from);
         let mut scanner = scanner.up_to(next.filter(|_| !self.is_amid_a_swap()));
         let (mut size, mut end) = (0, found.base);
         while let Some((header, is_intact)) = scanner.next_judged().await? {
