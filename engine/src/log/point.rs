@@ -11,7 +11,7 @@ use super::{
     index::Indexes,
     inventory::{FoundSegment, read_remakable},
     producers::Producers,
-    seal::{self, SealRecord},
+    seal::{self, FileMark, SealRecord},
     segment::{POINT_SUFFIX, file_name},
     snapshot,
     state::{Shared, State},
@@ -36,10 +36,10 @@ pub(super) struct Point {
 impl Point {
     fn encode(&self) -> Vec<u8> {
         let Self { record, indexes, producers } = self;
-        let (record, producers) =
-            (record.with_indexes(indexes).encode(), snapshot::encode(producers, record.end));
-        FORMAT
-            .encode(&[record, indexes.encode_offsets(), indexes.encode_times(), producers].concat())
+        let (offsets, times) = (indexes.encode_offsets(), indexes.encode_times());
+        let (index, time_index) = (FileMark::of(&offsets), FileMark::of(&times));
+        let marked = SealRecord { index, time_index, ..*record }.encode();
+        FORMAT.encode(&[marked, offsets, times, snapshot::encode(producers, record.end)].concat())
     }
 
     /// The point in a file's bytes; `None` for damage.
@@ -110,7 +110,9 @@ async fn write_when_durable<E: Env>(shared: &Rc<Shared<E>>, point: Point) -> io:
     if !reaches(shared, |state| state.written_end >= end).await {
         return Ok(());
     }
-    shared.volume.request_flush(shared);
+    if shared.state.borrow().marks.durable_end() < end {
+        shared.volume.request_flush(shared);
+    }
     if !reaches(shared, |state| state.marks.durable_end() >= end).await {
         return Ok(());
     }

@@ -55,8 +55,11 @@ impl<E: Env> Recovery<'_, E> {
         let names = inventory::settle(self.disk, self.dir).await?;
         let mut inventory = inventory::take(self.disk, self.dir, names).await?;
         let durable = durable_end(&inventory);
+        let fillings: Vec<_> = inventory.segments.iter().map(|it| (it.base, it.filling)).collect();
         let segments = self.read_segments(&mut inventory, durable).await?;
-        self.build(inventory, segments, durable).await
+        let last = segments.back().map(|last| last.base);
+        let filling = fillings.into_iter().rfind(|(base, _)| Some(*base) == last);
+        self.build(inventory, segments, durable, filling.map_or(Filling::Zeros, |it| it.1)).await
     }
 
     async fn read_segments(
@@ -199,6 +202,7 @@ impl<E: Env> Recovery<'_, E> {
         inventory: Inventory,
         mut segments: VecDeque<Segment<FileOf<E>>>,
         durable: Offset,
+        last_filling: Filling,
     ) -> io::Result<State<E>> {
         let log_start = inventory.checkpoint.log_start;
         let ends_before_start = segments.back().is_some_and(|last| last.end < log_start);
@@ -218,7 +222,7 @@ impl<E: Env> Recovery<'_, E> {
         if !damaged {
             self.remove_empty(&mut segments).await?;
             self.clear_left(&inventory, &segments).await?;
-            self.cut(segments.back_mut().expect("there is one by now")).await?;
+            self.cut(segments.back_mut().expect("there is one by now"), last_filling).await?;
             self.remove_void(&inventory, &segments).await?;
         }
         let first = segments.front().map_or(log_start, |segment| segment.base);
@@ -325,13 +329,12 @@ impl<E: Env> Recovery<'_, E> {
 
     /// Takes the torn tail and all prepared space off the active segment, durably, so that no byte
     /// behind the end can ever be taken for a batch.
-    async fn cut(&mut self, active: &mut Segment<FileOf<E>>) -> io::Result<()> {
+    async fn cut(&mut self, active: &mut Segment<FileOf<E>>, filling: Filling) -> io::Result<()> {
         if active.prepared > 0 && active.file.is_none() {
             active.file = Some(self.open(active.base).await?);
         }
         let Some(file) = &active.file else { return Ok(()) };
         if active.prepared > active.size && !is_planted(Bug::KeepStaleBytes) {
-            let filling = Filling::read(self.disk, self.dir, active.base).await?;
             self.report.cut_bytes +=
                 filling.torn_bytes(&**file, active.size..active.prepared, active.end).await?;
             file.set_length(active.size).await?;

@@ -299,3 +299,17 @@ fn a_start_reads_only_what_came_since_the_recovery_point() {
     assert_eq!(report.scanned_bytes, log.size_bytes() - known_bytes);
     assert!(world.read_all(&log) == all);
 }
+
+/// The point of a quiet log cost a flush of the whole device for nothing.
+#[test]
+fn a_recovery_point_asks_for_no_flush_of_what_is_durable() {
+    let (world, log) = World::with_batches::<10>(1);
+    let flushes = world.volume.flushes();
+    world
+        .sim
+        .block_on(async move { crate::log::point::write(&log.shared).await })
+        .expect("written");
+    world.sim.settle();
+    assert!(world.files().iter().any(|(name, _)| name.ends_with(".point")));
+    assert_eq!(world.volume.flushes(), flushes);
+}
