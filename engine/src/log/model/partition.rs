@@ -44,6 +44,8 @@ pub(super) struct Partition {
     pub(super) log_start: Offset,
     epoch: LeaderEpoch,
     senders: Vec<Sender>,
+    /// A truncation has begun since it was opened.
+    is_truncated: bool,
 }
 
 pub(super) fn open(
@@ -101,6 +103,7 @@ impl Partition {
             log_start: Offset(0),
             epoch: LeaderEpoch(0),
             senders,
+            is_truncated: false,
         }
     }
 
@@ -277,6 +280,7 @@ impl Partition {
         let Some(first_gone) = self.history.get(kept).map(|batch| batch.header) else {
             return start;
         };
+        self.is_truncated = true;
         let truncation = async move {
             log.close_and_truncate(first_gone.last_offset()).await.expect("truncated")
         };
@@ -339,10 +343,10 @@ impl Partition {
         self.log_start = marks.log_start();
         self.log = log;
         self.history.retain(|batch| batch.header.base_offset < marks.log_end());
-        // A truncation takes all of the batch that the log starts in.
-        self.history.retain(|batch| {
-            batch.header.next_offset() <= marks.log_end() || marks.log_start() < marks.log_end()
-        });
+        if std::mem::take(&mut self.is_truncated) && marks.log_start() == marks.log_end() {
+            // It takes all of the batch that the log starts in.
+            self.history.retain(|batch| batch.header.next_offset() <= marks.log_end());
+        }
         if self.settings.flush_messages > 1 && marks.log_start() == marks.log_end() {
             // A relaxed log may have lost records behind a deletion and then goes on at its start.
             self.history.clear();
