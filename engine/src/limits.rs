@@ -146,6 +146,12 @@ pub const FILE_NAME_BYTES_MAX: usize = 255;
 /// that wait meanwhile wait shortly.
 pub const REOPEN_ROUND: usize = 64;
 
+/// Logs that a shard recovers at the same time at its start.
+pub const OPENED_AT_ONCE: usize = 16;
+
+/// Bytes of a shard's buffers for each of them: with fewer, fewer are, so that no read finds none.
+pub const OPENING_BUFFER_BYTES: usize = 8 * READ_CHUNK_BYTES;
+
 /// Logs that one shard closes at a time at a stop; the disk is busy with fewer, and each may hold a
 /// few descriptors meanwhile.
 pub const LOGS_CLOSED_AT_ONCE: usize = 32;

@@ -12,11 +12,13 @@ use std::{
 };
 
 use super::{
-    Recovered, Shard, frame::Header, moving::Move, partition::Partition, settings, signal::Signal,
+    Recovered, Shard, frame::Header, join::Join, moving::Move, partition::Partition, settings,
+    signal::Signal,
 };
 use crate::{
     error::{Kind, Result},
     io::{Env, buf::Chain},
+    limits::{OPENED_AT_ONCE, OPENING_BUFFER_BYTES},
     log::{Log, Settings},
     meta::{Image, Topic},
     types::{PartitionIndex, ShardId, TopicPartition},
@@ -161,8 +163,12 @@ impl<E: Env> Shard<E> {
         if !changed.is_empty() {
             self.wait_for_retirement().await;
         }
-        for topic in changed {
-            outcome = outcome.and(self.serve(topic).await);
+        if self.is_starting() {
+            outcome = self.open_together(&changed).await;
+        } else {
+            for topic in changed {
+                outcome = outcome.and(self.serve(topic).await);
+            }
         }
         self.inner.applied.served.set(self.id(), version);
         self.tell(&Header::Applied { shard: self.id().0, version });
@@ -189,6 +195,28 @@ impl<E: Env> Shard<E> {
         }
     }
 
+    /// Opens the partitions of a start, several at a time: after a kill each log waits for syncs of
+    /// its own, which a file system commits together. They are looked for, and begun, one after the
+    /// other; from there on no log touches what is another's.
+    async fn open_together(&self, topics: &[&Arc<Topic>]) -> Result<()> {
+        let owned = topics.iter().flat_map(|topic| self.owned(topic).map(move |it| (*topic, it)));
+        let at_once = self.inner.pool.budget_bytes() / OPENING_BUFFER_BYTES;
+        let mut outcome = Ok(());
+        for round in owned.collect::<Vec<_>>().chunks(at_once.clamp(1, OPENED_AT_ONCE)) {
+            let join = Join::new(round.len());
+            for (index, &(topic, partition)) in round.iter().enumerate() {
+                let place = self.place_of(topic, partition).await;
+                let (shard, topic, slot) = (self.clone(), topic.clone(), join.slot(index));
+                self.inner.env.spawn(async move {
+                    slot.fulfil(shard.open_in_or_note(&topic, partition, place).await);
+                });
+            }
+            let opened = join.wait().await.into_iter().flatten();
+            outcome = opened.map(excuse_damage).fold(outcome, Result::and);
+        }
+        outcome
+    }
+
     /// Opens what is not open yet and passes on the settings in force.
     async fn serve(&self, topic: &Topic) -> Result<()> {
         let mut outcome = Ok(());
@@ -207,11 +235,7 @@ impl<E: Env> Shard<E> {
             if self.inner.unopened.is_given_up(partition) {
                 continue;
             }
-            match self.open_or_note(topic, partition).await {
-                // Reported, and no fault of the disk: the others are served.
-                Err(error) if error.kind() == Kind::Corrupt => {}
-                opened => outcome = outcome.and(opened),
-            }
+            outcome = outcome.and(excuse_damage(self.open_or_note(topic, partition).await));
         }
         outcome
     }
@@ -221,13 +245,24 @@ impl<E: Env> Shard<E> {
         settings::of_topic(&topic.config, i64::try_from(expiration_ms).unwrap_or(i64::MAX))
     }
 
-    /// Opens a partition's log, made if absent, and serves it from then on.
-    pub(super) async fn open(&self, topic: &Topic, partition: TopicPartition) -> Result<()> {
+    /// The log directory of a partition that is not open; it is begun in one if it is nowhere.
+    pub(super) async fn place_of(&self, topic: &Topic, partition: TopicPartition) -> Result<usize> {
         let name = format!("{}-{}", topic.name, partition.partition.0);
         let at = self.directory_of(&name, partition).await?;
         if self.inner.unopened.holds(partition) {
             self.sync_names(at, &name).await?;
         }
+        Ok(at)
+    }
+
+    /// Opens a partition's log in the log directory `at`, and serves it from then on.
+    pub(super) async fn open(
+        &self,
+        topic: &Topic,
+        partition: TopicPartition,
+        at: usize,
+    ) -> Result<()> {
+        let name = format!("{}-{}", topic.name, partition.partition.0);
         let log = self.open_log(topic, &name, at).await?;
         let index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
         let epoch = topic.partitions.get(index).map(|state| state.leader_epoch).unwrap_or_default();
@@ -274,4 +309,9 @@ impl<E: Env> Shard<E> {
             applied.retired.everywhere(applied.retired.of(self.id())).await;
         }
     }
+}
+
+/// Damage is reported, and no fault of the disk: the other partitions are served.
+fn excuse_damage(opened: Result<()>) -> Result<()> {
+    opened.or_else(|error| if error.kind() == Kind::Corrupt { Ok(()) } else { Err(error) })
 }

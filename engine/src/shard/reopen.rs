@@ -154,7 +154,21 @@ impl<E: Env> Shard<E> {
         topic: &Topic,
         partition: TopicPartition,
     ) -> Result<()> {
-        let opened = self.open(topic, partition).await;
+        let place = self.place_of(topic, partition).await;
+        self.open_in_or_note(topic, partition, place).await
+    }
+
+    /// The same for one that has been looked for: `place` is its log directory, or why it has none.
+    pub(super) async fn open_in_or_note(
+        &self,
+        topic: &Topic,
+        partition: TopicPartition,
+        place: Result<usize>,
+    ) -> Result<()> {
+        let opened = match place {
+            Ok(at) => self.open(topic, partition, at).await,
+            Err(error) => Err(error),
+        };
         match &opened {
             Ok(()) => self.inner.unopened.forget(partition),
             Err(error) => {

@@ -12,6 +12,7 @@ mod moving;
 mod notices;
 mod shortage;
 mod stalled;
+mod starting;
 mod unmarked;
 
 use std::{
