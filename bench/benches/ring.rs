@@ -1,13 +1,15 @@
 //! The append path against the ring below it, on the disk of the build. A round is what one
 //! producer has in flight: five batches of 16 KiB to each of twelve files, then one flush.
 //!
-//! The ring is the shard's, with a task for each write and nothing else; it overwrites files that
-//! were written before, from one buffer. Logs get batches that are checked and of no producer, and
-//! seal their segments: those that grow write zeros ahead, the others recycle.
+//! The ring is the shard's, with a task for each write and nothing else, and one buffer. Logs get
+//! batches that are checked and of no producer, and seal their segments. Those that recycle are
+//! held against a ring that overwrites; those that grow against one that has to make its files too,
+//! by the faster of two ways: zeros first, or reserved space and a sync of each file. All files
+//! stay to the end, 15 GB, as their removal would be in the next run.
 
 mod batches;
 
-use std::{cell::Cell, path::Path};
+use std::{cell::Cell, io, path::Path};
 
 use millrace_bench::spread::Spread;
 use millrace_engine::{
@@ -35,6 +37,20 @@ const FILE_BYTES: u64 = (ROUNDS * WRITE_BYTES) as u64;
 /// Until there are files to recycle.
 const WARM_UP_RUNS: usize = 3;
 const RUNS: usize = 10;
+const NAMES: [&str; 5] = [
+    "ring that overwrites",
+    "logs that recycle",
+    "ring that writes zeros first",
+    "ring that reserves",
+    "logs that grow",
+];
+
+/// What the ring writes into.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Space {
+    Written,
+    Reserved,
+}
 
 fn main() {
     let dir = Path::new(concat!(env!("CARGO_TARGET_TMPDIR"), "/ring"));
@@ -47,11 +63,9 @@ fn main() {
 async fn compare(shard: ShardContext<()>, dir: &Path) {
     let (env, disk) = (&shard.env, RealDisk::open(dir).await.expect("a disk"));
     let volume = Volume::new(env.clone(), disk.clone(), DiskHealth::new(), 128 << 20);
-    let (mut files, mut growing, mut recycling) = (Vec::new(), Vec::new(), Vec::new());
+    let files = make(env, &disk, &dir.join("overwritten"), Space::Written).await;
+    let (mut growing, mut recycling) = (Vec::new(), Vec::new());
     for number in 0..FILES {
-        files.push(disk.open(&dir.join(number.to_string()), OpenMode::Write).await.expect("made"));
-        files[number].write_zeros(0, FILE_BYTES).await.expect("room");
-        files[number].sync().await.expect("synced");
         for (logs, retention_bytes) in [(&mut growing, -1), (&mut recycling, 1)] {
             let settings =
                 Settings { segment_bytes: FILE_BYTES, retention_bytes, ..Settings::default() };
@@ -61,21 +75,52 @@ async fn compare(shard: ShardContext<()>, dir: &Path) {
         }
     }
     let mut runs = Vec::new();
-    for _ in 0..WARM_UP_RUNS + RUNS {
+    for run in 0..WARM_UP_RUNS + RUNS {
+        let new = |space: Space| dir.join(format!("{space:?}-{run}"));
         runs.push([
-            megabytes_per_s(env, write(env, &disk, &files)).await,
+            megabytes_per_s(env, write(env, &disk, &files, Space::Written)).await,
             megabytes_per_s(env, append(env, &recycling)).await,
+            megabytes_per_s(env, grow(env, &disk, &new(Space::Written), Space::Written)).await,
+            megabytes_per_s(env, grow(env, &disk, &new(Space::Reserved), Space::Reserved)).await,
             megabytes_per_s(env, append(env, &growing)).await,
         ]);
     }
     let rounds = 2 * runs.len() * ROUNDS;
     println!("the logs took {} flushes for {rounds} rounds", volume.flushes());
-    let spread = |at: usize| Spread::of(runs[WARM_UP_RUNS..].iter().map(|run| run[at]));
-    for (at, name) in ["ring", "logs that recycle", "logs that grow"].into_iter().enumerate() {
-        let (median, percent) = (spread(at).median, spread(at).percent());
-        let ratio = median / spread(0).median;
-        println!("{name}: {median:.0} MB/s, {ratio:.2} of the ring, spread {percent:.0} %");
+    report(&runs[WARM_UP_RUNS..]);
+}
+
+fn report(runs: &[[f64; NAMES.len()]]) {
+    let spread = |at: usize| Spread::of(runs.iter().map(|run| run[at]));
+    for (at, name) in NAMES.into_iter().enumerate() {
+        println!("{name}: {:.0} MB/s, spread {:.0} %", spread(at).median, spread(at).percent());
     }
+    let [overwrites, recycle, zeroes, reserves, grow] = std::array::from_fn(|at| spread(at).median);
+    println!("logs that recycle to the ring that overwrites: {:.2}", recycle / overwrites);
+    println!("logs that grow to the faster ring that grows: {:.2}", grow / zeroes.max(reserves));
+    println!("logs that grow to the ring that overwrites: {:.2}", grow / overwrites);
+}
+
+/// New files in `dir`, each with its space at once.
+async fn make(env: &RealEnv, disk: &RealDisk, dir: &Path, space: Space) -> Vec<RealFile> {
+    disk.create_dir(dir).await.expect("made");
+    let mut files = Vec::new();
+    for number in 0..FILES {
+        files.push(disk.open(&dir.join(number.to_string()), OpenMode::Write).await.expect("made"));
+    }
+    let prepare = |file: RealFile| async move {
+        file.allocate(0, FILE_BYTES).await?;
+        if space == Space::Written {
+            file.write_zeros(0, FILE_BYTES).await?;
+        }
+        file.sync().await
+    };
+    all(env, files.iter().cloned().map(prepare)).await;
+    files
+}
+
+async fn grow(env: &RealEnv, disk: &RealDisk, dir: &Path, space: Space) {
+    write(env, disk, &make(env, disk, dir, space).await, space).await;
 }
 
 async fn megabytes_per_s(env: &RealEnv, run: impl Future<Output = ()>) -> f64 {
@@ -84,22 +129,35 @@ async fn megabytes_per_s(env: &RealEnv, run: impl Future<Output = ()>) -> f64 {
     (FILES * ROUNDS * WRITE_BYTES) as f64 * 1e3 / (env.monotonic_ns() - began_ns) as f64
 }
 
-async fn write(env: &RealEnv, disk: &RealDisk, files: &[RealFile]) {
+async fn write(env: &RealEnv, disk: &RealDisk, files: &[RealFile], space: Space) {
     // Enough of them that the last lies in a huge page, as those of the logs do.
     let pool = Pool::new(2 * HUGE_PAGES_FROM_BYTES);
     let mut buffers: Vec<_> = std::iter::from_fn(|| pool.take(WRITE_BYTES)).collect();
     let mut bytes = buffers.pop().expect("within the budget");
     bytes.append(&batches::batch_of(BATCH_BYTES).repeat(BATCHES));
     for at in (0..FILE_BYTES).step_by(WRITE_BYTES) {
-        let start = |file: RealFile| {
-            let ((done, written), ranges) = (oneshot::channel(), [bytes.io_range(0..WRITE_BYTES)]);
-            env.spawn(async move { done.send(file.write_at(&ranges, at).await) });
-            written
+        let write = |file: RealFile| {
+            let ranges = [bytes.io_range(0..WRITE_BYTES)];
+            async move { file.write_at(&ranges, at).await }
         };
-        for written in files.iter().cloned().map(start).collect::<Vec<_>>() {
-            written.await.expect("it ends").expect("written");
+        all(env, files.iter().cloned().map(write)).await;
+        match space {
+            Space::Written => disk.flush().await.expect("flushed"),
+            Space::Reserved => {
+                all(env, files.iter().cloned().map(|file| async move { file.sync().await })).await;
+            }
         }
-        disk.flush().await.expect("flushed");
+    }
+}
+
+async fn all(env: &RealEnv, calls: impl Iterator<Item: Future<Output = io::Result<()>> + 'static>) {
+    let started = calls.map(|call| {
+        let (done, ended) = oneshot::channel();
+        env.spawn(async move { done.send(call.await) });
+        ended
+    });
+    for ended in started.collect::<Vec<_>>() {
+        ended.await.expect("it ends").expect("the disk does it");
     }
 }
 
