@@ -25,7 +25,8 @@ use smallvec::SmallVec;
 
 use self::memory::{HugePage, free_block, new_block};
 use crate::limits::{
-    BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, HUGE_PAGES_FROM_BYTES, TAIL_CHUNK_MAX_BYTES,
+    BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, HUGE_PAGES_FROM_BYTES, TAIL_BUDGET_SHARE,
+    TAIL_CHUNK_MAX_BYTES,
 };
 
 const CLASSES: usize = BUFFER_CLASS_BYTES.len();
@@ -90,8 +91,12 @@ impl Pool {
     /// A pool that hands out at most `budget_bytes` at a time, and keeps what comes back.
     #[must_use]
     pub fn new(budget_bytes: usize) -> Self {
-        let free = BUFFER_CLASS_BYTES
-            .map(|class_bytes| ArrayQueue::new((budget_bytes / class_bytes / 4).clamp(4, 4096)));
+        let free = BUFFER_CLASS_BYTES.map(|class_bytes| {
+            // All that the tails of logs give back in a pause of their producers: the first touch
+            // of a huge page stops a shard for milliseconds in a virtual machine.
+            let share = if class_bytes == TAIL_CHUNK_MAX_BYTES { TAIL_BUDGET_SHARE } else { 4 };
+            ArrayQueue::new((budget_bytes / class_bytes / share).clamp(4, 4096))
+        });
         Self { home: Arc::new(Home { free, in_use_bytes: AtomicUsize::new(0), budget_bytes }) }
     }
 
