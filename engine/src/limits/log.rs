@@ -63,11 +63,14 @@ pub const PREPARE_STEP_MIN_BYTES: u64 = 64 << 10;
 /// Largest step of zeroing ahead of the appends, in bytes.
 pub const PREPARE_STEP_MAX_BYTES: u64 = 8 << 20;
 
-/// What of a step is written at once, in bytes: the next flush takes it along.
+/// The least of a step that is written at once, in bytes: the next flush takes it along.
 pub const PREPARE_PIECE_BYTES: u64 = 128 << 10;
 
+/// Pieces of a step at most: each is a request to the device, among those of the appends.
+pub const PREPARE_PIECES_MAX: u64 = 8;
+
 /// Longest pause between two pieces of a step. A write that runs out of space, a seal or a stop
-/// waits for the rest of a step: 64 pauses at most.
+/// waits for the rest of a step.
 pub const PREPARE_PAUSE_MAX: Duration = Duration::from_millis(5);
 
 /// Offsets that are taken from a file or its name: what is counted on from them stays within an

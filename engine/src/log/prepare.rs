@@ -21,7 +21,8 @@ use crate::{
     io::{Disk, DiskFile, Env, OpenMode},
     limits::{
         DIRECT_ALIGNMENT_BYTES, PREPARE_FIRST_STEP_BYTES, PREPARE_PAUSE_MAX, PREPARE_PIECE_BYTES,
-        PREPARE_STEP_FLUSHES, PREPARE_STEP_MAX_BYTES, PREPARE_STEP_MIN_BYTES, SHORTAGE_PAUSE_MS,
+        PREPARE_PIECES_MAX, PREPARE_STEP_FLUSHES, PREPARE_STEP_MAX_BYTES, PREPARE_STEP_MIN_BYTES,
+        SHORTAGE_PAUSE_MS,
     },
     types::Offset,
 };
@@ -159,10 +160,10 @@ async fn write_zeros<E: Env>(
     changed: &Event,
     is_awaited: impl Fn() -> bool,
 ) -> io::Result<()> {
-    let mut from = range.start;
+    let (mut from, piece_bytes) = (range.start, piece_bytes(range.end - range.start));
     while from < range.end {
         let left = range.end - from;
-        let length = if is_awaited() { left } else { left.min(PREPARE_PIECE_BYTES) };
+        let length = if is_awaited() { left } else { left.min(piece_bytes) };
         file.write_zeros(from, length).await?;
         from += length;
         if from < range.end && !pause.is_zero() {
@@ -222,11 +223,16 @@ fn lasting_step_bytes(bytes_per_flush: u64) -> u64 {
     (bytes_per_flush * PREPARE_STEP_FLUSHES).next_power_of_two().min(PREPARE_FIRST_STEP_BYTES)
 }
 
+/// What of a step is written at once.
+fn piece_bytes(step_bytes: u64) -> u64 {
+    step_bytes.div_ceil(PREPARE_PIECES_MAX).next_multiple_of(ALIGNMENT).max(PREPARE_PIECE_BYTES)
+}
+
 /// How long to wait between the pieces of a step: done in a quarter of the time that the last one
 /// lasted, since half of it is used up when the next one begins.
 fn pause(lasted_ms: i64, step_bytes: u64) -> Duration {
     let lasted = Duration::from_millis(u64::try_from(lasted_ms).unwrap_or(0));
-    let pieces = u32::try_from(step_bytes / PREPARE_PIECE_BYTES).unwrap_or(u32::MAX);
+    let pieces = u32::try_from(step_bytes / piece_bytes(step_bytes)).unwrap_or(u32::MAX);
     (lasted / 4 / pieces.max(1)).min(PREPARE_PAUSE_MAX)
 }
 
@@ -291,9 +297,15 @@ mod tests {
     }
 
     #[test]
+    fn pieces_are_whole_blocks_and_grow_with_their_step() {
+        let pieces = [64 << 10, 1 << 20, (2 << 20) + 4096, 8 << 20].map(piece_bytes);
+        assert_eq!(pieces, [128 << 10, 128 << 10, 260 << 10, 1 << 20]);
+    }
+
+    #[test]
     fn a_step_is_there_long_before_it_is_needed() {
         for (lasted_ms, step) in [(40, 256 << 10), (900, 4 << 20), (2_400, 4 << 20), (1, 8 << 20)] {
-            let pieces = u32::try_from(step / PREPARE_PIECE_BYTES).expect("few");
+            let pieces = u32::try_from(step / piece_bytes(step)).expect("few");
             let all = pause(lasted_ms, step) * pieces;
             let quarter = Duration::from_millis(u64::try_from(lasted_ms).expect("small")) / 4;
             assert!(all <= quarter, "{all:?} of {lasted_ms} ms");
