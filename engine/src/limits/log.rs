@@ -16,18 +16,21 @@ pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
 /// Unwritten bytes of one log from which on its write does not wait for a flush in flight.
 pub const WRITE_DURING_FLUSH_BYTES: u64 = 256 << 10;
 
-/// Rate of writes to one disk by one shard from which on the disk rests between flushes, so that
-/// each covers more, in bytes per second. What one client sends with `linger.ms=0` stays below.
-pub const FLUSH_REST_FROM_BYTES_PER_S: u64 = 32 << 20;
+/// Writes a second to one disk by one shard from which on they gather behind its flushes.
+pub const GATHER_FROM_WRITES_PER_S: u64 = 1_500;
 
 /// Time over which that rate is taken, in nanoseconds: several groups of writes with their flush.
 pub const FLUSH_RATE_WINDOW_NS: u64 = 10_000_000;
 
 /// The rest in units of the time that the writes and the flush before it took.
-pub const FLUSH_REST_SHARE: u64 = 8;
+pub const FLUSH_REST_SHARE: u64 = 2;
+
+/// Bytes of a group of writes from which on no rest follows its flush: their producers have sent
+/// all that they may have in flight, and would only wait.
+pub const FLUSH_REST_BELOW_BYTES: u64 = 256 << 10;
 
 /// The longest rest of a disk together with the writes and the flush before it, in nanoseconds.
-pub const FLUSH_REST_MAX_NS: u64 = 2_000_000;
+pub const FLUSH_REST_MAX_NS: u64 = 600_000;
 
 /// A flush is held up that takes longer than this, in nanoseconds, and than so many usual ones.
 pub const FLUSH_STALL_NS: u64 = 4_000_000;

@@ -1,22 +1,21 @@
 //! Which of a volume's writes wait for its flush.
 //!
-//! Where little comes in, none does: each log writes as soon as it can, and the next flush covers
-//! it. That is the shortest way for each.
+//! Where few come, none does: each log writes as soon as it can, and the next flush covers it. That
+//! is the shortest way for each.
 //!
-//! Where much comes in, the number of writes and flushes is the cost, for each costs the same up to
-//! some size. So writes gather behind a flush and start together when it ends: one submission for
-//! all logs, and one flush that covers them all. The gate also stays shut for a while after a
-//! flush: then writing and flushing take a small share of the time and gather much, where they
-//! would otherwise take all of it for little each. That pause scales with what the disk takes, so a
-//! fast disk makes it short. (What was measured: `ARCHITECTURE.md`, "Writes gather".)
+//! Where many come, their number and that of the flushes is the cost, for each costs the same up to
+//! some size. So they gather behind a flush and start together when it ends: one submission for all
+//! logs, and one flush that covers them all. Where such groups are small and follow one another
+//! without a gap, the gate stays shut a little longer, by a share of what the disk takes.
 //! Knows neither logs nor files. Invariant: the gate opens after every flush, so no write waits
-//! for longer than the writes in flight, one flush and [`FLUSH_REST_MAX_NS`] take.
+//! for longer than the writes in flight, one flush and a rest take.
 
 use std::{cell::Cell, time::Duration};
 
 use super::event::Event;
 use crate::limits::{
-    FLUSH_RATE_WINDOW_NS, FLUSH_REST_FROM_BYTES_PER_S, FLUSH_REST_MAX_NS, FLUSH_REST_SHARE,
+    FLUSH_RATE_WINDOW_NS, FLUSH_REST_BELOW_BYTES, FLUSH_REST_MAX_NS, FLUSH_REST_SHARE,
+    GATHER_FROM_WRITES_PER_S,
 };
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,17 +35,21 @@ enum Phase {
 pub(super) struct Gate {
     phase: Cell<Phase>,
     writing: Cell<usize>,
+    /// A write has been held up since the gate last opened.
+    is_awaited: Cell<bool>,
+    /// Of the writes that started since the last flush ended.
+    group_bytes: Cell<u64>,
     rate: Rate,
     changed: Event,
 }
 
-/// Whether much comes in, by the last whole window of at least [`FLUSH_RATE_WINDOW_NS`]. Between
+/// Whether many writes come, by the last whole window of at least [`FLUSH_RATE_WINDOW_NS`]. Between
 /// two flushes any few requests that come together look like a high rate, and a rest makes the next
 /// ones come together.
 #[derive(Default)]
 struct Rate {
-    /// Bytes of the writes that started in this window.
-    bytes: Cell<u64>,
+    /// Those that started in this window.
+    writes: Cell<u64>,
     window_start_ns: Cell<u64>,
     was_high: Cell<bool>,
 }
@@ -55,8 +58,8 @@ impl Rate {
     fn is_high(&self, now_ns: u64) -> bool {
         let window_ns = now_ns.saturating_sub(self.window_start_ns.get());
         if window_ns >= FLUSH_RATE_WINDOW_NS {
-            let rate = u128::from(self.bytes.take()) * 1_000_000_000 / u128::from(window_ns);
-            self.was_high.set(rate >= u128::from(FLUSH_REST_FROM_BYTES_PER_S));
+            let per_s = self.writes.take().saturating_mul(1_000_000_000) / window_ns;
+            self.was_high.set(per_s >= GATHER_FROM_WRITES_PER_S);
             self.window_start_ns.set(now_ns);
         }
         self.was_high.get()
@@ -75,14 +78,18 @@ impl Gate {
             Phase::Draining => None,
             Phase::Shut => is_large().then_some(()),
         };
-        self.changed.wait_for(may_start).await;
+        if may_start().is_none() {
+            self.is_awaited.set(true);
+            self.changed.wait_for(may_start).await;
+        }
     }
 
     /// Counts a write of so many new bytes in until the pass is dropped. What direct I/O writes
-    /// again or adds to fill a block is no reason to rest.
+    /// again or adds to fill a block does not count.
     pub(super) fn pass(&self, new_bytes: u64) -> Pass<'_> {
         self.writing.update(|writing| writing + 1);
-        self.rate.bytes.update(|before| before + new_bytes);
+        self.rate.writes.update(|writes| writes + 1);
+        self.group_bytes.update(|before| before + new_bytes);
         Pass(self)
     }
 
@@ -107,16 +114,22 @@ impl Gate {
     }
 
     /// How long the disk had better rest at `now_ns`, after a flush that took `busy_ns` with its
-    /// writes. What was long enough to gather much is followed by a rest of no length.
-    pub(super) fn rest(&self, busy_ns: u64, now_ns: u64) -> Option<Duration> {
+    /// writes: for `pause` at least, unless the group was large enough to be worth its flush.
+    pub(super) fn rest(&self, busy_ns: u64, now_ns: u64, pause: Duration) -> Duration {
+        // Who sends one request at a time never waits here, and a rest would gather nothing.
+        let pays = self.rate.is_high(now_ns) && self.is_awaited.get();
+        if self.group_bytes.take() >= FLUSH_REST_BELOW_BYTES {
+            return Duration::ZERO;
+        }
         let rest_ns =
             busy_ns.saturating_mul(FLUSH_REST_SHARE).min(FLUSH_REST_MAX_NS.saturating_sub(busy_ns));
-        self.rate.is_high(now_ns).then(|| Duration::from_nanos(rest_ns))
+        if pays { pause.max(Duration::from_nanos(rest_ns)) } else { pause }
     }
 
     /// Lets all writes start.
     pub(super) fn open(&self) {
         self.phase.set(Phase::Open);
+        self.is_awaited.set(false);
         self.changed.notify();
     }
 }
@@ -144,16 +157,33 @@ mod tests {
         pin!(future).poll(&mut Context::from_waker(Waker::noop())) == Poll::Ready(())
     }
 
-    /// A gate that has seen much come in.
+    const MANY: u64 = GATHER_FROM_WRITES_PER_S * FLUSH_RATE_WINDOW_NS / 1_000_000_000;
+
+    fn write(gate: &Gate, count: u64, bytes: u64) {
+        (0..count).for_each(|_| drop(gate.pass(bytes)));
+    }
+
+    /// A gate that has seen many writes.
     fn busy() -> Gate {
         let gate = Gate::default();
-        drop(gate.pass(u64::from(u32::MAX)));
-        assert!(gate.rest(1, FLUSH_RATE_WINDOW_NS).is_some(), "it rests");
+        write(&gate, MANY, 1);
+        gate.rest(1, FLUSH_RATE_WINDOW_NS, Duration::ZERO);
         gate
     }
 
+    /// The rest behind a flush of `bytes` that took `busy_us`, during which another write came or
+    /// did not.
+    fn rest_us(bytes: u64, busy_us: u64, is_awaited: bool, pause_us: u64) -> u128 {
+        let gate = busy();
+        write(&gate, 1, bytes);
+        gate.flush();
+        assert!(!is_awaited || !is_ready(gate.wait(|| false)));
+        gate.rest(busy_us * 1_000, FLUSH_RATE_WINDOW_NS, Duration::from_micros(pause_us))
+            .as_micros()
+    }
+
     #[test]
-    fn where_little_comes_in_nothing_waits() {
+    fn where_few_writes_come_nothing_waits() {
         let gate = Gate::default();
         let _in_flight = gate.pass(1);
         assert!(is_ready(gate.drain()), "the flush covers what is complete");
@@ -188,25 +218,32 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_rests_where_much_comes_in_for_a_while_and_not_after_a_burst() {
-        let gate = Gate::default();
-        let write = |bytes| drop(gate.pass(bytes));
-        let window = FLUSH_RATE_WINDOW_NS;
-        assert_eq!(gate.rest(100_000, window), None, "nothing came");
-        write(100_000);
-        assert_eq!(gate.rest(100_000, window + 100_000), None, "a burst at 1 GB/s");
-        assert_eq!(gate.rest(100_000, 2 * window), None, "few bytes per window");
-        write(1_000_000);
-        let rest = gate.rest(100_000, 3 * window);
-        assert_eq!(rest, Some(Duration::from_micros(800)), "many bytes per window");
-        let longest = gate.rest(1_000_000, 3 * window + 1);
-        assert_eq!(longest, Some(Duration::from_nanos(FLUSH_REST_MAX_NS - 1_000_000)), "still");
-        assert_eq!(
-            gate.rest(FLUSH_REST_MAX_NS, 3 * window + 2),
-            Some(Duration::ZERO),
-            "it is busy"
-        );
-        write(1_000_000);
-        assert_eq!(gate.rest(100_000, 1000 * window), None, "one group after a long silence");
+    fn writes_gather_where_many_come_for_a_while_and_not_after_a_burst() {
+        let (gate, window) = (Gate::default(), FLUSH_RATE_WINDOW_NS);
+        let gathers_after = |count, bytes, now_ns| {
+            write(&gate, count, bytes);
+            gate.rest(100_000, now_ns, Duration::ZERO);
+            gate.gathers()
+        };
+        assert!(!gathers_after(0, 0, window), "nothing came");
+        assert!(!gathers_after(MANY - 1, 1 << 20, window + 100_000), "a burst");
+        assert!(!gathers_after(0, 0, 2 * window), "few in a window, however large");
+        assert!(gathers_after(MANY, 1, 3 * window), "many in a window");
+        assert!(gathers_after(0, 0, 3 * window + 1), "still");
+        assert!(!gathers_after(MANY, 1, 1000 * window), "one group after a long silence");
+    }
+
+    #[test]
+    fn a_rest_is_a_share_of_what_the_disk_takes_up_to_a_bound() {
+        let rests = [40, 400, 5_000].map(|busy_us| rest_us(1, busy_us, true, 0));
+        assert_eq!(rests, [80, 200, 0]);
+        assert_eq!([true, false].map(|awaited| rest_us(1, 40, awaited, 900)), [900; 2], "a pause");
+    }
+
+    /// A producer at full rate has all its requests in one group, and waited through each rest.
+    #[test]
+    fn no_rest_follows_a_large_group_or_one_that_nobody_came_behind() {
+        assert_eq!(rest_us(FLUSH_REST_BELOW_BYTES, 40, true, 900), 0);
+        assert_eq!(rest_us(1, 40, false, 0), 0);
     }
 }

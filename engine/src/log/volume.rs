@@ -349,9 +349,9 @@ async fn flush_groups<E: Env>(volume: Volume<E>) {
         let now_ns = clock();
         volume.disk().metering().end_flush(now_ns);
         volume.inner.flush_times.update(|it| it.with(Duration::from_nanos(now_ns - began_ns)));
-        let rest = gate.rest(now_ns - opened_ns, now_ns);
-        let rest = rest.or_else(|| volume.inner.ration.after(now_ns - began_ns, now_ns));
-        if let Some(rest) = rest.filter(|rest| !rest.is_zero()) {
+        let pause = volume.inner.ration.after(now_ns - began_ns, now_ns).unwrap_or_default();
+        let rest = gate.rest(now_ns - opened_ns, now_ns, pause);
+        if !rest.is_zero() {
             volume.inner.env.sleep(rest).await;
         }
         opened_ns = clock();

@@ -6,7 +6,6 @@ use super::*;
 use crate::{
     error::Kind,
     io::{Disk, fake::FaultPoint},
-    limits::FLUSH_RATE_WINDOW_NS,
     types::ProducerId,
 };
 
@@ -211,23 +210,6 @@ fn a_stop_does_not_wait_for_room() {
     assert_eq!(log.failure().map(|error| error.kind()), Some(Kind::Full));
     let closed = world.sim.block_on(async move { log.close().await });
     assert_eq!(closed.expect_err("not clean").kind(), Kind::Full);
-}
-
-/// A direct write fills its last block: small records look like forty times their bytes, and the
-/// disk rested for them.
-#[test]
-fn what_fills_a_block_is_no_reason_to_rest() {
-    for (record_bytes, rests) in [(40, false), (8_000, true)] {
-        let world = World::fresh();
-        let (log, _) = world.open(&Settings::default());
-        world.append(&log, &[b"prepares the space"]);
-        for _ in 0..150 {
-            world.send(&log, &[&vec![1; record_bytes]], &BatchOptions::default()).expect("taken");
-            world.sim.settle();
-        }
-        let now_ns = world.sim.env().monotonic_ns() + FLUSH_RATE_WINDOW_NS;
-        assert_eq!(world.volume.gate().rest(1, now_ns).is_some(), rests, "{record_bytes} bytes");
-    }
 }
 
 #[test]
