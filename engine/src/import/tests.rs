@@ -14,11 +14,12 @@ use crate::{
     io::{
         buf::Pool,
         fake::{Mount, Random, Sim, StepFault, lone_mesh},
+        mesh::Mesh,
     },
     log::{inspect, is_deleted_name},
     meta::Image,
     planted::seeds::{assert_caught, run_seeds, seeds},
-    shard::{LogDirectory, OfflinePartitions, Parts, Shard},
+    shard::{LogDirectory, OfflinePartitions, Parts, Shard, message::Message},
     types::{Offset, ShardId},
 };
 
@@ -183,6 +184,11 @@ fn names(sim: &Sim) -> impl Iterator<Item = String> {
     LOG_DIRS.into_iter().flat_map(|dir| sim.disk().names(Path::new(dir)))
 }
 
+thread_local! {
+    /// Megabytes and a descriptor, which each of thousands of shards would keep.
+    static MESH: Mesh<Message> = lone_mesh();
+}
+
 fn start_shard(sim: &Sim, image: Arc<Image>) {
     let (env, pool, health) = (sim.env(), Pool::new(8 << 20), DiskHealth::new());
     let directory =
@@ -193,15 +199,16 @@ fn start_shard(sim: &Sim, image: Arc<Image>) {
         directories: LOG_DIRS.map(directory).into(),
         env,
         pool,
-        mesh: lone_mesh(),
+        mesh: MESH.with(Mesh::clone),
         absent: Vec::new(),
         offline: OfflinePartitions::default(),
         image,
         groups: crate::group::Settings::default(),
         quotas: crate::quota::Settings::default(),
     };
-    let _shard = sim.block_on(Shard::start_alone(parts));
+    let shard = sim.block_on(Shard::start_alone(parts));
     sim.settle();
+    shard.forget_partitions();
 }
 
 /// Runs one seed; panics when something does not hold.

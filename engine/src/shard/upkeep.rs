@@ -37,6 +37,12 @@ impl<E: Env> Shard<E> {
         shard
     }
 
+    /// Ends it as a kill does, without I/O: partitions and their shard hold one another.
+    #[cfg(test)]
+    pub(crate) fn forget_partitions(self) {
+        self.inner.partitions.take();
+    }
+
     /// Opens what there is at the start, and has tried again later what could not be opened.
     pub(super) async fn take_up(&self) {
         let image = self.image();

@@ -14,6 +14,8 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// The tests of partitions' logs, of the metadata log, and of imports.
 const MODELS: [&str; 3] =
     ["log::model::", "meta::writer::tests::crash_points::", "import::tests::"];
+/// The others run in one of so many rounds: their steps differ little from seed to seed.
+const ROUNDS_OF_LOGS: usize = 10;
 /// Seeds of random work in one round; the first one also has a fault at each of its steps.
 const ROUND_SEEDS: u64 = 100;
 
@@ -27,21 +29,27 @@ pub fn run(plan: Plan) -> (Tally, Outcome<()>) {
 
 fn rounds(mut plan: Plan, tally: &mut Tally) -> Outcome<()> {
     let binary = build()?;
-    let planted = test(&binary, 0, &["--skip", "nothing_", "--skip", "compaction_keeps"])?;
+    let planted = test(&binary, 0, &MODELS, &["nothing_", "compaction_keeps"])?;
     println!("steps: {} planted bugs caught", planted.matches("caught by").count());
-    loop {
-        let said = test(&binary, plan.seed, &["--skip", "caught", "--skip", "catch"])?;
-        let counts =
-            said.lines().filter_map(|line| line.split_once(" steps met")?.0.rsplit(' ').next());
-        let steps = counts.map(str::parse::<usize>).sum::<Result<usize, _>>()?;
-        if steps == 0 {
-            return Err(format!("no step has met a fault:\n{said}").into());
+    for round in 0.. {
+        let models = if round % ROUNDS_OF_LOGS == 0 { &MODELS[..] } else { &MODELS[..1] };
+        for model in models {
+            tally.cycles += steps_met(&test(&binary, plan.seed, &[model], &["caught", "catch"])?)?;
         }
-        tally.cycles += steps;
         if tally.cycles >= plan.cycles || plan.is_over() {
-            return Ok(());
+            break;
         }
         plan.seed += ROUND_SEEDS;
+    }
+    Ok(())
+}
+
+fn steps_met(said: &str) -> Outcome<usize> {
+    let counts =
+        said.lines().filter_map(|line| line.split_once(" steps met")?.0.rsplit(' ').next());
+    match counts.map(str::parse::<usize>).sum::<Result<usize, _>>()? {
+        0 => Err(format!("no step has met a fault:\n{said}").into()),
+        steps => Ok(steps),
     }
 }
 
@@ -54,10 +62,11 @@ fn build() -> Outcome<PathBuf> {
     Ok(Path::new(ROOT).join(path.ok_or_else(|| format!("no tests of the engine:\n{said}"))?))
 }
 
-/// What the model tests print that `filter` leaves.
-fn test(binary: &Path, seed: u64, filter: &[&str]) -> Outcome<String> {
+/// What the tests of `models` print, but for those with one of `skipped` in their names.
+fn test(binary: &Path, seed: u64, models: &[&str], skipped: &[&str]) -> Outcome<String> {
     let mut command = Command::new(binary);
-    command.args(MODELS).args(["--show-output", "--test-threads", "1"]).args(filter);
+    command.args(models).args(["--show-output", "--test-threads", "1"]);
+    command.args(skipped.iter().flat_map(|word| ["--skip", word]));
     command.env("MILLRACE_LOG_SEED", seed.to_string());
     let output = command.env("MILLRACE_LOG_SEEDS", ROUND_SEEDS.to_string()).output()?;
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
