@@ -273,25 +273,35 @@ impl Partition {
 
     /// Truncates the log anywhere, or begins to. Returns what has to be there after a restart.
     pub(super) fn truncate(&mut self, sim: &Sim, random: &mut Random) -> Offset {
-        let (log, start) = (self.log.clone(), self.log.marks().log_start());
-        // As in Kafka, producers are known by the snapshots and batches that are left.
-        self.history.retain(|batch| batch.header.next_offset() > start);
-        let kept = random.below(self.history.len());
-        let Some(first_gone) = self.history.get(kept).map(|batch| batch.header) else {
-            return start;
-        };
-        self.is_truncated = true;
-        let truncation = async move {
-            log.close_and_truncate(first_gone.last_offset()).await.expect("truncated")
-        };
+        let Some(first_gone) = self.choose_cut(random) else { return self.log.marks().log_start() };
         if random.chance(50) {
-            sim.block_on(truncation);
-            self.history.truncate(kept);
+            self.cut_before(sim, first_gone).expect("truncated");
         } else {
-            sim.env().spawn(truncation);
+            let log = self.log.clone();
+            sim.env().spawn(async move {
+                log.close_and_truncate(first_gone.last_offset()).await.expect("truncated");
+            });
             sim.run(random.below(200));
         }
         first_gone.base_offset
+    }
+
+    /// The first batch that a truncation is to take, if there is any.
+    pub(super) fn choose_cut(&mut self, random: &mut Random) -> Option<Header> {
+        let start = self.log.marks().log_start();
+        // As in Kafka, producers are known by the snapshots and batches that are left.
+        self.history.retain(|batch| batch.header.next_offset() > start);
+        let first_gone = self.history.get(random.below(self.history.len()))?.header;
+        self.is_truncated = true;
+        Some(first_gone)
+    }
+
+    /// Truncates the log; where that fails, anything from `first_gone` on may stay.
+    pub(super) fn cut_before(&mut self, sim: &Sim, first_gone: Header) -> crate::error::Result<()> {
+        let log = self.log.clone();
+        sim.block_on(async move { log.close_and_truncate(first_gone.last_offset()).await })?;
+        self.history.retain(|batch| batch.header.base_offset < first_gone.base_offset);
+        Ok(())
     }
 
     /// Has a recovery point written while the work goes on.
