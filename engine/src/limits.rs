@@ -51,6 +51,10 @@ pub const FRAME_CAP_BYTES: usize = 100 << 20;
 /// Longest read of a log in one buffer, in bytes.
 pub const READ_CHUNK_BYTES: usize = 256 << 10;
 
+/// Most bytes that one send hands to a socket: the kernel copies them on the shard's core, and
+/// nothing else is done there meanwhile.
+pub const SEND_PIECE_BYTES: usize = 512 << 10;
+
 /// Messages waiting for one shard, divided among the shards that send to it.
 pub const MAILBOX_DEPTH: usize = 4096;
 

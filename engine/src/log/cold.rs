@@ -47,10 +47,16 @@ struct Source<F> {
 /// Whole batches from the one that holds `read.from` on. Empty also when memory is short: nothing
 /// now, and the reader asks again.
 pub(super) async fn read_cold<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) -> Result<Chain> {
-    match read_or_retry(shared, read).await {
-        Err(error) if error.kind() == Kind::Retry => Ok(Chain::new()),
-        other => other,
+    let chain = match read_or_retry(shared, read).await {
+        Err(error) if error.kind() == Kind::Retry => Chain::new(),
+        other => other?,
+    };
+    if chain.len() >= READ_CHUNK_BYTES {
+        // What was read ahead waits for nothing: the checksums of a whole fetch were compared in
+        // one go.
+        shared.env.yield_now().await;
     }
+    Ok(chain)
 }
 
 /// As [`read_cold`], for who must know that nothing was read: `Retry` when memory is short, and

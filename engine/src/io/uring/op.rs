@@ -25,7 +25,10 @@ use super::{
     buffers::GROUP,
     slot::{Hold, State},
 };
-use crate::io::buf::{IoRange, Slice, TailBuf};
+use crate::{
+    io::buf::{IoRange, Slice, TailBuf},
+    limits::SEND_PIECE_BYTES,
+};
 
 /// Iovecs of one operation at most: `UIO_MAXIOV` of the kernel.
 pub(in crate::io) const IOVECS_MAX: usize = 1024;
@@ -131,7 +134,8 @@ impl Ring {
         })
     }
 
-    /// Sends what lies in `slices` behind the first `skip` bytes, as far as [`IOVECS_MAX`] reaches.
+    /// Sends what lies in `slices` behind the first `skip` bytes, as far as [`IOVECS_MAX`] and
+    /// [`SEND_PIECE_BYTES`] reach.
     pub(in crate::io) fn send(
         self: &Rc<Self>,
         fd: &Arc<OwnedFd>,
@@ -139,15 +143,17 @@ impl Ring {
         mut skip: usize,
     ) -> Op {
         self.start(|hold| {
+            let mut room = SEND_PIECE_BYTES;
             for slice in slices {
                 if skip >= slice.len() {
                     skip -= slice.len();
                     continue;
                 }
-                if hold.slices.len() == IOVECS_MAX {
+                if hold.slices.len() == IOVECS_MAX || room == 0 {
                     break;
                 }
-                let part = &slice[skip..];
+                let part = &slice[skip..slice.len().min(skip + room)];
+                room -= part.len();
                 let base = part.as_ptr().cast_mut().cast();
                 hold.iovecs.push(libc::iovec { iov_base: base, iov_len: part.len() });
                 hold.slices.push(slice.clone());
