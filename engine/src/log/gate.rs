@@ -126,6 +126,12 @@ impl Gate {
         if pays { pause.max(Duration::from_nanos(rest_ns)) } else { pause }
     }
 
+    /// Whether writes gather, and whether one has been held up since the gate last opened.
+    #[cfg(test)]
+    pub(super) fn holds(&self) -> (bool, bool) {
+        (self.gathers(), self.is_awaited.get())
+    }
+
     /// Lets all writes start.
     pub(super) fn open(&self) {
         self.phase.set(Phase::Open);

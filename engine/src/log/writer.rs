@@ -52,7 +52,8 @@ pub(super) fn kick<E: Env>(shared: &Rc<Shared<E>>) {
 }
 
 async fn run<E: Env>(shared: Rc<Shared<E>>) {
-    loop {
+    // Asked before the gate, which takes whoever waits there for a write.
+    while shared.state.borrow().unwritten_bytes() > 0 {
         let gated = shared.state.borrow().settings.flushes_every_message();
         if gated {
             shared.volume.gate().wait(|| is_large(&shared)).await;
