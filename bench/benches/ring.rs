@@ -4,8 +4,7 @@
 //! The ring is the shard's, with a task for each write and nothing else, and one buffer. Logs get
 //! batches that are checked and of no producer, and seal their segments. Those that recycle are
 //! held against a ring that overwrites; those that grow against one that has to make its files too,
-//! by the faster of two ways: zeros first, or reserved space and a sync of each file. All files
-//! stay to the end, 15 GB, as their removal would be in the next run.
+//! in either of two ways: zeros first, or reserved space and a sync of each file. Wants 25 GB.
 
 mod batches;
 
@@ -32,7 +31,7 @@ const BATCHES: usize = 5;
 const BATCH_BYTES: usize = 16 << 10;
 const WRITE_BYTES: usize = BATCHES * BATCH_BYTES;
 /// Of one run, which fills one segment of each log.
-const ROUNDS: usize = 400;
+const ROUNDS: usize = 1_200;
 const FILE_BYTES: u64 = (ROUNDS * WRITE_BYTES) as u64;
 /// Until there are files to recycle.
 const WARM_UP_RUNS: usize = 3;
@@ -75,8 +74,9 @@ async fn compare(shard: ShardContext<()>, dir: &Path) {
         }
     }
     let mut runs = Vec::new();
-    for run in 0..WARM_UP_RUNS + RUNS {
-        let new = |space: Space| dir.join(format!("{space:?}-{run}"));
+    let scratch = dir.join("grown");
+    let new = |space: Space| scratch.join(format!("{space:?}"));
+    for _ in 0..WARM_UP_RUNS + RUNS {
         runs.push([
             megabytes_per_s(env, write(env, &disk, &files, Space::Written)).await,
             megabytes_per_s(env, append(env, &recycling)).await,
@@ -84,6 +84,7 @@ async fn compare(shard: ShardContext<()>, dir: &Path) {
             megabytes_per_s(env, grow(env, &disk, &new(Space::Reserved), Space::Reserved)).await,
             megabytes_per_s(env, append(env, &growing)).await,
         ]);
+        std::fs::remove_dir_all(&scratch).expect("removed");
     }
     let rounds = 2 * runs.len() * ROUNDS;
     println!("the logs took {} flushes for {rounds} rounds", volume.flushes());
@@ -95,10 +96,11 @@ fn report(runs: &[[f64; NAMES.len()]]) {
     for (at, name) in NAMES.into_iter().enumerate() {
         println!("{name}: {:.0} MB/s, spread {:.0} %", spread(at).median, spread(at).percent());
     }
-    let [overwrites, recycle, zeroes, reserves, grow] = std::array::from_fn(|at| spread(at).median);
-    println!("logs that recycle to the ring that overwrites: {:.2}", recycle / overwrites);
-    println!("logs that grow to the faster ring that grows: {:.2}", grow / zeroes.max(reserves));
-    println!("logs that grow to the ring that overwrites: {:.2}", grow / overwrites);
+    for (logs, ring) in [(1, 0), (4, 2), (4, 3), (4, 0)] {
+        let ratios = Spread::of(runs.iter().map(|run| run[logs] / run[ring]));
+        let (logs, ring, percent) = (NAMES[logs], NAMES[ring], ratios.percent());
+        println!("{logs} to the {ring}, run by run: {:.2}, spread {percent:.0} %", ratios.median);
+    }
 }
 
 /// New files in `dir`, each with its space at once.
