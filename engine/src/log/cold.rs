@@ -202,10 +202,11 @@ pub(super) async fn open_file<E: Env>(
         return Ok(None);
     }
     let file = Rc::new(opened.map_err(|error| read_error(shared, base, &error))?);
-    if let Some(segment) = shared.state.borrow_mut().segment(base)
-        && segment.phase == Phase::Sealed
-    {
+    let mut state = shared.state.borrow_mut();
+    if let Some(segment) = state.segment(base).filter(|segment| segment.phase == Phase::Sealed) {
         segment.file.get_or_insert_with(|| file.clone());
+        // What makes room in the cache may be this log's.
+        drop(state);
         shared.volume.note_cached(shared, base, Cached::File);
     }
     Ok(Some(file))

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use super::*;
-use crate::io::buf::copied_bytes;
+use super::{super::cache::Cached, *};
+use crate::{
+    io::buf::copied_bytes,
+    limits::{INDEX_CACHE_BYTES, OPEN_SEALED_FILES},
+};
 
 #[test]
 fn a_payload_byte_is_copied_once() {
@@ -103,4 +106,24 @@ fn batches_of_any_size_keep_the_tail_within_its_budget() {
             assert!(world.pool.in_use_bytes() <= 2 << 20, "{value_bytes}: {:?}", world.pool);
         }
     }
+}
+
+/// The file that had to make room for another was of the same log, which was still borrowed: a
+/// consumer of 257 segments ended the process.
+#[test]
+fn a_log_may_push_its_own_files_and_indexes_out_of_the_cache() {
+    let world = World::fresh();
+    let (log, _) = world.open(&small_segments());
+    for _ in 0..OPEN_SEALED_FILES + 10 {
+        world.append(&log, &[&[1; 900]]);
+    }
+    let all = world.read_all(&log);
+    world.sim.advance(Duration::from_secs(30));
+    for _ in 0..2 {
+        world.volume.note_cached(&log.shared, Offset(0), Cached::Indexes(INDEX_CACHE_BYTES));
+        assert!(world.read_all(&log) == all);
+    }
+    let state = log.shared.state.borrow();
+    let open = state.segments.iter().filter(|segment| segment.file.is_some()).count();
+    assert_eq!(open, OPEN_SEALED_FILES + 1, "those of the cache, and the active one");
 }
