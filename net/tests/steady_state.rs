@@ -35,15 +35,14 @@ const WARM_UP: u64 = 1_200;
 
 const REQUESTS: u64 = 2_000;
 
-/// The join of its answers, the task that writes and the task that flushes: 3, and 4 more to sync
-/// files at once where the disk's flush does not cover all of them. The rest is for what many
-/// requests share.
+/// The join of its answers and the task that writes: 2, and 4 more to sync files at once where the
+/// disk's flush does not cover all of them. The rest is for what many requests share.
 const PRODUCE: Limits = Limits { allocations: 8, heap_bytes: 4 << 10, header_bytes: 128 };
 
 /// The handler's future, the watch and the join: 3.
 const FETCH: Limits = Limits { allocations: 4, heap_bytes: 4 << 10, header_bytes: 256 };
 
-/// A produce, and a fetch that waits for it and so reads twice: 7, or 11.
+/// A produce, and a fetch that waits for it and so reads twice: 6, or 10.
 const PRODUCE_AND_FETCH: Limits =
     Limits { allocations: 12, heap_bytes: 8 << 10, header_bytes: 512 };
 

@@ -16,8 +16,11 @@ pub(crate) struct Event {
 impl Event {
     /// Wakes all waiters, each to look at its condition again.
     pub(crate) fn notify(&self) {
-        let waiting = std::mem::take(&mut *self.waiting.borrow_mut());
-        waiting.into_iter().for_each(Waker::wake);
+        let mut waiting = self.waiting.take();
+        waiting.drain(..).for_each(Waker::wake);
+        // Its memory serves the next ones.
+        waiting.append(&mut self.waiting.borrow_mut());
+        self.waiting.replace(waiting);
     }
 
     /// Completes when `timer` does, or before that when `condition` holds.

@@ -64,6 +64,9 @@ struct Inner<E: Env> {
     clock_guard: ClockGuard,
     gate: Gate,
     ration: Ration,
+    /// Tells the task that flushes, once there is one, of work.
+    dirtied: Event,
+    has_flusher: Cell<bool>,
     flush_times: Cell<FlushTimes>,
     read_ahead: ReadAhead<E>,
     misindexed: Misindexed<E>,
@@ -111,6 +114,8 @@ impl<E: Env> Volume<E> {
             tail_budget_bytes,
             gate: Gate::default(),
             ration: Ration::default(),
+            dirtied: Event::default(),
+            has_flusher: Cell::new(false),
             flush_times: Cell::default(),
             read_ahead: ReadAhead::new(tail_budget_bytes),
             misindexed: Misindexed::new(),
@@ -204,8 +209,10 @@ impl<E: Env> Volume<E> {
             state.dirty.push(Rc::downgrade(shared));
             !std::mem::replace(&mut state.flushing, true)
         };
-        if start {
-            self.inner.env.spawn(flush_groups(self.clone()));
+        if !self.inner.has_flusher.replace(true) {
+            self.inner.env.spawn(run_flusher(self.clone()));
+        } else if start {
+            self.inner.dirtied.notify();
         }
     }
 
@@ -326,7 +333,16 @@ fn give_back<E: Env>(log: &Shared<E>, wanted_bytes: usize) -> (usize, usize) {
     (held - left, left)
 }
 
-async fn flush_groups<E: Env>(volume: Volume<E>) {
+/// For as long as the shard lives, so that no request costs a task for its flush.
+async fn run_flusher<E: Env>(volume: Volume<E>) {
+    loop {
+        flush_groups(&volume).await;
+        let Inner { dirtied, state, .. } = &*volume.inner;
+        dirtied.wait_for(|| state.borrow().flushing.then_some(())).await;
+    }
+}
+
+async fn flush_groups<E: Env>(volume: &Volume<E>) {
     let gate = &volume.inner.gate;
     let clock = || volume.inner.env.monotonic_ns();
     let mut group = Group::new();
@@ -345,7 +361,7 @@ async fn flush_groups<E: Env>(volume: Volume<E>) {
         group.iter().for_each(|log| begin(log));
         let began_ns = clock();
         volume.disk().metering().begin_flush(began_ns);
-        flush_group(&volume, &mut group).await;
+        flush_group(volume, &mut group).await;
         let now_ns = clock();
         volume.disk().metering().end_flush(now_ns);
         volume.inner.flush_times.update(|it| it.with(Duration::from_nanos(now_ns - began_ns)));
