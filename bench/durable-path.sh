@@ -1,77 +1,118 @@
 #!/usr/bin/env bash
 # The durable path against Apache Kafka, in turn, with the native driver: 1 KiB, 12 partitions, batches of
-# 16 KiB and linger.ms=5 unless a line says otherwise. Leaves every load in OUT/runs.tsv, and medians.tsv.
-# All parts take an hour and 30 GiB. Wants root, to drop caches, and perf; `millrace` and `kafka` of
+# 16 KiB and linger.ms=5 unless a line says otherwise. Leaves every load in OUT/runs.tsv, medians.tsv,
+# ratios.tsv, and profiles of the broker and of the device.
+# All parts take an hour and 40 GiB. Wants root, to drop caches, and perf; `millrace` and `kafka` of
 # `cargo build --release --workspace` are on the PATH.
 set -euo pipefail
-out=${1:?usage: durable-path.sh OUT [rate java latency cold soak partitions sweeps]}
+out=${1:?usage: durable-path.sh OUT [rate java latency cold beside soak partitions sweeps]}
 parts=${*:2} runs=$(seq "${RUNS:-5}")
 mkdir -p "$out"
-data=$(mktemp -d -p "$out")
-trap 'jobs -p | xargs -r kill; wait; rm -rf "$data"' EXIT
-declare -A at=([ours]=127.0.0.1:9792 [kafka]=127.0.0.1:9892) pid
-often=log.retention.check.interval.ms=500
-flushed=--topic-config=flush.messages=1 written=--topic-config=flush.messages=9223372036854775807
-recycled=(--topic-config={segment.bytes=33554432,retention.bytes=1,file.delete.delay.ms=3600000})
+data=$(mktemp -d -p "$out") memory=$(mktemp -d -p /dev/shm)
+trap 'jobs -p | xargs -r kill -9; wait; rm -rf "$data" "$memory"' EXIT
+declare -A at=([kafka]=127.0.0.1:9892) pid
+port=9700 often=log.retention.check.interval.ms=500
+flushed=--durability=flushed written=--durability=written
 
 topics() { millrace topics "$2" --bootstrap-server "${at[$1]}" "${@:3}" > /dev/null; }
 answers() { until topics "$1" list 2> /dev/null; do kill -0 $!; sleep 0.2; done; }
-drop() { topics "$1" delete --topic "$2"; sleep 0.8; sync; }
-start_ours() {
-  if [ -v 'pid[ours]' ]; then kill -9 "${pid[ours]}"; wait "${pid[ours]}" || rm -rf "$data/log"; sync; fi
-  millrace serve --shards 1 --listen "${at[ours]}" --data-dir "$data/log" "$@" &>> "$data/said" &
-  pid[ours]=$!
-  answers ours
+rest() { sleep 0.8; sync; }
+drop() { topics "$1" delete --topic "$2"; rest; }
+# Who, flags.
+start() {
+  at[$1]=127.0.0.1:$((++port))
+  millrace serve --shards 1 --listen "${at[$1]}" --data-dir "$data/$1" "${@:2}" &>> "$data/said" &
+  pid[$1]=$!
+  answers "$1"
 }
+stop() { kill -9 "${pid[$1]}"; wait "${pid[$1]}" 2> /dev/null || rm -rf "${data:?}/$1"; sync; }
+warm() { warmup=0 fresh "$1" warm-up --mode saturate "${@:2}"; }
 start_kafka() {
   [ ! -v 'pid[kafka]' ] || return 0
   kafka start "${at[kafka]#*:}" $often log.{segment.delete,initial.task}.delay.ms=500 > /dev/null &
   answers kafka
   pid[kafka]=$(pgrep -P $! java)
-  for flags in "" "$flushed" "--rate 20000 --linger-ms 0" "--rate 50000 --mode both"; do
+  for flags in "--mode saturate" "--mode saturate $flushed" "--linger-ms 0" "--rate 50000 --consumers 1"; do
     for _ in 1 2 3; do warmup=0 seconds=5 fresh kafka warm-up $flags; done
   done
 }
 
+# Who, flags. 20,000 records/s where they say nothing; Kafka flushes only where they say so.
+run() {
+  local readers=--consumers=0
+  [[ "$*" != *--consumers* ]] || readers=
+  millrace bench run "$memory/steady.toml" --bootstrap-server "${at[$1]}" --out "$memory/result" $readers \
+    --warmup "${warmup:-1}" --duration "${seconds:-3}" "${@:2}" > /dev/null 2>> "$data/said" || [ $? = 3 ]
+}
 # Who, label, flags. A load that misses its schedule is counted as late, and kept.
-load() {
-  { millrace bench load --bootstrap-server "${at[$1]}" --broker-pid "${pid[$1]}" "${@:3}" || true; } |
+timed() {
+  run "$1" "${@:3}"
+  # Texts in front have commas, so figures are counted from the end.
+  awk -F, -v OFS='\t' -v label="$1 $2" '
+    function of(name, unit, it) { it = $(NF - behind[name]); return it == "" ? "" : sprintf("%.6g", it / unit) }
+    NR == 1 { for (i = 1; i <= NF; i++) behind[$i] = NF - i; next }
+    of("delivery_lost", 1) + of("delivery_duplicated", 1) + of("delivery_failed", 1) {
+      print label ": records lost, doubled or refused" > "/dev/stderr"; exit 1 }
+    { print label, of("throughput_records_per_s", 1), of("ack_latency_us_p50", 1000), of("ack_latency_us_p99", 1000),
+        of("ack_latency_us_p99_9", 1000), of("end_to_end_latency_us_p99", 1000), of("broker_cpu_us_per_record", 1),
+        $4 != "true" }' "$memory/result/result.csv" >> "$out/runs.tsv"
+}
+fresh() { timed "$@"; rest; }
+# Who, label, flags of `bench load`, which can write without reading, and read without writing.
+one_way() {
+  { millrace bench load --bootstrap-server "${at[$1]}" --broker-pid "${pid[$1]}" --topic large "${@:3}" || true; } |
     awk -v OFS='\t' -v label="$1 $2" '
       function behind(word, i) { for (i = 1; i < NF; i++) if ($i == word) return $(i + 1) }
       $1 == "records" { rate = $6 + 0 }
       $1 == "ack" { p50 = behind("p50"); p99 = behind("p99"); p999 = behind("p99.9") }
-      $1 ~ /^end/ { end = behind("p99") }
       $1 == "broker" { cpu = $2 }
       /NOT HELD/ { late = 1 }
-      END { if (!rate) exit 1; print label, rate, p50, p99, p999, end, cpu, late + 0 }' >> "$out/runs.tsv"
+      END { if (!rate) exit 1; print label, rate, p50, p99, p999, "", cpu, late + 0 }' >> "$out/runs.tsv"
 }
-timed() { load "$@" --warmup "${warmup:-1}" --duration "${seconds:-3}"; }
-fresh() { local topic=fresh$RANDOM; timed "$@" --topic $topic; drop "$1" $topic; }
-held() { timed ours "recycled $1" --topic "${topic:-held}" "${recycled[@]}" "${@:2}"; }
 column() { awk -F'\t' -v label="$1" -v at="$2" '$1 == label { print $at }' "$out/runs.tsv" | sort -g; }
-median() { column "$@" | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
+median() {
+  column "$@" | awk '/./ { all[++n] = $1 } END { print n ? (all[int((n + 1) / 2)] + all[int(n / 2) + 1]) / 2 : "" }'
+}
+share() { awk "BEGIN { print int($(median "$1" 2) * $2 / 100) }"; }
+
+# Name, who, command: where the broker's time goes meanwhile.
 profile() {
-  perf record -q -e cpu-clock -p "${pid[ours]}" -o "$data/perf" -- \
-    millrace bench load --bootstrap-server "${at[ours]}" --duration 3 "${@:2}" > /dev/null || true
-  perf report -q -i "$data/perf" --stdio --sort symbol --percent-limit 1 | sed "s/ *$//" > "$out/profile-$1.txt"
+  perf record -q -e cpu-clock -p "${pid[$2]}" -o "$memory/perf" & "${@:3}"; kill -INT $!; wait $! || true
+  perf report -q -i "$memory/perf" --stdio --sort symbol --percent-limit 1 | sed 's/[ -]*$//; /^$/d' \
+    > "$out/profile-$1.txt"
+}
+# Label, command: what the device takes meanwhile, from the kernel's handing a request over to its answer.
+device() {
+  perf record -q -a -e block:block_rq_issue,block:block_rq_complete -o "$memory/perf" &
+  local perf=$!
+  "${@:2}"; kill -INT $perf; wait $perf || true
+  perf script -i "$memory/perf" -F trace:time,event,trace | awk '
+    { kind = $4 ~ /^F/ ? "flush" : $4 ~ /^W/ ? "write" : $4 ~ /^R/ ? "read" : "discard" }
+    { id = kind (kind == "flush" ? "" : $2 ~ /issue/ ? $7 : $6) }
+    $2 ~ /issue/ { since[id] = $1 + 0; next }
+    id in since { print kind, ($1 - since[id]) * 1000; delete since[id] }' | sort -k1,1 -k2g |
+    awk -v OFS='\t' -v label="$1" '{ ms[$1, ++n[$1]] = $2 }
+      function at(kind, part) { return ms[kind, int(n[kind] * part) + 1] }
+      END { for (kind in n) print label, kind, n[kind], at(kind, 0.5), at(kind, 0.99), at(kind, 0.999) }' \
+    >> "$out/device.tsv"
 }
 
-# Without a warm-up of its own: what that leaves in the producer's buffer would count against a slow broker.
 rate() {
   start_kafka
-  local warmup=0
-  seconds=8 held warm-up
-  seconds=6 topic=relaxed held warm-up $written
-  for _ in $runs; do
-    held "full flushed"
-    topic=relaxed held "full written"
-    for who in ours kafka; do fresh $who "full flushed" $flushed; fresh $who "full written" $written; done
+  start ours; warm ours
+  for _ in $runs $runs; do
+    for who in ours kafka; do
+      fresh $who "full flushed" --mode saturate $flushed
+      fresh $who "full written" --mode saturate $written
+    done
   done
-  profile full-rate --topic held
+  profile full-rate ours run ours --mode saturate
+  stop ours
 }
 
 java() {
   start_kafka
+  start ours; warm ours
   for _ in $runs; do
     for who in ours:900000 kafka:90000; do
       topics ${who%:*} create --topic java --partitions 12 --config flush.messages=1
@@ -81,72 +122,161 @@ java() {
       drop ${who%:*} java
     done
   done
+  stop ours
 }
 
-# Ours flushed, Kafka's not, at shares of what `rate` found of Kafka.
+# At shares of what `rate` found of Kafka. With acks=0 a latency ends at the socket: the client's own.
 latency() {
   start_kafka
-  seconds=8 held warm-up
+  start ours; warm ours
   for _ in $runs; do
-    for point in {20,60}:{0,5}:produce 60:{0,5}:both 20:5:both; do
-      IFS=: read -r percent linger mode <<< "$point"
-      set -- "$percent% linger $linger $mode" --linger-ms "$linger" --mode "$mode" \
-        --rate $(($(median "kafka full written" 2) * percent / 100))
-      held "$@"
-      fresh ours "$@"
-      fresh kafka "$@"
+    for point in {20,60}:{0,5}:0 60:{0,5}:1; do
+      IFS=: read -r percent linger readers <<< "$point"
+      for who in ours kafka; do
+        fresh $who "$percent% linger $linger readers $readers" --linger-ms "$linger" --consumers "$readers" \
+          --rate "$(share "kafka full written" "$percent")"
+      done
     done
-    for who in ours kafka; do fresh $who "20000/s linger 0" --rate 20000 --linger-ms 0; done
+    for percent in 20 60; do fresh ours "$percent% acks 0" --acks 0 --rate "$(share "kafka full written" $percent)"; done
+    for who in ours kafka; do fresh $who "20000/s linger 0" --linger-ms 0; done
   done
+  for percent in 20 60; do
+    topics ours create --topic device --partitions 12
+    seconds=8 device "$percent% linger 5" run ours --topic device --rate "$(share "kafka full written" $percent)"
+    drop ours device
+  done
+  stop ours
 }
 
-# Reads 10 GiB; then a producer alone, beside a reader of them, and beside dd, which asks no broker.
+fill() { one_way "$1" "$2" --records $((10 << 20)) --topic-config flush.messages=9223372036854775807; }
 cold() {
   start_kafka
-  for who in ours kafka; do load $who "10 GiB written" --topic cold --records $((10 << 20)) $written; done
+  start ours
+  for who in ours kafka; do fill $who "10 GiB written"; done
   for _ in $runs; do
     for who in ours kafka; do
       sync; echo 3 > /proc/sys/vm/drop_caches
-      load $who "10 GiB read" --topic cold --mode consume
+      one_way $who "10 GiB read" --mode consume
     done
-    timed ours "20000/s alone" --rate 20000
-    load ours "reader beside it" --topic cold --mode consume --duration 4 &
-    timed ours "20000/s beside a reader" --rate 20000; wait $!
-    timeout 4 find "$data"/log/cold-* -name '*.log' -exec dd if={} of=/dev/null bs=256k iflag=direct status=none \; &
-    timed ours "20000/s beside dd" --rate 20000; wait $! || true
   done
-  profile cold-read --topic cold --mode consume
-  for who in ours kafka; do drop $who cold; done
+  profile cold-read ours one_way ours warm-up --mode consume --duration 5
+  drop kafka large; stop ours
+}
+
+# A producer beside who reads 10 GiB: a client; one of the idle class, which like one on another machine takes
+# no core from producer or broker; dd, which asks no broker.
+producer_beside() {
+  case $1 in
+    reader) one_way ours "$1$2" --mode consume --duration 5 & ;;
+    "yielding reader") (chrt --idle --pid 0 $BASHPID; one_way ours "$1$2" --mode consume --duration 5) & ;;
+    dd) timeout 5 find "$data"/ours/large-* -name '*.log' \
+      -exec dd if={} of=/dev/null bs=256k iflag=direct status=none \; & ;;
+    nobody) : & ;;
+  esac
+  timed ours "20000/s beside $1$2"; wait $! || true; rest
+}
+beside() {
+  start ours; warm ours; fill ours warm-up
+  for _ in $runs; do
+    for who in nobody reader "yielding reader" dd; do producer_beside "$who" ""; done
+  done
+  for who in nobody reader; do device "20000/s beside $who" producer_beside $who " warm-up"; done
+  stop ours
 }
 
 # Ten loads of a minute on one topic that is full, at 60 % of the rate at which Kafka took 10 GiB in `cold`.
+# Each look of our retention removes several segments of a log: some are recycled, the others deleted.
+# Kafka's looks twice a second, and so deletes them one by one.
 soak() {
   start_kafka
+  start ours --set log.retention.check.interval.ms=30000
   for who in ours kafka; do
     for minute in warm-up $(seq -w 10); do
-      seconds=60 timed $who "minute $minute" --topic soak \
-        --rate $(($(median "kafka 10 GiB written" 2) * 60 / 100)) \
-        --topic-config={segment.bytes=134217728,retention.bytes=268435456,file.delete.delay.ms=30000}
+      seconds=60 timed $who "minute $minute" --topic soak --consumers 1 --rate "$(share "kafka 10 GiB written" 60)" \
+        --topic-config={segment.bytes=134217728,retention.bytes=268435456,file.delete.delay.ms=15000}
     done
     drop $who soak
   done
+  stop ours
 }
 
-# A broker for each count, so that none pays for the upkeep of another's logs.
+# A broker for each count, which stands still out of its turn, so that none pays for another's upkeep.
 partitions() {
-  for count in 1 100 1000 12 10000; do
-    start_ours
-    seconds=$((2 + count / 140)) timed ours warm-up --rate 20000 --partitions $count
-    for _ in $runs; do seconds=4 timed ours "$count partitions" --rate 20000; done
+  local counts=(1 12 100 1000 10000)
+  its_turn() {
+    kill -CONT "${pid[$1]}"
+    one_way "$1" "$2" --partitions "$1" --rate 20000 --warmup 1 --duration "$3"
+    kill -STOP "${pid[$1]}"
+  }
+  for count in "${counts[@]}"; do
+    start "$count"
+    its_turn "$count" warm-up $((7 + count / 140))
   done
-  profile 10000-partitions --rate 20000
+  for _ in $runs; do
+    for count in "${counts[@]}" 12 10000; do its_turn "$count" partitions 3; done
+  done
+  profile 10000-partitions 10000 its_turn 10000 warm-up 3
+  for count in "${counts[@]}"; do stop "$count"; done
 }
 
 sweeps() {
-  set -- millrace bench sweep durable --targets millrace+shards=1 --consumers 0 --warmup 1 --duration 1 \
-    --repetitions "${RUNS:-5}"
-  "$@" --mode saturate --record-size 900 --vary batch.size=1024,16384,131072,1048576 --out "$out/batches" || [ $? = 3 ]
-  "$@" --rate 10000 --vary producers=1,10,100,1000 --out "$out/producers" || [ $? = 3 ]
+  start ours; warm ours
+  for _ in $runs; do
+    for bytes in 1024 16384 131072 1048576; do
+      seconds=1 fresh ours "batches of $bytes" --mode saturate --record-size 900 --batch-size $bytes
+    done
+    for count in 1 10 100 1000; do seconds=2 fresh ours "$count producers" --rate 10000 --producers $count; done
+  done
+  seconds=1 profile 1-KiB-batches ours run ours --mode saturate --record-size 900 --batch-size 1024
+  profile 1000-producers ours run ours --rate 10000 --producers 1000
+  stop ours
+}
+
+medians() {
+  printf '%s\trange of records/s\trange of p99\n' "$head"
+  sed '1d; /warm-up/d; s/\t.*//' "$out/runs.tsv" | sort -u | while read -r label; do
+    { echo "$label"; for field in 2 3 4 5 6 7; do median "$label" $field; done; column "$label" 8 | grep -c 1 || true
+      for field in 2 4; do column "$label" $field | sed -n '1p;$p' | paste -sd' '; done; } | paste -s
+  done
+}
+
+# Column of runs.tsv, aim, two labels: the ratio of their medians, where both were measured.
+ratio() {
+  awk -v OFS='\t' -v ours="$(median "$3" "$1")" -v theirs="$(median "$4" "$1")" -v aim="$2" -v one="$3" \
+    -v other="$4" -v figure="$(cut -f "$1" <<< "$head")" -v notes="$(doubts "$3" "$1")\t$(doubts "$4" "$1")" \
+    'BEGIN { if (ours && theirs) print figure, one, other, aim, sprintf("%.2f", ours / theirs), notes }'
+}
+doubts() { echo "$(column "$@" | sed -n '1p;$p' | paste -sd-), $(column "$1" 8 | grep -c 1) late"; }
+# CPU per record that a consumer at the tail adds.
+reading() {
+  awk -v with="$(median "$1 readers 1" 7)" -v without="$(median "$1 readers 0" 7)" 'BEGIN { print with - without }'
+}
+ratios() {
+  printf 'figure\tof\tto\taim\tratio\trange of the one\trange of the other\n'
+  ratio 2 ">= 15" {ours,kafka}" full flushed"
+  ratio 2 ">= 0.7" "ours full "{flushed,written}
+  ratio 2 ">= 5" {ours,kafka}" ProducerPerformance flushed"
+  ratio 7 "<= 0.5" "ours full flushed" "kafka full written"
+  ratio 7 "<= 0.5" {ours,kafka}" 20000/s linger 0"
+  for load in {20,60}"% linger "{0,5}; do
+    ratio 4 "<= 0.5" {ours,kafka}" $load readers 0"
+    ratio 5 "<= 0.3" {ours,kafka}" $load readers 0"
+    ratio 6 "<= 0.2" {ours,kafka}" $load readers 1"
+  done
+  for percent in 20 60; do
+    for field in 4 5; do ratio $field - "ours $percent% acks 0" "kafka $percent% linger 5 readers 0"; done
+  done
+  # With linger, or a reader would change the sizes of the batches.
+  awk -v OFS='\t' -v ours="$(reading "ours 60% linger 5")" -v theirs="$(reading "kafka 60% linger 5")" 'BEGIN {
+    if (theirs) print "CPU of a reader", "ours 60% linger 5", "kafka", "<= 0.8", sprintf("%.2f", ours / theirs) }'
+  ratio 4 "<= 2" {10000,12}" partitions"
+  ratio 7 "<= 1.5" {10000,12}" partitions"
+  ratio 2 ">= 1" {ours,kafka}" 10 GiB read"
+  ratio 7 "<= 1.2" {ours,kafka}" 10 GiB read"
+  for who in reader "yielding reader" dd; do ratio 4 "<= 1.5" "ours 20000/s beside "{"$who",nobody}; done
+  for minute in $(seq -w 2 10); do
+    for who in ours kafka; do ratio 5 "<= 3" "$who minute "{"$minute",01}; done
+  done
 }
 
 echo "$(date -uIs) durable-path.sh OUT $parts; $(millrace --version), one shard; Linux $(uname -r);" \
@@ -154,11 +284,14 @@ echo "$(date -uIs) durable-path.sh OUT $parts; $(millrace --version), one shard;
   >> "$out/manifest.txt"
 head=$'load\trecords/s\tack p50 ms\tp99\tp99.9\tend-to-end p99\tCPU us/record\tlate'
 [ -s "$out/runs.tsv" ] || echo "$head" > "$out/runs.tsv"
-for part in ${parts:-rate java latency cold soak partitions sweeps}; do
-  start_ours --set $often
+[ -s "$out/device.tsv" ] || echo $'load\trequest\tcount\tp50 ms\tp99\tp99.9' > "$out/device.tsv"
+printf 'name = "steady"\nrate = 20000\n' > "$memory/steady.toml"
+stolen() { awk '$1 == "cpu" { print $9 }' /proc/stat; }
+for part in ${parts:-rate java latency cold beside soak partitions sweeps}; do
+  began=$SECONDS before=$(stolen)
   $part
-  sed '1d; /warm-up/d; s/\t.*//' "$out/runs.tsv" | sort -u | while read -r label; do
-    { echo "$label"; for field in 2 3 4 5 6 7; do median "$label" $field; done; column "$label" 8 | grep -c 1 || true
-      for field in 2 4; do column "$label" $field | sed -n '1p;$p' | paste -sd' '; done; } | paste -s
-  done | sed "1i $head\trange of records/s\trange of p99" > "$out/medians.tsv"
+  echo "  $part: $((SECONDS - began)) s, of which the host took $((($(stolen) - before) / (SECONDS - began) / $(nproc))) %" \
+    >> "$out/manifest.txt"
+  medians > "$out/medians.tsv"
+  ratios > "$out/ratios.tsv"
 done
