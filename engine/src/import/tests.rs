@@ -14,12 +14,11 @@ use crate::{
     io::{
         buf::Pool,
         fake::{Mount, Random, Sim, StepFault, lone_mesh},
-        mesh::Mesh,
     },
     log::{inspect, is_deleted_name},
     meta::Image,
     planted::seeds::{assert_caught, run_seeds, seeds},
-    shard::{LogDirectory, OfflinePartitions, Parts, Shard, message::Message},
+    shard::{LogDirectory, OfflinePartitions, Parts, Shard},
     types::{Offset, ShardId},
 };
 
@@ -184,11 +183,6 @@ fn names(sim: &Sim) -> impl Iterator<Item = String> {
     LOG_DIRS.into_iter().flat_map(|dir| sim.disk().names(Path::new(dir)))
 }
 
-thread_local! {
-    /// Megabytes and a descriptor, which each of thousands of shards would keep.
-    static MESH: Mesh<Message> = lone_mesh();
-}
-
 fn start_shard(sim: &Sim, image: Arc<Image>) {
     let (env, pool, health) = (sim.env(), Pool::new(8 << 20), DiskHealth::new());
     let directory =
@@ -199,16 +193,15 @@ fn start_shard(sim: &Sim, image: Arc<Image>) {
         directories: LOG_DIRS.map(directory).into(),
         env,
         pool,
-        mesh: MESH.with(Mesh::clone),
+        mesh: lone_mesh(),
         absent: Vec::new(),
         offline: OfflinePartitions::default(),
         image,
         groups: crate::group::Settings::default(),
         quotas: crate::quota::Settings::default(),
     };
-    let shard = sim.block_on(Shard::start_alone(parts));
+    sim.block_on(Shard::start_alone(parts));
     sim.settle();
-    shard.forget_partitions();
 }
 
 /// Runs one seed; panics when something does not hold.

@@ -33,14 +33,26 @@ impl<E: Env> Shard<E> {
     #[cfg(test)]
     pub(crate) async fn start_alone(parts: Parts<E>) -> Self {
         let shard = Self::without_partitions(parts);
+        shard.end_with_its_tasks();
         shard.take_up().await;
         shard
     }
 
-    /// Ends it as a kill does, without I/O: partitions and their shard hold one another.
+    /// Has it let go of what holds it in turn, when a simulation kills its tasks.
     #[cfg(test)]
-    pub(crate) fn forget_partitions(self) {
-        self.inner.partitions.take();
+    pub(super) fn end_with_its_tasks(&self) {
+        struct Life<E: Env>(Shard<E>);
+        impl<E: Env> Drop for Life<E> {
+            fn drop(&mut self) {
+                self.0.inner.partitions.take();
+                self.0.inner.coordinators.forget();
+            }
+        }
+        let life = Life(self.clone());
+        self.inner.env.spawn(async move {
+            let _life = life;
+            std::future::pending::<()>().await;
+        });
     }
 
     /// Opens what there is at the start, and has tried again later what could not be opened.

@@ -66,6 +66,12 @@ impl<E: Env> Coordinators<E> {
         }
     }
 
+    /// Drops them all, as a kill does.
+    #[cfg(test)]
+    pub(super) fn forget(&self) {
+        self.drivers.take();
+    }
+
     /// One that knows of no group.
     fn make(&self) -> Coordinator {
         Coordinator::new(self.settings).sharing(self.memory.clone())

@@ -112,7 +112,7 @@ impl Node {
             LogDirectory::new(&env, &pool, root(at), disk.clone(), health.clone())
         });
         let directories = directories.collect();
-        let shard = Shard::without_partitions(Parts {
+        self.sim.block_on(Shard::start_alone(Parts {
             id: ShardId(0),
             count: 1,
             env,
@@ -124,10 +124,7 @@ impl Node {
             image: self.image(),
             groups: group::Settings::default(),
             quotas: crate::quota::Settings::default(),
-        });
-        let starting = shard.clone();
-        self.sim.block_on(async move { starting.take_up().await });
-        shard
+        }))
     }
 
     /// Has `shard` follow the metadata as it is.

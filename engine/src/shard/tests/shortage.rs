@@ -97,7 +97,7 @@ fn shard_in(sim: &Sim) -> Shard<FakeEnv> {
     let (env, pool) = (sim.env(), Pool::new(8 << 20));
     let health = DiskHealth::new();
     let directory = LogDirectory::new(&env, &pool, "/data".into(), sim.disk(), health);
-    Shard::without_partitions(Parts {
+    let shard = Shard::without_partitions(Parts {
         id: ShardId(0),
         count: 1,
         env,
@@ -109,7 +109,9 @@ fn shard_in(sim: &Sim) -> Shard<FakeEnv> {
         image: Arc::new(Image::empty()),
         groups: group::Settings::default(),
         quotas: crate::quota::Settings::default(),
-    })
+    });
+    shard.end_with_its_tasks();
+    shard
 }
 
 pub(super) fn partition_of(topic: TopicId) -> TopicPartition {
