@@ -65,6 +65,7 @@ pub(crate) struct Metering {
     meter: Arc<Meter>,
     monotonic_ns: Box<dyn Fn() -> u64>,
     under_way: Cell<usize>,
+    written_bytes: Cell<u64>,
 }
 
 impl fmt::Debug for Metering {
@@ -84,7 +85,7 @@ impl Metering {
             unanswered_since_ns: AtomicU64::new(NEVER),
         });
         let monotonic_ns = Box::new(move || clock.monotonic_ns());
-        Self { meter, monotonic_ns, under_way: Cell::new(0) }
+        Self { meter, monotonic_ns, under_way: Cell::new(0), written_bytes: Cell::new(0) }
     }
 
     /// The readers' end.
@@ -109,6 +110,16 @@ impl Metering {
         meter.flush_began_ns.store(NEVER, Relaxed);
     }
 
+    /// Bytes of records that the shard has asked to be written so far, in whole blocks.
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.written_bytes.get()
+    }
+
+    /// Adds to [`Metering::written_bytes`].
+    pub(super) fn count_written(&self, bytes: usize) {
+        self.written_bytes.update(|before| before + bytes as u64);
+    }
+
     /// A change of the disk is under way until the result is dropped. A disk that hangs at a write
     /// is never asked for the flush, so flushes alone would not show it.
     pub(super) fn begin_change(&self) -> UnderWay<'_> {
@@ -124,7 +135,7 @@ pub(super) struct UnderWay<'a>(&'a Metering);
 
 impl Drop for UnderWay<'_> {
     fn drop(&mut self) {
-        let Metering { meter, monotonic_ns, under_way } = self.0;
+        let Metering { meter, monotonic_ns, under_way, .. } = self.0;
         under_way.update(|count| count - 1);
         let since_ns = if under_way.get() == 0 { NEVER } else { monotonic_ns() };
         meter.unanswered_since_ns.store(since_ns, Relaxed);

@@ -142,6 +142,7 @@ impl<D: Disk> Disk for StickyDisk<D> {
 
 impl<F: DiskFile> DiskFile for StickyFile<F> {
     async fn write_at(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
+        self.metering.count_written(ranges.iter().map(IoRange::len).sum());
         change(&self.health, &self.metering, &self.path, self.file.write_at(ranges, offset)).await
     }
 

@@ -116,8 +116,32 @@ pub const REINDEX_PAUSE_MS: u64 = 4;
 /// Files of sealed segments that one volume keeps open for readers.
 pub const OPEN_SEALED_FILES: usize = 256;
 
-/// Bytes by which a deleted segment shrinks at a time before it is unlinked.
-pub const TRUNCATE_STEP_BYTES: u64 = 64 << 20;
+/// Bytes by which a file that is given up shrinks at a time, where that keeps ahead of the writes.
+/// Measured: a device takes half a millisecond to discard them, and answers no flush meanwhile.
+pub const RECLAIM_STEP_MIN_BYTES: u64 = 2 << 20;
+
+/// Bytes by which it shrinks at a time at most.
+pub const RECLAIM_STEP_MAX_BYTES: u64 = 64 << 20;
+
+/// Bytes that a volume frees in a second, where that keeps ahead of the writes. For file systems
+/// that discard later, and so do not show what a step costs.
+pub const RECLAIM_BYTES_PER_S: u64 = 1 << 30;
+
+/// While files wait to be freed, so many bytes are freed at least for each that is written.
+pub const RECLAIM_TIMES_WRITTEN: u64 = 2;
+
+/// The rest behind a step of freeing, in multiples of what the step took.
+pub const RECLAIM_REST_TIMES: u64 = 2;
+
+/// Rests between steps of freeing add up until they are worth a timer: so many nanoseconds.
+pub const RECLAIM_REST_MIN_NS: u64 = 500_000;
+
+/// Longest rest behind a step of freeing, in nanoseconds.
+pub const RECLAIM_REST_MAX_NS: u64 = 100_000_000;
+
+const _: () = assert!(RECLAIM_STEP_MIN_BYTES <= RECLAIM_STEP_MAX_BYTES);
+const _: () = assert!(RECLAIM_REST_MIN_NS < RECLAIM_REST_MAX_NS);
+const _: () = assert!(RECLAIM_TIMES_WRITTEN > 1, "or what waits would never get less");
 
 /// Bytes read at a time in a search by timestamp.
 pub const TIMESTAMP_READ_BYTES: usize = 64 << 10;

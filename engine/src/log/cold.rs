@@ -138,10 +138,10 @@ fn next_base<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<Offset> {
     state.segments.get(next).map(|segment| segment.base)
 }
 
-/// Whether the segment is in the log, and not another of its base.
+/// Whether the segment is in the log, and not another of its base. None is in a deleted log.
 pub(super) fn is_current<E: Env>(shared: &Shared<E>, base: Offset, generation: u64) -> bool {
     let mut state = shared.state.borrow_mut();
-    state.segment(base).is_some_and(|segment| segment.generation == generation)
+    !state.deleted && state.segment(base).is_some_and(|segment| segment.generation == generation)
 }
 
 /// The file that holds `offset` and where in it to start; `None` when it was deleted. Tried anew
@@ -263,10 +263,11 @@ pub(super) async fn indexes<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Res
         }
     };
     let loaded = load_or_rebuild(shared, &record).await;
-    let mut state = shared.state.borrow_mut();
-    let Some(segment) = state.segment(base).filter(|one| one.generation == generation) else {
+    if !is_current(shared, base, generation) {
         return Ok(None);
-    };
+    }
+    let mut state = shared.state.borrow_mut();
+    let Some(segment) = state.segment(base) else { return Ok(None) };
     let Some(indexes) = loaded? else { return Ok(None) };
     let bytes = indexes.held_bytes();
     let indexes = Rc::new(indexes);

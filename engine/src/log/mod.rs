@@ -40,6 +40,7 @@ mod producers;
 mod ration;
 mod read;
 mod read_ahead;
+mod reclaim;
 mod recover;
 mod recycle;
 mod reindex;

@@ -1,5 +1,5 @@
 //! Taking the files of a segment, or of a whole log, away: renamed to `.deleted` and the directory
-//! synced first, so that no crash brings half of it back; then unlinked.
+//! synced first, so that no crash brings half of it back; then unlinked, at the volume's pace.
 
 use std::{
     io,
@@ -9,16 +9,18 @@ use std::{
 };
 
 use super::{
+    reclaim::Turn,
     recycle,
     segment::{
         DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, file_name,
     },
-    state::{Naming, Shared},
+    state::{FileOf, Naming, Shared},
+    volume::Volume,
 };
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, DiskFile, Env, OpenMode},
-    limits::{FILE_NAME_BYTES_MAX, SHORTAGE_PAUSE_MS, TRUNCATE_STEP_BYTES},
+    limits::{FILE_NAME_BYTES_MAX, SHORTAGE_PAUSE_MS},
     types::{Offset, TopicId},
 };
 
@@ -87,7 +89,6 @@ pub(super) fn unlink_later<E: Env>(shared: &Rc<Shared<E>>, base: Offset, delay: 
         loop {
             shared.env.sleep(pause).await;
             recycle::withdraw(&shared, base).await;
-            let Some(_naming) = Naming::begin(&shared) else { return };
             match unlink_in_steps(&shared, base).await {
                 Err(error) if Error::is_shortage(&error) => pause = PAUSE,
                 _done_or_left => return,
@@ -98,46 +99,54 @@ pub(super) fn unlink_later<E: Env>(shared: &Rc<Shared<E>>, base: Offset, delay: 
 
 /// Unlinks the segment's renamed files, the batches in steps. Ends where it stands when the log is
 /// deleted: what is left goes with the directory.
-async fn unlink_in_steps<E: Env>(shared: &Shared<E>, base: Offset) -> io::Result<()> {
+async fn unlink_in_steps<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
+    let mut turn = Turn::of_segment(&shared.volume).await;
+    let file = open_renamed(shared, base).await;
+    let left_bytes = shrink(&mut turn, file.as_ref(), || !shared.state.borrow().deleted).await;
+    if file.is_some_and(|file| file.links().is_ok_and(|links| links == 0)) {
+        // A cleaning has given the name to another file, whose turn is still to come.
+        return Ok(());
+    }
+    let unlink = async {
+        let Some(_naming) = Naming::begin(shared) else { return Ok(()) };
+        unlink_renamed(shared.disk(), &shared.dir, base).await
+    };
+    turn.free(left_bytes, unlink).await
+}
+
+/// Empties what waits under the segment's renamed name, if anything does, for as long as it
+/// `goes_on`: another rename to that name would free all of it at once.
+pub(super) async fn make_way<E: Env>(
+    shared: &Rc<Shared<E>>,
+    base: Offset,
+    goes_on: impl Fn() -> bool,
+) {
+    let file = open_renamed(shared, base).await;
+    shrink(&mut Turn::out_of_line(&shared.volume), file.as_ref(), goes_on).await;
+}
+
+/// Holds the log's names for a moment only, as a deletion and a truncation wait for who does.
+async fn open_renamed<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<FileOf<E>> {
+    let _naming = Naming::begin(shared)?;
     let path = shared.dir.join(file_name(base, LOG_SUFFIX) + DELETED_SUFFIX);
-    let goes_on = || !shared.state.borrow().deleted;
-    // Short of descriptors, it is unlinked in one go.
-    let _shrunk = shrink_in_steps(&shared.env, shared.disk(), &path, goes_on).await;
-    if !goes_on() {
-        return Ok(());
-    }
-    unlink_renamed(shared.disk(), &shared.dir, base).await
+    open_to_shrink(shared.disk(), &path).await
 }
 
-/// Takes a file's extents away step by step, since freeing a large file at once holds the file
-/// system up. Not those of a file that somebody keeps under another name.
-async fn shrink_in_steps<E: Env>(
-    env: &E,
-    disk: &impl Disk,
-    path: &Path,
-    goes_on: impl Fn() -> bool,
-) -> io::Result<()> {
-    let file = disk.open(path, OpenMode::WriteExisting).await?;
-    if file.links()? > 1 {
-        return Ok(());
-    }
-    shrink_towards(env, &file, 0, goes_on).await
+/// `None` where the file is to be unlinked in one go: somebody keeps it under another name, or
+/// descriptors are short.
+async fn open_to_shrink<D: Disk>(disk: &D, path: &Path) -> Option<D::File> {
+    let file = disk.open(path, OpenMode::WriteExisting).await.ok()?;
+    (file.links().ok()? <= 1).then_some(file)
 }
 
-/// Shortens a file step by step, until less than a step lies behind `kept_bytes`.
-pub(super) async fn shrink_towards<E: Env>(
-    env: &E,
-    file: &impl DiskFile,
-    kept_bytes: u64,
+/// Returns the bytes that are known to be left for the unlinking to free.
+async fn shrink<E: Env>(
+    turn: &mut Turn<'_, E>,
+    file: Option<&impl DiskFile>,
     goes_on: impl Fn() -> bool,
-) -> io::Result<()> {
-    let mut length = file.length().await?;
-    while length > kept_bytes + TRUNCATE_STEP_BYTES && goes_on() {
-        length -= TRUNCATE_STEP_BYTES;
-        file.set_length(length).await?;
-        env.yield_now().await;
-    }
-    Ok(())
+) -> u64 {
+    let Some(file) = file else { return 0 };
+    turn.shrink(file, 0, goes_on).await.unwrap_or(0)
 }
 
 /// A name for the directory `name` under which a start removes it; `id` tells several apart.
@@ -157,21 +166,22 @@ pub fn is_deleted_name(name: &str) -> bool {
 ///
 /// # Errors
 /// The disk's; what is left can be removed by another call.
-async fn remove_directory<E: Env>(env: &E, disk: &impl Disk, dir: &Path) -> io::Result<()> {
+async fn remove_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<()> {
+    let (mut turn, disk) = (Turn::of_directory(volume).await, volume.disk());
     let names = match disk.list(dir).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         other => other?,
     };
     for name in names {
         let path = dir.join(&name);
-        if [LOG_SUFFIX, DELETED_SUFFIX].iter().any(|suffix| name.ends_with(suffix)) {
-            // Short of descriptors, it is unlinked in one go.
-            let _shrunk = shrink_in_steps(env, disk, &path, || true).await;
-        }
-        ignore_missing(disk.remove_file(&path).await)?;
-        env.yield_now().await;
+        let may_be_large = name.contains(LOG_SUFFIX);
+        let file = if may_be_large { open_to_shrink(disk, &path).await } else { None };
+        let left_bytes = shrink(&mut turn, file.as_ref(), || true).await;
+        drop(file);
+        ignore_missing(turn.free(left_bytes, disk.remove_file(&path)).await)?;
     }
-    ignore_missing(disk.remove_dir(dir).await)?;
+    ignore_missing(turn.free(0, disk.remove_dir(dir)).await)?;
+    drop(turn);
     match dir.parent() {
         Some(parent) => disk.sync_dir(parent).await,
         None => Ok(()),
@@ -198,7 +208,8 @@ pub(crate) fn stray_name(name: &str, topic: TopicId) -> String {
 /// # Errors
 /// The disk's: the directory has its name still, or may have it again after a power cut; but for
 /// that, it is removed.
-pub async fn delete_directory<E: Env>(env: &E, disk: &impl Disk, dir: &Path) -> io::Result<()> {
+pub async fn delete_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<()> {
+    let (env, disk) = (volume.env(), volume.disk());
     let name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let target = dir.with_file_name(deleted_name(&name, env.next_u64()));
     disk.rename(dir, &target).await?;
@@ -207,19 +218,19 @@ pub async fn delete_directory<E: Env>(env: &E, disk: &impl Disk, dir: &Path) -> 
         None => Ok(()),
     };
     // Its topic is gone for good, whatever a power cut brings back.
-    remove_later(env, disk, target);
+    remove_later(volume, target);
     synced
 }
 
 /// Removes a directory that was renamed for deletion, in the background; again and again where
 /// descriptors are short.
-pub fn remove_later<E: Env>(env: &E, disk: &impl Disk, target: PathBuf) {
-    let (task_env, disk) = (env.clone(), disk.clone());
+pub fn remove_later<E: Env>(volume: &Volume<E>, target: PathBuf) {
+    let (env, volume) = (volume.env(), volume.clone());
     env.spawn_background(async move {
         loop {
-            match remove_directory(&task_env, &disk, &target).await {
+            match remove_directory(&volume, &target).await {
                 Ok(()) => return,
-                Err(error) if Error::is_shortage(&error) => task_env.sleep(PAUSE).await,
+                Err(error) if Error::is_shortage(&error) => volume.env().sleep(PAUSE).await,
                 Err(error) => {
                     return crate::notice!("millrace: {} stays behind: {error}", target.display());
                 }
@@ -248,7 +259,7 @@ pub(super) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
         })
         .await;
     abandon(shared);
-    let deleted = delete_directory(&shared.env, shared.disk(), &shared.dir).await;
+    let deleted = delete_directory(&shared.volume, &shared.dir).await;
     deleted.map_err(|error| Error::from_io(&shared.dir.display().to_string(), &error))
 }
 
@@ -266,7 +277,7 @@ mod tests {
     use std::{cell::Cell, path::Path};
 
     use super::*;
-    use crate::io::{Spawn, fake::Sim};
+    use crate::io::{Spawn, fake::Sim, health::DiskHealth};
 
     /// One made a file again that the other had unlinked, to shrink it, and the other found the
     /// directory not empty.
@@ -284,9 +295,11 @@ mod tests {
             });
             let removed = Rc::new(Cell::new(0));
             for _ in 0..2 {
-                let (env, disk, removed) = (sim.env(), sim.disk(), removed.clone());
+                // As two shards do.
+                let volume = Volume::new(sim.env(), sim.disk(), DiskHealth::new(), 0);
+                let removed = removed.clone();
                 sim.env().spawn(async move {
-                    remove_directory(&env, &disk, dir).await.expect("it goes");
+                    remove_directory(&volume, dir).await.expect("it goes");
                     removed.set(removed.get() + 1);
                 });
             }

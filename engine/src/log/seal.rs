@@ -12,7 +12,8 @@ use super::{
     frame::{Fields, Format},
     index::Indexes,
     producers::Producers,
-    remove::{ignore_missing, shrink_towards},
+    reclaim::Turn,
+    remove::ignore_missing,
     room,
     segment::{
         FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, Phase, SEAL_SUFFIX,
@@ -196,8 +197,7 @@ pub(super) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
         // Found complete at the start.
         None => Rc::new(disk.open(&path(base, LOG_SUFFIX), OpenMode::WriteExisting).await?),
     };
-    shrink_towards(&shared.env, &*file, record.size, || true).await?;
-    file.set_length(record.size).await?;
+    cut(shared, &file, record.size).await?;
     file.sync().await?;
     // Durable with the first of the files below, and so before the record.
     for suffix in [FENCE_SUFFIX, POINT_SUFFIX] {
@@ -214,6 +214,16 @@ pub(super) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
         let _may_be_gone = disk.remove_file(&path(older, PRODUCERS_SUFFIX)).await;
     }
     Ok(())
+}
+
+/// Frees what lies behind a segment's `size_bytes`: space that was prepared, or a recycled file's.
+async fn cut<E: Env>(shared: &Shared<E>, file: &FileOf<E>, size_bytes: u64) -> io::Result<()> {
+    let mut turn = Turn::out_of_line(&shared.volume);
+    turn.shrink(file, size_bytes, || !shared.state.borrow().has_ended()).await?;
+    // Whoever has ended the log waits for this.
+    turn.hurry();
+    turn.shrink(file, size_bytes, || true).await?;
+    file.set_length(size_bytes).await
 }
 
 /// Brings the file of the leader epochs up to date.

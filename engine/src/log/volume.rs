@@ -29,6 +29,7 @@ use super::{
     headcount::Headcount,
     ration::Ration,
     read_ahead::ReadAhead,
+    reclaim::Reclaim,
     reindex::Misindexed,
     seal,
     segment::Phase,
@@ -64,6 +65,7 @@ struct Inner<E: Env> {
     clock_guard: ClockGuard,
     gate: Gate,
     ration: Ration,
+    reclaim: Reclaim,
     /// Tells the task that flushes, once there is one, of work.
     dirtied: Event,
     has_flusher: Cell<bool>,
@@ -114,6 +116,7 @@ impl<E: Env> Volume<E> {
             tail_budget_bytes,
             gate: Gate::default(),
             ration: Ration::default(),
+            reclaim: Reclaim::default(),
             dirtied: Event::default(),
             has_flusher: Cell::new(false),
             flush_times: Cell::default(),
@@ -146,6 +149,16 @@ impl<E: Env> Volume<E> {
     /// What the writes of flushed logs pass through.
     pub(super) fn gate(&self) -> &Gate {
         &self.inner.gate
+    }
+
+    /// The world of its shard.
+    pub(super) fn env(&self) -> &E {
+        &self.inner.env
+    }
+
+    /// The pace at which space is freed.
+    pub(super) fn reclaim(&self) -> &Reclaim {
+        &self.inner.reclaim
     }
 
     /// What is read from the disk ahead of its readers.

@@ -101,7 +101,7 @@ impl<E: Env> Shard<E> {
         };
         self.inner.uncleared.borrow_mut().remove(&at);
         for name in names.iter().filter(|name| is_deleted_name(name)) {
-            remove_later(&self.inner.env, &directory.disk, directory.path.join(name));
+            remove_later(&directory.volume, directory.path.join(name));
         }
         Some(names)
     }
@@ -199,8 +199,7 @@ impl<E: Env> Shard<E> {
                 let found = identity::find(&directory.disk, &path).await;
                 let deleted = match found {
                     Ok(found) if found.topic() == Some(leftover.topic) => {
-                        let deleted =
-                            delete_directory(&self.inner.env, &directory.disk, &path).await;
+                        let deleted = delete_directory(&directory.volume, &path).await;
                         let about = path.display().to_string();
                         deleted.map_err(|error| Error::from_io(&about, &error))
                     }

@@ -85,6 +85,9 @@ pub(super) async fn commit<E: Env>(
         SwapRecord { replaced: group.iter().map(|member| member.base).collect(), seal: made.seal };
     assert!(made.seal.base == base, "a segment keeps its name");
     assert!(group.last().map(|last| last.end) == Some(made.seal.end), "and its last offset");
+    for member in group {
+        remove::make_way(shared, member.base, || shared.clean_goes_on().is_ok()).await;
+    }
     let is_free = || shared.state.borrow().reindexing.is_none().then_some(());
     shared.changed.wait_for(is_free).await;
     if let Err(halt) = begin(shared, group) {

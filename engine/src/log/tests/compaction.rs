@@ -148,7 +148,7 @@ fn leftovers(world: &World) -> Vec<String> {
 }
 
 /// Many updates of few keys in many segments, the last one still active.
-fn updated(world: &World, settings: &Settings) -> Log<FakeEnv> {
+pub(super) fn updated(world: &World, settings: &Settings) -> Log<FakeEnv> {
     let (log, _) = world.open(settings);
     for n in 0..40 {
         append_keys(world, &log, ["abc", "bd", "eA", "acf", "Db"][n % 5]);

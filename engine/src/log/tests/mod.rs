@@ -12,6 +12,7 @@ mod misplaced;
 mod producers;
 mod read_ahead;
 mod real;
+mod reclaim;
 pub(super) mod recycling;
 mod retention;
 mod rot;

@@ -192,7 +192,7 @@ fn a_backup_by_hard_link_outlives_the_removal_of_its_segment() {
         std::fs::create_dir(&path).expect("made");
         std::fs::File::create(&backup).and_then(|file| file.set_len(1 << 30)).expect("made");
         std::fs::hard_link(&backup, path.join("0.log")).expect("linked");
-        crate::log::remove_later(&shard.env, volume.disk(), path.clone());
+        crate::log::remove_later(&volume, path.clone());
         while path.exists() {
             shard.env.sleep(Duration::from_millis(1)).await;
         }

@@ -124,7 +124,7 @@ fn a_deletion_waits_for_the_rename_only() {
     let world = world.power_cut();
     for name in world.sim.disk().names(Path::new("/data")) {
         assert!(is_deleted_name(&name), "{name}");
-        remove_later(&world.sim.env(), &world.sim.disk(), Path::new("/data").join(name));
+        remove_later(&world.volume, Path::new("/data").join(name));
     }
     world.sim.settle();
     assert_eq!(world.sim.disk().names(Path::new("/data")), Vec::<String>::new());

@@ -99,8 +99,8 @@ impl<E: Env> Shard<E> {
 
     /// Removes a directory that a partition has moved from; its name is free when it completes.
     pub(in crate::shard) async fn remove_moved(&self, from: &Moved) -> Result<()> {
-        let disk = &self.inner.directories[from.at].disk;
-        let deleted = delete_directory(&self.inner.env, disk, &from.path).await;
+        let volume = &self.inner.directories[from.at].volume;
+        let deleted = delete_directory(volume, &from.path).await;
         deleted.map_err(|error| Error::from_io(&from.path.display().to_string(), &error))
     }
 
@@ -122,7 +122,7 @@ impl<E: Env> Shard<E> {
                          is where it was",
                         path.display()
                     );
-                    remove_later(&self.inner.env, &directory.disk, path);
+                    remove_later(&directory.volume, path);
                 }
                 Err(error) => crate::notice!("millrace: {} is kept: {error}", path.display()),
             }

@@ -264,7 +264,7 @@ impl<E: Env> Shard<E> {
         }
         let copy = moving.transfer.take().filter(|_| !moving.switched.keeps_copy());
         if let Some(copy) = copy.filter(|_| turn.is_err()) {
-            remove_later(&self.inner.env, &directory.disk, copy.dir().to_owned());
+            remove_later(&directory.volume, copy.dir().to_owned());
         }
     }
 }
