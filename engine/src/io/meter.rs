@@ -32,7 +32,7 @@ pub(crate) struct Meter {
 }
 
 /// A [`Meter`] at one instant.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Reading {
     /// Flushes that have ended, well or not.
     pub(crate) flushes: u64,
@@ -66,6 +66,9 @@ pub(crate) struct Metering {
     monotonic_ns: Box<dyn Fn() -> u64>,
     under_way: Cell<usize>,
     written_bytes: Cell<u64>,
+    /// What the meter said when slow flushes were last asked for, and the longest flush since.
+    asked: Cell<Reading>,
+    longest_ns: Cell<u64>,
 }
 
 impl fmt::Debug for Metering {
@@ -85,7 +88,14 @@ impl Metering {
             unanswered_since_ns: AtomicU64::new(NEVER),
         });
         let monotonic_ns = Box::new(move || clock.monotonic_ns());
-        Self { meter, monotonic_ns, under_way: Cell::new(0), written_bytes: Cell::new(0) }
+        Self {
+            meter,
+            monotonic_ns,
+            under_way: Cell::new(0),
+            written_bytes: Cell::new(0),
+            asked: Cell::default(),
+            longest_ns: Cell::new(0),
+        }
     }
 
     /// The readers' end.
@@ -108,6 +118,19 @@ impl Metering {
         add(&meter.flushes_ns, took_ns);
         add(&meter.over_budget, u64::from(Duration::from_nanos(took_ns) > FLUSH_BUDGET));
         meter.flush_began_ns.store(NEVER, Relaxed);
+        self.longest_ns.update(|longest_ns| longest_ns.max(took_ns));
+    }
+
+    /// What to tell the operator of the flushes since this was last asked; `None` where none took
+    /// longer than [`FLUSH_BUDGET`].
+    pub(crate) fn take_slow_flushes(&self) -> Option<String> {
+        let now = self.meter.read((self.monotonic_ns)());
+        let before = self.asked.replace(now);
+        let (all, slow) = (now.flushes - before.flushes, now.over_budget - before.over_budget);
+        let longest = Duration::from_nanos(self.longest_ns.take());
+        (slow > 0).then(|| {
+            format!("{slow} of {all} flushes took over {FLUSH_BUDGET:?}, up to {longest:.1?}")
+        })
     }
 
     /// Bytes of records that the shard has asked to be written so far, in whole blocks.
@@ -139,5 +162,26 @@ impl Drop for UnderWay<'_> {
         under_way.update(|count| count - 1);
         let since_ns = if under_way.get() == 0 { NEVER } else { monotonic_ns() };
         meter.unanswered_since_ns.store(since_ns, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::fake::Sim;
+
+    #[test]
+    fn only_flushes_beyond_the_budget_are_held_against_the_disk_and_only_once() {
+        let metering = Metering::new(Sim::new(0).env());
+        let told_after = |took_ms: &[u64]| {
+            for took_ms in took_ms {
+                metering.begin_flush(0);
+                metering.end_flush(took_ms * 1_000_000);
+            }
+            metering.take_slow_flushes().unwrap_or_default()
+        };
+        assert_eq!(told_after(&[1, 2_500, 500, 501]), "2 of 4 flushes took over 500ms, up to 2.5s");
+        assert_eq!(told_after(&[500]), "");
+        assert_eq!(told_after(&[1_000]), "1 of 1 flushes took over 500ms, up to 1.0s");
     }
 }

@@ -24,7 +24,6 @@ use super::{
     care::{self, Next},
     clock_guard::ClockGuard,
     event::Event,
-    flush_budget::FlushTimes,
     gate::Gate,
     headcount::Headcount,
     ration::Ration,
@@ -69,7 +68,6 @@ struct Inner<E: Env> {
     /// Tells the task that flushes, once there is one, of work.
     dirtied: Event,
     has_flusher: Cell<bool>,
-    flush_times: Cell<FlushTimes>,
     read_ahead: ReadAhead<E>,
     misindexed: Misindexed<E>,
     headcount: Headcount,
@@ -119,7 +117,6 @@ impl<E: Env> Volume<E> {
             reclaim: Reclaim::default(),
             dirtied: Event::default(),
             has_flusher: Cell::new(false),
-            flush_times: Cell::default(),
             read_ahead: ReadAhead::new(tail_budget_bytes),
             misindexed: Misindexed::new(),
             headcount: Headcount::default(),
@@ -191,12 +188,6 @@ impl<E: Env> Volume<E> {
     #[must_use]
     pub fn flushes(&self) -> u64 {
         self.inner.state.borrow().flushes
-    }
-
-    /// What the flushes took since this was last asked.
-    #[must_use]
-    pub fn take_flush_times(&self) -> FlushTimes {
-        self.inner.flush_times.take()
     }
 
     pub(super) fn join(&self, shared: &Rc<Shared<E>>) {
@@ -377,7 +368,6 @@ async fn flush_groups<E: Env>(volume: &Volume<E>) {
         flush_group(volume, &mut group).await;
         let now_ns = clock();
         volume.disk().metering().end_flush(now_ns);
-        volume.inner.flush_times.update(|it| it.with(Duration::from_nanos(now_ns - began_ns)));
         let pause = volume.inner.ration.after(now_ns - began_ns, now_ns).unwrap_or_default();
         let rest = gate.rest(now_ns - opened_ns, now_ns, pause);
         if !rest.is_zero() {

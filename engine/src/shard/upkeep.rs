@@ -148,9 +148,9 @@ impl<E: Env> Shard<E> {
 
     fn report_slow_disks(&self) {
         for directory in &self.inner.directories {
-            let (path, times) = (directory.path.display(), directory.volume.take_flush_times());
-            if times.over_budget > 0 {
-                crate::notice!("millrace: {path}: {times}; look at the disk, and who else uses it");
+            if let Some(slow) = directory.disk.metering().take_slow_flushes() {
+                let path = directory.path.display();
+                crate::notice!("millrace: {path}: {slow}; look at the disk, and who else uses it");
             }
         }
     }
