@@ -116,6 +116,10 @@ pub const REINDEX_PAUSE_MS: u64 = 4;
 /// Files of sealed segments that one volume keeps open for readers.
 pub const OPEN_SEALED_FILES: usize = 256;
 
+/// Complete segments of one log that may wait for their seal before the next one waits for them.
+/// Each holds a descriptor, is out of retention's reach, and is read by a start after a crash.
+pub const UNSEALED_SEGMENTS_MAX: usize = 8;
+
 /// Bytes by which a file that is given up shrinks at a time, where that keeps ahead of the writes.
 /// Measured: a device takes half a millisecond to discard them, and answers no flush meanwhile.
 pub const RECLAIM_STEP_MIN_BYTES: u64 = 2 << 20;

@@ -12,7 +12,7 @@ use std::{io, ops::Range, rc::Rc, time::Duration};
 use super::{
     checkpoint,
     event::Event,
-    recycle, room,
+    recycle, room, seal,
     segment::{LOG_SUFFIX, Phase, file_name},
     state::{FileOf, Shared},
 };
@@ -111,6 +111,7 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     let (file, made) = match plan.file {
         Some(file) => (file, false),
         None => {
+            seal::caught_up(shared, base).await;
             if recycle::reuse(shared, base).await? {
                 return Ok(());
             }

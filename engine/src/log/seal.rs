@@ -25,7 +25,10 @@ use super::{
 use crate::{
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode},
-    limits::{OFFSETS, PRODUCERS_ENCODED_IN_PLACE, SEGMENT_OFFSETS_MAX, SHORTAGE_PAUSE_MS},
+    limits::{
+        OFFSETS, PRODUCERS_ENCODED_IN_PLACE, SEGMENT_OFFSETS_MAX, SHORTAGE_PAUSE_MS,
+        UNSEALED_SEGMENTS_MAX,
+    },
     types::Offset,
 };
 
@@ -156,8 +159,22 @@ async fn seal_complete<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
         let next = next_complete(&shared.state.borrow());
         let Some(base) = next else { return Ok(()) };
         seal(shared, base).await?;
+        shared.changed.notify();
         checkpoint::write(shared).await?;
     }
+}
+
+/// Completes when few enough segments before the one at `base` wait for their seal, or when waiting
+/// would not make them fewer.
+pub(super) async fn caught_up<E: Env>(shared: &Shared<E>, base: Offset) {
+    let has_caught_up = || {
+        let state = shared.state.borrow();
+        let at = state.segments.partition_point(|segment| segment.base < base);
+        let oldest = at.checked_sub(UNSEALED_SEGMENTS_MAX + 1);
+        let lags = oldest.is_some_and(|oldest| state.segments[oldest].phase != Phase::Sealed);
+        (!lags || !state.sealing).then_some(())
+    };
+    shared.changed.wait_for(has_caught_up).await;
 }
 
 /// Whether a complete segment waits for its seal.

@@ -160,3 +160,20 @@ fn a_start_opens_few_files_at_once_sealed_or_not() {
     let scanned = world.open(&small_segments()).1.scanned_bytes;
     assert!(scanned <= 1_000, "all but the last were sealed again: {scanned}");
 }
+
+/// Small segments at full rate were begun faster than they were sealed, and filled the disk.
+#[test]
+fn segments_are_begun_no_faster_than_they_are_sealed() {
+    let world = World::fresh();
+    let (log, _) = world.open(&small_segments());
+    for n in 0..100 {
+        world.send(&log, &[&[n; 600]], &BatchOptions::default()).expect("taken");
+    }
+    let mut most = 0;
+    while world.sim.run(1) {
+        let state = log.shared.state.borrow();
+        most = most.max(state.segments.iter().filter(|segment| segment.file.is_some()).count());
+    }
+    assert_eq!(log.marks().ack_end(), Offset(100));
+    assert!(most <= crate::limits::UNSEALED_SEGMENTS_MAX + 1, "{most} files at once");
+}
