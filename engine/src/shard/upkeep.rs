@@ -12,6 +12,7 @@ use super::{
     placing::AtStart, quotas::Accounts, stalled::StalledMemory,
 };
 use crate::{
+    error::Kind,
     io::{Env, buf::Chain, race},
     limits,
     metrics::DiskMetrics,
@@ -120,11 +121,11 @@ impl<E: Env> Shard<E> {
                 }
                 let _change = partition.standstill.change().await;
                 let now_ms = partition.log().guarded_wall_ms();
-                if let Err(error) = partition.log().apply_retention(now_ms).await {
-                    crate::notice!(
-                        "millrace: retention of {}: {error}",
-                        self.name_of(partition.id)
-                    );
+                let applied = partition.log().apply_retention(now_ms).await;
+                // Its topic may have been deleted since the round began.
+                if let Some(error) = applied.err().filter(|error| error.kind() != Kind::NotOwner) {
+                    let name = self.name_of(partition.id);
+                    crate::notice!("millrace: retention of {name}: {error}");
                 }
                 // Appends that need a file would wait behind thousands of seals. Not for ever: a
                 // log may end segments as fast as it seals them.

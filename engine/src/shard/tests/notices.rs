@@ -9,7 +9,10 @@ use super::{
     *,
 };
 use crate::{
-    io::fake::{FakeEnv, FaultPoint},
+    io::{
+        Spawn,
+        fake::{FakeEnv, FaultPoint},
+    },
     log::Read,
     notice::TOLD,
     types::Offset,
@@ -74,4 +77,18 @@ fn a_segment_that_the_disk_does_not_give_is_told_of_once() {
         node.sim.block_on(async move { log.read_cold(cold).await }).expect_err("it fails");
     }
     assert_told_once(["/0/orders-0", "Input/output error"]);
+}
+
+#[test]
+fn a_topic_that_is_deleted_during_a_look_of_retention_is_not_told_of() {
+    let (mut node, shard) = started();
+    node.sim.env().spawn(shard.clone().run_upkeep(Duration::from_secs(1)));
+    for topic in [ORDERS, OTHER] {
+        // As when the deletion has come to the log while the look was at another.
+        let log = shard.find(partition_of(topic)).expect("open").log();
+        node.sim.block_on(async move { log.delete().await }).expect("deleted");
+        node.delete(topic);
+    }
+    node.pass(2);
+    assert_eq!(TOLD.take(), Vec::<String>::new());
 }
