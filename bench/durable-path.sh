@@ -16,7 +16,8 @@ flushed=--durability=flushed written=--durability=written
 
 topics() { millrace topics "$2" --bootstrap-server "${at[$1]}" "${@:3}" > /dev/null; }
 answers() { until topics "$1" list 2> /dev/null; do kill -0 $!; sleep 0.2; done; }
-rest() { sleep 0.8; sync; }
+# Until what was deleted is gone, so that no load pays for the one before.
+rest() { sleep 0.8; while compgen -G "$data/ours/*-delete" > /dev/null; do sleep 0.1; done; sync; }
 drop() { topics "$1" delete --topic "$2"; rest; }
 # Who, flags.
 start() {
@@ -95,6 +96,18 @@ device() {
       function at(kind, part) { return ms[kind, int(n[kind] * part) + 1] }
       END { for (kind in n) print label, kind, n[kind], at(kind, 0.5), at(kind, 0.99), at(kind, 0.999) }' \
     >> "$out/device.tsv"
+}
+stolen() { awk '$1 == "cpu" { print $9 }' /proc/stat; }
+# Label, command: what the host takes of the cores meanwhile, and the device for a request in the mean.
+host() {
+  local stat before
+  stat=/sys/dev/block/$(findmnt -nro MAJ:MIN -T "$data")/stat
+  before="$SECONDS $(stolen) $(cat "$stat")"
+  "${@:2}"
+  printf '%s\n' "$before" "$SECONDS $(stolen) $(cat "$stat")" | awk -v OFS='\t' -v label="$1" -v cores="$(nproc)" '
+    { for (i = 1; i <= NF; i++) more[i] = $i - more[i] }
+    function mean(ms, count) { return more[count] ? sprintf("%.2f", more[ms] / more[count]) : "" }
+    END { print label, int(more[2] / more[1] / cores), mean(10, 7), mean(19, 18), mean(17, 14) }' >> "$out/host.tsv"
 }
 
 rate() {
@@ -192,7 +205,8 @@ soak() {
   start ours --set log.retention.check.interval.ms=30000
   for who in ours kafka; do
     for minute in warm-up $(seq -w 10); do
-      seconds=60 timed $who "minute $minute" --topic soak --consumers 1 --rate "$(share "kafka 10 GiB written" 60)" \
+      seconds=60 host "$who minute $minute" timed $who "minute $minute" --topic soak --consumers 1 \
+        --rate "$(share "kafka 10 GiB written" 60)" \
         --topic-config={segment.bytes=134217728,retention.bytes=268435456,file.delete.delay.ms=15000}
     done
     drop $who soak
@@ -285,8 +299,8 @@ echo "$(date -uIs) durable-path.sh OUT $parts; $(millrace --version), one shard;
 head=$'load\trecords/s\tack p50 ms\tp99\tp99.9\tend-to-end p99\tCPU us/record\tlate'
 [ -s "$out/runs.tsv" ] || echo "$head" > "$out/runs.tsv"
 [ -s "$out/device.tsv" ] || echo $'load\trequest\tcount\tp50 ms\tp99\tp99.9' > "$out/device.tsv"
+[ -s "$out/host.tsv" ] || echo $'load\tstolen %\twrite ms\tflush\tdiscard' > "$out/host.tsv"
 printf 'name = "steady"\nrate = 20000\n' > "$memory/steady.toml"
-stolen() { awk '$1 == "cpu" { print $9 }' /proc/stat; }
 for part in ${parts:-rate java latency cold beside soak partitions sweeps}; do
   began=$SECONDS before=$(stolen)
   $part
