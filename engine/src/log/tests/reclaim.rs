@@ -139,8 +139,9 @@ fn steps_that_one_stall_held_up_together_call_for_one_rest() {
         });
     }
     world.sim.advance(Duration::from_millis(2_001));
-    give_up(&world, 2 * STEP_BYTES);
-    assert!(next_step(&world).0 < 2_110_000);
+    let volume = world.volume.clone();
+    world.sim.block_on(async move { Turn::out_of_line(&volume).free(0, async {}).await });
+    assert!(world.sim.env().monotonic_ns() / 1_000 < 2_110_000);
 }
 
 #[test]
