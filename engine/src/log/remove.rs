@@ -267,6 +267,9 @@ pub(super) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
 pub(super) fn abandon<E: Env>(shared: &Rc<Shared<E>>) {
     let mut state = shared.state.borrow_mut();
     state.deleted = true;
+    // For late readers. The log's listener is not told: it listens to the next one by now.
+    let text = format!("{}: the partition was moved", shared.dir.display());
+    state.failure.get_or_insert(Error::new(Kind::NotOwner, text));
     state.release();
     drop(state);
     shared.volume.read_ahead().forget_before(shared, Offset(i64::MAX));

@@ -226,3 +226,16 @@ fn a_file_that_is_cut_under_a_reader_of_a_deleted_log_is_no_damage() {
     });
     assert_eq!(read.expect_err("it was cut").kind(), Kind::NotOwner);
 }
+
+#[test]
+fn a_late_reader_of_a_moved_log_is_told_to_look_for_it_again() {
+    let world = World::fresh();
+    let log = large_log(&world, 0);
+    let Read::Cold(cold) = log.read(Offset(0), MIB, end(&log)) else { panic!("evicted") };
+    let read = world.sim.block_on(async move {
+        log.stand_still().await.expect("durable");
+        log.abandon();
+        log.read_cold(cold).await
+    });
+    assert_eq!(read.expect_err("its files are others'").kind(), Kind::NotOwner);
+}
