@@ -66,7 +66,8 @@ pub(super) struct Turn<'a, E: Env> {
     line: &'a Line,
     /// Keeps the next in the line waiting.
     place: Option<oneshot::Sender<()>>,
-    is_urgent: bool,
+    /// While it says so, the steps are the largest, without a rest.
+    is_urgent: &'a dyn Fn() -> bool,
 }
 
 impl<'a, E: Env> Turn<'a, E> {
@@ -90,7 +91,7 @@ impl<'a, E: Env> Turn<'a, E> {
             line.written_bytes.set(volume.disk().metering().written_bytes());
             line.owed_bytes.set(0);
         }
-        Self { volume, line, place: None, is_urgent: false }
+        Self { volume, line, place: None, is_urgent: &|| false }
     }
 
     async fn behind_the_others(mut self) -> Self {
@@ -102,13 +103,14 @@ impl<'a, E: Env> Turn<'a, E> {
         self
     }
 
-    /// From now on it takes the largest steps, without a rest.
-    pub(super) fn hurry(&mut self) {
-        self.is_urgent = true;
+    /// The same, which takes the largest steps without a rest once it `is_urgent`.
+    pub(super) fn hurried_when(mut self, is_urgent: &'a dyn Fn() -> bool) -> Self {
+        self.is_urgent = is_urgent;
+        self
     }
 
     fn is_hurried(&self) -> bool {
-        self.is_urgent || self.volume.is_short()
+        (self.is_urgent)() || self.volume.is_short()
     }
 
     /// Shortens `file` for as long as it `goes_on`, until at most a small step lies behind

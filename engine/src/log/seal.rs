@@ -235,10 +235,9 @@ pub(super) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
 
 /// Frees what lies behind a segment's `size_bytes`: space that was prepared, or a recycled file's.
 async fn cut<E: Env>(shared: &Shared<E>, file: &FileOf<E>, size_bytes: u64) -> io::Result<()> {
-    let mut turn = Turn::out_of_line(&shared.volume);
-    turn.shrink(file, size_bytes, || !shared.state.borrow().has_ended()).await?;
     // Whoever has ended the log waits for this.
-    turn.hurry();
+    let has_ended = || shared.state.borrow().has_ended();
+    let mut turn = Turn::out_of_line(&shared.volume).hurried_when(&has_ended);
     turn.shrink(file, size_bytes, || true).await?;
     file.set_length(size_bytes).await
 }
