@@ -10,6 +10,7 @@ pub mod config;
 #[cfg(test)]
 #[path = "../tests/memory/counting.rs"]
 mod counting;
+mod crc;
 pub mod error;
 #[cfg(any(test, feature = "fake-io"))]
 pub mod fuzz;

@@ -3,10 +3,11 @@
 //! The checksum covers the bytes from the attributes (21) to the end of the batch. CRC-32C is
 //! linear over GF(2): a change of the first bytes changes the result by the checksum of the
 //! difference, shifted over all bytes behind. That shift is a product of polynomials modulo the
-//! CRC's own, and costs one product per set bit of the length; the `crc32c` crate's combine squares
-//! a matrix per bit and costs more than a second pass over a batch of usual size.
+//! CRC's own, and costs one product per set bit of the length; a package's combine squares a
+//! matrix per bit and costs more than a second pass over a batch of usual size.
 
 use super::header::{CHECKED_FROM, HEADER_BYTES};
+use crate::crc::{crc32c, crc32c_append};
 
 /// CRC-32C's polynomial, bits reversed: bit 31 is the coefficient of 1, bit 0 that of x^31.
 const POLYNOMIAL: u32 = 0x82F6_3B78;
@@ -43,7 +44,7 @@ pub fn checksum<'a>(
     payload: impl IntoIterator<Item = &'a [u8]>,
 ) -> u32 {
     let head = checked_head(header);
-    payload.into_iter().fold(crc32c::crc32c(head), crc32c::crc32c_append)
+    payload.into_iter().fold(crc32c(head), crc32c_append)
 }
 
 /// The CRC of a batch after its header changed from `old` to `new`, given the CRC it had and the
@@ -55,7 +56,7 @@ pub fn shift_checksum(
     new: &[u8; HEADER_BYTES],
     payload_bytes: u32,
 ) -> u32 {
-    let mut difference = crc32c::crc32c(checked_head(old)) ^ crc32c::crc32c(checked_head(new));
+    let mut difference = crc32c(checked_head(old)) ^ crc32c(checked_head(new));
     let mut left = payload_bytes;
     for shift in SHIFTS {
         if left & 1 == 1 {

@@ -3,6 +3,8 @@
 //!
 //! Reading is total: whatever is wrong with the bytes is `None`, and the caller rebuilds.
 
+use crate::crc::{crc32c, crc32c_append};
+
 /// Bytes before the content.
 pub(super) const FRAME_BYTES: usize = 16;
 const CHECKSUM_AT: usize = 12;
@@ -44,7 +46,7 @@ impl Format {
 }
 
 fn checksum(head: &[u8], content: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(head), content)
+    crc32c_append(crc32c(head), content)
 }
 
 /// Reads big-endian fields off the front; `None` when the bytes end.

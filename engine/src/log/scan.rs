@@ -13,6 +13,7 @@ use std::io;
 use super::fence::Fence;
 use crate::{
     batch::{HEADER_BYTES, Header},
+    crc::crc32c_append,
     io::{DiskFile, buf::Slice},
     limits::{OFFSETS, READ_CHUNK_BYTES, SEGMENT_OFFSETS_MAX},
     planted::{Bug, is_planted},
@@ -234,7 +235,7 @@ impl<F: DiskFile> Scanner<F> {
             if bytes.is_empty() {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            crc = crc32c::crc32c_append(crc, bytes);
+            crc = crc32c_append(crc, bytes);
             at += bytes.len() as u64;
         }
         Ok(crc)

@@ -23,6 +23,7 @@ use super::{
     state::{FileOf, Shared, State},
 };
 use crate::{
+    crc::crc32c,
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode},
     limits::{
@@ -61,7 +62,7 @@ impl FileMark {
     /// The mark of these bytes.
     pub(super) fn of(bytes: &[u8]) -> Self {
         let length = u32::try_from(bytes.len()).expect("an index stays far below 4 GiB");
-        Self { length, crc: crc32c::crc32c(bytes) }
+        Self { length, crc: crc32c(bytes) }
     }
 }
 

@@ -3,7 +3,10 @@
 //! A small text file that people can read, in each directory of `log.dirs`: a first line with
 //! magic, version and checksum, then three settings. Knows the text; `store` knows the file.
 
-use crate::types::{NodeId, uuid_text};
+use crate::{
+    crc::crc32c,
+    types::{NodeId, uuid_text},
+};
 
 /// Name of the file in a data directory.
 pub(super) const FILE_NAME: &str = "millrace.meta";
@@ -29,7 +32,7 @@ impl Identity {
         let node = node_id.0;
         let body =
             format!("cluster.id={cluster_id}\nnode.id={node}\ndirectory.id={directory_id}\n");
-        format!("{MAGIC} {VERSION} {:08x}\n{body}", crc32c::crc32c(body.as_bytes()))
+        format!("{MAGIC} {VERSION} {:08x}\n{body}", crc32c(body.as_bytes()))
     }
 
     /// What `bytes` say; the error is what is wrong with them.
@@ -44,7 +47,7 @@ impl Identity {
         if version != VERSION {
             return Err(format!("version {version}, this program knows {VERSION}"));
         }
-        let crc = format!("{:08x}", crc32c::crc32c(body.as_bytes()));
+        let crc = format!("{:08x}", crc32c(body.as_bytes()));
         if words.next() != Some(crc.as_str()) || words.next().is_some() {
             return Err("wrong checksum".to_owned());
         }

@@ -10,7 +10,7 @@
 //! position, and nothing is cut.
 
 use super::record::Record;
-use crate::limits;
+use crate::{crc::crc32c, limits};
 
 /// First bytes of each file.
 const MAGIC: [u8; 8] = *b"MRMETAF\n";
@@ -77,7 +77,7 @@ impl Header {
         out.extend(self.kind_number().to_le_bytes());
         out.extend(self.index.to_le_bytes());
         out.extend(self.salt.to_le_bytes());
-        out.extend(crc32c::crc32c(&out).to_le_bytes());
+        out.extend(crc32c(&out).to_le_bytes());
         assert_eq!(out.len(), HEADER_BYTES, "the header has a fixed length");
         put_seal(&mut out, self.salt, HEADER_BYTES as u64, self.first_index());
         out
@@ -98,7 +98,7 @@ impl Header {
         if bytes[..8] != MAGIC {
             return wrong("not a metadata file of Millrace: wrong magic");
         }
-        if crc32c::crc32c(&bytes[..32]) != u32_at(bytes, 32) {
+        if crc32c(&bytes[..32]) != u32_at(bytes, 32) {
             return wrong("the header's checksum is wrong");
         }
         let version = u32_at(bytes, 8);
@@ -137,7 +137,7 @@ pub(super) fn put_frame(out: &mut Vec<u8>, index: u64, records: &[Record]) {
     let length = out.len() - body;
     assert!(length <= limits::METADATA_FRAME_BYTES_MAX, "a group is cut before it is too long");
     let length = u32::try_from(length).expect("bounded by limits");
-    let crc = crc32c::crc32c(&out[body..]);
+    let crc = crc32c(&out[body..]);
     out[start..start + 4].copy_from_slice(&length.to_le_bytes());
     out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
 }
@@ -148,7 +148,7 @@ pub(super) fn put_seal(out: &mut Vec<u8>, salt: u64, position: u64, next_index: 
     out.extend(salt.to_le_bytes());
     out.extend(position.to_le_bytes());
     out.extend(next_index.to_le_bytes());
-    out.extend(crc32c::crc32c(&out[start..]).to_le_bytes());
+    out.extend(crc32c(&out[start..]).to_le_bytes());
 }
 
 /// Reads a whole file. The error is one line about what contradicts the format and where.
@@ -203,7 +203,7 @@ fn seal_at(bytes: &[u8], position: usize, salt: u64) -> Option<u64> {
     let seal = bytes.get(position..)?.first_chunk::<SEAL_BYTES>()?;
     let good = u64_at(seal, 0) == salt
         && usize::try_from(u64_at(seal, 8)) == Ok(position)
-        && crc32c::crc32c(&seal[..24]) == u32_at(seal, 24);
+        && crc32c(&seal[..24]) == u32_at(seal, 24);
     good.then(|| u64_at(seal, 16))
 }
 
@@ -224,7 +224,7 @@ impl<'a> Frame<'a> {
         }
         let body = rest.get(FRAME_PREFIX_BYTES..FRAME_PREFIX_BYTES.checked_add(length)?)?;
         let records = body.get(FRAME_BYTES - FRAME_PREFIX_BYTES..)?;
-        let good = crc32c::crc32c(body) == u32_at(prefix, 4) && u64_at(prefix, 8) == index;
+        let good = crc32c(body) == u32_at(prefix, 4) && u64_at(prefix, 8) == index;
         good.then(|| Self { count: u32_at(prefix, 16), records })
     }
 

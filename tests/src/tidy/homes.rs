@@ -3,13 +3,14 @@
 use super::{Finding, Source, source};
 
 /// Packages with a home: the path in code, and the files or folders that may name it.
-const HOMES: [(&str, &[&str]); 31] = [
+const HOMES: [(&str, &[&str]); 32] = [
     ("async_task", &["engine/src/io/runtime/"]),
     ("glommio", &["engine/src/io/runtime/"]),
     ("io_uring", &["engine/src/io/uring/", "engine/src/io/probe.rs"]),
     ("crossbeam", &["engine/src/io/", "engine/src/meta/writer", "bench/benches/hop.rs"]),
     ("rkyv", &["engine/src/shard/frame.rs"]),
-    ("crc32c", &["engine/src/batch/checksum.rs", "engine/src/log/", "engine/src/meta/", "tests/"]),
+    ("crc_fast", &["engine/src/crc.rs"]),
+    ("crc32c", &["tests/"]),
     ("siphasher", &["engine/src/log/compact/map.rs", "engine/src/quota/clients.rs"]),
     ("regex", &["engine/src/group/consumer/search.rs", "tools/src/pattern.rs"]),
     ("twox_hash", &["engine/src/group/topics.rs"]),

@@ -19,7 +19,8 @@ const CRATES: [(&str, &[&str]); 5] = [
 const DEV_CRATES: [(&str, &[&str]); 1] = [("bench", &["engine"])];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 19] = [
+const ENGINE: [(&str, &[&str]); 20] = [
+    ("crc", &[]),
     ("notice", &[]),
     ("planted", &[]),
     ("types", &[]),
@@ -27,12 +28,12 @@ const ENGINE: [(&str, &[&str]); 19] = [
     ("error", &["types"]),
     ("io", &["types", "limits", "error", "notice", "planted"]),
     ("fuzz", &["io", "notice"]),
-    ("batch", &["io", "types", "limits", "error", "fuzz"]),
+    ("batch", &["crc", "io", "types", "limits", "error", "fuzz"]),
     ("config", &["types", "limits", "error"]),
-    ("log", &["batch", "io", "config", "types", "limits", "error", "notice", "planted"]),
+    ("log", &["batch", "crc", "io", "config", "types", "limits", "error", "notice", "planted"]),
     ("replica", &["batch", "config", "types", "limits", "error"]),
     ("quota", &["limits"]),
-    ("meta", &["io", "config", "quota", "types", "limits", "error", "notice", "planted"]),
+    ("meta", &["crc", "io", "config", "quota", "types", "limits", "error", "notice", "planted"]),
     ("group", &["log", "batch", "config", "types", "limits", "error"]),
     ("txn", &["log", "batch", "config", "types", "limits", "error"]),
     ("import", &["log", "meta", "io", "config", "types", "error", "notice", "planted"]),

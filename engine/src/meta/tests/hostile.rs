@@ -1,6 +1,7 @@
 //! The small texts that say whose a directory is, damaged.
 
 use crate::{
+    crc::crc32c,
     fuzz::{damage, reaching_runs},
     meta::{identity::Identity, mark},
     types::{NodeId, TopicId, uuid_text},
@@ -37,7 +38,7 @@ fn identities_are_what_was_written_or_refused() {
         }
         let mut forged = body.as_bytes().to_vec();
         damage(random, &mut forged, text.as_bytes());
-        let line = format!("{start} {:08x}\n", crc32c::crc32c(&forged));
+        let line = format!("{start} {:08x}\n", crc32c(&forged));
         Identity::decode(&[line.as_bytes(), &forged].concat()).is_ok()
     });
 }
