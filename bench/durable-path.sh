@@ -3,7 +3,8 @@
 # 16 KiB and linger.ms=5 unless a line says otherwise. Leaves every load in OUT/runs.tsv, medians.tsv,
 # ratios.tsv, and profiles of the broker and of the device.
 # All parts take an hour and 40 GiB. Wants root, to drop caches, and perf; `millrace` and `kafka` of
-# `cargo build --release --workspace` are on the PATH.
+# `cargo build --release --workspace` are on the PATH. RUNS is the count of loads for a median. AWAKE=1 keeps
+# each core spinning in the idle class, as `idle=poll` would: a busy host is slow to wake a virtual one.
 set -euo pipefail
 out=${1:?usage: durable-path.sh OUT [rate java latency cold beside soak partitions sweeps]}
 parts=${*:2} runs=$(seq "${RUNS:-5}")
@@ -293,7 +294,7 @@ ratios() {
   done
 }
 
-echo "$(date -uIs) durable-path.sh OUT $parts; $(millrace --version), one shard; Linux $(uname -r);" \
+echo "$(date -uIs) durable-path.sh OUT $parts${AWAKE:+, cores awake}; $(millrace --version), one shard; Linux $(uname -r);" \
   "$(nproc) of$(sed -n '/^model name/{s/.*://p;q}' /proc/cpuinfo); $(findmnt -no FSTYPE,OPTIONS -T "$data")" \
   >> "$out/manifest.txt"
 head=$'load\trecords/s\tack p50 ms\tp99\tp99.9\tend-to-end p99\tCPU us/record\tlate'
@@ -301,6 +302,9 @@ head=$'load\trecords/s\tack p50 ms\tp99\tp99.9\tend-to-end p99\tCPU us/record\tl
 [ -s "$out/device.tsv" ] || echo $'load\trequest\tcount\tp50 ms\tp99\tp99.9' > "$out/device.tsv"
 [ -s "$out/host.tsv" ] || echo $'load\tstolen %\twrite ms\tflush\tdiscard' > "$out/host.tsv"
 printf 'name = "steady"\nrate = 20000\n' > "$memory/steady.toml"
+for core in ${AWAKE:+$(seq 0 $(($(nproc) - 1)))}; do
+  taskset -c "$core" chrt --idle 0 sh -c 'while :; do :; done' &
+done
 for part in ${parts:-rate java latency cold beside soak partitions sweeps}; do
   began=$SECONDS before=$(stolen)
   $part
