@@ -99,12 +99,24 @@ device() {
     >> "$out/device.tsv"
 }
 stolen() { awk '$1 == "cpu" { print $9 }' /proc/stat; }
+# Label: the last load's p99 second by second, beside what the host took and the device discarded.
+each_second() {
+  tr -d ' "' < "$memory/result/result.json" | tr ',{' '\n\n' | awk -F: -v OFS='\t' -v label="$1" -v cores="$(nproc)" '
+    NR == FNR { sectors[NR - 1] = $1; next }
+    { last[$1] = $2 }
+    $1 == "steal_cores" && last["warm_up"] == "false" && (at = last["at_s"]) + 1 in sectors {
+      print label, at, last["ack_p99_us"] / 1000, int($2 * 100 / cores), int((sectors[at + 1] - sectors[at]) / 2048) }
+  ' "$memory/discarded" - >> "$out/seconds.tsv"
+}
 # Label, command: what the host takes of the cores meanwhile, and the device for a request in the mean.
 host() {
   local stat before
   stat=/sys/dev/block/$(findmnt -nro MAJ:MIN -T "$data")/stat
   before="$SECONDS $(stolen) $(cat "$stat")"
-  "${@:2}"
+  while awk '{ print $14 }' "$stat"; do sleep 1; done > "$memory/discarded" &
+  local sampler=$!
+  "${@:2}"; kill $sampler
+  each_second "$1"
   printf '%s\n' "$before" "$SECONDS $(stolen) $(cat "$stat")" | awk -v OFS='\t' -v label="$1" -v cores="$(nproc)" '
     { for (i = 1; i <= NF; i++) more[i] = $i - more[i] }
     function mean(ms, count) { return more[count] ? sprintf("%.2f", more[ms] / more[count]) : "" }
@@ -301,6 +313,7 @@ head=$'load\trecords/s\tack p50 ms\tp99\tp99.9\tend-to-end p99\tCPU us/record\tl
 [ -s "$out/runs.tsv" ] || echo "$head" > "$out/runs.tsv"
 [ -s "$out/device.tsv" ] || echo $'load\trequest\tcount\tp50 ms\tp99\tp99.9' > "$out/device.tsv"
 [ -s "$out/host.tsv" ] || echo $'load\tstolen %\twrite ms\tflush\tdiscard' > "$out/host.tsv"
+[ -s "$out/seconds.tsv" ] || echo $'load\tsecond\tp99 ms\tstolen %\tdiscarded MiB' > "$out/seconds.tsv"
 printf 'name = "steady"\nrate = 20000\n' > "$memory/steady.toml"
 for core in ${AWAKE:+$(seq 0 $(($(nproc) - 1)))}; do
   taskset -c "$core" chrt --idle 0 sh -c 'while :; do :; done' &
