@@ -5,9 +5,11 @@
 # All parts take an hour and 40 GiB. Wants root, to drop caches, and perf; `millrace` and `kafka` of
 # `cargo build --release --workspace` are on the PATH. RUNS is the count of loads for a median. AWAKE=1 keeps
 # each core spinning in the idle class, as `idle=poll` would: a busy host is slow to wake a virtual one.
+# Such a run wants an OUT of its own, and is not for `beside`, whose yielding reader it would slow.
 set -euo pipefail
 out=${1:?usage: durable-path.sh OUT [rate java latency cold beside soak partitions sweeps]}
-parts=${*:2} runs=$(seq "${RUNS:-5}")
+parts=${*:2} runs=$(seq "${RUNS:-5}") awake=
+[ "${AWAKE:-0}" = 0 ] || awake=$(taskset -cp $$ | sed 's/.*: //; s/,/ /g')
 mkdir -p "$out"
 data=$(mktemp -d -p "$out") memory=$(mktemp -d -p /dev/shm)
 trap 'jobs -p | xargs -r kill -9; wait; rm -rf "$data" "$memory"' EXIT
@@ -306,7 +308,7 @@ ratios() {
   done
 }
 
-echo "$(date -uIs) durable-path.sh OUT $parts${AWAKE:+, cores awake}; $(millrace --version), one shard; Linux $(uname -r);" \
+echo "$(date -uIs) durable-path.sh OUT $parts${awake:+, cores awake}; $(millrace --version), one shard; Linux $(uname -r);" \
   "$(nproc) of$(sed -n '/^model name/{s/.*://p;q}' /proc/cpuinfo); $(findmnt -no FSTYPE,OPTIONS -T "$data")" \
   >> "$out/manifest.txt"
 head=$'load\trecords/s\tack p50 ms\tp99\tp99.9\tend-to-end p99\tCPU us/record\tlate'
@@ -315,8 +317,8 @@ head=$'load\trecords/s\tack p50 ms\tp99\tp99.9\tend-to-end p99\tCPU us/record\tl
 [ -s "$out/host.tsv" ] || echo $'load\tstolen %\twrite ms\tflush\tdiscard' > "$out/host.tsv"
 [ -s "$out/seconds.tsv" ] || echo $'load\tsecond\tp99 ms\tstolen %\tdiscarded MiB' > "$out/seconds.tsv"
 printf 'name = "steady"\nrate = 20000\n' > "$memory/steady.toml"
-for core in ${AWAKE:+$(seq 0 $(($(nproc) - 1)))}; do
-  taskset -c "$core" chrt --idle 0 sh -c 'while :; do :; done' &
+for cores in $awake; do
+  for core in $(seq "${cores%-*}" "${cores#*-}"); do taskset -c "$core" chrt --idle 0 sh -c 'while :; do :; done' & done
 done
 for part in ${parts:-rate java latency cold beside soak partitions sweeps}; do
   began=$SECONDS before=$(stolen)
