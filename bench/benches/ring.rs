@@ -5,6 +5,9 @@
 //! batches that are checked and of no producer, and seal their segments. Those that recycle are
 //! held against a ring that overwrites; those that grow against one that has to make its files too,
 //! in either of two ways: zeros first, or reserved space and a sync of each file. Wants 25 GB.
+//!
+//! One more ring overwrites out of as much memory as the logs' tails have, to tell what the device
+//! gains from a buffer that stays in the processor's cache.
 
 mod batches;
 
@@ -15,7 +18,7 @@ use millrace_engine::{
     batch::{Rules, TimestampType, check},
     io::{
         Clock, Disk, DiskFile, OpenMode, Spawn,
-        buf::Pool,
+        buf::{Pool, TailBuf},
         file::{RealDisk, RealFile},
         health::DiskHealth,
         oneshot,
@@ -36,12 +39,14 @@ const FILE_BYTES: u64 = (ROUNDS * WRITE_BYTES) as u64;
 /// Until there are files to recycle.
 const WARM_UP_RUNS: usize = 3;
 const RUNS: usize = 10;
-const NAMES: [&str; 5] = [
+const TAIL_BYTES: usize = 128 << 20;
+const NAMES: [&str; 6] = [
     "ring that overwrites",
     "logs that recycle",
     "ring that writes zeros first",
     "ring that reserves",
     "logs that grow",
+    "ring that overwrites out of many buffers",
 ];
 
 /// What the ring writes into.
@@ -61,7 +66,7 @@ fn main() {
 
 async fn compare(shard: ShardContext<()>, dir: &Path) {
     let (env, disk) = (&shard.env, RealDisk::open(dir).await.expect("a disk"));
-    let volume = Volume::new(env.clone(), disk.clone(), DiskHealth::new(), 128 << 20);
+    let volume = Volume::new(env.clone(), disk.clone(), DiskHealth::new(), TAIL_BYTES);
     let files = make(env, &disk, &dir.join("overwritten"), Space::Written).await;
     let (mut growing, mut recycling) = (Vec::new(), Vec::new());
     for number in 0..FILES {
@@ -73,16 +78,17 @@ async fn compare(shard: ShardContext<()>, dir: &Path) {
             logs.push(log.await.expect("opened").0);
         }
     }
-    let mut runs = Vec::new();
+    let many = buffers();
+    let (one, mut runs) = (&many[..1], Vec::new());
     let scratch = dir.join("grown");
-    let new = |space: Space| scratch.join(format!("{space:?}"));
     for _ in 0..WARM_UP_RUNS + RUNS {
         runs.push([
-            megabytes_per_s(env, write(env, &disk, &files, Space::Written)).await,
+            megabytes_per_s(env, write(env, &disk, &files, Space::Written, one)).await,
             megabytes_per_s(env, append(env, &recycling)).await,
-            megabytes_per_s(env, grow(env, &disk, &new(Space::Written), Space::Written)).await,
-            megabytes_per_s(env, grow(env, &disk, &new(Space::Reserved), Space::Reserved)).await,
+            megabytes_per_s(env, grow(env, &disk, &scratch, Space::Written, one)).await,
+            megabytes_per_s(env, grow(env, &disk, &scratch, Space::Reserved, one)).await,
             megabytes_per_s(env, append(env, &growing)).await,
+            megabytes_per_s(env, write(env, &disk, &files, Space::Written, &many)).await,
         ]);
         std::fs::remove_dir_all(&scratch).expect("removed");
     }
@@ -96,7 +102,7 @@ fn report(runs: &[[f64; NAMES.len()]]) {
     for (at, name) in NAMES.into_iter().enumerate() {
         println!("{name}: {:.0} MB/s, spread {:.0} %", spread(at).median, spread(at).percent());
     }
-    for (logs, ring) in [(1, 0), (4, 2), (4, 3), (4, 0)] {
+    for (logs, ring) in [(1, 0), (4, 2), (4, 3), (4, 0), (1, 5)] {
         let ratios = Spread::of(runs.iter().map(|run| run[logs] / run[ring]));
         let (logs, ring, percent) = (NAMES[logs], NAMES[ring], ratios.percent());
         println!("{logs} to the {ring}, run by run: {:.2}, spread {percent:.0} %", ratios.median);
@@ -121,8 +127,22 @@ async fn make(env: &RealEnv, disk: &RealDisk, dir: &Path, space: Space) -> Vec<R
     files
 }
 
-async fn grow(env: &RealEnv, disk: &RealDisk, dir: &Path, space: Space) {
-    write(env, disk, &make(env, disk, dir, space).await, space).await;
+async fn grow(env: &RealEnv, disk: &RealDisk, dir: &Path, space: Space, buffers: &[TailBuf]) {
+    let files = make(env, disk, &dir.join(format!("{space:?}")), space).await;
+    write(env, disk, &files, space, buffers).await;
+}
+
+/// Filled for one write each, and in huge pages, as those of the logs are.
+fn buffers() -> Vec<TailBuf> {
+    let pool = Pool::new(HUGE_PAGES_FROM_BYTES + TAIL_BYTES);
+    let mut buffers: Vec<_> = std::iter::from_fn(|| pool.take(WRITE_BYTES)).collect();
+    buffers
+        .drain(..buffers.len() * HUGE_PAGES_FROM_BYTES / (HUGE_PAGES_FROM_BYTES + TAIL_BYTES) + 1);
+    let bytes = batches::batch_of(BATCH_BYTES).repeat(BATCHES);
+    for buffer in &mut buffers {
+        buffer.append(&bytes);
+    }
+    buffers
 }
 
 async fn megabytes_per_s(env: &RealEnv, run: impl Future<Output = ()>) -> f64 {
@@ -131,15 +151,17 @@ async fn megabytes_per_s(env: &RealEnv, run: impl Future<Output = ()>) -> f64 {
     (FILES * ROUNDS * WRITE_BYTES) as f64 * 1e3 / (env.monotonic_ns() - began_ns) as f64
 }
 
-async fn write(env: &RealEnv, disk: &RealDisk, files: &[RealFile], space: Space) {
-    // Enough of them that the last lies in a huge page, as those of the logs do.
-    let pool = Pool::new(2 * HUGE_PAGES_FROM_BYTES);
-    let mut buffers: Vec<_> = std::iter::from_fn(|| pool.take(WRITE_BYTES)).collect();
-    let mut bytes = buffers.pop().expect("within the budget");
-    bytes.append(&batches::batch_of(BATCH_BYTES).repeat(BATCHES));
+async fn write(
+    env: &RealEnv,
+    disk: &RealDisk,
+    files: &[RealFile],
+    space: Space,
+    buffers: &[TailBuf],
+) {
+    let mut buffers = buffers.iter().cycle();
     for at in (0..FILE_BYTES).step_by(WRITE_BYTES) {
         let write = |file: RealFile| {
-            let ranges = [bytes.io_range(0..WRITE_BYTES)];
+            let ranges = [buffers.next().expect("there is one").io_range(0..WRITE_BYTES)];
             async move { file.write_at(&ranges, at).await }
         };
         all(env, files.iter().cloned().map(write)).await;
