@@ -269,7 +269,7 @@ impl<E: Env> Log<E> {
     /// The first record that carries the largest timestamp of the log (`ListOffsets` -3).
     ///
     /// # Errors
-    /// As [`Log::offset_for_timestamp`].
+    /// As [`Log::offset_for_timestamp`], and the failure of a log that has not written that record.
     pub async fn max_timestamp_offset(&self) -> Result<Option<TimestampedOffset>> {
         timestamps::max_timestamp_offset(&self.shared).await
     }

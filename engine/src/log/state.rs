@@ -303,6 +303,11 @@ impl<E: Env> Shared<E> {
             state.failure = Some(error);
             // It ends with the writes.
             state.shortage = None;
+            // What will never be written could never be evicted. What is written goes with it, as
+            // a tail has no gap: its readers go to the files.
+            if state.unwritten_bytes() > 0 {
+                state.tail = Tail::new(state.tail.end());
+            }
             state.marks
         };
         self.changed.notify();

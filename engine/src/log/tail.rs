@@ -70,7 +70,8 @@ pub(super) struct Tail {
 }
 
 impl Tail {
-    /// An empty tail at `end`, whose file position must be a multiple of the alignment.
+    /// An empty tail at `end`, whose file position must be a multiple of the alignment for
+    /// anything to be appended.
     pub(super) fn new(end: u64) -> Self {
         Self {
             chunks: VecDeque::new(),

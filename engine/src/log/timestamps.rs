@@ -90,6 +90,8 @@ pub(super) async fn max_timestamp_offset<E: Env>(
             first_with_max_timestamp(header, bytes)
         });
         let hit = hit.await?;
+        let is_unwritten = hit.is_none() && last_offset >= shared.state.borrow().written_end;
+        shared.failure().filter(|_| is_unwritten).map_or(Ok(()), Err)?;
         // Compaction may have taken it meanwhile.
         if hit.is_some() || shared.state.borrow().cleaner.swaps == swaps {
             return Ok(hit);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{super::cache::Cached, *};
 use crate::{
-    io::buf::copied_bytes,
+    io::{buf::copied_bytes, fake::FaultPoint},
     limits::{INDEX_CACHE_BYTES, OPEN_SEALED_FILES},
 };
 
@@ -126,4 +126,21 @@ fn a_log_may_push_its_own_files_and_indexes_out_of_the_cache() {
     let state = log.shared.state.borrow();
     let open = state.segments.iter().filter(|segment| segment.file.is_some()).count();
     assert_eq!(open, OPEN_SEALED_FILES + 1, "those of the cache, and the active one");
+}
+
+/// What it had not written stayed for ever, and the logs of other disks had to do without.
+#[test]
+fn a_log_that_fails_gives_its_memory_back_and_is_read_on() {
+    for point in [FaultPoint::Write, FaultPoint::Zeros, FaultPoint::Sync] {
+        let (world, log) = World::with_batches::<150>(10);
+        let acknowledged = world.read_all(&log);
+        world.sim.disk().fail(point, 0, libc::EIO);
+        for n in 0..10 {
+            world.send(&log, &[&[n; 50_000]], &BatchOptions::default()).expect("taken");
+        }
+        world.sim.settle();
+        assert!(log.failure().is_some(), "{point:?}");
+        assert_eq!(world.pool.in_use_bytes(), 0, "{point:?}");
+        assert_eq!(world.read_all(&log), acknowledged, "{point:?}");
+    }
 }

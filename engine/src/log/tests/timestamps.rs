@@ -148,3 +148,14 @@ fn records_over_the_bound_are_looked_at_elsewhere() {
         }
     }
 }
+
+/// It answered as a log without records does.
+#[test]
+fn a_log_that_failed_to_write_its_newest_record_says_so() {
+    let (world, log) = World::with_batches::<150>(2);
+    world.sim.advance(std::time::Duration::from_millis(5));
+    world.sim.disk().fail(crate::io::fake::FaultPoint::Write, 0, libc::EIO);
+    world.send(&log, &[b"never written"], &BatchOptions::default()).expect("taken");
+    world.sim.settle();
+    assert_eq!(newest(&world, &log).expect_err("it is lost").kind(), Kind::Fatal);
+}
