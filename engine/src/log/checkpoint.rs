@@ -104,6 +104,16 @@ pub(super) async fn write<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
     write_in_turn(shared, Durable::Now).await
 }
 
+/// As [`write()`], unless a record is known to be durable: one that was found in a log without
+/// batches may lie in a cache.
+pub(super) async fn write_if_none<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
+    let has_one = {
+        let state = shared.state.borrow();
+        state.checkpoint_sequence > 0 && (state.has_record_file || state.written > 0)
+    };
+    if has_one { Ok(()) } else { write(shared).await }
+}
+
 /// As [`write()`], into both copies: for a change by which the older record would be wrong, were it
 /// the only one left.
 pub(super) async fn write_both<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
@@ -151,12 +161,11 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
         }
     }
     let (record, recorded) = {
-        let mut state = shared.state.borrow_mut();
+        let state = shared.state.borrow();
         assert!(state.recording, "records are written one at a time");
         assert!(!state.damaged, "a damaged log's record is its evidence");
-        state.checkpoint_sequence += 1;
         let record = Checkpoint {
-            sequence: state.checkpoint_sequence,
+            sequence: state.checkpoint_sequence + 1,
             durable_end: state.marks.durable_end(),
             log_start: state.marks.log_start(),
             dense_from: state.dense_from,
@@ -168,18 +177,14 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
     block.append(&bytes);
     block.zero_to_alignment();
     let at = record.sequence % 2 * SLOT_BYTES;
-    let written = file.write_at(&[block.io_range(0..DIRECT_ALIGNMENT_BYTES)], at).await;
-    if let Err(error) = written {
-        // The next try is for the same slot: the other one may be the only good one.
-        shared.state.borrow_mut().checkpoint_sequence -= 1;
-        return Err(error);
-    }
+    // After a failure the next try is for the same slot: the other one may be the only good one.
+    file.write_at(&[block.io_range(0..DIRECT_ALIGNMENT_BYTES)], at).await?;
     if durable == Durable::Now {
         file.sync().await?;
     }
     let flushes = shared.volume.flushes();
     let mut state = shared.state.borrow_mut();
-    state.recorded = recorded;
+    (state.checkpoint_sequence, state.recorded) = (record.sequence, recorded);
     state.noted_at_flush = (durable == Durable::WithNextFlush).then_some(flushes);
     Ok(())
 }

@@ -115,10 +115,8 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
             if recycle::reuse(shared, base).await? {
                 return Ok(());
             }
-            // A directory with a segment but no durable-end file would be taken for Kafka's.
-            if shared.state.borrow().checkpoint_sequence == 0 {
-                checkpoint::write(shared).await?;
-            }
+            // A directory with a segment but no durable-end record would be taken for Kafka's.
+            checkpoint::write_if_none(shared).await?;
             let path = shared.dir.join(file_name(base, LOG_SUFFIX));
             (Rc::new(shared.disk().open(&path, OpenMode::Write).await?), true)
         }

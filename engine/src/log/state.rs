@@ -98,7 +98,7 @@ pub(super) struct State<E: Env> {
     pub(super) has_record_file: bool,
     /// A durable-end record is being written.
     pub(super) recording: bool,
-    /// Sequence number of the last one.
+    /// Sequence number of the last one that was completed or found.
     pub(super) checkpoint_sequence: u64,
     /// The log was deleted: its directory's name may be another log's.
     pub(super) deleted: bool,

@@ -346,6 +346,8 @@ impl Partition {
     ) {
         let (log, report) = open(sim, volume, pool, &self.dir, &self.settings);
         assert!(report.damage.is_empty(), "no damage was done: {:?}", report.damage);
+        let dense_from = log.shared.state.borrow().dense_from;
+        assert_eq!(dense_from, Offset(0), "no log of ours is taken for Kafka's");
         let marks = log.marks();
         assert!(marks.log_end() >= required, "acknowledged to {required}, {marks:?} is left");
         assert!(marks.log_end() <= self.end(), "nothing was invented");

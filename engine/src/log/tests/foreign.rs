@@ -1,6 +1,7 @@
 //! A partition's directory as Apache Kafka leaves it.
 
 use super::*;
+use crate::io::{Spawn, fake::FaultPoint};
 
 /// Batches with a gap (compaction leaves those), Kafka's own side files, preallocated indexes.
 pub(super) fn kafka_directory(world: &World) -> Vec<u8> {
@@ -155,4 +156,27 @@ fn an_empty_segment_before_the_last_goes() {
     assert_eq!((report.damage, world.read_all(&log)), (Vec::new(), all));
     let logs = world.sim.disk().names(dir()).into_iter().filter(|name| name.ends_with(".log"));
     assert_eq!(logs.collect::<Vec<_>>(), [FIRST, LAST]);
+}
+
+/// A durable-end record that was under way, or that a kill had left in the cache, passed for the
+/// one that is to be there before the first segment.
+#[test]
+fn a_log_of_ours_is_not_taken_for_one() {
+    for (seed, steps) in (0..40).flat_map(|seed| (0..20).map(move |steps| (seed, steps))) {
+        let mut world = World::new(Sim::new(seed));
+        let (mut log, _) = world.open(&small_segments());
+        let early = log.clone();
+        world.sim.env().spawn(async move { drop(early.delete_records(Offset(0)).await) });
+        world.sim.run(steps);
+        if seed < 20 {
+            world.sim.disk().fail(FaultPoint::Write, 0, libc::ENOSPC);
+        } else {
+            world = World::new(world.sim.kill(seed));
+            (log, _) = world.open(&small_segments());
+        }
+        world.send(&log, &[b"first"], &BatchOptions::default()).expect("taken");
+        world.sim.settle();
+        let (log, _) = World::new(world.sim.crash(seed)).open(&small_segments());
+        assert_eq!(log.shared.state.borrow().dense_from, Offset(0), "seed {seed}, step {steps}");
+    }
 }
