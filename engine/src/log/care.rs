@@ -36,7 +36,8 @@ pub(super) enum Next {
 pub(super) async fn look_after<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
     let is_quiet = calm_down(shared);
     let wants_point = point::is_due(&shared.state.borrow(), is_quiet);
-    let chore = match wants_point && *syncs_left > 0 {
+    let may_begin = || *syncs_left > 0 && point::has_its_turn(&shared.state.borrow());
+    let chore = match wants_point && may_begin() {
         true => Some(Chore::RecoveryPoint),
         false => record_due(&shared.state.borrow(), is_quiet),
     };

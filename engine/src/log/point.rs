@@ -12,7 +12,7 @@ use super::{
     inventory::{FoundSegment, read_remakable},
     producers::Producers,
     seal::{self, FileMark, SealRecord},
-    segment::{POINT_SUFFIX, file_name},
+    segment::{POINT_SUFFIX, Phase, file_name},
     snapshot,
     state::{Shared, State},
 };
@@ -76,7 +76,7 @@ pub(super) fn is_due<E: Env>(state: &State<E>, is_quiet: bool) -> bool {
     !state.has_ended() && state.shortage.is_none() && active.size - active.point_bytes >= due_bytes
 }
 
-/// Writes the point of the log's end, once that is durable. It takes turns with seals.
+/// Writes the point of the log's end, once that is durable; none while a seal is to come.
 pub(super) async fn write<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
     let Some(point) = begin(&mut shared.state.borrow_mut(), shared.env.wall_ms()) else {
         return Ok(());
@@ -90,7 +90,7 @@ pub(super) async fn write<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
 }
 
 fn begin<E: Env>(state: &mut State<E>, now_ms: i64) -> Option<Point> {
-    if state.sealing || state.has_ended() || state.active().size == 0 {
+    if !has_its_turn(state) || state.has_ended() || state.active().size == 0 {
         return None;
     }
     assert!(!state.damaged, "a damaged log is not written to");
@@ -103,6 +103,13 @@ fn begin<E: Env>(state: &mut State<E>, now_ms: i64) -> Option<Point> {
     // The indexes are encoded off the shard's core.
     let record = SealRecord::of(active, &Indexes::default());
     Some(Point { record, indexes: active.growing.entries().clone(), producers })
+}
+
+/// Whether a point may begin. Behind all seals: it waits for its bytes, and those may wait for
+/// seals ([`seal::caught_up`]), which would wait for the point.
+pub(super) fn has_its_turn<E: Env>(state: &State<E>) -> bool {
+    let mut complete = state.segments.iter().rev().skip(1);
+    !state.sealing && complete.all(|segment| segment.phase == Phase::Sealed)
 }
 
 async fn write_when_durable<E: Env>(shared: &Rc<Shared<E>>, point: Point) -> io::Result<()> {

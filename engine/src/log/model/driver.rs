@@ -115,7 +115,8 @@ pub(super) fn required(partition: &Partition, end: End) -> Offset {
     }
 }
 
-fn perhaps_fail(sim: &Sim, random: &mut Random) {
+/// Now and then, one operation to come fails.
+pub(super) fn perhaps_fail(sim: &Sim, random: &mut Random) {
     if random.chance(10) {
         let point = [
             FaultPoint::Write,

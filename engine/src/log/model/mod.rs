@@ -5,6 +5,7 @@
 //! appended byte for byte, a repeated batch of an idempotent producer gets its old offset, reads
 //! return whole batches of exactly these bytes. `MILLRACE_LOG_SEEDS` sets the number of seeds.
 
+mod bursts;
 mod compacted;
 mod crash_points;
 mod driver;
@@ -25,6 +26,11 @@ fn nothing_acknowledged_is_lost() {
 #[test]
 fn nothing_is_flushed_beyond_a_truncation() {
     [1_798_197_032, 1_798_198_962, 1_798_205_788].into_iter().for_each(driver::run);
+}
+
+#[test]
+fn nothing_waits_for_ever() {
+    run_seeds(seeds(), bursts::run);
 }
 
 /// A seed is a thousand runs here.

@@ -20,7 +20,7 @@ use crate::{
 const HORIZON_MS: i64 = 10_000;
 
 /// Memory for as many keys as a test has.
-pub(super) const LIMITS: CleanerLimits =
+pub(in crate::log) const LIMITS: CleanerLimits =
     CleanerLimits { keys_bytes: 1 << 20, load_factor: 0.9, bytes_per_second: f64::MAX };
 
 pub(super) fn compacted() -> Settings {

@@ -1,6 +1,6 @@
 //! Tests of the log over the fake disk, one story each.
 
-mod compaction;
+pub(super) mod compaction;
 pub(super) mod damage;
 mod durability;
 mod failed_flush;

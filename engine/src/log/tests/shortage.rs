@@ -225,6 +225,28 @@ fn a_seal_that_is_short_of_something_waits_ever_longer() {
     assert_eq!(state.seal_pause_ms, SHORTAGE_PAUSE_MS, "the next one is tried soon");
 }
 
+/// Each round took the turn of a recovery point that could not begin, and synced.
+#[test]
+fn a_quiet_log_syncs_no_record_while_its_seal_waits() {
+    let world = World::fresh();
+    let (log, _) = world.open(&Settings { segment_bytes: 2 << 20, ..Settings::default() });
+    world.append(&log, &[&vec![1; 1_500_000]]);
+    world.send(&log, &[&vec![2; 1_500_000]], &BatchOptions::default()).expect("taken");
+    while log.marks().ack_end() < Offset(2) {
+        assert!(world.sim.run(1), "work goes on");
+    }
+    world.sim.disk().set_room(0);
+    let records_after_a_minute = || {
+        world.sim.advance(Duration::from_secs(60));
+        assert!(log.shared.state.borrow().seal_waits);
+        log.shared.state.borrow().checkpoint_sequence
+    };
+    assert_eq!(records_after_a_minute(), records_after_a_minute());
+    world.sim.disk().set_room(usize::MAX);
+    world.sim.advance(Duration::from_secs(600));
+    assert!(world.sim.disk().content(&file("00000000000000000001.point")).is_some());
+}
+
 /// The second try of a seal began while a stop sealed the last segment: both replaced the file of
 /// the leader epochs through one temporary file.
 #[test]
