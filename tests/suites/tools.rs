@@ -35,6 +35,14 @@ fn first_records_are_sent_and_read_as_the_readme_says() {
 }
 
 #[test]
+fn a_record_that_is_refused_is_so_with_its_own_reason() {
+    let broker = Broker::start(Options::default().with("log.cleanup.policy", "compact"));
+    let produce = ["produce", "--topic=t", "--bootstrap-server", &broker.bootstrap()];
+    let complaint = failed(&produce, "no key\n");
+    assert!(complaint.contains("cannot accept message without key"), "{complaint}");
+}
+
+#[test]
 fn keys_codecs_and_formats_come_through() {
     let broker = Broker::start(Options::default());
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {

@@ -125,7 +125,10 @@ fn verdict(topic: &str, answer: &PartitionProduceResponse<'_>) -> Verdict {
         let (base_offset, log_append_time_ms) = (answer.base_offset, answer.log_append_time_ms);
         return Verdict::Appended(Appended { base_offset, log_append_time_ms });
     }
-    let error = ClientError::refused(answer.error_code, answer.error_message.as_deref());
+    // Where records are named (KIP-467), the batch's own message only counts them.
+    let of_record = answer.record_errors.iter().find_map(|record| record.message);
+    let message = of_record.as_deref().or(answer.error_message.as_deref());
+    let error = ClientError::refused(answer.error_code, message);
     Verdict::Refused(error.during(&format!("{topic}-{}", answer.index)))
 }
 
