@@ -92,8 +92,10 @@ fn offsets_and_lags_are_shown_and_moved() {
         (&["--by-duration", "PT0S"], ["4", "3"]),
     ];
     let reset = ["groups", "reset-offsets", "--group", "g", "--all-topics"];
+    let (_, said) = done_saying(&broker, &[&reset[..], &["--to-earliest"]].concat(), "");
+    assert!(said.contains("nothing is changed without --execute"), "{said}");
     for (target, expected) in cases {
-        let printed = done(&broker, &[&reset[..], target].concat(), "");
+        let printed = done(&broker, &[&reset[..], &["--dry-run"], target].concat(), "");
         let offsets: Vec<&str> = table(&printed).iter().map(|row| row[3]).collect();
         assert_eq!(offsets, expected, "{target:?}");
     }

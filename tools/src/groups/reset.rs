@@ -103,6 +103,8 @@ impl ResetOffsets {
         };
         if self.execute {
             plan.iter().try_for_each(|(group, places)| commit(&mut admin, group, places))?;
+        } else if !self.dry_run {
+            millrace_engine::notice!("millrace: nothing is changed without --execute");
         }
         if self.export { self.print_csv(&plan) } else { self.print(plan) }
     }
