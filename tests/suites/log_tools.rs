@@ -74,6 +74,8 @@ fn all_files_of_a_dead_broker_are_read_and_none_is_changed() {
     }
     assert!(contents(&dir) == before, "a file has changed");
     assert!(failed(&["log", "verify", "/proc/sys"], "").contains("no log is there"));
+    let file = data.join(FIRST);
+    assert!(failed(&["log", "verify", &file.to_string_lossy()], "").contains("name a data dir"));
 }
 
 #[test]
@@ -107,9 +109,26 @@ fn two_flipped_bits_are_named_by_the_tool_and_by_the_scrubber_and_never_served()
     }
     let consume =
         ["consume", "--topic=t", "--from-beginning", "--bootstrap-server", &broker.bootstrap()];
-    let read =
-        run(&[&consume[..], &PATIENCE, &["--consumer-property=check.crcs=false"]].concat(), "");
-    assert_eq!(read.stdout.len(), 4 * 100_001, "{}", String::from_utf8_lossy(&read.stderr));
+    let in_group = ["--group=g", "--consumer-property=check.crcs=false"];
+    // The second time the group goes on behind what was printed.
+    for records in [4, 0] {
+        let read = run(&[&consume[..], &PATIENCE, &in_group].concat(), "");
+        let said = String::from_utf8_lossy(&read.stderr);
+        assert_eq!(read.stdout.len(), records * 100_001, "{said}");
+        assert!(!read.status.success() && said.contains("offset 4"), "{said}");
+    }
+}
+
+#[test]
+fn what_lies_behind_a_damaged_length_is_said_to_be_unchecked() {
+    let (mut broker, _) = filled(Options::default());
+    broker.stop(Signal::Terminate);
+    let path = broker.data_dir().join(FIRST);
+    let mut bytes = fs::read(&path).expect("there");
+    bytes[8] ^= 0x40;
+    fs::write(path, bytes).expect("written");
+    let found = log(&["verify"], broker.data_dir(), 1);
+    assert!(found.contains("file position 0") && found.contains("is unchecked"), "{found}");
 }
 
 /// A new producer gets the id of the one that wrote the old records, and begins at its sequence.

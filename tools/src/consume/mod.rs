@@ -22,6 +22,7 @@ use included::Included;
 use millrace_net::client::{
     config::{ConsumerConfig, OffsetReset},
     consumer::{Consumer, RecordView},
+    error::{ClientError, Kind},
 };
 use progress::Progress;
 use start::Start;
@@ -111,8 +112,11 @@ impl Consume {
             let count = progress.count();
             millrace_engine::notice!("Processed a total of {count} messages");
         }
-        copied?;
-        if has_group { Ok(consumer.close()?) } else { Ok(()) }
+        match copied? {
+            None if has_group => Ok(consumer.close()?),
+            None => Ok(()),
+            Some(error) => Err(give_up(consumer, error)),
+        }
     }
 
     /// Tells the consumer what to read; returns what has to be followed from then on.
@@ -151,6 +155,7 @@ impl Consume {
 
     /// Prints records until there is enough, or a signal sets `stop`. In a group each poll may
     /// commit what the one before returned: that is out by then, and nothing else counts as read.
+    /// Returns why no more can be read, if that ended it: what came before is out then too.
     fn copy(
         &self,
         consumer: &mut Consumer,
@@ -158,7 +163,7 @@ impl Consume {
         format: &Format,
         progress: &mut Progress,
         stop: Option<&AtomicBool>,
-    ) -> Outcome {
+    ) -> Outcome<Option<ClientError>> {
         let mut output = Output::new();
         let mut text = Vec::new();
         progress.look_at_positions(consumer)?;
@@ -174,11 +179,15 @@ impl Consume {
                     continue;
                 }
             }
-            let count = consumer.poll_each(wait, &mut |record: &RecordView<'_>| {
+            let polled = consumer.poll_each(wait, &mut |record: &RecordView<'_>| {
                 if progress.take(record) {
                     format.print(record, &mut text);
                 }
-            })?;
+            });
+            let count = match polled {
+                Ok(count) => count,
+                Err(error) => return output.flush().map(|()| Some(error)),
+            };
             output.bytes(&text)?;
             progress.look_at_positions(consumer)?;
             if count == 0 || stop.is_some() || output.is_watched() {
@@ -188,7 +197,7 @@ impl Consume {
                 progress.give_back(consumer);
             }
         }
-        output.flush()
+        output.flush().map(|()| None)
     }
 
     /// Settings, weakest first: defaults, file, properties, flags of their own; as in Kafka's tool.
@@ -233,4 +242,15 @@ impl Consume {
         }
         Ok(topic.partitions.iter().map(|it| it.partition).collect())
     }
+}
+
+/// The end of a consumer that can read no more for `error`: what was printed is committed.
+fn give_up(consumer: Consumer, error: ClientError) -> Failure {
+    // A broker that does not answer is not waited for once more.
+    if matches!(error.kind(), Kind::Refused | Kind::Protocol)
+        && let Err(error) = consumer.close()
+    {
+        millrace_engine::notice!("millrace: what was printed is not committed: {error}");
+    }
+    error.into()
 }

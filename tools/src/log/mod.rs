@@ -81,6 +81,9 @@ impl Partitions {
     fn find(&self) -> Outcome<Vec<PathBuf>> {
         let mut found = Vec::new();
         for dir in &self.directories {
+            if dir.is_file() {
+                return Err(no_log(dir));
+            }
             let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(dir)).map_err(at(dir))?;
             let mut inside: Vec<_> =
                 names.iter().filter_map(|it| inspect::partition_named(it)).collect();
@@ -92,12 +95,16 @@ impl Partitions {
                 found.push(dir.clone());
             }
             if found.len() == before && !names.iter().any(|name| name == "millrace.meta") {
-                let advice = "name a data directory, or that of a partition";
-                return Err(Failure::line(format!("{}: no log is there; {advice}", dir.display())));
+                return Err(no_log(dir));
             }
         }
         Ok(found)
     }
+}
+
+fn no_log(path: &Path) -> Failure {
+    let advice = "name a data directory, or that of a partition";
+    Failure::line(format!("{}: no log is there; {advice}", path.display()))
 }
 
 fn at(path: &Path) -> impl Fn(io::Error) -> Failure {

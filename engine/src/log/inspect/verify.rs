@@ -74,7 +74,8 @@ async fn pass(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
     for (at, found) in inventory.segments.iter().enumerate() {
         let next = inventory.segments.get(at + 1).map(|next| next.base);
         if let Err(error) = pass.segment(found, next).await {
-            pass.damaged(&pass.path(found.base, LOG_SUFFIX), error, REMEDY);
+            let what = format!("{error}; the rest of the file is unchecked");
+            pass.damaged(&pass.path(found.base, LOG_SUFFIX), what, REMEDY);
         }
     }
     if inventory.segments.is_empty() {

@@ -362,7 +362,9 @@ impl Fetches {
                 Ok(())
             }
             // A broker that finds its own log corrupt will do so again.
-            ErrorCode::CorruptMessage => Err(error),
+            ErrorCode::CorruptMessage => {
+                Err(error.during(&format!("offset {}", assigned.fetch_offset)))
+            }
             _ if error.is_retriable() => {
                 self.unserved(assigned, &error);
                 // The others are fetched on. Asked for with them, this one would be refused at
