@@ -46,10 +46,15 @@ fn contents(dir: &Path) -> Vec<(Vec<u8>, PathBuf)> {
 
 /// Flips two bits in the batch at offset 4.
 fn rot(broker: &mut Broker) {
+    flip(broker, 450_000, 0x11);
+}
+
+/// Stops the broker, and flips these bits at a file position of its first segment.
+fn flip(broker: &mut Broker, position: usize, bits: u8) {
     broker.stop(Signal::Terminate);
     let path = broker.data_dir().join(FIRST);
     let mut bytes = fs::read(&path).expect("there");
-    bytes[450_000] ^= 0x11;
+    bytes[position] ^= bits;
     fs::write(path, bytes).expect("written");
 }
 
@@ -122,11 +127,7 @@ fn two_flipped_bits_are_named_by_the_tool_and_by_the_scrubber_and_never_served()
 #[test]
 fn what_lies_behind_a_damaged_length_is_said_to_be_unchecked() {
     let (mut broker, _) = filled(Options::default());
-    broker.stop(Signal::Terminate);
-    let path = broker.data_dir().join(FIRST);
-    let mut bytes = fs::read(&path).expect("there");
-    bytes[8] ^= 0x40;
-    fs::write(path, bytes).expect("written");
+    flip(&mut broker, 8, 0x40);
     let found = log(&["verify"], broker.data_dir(), 1);
     assert!(found.contains("file position 0") && found.contains("is unchecked"), "{found}");
 }
