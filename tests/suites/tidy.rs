@@ -72,7 +72,8 @@ fn a_test_that_is_not_there_is_reported() {
 fn every_lesson_has_its_test_or_says_what_it_waits_for() {
     const LESSONS: usize = 44;
     let tree = repository();
-    let lessons = tree.iter().find(|(path, _)| path == "docs/lessons.md").map(|(_, text)| text);
+    let lessons =
+        tree.iter().find(|(path, _)| path == "tests/client-pitfalls.md").map(|(_, text)| text);
     let mut numbers: Vec<usize> = Vec::new();
     for row in lessons.expect("the lessons").lines() {
         let number = row.strip_prefix("| ").and_then(|row| row.split(' ').next()?.parse().ok());
