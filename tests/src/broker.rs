@@ -373,7 +373,15 @@ pub fn binary() -> &'static Path {
 /// Cargo makes the binary of another package only when told to.
 fn build() -> io::Result<()> {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(["build", "--quiet", "--package", "millrace", "--bin", "millrace"]);
+    command.args(["build", "--quiet", "--bin", "millrace"]);
+    // Naming a test target selects the features of `cargo test --workspace`, whose libraries are
+    // built already. Any other selection would compile the broker a second time.
+    let is_test = std::env::current_exe()?.parent().is_some_and(|folder| folder.ends_with("deps"));
+    if is_test {
+        command.args(["--workspace", "--test", "suites"]);
+    } else {
+        command.args(["--package", "millrace"]);
+    }
     command.current_dir(env!("CARGO_MANIFEST_DIR")).arg("--target-dir").arg(target_dir());
     if profile_dir().ends_with("release") {
         command.arg("--release");

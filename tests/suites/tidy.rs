@@ -41,8 +41,9 @@ fn every_suite_is_listed_with_what_it_shows() {
     let suite =
         |path: &str| path.strip_prefix("tests/suites/")?.strip_suffix(".rs").map(str::to_owned);
     let suites = tree.iter().filter_map(|(path, _)| suite(path));
-    let missing: Vec<_> =
-        suites.filter(|suite| !list.contains(&format!("| `{suite}` |"))).collect();
+    let missing: Vec<_> = suites
+        .filter(|suite| suite != "main" && !list.contains(&format!("| `{suite}` |")))
+        .collect();
     assert!(missing.is_empty(), "not in tests/README.md: {missing:?}");
 }
 
