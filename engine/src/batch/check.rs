@@ -1,10 +1,9 @@
 //! What a batch from a client must be before it may touch a log (Kafka's `LogValidator`).
 //!
-//! Owns the checks and their order; each refusal is Kafka's for the same bytes. Reads the payload
-//! once, for the CRC. The records themselves are walked only where a rule asks for it: otherwise
-//! the header is trusted as far as its payload can bear it out, and a batch whose inner count or
-//! timestamps differ from its header's is stored as sent, for its readers to notice (Kafka walks
-//! always).
+//! Owns the checks and their order; each refusal has Kafka's error for the same bytes. By default
+//! every record is validated, and the maximum timestamp is taken from the records. With
+//! [`Rules::strict`] off, the records are walked only if a rule of the topic needs them or the
+//! header's maximum timestamp cannot be right.
 //!
 //! Invariant: an [`Accepted`] batch has the CRC, the attributes and the maximum timestamp that it
 //! is to be stored with.
@@ -15,7 +14,8 @@ use super::{
     checksum::{checksum, shift_checksum},
     compress::CodecError,
     header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType},
-    records::{Record, RecordError, Records, SMALLEST_RECORD_BYTES, comes_to_more, record_bytes},
+    records::{RecordError, SMALLEST_RECORD_BYTES},
+    validate::{self, Summary},
 };
 use crate::{
     io::buf::Chain,
@@ -46,7 +46,7 @@ pub struct Rules {
     pub segment_bytes: usize,
     /// Whether the request's version may carry Zstandard (Produce 7 and up).
     pub allow_zstd: bool,
-    /// Walk the records of every batch, as Kafka does.
+    /// `millrace.check.records`: validate the records of every batch, as Kafka does.
     pub strict: bool,
     /// `max.decompressed.message.bytes`, for each record of a compressed batch; `None` is no bound.
     pub max_record_bytes: Option<usize>,
@@ -73,7 +73,7 @@ impl Default for Rules {
             max_message_bytes: 1_048_588,
             segment_bytes: 1 << 30,
             allow_zstd: true,
-            strict: false,
+            strict: true,
             max_record_bytes: None,
             decompressed_cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
         }
@@ -180,8 +180,8 @@ pub fn check(batch: &Chain, rules: &Rules, now_ms: i64) -> Result<Accepted, Reje
     Unwalked::new(batch, rules, now_ms)?.finish()
 }
 
-/// As [`check`], but for a thread that others wait for: records that come to more than
-/// `quick_bytes`, once decompressed, are left for later.
+/// As [`check`], but for a thread that others wait for: records that take more work than
+/// decompressing `quick_bytes` are left for later.
 pub fn begin(
     batch: &Chain,
     rules: &Rules,
@@ -189,9 +189,6 @@ pub fn begin(
     quick_bytes: usize,
 ) -> Result<Begun, Rejection> {
     let unwalked = Unwalked::new(batch, rules, now_ms)?;
-    if unwalked.exceeds(quick_bytes) {
-        return Ok(Begun::Long(unwalked));
-    }
     let quick_bytes = quick_bytes.min(rules.decompressed_cap_bytes);
     match unwalked.max_timestamp_ms(quick_bytes) {
         Ok(max_timestamp_ms) => unwalked.accept(max_timestamp_ms).map(Begun::Done),
@@ -249,12 +246,6 @@ impl Unwalked {
         check_count(&header, payload.len(), rules)?;
         check_timestamp_type(&header, rules)?;
         Ok(Self { bytes, header, payload, rules: rules.clone(), now_ms })
-    }
-
-    /// Whether a walk is known to take more than `bytes` of records before it is begun.
-    fn exceeds(&self, bytes: usize) -> bool {
-        needs_walk(&self.header, &self.rules, self.now_ms)
-            && comes_to_more(&self.header, &self.payload, bytes)
     }
 
     /// The largest timestamp of the records; walked, up to `cap_bytes`, where a rule asks for it.
@@ -352,7 +343,7 @@ fn check_count(header: &Header, payload_bytes: usize, rules: &Rules) -> Result<(
 }
 
 /// Only the broker may say LogAppendTime. As Kafka does, a CreateTime topic forgives it (the bit is
-/// cleared and the maximum timestamp stands) unless there is no timestamp to fall back on.
+/// cleared) unless the batch has no maximum timestamp.
 fn check_timestamp_type(header: &Header, rules: &Rules) -> Result<(), Rejection> {
     let forgiven =
         rules.timestamp_type == TimestampType::CreateTime && header.max_timestamp_ms != -1;
@@ -372,7 +363,10 @@ fn check_timestamp_type(header: &Header, rules: &Rules) -> Result<(), Rejection>
 fn needs_walk(header: &Header, rules: &Rules, now_ms: i64) -> bool {
     let bounded_below = rules.timestamp_type == TimestampType::CreateTime
         && rules.timestamp_before_max_ms != i64::MAX;
+    let lacks_max_timestamp = rules.timestamp_type == TimestampType::CreateTime
+        && (!header.has_usable_max_timestamp() || header.timestamp_type() != rules.timestamp_type);
     rules.strict
+        || lacks_max_timestamp
         || rules.compacted
         || rules.record_cap_bytes(header).is_some()
         || bounded_below
@@ -397,25 +391,22 @@ fn walk(
     cap_bytes: usize,
     now_ms: i64,
 ) -> Result<i64, Rejection> {
-    let records = record_bytes(header, payload, cap_bytes)?;
-    let record_cap_bytes = rules.record_cap_bytes(header);
     let mut max_timestamp_ms = -1;
+    let mut largest_bytes = 0;
     let mut faults = Faults::default();
-    let mut walked = 0;
-    for record in Records::new(header, &records) {
-        let record = record?;
-        if let Some(most) = record_cap_bytes.filter(|most| record.size_bytes > *most) {
-            return Err(Rejection::invalid(format!(
-                "A record of {} bytes is larger than max.decompressed.message.bytes, {most}.",
-                record.size_bytes
-            )));
-        }
-        if record.offset_delta != walked {
-            return Err(Rejection::invalid("The records' offsets do not follow each other."));
-        }
-        faults.note(header, &record, rules, now_ms);
-        max_timestamp_ms = max_timestamp_ms.max(record.timestamp_ms(header));
-        walked = walked.saturating_add(1);
+    // The header's offset range equals its count, so offsets that ascend within it have no gaps.
+    validate::walk(header, payload, cap_bytes, |record| {
+        // The batch is stored as CreateTime, or else its records' timestamps do not matter.
+        let timestamp_ms = header.base_timestamp_ms.wrapping_add(record.timestamp_delta_ms);
+        faults.note(record, timestamp_ms, rules, now_ms);
+        max_timestamp_ms = max_timestamp_ms.max(timestamp_ms);
+        largest_bytes = largest_bytes.max(record.size_bytes);
+    })?;
+    if let Some(most) = rules.record_cap_bytes(header).filter(|most| largest_bytes > *most) {
+        return Err(Rejection::invalid(format!(
+            "A record of {largest_bytes} bytes is larger than max.decompressed.message.bytes, \
+             {most}."
+        )));
     }
     faults.result()?;
     Ok(max_timestamp_ms)
@@ -429,12 +420,14 @@ struct Faults {
 }
 
 impl Faults {
-    fn note(&mut self, header: &Header, record: &Record<'_>, rules: &Rules, now_ms: i64) {
-        let timestamp_ms = record.timestamp_ms(header);
-        let reason = if rules.compacted && record.key.is_none() {
+    fn note(&mut self, record: &Summary, timestamp_ms: i64, rules: &Rules, now_ms: i64) {
+        let reason = if rules.compacted && !record.has_key {
             "Compacted topic cannot accept message without key.".into()
         } else if is_out_of_bounds(timestamp_ms, rules, now_ms) {
             self.of_timestamp = true;
+            if self.named.len() >= RECORD_ERRORS_MAX {
+                return;
+            }
             let low = now_ms.saturating_sub(rules.timestamp_before_max_ms);
             let high = now_ms.saturating_add(rules.timestamp_after_max_ms);
             format!("Timestamp {timestamp_ms} is out of range, which is [{low}, {high}].").into()

@@ -8,18 +8,26 @@
 //! the caller's cap while it is being made. Malformed input is an error, never a panic.
 
 use std::{
+    cell::Cell,
     fmt,
     io::{Read, Write},
 };
 
-use flate2::{Compression, bufread::MultiGzDecoder, write::GzEncoder};
+use flate2::{
+    Compression,
+    bufread::{GzDecoder, MultiGzDecoder},
+    write::GzEncoder,
+};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use zstd::zstd_safe::{self, DCtx, zstd_sys::ZSTD_ErrorCode};
 
-use super::{header::Codec, snappy};
+use super::{header::Codec, lz4, snappy};
 
 /// Least first guess at the size of Zstandard output, in bytes.
 const ZSTD_FIRST_GUESS_BYTES: usize = 16 << 10;
+
+/// The largest Zstandard window descriptor that a streaming decoder accepts by default: 128 MiB.
+const ZSTD_WINDOW_DESCRIPTOR_MAX: u8 = 17 << 3;
 
 /// Why bytes could not be compressed or decompressed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +38,8 @@ pub enum CodecError {
     OverCap,
     /// The compressor failed, which only exhausted memory explains.
     Failed(Codec),
+    /// The codec allows the input, but a standard consumer cannot read it, for this reason.
+    NotPortable(&'static str),
 }
 
 impl fmt::Display for CodecError {
@@ -38,6 +48,7 @@ impl fmt::Display for CodecError {
             Self::Malformed(codec) => write!(out, "not valid {} data", codec.name()),
             Self::OverCap => out.write_str("decompresses to more than is allowed"),
             Self::Failed(codec) => write!(out, "{} compression failed", codec.name()),
+            Self::NotPortable(reason) => out.write_str(reason),
         }
     }
 }
@@ -106,21 +117,44 @@ pub fn decompress(
     Ok(())
 }
 
-/// Bytes at the start of an LZ4 frame that tell the size of its blocks: magic, flags, sizes.
-pub(super) const LZ4_DESCRIPTOR_BYTES: usize = 6;
-
-/// Bytes that [`decompress`] may make at a time before it notices the cap, for input that begins
-/// with `start`. An LZ4 frame chooses its blocks' size, up to 4 MiB; each block is made whole.
-pub(super) fn makes_at_once(codec: Codec, start: &[u8; LZ4_DESCRIPTOR_BYTES]) -> usize {
-    let [.., sizes] = start;
-    match (codec, (sizes >> 4) & 7) {
-        // Other sizes than these four are refused, and the first is the smallest.
-        (Codec::Lz4, 5) => 256 << 10,
-        (Codec::Lz4, 6) => 1 << 20,
-        (Codec::Lz4, 7) => 4 << 20,
-        (Codec::Lz4, _) => 64 << 10,
-        _ => 0,
+/// Does what [`decompress`] does, but accepts only what the Java consumer and librdkafka both read.
+pub(super) fn decompress_portable(
+    codec: Codec,
+    input: &[u8],
+    cap_bytes: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CodecError> {
+    out.clear();
+    match codec {
+        Codec::Gzip => {
+            let mut rest = input;
+            read_capped(GzDecoder::new(&mut rest), codec, cap_bytes, out)?;
+            let reason = "librdkafka cannot read data after the first gzip member";
+            if rest.is_empty() { Ok(()) } else { Err(CodecError::NotPortable(reason)) }
+        }
+        Codec::Lz4 => lz4::decompress(input, cap_bytes, out),
+        Codec::Snappy if !snappy::is_portable(input) => Err(CodecError::NotPortable(
+            "the Snappy stream has several headers or an unknown version",
+        )),
+        Codec::Zstd if has_oversized_zstd_window(input) => Err(CodecError::NotPortable(
+            "the Java consumer cannot read a Zstandard window above 128 MiB",
+        )),
+        Codec::None | Codec::Snappy | Codec::Zstd => decompress(codec, input, cap_bytes, out),
     }
+}
+
+fn has_oversized_zstd_window(mut rest: &[u8]) -> bool {
+    const SINGLE_SEGMENT: u8 = 1 << 5;
+    while let Ok(length) = zstd_safe::find_frame_compressed_size(rest) {
+        if let [0x28, 0xB5, 0x2F, 0xFD, flags, window, ..] = *rest
+            && flags & SINGLE_SEGMENT == 0
+            && window > ZSTD_WINDOW_DESCRIPTOR_MAX
+        {
+            return true;
+        }
+        rest = rest.get(length.max(1)..).unwrap_or_default();
+    }
+    false
 }
 
 fn read_capped(
@@ -142,8 +176,24 @@ fn read_capped(
 /// that the frame declares (up to 128 MiB), and the declared content size is no more to be trusted.
 /// Repeating from the start at four times the size costs at most a third more in all.
 fn decompress_zstd(input: &[u8], cap_bytes: usize, out: &mut Vec<u8>) -> Result<(), CodecError> {
+    thread_local! {
+        /// A context takes about 100 KiB, so each thread keeps one.
+        static CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
+    }
+    let context = CONTEXT.take().or_else(DCtx::try_create);
+    let mut context = context.ok_or(CodecError::Failed(Codec::Zstd))?;
+    let result = decompress_zstd_with(&mut context, input, cap_bytes, out);
+    CONTEXT.set(Some(context));
+    result
+}
+
+fn decompress_zstd_with(
+    context: &mut DCtx<'_>,
+    input: &[u8],
+    cap_bytes: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CodecError> {
     let malformed = CodecError::Malformed(Codec::Zstd);
-    let mut context = DCtx::try_create().ok_or(CodecError::Failed(Codec::Zstd))?;
     let mut guess = input.len().saturating_mul(4).max(ZSTD_FIRST_GUESS_BYTES).min(cap_bytes);
     loop {
         out.clear();

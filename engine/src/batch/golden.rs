@@ -212,19 +212,19 @@ fn expected(verdict: &Verdict) -> String {
 }
 
 #[test]
-fn strict_rules_judge_as_kafka_does() {
+fn default_rules_judge_as_kafka_does() {
     for verdict in verdicts() {
-        let rules = Rules { strict: true, ..verdict.rules.clone() };
-        let result = check(&Slice::copy_of(&verdict.batch).into(), &rules, NOW_MS);
+        let result = check(&Slice::copy_of(&verdict.batch).into(), &verdict.rules, NOW_MS);
         assert_eq!(outcome(&result), expected(&verdict), "{}: {result:?}", verdict.name);
     }
 }
 
 #[test]
-fn default_rules_trust_a_header_that_its_payload_can_bear_out_and_nothing_else() {
+fn the_opt_out_trusts_a_header_that_its_payload_can_bear_out_and_nothing_else() {
     let mut trusted = 0;
     for verdict in verdicts() {
-        let result = check(&Slice::copy_of(&verdict.batch).into(), &verdict.rules, NOW_MS);
+        let rules = Rules { strict: false, ..verdict.rules.clone() };
+        let result = check(&Slice::copy_of(&verdict.batch).into(), &rules, NOW_MS);
         let (_, fault) = verdict.name.split_once(' ').unwrap_or_default();
         let inner = ["count low", "count high", "empty payload", "broken payload"];
         // Without compression, nothing cannot hold a record.
@@ -241,7 +241,9 @@ fn default_rules_trust_a_header_that_its_payload_can_bear_out_and_nothing_else()
 #[test]
 fn headers_are_stored_as_kafka_stores_them() {
     for verdict in verdicts().into_iter().filter(|verdict| !verdict.stored.is_empty()) {
-        let result = check(&Slice::copy_of(&verdict.batch).into(), &verdict.rules, NOW_MS);
+        // Validation refuses these offsets, see `expected`.
+        let rules = Rules { strict: verdict.name != "offset deltas", ..verdict.rules };
+        let result = check(&Slice::copy_of(&verdict.batch).into(), &rules, NOW_MS);
         let ours = result.expect("Kafka takes it").header;
         let theirs = Header::from_prefix(&verdict.stored).expect("a header");
         let epoch = theirs.partition_leader_epoch;

@@ -250,6 +250,16 @@ impl Header {
         }
     }
 
+    /// Whether the maximum timestamp is set and can be right. It cannot be below the timestamp of
+    /// the first record, which is the base timestamp unless that holds a delete horizon.
+    #[must_use]
+    pub fn has_usable_max_timestamp(&self) -> bool {
+        let base_is_a_record_time = self.timestamp_type() == TimestampType::CreateTime
+            && self.delete_horizon_ms().is_none();
+        self.max_timestamp_ms
+            >= if base_is_a_record_time { self.base_timestamp_ms.max(0) } else { 0 }
+    }
+
     /// Sets the timestamp type bit.
     pub fn set_timestamp_type(&mut self, timestamp_type: TimestampType) {
         self.set_bit(LOG_APPEND_TIME_BIT, timestamp_type == TimestampType::LogAppendTime);

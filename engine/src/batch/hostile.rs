@@ -94,6 +94,9 @@ fn batches() {
         assert_eq!(accepted.size_bytes(), bytes.len());
         assert_eq!(accepted.payload.to_vec(), bytes[HEADER_BYTES..]);
         assert_eq!(header.crc, checksum(&header.encode(), [&bytes[HEADER_BYTES..]]));
+        if rules.strict {
+            reads_back(&accepted);
+        }
         if random.chance(12) {
             changes_codec_or_refuses(random, &accepted, &rules);
         }
@@ -101,12 +104,22 @@ fn batches() {
     });
 }
 
+/// The consumer's decoder, which shares neither the LZ4 nor the record parser with validation,
+/// finds what the header promises.
+fn reads_back(Accepted { header, payload }: &Accepted) {
+    let bytes = record_bytes(header, payload, 1 << 20).expect("validated");
+    let records: Vec<_> = Records::new(header, &bytes).map(|it| it.expect("validated")).collect();
+    assert!(records.iter().map(|record| record.offset_delta).eq(0..header.record_count));
+    let newest = records.iter().map(|record| record.timestamp_ms(header)).fold(-1, i64::max);
+    assert_eq!(header.max_timestamp_ms, newest);
+}
+
 fn changes_codec_or_refuses(random: &mut Random, accepted: &Accepted, rules: &Rules) {
     let codec = random.pick(&Codec::ALL);
     let Ok(made) = recompress(accepted, codec, None, rules) else { return };
     let mut whole = Chain::from(Slice::copy_of(&made.header.encode()));
     made.payload.slices().iter().for_each(|slice| whole.push(slice.clone()));
-    let lenient = Rules { decompressed_cap_bytes: 1 << 20, ..Rules::default() };
+    let lenient = Rules { decompressed_cap_bytes: 1 << 20, strict: false, ..Rules::default() };
     match check(&whole, &lenient, NOW_MS) {
         Ok(again) => assert_eq!(again.header.codec(), Some(codec)),
         // A stored batch may say LogAppendTime or carry a time from the future; clients may not.

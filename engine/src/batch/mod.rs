@@ -17,12 +17,14 @@ mod golden;
 mod header;
 #[cfg(test)]
 mod hostile;
+mod lz4;
 mod marker;
 #[cfg(any(test, feature = "fake-io"))]
 mod mend;
 mod recompress;
 mod records;
 mod snappy;
+mod validate;
 mod varint;
 
 pub use builder::{BatchBuilder, BatchOptions, BuildError, NewRecord, NewRecordHeader};
@@ -35,8 +37,8 @@ pub use marker::Marker;
 #[cfg(any(test, feature = "fake-io"))]
 pub use mend::mend;
 pub use recompress::recompress;
-pub(crate) use records::comes_to_more;
 pub use records::{
     Record, RecordError, RecordHeaders, Records, TimestampedOffset, first_at_or_after,
     first_with_max_timestamp, record_bytes,
 };
+pub(crate) use validate::validate;

@@ -9,7 +9,7 @@
 use std::{borrow::Cow, fmt};
 
 use super::{
-    compress::{CodecError, LZ4_DESCRIPTOR_BYTES, decompress, makes_at_once},
+    compress::{CodecError, decompress},
     header::{Codec, Header, TimestampType},
     varint::{take_i32, take_i64},
 };
@@ -43,7 +43,9 @@ impl fmt::Display for RecordError {
             Self::UnknownCodec => out.write_str("unknown compression codec"),
             Self::Codec(error) => error.fmt(out),
             Self::Malformed { index, what } => write!(out, "record {index}: {what}"),
-            Self::BytesRemain => out.write_str("bytes remain behind the last record"),
+            Self::BytesRemain => {
+                out.write_str("bytes remain after the last record that the header counts")
+            }
         }
     }
 }
@@ -63,12 +65,16 @@ pub fn record_bytes<'a>(
     payload: &'a Chain,
     cap_bytes: usize,
 ) -> Result<Cow<'a, [u8]>, RecordError> {
-    let stored = match payload.slices() {
-        [] => Cow::Borrowed(&[][..]),
-        [only] => Cow::Borrowed(&only[..]),
+    readable(header, in_one_piece(payload), cap_bytes)
+}
+
+/// The bytes of `payload`, copied only if they lie in several slices.
+pub(super) fn in_one_piece(payload: &Chain) -> Cow<'_, [u8]> {
+    match payload.slices() {
+        [] => Cow::Borrowed(&[]),
+        [only] => Cow::Borrowed(only),
         _ => Cow::Owned(payload.to_vec()),
-    };
-    readable(header, stored, cap_bytes)
+    }
 }
 
 /// As [`record_bytes`], of a payload that lies in one piece.
@@ -85,16 +91,6 @@ pub(super) fn readable<'a>(
     let mut records = Vec::new();
     decompress(codec, &stored, cap_bytes, &mut records)?;
     Ok(Cow::Owned(records))
-}
-
-/// Whether the records of a batch are known, before they are made, to come to more than `bytes`
-/// or to take that much memory on the way.
-pub(crate) fn comes_to_more(header: &Header, payload: &Chain, bytes: usize) -> bool {
-    let Some(codec) = header.codec() else { return false };
-    let mut start = [0; LZ4_DESCRIPTOR_BYTES];
-    let present = start.len().min(payload.len());
-    payload.copy_to(0, start.get_mut(..present).unwrap_or_default());
-    payload.len() > bytes || makes_at_once(codec, &start) > bytes
 }
 
 /// A record of a batch, borrowed from the batch's bytes.

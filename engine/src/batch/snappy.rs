@@ -60,6 +60,21 @@ pub(super) fn decompress(
     Ok(())
 }
 
+/// Whether `input` avoids the two forms of framing that a standard consumer rejects: Java requires
+/// a version of at least 1, and librdkafka cannot read joined streams.
+pub(super) fn is_portable(input: &[u8]) -> bool {
+    let Some(versions) = input.strip_prefix(&MAGIC) else { return true };
+    let version = versions.first_chunk().map_or(1, |version| i32::from_be_bytes(*version));
+    let mut rest = versions.get(VERSIONS.len()..).unwrap_or_default();
+    while let Some((length, after)) = rest.split_first_chunk() {
+        if rest.starts_with(&MAGIC) {
+            return false;
+        }
+        rest = after.get(u32::from_be_bytes(*length) as usize..).unwrap_or_default();
+    }
+    version >= 1
+}
+
 fn after_frame_header(input: &[u8]) -> Result<Option<&[u8]>, CodecError> {
     match input.strip_prefix(&MAGIC) {
         None => Ok(None),

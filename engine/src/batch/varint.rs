@@ -2,22 +2,27 @@
 
 /// Takes a 32-bit varint off the front of `rest`; `None` when it is cut or longer than 5 bytes.
 pub(super) fn take_i32(rest: &mut &[u8]) -> Option<i32> {
-    let raw = u32::try_from(take_raw(rest, 5)? & u64::from(u32::MAX)).ok()?;
+    let raw = read_raw(|| rest.split_off_first().copied(), 5)?;
+    let raw = u32::try_from(raw & u64::from(u32::MAX)).ok()?;
     Some((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
 }
 
 /// Takes a 64-bit varint off the front of `rest`; `None` when it is cut or longer than 10 bytes.
 pub(super) fn take_i64(rest: &mut &[u8]) -> Option<i64> {
-    let raw = take_raw(rest, 10)?;
+    read_signed(|| rest.split_off_first().copied(), 10)
+}
+
+/// Reads a varint of at most `bytes_max` bytes; `None` if it is truncated or longer.
+pub(super) fn read_signed(next_byte: impl FnMut() -> Option<u8>, bytes_max: u32) -> Option<i64> {
+    let raw = read_raw(next_byte, bytes_max)?;
     Some((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
 }
 
 /// As Kafka's readers, drops bits beyond the type's own in the last byte allowed.
-fn take_raw(rest: &mut &[u8], bytes_max: u32) -> Option<u64> {
+fn read_raw(mut next_byte: impl FnMut() -> Option<u8>, bytes_max: u32) -> Option<u64> {
     let mut value = 0;
     for place in 0..bytes_max {
-        let (byte, behind) = rest.split_first()?;
-        *rest = behind;
+        let byte = next_byte()?;
         value |= u64::from(byte & 0x7F) << (7 * place);
         if byte & 0x80 == 0 {
             return Some(value);

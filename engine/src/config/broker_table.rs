@@ -437,10 +437,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row(
         "millrace.check.records",
         Rule::Boolean,
-        Some("false"),
-        "Look at every record of every batch that is produced, decompressed, as Apache Kafka does. \
-         Without, a batch's own counts are believed where the topic asks nothing about its \
-         records: a producer can then store a batch that only its readers find wrong.",
+        Some("true"),
+        "Validate every record of every produced batch, as Apache Kafka does, and refuse a batch \
+         that a standard consumer cannot read. With false, the broker saves the CPU time for \
+         decompression, but a faulty producer can store a batch that stops every consumer.",
     ),
     row(
         "millrace.forgotten.directory.ids",

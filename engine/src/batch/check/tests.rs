@@ -1,3 +1,5 @@
+mod validation;
+
 use super::*;
 use crate::{
     batch::{BatchBuilder, BatchOptions, NewRecord},
@@ -38,6 +40,11 @@ fn with_header(bytes: &[u8], change: impl FnOnce(&mut Header)) -> Vec<u8> {
 
 fn verdict(bytes: &[u8], rules: &Rules) -> Result<Accepted, Rejection> {
     check(&Slice::copy_of(bytes).into(), rules, NOW_MS)
+}
+
+/// `millrace.check.records=false`.
+fn opt_out() -> Rules {
+    Rules { strict: false, ..Rules::default() }
 }
 
 fn is_invalid(result: &Result<Accepted, Rejection>) -> bool {
@@ -202,7 +209,7 @@ fn create_times_keep_their_bounds() {
 fn a_header_that_lies_about_time_is_corrected_by_a_walk() {
     let bytes = batch_of(Codec::Gzip, &[keyed(NOW_MS - 9), keyed(NOW_MS - 10)]);
     let late = with_header(&bytes, |header| header.max_timestamp_ms = i64::MAX);
-    let accepted = verdict(&late, &Rules::default()).expect("the records are in bounds");
+    let accepted = verdict(&late, &opt_out()).expect("the records are in bounds");
     assert_eq!(accepted.header, Header::from_prefix(&bytes).expect("a header"));
 }
 
@@ -214,8 +221,8 @@ fn strict_counts_the_records() {
             header.record_count = count;
             header.last_offset_delta = count - 1;
         });
-        assert!(verdict(&lie, &Rules::default()).is_ok());
-        assert!(is_invalid(&verdict(&lie, &Rules { strict: true, ..Rules::default() })));
+        assert!(verdict(&lie, &opt_out()).is_ok());
+        assert!(is_invalid(&verdict(&lie, &Rules::default())));
     }
 }
 
@@ -233,9 +240,9 @@ fn a_count_that_the_payload_cannot_hold_is_refused() {
     assert_eq!(full.len(), HEADER_BYTES + 60 * SMALLEST_RECORD_BYTES);
     assert!(verdict(&full, &Rules::default()).is_ok());
     for count in [61, 1 << 20, i32::MAX as usize] {
-        assert!(is_invalid(&verdict(&claim(&full, count), &Rules::default())), "{count} records");
+        assert!(is_invalid(&verdict(&claim(&full, count), &opt_out())), "{count} records");
     }
-    let rules = Rules { decompressed_cap_bytes: 700, ..Rules::default() };
+    let rules = Rules { decompressed_cap_bytes: 700, ..opt_out() };
     for codec in Codec::ALL.into_iter().filter(|codec| *codec != Codec::None) {
         let bytes = batch_of(codec, &[smallest; 100]);
         assert!(verdict(&bytes, &rules).is_ok(), "{codec:?}");
@@ -319,35 +326,13 @@ fn only_records_over_the_bound_are_left_for_later_and_the_verdict_is_the_same() 
             let bytes = batch_of(codec, &all);
             for compacted in [false, true] {
                 for decompressed_cap_bytes in [1 << 20, 100 << 10] {
-                    let rules = Rules { compacted, decompressed_cap_bytes, ..Rules::default() };
+                    let rules = Rules { compacted, decompressed_cap_bytes, ..opt_out() };
                     let (long, result) = verdict_in_steps(&bytes, &rules, 64 << 10);
-                    assert_eq!(long, compacted && records == 300, "{codec:?} of {records}");
+                    let is_much_work = compacted && records == 300 && codec != Codec::None;
+                    assert_eq!(long, is_much_work, "{codec:?} of {records}");
                     assert_eq!(stored(result), stored(verdict(&bytes, &rules)));
                 }
             }
         }
-    }
-}
-
-/// A few KiB of LZ4 that begin with one block of 4 MiB: it is made whole before a cap is noticed.
-#[test]
-fn large_lz4_blocks_are_left_for_later() {
-    use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
-    use std::io::Write;
-
-    for (size, expected) in [(BlockSize::Max64KB, false), (BlockSize::Max256KB, true)] {
-        let plain = batch_of(Codec::None, &[keyed(NOW_MS)]);
-        let mut encoder =
-            FrameEncoder::with_frame_info(FrameInfo::new().block_size(size), Vec::new());
-        encoder.write_all(&plain[HEADER_BYTES..]).expect("into memory");
-        let packed = [&plain[..HEADER_BYTES], &encoder.finish().expect("into memory")].concat();
-        let bytes = with_header(&packed, |header| {
-            header.set_codec(Codec::Lz4);
-            header.batch_length =
-                i32::try_from(packed.len() - LENGTH_PREFIX_BYTES).expect("a small batch");
-        });
-        let rules = Rules { compacted: true, ..Rules::default() };
-        let (long, result) = verdict_in_steps(&bytes, &rules, 64 << 10);
-        assert_eq!((long, result.is_ok()), (expected, true), "{size:?}");
     }
 }
