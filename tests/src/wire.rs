@@ -197,7 +197,8 @@ impl Connection {
         self.offset_at(topic, partition, -2)
     }
 
-    fn offset_at(&mut self, topic: &str, partition: i32, timestamp: i64) -> io::Result<i64> {
+    /// The offset that ListOffsets (version 1) returns for `timestamp`.
+    pub fn offset_at(&mut self, topic: &str, partition: i32, timestamp: i64) -> io::Result<i64> {
         let mut body = Writer::default();
         body.i32(-1).i32(1).string(topic).i32(1).i32(partition).i64(timestamp);
         let answer = self.call(ApiKey::ListOffsets, 1, &body.bytes)?;

@@ -16,6 +16,7 @@ mod log_tools;
 mod memory_and_idle;
 mod native_client;
 mod native_groups;
+mod record_validation;
 mod restart_with_other_shards;
 mod retention_at_scale;
 mod several_log_dirs;

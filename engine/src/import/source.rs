@@ -114,6 +114,8 @@ impl Partition {
         if self.log_start.max(self.recovery_point) > seen.stats.log_end {
             return refuse("it ends before what its broker has noted; a segment is missing");
         }
+        // Kafka serves these batches too, so they do not prevent the import.
+        seen.invalid_batches.iter().for_each(|line| crate::notice!("millrace: {line}"));
         seen.stats.log_start = self.log_start.max(seen.stats.log_start);
         Ok(seen)
     }

@@ -159,6 +159,11 @@ pub trait Disk: Clone + 'static {
             length
         }
     }
+    /// When the file was last written, in ms since the Unix epoch. A disk that cannot tell returns
+    /// `i64::MAX`.
+    fn modified_ms(&self, _path: &Path) -> impl Future<Output = io::Result<i64>> {
+        async { Ok(i64::MAX) }
+    }
     /// The room on the file system that `dir` lies on.
     fn space(&self, dir: &Path) -> impl Future<Output = io::Result<Space>>;
     /// The whole of a small file, at most `cap_bytes` (more is `InvalidData`).

@@ -127,6 +127,10 @@ impl<D: Disk> Disk for StickyDisk<D> {
         self.disk.file_lengths(paths)
     }
 
+    fn modified_ms(&self, path: &Path) -> impl Future<Output = io::Result<i64>> {
+        self.disk.modified_ms(path)
+    }
+
     fn space(&self, dir: &Path) -> impl Future<Output = io::Result<Space>> {
         self.disk.space(dir)
     }

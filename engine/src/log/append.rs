@@ -232,6 +232,7 @@ fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Chain, now_ms:
     }
     let interval = state.settings.index_interval_bytes;
     state.active().add(header, interval);
+    state.active().age.note_append(now_ms);
     state.producers.at(now_ms).remember(header);
     let new_epoch = state.epochs.note(header.partition_leader_epoch, header.base_offset);
     state.epochs_changed |= new_epoch;

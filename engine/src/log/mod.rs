@@ -10,6 +10,7 @@
 //! is neither: appends are refused until there is some.
 
 mod adopt;
+mod age;
 mod append;
 mod cache;
 mod care;
@@ -256,8 +257,8 @@ impl<E: Env> Log<E> {
     /// batch; `None` when there is none.
     ///
     /// # Errors
-    /// `Retry` when memory is short, `Corrupt` when a batch cannot be read, the failure of a log
-    /// that was deleted, else the disk's.
+    /// `Retry` when memory is short, `Corrupt` when a batch has a wrong checksum, the failure of a
+    /// log that was deleted, else the disk's.
     pub async fn offset_for_timestamp(
         &self,
         timestamp_ms: i64,

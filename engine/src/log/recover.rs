@@ -9,7 +9,9 @@
 use std::{collections::VecDeque, io, path::Path, rc::Rc};
 
 use super::{
-    RecoveryReport, checkpoint,
+    RecoveryReport,
+    age::Age,
+    checkpoint,
     filling::Filling,
     index::{Indexes, SegmentIndex},
     inventory::{self, FoundSegment, Inventory},
@@ -395,6 +397,7 @@ pub(super) fn sealed_segment<F>(record: &SealRecord, now_ms: i64) -> Segment<F> 
     segment.max_timestamp_ms = record.max_timestamp_ms;
     segment.max_timestamp_offset = record.max_timestamp_offset;
     segment.first_timestamp_ms = (record.size > 0).then_some(record.first_timestamp_ms);
+    segment.age = Age::new(record.size, now_ms);
     segment.phase = Phase::Sealed;
     segment.seal = Some(*record);
     segment

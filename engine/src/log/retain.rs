@@ -10,7 +10,7 @@ use std::{io, rc::Rc, time::Duration};
 use super::{
     append::roll_segment,
     checkpoint, recycle, remove, seal,
-    segment::{PRODUCERS_SUFFIX, Phase, Segment, file_name},
+    segment::{LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, Segment, file_name},
     state::{FileOf, Naming, Shared, State},
 };
 use crate::{
@@ -54,6 +54,8 @@ pub(super) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -
 /// silent producers. Returns the number of segments removed.
 pub(super) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Result<usize> {
     shared.volume.health().failure().map_or(Ok(()), Err)?;
+    let active = shared.state.borrow_mut().active().base;
+    resolve_age(shared, active, now_ms).await;
     let flush = {
         let mut state = shared.state.borrow_mut();
         if let Some(error) = state.failure.as_ref().or(state.closed.as_ref()) {
@@ -81,7 +83,7 @@ pub(super) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
 /// Removes one segment after the other. Returns how many.
 async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Result<usize> {
     let mut removed = 0;
-    while let Some(base) = next_to_remove(shared, now_ms) {
+    while let Some(base) = find_next_to_remove(shared, now_ms).await {
         let gone = remove_oldest(shared, base).await;
         gone.map_err(|error| {
             // The next round goes on there: this is what makes room on a full disk.
@@ -102,8 +104,8 @@ fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64) -> bool {
     let (retention_ms, end) = (state.settings.retention_ms, state.marks.log_end());
     let settled = state.marks.durable_end() == end && state.marks.high_watermark() == end;
     let segment = state.active();
-    let is_due = has_aged(segment_age_ms(segment, now_ms), retention_ms)
-        || recycle::has_lingered(segment, now_ms);
+    let is_due =
+        is_expired(segment, retention_ms, now_ms) || recycle::has_lingered(segment, now_ms);
     let aged = segment.size > 0 && is_due;
     if aged && settled {
         roll_segment(state, now_ms);
@@ -111,15 +113,53 @@ fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64) -> bool {
     aged && state.has_unflushed()
 }
 
-fn segment_age_ms<F>(segment: &super::segment::Segment<F>, now_ms: i64) -> i64 {
-    // Of a segment without a record, the timestamps of what compaction has emptied.
+/// The segment's largest timestamp, or -1. Batches that compaction has emptied count if no other
+/// batch has one.
+fn newest_ms<F>(segment: &Segment<F>) -> i64 {
     let known = [Some(segment.max_timestamp_ms), segment.first_timestamp_ms];
-    let newest = known.into_iter().flatten().find(|newest| *newest >= 0);
-    now_ms.saturating_sub(newest.unwrap_or(segment.begun_ms))
+    known.into_iter().flatten().find(|newest| *newest >= 0).unwrap_or(-1)
 }
 
-fn has_aged(age_ms: i64, retention_ms: i64) -> bool {
-    retention_ms >= 0 && age_ms > retention_ms
+/// The wall time before which records expire; `None` if they are kept for ever.
+fn cutoff_ms(retention_ms: i64, now_ms: i64) -> Option<i64> {
+    (retention_ms >= 0).then(|| now_ms.saturating_sub(retention_ms))
+}
+
+fn is_expired<F>(segment: &Segment<F>, retention_ms: i64, now_ms: i64) -> bool {
+    let cutoff_ms = cutoff_ms(retention_ms, now_ms);
+    cutoff_ms.is_some_and(|cutoff_ms| segment.age.is_expired(newest_ms(segment), cutoff_ms))
+}
+
+/// Reads from disk what decides whether the segment at `base` has expired, if that is in doubt.
+/// After an I/O error the segment counts as young, and the next check tries again.
+async fn resolve_age<E: Env>(shared: &Shared<E>, base: Offset, now_ms: i64) {
+    let in_doubt = || {
+        let mut state = shared.state.borrow_mut();
+        let cutoff_ms = cutoff_ms(state.settings.retention_ms, now_ms)?;
+        let segment = state.segment(base).filter(|it| it.size > 0 && !it.pinned)?;
+        let is_in_doubt = segment.age.is_in_doubt(newest_ms(segment), cutoff_ms);
+        is_in_doubt.then_some((segment.age, segment.generation, cutoff_ms))
+    };
+    let Some((before, generation, cutoff_ms)) = in_doubt() else { return };
+    let path = shared.dir.join(file_name(base, LOG_SUFFIX));
+    let Ok(read) = before.read(shared.disk(), &path, base, cutoff_ms).await else { return };
+    // Appends and compaction may have changed the segment meanwhile.
+    let mut state = shared.state.borrow_mut();
+    if let Some(segment) =
+        state.segment(base).filter(|it| it.generation == generation && !it.pinned)
+    {
+        segment.age.merge(read);
+    }
+}
+
+/// As [`next_to_remove`], but first resolves the oldest segment's age if that stands in the way.
+async fn find_next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
+    if let Some(base) = next_to_remove(shared, now_ms) {
+        return Some(base);
+    }
+    let oldest = shared.state.borrow().segments.front()?.base;
+    resolve_age(shared, oldest, now_ms).await;
+    next_to_remove(shared, now_ms)
 }
 
 /// What an earlier try could not remove, else the oldest segment, if it may go now; it is taken out
@@ -136,7 +176,7 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
     let total: u64 = state.segments.iter().map(|segment| segment.size).sum();
     let settings = state.settings.clone();
     let oldest = state.segments.front()?;
-    let too_old = has_aged(segment_age_ms(oldest, now_ms), settings.retention_ms);
+    let too_old = is_expired(oldest, settings.retention_ms, now_ms);
     let keep_bytes = u64::try_from(settings.retention_bytes).ok();
     let too_much = keep_bytes.is_some_and(|keep| total - oldest.size >= keep);
     let deleted = oldest.end <= state.marks.log_start();

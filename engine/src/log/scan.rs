@@ -14,7 +14,10 @@ use super::fence::Fence;
 use crate::{
     batch::{HEADER_BYTES, Header},
     crc::crc32c_append,
-    io::{DiskFile, buf::Slice},
+    io::{
+        DiskFile,
+        buf::{Chain, Slice},
+    },
     limits::{OFFSETS, READ_CHUNK_BYTES, SEGMENT_OFFSETS_MAX},
     planted::{Bug, is_planted},
     types::Offset,
@@ -156,6 +159,17 @@ impl<F: DiskFile> Scanner<F> {
             return Ok(Some((header, true)));
         }
         Ok(self.next_header().await?.map(|header| (header, false)))
+    }
+
+    /// The bytes after the header of the batch that the walk has just passed.
+    pub(super) async fn payload(&self, header: &Header) -> io::Result<Chain> {
+        let mut payload = Chain::new();
+        let start = self.position - header.payload_bytes() as u64;
+        for at in (start..self.position).step_by(READ_CHUNK_BYTES) {
+            let left = super::segment::in_memory(self.position - at);
+            payload.push(self.file.read_at(at, left.min(READ_CHUNK_BYTES)).await?);
+        }
+        Ok(payload)
     }
 
     /// The next header that fits the chain, without a look at the records.

@@ -8,6 +8,7 @@
 use std::rc::Rc;
 
 use super::{
+    age::Age,
     fence::Fence,
     index::{Indexes, SegmentIndex},
     producers::Producers,
@@ -94,6 +95,8 @@ pub(super) struct Segment<F> {
     pub(super) first_timestamp_ms: Option<i64>,
     /// Wall time at which it was begun here, for records without a timestamp.
     pub(super) begun_ms: i64,
+    /// When it was last appended to, and whether retention must go by that.
+    pub(super) age: Age,
     /// Its size at its last recovery point; 0 without one.
     pub(super) point_bytes: u64,
     /// Wall time of that, or at which it was begun here.
@@ -133,6 +136,7 @@ impl<F> Segment<F> {
             max_timestamp_offset: base,
             first_timestamp_ms: None,
             begun_ms: now_ms,
+            age: Age::new(0, now_ms),
             point_bytes: 0,
             point_ms: now_ms,
             growing: SegmentIndex::default(),
@@ -155,6 +159,7 @@ impl<F> Segment<F> {
             self.max_timestamp_ms = header.max_timestamp_ms;
             self.max_timestamp_offset = last;
         }
+        self.age.note_batch(header);
         self.first_timestamp_ms.get_or_insert(header.max_timestamp_ms);
         self.growing.add(
             self.base,

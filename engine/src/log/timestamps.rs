@@ -2,6 +2,7 @@
 //!
 //! Timestamps need not ascend, so the time index holds running maxima: the search is "the first
 //! segment whose largest is late enough, the last index entry before it, then batch by batch".
+//! The search steps over a batch with invalid records, since a consumer could not start there.
 
 use std::rc::Rc;
 
@@ -12,17 +13,23 @@ use super::{
 };
 use crate::{
     batch::{
-        CodecError, Header, RecordError, TimestampedOffset, comes_to_more, first_at_or_after,
-        first_with_max_timestamp, record_bytes,
+        CodecError, Header, RecordError, TimestampedOffset, first_at_or_after,
+        first_with_max_timestamp, record_bytes, validate,
     },
-    error::{Error, Kind, Result},
+    error::{Error, Result},
     io::{Env, buf::Chain},
     limits::{DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES, TIMESTAMP_READ_BYTES},
     types::Offset,
 };
 
-/// What the records of a batch say to a question.
-type Judged = std::result::Result<Option<TimestampedOffset>, RecordError>;
+/// Which record a search wants from a batch.
+#[derive(Clone, Copy)]
+enum Wanted {
+    /// The first one with at least this timestamp.
+    AtOrAfter(i64),
+    /// The first one with the batch's largest timestamp.
+    Newest,
+}
 
 /// The first record before `up_to` with a timestamp of at least `timestamp_ms`.
 pub(super) async fn offset_for_timestamp<E: Env>(
@@ -46,9 +53,7 @@ pub(super) async fn offset_for_timestamp<E: Env>(
             let near = found.offset_before(base, timestamp_ms, segment.growing.entries());
             (near.max(from).max(log_start), segment.end)
         };
-        let hit = search(shared, near, end.min(up_to), move |header, bytes, log_start| {
-            first_at_or_after(header, bytes, timestamp_ms, log_start)
-        });
+        let hit = search(shared, near, end.min(up_to), Wanted::AtOrAfter(timestamp_ms));
         if let Some(hit) = hit.await? {
             return Ok(Some(hit));
         }
@@ -86,10 +91,7 @@ pub(super) async fn max_timestamp_offset<E: Env>(
     loop {
         let swaps = shared.state.borrow().cleaner.swaps;
         let Some(last_offset) = newest_batch(shared) else { return Ok(None) };
-        let hit = search(shared, last_offset, last_offset.plus(1), |header, bytes, _| {
-            first_with_max_timestamp(header, bytes)
-        });
-        let hit = hit.await?;
+        let hit = search(shared, last_offset, last_offset.plus(1), Wanted::Newest).await?;
         let is_unwritten = hit.is_none() && last_offset >= shared.state.borrow().written_end;
         shared.failure().filter(|_| is_unwritten).map_or(Ok(()), Err)?;
         // Compaction may have taken it meanwhile.
@@ -111,12 +113,12 @@ fn newest_batch<E: Env>(shared: &Shared<E>) -> Option<Offset> {
     newest.map(|(_, last_offset)| last_offset)
 }
 
-/// Asks `judge` about each batch from the one that holds `from` on, up to `up_to`.
+/// Looks for the wanted record in each batch from the one that holds `from` on, up to `up_to`.
 async fn search<E: Env>(
     shared: &Rc<Shared<E>>,
     from: Offset,
     up_to: Offset,
-    judge: impl Fn(&Header, &[u8], Offset) -> Judged + Copy + Send + 'static,
+    wanted: Wanted,
 ) -> Result<Option<TimestampedOffset>> {
     let mut from = from;
     loop {
@@ -141,7 +143,7 @@ async fn search<E: Env>(
         while let Some(header) = Header::from_chain(&chain, at) {
             let end = at + header.size_bytes();
             let payload = chain.sub(at + crate::batch::HEADER_BYTES..end);
-            if let Some(hit) = ask(shared, &header, &payload, log_start, judge).await? {
+            if let Some(hit) = find(shared, &header, &payload, log_start, wanted).await {
                 return Ok(Some(hit));
             }
             from = header.next_offset();
@@ -154,42 +156,48 @@ fn log_start_of<E: Env>(shared: &Shared<E>) -> Offset {
     shared.state.borrow().marks.log_start()
 }
 
-/// Asks `judge` about the records of one batch: here where they are few, else on a thread for long
-/// work, for they may decompress to [`DECOMPRESSED_BATCH_CAP_BYTES`].
-async fn ask<E: Env>(
+/// Looks for the wanted record in one batch. A large batch goes to the thread pool for long work,
+/// since it may decompress to [`DECOMPRESSED_BATCH_CAP_BYTES`].
+async fn find<E: Env>(
     shared: &Shared<E>,
     header: &Header,
     payload: &Chain,
     log_start: Offset,
-    judge: impl Fn(&Header, &[u8], Offset) -> Judged + Copy + Send + 'static,
-) -> Result<Option<TimestampedOffset>> {
-    let quick = if comes_to_more(header, payload, QUICK_RECORDS_BYTES) {
-        Err(RecordError::Codec(CodecError::OverCap))
-    } else {
-        look(header, payload, log_start, QUICK_RECORDS_BYTES, judge)
-    };
-    let hit = match quick {
-        Err(RecordError::Codec(CodecError::OverCap)) => {
-            let (header, payload) = (*header, payload.clone());
-            let cap_bytes = DECOMPRESSED_BATCH_CAP_BYTES;
-            let work = move || look(&header, &payload, log_start, cap_bytes, judge);
-            shared.env.run_long(work).await
+    wanted: Wanted,
+) -> Option<TimestampedOffset> {
+    const OVER_CAP: RecordError = RecordError::Codec(CodecError::OverCap);
+    let mut found = Err(OVER_CAP);
+    if payload.len() <= QUICK_RECORDS_BYTES {
+        found = find_within(header, payload, log_start, wanted, QUICK_RECORDS_BYTES);
+    }
+    if found == Err(OVER_CAP) {
+        let (header, payload) = (*header, payload.clone());
+        let cap_bytes = DECOMPRESSED_BATCH_CAP_BYTES;
+        let work = move || find_within(&header, &payload, log_start, wanted, cap_bytes);
+        found = shared.env.run_long(work).await;
+    }
+    let offset = header.base_offset.max(log_start);
+    let by_header = TimestampedOffset { offset, timestamp_ms: header.max_timestamp_ms };
+    found.unwrap_or_else(|error| match wanted {
+        Wanted::Newest => Some(by_header),
+        // Consumers can read a batch that is too large for the broker, so they must not miss it.
+        Wanted::AtOrAfter(ms) => {
+            (error == OVER_CAP && by_header.timestamp_ms >= ms).then_some(by_header)
         }
-        quick => quick,
-    };
-    hit.map_err(|error| {
-        let path = shared.dir.display();
-        let text = format!("{path}: batch at {}: {error}", header.base_offset);
-        Error::new(Kind::Corrupt, text)
     })
 }
 
-fn look(
+fn find_within(
     header: &Header,
     payload: &Chain,
     log_start: Offset,
+    wanted: Wanted,
     cap_bytes: usize,
-    judge: impl Fn(&Header, &[u8], Offset) -> Judged,
-) -> Judged {
-    judge(header, &record_bytes(header, payload, cap_bytes)?, log_start)
+) -> std::result::Result<Option<TimestampedOffset>, RecordError> {
+    validate(header, payload, cap_bytes)?;
+    let records = record_bytes(header, payload, cap_bytes)?;
+    match wanted {
+        Wanted::AtOrAfter(ms) => first_at_or_after(header, &records, ms, log_start),
+        Wanted::Newest => first_with_max_timestamp(header, &records),
+    }
 }

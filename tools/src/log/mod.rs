@@ -138,8 +138,12 @@ fn verify(dirs: &[PathBuf]) -> Outcome {
     };
     for dir in dirs {
         let Some(seen) = look(dir, inspect::verify(&ReadOnlyDisk, dir))? else { continue };
-        seen.damage.iter().chain(&seen.remarks).try_for_each(&mut print)?;
-        damaged += usize::from(!seen.damage.is_empty());
+        seen.damage
+            .iter()
+            .chain(&seen.invalid_batches)
+            .chain(&seen.remarks)
+            .try_for_each(&mut print)?;
+        damaged += usize::from(!seen.damage.is_empty() || !seen.invalid_batches.is_empty());
         torn += usize::from(!seen.remarks.is_empty());
         records += seen.records;
     }

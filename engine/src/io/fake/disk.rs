@@ -285,7 +285,7 @@ impl DiskState {
 /// The disk of a [`super::Sim`]; clones are the same disk.
 #[derive(Clone)]
 pub struct FakeDisk {
-    world: Rc<World>,
+    pub(super) world: Rc<World>,
     pub(super) state: Rc<RefCell<DiskState>>,
     scope: FlushScope,
 }
@@ -540,6 +540,15 @@ impl Disk for FakeDisk {
     async fn file_lengths<const N: usize>(&self, paths: [PathBuf; N]) -> [io::Result<u64>; N] {
         let found = self.operation(move |state| Ok(paths.map(|path| state.length_of(&path))));
         found.await.expect("each file has an answer of its own")
+    }
+
+    async fn modified_ms(&self, path: &Path) -> io::Result<i64> {
+        let path = path.to_owned();
+        self.other(move |state| {
+            let inode = state.names.get(&path).and_then(|id| state.inodes.get(id));
+            inode.map(|inode| inode.modified_ms).ok_or_else(|| DiskState::missing(&path))
+        })
+        .await
     }
 
     async fn space(&self, _dir: &Path) -> io::Result<Space> {

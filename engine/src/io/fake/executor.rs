@@ -53,6 +53,11 @@ pub(super) struct World {
 }
 
 impl World {
+    pub(super) fn wall_ms(&self) -> i64 {
+        let passed_ms = self.now_ns.get() / 1_000_000;
+        START_WALL_MS + self.ahead_ms.get() + i64::try_from(passed_ms).unwrap_or(i64::MAX / 2)
+    }
+
     fn fresh_id(&self) -> u64 {
         self.next_id.set(self.next_id.get() + 1);
         self.next_id.get()
@@ -287,8 +292,7 @@ impl Env for FakeEnv {
 
 impl Clock for FakeEnv {
     fn wall_ms(&self) -> i64 {
-        let passed_ms = self.world.now_ns.get() / 1_000_000;
-        START_WALL_MS + self.world.ahead_ms.get() + i64::try_from(passed_ms).unwrap_or(i64::MAX / 2)
+        self.world.wall_ms()
     }
 
     fn monotonic_ns(&self) -> u64 {

@@ -53,7 +53,7 @@ impl FakeFile {
         change: impl FnOnce() -> Change + 'static,
     ) -> io::Result<()> {
         assert!(self.mode != OpenMode::Read, "a file opened for reading is not written");
-        let id = self.id;
+        let (id, now_ms) = (self.id, self.disk.world.wall_ms());
         let (change_id, outcome) = self
             .disk
             .operation(move |state| {
@@ -69,6 +69,7 @@ impl FakeFile {
                 let change_id = state.fresh_id();
                 if let Some(inode) = state.inodes.get_mut(&id) {
                     inode.apply(change_id, change);
+                    inode.modified_ms = now_ms;
                 }
                 Ok((change_id, outcome))
             })

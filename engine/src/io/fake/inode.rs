@@ -55,6 +55,8 @@ pub(super) struct Inode {
     initialised: Vec<bool>,
     /// What readers see.
     pub(super) current: Vec<u8>,
+    /// The wall time of the last write or change of length.
+    pub(super) modified_ms: i64,
     pending: Vec<Pending>,
 }
 

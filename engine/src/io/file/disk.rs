@@ -150,6 +150,13 @@ impl Disk for RealDisk {
         self.shared.local.blocking.run(move || paths.map(length)).await
     }
 
+    async fn modified_ms(&self, path: &Path) -> io::Result<i64> {
+        let path = path.to_owned();
+        let modified = self.blocking(move || fs::metadata(path)?.modified()).await?;
+        let since_epoch = modified.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        Ok(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
+    }
+
     async fn space(&self, dir: &Path) -> io::Result<Space> {
         let dir = dir.to_owned();
         self.blocking(move || sys::space(&dir)).await

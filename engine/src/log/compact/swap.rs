@@ -149,6 +149,7 @@ fn take_place<E: Env>(shared: &Shared<E>, group: &[Member], made: Made<FileOf<E>
     assert!(same, "retention leaves alone what is being swapped");
     assert!(old.end < state.segments.len(), "the active segment is never cleaned");
     let mut segment = sealed_segment(&made.seal, state.segments[old.end - 1].begun_ms);
+    segment.age = state.segments[old.end - 1].age.after_compaction(segment.size);
     segment.origin = state.segments[at].origin;
     state.cleaner.swaps += 1;
     segment.generation = state.cleaner.swaps;

@@ -7,9 +7,9 @@ use std::{
 };
 
 use crate::{
-    batch::{Codec, HEADER_BYTES, Header, Record, Records, record_bytes},
+    batch::{Codec, Header, Record, Records, record_bytes},
     io::{Disk, DiskFile, OpenMode, buf::Chain},
-    limits::{DIRECT_ALIGNMENT_BYTES, FRAME_CAP_BYTES, READ_CHUNK_BYTES, SMALL_FILE_CAP_BYTES},
+    limits::{DIRECT_ALIGNMENT_BYTES, FRAME_CAP_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
         checkpoint::{self, Checkpoint},
         compact::progress,
@@ -22,7 +22,7 @@ use crate::{
         seal::SealRecord,
         segment::{
             FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
-            TIME_INDEX_SUFFIX, in_memory, parse_name,
+            TIME_INDEX_SUFFIX, parse_name,
         },
         snapshot,
     },
@@ -90,13 +90,7 @@ async fn batches(
         let position = scanner.position() - header.size_bytes() as u64;
         writeln!(out, "{} position: {position} isvalid: {is_intact}", batch_line(&header))?;
         if with_records && is_intact {
-            let mut payload = Chain::new();
-            for at in (position + HEADER_BYTES as u64..scanner.position()).step_by(READ_CHUNK_BYTES)
-            {
-                let left = in_memory(scanner.position() - at);
-                payload.push(file.read_at(at, left.min(READ_CHUNK_BYTES)).await?);
-            }
-            records(&header, &payload, out)?;
+            records(&header, &scanner.payload(&header).await?, out)?;
         }
     }
     if filling.torn_bytes(file, scanner.position()..length, scanner.end()).await? > 0 {

@@ -1,4 +1,5 @@
-//! Every batch of a log, and every file that vouches for one, against its checksum.
+//! Every batch of a log, and every file that vouches for one, against its checksum, and
+//! every record against the rules that consumers enforce.
 
 use std::{
     collections::BTreeSet,
@@ -9,9 +10,9 @@ use std::{
 
 use super::{Stats, take_stock, while_files_go};
 use crate::{
-    batch::Header,
-    io::{Disk, OpenMode},
-    limits::SMALL_FILE_CAP_BYTES,
+    batch::{CodecError, Header, RecordError, validate},
+    io::{Disk, OpenMode, buf::Chain},
+    limits::{DECOMPRESSED_BATCH_CAP_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
         checkpoint,
         fence::Fence,
@@ -42,6 +43,8 @@ pub struct Verified {
     pub damage: Vec<String>,
     /// What a crash leaves and a start clears up, a line each.
     pub remarks: Vec<String>,
+    /// One line for each batch that has a correct checksum but that a consumer cannot read.
+    pub invalid_batches: Vec<String>,
     /// The files that have batches, each with the bytes of those.
     pub(crate) files: Vec<(PathBuf, u64)>,
     /// The largest leader epoch of any batch, and 0 at least.
@@ -57,11 +60,13 @@ pub struct Verified {
 /// The disk's, but for those of reading a segment, which are damage.
 pub async fn verify(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
     let first = pass(disk, dir).await?;
-    if first.damage.is_empty() && first.remarks.is_empty() {
+    if first.damage.is_empty() && first.remarks.is_empty() && first.invalid_batches.is_empty() {
         return Ok(first);
     }
     let mut second = pass(disk, dir).await?;
-    let before: BTreeSet<_> = first.damage.iter().chain(&first.remarks).collect();
+    let before: BTreeSet<_> =
+        [&first.damage, &first.remarks, &first.invalid_batches].into_iter().flatten().collect();
+    second.invalid_batches.retain(|line| before.contains(line));
     second.damage.retain(|line| before.contains(line));
     second.remarks.retain(|line| before.contains(line));
     Ok(second)
@@ -114,7 +119,10 @@ impl<D: Disk> Pass<'_, D> {
         let (mut size, mut end) = (0, found.base);
         while let Some((header, is_intact)) = scanner.next_judged().await? {
             match is_intact {
-                true => self.count(&header),
+                true => {
+                    self.count(&header);
+                    self.check_records(&path, &header, &scanner.payload(&header).await?);
+                }
                 false if end < durable_end => {
                     self.damaged(&path, scan::wrong_checksum(&header, size), REMEDY)
                 }
@@ -147,6 +155,22 @@ impl<D: Disk> Pass<'_, D> {
         self.seen.records += u64::try_from(header.record_count).expect("it is plausible");
         self.seen.leader_epoch = self.seen.leader_epoch.max(header.partition_leader_epoch.0);
         self.seen.has_transactions |= header.is_transactional();
+    }
+
+    fn check_records(&mut self, path: &Path, header: &Header, payload: &Chain) {
+        let (first, last) = (header.base_offset, header.last_offset());
+        match validate(header, payload, DECOMPRESSED_BATCH_CAP_BYTES) {
+            // Consumers have no such limit.
+            Ok(()) | Err(RecordError::Codec(CodecError::OverCap)) => {}
+            // DeleteRecords is the remedy for such a batch.
+            Err(_) if last < self.seen.stats.log_start => {}
+            Err(error) => self.seen.invalid_batches.push(format!(
+                "{}: the batch of offsets {first} to {last} has invalid records ({error}); move \
+                 the consumers that it stops to offset {}",
+                path.display(),
+                header.next_offset()
+            )),
+        }
     }
 
     /// Whether all that was durable behind `end` is in the segments from `next` on.

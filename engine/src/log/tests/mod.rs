@@ -1,5 +1,6 @@
 //! Tests of the log over the fake disk, one story each.
 
+mod age;
 pub(super) mod compaction;
 pub(super) mod damage;
 mod durability;
