@@ -1,24 +1,31 @@
-//! A small file system of its own, for what only happens on one that is full or cannot be written.
+//! A small private file system, for tests that need a full, read-only or crashed one.
 //!
-//! Knows no broker. Invariant: it is taken away with its fixture; whoever still has files open in
-//! it then only delays the kernel.
+//! The file system is unmounted when its `Mount` is dropped. The unmount is lazy, so a process that
+//! still has files open there only delays the kernel's cleanup.
 
 use std::{
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
     process::{Command, Stdio},
+    time::{Duration, Instant},
 };
 
 use tempfile::TempDir;
 
 use crate::{broker, kernel};
 
+/// The name of the file that backs a loop mount.
+const IMAGE: &str = "image";
+
+/// How long the kernel may take to close the files of a killed process.
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// A mounted file system.
 #[derive(Debug)]
 pub struct Mount {
     point: PathBuf,
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 /// Users cannot be switched nor file systems mounted without root; the test then says so and
@@ -26,6 +33,14 @@ pub struct Mount {
 #[must_use]
 pub fn may_mount() -> bool {
     has(kernel::is_root(), "root")
+}
+
+/// As [`may_mount`], for a test that also runs these programs.
+#[must_use]
+pub fn may_mount_with(programs: &[&str]) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let exists = |name| std::env::split_paths(&path).any(|dir| dir.join(name).exists());
+    may_mount() && programs.iter().all(|name| has(exists(name), name))
 }
 
 /// Whether there is what a test needs; says so where not, or fails where it must run.
@@ -51,7 +66,7 @@ impl Mount {
         let mut command = Command::new("mount");
         from(folder.path(), &mut command);
         run(command.arg(&point));
-        Self { point, _folder: folder }
+        Self { point, folder }
     }
 
     /// A file system in memory with these mount options.
@@ -71,6 +86,14 @@ impl Mount {
         Self::image(mib, make)
     }
 
+    /// An XFS of `mib` MiB, 300 at least, with or without reflinks.
+    #[must_use]
+    pub fn xfs(mib: u64, has_reflinks: bool) -> Self {
+        let mut make = Command::new("mkfs.xfs");
+        make.args(["-q", "-m", &format!("reflink={}", u8::from(has_reflinks))]);
+        Self::image(mib, make)
+    }
+
     /// A btrfs of `mib` MiB, 110 at least; `None` where nothing here can make one.
     #[must_use]
     pub fn btrfs(mib: u64) -> Option<Self> {
@@ -86,7 +109,7 @@ impl Mount {
     /// What `make` makes of a file of `mib` MiB.
     fn image(mib: u64, mut make: Command) -> Self {
         Self::new(|folder, command| {
-            let image = folder.join("image");
+            let image = folder.join(IMAGE);
             File::create(&image).and_then(|file| file.set_len(mib << 20)).expect("a sparse file");
             run(make.arg(&image));
             command.args(["-o", "loop"]).arg(&image);
@@ -111,6 +134,21 @@ impl Mount {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.point
+    }
+
+    /// Shuts an ext4 or XFS image down without committing its journal, as a power failure would,
+    /// and mounts it again. The processes that used it must have ended.
+    pub fn crash(&self) {
+        run(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(&self.point));
+        let started = Instant::now();
+        let mut unmount = Command::new("umount");
+        unmount.arg(&self.point).stderr(Stdio::null());
+        while !unmount.status().expect("umount is installed").success() {
+            assert!(started.elapsed() < UNMOUNT_TIMEOUT, "{} stays busy", self.point.display());
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        let image = self.folder.path().join(IMAGE);
+        run(Command::new("mount").args(["-o", "loop"]).arg(image).arg(&self.point));
     }
 
     /// Takes every free block with one file, which gives them back when it is removed.

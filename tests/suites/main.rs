@@ -1,6 +1,7 @@
 //! The suites that test a real broker process from outside. `tests/README.md` describes each one.
 
 mod bench_run;
+mod changed_files;
 mod compaction;
 mod delete_and_create;
 mod every_version;

@@ -123,6 +123,12 @@ pub trait Disk: Clone + 'static {
     /// Whether one flush covers all files, as the start-up probe found.
     fn flush_scope(&self) -> FlushScope;
 
+    /// Whether overwriting written blocks avoids a journal commit, so that it pays to reuse the
+    /// file of a deleted segment.
+    fn has_cheap_overwrites(&self) -> bool {
+        self.flush_scope() == FlushScope::Disk
+    }
+
     /// Flushes the device: when it completes, every write of this shard to this disk that had
     /// completed (and been seen by the caller) before the call is durable, provided it overwrote
     /// extents already written and synced. Only for [`FlushScope::Disk`]. A failure is final.
@@ -200,4 +206,12 @@ pub trait DiskFile: Clone + 'static {
     /// Whether [`Disk::flush`] covers a write anywhere in the file, and no copy would see it: all
     /// blocks have been written, and neither they nor the file are shared. In doubt it is not.
     fn is_overwritable(&self) -> impl Future<Output = bool>;
+    /// Whether [`Disk::flush`] will cover an overwrite of this range, which the caller has written
+    /// and synced earlier. If not, the overwrite needs [`DiskFile::sync`].
+    ///
+    /// Call it right before each write: another program may have punched a hole in the range, and
+    /// after the write the hole is no longer visible.
+    fn flush_covers(&self, _offset: u64, _length: u64) -> bool {
+        false
+    }
 }

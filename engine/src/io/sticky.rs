@@ -81,6 +81,10 @@ impl<D: Disk> Disk for StickyDisk<D> {
         self.disk.flush_scope()
     }
 
+    fn has_cheap_overwrites(&self) -> bool {
+        self.disk.has_cheap_overwrites()
+    }
+
     async fn flush(&self) -> io::Result<()> {
         self.flush_for(Path::new("the disk")).await
     }
@@ -181,5 +185,9 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
 
     fn is_overwritable(&self) -> impl Future<Output = bool> {
         self.file.is_overwritable()
+    }
+
+    fn flush_covers(&self, offset: u64, length: u64) -> bool {
+        self.file.flush_covers(offset, length)
     }
 }

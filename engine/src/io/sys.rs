@@ -8,6 +8,7 @@ use std::{
     fs::File,
     io,
     mem::MaybeUninit,
+    ops::Range,
     os::{
         fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd},
         unix::ffi::OsStrExt,
@@ -223,6 +224,14 @@ pub(super) fn has_record_lock(file: BorrowedFd<'_>) -> io::Result<bool> {
     Ok(i32::from(lock.l_type) != libc::F_UNLCK)
 }
 
+/// Takes an advisory read lock on a whole file. The lock lasts until this descriptor is closed.
+pub(super) fn take_read_lock(file: BorrowedFd<'_>) -> io::Result<()> {
+    let l_type = libc::F_RDLCK.try_into().expect("a small number");
+    let lock = libc::flock { l_type, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
+    // SAFETY: an open descriptor, and `lock` outlives the call that reads it.
+    check(unsafe { libc::fcntl(file.as_raw_fd(), libc::F_OFD_SETLK, &raw const lock) }).map(drop)
+}
+
 /// Cuts or extends a file.
 pub(super) fn set_length(file: BorrowedFd<'_>, length: u64) -> io::Result<()> {
     let length = signed(length)?;
@@ -268,9 +277,14 @@ struct ExtentMap {
 
 /// Whether a file has one name, no hole, and plain extents only: none unwritten, none shared.
 pub(super) fn is_overwritable(file: BorrowedFd<'_>) -> io::Result<bool> {
+    Ok(has_plain_extents(file, 0..length(file)?)? && links(file)? == 1)
+}
+
+/// Whether this byte range of a file has no hole and no unwritten or shared extent.
+pub(super) fn has_plain_extents(file: BorrowedFd<'_>, range: Range<u64>) -> io::Result<bool> {
     const FS_IOC_FIEMAP: libc::Ioctl = libc::_IOWR::<[u64; 4]>(b'f' as u32, 11);
     const FIEMAP_EXTENT_LAST: u32 = 1;
-    let (mut start, end) = (0, length(file)?);
+    let Range { mut start, end } = range;
     while start < end {
         let mut map =
             ExtentMap { start, length: end - start, extent_count: 1, ..ExtentMap::default() };
@@ -282,7 +296,7 @@ pub(super) fn is_overwritable(file: BorrowedFd<'_>) -> io::Result<bool> {
         }
         start = extent.end;
     }
-    Ok(links(file)? == 1)
+    Ok(true)
 }
 
 /// Writes ranges one after the other at `offset` of a file, now; returns how many bytes.

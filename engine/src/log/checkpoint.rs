@@ -177,6 +177,7 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
     block.append(&bytes);
     block.zero_to_alignment();
     let at = record.sequence % 2 * SLOT_BYTES;
+    let durable = if file.flush_covers(at, SLOT_BYTES) { durable } else { Durable::Now };
     // After a failure the next try is for the same slot: the other one may be the only good one.
     file.write_at(&[block.io_range(0..DIRECT_ALIGNMENT_BYTES)], at).await?;
     if durable == Durable::Now {

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     batch::Header,
-    io::{Disk, DiskFile, Env, FlushScope, OpenMode},
+    io::{Disk, DiskFile, Env, OpenMode},
     limits::{DIRECT_ALIGNMENT_BYTES, RECYCLED_SEGMENT_MS},
     types::Offset,
 };
@@ -68,7 +68,7 @@ pub(super) fn fence_for<E: Env>(
     now_ms: i64,
 ) -> Option<Fence> {
     let is_fast = now_ms.saturating_sub(state.active().begun_ms) < RECYCLED_SEGMENT_MS / 2;
-    let pays = is_fast && shared.disk().flush_scope() == FlushScope::Disk;
+    let pays = is_fast && shared.disk().has_cheap_overwrites();
     let newest_stale_ms = state.spares.waiting.front()?.max_timestamp_ms;
     let fence = Fence { newest_stale_ms, leader_epoch: first.partition_leader_epoch };
     (pays && fence.admits(first)).then_some(fence)

@@ -68,10 +68,12 @@ async fn run<E: Env>(shared: Rc<Shared<E>>) {
             Step::Write(write) => {
                 prepare::start_ahead(&shared);
                 let pass = gated.then(|| shared.volume.gate().pass(write.new_bytes));
+                let length = write.ranges.iter().map(|range| range.len() as u64).sum();
+                let is_covered = write.file.flush_covers(write.at, length);
                 let result = write.file.write_at(&write.ranges, write.at).await;
                 drop(pass);
                 match result {
-                    Ok(()) => complete(&shared, &write),
+                    Ok(()) => complete(&shared, &write, is_covered),
                     Err(error) => shared.fail_io("write", &error),
                 }
             }
@@ -116,8 +118,8 @@ fn next_step<E: Env>(state: &mut State<E>) -> Step<FileOf<E>> {
     Step::Write(Write { file, ranges, at: from, end, end_offset, new_bytes: end - written })
 }
 
-/// The device has taken a write, and we know.
-fn complete<E: Env>(shared: &Rc<Shared<E>>, write: &Write<FileOf<E>>) {
+/// Records a completed write. Unless it `is_covered` by a device flush, its file needs a sync.
+fn complete<E: Env>(shared: &Rc<Shared<E>>, write: &Write<FileOf<E>>, is_covered: bool) {
     let marks = {
         let mut state = shared.state.borrow_mut();
         assert!(write.end > state.written, "each write brings the log forward");
@@ -125,6 +127,7 @@ fn complete<E: Env>(shared: &Rc<Shared<E>>, write: &Write<FileOf<E>>) {
         assert!(write.end_offset > state.written_end, "offsets follow positions");
         state.needs_own_sync |=
             state.written < state.reserved_end && !is_planted(Bug::TakeReservedForZeroed);
+        state.needs_own_sync |= !is_covered;
         state.written = write.end;
         state.written_end = write.end_offset;
         let relaxed = !state.settings.flushes_every_message();

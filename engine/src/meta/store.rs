@@ -167,9 +167,10 @@ impl Store {
         self.compact_at = 0;
     }
 
-    /// Makes what was written durable.
+    /// Makes what was written durable. It uses fsync because fdatasync does not commit the new
+    /// block mapping after e4defrag has moved the file.
     fn flush(&self) -> Result<()> {
-        self.health.flush(&self.path, || self.file.sync_data())
+        self.health.flush(&self.path, || self.file.sync_all())
     }
 
     /// A new log from here on, then the snapshot that stands for the old ones. Both are written

@@ -164,6 +164,11 @@ impl DiskFile for FakeFile {
         state.inodes.get(&self.id).is_some_and(|inode| inode.is_initialised(0, inode.current.len()))
     }
 
+    /// No other program changes the files of a fake disk.
+    fn flush_covers(&self, _offset: u64, _length: u64) -> bool {
+        true
+    }
+
     async fn length(&self) -> io::Result<u64> {
         let id = self.id;
         self.disk

@@ -9,7 +9,10 @@ use std::{
     fmt,
     fs::{self, File, OpenOptions},
     io::{self, Read, Write},
-    os::{fd::OwnedFd, unix::fs::OpenOptionsExt},
+    os::{
+        fd::{AsFd, OwnedFd},
+        unix::fs::OpenOptionsExt,
+    },
     path::{Path, PathBuf},
     rc::Rc,
     sync::Arc,
@@ -98,6 +101,10 @@ impl Disk for RealDisk {
         self.shared.nature.flush_scope
     }
 
+    fn has_cheap_overwrites(&self) -> bool {
+        self.shared.nature.cheap_overwrites
+    }
+
     async fn flush(&self) -> io::Result<()> {
         assert_eq!(self.flush_scope(), FlushScope::Disk, "else each file needs its own sync");
         let flushed = self.shared.ring.sync_data(&self.shared.flush_handle).await.0;
@@ -107,10 +114,16 @@ impl Disk for RealDisk {
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<RealFile> {
         let path = path.to_owned();
         let flags = if self.shared.nature.direct { libc::O_DIRECT } else { 0 };
+        let needs_lock = self.shared.nature.needs_defrag_lock && mode != OpenMode::Read;
         let opened = self.blocking(move || {
             let mut options = OpenOptions::new();
             options.read(true).write(mode != OpenMode::Read).create(mode == OpenMode::Write);
-            options.custom_flags(flags).open(path)
+            let file = options.custom_flags(flags).open(path)?;
+            if needs_lock {
+                // If another program's lock is in the way, that lock keeps e4defrag out instead.
+                let _best_effort = sys::take_read_lock(file.as_fd());
+            }
+            Ok(file)
         });
         Ok(RealFile::new(self.shared.clone(), opened.await?))
     }

@@ -34,6 +34,12 @@ pub(in crate::io) struct Nature {
     /// Buffered ring writes run at once instead of on a kernel worker thread.
     pub(super) ring_buffers_inline: bool,
     pub(super) flush_scope: FlushScope,
+    /// See [`crate::io::Disk::has_cheap_overwrites`].
+    pub(super) cheap_overwrites: bool,
+    /// Files are locked while they are open for writing, because e4defrag skips locked files. It
+    /// moves blocks in a journal transaction that not even an fdatasync of the file commits, so a
+    /// power failure would undo the move and lose all later writes.
+    pub(super) needs_defrag_lock: bool,
 }
 
 impl Nature {
@@ -64,8 +70,14 @@ pub(in crate::io) fn examine(dir: &Path, scratch: &str) -> io::Result<Nature> {
         Some(mount) if direct && mount.flushes_as_one() => FlushScope::Disk,
         _ => FlushScope::File,
     };
-    let ring_buffers_inline = mount.is_some_and(|mount| mount.kind == "xfs");
-    Ok(Nature { direct, ring_buffers_inline, flush_scope })
+    let is = |kind| mount.as_ref().is_some_and(|mount| mount.kind == kind);
+    Ok(Nature {
+        direct,
+        ring_buffers_inline: is("xfs"),
+        flush_scope,
+        cheap_overwrites: flush_scope == FlushScope::Disk || direct && is("xfs"),
+        needs_defrag_lock: is("ext4"),
+    })
 }
 
 /// Whether a direct write to a new file at `path` works and is what it claims to be.
@@ -116,19 +128,20 @@ struct Mount {
 }
 
 impl Mount {
-    /// Whether a flush of a clean file makes all finished direct overwrites durable: shown by
-    /// power cuts for ext4 and xfs on one device with barriers, and for nothing else.
+    /// Whether an fdatasync of a clean file makes all completed direct overwrites durable. The
+    /// power-cut tests show this for ext4 on one device with barriers.
+    ///
+    /// XFS does not qualify. At any moment a reflink copy or deduplication can make the next
+    /// overwrite copy-on-write, and xfs_fsr can move a file's blocks even without reflinks. Only a
+    /// sync of the file itself commits the new block mapping.
     fn flushes_as_one(&self) -> bool {
         const BREAK_IT: [&str; 4] = ["data=journal", "barrier=0", "nobarrier", "norecovery"];
-        let known = matches!(self.kind.as_str(), "ext4" | "xfs");
         let broken = |option: &String| {
             BREAK_IT.contains(&option.as_str())
-                || option.starts_with("rtdev=")
-                || option.starts_with("logdev=")
                 || option.starts_with("journal_path=")
                 || option.starts_with("journal_dev=")
         };
-        known && !self.options.iter().any(broken)
+        self.kind == "ext4" && !self.options.iter().any(broken)
     }
 }
 
@@ -193,7 +206,9 @@ mod tests {
             (EXT4.replace("discard", "nobarrier"), false),
             (EXT4.replace("ext4", "btrfs"), false),
             (EXT4.replace("ext4", "overlay"), false),
-            (EXT4.replace("ext4", "xfs"), true),
+            (EXT4.replace("discard", "journal_dev=65040"), false),
+            (EXT4.replace("ext4", "xfs"), false),
+            (EXT4.replace("discard", "data=ordered"), true),
             (EXT4.replace("ext4", "xfs").replace("discard", "logdev=/dev/vdb"), false),
         ] {
             let mount = parse_mount(&line, "254:0").expect("the device is there");

@@ -13,7 +13,7 @@ use super::{disk::Shared, zeros};
 use crate::{
     error::FlushFailed,
     io::{
-        DiskFile,
+        DiskFile, FlushScope,
         buf::{IoRange, Slice, TailBuf},
         sys,
         uring::IOVECS_MAX,
@@ -210,5 +210,13 @@ impl DiskFile for RealFile {
         let fd = self.open.fd.clone();
         let asked = self.open.disk.local.blocking.run(move || sys::is_overwritable(fd.as_fd()));
         asked.await.unwrap_or(false)
+    }
+
+    /// Runs on the shard. ext4 answers in about a microsecond, from the extent cache that the write
+    /// is about to use anyway.
+    fn flush_covers(&self, offset: u64, length: u64) -> bool {
+        let Open { disk, fd } = &*self.open;
+        disk.nature.flush_scope == FlushScope::Disk
+            && sys::has_plain_extents(fd.as_fd(), offset..offset + length).unwrap_or(false)
     }
 }

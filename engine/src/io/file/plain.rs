@@ -72,8 +72,6 @@ pub(crate) trait PlainFile: fmt::Debug + Send {
     fn length(&self) -> io::Result<u64>;
     /// Cuts or extends it to so many bytes.
     fn set_length(&self, bytes: u64) -> io::Result<()>;
-    /// Makes its bytes and length durable (fdatasync).
-    fn sync_data(&self) -> io::Result<()>;
     /// Makes all of it durable, of a directory the entries (fsync).
     fn sync_all(&self) -> io::Result<()>;
     /// Takes its lock until it is closed, unless another has it.
@@ -146,10 +144,6 @@ impl PlainFile for File {
 
     fn set_length(&self, bytes: u64) -> io::Result<()> {
         self.set_len(bytes)
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        File::sync_data(self)
     }
 
     fn sync_all(&self) -> io::Result<()> {

@@ -88,7 +88,8 @@ impl Drop for Disk {
     }
 }
 
-fn run(command: &mut Command) -> Outcome<()> {
+/// Runs `command` to its end; a failure carries its standard error.
+pub fn run(command: &mut Command) -> Outcome<()> {
     let output = command.output().map_err(|error| format!("{command:?}: {error}"))?;
     if output.status.success() {
         return Ok(());

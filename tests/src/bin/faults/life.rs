@@ -27,7 +27,7 @@ use crate::{
     clients::{Producer, Reader, TOPIC},
     disk::Disk,
     medium::{Cut, Medium},
-    patience,
+    other_programs, patience,
     suite::{Bug, Space, Suite},
     tally::Tally,
 };
@@ -135,6 +135,7 @@ impl Life<'_> {
                 self.check(&broker)?;
                 answers = 0;
             }
+            self.run_other_program(&broker)?;
             let scale = 1 + self.random.below(REQUESTS_MAX);
             let requests = self.disk.is_some().then(|| self.random.below(scale));
             self.load(broker, answers, requests)?;
@@ -168,7 +169,8 @@ impl Life<'_> {
             .map(|kind| Disk::new(kind, is_journaled, self.data_dir))
             .transpose()?;
         let broker = self.start()?;
-        if self.disk.is_some() && broker.log().contains(ONE_FLUSH) == is_journaled {
+        let has_one_flush = suite.file_system() == Some("ext4") && !is_journaled;
+        if self.disk.is_some() && broker.log().contains(ONE_FLUSH) != has_one_flush {
             return Err(format!("the broker is wrong about one flush for {space:?} space").into());
         }
         let segment_ms = SEGMENT_MS[self.random.below(SEGMENT_MS.len())];
@@ -178,6 +180,8 @@ impl Life<'_> {
             Space::Recycled => {
                 vec![("segment.bytes", "1048576"), ("retention.bytes", &retention_bytes)]
             }
+            // Frequent rolls would replace the changed files before the fault.
+            Space::Shared | Space::Punched => vec![("segment.bytes", "1048576")],
             Space::Zeroed | Space::Journaled => {
                 vec![("segment.bytes", "1048576"), ("segment.ms", segment_ms)]
             }
@@ -203,6 +207,20 @@ impl Life<'_> {
             on_medium(self.disk.as_ref(), Medium::lie);
         }
         Ok(broker)
+    }
+
+    /// Lets another program change the blocks of the segments that the broker has open.
+    fn run_other_program(&mut self, broker: &Broker) -> Outcome<()> {
+        let program = match self.plan.space() {
+            Space::Shared => other_programs::copy_with_reflinks,
+            Space::Punched => other_programs::dig_holes,
+            _ => return Ok(()),
+        };
+        // After a start, the first append opens the segment and zero-fills space ahead.
+        for producer in &mut self.producers {
+            producer.run(broker.address(), 1, &AtomicUsize::new(0))?;
+        }
+        program(self.data_dir)
     }
 
     fn start(&mut self) -> Outcome<Broker> {
@@ -233,6 +251,9 @@ impl Life<'_> {
             _ => [Cut::Dropped, Cut::Reordered, Cut::Torn][self.random.below(3)],
         };
         self.tally.unflushed += disk.reboot(cut, &mut self.random)?;
+        if self.plan.space() == Space::Shared {
+            other_programs::remove_copy(self.data_dir)?;
+        }
         Ok(())
     }
 

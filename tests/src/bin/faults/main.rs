@@ -9,6 +9,7 @@ mod device;
 mod disk;
 mod life;
 mod medium;
+mod other_programs;
 mod patience;
 mod steps;
 mod suite;

@@ -15,7 +15,7 @@ pub enum Suite {
     Xfs,
     /// One flush for all files of ext4, over each kind of space in turn, and its fallback
     FlushExt4,
-    /// One flush for all files of xfs, over each kind of space in turn
+    /// Power cuts below xfs, with each kind of space in turn, reflink copies included
     FlushXfs,
     /// A crash, EIO and ENOSPC at each I/O step, on the fake disk
     Steps,
@@ -45,10 +45,10 @@ impl Suite {
 
     /// What its lives choose from.
     pub fn spaces(self) -> &'static [Space] {
-        use Space::{Journaled, Recycled, Reserved, Zeroed};
+        use Space::{Journaled, Punched, Recycled, Reserved, Shared, Zeroed};
         match self {
-            Self::FlushExt4 => &[Recycled, Reserved, Zeroed, Journaled],
-            Self::FlushXfs => &[Recycled, Reserved, Zeroed],
+            Self::FlushExt4 => &[Recycled, Reserved, Zeroed, Journaled, Punched],
+            Self::FlushXfs => &[Recycled, Reserved, Zeroed, Shared, Punched],
             Self::Kill => &[Zeroed, Reserved, Recycled],
             Self::Ext4 | Self::Xfs | Self::Steps => &[Zeroed, Reserved],
         }
@@ -77,6 +77,10 @@ pub enum Space {
     Recycled,
     /// A file system that journals data: the start has to see that no flush covers all its files.
     Journaled,
+    /// Extents shared with a reflink copy of the live directory.
+    Shared,
+    /// Holes that `fallocate --dig-holes` has made in the zero-filled space.
+    Punched,
 }
 
 /// Planted around the broker, which is the one that users get.

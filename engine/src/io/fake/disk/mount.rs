@@ -219,16 +219,12 @@ impl PlainFile for Opened {
         })
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        flush(|state| {
-            let inode = state.inodes.get_mut(&self.inode()).expect("an open file stays");
-            inode.settle(&inode.covered(false));
-        })
-    }
-
     fn sync_all(&self) -> io::Result<()> {
         match self {
-            Self::File(_) => self.sync_data(),
+            Self::File(_) => flush(|state| {
+                let inode = state.inodes.get_mut(&self.inode()).expect("an open file stays");
+                inode.settle(&inode.covered(false));
+            }),
             Self::Directory(dir) => flush(|state| state.sync_names(dir)),
         }
     }
