@@ -137,6 +137,13 @@ pub(super) fn raise_limit(resource: libc::__rlimit_resource_t) -> io::Result<u64
     Ok(limit.rlim_cur)
 }
 
+/// The size of a memory page: 4 KiB on x86-64, and 4, 16 or 64 KiB on arm64.
+pub(super) fn page_bytes() -> usize {
+    // SAFETY: takes a plain number and touches no memory.
+    let bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+    usize::try_from(bytes).expect("Linux always reports its page size")
+}
+
 /// The effective user of this process.
 pub(super) fn user_id() -> u32 {
     // SAFETY: takes nothing and cannot fail.

@@ -10,11 +10,14 @@ use std::{
 };
 
 use super::Block;
-use crate::limits::DIRECT_ALIGNMENT_BYTES;
+use crate::limits::{DIRECT_ALIGNMENT_BYTES, TAIL_CHUNK_MAX_BYTES};
 
 const HUGE_PAGE_BYTES: usize = 2 << 20;
 /// Wherever it begins, so much holds an aligned one. The rest is never touched.
 const MAPPED_BYTES: usize = 2 * HUGE_PAGE_BYTES - DIRECT_ALIGNMENT_BYTES;
+
+// `free_block` discards whole pages, so no two blocks may share one. Pages are 64 KiB at most.
+const _: () = assert!(TAIL_CHUNK_MAX_BYTES.is_multiple_of(64 << 10));
 
 /// A mapping that lasts as long as any block in it.
 pub(super) struct HugePage(NonNull<u8>);

@@ -26,10 +26,6 @@ pub(super) const GROUP: u16 = 0;
 const INCREMENTAL: u16 = 2;
 
 const ENTRIES: u16 = 64;
-const LAYOUT: Layout = match Layout::from_size_align(ENTRIES as usize * 16, 4096) {
-    Ok(layout) => layout,
-    Err(_) => panic!("the entries make a layout"),
-};
 
 // The kernel wants a power of two; one entry per block that may be lent.
 const _: () = assert!(ENTRIES.is_power_of_two() && ENTRIES as usize == RECEIVE_BUFFERS_PER_SHARD);
@@ -38,6 +34,7 @@ const _: () = assert!(size_of::<BufRingEntry>() == 16);
 /// Blocks lent to the kernel and the ring that names them.
 pub(super) struct ReceiveBuffers {
     entries: NonNull<BufRingEntry>,
+    layout: Layout,
     tail: u16,
     lent: Vec<Option<TailBuf>>,
     free: Vec<u16>,
@@ -48,15 +45,25 @@ pub(super) struct ReceiveBuffers {
 }
 
 impl ReceiveBuffers {
-    /// Registers an empty buffer ring.
-    pub(super) fn register(submitter: &Submitter<'_>, pool: Pool) -> io::Result<Self> {
+    /// Registers an empty buffer ring. The kernel refuses a ring that does not start on a page
+    /// boundary, and pins the whole page, so the ring gets a page of `page_bytes` to itself.
+    pub(super) fn register(
+        submitter: &Submitter<'_>,
+        pool: Pool,
+        page_bytes: usize,
+    ) -> io::Result<Self> {
+        let layout = Layout::array::<BufRingEntry>(ENTRIES.into())
+            .and_then(|entries| entries.align_to(page_bytes))
+            .expect("a page size is a power of two")
+            .pad_to_align();
         // SAFETY: the layout is not empty.
-        let memory = unsafe { alloc_zeroed(LAYOUT) };
+        let memory = unsafe { alloc_zeroed(layout) };
         let Some(entries) = NonNull::new(memory.cast::<BufRingEntry>()) else {
-            handle_alloc_error(LAYOUT)
+            handle_alloc_error(layout)
         };
         let mut buffers = Self {
             entries,
+            layout,
             tail: 0,
             lent: (0..ENTRIES).map(|_| None).collect(),
             free: (0..ENTRIES).rev().collect(),
@@ -151,6 +158,26 @@ impl ReceiveBuffers {
 impl Drop for ReceiveBuffers {
     fn drop(&mut self) {
         // SAFETY: allocated with this layout; the ring that knew of it is closed already.
-        unsafe { dealloc(self.entries.as_ptr().cast(), LAYOUT) };
+        unsafe { dealloc(self.entries.as_ptr().cast(), self.layout) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use io_uring::IoUring;
+
+    use super::*;
+    use crate::io::sys;
+
+    #[test]
+    fn the_ring_fills_whole_pages_of_any_size() {
+        for page_bytes in [4 << 10, 16 << 10, 64 << 10].map(|bytes| sys::page_bytes().max(bytes)) {
+            let uring = IoUring::new(1).expect("io_uring is available");
+            let buffers = ReceiveBuffers::register(&uring.submitter(), Pool::new(0), page_bytes)
+                .expect("the kernel accepts the ring");
+            drop(uring);
+            assert_eq!(buffers.entries.addr().get() % page_bytes, 0);
+            assert_eq!((buffers.layout.align(), buffers.layout.size()), (page_bytes, page_bytes));
+        }
     }
 }

@@ -67,7 +67,7 @@ impl Ring {
     /// A ring for the calling thread, which alone may use it.
     pub(in crate::io) fn new(pool: Pool) -> io::Result<Rc<Self>> {
         let uring = build(RING_ENTRIES, RING_COMPLETIONS)?;
-        let buffers = ReceiveBuffers::register(&uring.submitter(), pool)?;
+        let buffers = ReceiveBuffers::register(&uring.submitter(), pool, sys::page_bytes())?;
         Ok(Rc::new(Self {
             uring: RefCell::new(uring),
             slots: RefCell::default(),
