@@ -461,7 +461,15 @@ const _: () = assert!(
 );
 
 /// Receive buffers of a client's own ring, in bytes.
-pub const SWITCHBOARD_BUDGET_BYTES: usize = 128 * RECEIVE_BUFFER_BYTES;
+pub const POLLER_BUDGET_BYTES: usize = 128 * RECEIVE_BUFFER_BYTES;
 
 /// What a client without a ring reads at once, in bytes: many acknowledgements.
-pub const SWITCHBOARD_READ_BYTES: usize = 4 << 10;
+pub const POLLER_READ_BYTES: usize = 4 << 10;
+
+/// The former name of [`POLLER_BUDGET_BYTES`].
+#[deprecated(note = "renamed to `POLLER_BUDGET_BYTES`")]
+pub const SWITCHBOARD_BUDGET_BYTES: usize = POLLER_BUDGET_BYTES;
+
+/// The former name of [`POLLER_READ_BYTES`].
+#[deprecated(note = "renamed to `POLLER_READ_BYTES`")]
+pub const SWITCHBOARD_READ_BYTES: usize = POLLER_READ_BYTES;

@@ -76,7 +76,9 @@ impl DiskHealth {
             Err(error) if FlushFailed::is(error) => {
                 let what = what.display();
                 self.fail(format!(
-                    "{what}: {error}; nothing on its disk is written until a restart"
+                    "{what}: {error}; records that were not yet synced may be lost, and the broker \
+                     refuses writes to this file system until a restart; check the disk and the \
+                     kernel log, then restart the broker"
                 ));
             }
             Err(_) => {}

@@ -99,7 +99,7 @@ struct MeshEnd<M> {
     me: usize,
     inbox: RefCell<VecDeque<M>>,
     /// The sender whose queue is looked at first next time.
-    turn: Cell<usize>,
+    next_sender: Cell<usize>,
 }
 
 impl<M: Send> Clone for Mesh<M> {
@@ -188,11 +188,11 @@ impl<M: Send> Mesh<M> {
 
     fn collect(&self, inbox: &mut VecDeque<M>) {
         let senders = self.end.fabric.ports.len() + 1;
-        let first = self.end.turn.get();
+        let first = self.end.next_sender.get();
         for step in 0..senders {
             self.take_from((first + step) % senders, inbox);
         }
-        self.end.turn.set((first + 1) % senders);
+        self.end.next_sender.set((first + 1) % senders);
     }
 
     fn take_from(&self, from: usize, inbox: &mut VecDeque<M>) {
@@ -270,6 +270,13 @@ impl<M: Send> Remote<M> {
     /// The mesh of shard `me`, to be made once, on its thread.
     pub(super) fn end(&self, me: usize) -> Mesh<M> {
         let fabric = self.fabric.clone();
-        Mesh { end: Rc::new(MeshEnd { fabric, me, inbox: RefCell::default(), turn: Cell::new(0) }) }
+        Mesh {
+            end: Rc::new(MeshEnd {
+                fabric,
+                me,
+                inbox: RefCell::default(),
+                next_sender: Cell::new(0),
+            }),
+        }
     }
 }

@@ -1,7 +1,8 @@
-//! A file that holds room on a disk for the day when it is full: the operator removes it, and has
-//! the room in which to delete a topic or move a partition.
+//! The ballast file reserves disk space. If the disk fills up, the operator removes the file to get
+//! enough space to delete a topic or move a partition.
 //!
-//! The broker never removes it for want of room, as its logs would take that within seconds.
+//! The broker never removes it on a full disk, because the logs would use up that space within
+//! seconds.
 
 #![expect(clippy::disallowed_methods, reason = "no shard runs yet that could stall")]
 
@@ -30,8 +31,14 @@ pub fn keep_ballast(dir: &Path, bytes: u64) -> io::Result<()> {
         return fs::remove_file(&path);
     }
     if bytes.saturating_sub(held) > sys::space(dir)?.usable_bytes / 2 {
-        return Err(io::Error::other("it would take more than half of what is free"));
+        return Err(io::Error::other(
+            "the ballast file would take more than half of the free space; lower the setting",
+        ));
     }
     let is_reserved = sys::allocate(File::create(&path)?.as_fd(), 0, bytes)?;
-    if is_reserved { Ok(()) } else { Err(io::Error::other("the file system reserves no space")) }
+    if is_reserved {
+        Ok(())
+    } else {
+        Err(io::Error::other("the file system does not support fallocate; set it to 0"))
+    }
 }

@@ -19,8 +19,8 @@ use std::{
 };
 
 use super::{
+    capabilities::{self, Capabilities},
     directory::{create_dir_durably, sync_dir},
-    nature::{self, Nature},
     open_file::RealFile,
     zeros::Zeros,
 };
@@ -42,7 +42,7 @@ pub(super) struct Shared {
     pub(super) ring: Rc<Ring>,
     pub(super) pool: Pool,
     pub(super) local: Rc<Local>,
-    pub(super) nature: Nature,
+    pub(super) capabilities: Capabilities,
     dir: PathBuf,
     pub(super) flush_handle: Arc<OwnedFd>,
     pub(super) zeros: Zeros,
@@ -63,14 +63,14 @@ impl RealDisk {
         let scratch = format!(".direct-probe-{}-{}", std::process::id(), local.port.shard);
         let found = local.blocking.run(move || {
             create_dir_durably(&path)?;
-            let nature = nature::examine(&path, &scratch)?;
-            Ok::<_, io::Error>((nature, nature::flush_handle(&path)?))
+            let capabilities = capabilities::examine(&path, &scratch)?;
+            Ok::<_, io::Error>((capabilities, capabilities::flush_handle(&path)?))
         });
-        let (nature, flush_handle) = found.await?;
+        let (capabilities, flush_handle) = found.await?;
         let shared = Shared {
             ring: local.ring.clone(),
             pool: local.pool.clone(),
-            nature,
+            capabilities,
             dir: dir.to_owned(),
             flush_handle: Arc::new(flush_handle.into()),
             zeros: Zeros::new(),
@@ -83,7 +83,7 @@ impl RealDisk {
     /// flush for all files), `direct` (a flush for each file) or `buffered`.
     #[must_use]
     pub fn describe(&self) -> &'static str {
-        self.shared.nature.describe()
+        self.shared.capabilities.describe()
     }
 
     async fn blocking<T: Send + 'static>(
@@ -98,11 +98,11 @@ impl Disk for RealDisk {
     type File = RealFile;
 
     fn flush_scope(&self) -> FlushScope {
-        self.shared.nature.flush_scope
+        self.shared.capabilities.flush_scope
     }
 
     fn has_cheap_overwrites(&self) -> bool {
-        self.shared.nature.cheap_overwrites
+        self.shared.capabilities.cheap_overwrites
     }
 
     async fn flush(&self) -> io::Result<()> {
@@ -113,8 +113,8 @@ impl Disk for RealDisk {
 
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<RealFile> {
         let path = path.to_owned();
-        let flags = if self.shared.nature.direct { libc::O_DIRECT } else { 0 };
-        let needs_lock = self.shared.nature.needs_defrag_lock && mode != OpenMode::Read;
+        let flags = if self.shared.capabilities.direct { libc::O_DIRECT } else { 0 };
+        let needs_lock = self.shared.capabilities.needs_defrag_lock && mode != OpenMode::Read;
         let opened = self.blocking(move || {
             let mut options = OpenOptions::new();
             options.read(true).write(mode != OpenMode::Read).create(mode == OpenMode::Write);
@@ -203,7 +203,7 @@ pub(super) fn read_file(path: &Path, cap_bytes: u64) -> io::Result<Vec<u8>> {
     if u64::try_from(bytes.len()).is_ok_and(|length| length <= cap_bytes) {
         return Ok(bytes);
     }
-    let text = format!("{}: longer than {cap_bytes} bytes", path.display());
+    let text = format!("{}: the file is longer than {cap_bytes} bytes, its limit", path.display());
     Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }
 

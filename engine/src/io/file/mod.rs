@@ -5,13 +5,13 @@
 //! returned as they come, those of a flush marked as such, and nothing here tries again.
 
 mod ballast;
+mod capabilities;
 mod directory;
 mod disk;
-mod nature;
 mod open_file;
 pub(crate) mod plain;
 mod read_only;
-mod steady;
+mod stable_writes;
 mod zeros;
 
 pub use self::{
@@ -20,7 +20,7 @@ pub use self::{
     open_file::RealFile,
     read_only::{ReadOnlyDisk, ReadOnlyFile},
 };
-pub(super) use self::{directory::create_data_dir, nature::examine};
+pub(super) use self::{capabilities::examine, directory::create_data_dir};
 
 #[cfg(test)]
 mod tests;

@@ -72,7 +72,9 @@ impl RealFile {
         let length = ranges.iter().map(IoRange::len).sum::<usize>();
         let written = self.write_some(ranges, offset).await?;
         if written != length {
-            let text = format!("wrote {written} of {length} bytes at {offset}");
+            let text = format!(
+                "short write: only {written} of {length} bytes were written at position {offset}"
+            );
             return Err(io::Error::new(io::ErrorKind::WriteZero, text));
         }
         Ok(u64::try_from(length).expect("lengths fit in 64 bits"))
@@ -83,16 +85,18 @@ impl RealFile {
     async fn write_some(&self, ranges: &[IoRange], offset: u64) -> io::Result<usize> {
         let Open { disk, fd } = &*self.open;
         let length = ranges.iter().map(IoRange::len).sum::<usize>();
-        let nature = &disk.nature;
+        let capabilities = &disk.capabilities;
         let aligned = |range: &IoRange| {
             range.as_ptr().addr().is_multiple_of(DIRECT_ALIGNMENT_BYTES)
                 && range.len().is_multiple_of(DIRECT_ALIGNMENT_BYTES)
         };
         assert!(
-            !nature.direct || offset.is_multiple_of(ALIGNMENT) && ranges.iter().all(aligned),
+            !capabilities.direct || offset.is_multiple_of(ALIGNMENT) && ranges.iter().all(aligned),
             "direct writes are aligned"
         );
-        let inline = !nature.direct && !nature.ring_buffers_inline && length < INLINE_WRITE_BYTES;
+        let inline = !capabilities.direct
+            && !capabilities.ring_buffers_inline
+            && length < INLINE_WRITE_BYTES;
         loop {
             let result = if inline {
                 sys::write_ranges(fd.as_fd(), ranges, offset)
@@ -108,7 +112,7 @@ impl RealFile {
 
     fn buffer(&self, bytes: usize) -> io::Result<TailBuf> {
         let pooled = self.open.disk.pool.take(bytes).ok_or_else(|| {
-            io::Error::new(io::ErrorKind::OutOfMemory, "the buffer budget of this shard is spent")
+            io::Error::new(io::ErrorKind::OutOfMemory, "this shard has no free buffer to read into")
         })?;
         // An unaligned span around the largest read is longer than any pooled buffer.
         Ok(if pooled.capacity() < bytes { TailBuf::unpooled(bytes) } else { pooled })
@@ -129,7 +133,7 @@ impl RealFile {
             buffer.advance(count);
             at += u64::try_from(count).expect("lengths fit in 64 bits");
             // A direct read that stops off the alignment has met the end, and cannot go on there.
-            if count == 0 || disk.nature.direct && !at.is_multiple_of(ALIGNMENT) {
+            if count == 0 || disk.capabilities.direct && !at.is_multiple_of(ALIGNMENT) {
                 break;
             }
         }
@@ -177,10 +181,10 @@ impl DiskFile for RealFile {
     }
 
     async fn read_at(&self, offset: u64, length: usize) -> io::Result<Slice> {
-        let before = if self.open.disk.nature.direct { offset % ALIGNMENT } else { 0 };
+        let before = if self.open.disk.capabilities.direct { offset % ALIGNMENT } else { 0 };
         let skip = usize::try_from(before).expect("less than the alignment");
         let mut span = skip + length;
-        if self.open.disk.nature.direct {
+        if self.open.disk.capabilities.direct {
             span = span.next_multiple_of(DIRECT_ALIGNMENT_BYTES);
         }
         let buffer = self.fill(self.buffer(span)?, offset - before, span).await?;
@@ -216,7 +220,7 @@ impl DiskFile for RealFile {
     /// is about to use anyway.
     fn flush_covers(&self, offset: u64, length: u64) -> bool {
         let Open { disk, fd } = &*self.open;
-        disk.nature.flush_scope == FlushScope::Disk
+        disk.capabilities.flush_scope == FlushScope::Disk
             && sys::has_plain_extents(fd.as_fd(), offset..offset + length).unwrap_or(false)
     }
 }

@@ -119,7 +119,9 @@ pub fn remedy(error: &io::Error) -> &'static str {
     match error.raw_os_error() {
         Some(libc::EMFILE) => "raise `ulimit -n` or lower `max.connections`",
         Some(libc::ENFILE) => "raise `fs.file-max`",
-        Some(libc::ENOBUFS | libc::ENOMEM) => "the machine is out of memory for sockets",
+        Some(libc::ENOBUFS | libc::ENOMEM) => {
+            "the kernel is out of socket memory; free memory or lower `max.connections`"
+        }
         _ => "it is tried again",
     }
 }

@@ -5,15 +5,19 @@
 //! other connection.
 
 mod listener;
+mod poller;
 mod stream;
-mod switchboard;
 
 pub(super) use self::listener::Acceptors;
 pub use self::{
     listener::{Accepted, Listener, remedy},
+    poller::{Poller, wait_readable},
     stream::Stream,
-    switchboard::{Switchboard, wait_readable},
 };
+
+/// The former name of [`Poller`].
+#[deprecated(note = "renamed to `Poller`")]
+pub type Switchboard = Poller;
 
 #[cfg(test)]
 mod tests;

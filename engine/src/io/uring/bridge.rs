@@ -21,7 +21,7 @@ use crate::io::{local::Local, sys};
 const ITEMS_PER_ENTER: usize = 20;
 
 /// How long the data path runs before other queues of the executor get their shares.
-const TURN_NS: u64 = 1_000_000;
+const TIME_SLICE_NS: u64 = 1_000_000;
 
 /// What the driver needs of the executor.
 pub(in crate::io) trait Host {
@@ -55,11 +55,11 @@ pub(in crate::io) async fn drive(local: Rc<Local>, host: impl Host, spin_ns: u64
         others_ran_ns: 0,
         polls_seen: 0,
     };
-    poll_fn(|cx| bridge.turn(cx)).await;
+    poll_fn(|cx| bridge.poll(cx)).await;
 }
 
 impl<H: Host> Bridge<H> {
-    fn turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             self.disarm();
             let busy = self.driver.work(false);
@@ -86,7 +86,7 @@ impl<H: Host> Bridge<H> {
     /// I/O and the first task, the executor goes to sleep with tasks runnable (glommio 0.9).
     fn go_again(&mut self, cx: &mut Context<'_>) {
         let now_ns = sys::monotonic_ns();
-        if now_ns - self.others_ran_ns > TURN_NS {
+        if now_ns - self.others_ran_ns > TIME_SLICE_NS {
             self.others_ran_ns = now_ns;
             self.host.let_others_run(cx);
         } else {

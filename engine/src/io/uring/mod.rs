@@ -9,9 +9,9 @@
 pub(in crate::io) mod bridge;
 mod buffers;
 pub(in crate::io) mod driver;
+mod manual;
 mod op;
 mod slot;
-mod turn;
 
 use std::{
     cell::{Cell, RefCell},

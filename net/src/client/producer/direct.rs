@@ -14,7 +14,7 @@ use std::{
 
 use millrace_engine::{
     batch::NewRecord,
-    io::{buf::Chain, net::Switchboard},
+    io::{buf::Chain, net::Poller},
     limits::FRAME_CAP_BYTES,
 };
 
@@ -48,7 +48,7 @@ pub struct DirectProducer<T> {
     topic: Arc<str>,
     state: State<T>,
     links: Links,
-    board: Switchboard,
+    poller: Poller,
     /// Node ids of all brokers that have led a partition.
     leaders: Vec<i32>,
     connections: BTreeMap<i32, Connection<T>>,
@@ -93,7 +93,7 @@ impl<T> DirectProducer<T> {
             topic: topic.into(),
             state,
             links,
-            board: Switchboard::default(),
+            poller: Poller::default(),
             leaders: leaders.clone(),
             connections: BTreeMap::new(),
             done: Vec::new(),
@@ -108,7 +108,7 @@ impl<T> DirectProducer<T> {
     /// The kernel's interface that carries its bytes, for reports.
     #[must_use]
     pub fn interface(&self) -> &'static str {
-        self.board.interface()
+        self.poller.interface()
     }
 
     /// Queues a record at `now`; false, and nothing is queued, while `buffer.memory` is full.
@@ -151,7 +151,7 @@ impl<T> DirectProducer<T> {
         let next = (0..self.leaders.len()).filter_map(|at| self.send_due(self.leaders[at], now));
         let until = next.fold(until, Instant::min).min(self.upkeep_at);
         let timeout = until.saturating_duration_since(Instant::now());
-        self.board.turn(timeout).map_err(|error| ClientError::from_io("this host", &error))?;
+        self.poller.poll(timeout).map_err(|error| ClientError::from_io("this host", &error))?;
         for at in 0..self.leaders.len() {
             if let Err(error) = self.receive(self.leaders[at]) {
                 self.lose(self.leaders[at], &error);
@@ -210,7 +210,7 @@ impl<T> DirectProducer<T> {
         }
         let address = &self.state.nodes[&node].address;
         let (writer, reader) = Link::open(address, &self.config.client)?.split();
-        let attached = self.board.attach(node, reader.into_socket());
+        let attached = self.poller.attach(node, reader.into_socket());
         attached.map_err(|error| ClientError::from_io(address, &error))?;
         let connection = Connection { writer, in_flight: VecDeque::new(), received: Chain::new() };
         self.connections.insert(node, connection);
@@ -224,7 +224,7 @@ impl<T> DirectProducer<T> {
         let contents = Contents::of(&places, batches, &self.config, &mut self.scratch)?;
         let (id, version) = connection.writer.next(ApiKey::Produce, PRODUCE_VERSION_CAP)?;
         let frame = connection.writer.encode(id, version, &contents.request(&self.config))?;
-        self.board.send(node, &frame);
+        self.poller.send(node, &frame);
         let now = Instant::now();
         batches.iter_mut().for_each(|batch| batch.sent = Some(now));
         connection.in_flight.push_back(Request { id, version, batches: std::mem::take(batches) });
@@ -235,7 +235,7 @@ impl<T> DirectProducer<T> {
     fn receive(&mut self, node: i32) -> Result<()> {
         let Some(connection) = self.connections.get_mut(&node) else { return Ok(()) };
         while let Some(piece) = self
-            .board
+            .poller
             .receive(node)
             .map_err(|error| ClientError::from_io(&self.state.nodes[&node].address, &error))?
         {
@@ -246,7 +246,7 @@ impl<T> DirectProducer<T> {
                 self.state.settle(node, outcomes, &mut self.done);
             }
         }
-        if self.config.acks == Acks::None && self.board.has_sent(node) {
+        if self.config.acks == Acks::None && self.poller.has_sent(node) {
             for request in std::mem::take(&mut connection.in_flight) {
                 self.settle_all(node, request.batches, &Verdict::Appended(Appended::SOMEWHERE));
             }
@@ -255,7 +255,7 @@ impl<T> DirectProducer<T> {
     }
 
     fn lose(&mut self, node: i32, error: &ClientError) {
-        self.board.detach(node);
+        self.poller.detach(node);
         for request in self.connections.remove(&node).into_iter().flat_map(|it| it.in_flight) {
             self.settle_all(node, request.batches, &Verdict::Lost(error.clone()));
         }

@@ -176,7 +176,9 @@ impl Reader {
         };
         self.log.extend(Batch::split(&bytes));
         if !bytes.is_empty() && self.end() <= from {
-            return Err(format!("what is served at offset {from} is no batch of it").into());
+            return Err(
+                format!("the fetch at offset {from} returned no batch with that offset").into()
+            );
         }
         Ok(())
     }

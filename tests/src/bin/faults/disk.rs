@@ -16,7 +16,7 @@ use millrace_tests::{install::Outcome, random::Random};
 use crate::{
     device::Device,
     medium::{Cut, Medium},
-    patience,
+    timeouts,
 };
 
 /// `mkfs.xfs` refuses less than 300 MiB.
@@ -29,7 +29,7 @@ pub struct Disk {
     point: PathBuf,
     file: PathBuf,
     device: Option<Device>,
-    janitor: Child,
+    cleanup: Child,
 }
 
 impl Disk {
@@ -37,12 +37,12 @@ impl Disk {
     pub fn new(kind: &'static str, journals_data: bool, point: &Path) -> Outcome<Self> {
         let file = point.with_extension("device");
         // Its input ends with this process; in a group of its own, Ctrl-C does not reach it.
-        let mut janitor = Command::new("sh");
-        janitor.args(["-c", r#"read -r _; umount -lc "$@""#, "janitor"]).args([point, &file]);
-        janitor.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        let janitor = janitor.process_group(0).spawn()?;
+        let mut cleanup = Command::new("sh");
+        cleanup.args(["-c", r#"read -r _; umount -lc "$@""#, "cleanup"]).args([point, &file]);
+        cleanup.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let cleanup = cleanup.process_group(0).spawn()?;
         let options = if journals_data { "loop,data=journal" } else { "loop" };
-        let mut disk = Self { kind, options, point: point.to_owned(), file, device: None, janitor };
+        let mut disk = Self { kind, options, point: point.to_owned(), file, device: None, cleanup };
         let (sector_bytes, options) = match kind {
             // With smaller sectors a block of a directory can tear, and xfs may then refuse to
             // replay its log: seen once in 260 cuts, on Linux 7.3.
@@ -66,7 +66,7 @@ impl Disk {
     pub fn reboot(&mut self, cut: Cut, random: &mut Random) -> Outcome<usize> {
         self.medium().ok_or("no device")?.cut_after(0);
         // The ring of a killed process holds its files a little longer.
-        patience::retry(|| run(Command::new("umount").arg("-c").arg(&self.point)))?;
+        timeouts::retry(|| run(Command::new("umount").arg("-c").arg(&self.point)))?;
         // Another file below another loop device: no cache of the kernel outlives the cut.
         let mut medium = self.device.take().ok_or("no device")?.unplug();
         let unflushed = medium.power_on(cut, random);
@@ -84,7 +84,7 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         // Closes its input first.
-        let _ = self.janitor.wait();
+        let _ = self.cleanup.wait();
     }
 }
 

@@ -1,7 +1,7 @@
-//! The life of one data directory: cycles of load, a fault, a start, and a check of all its logs.
+//! One run on one data directory: cycles of load, a fault, a restart and a check of all partitions.
 //!
-//! Invariant: logs are checked before any producer has sent again, which could hide a loss. Failure
-//! behaviour: the first harm or error ends the life, and its folder is kept.
+//! Partitions are checked before any producer retries, because a retry could hide a loss. The first
+//! violation or error ends the run, and its folder is kept for inspection.
 
 use std::{
     fs,
@@ -27,9 +27,10 @@ use crate::{
     clients::{Producer, Reader, TOPIC},
     disk::Disk,
     medium::{Cut, Medium},
-    other_programs, patience,
+    other_programs,
     suite::{Bug, Space, Suite},
     tally::Tally,
+    timeouts,
 };
 
 const PARTITIONS: i32 = 4;
@@ -142,7 +143,7 @@ impl Life<'_> {
             self.tally.cycles += 1;
             self.tally.unanswered += self.producers.iter().map(Producer::unanswered).sum::<usize>();
             self.reboot()?;
-            self.tally.recycled += usize::from(has_a_fence(self.data_dir)?);
+            self.tally.recycled += usize::from(has_recycled_segment(self.data_dir)?);
             if self.disk.is_some() && self.random.below(4) == 0 {
                 self.cut_a_start()?;
             }
@@ -171,7 +172,7 @@ impl Life<'_> {
         let broker = self.start()?;
         let has_one_flush = suite.file_system() == Some("ext4") && !is_journaled;
         if self.disk.is_some() && broker.log().contains(ONE_FLUSH) != has_one_flush {
-            return Err(format!("the broker is wrong about one flush for {space:?} space").into());
+            return Err(format!("the broker chose the wrong flush mode for {space:?} space").into());
         }
         let segment_ms = SEGMENT_MS[self.random.below(SEGMENT_MS.len())];
         let retention_bytes = RETENTION_BYTES.to_string();
@@ -228,7 +229,11 @@ impl Life<'_> {
         let options = Options { data_dir, port, ..Options::default() };
         let options = options.with("log.retention.check.interval.ms", "10");
         Broker::try_start(options.with_shards(1 + self.random.below(2))).map_err(|failed| {
-            format!("no start: {}", failed.stderr.lines().last().unwrap_or_default()).into()
+            format!(
+                "the broker did not start: {}",
+                failed.stderr.lines().last().unwrap_or_default()
+            )
+            .into()
         })
     }
 
@@ -237,7 +242,7 @@ impl Life<'_> {
         let requests = self.random.below(3 * REQUESTS_MAX);
         on_medium(self.disk.as_ref(), |medium| medium.cut_after(requests));
         let started = self.start().map(drop);
-        if !is_dark(self.disk.as_ref()) {
+        if !is_powered_off(self.disk.as_ref()) {
             started?;
         }
         self.reboot()
@@ -266,7 +271,7 @@ impl Life<'_> {
         let ended = |outcome: Outcome<()>| {
             if let Err(error) = outcome
                 && !killed.load(Ordering::SeqCst)
-                && !is_dark(disk)
+                && !is_powered_off(disk)
             {
                 let _ = early.set(format!("a client failed before the fault: {error}"));
             }
@@ -279,10 +284,10 @@ impl Life<'_> {
                 scope.spawn(|| ended(reader.follow(address)));
             }
             let enough = || answered.load(Ordering::Relaxed) >= answers || early.get().is_some();
-            let waited = patience::until("acknowledgements", enough).and_then(|()| {
+            let waited = timeouts::until("acknowledgements", enough).and_then(|()| {
                 let Some(requests) = requests else { return Ok(()) };
                 on_medium(disk, |medium| medium.cut_after(requests));
-                patience::until("writes", || is_dark(disk) || early.get().is_some())
+                timeouts::until("writes", || is_powered_off(disk) || early.get().is_some())
             });
             killed.store(true, Ordering::SeqCst);
             broker.kill();
@@ -319,7 +324,7 @@ impl Life<'_> {
 }
 
 /// Asked of another process: this one serves the disk.
-fn has_a_fence(data_dir: &Path) -> Outcome<bool> {
+fn has_recycled_segment(data_dir: &Path) -> Outcome<bool> {
     Ok(!Command::new("find").arg(data_dir).args(["-name", "*.fence"]).output()?.stdout.is_empty())
 }
 
@@ -327,6 +332,6 @@ fn on_medium<T>(disk: Option<&Disk>, act: impl FnOnce(&mut Medium) -> T) -> Opti
     Some(act(&mut *disk?.medium()?))
 }
 
-fn is_dark(disk: Option<&Disk>) -> bool {
-    on_medium(disk, |medium| medium.is_dark()) == Some(true)
+fn is_powered_off(disk: Option<&Disk>) -> bool {
+    on_medium(disk, |medium| medium.is_powered_off()) == Some(true)
 }

@@ -1,7 +1,8 @@
-//! A real broker under load is killed, or loses its power below ext4 and xfs, again and again. It
-//! has to start each time and serve all that it has acknowledged: once, unchanged, at its offset.
+//! Repeatedly kills a real broker under load, or cuts the power below its ext4 or XFS file system.
+//! The broker must start again each time and serve every acknowledged record once, unchanged and at
+//! its offset.
 //!
-//! `cargo run --release -p millrace-tests --bin faults`; see `tests/README.md`.
+//! Run it with `cargo run --release -p millrace-tests --bin faults`; see `tests/README.md`.
 
 mod check;
 mod clients;
@@ -10,10 +11,10 @@ mod disk;
 mod life;
 mod medium;
 mod other_programs;
-mod patience;
 mod steps;
 mod suite;
 mod tally;
+mod timeouts;
 
 use std::{
     path::Path,
@@ -38,19 +39,19 @@ const PLANTED_CYCLES: usize = 300;
 /// Kills and power cuts under load
 #[derive(Parser)]
 struct Arguments {
-    /// Which faults
+    /// The suites to run
     #[arg(value_enum, default_values_t = Suite::value_variants().to_vec())]
     suites: Vec<Suite>,
-    /// Seconds for all suites, in equal parts; each does its planted bugs and a cycle at least
+    /// Time budget in seconds, split evenly; each suite runs at least its planted bugs and a cycle
     #[arg(long, default_value_t = 600)]
     budget_s: u32,
-    /// End a suite after so many cycles, even with time left
+    /// Stop each suite after this many cycles, even if time is left
     #[arg(long)]
     cycles: Option<usize>,
-    /// Seed of records, faults and their moments [default: the time]
+    /// Seed for the records, the faults and their timing [default: the current time]
     #[arg(long)]
     seed: Option<u64>,
-    /// Leave tests/faults.tsv as it is
+    /// Do not append the results to tests/faults.tsv
     #[arg(long)]
     no_record: bool,
 }
@@ -87,7 +88,9 @@ fn run(arguments: &Arguments) -> Outcome<()> {
         outcome?;
         let must_recycle = matches!(suite, Suite::FlushExt4 | Suite::FlushXfs);
         if must_recycle && tally.cycles >= PLANTED_CYCLES && tally.recycled == 0 {
-            return Err(format!("{name}: no fault has met a recycled file").into());
+            return Err(
+                format!("{name}: no fault happened while a recycled segment was in use").into()
+            );
         }
         if let Some(total) = total {
             println!("{name}, all runs: {}", total?);
@@ -103,7 +106,7 @@ fn catch(plan: Plan, bug: Bug, harm: Harm) -> Outcome<()> {
     let (mut tally, outcome) = lives(planted);
     if *tally.harmed(harm) == 0 {
         let instead = outcome.map_or_else(|error| error.to_string(), |()| tally.to_string());
-        return Err(format!("planted {bug:?} is not caught by {name}: {instead}").into());
+        return Err(format!("{name} missed the planted bug {bug:?}: {instead}").into());
     }
     println!("{name}: planted {bug:?} caught after {} cycles", tally.cycles);
     Ok(())
@@ -114,7 +117,7 @@ fn lives(mut plan: Plan) -> (Tally, Outcome<()>) {
     let mut total = Tally::default();
     loop {
         let one = Plan { cycles: LIFE_CYCLES.min(plan.cycles - total.cycles), ..plan };
-        let lived = patience::within(LIFE_LIMIT, move || life::live(one));
+        let lived = timeouts::within(LIFE_LIMIT, move || life::live(one));
         let (tally, outcome) = lived.unwrap_or_else(|error| (Tally::default(), Err(error)));
         total += tally;
         if let Err(error) = outcome {

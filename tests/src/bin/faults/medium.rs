@@ -44,7 +44,7 @@ pub struct Medium {
     sector_bytes: usize,
     unflushed: Vec<Write>,
     requests_left: Option<usize>,
-    dark: bool,
+    powered_off: bool,
     lies: bool,
 }
 
@@ -61,7 +61,7 @@ impl Medium {
 
     /// Takes bytes into the cache.
     pub fn write(&mut self, at: usize, new: &[u8]) -> Result<(), Refused> {
-        if self.dark {
+        if self.powered_off {
             return Err(Refused);
         }
         let place = self.bytes.get_mut(at..at.saturating_add(new.len())).ok_or(Refused)?;
@@ -80,9 +80,9 @@ impl Medium {
     }
 
     fn draw_power(&mut self) -> Result<(), Refused> {
-        self.dark |= self.requests_left == Some(0);
+        self.powered_off |= self.requests_left == Some(0);
         self.requests_left = self.requests_left.map(|left| left.saturating_sub(1));
-        if self.dark { Err(Refused) } else { Ok(()) }
+        if self.powered_off { Err(Refused) } else { Ok(()) }
     }
 
     /// A planted bug: from now on flushes succeed and do nothing.
@@ -96,8 +96,8 @@ impl Medium {
     }
 
     /// Whether a request has found the power gone.
-    pub fn is_dark(&self) -> bool {
-        self.dark
+    pub fn is_powered_off(&self) -> bool {
+        self.powered_off
     }
 
     /// Brings the power back to what `cut` leaves; returns how many writes were not flushed.
@@ -121,7 +121,7 @@ impl Medium {
                 }
             }
         }
-        (self.requests_left, self.dark) = (None, false);
+        (self.requests_left, self.powered_off) = (None, false);
         unflushed.len()
     }
 }
@@ -166,9 +166,9 @@ mod tests {
         let mut medium = Medium::new(1, 1);
         medium.cut_after(1);
         assert_eq!(medium.write(0, &[1]), Ok(()));
-        assert!(!medium.is_dark());
+        assert!(!medium.is_powered_off());
         assert_eq!((medium.flush(), medium.write(0, &[2])), (Err(Refused), Err(Refused)));
-        assert!(medium.is_dark());
+        assert!(medium.is_powered_off());
         assert_eq!(medium.bytes(), [1]);
         medium.power_on(Cut::Dropped, &mut Random::new(0));
         assert_eq!(medium.bytes(), [0]);

@@ -6,7 +6,7 @@ use std::{path::Path, process::Command};
 
 use millrace_tests::install::Outcome;
 
-use crate::{clients::TOPIC, disk::run, patience};
+use crate::{clients::TOPIC, disk::run, timeouts};
 
 /// Reflinks cannot cross file systems, so the copy lies in the data directory until the next start.
 const COPY: &str = "copy";
@@ -16,7 +16,7 @@ pub fn copy_with_reflinks(data_dir: &Path) -> Outcome<()> {
     let script =
         format!("rm -rf {COPY} && mkdir {COPY} && cp -a --reflink=always {TOPIC}-* {COPY}");
     // The copy fails if a seal renames or removes a file meanwhile.
-    patience::retry(|| {
+    timeouts::retry(|| {
         run(Command::new("env").arg("-C").arg(data_dir).args(["sh", "-c", &script]))
     })?;
     run(Command::new("sync").arg("-f").arg(data_dir))

@@ -13,7 +13,7 @@ pub enum Suite {
     Ext4,
     /// Power cuts below xfs
     Xfs,
-    /// One flush for all files of ext4, over each kind of space in turn, and its fallback
+    /// Power cuts below ext4, with each kind of space in turn and with data=journal
     FlushExt4,
     /// Power cuts below xfs, with each kind of space in turn, reflink copies included
     FlushXfs,

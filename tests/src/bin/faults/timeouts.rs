@@ -1,4 +1,4 @@
-//! No wait is for ever.
+//! Waits and retries with a timeout, so that a hung broker or mount fails the run.
 
 use std::{
     sync::mpsc::{self, RecvTimeoutError},
@@ -10,14 +10,14 @@ use millrace_tests::install::Outcome;
 
 /// For what takes milliseconds.
 const STEP_LIMIT: Duration = Duration::from_secs(30);
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Tries until it works; the last error where it does not in time.
 pub fn retry<T>(mut attempt: impl FnMut() -> Outcome<T>) -> Outcome<T> {
     let started = Instant::now();
     loop {
         match attempt() {
-            Err(_) if started.elapsed() < STEP_LIMIT => thread::sleep(LOOK_AGAIN),
+            Err(_) if started.elapsed() < STEP_LIMIT => thread::sleep(POLL_INTERVAL),
             outcome => return outcome,
         }
     }
@@ -25,7 +25,7 @@ pub fn retry<T>(mut attempt: impl FnMut() -> Outcome<T>) -> Outcome<T> {
 
 /// Waits until `what` has come about.
 pub fn until(what: &str, done: impl Fn() -> bool) -> Outcome<()> {
-    retry(|| if done() { Ok(()) } else { Err(format!("waited in vain for {what}").into()) })
+    retry(|| if done() { Ok(()) } else { Err(format!("timed out waiting for {what}").into()) })
 }
 
 /// Does `work` on a thread, which is left to the end of the process where it takes too long.
@@ -36,8 +36,8 @@ pub fn within<T: Send + 'static>(
     let (sender, receiver) = mpsc::sync_channel(1);
     thread::spawn(move || sender.send(work()));
     receiver.recv_timeout(limit).map_err(|error| match error {
-        RecvTimeoutError::Timeout => format!("not done within {limit:?}").into(),
-        RecvTimeoutError::Disconnected => "ended in a panic".into(),
+        RecvTimeoutError::Timeout => format!("the run timed out after {limit:?}").into(),
+        RecvTimeoutError::Disconnected => "the run panicked".into(),
     })
 }
 
@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn work_that_hangs_or_panics_is_an_error() {
-        assert!(within(LOOK_AGAIN, || thread::sleep(STEP_LIMIT)).is_err());
+        assert!(within(POLL_INTERVAL, || thread::sleep(STEP_LIMIT)).is_err());
         assert!(within(STEP_LIMIT, || panic!("planted")).is_err());
         assert_eq!(within(STEP_LIMIT, || 1).ok(), Some(1));
     }

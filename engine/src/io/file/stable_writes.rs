@@ -1,9 +1,10 @@
-//! Whether bytes may change in memory while a disk takes them by a direct write.
+//! Detects storage that requires stable writes: a buffer must not change while it is being written.
 //!
-//! A log goes on filling the block that is being written (`log/writer.rs`). Where a checksum or a
-//! parity is made of a block before the device has read it, the two may then differ, and until the
-//! block is written again it cannot be read: acknowledged records are lost to a kill at that
-//! moment. Such disks are written by way of the page cache, whose pages stand still meanwhile.
+//! A log keeps appending to the block that a direct write has in flight. If the storage computes a
+//! checksum or parity before the device reads that block, the two can disagree. The block is then
+//! unreadable until it is rewritten, and a crash at that moment loses acknowledged records. The
+//! broker uses buffered writes on such storage, because the kernel keeps page cache pages stable
+//! during writeback.
 
 #![expect(clippy::disallowed_methods, reason = "asked once for a disk, on a blocking thread")]
 
@@ -32,12 +33,12 @@ pub(super) fn may_change_in_flight(dir: &Path) -> io::Result<bool> {
     let dir = File::open(dir)?;
     let device = dir.metadata()?.dev();
     let kind = sys::file_system_type(&dir)?;
-    Ok(!CHECKSUMMED.contains(&kind) && !wants_steady_bytes(Path::new(BLOCK_DEVICES), device))
+    Ok(!CHECKSUMMED.contains(&kind) && !requires_stable_writes(Path::new(BLOCK_DEVICES), device))
 }
 
 /// Whether a block device says that what it is given must not change: it sends a checksum or a
 /// copy elsewhere, or keeps one itself. One that is not in `devices` says nothing.
-fn wants_steady_bytes(devices: &Path, device: u64) -> bool {
+fn requires_stable_writes(devices: &Path, device: u64) -> bool {
     let number = format!("{}:{}", libc::major(device), libc::minor(device));
     // A partition has the queue of its disk, which is the folder above its own.
     ["queue", "../queue"].iter().any(|queue| {
@@ -67,7 +68,7 @@ mod tests {
             symlink(&disk, devices.join(format!("{major}:0"))).expect("a new link");
             symlink(disk.join("part"), devices.join(format!("{major}:1"))).expect("a new link");
         }
-        let wants = |major, minor| wants_steady_bytes(&devices, libc::makedev(major, minor));
+        let wants = |major, minor| requires_stable_writes(&devices, libc::makedev(major, minor));
         assert_eq!([wants(8, 0), wants(8, 1)], [false; 2]);
         assert_eq!([wants(9, 0), wants(9, 1)], [true; 2]);
         assert!(!wants(0, 42), "a file system without a device of its own");

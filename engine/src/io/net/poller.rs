@@ -1,9 +1,8 @@
-//! Connections of a thread that is no shard and has no tasks: a client that drives its sockets
-//! itself, between the records that it makes.
+//! Polls the connections of a client thread that has no shard and no async tasks.
 //!
-//! Owns a ring, or does without where there is none to be had, as in most containers. Knows nothing
-//! of frames. Nothing blocks but [`Switchboard::turn`]. Failure behaviour: what ends a connection,
-//! in either direction, is told by [`Switchboard::receive`].
+//! The poller uses io_uring, or ppoll if io_uring is unavailable, as in most containers. It moves
+//! bytes and knows nothing of frames. Only [`Poller::poll`] blocks. [`Poller::receive`] reports
+//! every connection failure, including that of a send.
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +22,7 @@ use crate::{
         sys,
         uring::Ring,
     },
-    limits::{SWITCHBOARD_BUDGET_BYTES, SWITCHBOARD_READ_BYTES},
+    limits::{POLLER_BUDGET_BYTES, POLLER_READ_BYTES},
 };
 
 /// Waits at most `timeout` until one of `sockets` has bytes or has ended; says of each whether it
@@ -35,13 +34,13 @@ pub fn wait_readable<'s>(
     sys::wait_ready(sockets.map(|socket| (socket, libc::POLLIN)), timeout)
 }
 
-/// Connections by a number of the caller's choice; for the thread that made it.
-pub struct Switchboard {
-    lines: BTreeMap<i32, Line>,
+/// Connections under IDs that the caller chooses. Only the thread that created it can use it.
+pub struct Poller {
+    connections: BTreeMap<i32, Connection>,
     ring: Option<Rc<Ring>>,
 }
 
-struct Line {
+struct Connection {
     socket: Socket,
     unsent: Chain,
     failure: Option<io::Error>,
@@ -54,23 +53,22 @@ enum Socket {
 
 type Sending = Pin<Box<dyn Future<Output = io::Result<()>>>>;
 
-impl Default for Switchboard {
+impl Default for Poller {
     /// Without connections; on a ring if the kernel grants one.
     fn default() -> Self {
-        Self { lines: BTreeMap::new(), ring: Ring::new(Pool::new(SWITCHBOARD_BUDGET_BYTES)).ok() }
+        Self { connections: BTreeMap::new(), ring: Ring::new(Pool::new(POLLER_BUDGET_BYTES)).ok() }
     }
 }
 
-impl Switchboard {
+impl Poller {
     /// The kernel's interface that it uses, for reports.
     #[must_use]
     pub fn interface(&self) -> &'static str {
         if self.ring.is_some() { "io_uring" } else { "ppoll" }
     }
 
-    /// Takes a connection over as `line`, in place of any that had the number. Fails when the other
-    /// side is gone already.
-    pub fn attach(&mut self, line: i32, socket: TcpStream) -> io::Result<()> {
+    /// Adds a connection, replacing any with the same `id`. Fails if the peer has already gone.
+    pub fn attach(&mut self, id: i32, socket: TcpStream) -> io::Result<()> {
         let socket = match &self.ring {
             Some(ring) => {
                 let stream = Rc::new(Stream::receiving_on(ring.clone(), socket.try_into()?));
@@ -78,58 +76,68 @@ impl Switchboard {
             }
             None => socket.set_nonblocking(true).map(|()| Socket::Plain(socket))?,
         };
-        self.lines.insert(line, Line { socket, unsent: Chain::new(), failure: None });
+        self.connections.insert(id, Connection { socket, unsent: Chain::new(), failure: None });
         Ok(())
     }
 
     /// Closes a connection; what it had not sent is dropped.
-    pub fn detach(&mut self, line: i32) {
-        self.lines.remove(&line);
+    pub fn detach(&mut self, id: i32) {
+        self.connections.remove(&id);
     }
 
-    /// Queues `bytes`, without a copy, for the next turns. The caller bounds how much.
-    pub fn send(&mut self, line: i32, bytes: &Chain) {
-        if let Some(line) = self.lines.get_mut(&line) {
-            bytes.slices().iter().for_each(|slice| line.unsent.push(slice.clone()));
+    /// Queues `bytes`, without a copy, for the next polls. The caller bounds how much.
+    pub fn send(&mut self, id: i32, bytes: &Chain) {
+        if let Some(connection) = self.connections.get_mut(&id) {
+            bytes.slices().iter().for_each(|slice| connection.unsent.push(slice.clone()));
         }
     }
 
     /// Whether the kernel has taken all that was queued.
     #[must_use]
-    pub fn has_sent(&self, line: i32) -> bool {
-        self.lines.get(&line).is_some_and(|line| {
-            line.unsent.is_empty() && !matches!(line.socket, Socket::Ring { sending: Some(_), .. })
+    pub fn has_sent(&self, id: i32) -> bool {
+        self.connections.get(&id).is_some_and(|connection| {
+            connection.unsent.is_empty()
+                && !matches!(connection.socket, Socket::Ring { sending: Some(_), .. })
         })
     }
 
     /// The next bytes that have come, if any. The end of the stream is `UnexpectedEof`.
-    pub fn receive(&mut self, line: i32) -> io::Result<Option<Slice>> {
-        let line = self.lines.get_mut(&line).ok_or(io::ErrorKind::NotConnected)?;
-        match line.socket.receive()? {
+    pub fn receive(&mut self, id: i32) -> io::Result<Option<Slice>> {
+        let connection = self.connections.get_mut(&id).ok_or(io::ErrorKind::NotConnected)?;
+        match connection.socket.receive()? {
             Poll::Ready(None) => Err(io::ErrorKind::UnexpectedEof.into()),
             Poll::Ready(piece) => Ok(piece),
-            Poll::Pending => line.failure.take().map_or(Ok(None), Err),
+            Poll::Pending => connection.failure.take().map_or(Ok(None), Err),
         }
     }
 
     /// Sends what is queued and waits at most `timeout` until something was sent or has come. Fails
     /// only where the kernel cannot wait at all.
-    pub fn turn(&mut self, timeout: Duration) -> io::Result<()> {
-        let timeout = if self.send_on() { Duration::ZERO } else { timeout };
+    pub fn poll(&mut self, timeout: Duration) -> io::Result<()> {
+        let timeout = if self.send_queued() { Duration::ZERO } else { timeout };
         match &self.ring {
-            Some(ring) => ring.turn(timeout)?,
-            None => drop(sys::wait_ready(self.lines.values().filter_map(Line::awaited), timeout)?),
+            Some(ring) => ring.poll(timeout)?,
+            None => drop(sys::wait_ready(
+                self.connections.values().filter_map(Connection::awaited),
+                timeout,
+            )?),
         }
-        self.send_on();
+        self.send_queued();
         Ok(())
     }
 
-    /// Lets every line send; whether one has news for the caller.
-    fn send_on(&mut self) -> bool {
+    /// The former name of [`Poller::poll`].
+    #[deprecated(note = "renamed to `poll`")]
+    pub fn turn(&mut self, timeout: Duration) -> io::Result<()> {
+        self.poll(timeout)
+    }
+
+    /// Lets every connection send; whether one has news for the caller.
+    fn send_queued(&mut self) -> bool {
         let mut has_news = false;
-        for line in self.lines.values_mut() {
-            has_news |= line.socket.send(&mut line.unsent).unwrap_or_else(|error| {
-                line.failure = Some(error);
+        for connection in self.connections.values_mut() {
+            has_news |= connection.socket.send(&mut connection.unsent).unwrap_or_else(|error| {
+                connection.failure = Some(error);
                 true
             });
         }
@@ -137,19 +145,19 @@ impl Switchboard {
     }
 }
 
-impl Drop for Switchboard {
+impl Drop for Poller {
     fn drop(&mut self) {
-        self.lines.clear();
-        self.ring.iter().for_each(|ring| ring.wind_up());
+        self.connections.clear();
+        self.ring.iter().for_each(|ring| ring.cancel_and_drain());
     }
 }
 
-impl Line {
+impl Connection {
     /// What a socket without a ring waits for.
     fn awaited(&self) -> Option<(BorrowedFd<'_>, i16)> {
         let Socket::Plain(socket) = &self.socket else { return None };
-        let room = if self.unsent.is_empty() { 0 } else { libc::POLLOUT };
-        Some((socket.as_fd(), libc::POLLIN | room))
+        let writable = if self.unsent.is_empty() { 0 } else { libc::POLLOUT };
+        Some((socket.as_fd(), libc::POLLIN | writable))
     }
 }
 
@@ -162,7 +170,9 @@ impl Socket {
                     let (stream, bytes) = (stream.clone(), std::mem::take(unsent));
                     *sending = Some(Box::pin(async move { stream.send(&bytes).await }));
                 }
-                let Some(Poll::Ready(sent)) = sending.as_mut().map(look) else { return Ok(false) };
+                let Some(Poll::Ready(sent)) = sending.as_mut().map(poll_once) else {
+                    return Ok(false);
+                };
                 *sending = None;
                 sent.map(|()| true)
             }
@@ -178,9 +188,9 @@ impl Socket {
     /// As [`Stream::recv`].
     fn receive(&mut self) -> Poll<io::Result<Option<Slice>>> {
         match self {
-            Self::Ring { stream, .. } => look(stream.recv()),
+            Self::Ring { stream, .. } => poll_once(stream.recv()),
             Self::Plain(socket) => {
-                let mut bytes = [0; SWITCHBOARD_READ_BYTES];
+                let mut bytes = [0; POLLER_READ_BYTES];
                 let read = unless_blocked(socket.read(&mut bytes));
                 read.map_ok(|count| (count > 0).then(|| Slice::copy_of(&bytes[..count])))
             }
@@ -188,8 +198,8 @@ impl Socket {
     }
 }
 
-/// Nobody is to be woken: all lines are looked at after each turn.
-fn look<F: Future>(future: F) -> Poll<F::Output> {
+/// Nobody is to be woken: all connections are checked after each poll.
+fn poll_once<F: Future>(future: F) -> Poll<F::Output> {
     pin!(future).poll(&mut Context::from_waker(Waker::noop()))
 }
 
@@ -213,27 +223,27 @@ mod tests {
     #[test]
     fn all_comes_back_from_an_echo_in_order_and_then_its_end_with_and_without_a_ring() {
         let bytes: Vec<u8> = (0..=250).cycle().take(BYTES).collect();
-        let plain = Switchboard { lines: BTreeMap::new(), ring: None };
-        for (mut board, interface) in [(Switchboard::default(), "io_uring"), (plain, "ppoll")] {
-            assert_eq!(board.interface(), interface);
+        let plain = Poller { connections: BTreeMap::new(), ring: None };
+        for (mut poller, interface) in [(Poller::default(), "io_uring"), (plain, "ppoll")] {
+            assert_eq!(poller.interface(), interface);
             let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
             let socket = TcpStream::connect(listener.local_addr().expect("bound")).expect("there");
             let echo = std::thread::spawn(move || {
                 let (other, _) = listener.accept()?;
                 io::copy(&mut (&other).take(BYTES as u64), &mut &other)
             });
-            board.attach(7, socket).expect("it is open");
-            bytes.chunks(9_000).for_each(|piece| board.send(7, &Slice::copy_of(piece).into()));
-            assert!(!board.has_sent(7));
+            poller.attach(7, socket).expect("it is open");
+            bytes.chunks(9_000).for_each(|piece| poller.send(7, &Slice::copy_of(piece).into()));
+            assert!(!poller.has_sent(7));
             let mut back = Vec::new();
             let end = loop {
-                match board.receive(7) {
+                match poller.receive(7) {
                     Ok(Some(piece)) => back.extend_from_slice(&piece),
-                    Ok(None) => board.turn(Duration::from_secs(60)).expect("it can wait"),
+                    Ok(None) => poller.poll(Duration::from_secs(60)).expect("it can wait"),
                     Err(error) => break error.kind(),
                 }
             };
-            assert!(back == bytes && board.has_sent(7), "{interface}: {} bytes", back.len());
+            assert!(back == bytes && poller.has_sent(7), "{interface}: {} bytes", back.len());
             assert_eq!(end, io::ErrorKind::UnexpectedEof);
             echo.join().expect("no panic").expect("it echoed");
         }

@@ -1,4 +1,4 @@
-//! The ring of a thread without an executor, which turns it by hand.
+//! Drives the ring by explicit calls, for a thread that has no executor.
 
 use std::{io, time::Duration};
 
@@ -9,7 +9,7 @@ use super::{Ring, is_transient};
 impl Ring {
     /// Submits, waits at most `timeout` for a completion, and takes all that there are. Without a
     /// timeout and with nothing to do the kernel is not called.
-    pub(in crate::io) fn turn(&self, timeout: Duration) -> io::Result<()> {
+    pub(in crate::io) fn poll(&self, timeout: Duration) -> io::Result<()> {
         self.feed();
         if !timeout.is_zero() && self.backlog.borrow().is_empty() {
             let timespec = Timespec::from(timeout);
@@ -28,7 +28,7 @@ impl Ring {
     }
 
     /// Ends all operations, whose owners are gone, and waits until the kernel holds nothing.
-    pub(in crate::io) fn wind_up(&self) {
+    pub(in crate::io) fn cancel_and_drain(&self) {
         self.starved.borrow_mut().clear();
         self.cancel_all();
         while self.in_flight() > 0 {

@@ -1,7 +1,7 @@
-//! What a directory's file system can do: direct I/O, and one flush for all files.
+//! The capabilities of a directory's file system: direct I/O, and one device flush for all files.
 //!
-//! Looked up once when a disk is opened, on a blocking thread. In doubt the answer is the safe
-//! one: buffered writes, and a flush for each file.
+//! They are probed once, on a blocking thread, when a disk is opened. If in doubt the probe chooses
+//! the safe answer: buffered writes and an fdatasync for each file.
 
 #![expect(
     clippy::disallowed_methods,
@@ -15,7 +15,7 @@ use std::{
     path::Path,
 };
 
-use super::steady;
+use super::stable_writes;
 use crate::{
     error::Error,
     io::{FlushScope, buf::TailBuf, sys},
@@ -25,9 +25,9 @@ use crate::{
 /// Name of the file through which a disk is flushed; made once and never written again.
 pub(super) const FLUSH_FILE: &str = ".flush-handle";
 
-/// What was found about a directory.
+/// What a directory's file system supports.
 #[derive(Clone, Debug)]
-pub(in crate::io) struct Nature {
+pub(in crate::io) struct Capabilities {
     /// Files can be opened with `O_DIRECT`, it takes effect, and what is written may change
     /// meanwhile.
     pub(super) direct: bool,
@@ -42,8 +42,8 @@ pub(in crate::io) struct Nature {
     pub(super) needs_defrag_lock: bool,
 }
 
-impl Nature {
-    /// In words, for the operator.
+impl Capabilities {
+    /// The write mode as the `ready on` line shows it.
     pub(in crate::io) fn describe(&self) -> &'static str {
         match (self.direct, self.flush_scope) {
             (true, FlushScope::Disk) => "direct pre-written",
@@ -54,7 +54,7 @@ impl Nature {
 }
 
 /// Looks at `dir`, which exists and can be written to. `scratch` names a file to try things with.
-pub(in crate::io) fn examine(dir: &Path, scratch: &str) -> io::Result<Nature> {
+pub(in crate::io) fn examine(dir: &Path, scratch: &str) -> io::Result<Capabilities> {
     let path = dir.join(scratch);
     let direct = direct_works(&path).or_else(|error| match Error::is_full(&error) {
         true => Ok(direct_is_claimed(dir)),
@@ -64,14 +64,14 @@ pub(in crate::io) fn examine(dir: &Path, scratch: &str) -> io::Result<Nature> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let direct = direct? && steady::may_change_in_flight(dir)?;
+    let direct = direct? && stable_writes::may_change_in_flight(dir)?;
     let mount = mount_of(dir)?;
     let flush_scope = match &mount {
-        Some(mount) if direct && mount.flushes_as_one() => FlushScope::Disk,
+        Some(mount) if direct && mount.has_device_flush() => FlushScope::Disk,
         _ => FlushScope::File,
     };
     let is = |kind| mount.as_ref().is_some_and(|mount| mount.kind == kind);
-    Ok(Nature {
+    Ok(Capabilities {
         direct,
         ring_buffers_inline: is("xfs"),
         flush_scope,
@@ -105,8 +105,8 @@ fn direct_works(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// What the kernel says of direct I/O on a disk where there is no room to try it. What is stored
-/// there must be served, and deleted, all the same.
+/// Whether the kernel reports direct I/O support, on a disk that is too full to try it. The broker
+/// must still start there, to serve and delete records.
 fn direct_is_claimed(dir: &Path) -> bool {
     let known = File::open(dir.join(FLUSH_FILE)).and_then(|file| sys::direct_alignment(&file));
     matches!(known, Ok(Some(needed)) if fits(needed))
@@ -134,7 +134,7 @@ impl Mount {
     /// XFS does not qualify. At any moment a reflink copy or deduplication can make the next
     /// overwrite copy-on-write, and xfs_fsr can move a file's blocks even without reflinks. Only a
     /// sync of the file itself commits the new block mapping.
-    fn flushes_as_one(&self) -> bool {
+    fn has_device_flush(&self) -> bool {
         const BREAK_IT: [&str; 4] = ["data=journal", "barrier=0", "nobarrier", "norecovery"];
         let broken = |option: &String| {
             BREAK_IT.contains(&option.as_str())
@@ -194,7 +194,7 @@ mod tests {
     fn a_mount_is_found_by_its_device() {
         let mount = parse_mount(EXT4, "254:0").expect("the device is there");
         assert_eq!(mount.kind, "ext4");
-        assert!(mount.flushes_as_one());
+        assert!(mount.has_device_flush());
         assert_eq!(parse_mount(EXT4, "254:1"), None);
         assert_eq!(parse_mount("nonsense", "254:0"), None);
     }
@@ -212,7 +212,7 @@ mod tests {
             (EXT4.replace("ext4", "xfs").replace("discard", "logdev=/dev/vdb"), false),
         ] {
             let mount = parse_mount(&line, "254:0").expect("the device is there");
-            assert_eq!(mount.flushes_as_one(), good, "{line}");
+            assert_eq!(mount.has_device_flush(), good, "{line}");
         }
     }
 }
