@@ -18,6 +18,8 @@ fn fixture(name: &str) -> Vec<u8> {
 }
 
 fn start(options: Options) -> (Broker, Connection) {
+    // The fixtures' timestamps are fixed, so they may lie in this machine's past or future.
+    let options = options.with("log.message.timestamp.after.max.ms", &i64::MAX.to_string());
     let broker = Broker::start(options.with("log.retention.ms", "-1"));
     let mut link = Connection::open(broker.address()).expect("a connection");
     link.create_topic("t", 1).expect("a topic");

@@ -7,16 +7,16 @@ use super::{
     builder::{BuildError, seal},
     check::{Accepted, Rejection, Rules},
     header::{Codec, HEADER_BYTES},
-    records::{Records, record_bytes},
+    records::record_bytes,
+    validate::validate,
 };
 use crate::io::buf::Slice;
 
-/// The batch `accepted` with its records compressed by `codec` at `level` (`None` is Kafka's
-/// default); unchanged if they already are by that codec. `Codec::None` is Kafka's
+/// The batch that `rules` have `accepted`, with its records compressed by `codec` at `level`
+/// (`None` is Kafka's default); unchanged if it has that codec already. `Codec::None` is Kafka's
 /// `uncompressed`.
 ///
-/// Refuses what [`super::check`] would: records that do not decompress within the cap of `rules`,
-/// do not parse or do not match the header's count, and a result that exceeds the topic's sizes.
+/// Refuses invalid records, even with validation off, and a result that exceeds the topic's sizes.
 pub fn recompress(
     accepted: &Accepted,
     codec: Codec,
@@ -26,10 +26,10 @@ pub fn recompress(
     if accepted.header.codec() == Some(codec) {
         return Ok(accepted.clone());
     }
-    let records = record_bytes(&accepted.header, &accepted.payload, rules.decompressed_cap_bytes)?;
-    for record in Records::new(&accepted.header, &records) {
-        record?;
+    if !rules.strict {
+        validate(&accepted.header, &accepted.payload, rules.decompressed_cap_bytes)?;
     }
+    let records = record_bytes(&accepted.header, &accepted.payload, rules.decompressed_cap_bytes)?;
     let mut header = accepted.header;
     header.set_codec(codec);
     let mut batch = Vec::new();
