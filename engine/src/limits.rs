@@ -423,6 +423,9 @@ pub const QUOTA_ALTERATIONS_MAX: usize = 1_000;
 /// Windows in which the rate of a client is kept; more that are asked for become longer ones.
 pub const QUOTA_WINDOWS_MAX: u64 = 64;
 
+/// The longest throttle delay that bytes from expired windows can cause, in seconds.
+pub const QUOTA_DEBT_MAX_S: f64 = 60.0;
+
 /// Clients with quotas whose rates one shard knows.
 pub const QUOTA_CLIENTS_PER_SHARD: usize = 10_000;
 

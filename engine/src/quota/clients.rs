@@ -16,6 +16,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 use super::{
     Key, Limit,
     bucket::Bucket,
+    byte_rate::ByteRate,
     rate::{Rate, Span},
 };
 use crate::limits;
@@ -59,6 +60,7 @@ impl Default for Settings {
 /// How the use of a key is measured.
 enum Meter {
     Rate(Rate),
+    Bytes(ByteRate),
     /// For partitions that are made and deleted, which come many at a time and seldom.
     Bucket(Bucket),
 }
@@ -67,6 +69,9 @@ impl Meter {
     fn new(key: Key, settings: &Settings, now_ms: u64) -> Self {
         match key {
             Key::ControllerMutationRate => Self::Bucket(Bucket::new(now_ms)),
+            Key::ProducerByteRate | Key::ConsumerByteRate => {
+                Self::Bytes(ByteRate::new(settings.span, now_ms))
+            }
             _ => Self::Rate(Rate::new(settings.span, now_ms)),
         }
     }
@@ -74,6 +79,7 @@ impl Meter {
     fn add(&mut self, settings: &Settings, amount: f64, now_ms: u64) {
         match self {
             Self::Rate(rate) => rate.add(settings.span, amount, now_ms),
+            Self::Bytes(rate) => rate.add(settings.span, amount, now_ms),
             Self::Bucket(bucket) => bucket.take(amount, now_ms),
         }
     }
@@ -81,6 +87,7 @@ impl Meter {
     fn delay_ms(&mut self, settings: &Settings, limit: f64, more: f64, now_ms: u64) -> u32 {
         match self {
             Self::Rate(rate) => rate.delay_ms(settings.span, limit, more, now_ms),
+            Self::Bytes(rate) => rate.delay_ms(settings.span, limit, more, now_ms),
             Self::Bucket(bucket) => bucket.delay_ms(settings.mutation_span, limit, more, now_ms),
         }
     }

@@ -5,6 +5,7 @@
 //! connections, nor where quotas are kept.
 
 mod bucket;
+mod byte_rate;
 mod clients;
 mod entity;
 mod filter;

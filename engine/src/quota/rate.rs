@@ -24,7 +24,7 @@ impl Span {
     }
 
     /// Time since the first window began, in seconds.
-    fn elapsed_s(self, now_ms: u64) -> f64 {
+    pub(super) fn elapsed_s(self, now_ms: u64) -> f64 {
         let whole_ms = (self.windows - 1).saturating_mul(self.window_ms);
         let elapsed_ms = whole_ms.saturating_add(now_ms % self.window_ms);
         elapsed_ms.max(self.window_ms) as f64 / 1_000.0
@@ -32,7 +32,12 @@ impl Span {
 
     /// All windows, in seconds.
     pub(super) fn seconds(self) -> f64 {
-        self.windows.saturating_mul(self.window_ms) as f64 / 1_000.0
+        self.total_ms() as f64 / 1_000.0
+    }
+
+    /// All windows, in milliseconds.
+    pub(super) fn total_ms(self) -> u64 {
+        self.windows.saturating_mul(self.window_ms)
     }
 
     /// One window, in milliseconds.
@@ -82,8 +87,19 @@ impl Rate {
     /// is added; 0 if they are already.
     pub(super) fn delay_ms(&mut self, span: Span, limit: f64, more: f64, now_ms: u64) -> u32 {
         self.add(span, 0.0, now_ms);
-        let sum = self.sums.iter().sum::<f64>() + more;
-        milliseconds(sum / limit - span.elapsed_s(now_ms))
+        milliseconds((self.sum() + more) / limit - span.elapsed_s(now_ms))
+    }
+
+    /// The amount in all windows.
+    pub(super) fn sum(&self) -> f64 {
+        self.sums.iter().sum()
+    }
+
+    /// The start of the oldest window that is not empty, or else of the current window.
+    pub(super) fn first_use_ms(&mut self, span: Span) -> u64 {
+        let (oldest, current) = (self.current.saturating_sub(span.windows - 1), self.current);
+        let first = (oldest..current).find(|window| *self.place(span, *window) > 0.0);
+        first.unwrap_or(current) * span.window_ms
     }
 }
 
