@@ -27,6 +27,9 @@ const STOP_BOUND: Duration = Duration::from_secs(10);
 /// Kafka's KAFKA_STORAGE_ERROR, as the tests' client words it.
 const STORAGE_ERROR: &str = "error 56";
 
+/// NOT_ENOUGH_REPLICAS_AFTER_APPEND, for a batch that got its offsets before the disk was full.
+const POSSIBLY_STORED: &str = "error 20";
+
 const PARTITIONS: i32 = 4;
 
 /// What is left on a disk that is nearly full.
@@ -233,7 +236,7 @@ fn a_stop_on_a_full_disk_ends_soon_and_in_one_line() {
             for topic in [&strict, &relaxed] {
                 let refused = (0..20).find_map(|_| link.produce(topic, partition, &value).err());
                 let refused = refused.expect("20 of these do not fit into what was prepared");
-                assert_eq!(refused.to_string(), STORAGE_ERROR, "{topic}-{partition}");
+                assert_eq!(refused.to_string(), POSSIBLY_STORED, "{topic}-{partition}");
             }
         }
         for partition in PARTITIONS / 2..PARTITIONS {
@@ -277,7 +280,7 @@ fn what_is_refused_on_a_full_file_system_in_memory_is_not_there_and_the_rest_goe
     let spare = File::options().write(true).open(&filler).expect("our own file");
     let full = spare.metadata().expect("open").len();
     let mut acknowledged = 1;
-    for left in [20 << 10, 60 << 10] {
+    for (left, error) in [(20 << 10, POSSIBLY_STORED), (60 << 10, STORAGE_ERROR)] {
         spare.set_len(full - left).expect("shorter");
         let refused = (0..100).find_map(|_| match link.produce("t", 0, &[7; 4_000]) {
             Ok(_) => {
@@ -286,7 +289,7 @@ fn what_is_refused_on_a_full_file_system_in_memory_is_not_there_and_the_rest_goe
             }
             Err(error) => Some(error.to_string()),
         });
-        assert_eq!(refused.as_deref(), Some(STORAGE_ERROR), "{left} bytes are not enough");
+        assert_eq!(refused.as_deref(), Some(error), "{left} bytes are not enough");
         let end = link.end_offset("t", 0).expect("reads go on");
         assert_eq!(end, acknowledged, "what was refused is not there");
     }

@@ -31,10 +31,13 @@ pub enum Failure {
     /// Something that comes back was short, such as buffers: nothing changed and nothing is known,
     /// and the same call may succeed later.
     Busy,
+    /// The batch got its offsets, and then its write or fsync failed. It may still appear in the
+    /// log, once the disk has free space or after a restart.
+    PossiblyStored,
 }
 
 impl Failure {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::NotOwner,
         Self::OffsetOutOfRange,
         Self::FencedLeaderEpoch,
@@ -47,6 +50,7 @@ impl Failure {
         Self::Corrupt,
         Self::Invalid,
         Self::Busy,
+        Self::PossiblyStored,
     ];
 
     /// The code of an outcome: 0 for success.

@@ -228,7 +228,7 @@ impl<E: Env> Partition<E> {
         }
     }
 
-    /// Answers all that lies behind `end` or has no offset yet.
+    /// Fails the batches that end after `end`, and those that have no offsets yet.
     fn fail_behind(&self, end: Offset, failure: Failure) {
         let unanswered = {
             let mut unanswered = self.unanswered.borrow_mut();
@@ -236,12 +236,14 @@ impl<E: Env> Partition<E> {
             unanswered.split_off(kept)
         };
         let stalled = self.stalled.take();
-        for reply in unanswered
-            .into_iter()
-            .map(|(_, _, reply)| reply)
-            .chain(stalled.into_iter().map(|(wanted, _)| wanted.reply))
-        {
-            self.answer(reply, Err(failure));
+        // A producer of a partition that is gone must refresh its metadata instead.
+        let after_append =
+            if failure == Failure::NotOwner { failure } else { Failure::PossiblyStored };
+        for (_, _, reply) in unanswered {
+            self.answer(reply, Err(after_append));
+        }
+        for (wanted, _) in stalled {
+            self.answer(wanted.reply, Err(failure));
         }
     }
 

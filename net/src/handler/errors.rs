@@ -27,6 +27,9 @@ pub fn code_of_failure(failure: Failure) -> ErrorCode {
         Failure::Full | Failure::Storage | Failure::Corrupt | Failure::Busy => {
             ErrorCode::KafkaStorageError
         }
+        // Clients retry this code and report the batch as possibly persisted. librdkafka reports
+        // KAFKA_STORAGE_ERROR as not persisted.
+        Failure::PossiblyStored => ErrorCode::NotEnoughReplicasAfterAppend,
         Failure::Invalid => ErrorCode::InvalidRequest,
     }
 }

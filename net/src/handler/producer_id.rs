@@ -5,7 +5,7 @@
 
 use millrace_engine::meta::{Command, Outcome};
 
-use super::{Broker, Peer, errors::code_of_refusal, filled, submission::submit};
+use super::{Broker, Peer, filled, submission::submit};
 use crate::wire::{
     ErrorCode,
     typed::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},
@@ -45,7 +45,9 @@ async fn next_id(broker: &Broker) -> Result<i64, ErrorCode> {
         match submit(broker, Command::ReserveProducerIds).await {
             Ok(Outcome::ProducerIds { first, count }) => broker.producer_ids.refill(first.0, count),
             Ok(_) => return Err(ErrorCode::UnknownServerError),
-            Err(refusal) => return Err(code_of_refusal(&refusal)),
+            // The metadata log is busy, out of space or shutting down. Older Java clients retry
+            // this code, and treat REQUEST_TIMED_OUT and KAFKA_STORAGE_ERROR as fatal here.
+            Err(_) => return Err(ErrorCode::CoordinatorLoadInProgress),
         }
     }
 }

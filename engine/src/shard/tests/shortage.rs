@@ -147,6 +147,24 @@ pub(super) fn produce(
     sim.block_on(join.wait())
 }
 
+#[test]
+fn only_a_batch_that_has_offsets_is_possibly_stored() {
+    use failure::Failure::{Full, PossiblyStored, Storage};
+    for (point, errno, before_append) in [
+        (FaultPoint::Write, libc::ENOSPC, Full),
+        (FaultPoint::Write, libc::EIO, Storage),
+        (FaultPoint::Flush, libc::EIO, Storage),
+    ] {
+        let mut world = World::new();
+        world.create(ORDERS);
+        assert_eq!(taken(&world.produce(ORDERS, 1, 10)), 1);
+        world.sim.disk().fail_until_healed(point, errno);
+        for expected in [PossiblyStored, before_append] {
+            assert_eq!(world.produce(ORDERS, 1, 10)[0], Some(Err(expected)), "{point:?}, {errno}");
+        }
+    }
+}
+
 /// How many of them were acknowledged.
 pub(super) fn taken(answers: &Answers<Produced>) -> i64 {
     answers.iter().flatten().map(|answer| i64::from(answer.is_ok())).sum()
@@ -169,7 +187,7 @@ fn want_of_room_refuses_what_is_not_written_and_may_keep_it() {
             acknowledged += taken(&answers);
             sent += i64::try_from(batches).expect("few");
             if let Some(failure) = answers.iter().flatten().find_map(|one| one.as_ref().err()) {
-                assert_eq!(*failure, failure::Failure::Full);
+                assert_eq!(*failure, failure::Failure::PossiblyStored);
                 break;
             }
         }
