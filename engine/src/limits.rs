@@ -45,6 +45,19 @@ pub const ACCEPTED_WAITING_MAX: usize = 64;
 /// Default budget of pooled buffers of one shard, in bytes; receive, append, tail and cold reads.
 pub const BUFFER_BUDGET_PER_SHARD_BYTES: usize = 256 << 20;
 
+/// The memory that holds all default budgets of one shard at once, in bytes. If a memory limit
+/// leaves a shard less, the budgets shrink in proportion.
+pub const MEMORY_PER_SHARD_BYTES: u64 = 2 << 30;
+
+/// No budget shrinks below this under a memory limit, in bytes: a dozen default-size requests fit.
+pub const SCALED_BUDGET_MIN_BYTES: usize = 16 << 20;
+
+/// The memory that a loaded shard with the smallest budgets needs, in bytes.
+pub const MEMORY_PER_SHARD_MIN_BYTES: u64 = 96 << 20;
+
+/// The number of CPUs that an affinity mask holds (`CPU_SETSIZE`).
+pub const CPUS_MAX: usize = 1024;
+
 /// Largest request frame, in bytes: Kafka's default of `socket.request.max.bytes`.
 pub const FRAME_CAP_BYTES: usize = 100 << 20;
 
@@ -180,7 +193,10 @@ const _: () = assert!(RECEIVE_BUFFER_BYTES == BUFFER_CLASS_BYTES[2]);
 const _: () = assert!(READ_CHUNK_BYTES == BUFFER_CLASS_BYTES[3]);
 // Lent receive buffers leave most of the budget to appends and tail reads.
 const _: () =
-    assert!(RECEIVE_BUFFERS_PER_SHARD * RECEIVE_BUFFER_BYTES * 4 <= BUFFER_BUDGET_PER_SHARD_BYTES);
+    assert!(RECEIVE_BUFFERS_PER_SHARD * RECEIVE_BUFFER_BYTES * 4 <= SCALED_BUDGET_MIN_BYTES);
+const _: () = assert!(SCALED_BUDGET_MIN_BYTES <= BUFFER_BUDGET_PER_SHARD_BYTES);
+// A memory limit does not lower the size of the largest group record.
+const _: () = assert!(GROUP_RECORD_BYTES_MAX * BATCH_SHARE <= SCALED_BUDGET_MIN_BYTES);
 // What is lent at rest is a part of what may be lent.
 const _: () = assert!(RECEIVE_BUFFERS_AT_REST <= RECEIVE_BUFFERS_PER_SHARD);
 // One connection can never hold all receive buffers of its shard.

@@ -4,6 +4,7 @@
 //! alone, between fork and exec, and allocates nothing there.
 
 use std::{
+    ffi::{CStr, CString},
     fs, io, mem,
     os::unix::process::CommandExt,
     process::{Child, Command, ExitStatus},
@@ -140,6 +141,8 @@ pub struct Confinement {
     pub user: Option<u32>,
     /// Whether io_uring's system calls fail with EPERM, as under Docker's default profile.
     pub forbid_io_uring: bool,
+    /// The `cgroup.procs` file of the cgroup that it runs in.
+    pub cgroup_procs: Option<CString>,
 }
 
 impl Confinement {
@@ -155,6 +158,9 @@ impl Confinement {
     }
 
     fn enter(&self) -> io::Result<()> {
+        if let Some(path) = &self.cgroup_procs {
+            join_cgroup(path)?;
+        }
         if let Some(bytes) = self.memlock_bytes {
             set_limit(libc::RLIMIT_MEMLOCK, bytes)?;
         }
@@ -163,6 +169,16 @@ impl Confinement {
         }
         if self.forbid_io_uring { forbid_io_uring() } else { Ok(()) }
     }
+}
+
+fn join_cgroup(procs: &CStr) -> io::Result<()> {
+    // SAFETY: the path is a C string, and the one byte that is written is live. A failed open
+    // makes the write fail, and exec closes the descriptor.
+    let written = unsafe {
+        let file = libc::open(procs.as_ptr(), libc::O_WRONLY | libc::O_CLOEXEC);
+        libc::write(file, c"0".as_ptr().cast(), 1)
+    };
+    if written == 1 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 fn set_limit(resource: libc::__rlimit_resource_t, value: u64) -> io::Result<()> {

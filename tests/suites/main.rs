@@ -1,12 +1,14 @@
 //! The suites that test a real broker process from outside. `tests/README.md` describes each one.
 
 mod bench_run;
+mod cgroup_limits;
 mod changed_files;
 mod compaction;
 mod delete_and_create;
 mod every_version;
 mod first_use;
 mod full_disk;
+mod full_disk_errors;
 mod group_tools;
 mod groups;
 mod hostile;

@@ -3,11 +3,8 @@
 use std::{io::IsTerminal, path::PathBuf};
 
 use clap::{Args, Subcommand};
-use millrace_engine::{
-    config::{BrokerConfig, Flag, Sources},
-    io::runtime::RuntimeOptions,
-};
-use millrace_net::broker;
+use millrace_engine::config::{BrokerConfig, Flag, Sources};
+use millrace_net::broker::{self, Resources};
 
 use crate::{
     failure::{Failure, Outcome},
@@ -32,9 +29,12 @@ pub struct Settings {
     /// each shard (millrace.listeners.mode) [default: single]
     #[arg(long, value_name = "MODE")]
     listeners: Option<String>,
-    /// Number of shards, each on a core of its own (millrace.shards) [default: the process's CPUs]
+    /// Number of shards (millrace.shards) [default: one per CPU, or per CPU of a cgroup quota]
     #[arg(long, value_name = "N")]
     shards: Option<String>,
+    /// CPUs to run on, such as 2-5,8 (millrace.cpu.list) [default: all CPUs of the process]
+    #[arg(long, value_name = "LIST")]
+    cpu_list: Option<String>,
     /// File of settings in the syntax of Kafka's server.properties
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -74,6 +74,7 @@ impl Settings {
             ),
             ("--listeners", "millrace.listeners.mode", self.listeners.clone()),
             ("--shards", "millrace.shards", self.shards.clone()),
+            ("--cpu-list", "millrace.cpu.list", self.cpu_list.clone()),
         ];
         let given = flags.into_iter().filter_map(|(flag, name, value)| {
             value.map(|value| Flag { flag: flag.into(), name: name.into(), value })
@@ -98,13 +99,19 @@ impl Serve {
         for line in config.warnings() {
             millrace_engine::notice!("millrace: {line}");
         }
-        let options = options(&config);
+        let resources = Resources::claim(&config)?;
         let watch = Watch::begin()
             .map_err(|error| Failure::line(format!("cannot wait for signals: {error}")))?;
-        let running = broker::start(config, options)?;
+        let running = broker::start(config, resources.options())?;
         watch.running(running.stopper());
         let (version, summary) = (env!("CARGO_PKG_VERSION"), running.summary());
         millrace_engine::notice!(info: "millrace {version} {summary}");
+        for line in resources.adjustments() {
+            millrace_engine::notice!(info: "millrace: {line}");
+        }
+        if let Some(line) = resources.warning() {
+            millrace_engine::notice!("millrace: {line}");
+        }
         if std::io::stderr().is_terminal() {
             millrace_engine::notice!(info: "Stop it with Ctrl-C.");
         }
@@ -115,17 +122,6 @@ impl Serve {
         millrace_engine::notice!(info: "millrace: {text}");
         Ok(())
     }
-}
-
-fn options(config: &BrokerConfig) -> RuntimeOptions {
-    let mut options = RuntimeOptions::default();
-    if let Some(shards) = config.shards {
-        options.shards = shards;
-    }
-    options.allow_shared_cpus = config.shards_share_cpus;
-    options.buffer_budget_bytes = config.buffer_bytes;
-    options.spin_us = u32::try_from(config.spin_us).unwrap_or(u32::MAX);
-    options
 }
 
 impl Config {

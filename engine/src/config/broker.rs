@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use super::{
-    ConfigError, DynamicSettings, GroupConfig, QuotaConfig, TopicConfig,
+    ConfigError, CpuList, DynamicSettings, GroupConfig, QuotaConfig, TopicConfig,
     definition::{Rule, Usage, Value},
     dynamic, groups,
     listener::{self, Listener},
@@ -76,6 +76,8 @@ pub struct BrokerConfig {
     pub ballast_bytes: u64,
     /// `millrace.check.records`: whether all records are looked at.
     pub check_records: bool,
+    /// `millrace.cpu.list`: `None` takes every CPU of the process.
+    pub cpu_list: Option<CpuList>,
     /// `millrace.forgotten.directory.ids`.
     pub forgotten_directories: Vec<String>,
     /// `millrace.metrics.listener`: host, empty for every address, and port; `None` is no page.
@@ -84,7 +86,7 @@ pub struct BrokerConfig {
     pub scrub_bytes_per_second: u64,
     /// `millrace.scrub.interval.ms`.
     pub scrub_interval_ms: u64,
-    /// `millrace.shards`: `None` takes every CPU of the process.
+    /// `millrace.shards`: `None` derives the count from the CPUs and the CPU quota.
     pub shards: Option<usize>,
     /// `millrace.shards.share.cpus`.
     pub shards_share_cpus: bool,
@@ -178,6 +180,7 @@ impl BrokerConfig {
             quotas: quotas::read(&reader),
             ballast_bytes: reader.number("millrace.ballast.bytes"),
             check_records: reader.boolean("millrace.check.records"),
+            cpu_list: cpu_list(&reader)?,
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
             metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
@@ -198,6 +201,12 @@ impl BrokerConfig {
     #[must_use]
     pub fn dynamic(&self) -> &DynamicSettings {
         &self.dynamic
+    }
+
+    /// Whether the setting `name` was set explicitly, at startup or dynamically.
+    #[must_use]
+    pub fn is_set(&self, name: &str) -> bool {
+        self.settings.contains_key(name)
     }
 
     /// What the start was given, with origins.
@@ -370,6 +379,15 @@ fn metrics_listener(reader: &Reader<'_>) -> Result<Option<(String, u16)>, Config
     let Some(text) = reader.text(NAME).filter(|text| !text.is_empty()) else { return Ok(None) };
     let wrong = || ConfigError::new(NAME, format!("{NAME}: {text} is not HOST:PORT"));
     listener::host_and_port(&text).map(Some).ok_or_else(|| reader.placed(wrong()))
+}
+
+fn cpu_list(reader: &Reader<'_>) -> Result<Option<CpuList>, ConfigError> {
+    const NAME: &str = "millrace.cpu.list";
+    let Some(text) = reader.text(NAME).filter(|text| !text.is_empty()) else { return Ok(None) };
+    CpuList::parse(&text).map(Some).map_err(|reason| {
+        let message = format!("{NAME}: {reason}; write a list such as 2-5,8");
+        reader.placed(ConfigError::new(NAME, message))
+    })
 }
 
 fn log_dirs(reader: &Reader<'_>) -> Result<Vec<PathBuf>, ConfigError> {

@@ -443,6 +443,13 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          decompression, but a faulty producer can store a batch that stops every consumer.",
     ),
     row(
+        "millrace.cpu.list",
+        Rule::Text,
+        None,
+        "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. By \
+         default the broker uses every CPU that the process may use.",
+    ),
+    row(
         "millrace.forgotten.directory.ids",
         Rule::List,
         Some(""),

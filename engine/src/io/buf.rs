@@ -7,6 +7,7 @@
 //! Invariant: the bytes a [`Slice`] covers never change. Exhaustion is an answer (`None`), never a
 //! panic: the caller waits or refuses.
 
+mod budget;
 mod memory;
 
 use std::{
@@ -23,7 +24,10 @@ use std::{
 use crossbeam::queue::ArrayQueue;
 use smallvec::SmallVec;
 
-use self::memory::{HugePage, free_block, new_block};
+use self::{
+    budget::Budget,
+    memory::{HugePage, free_block, new_block},
+};
 use crate::limits::{
     BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, HUGE_PAGES_FROM_BYTES, TAIL_BUDGET_SHARE,
     TAIL_CHUNK_MAX_BYTES,
@@ -57,7 +61,7 @@ struct Block {
 struct Home {
     free: [ArrayQueue<BlockHandle>; CLASSES],
     in_use_bytes: AtomicUsize,
-    budget_bytes: usize,
+    budget: Budget,
 }
 
 struct BlockHandle(NonNull<Block>);
@@ -83,7 +87,7 @@ pub struct Pool {
 
 impl fmt::Debug for Pool {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Pool({} of {} bytes)", self.in_use_bytes(), self.home.budget_bytes)
+        write!(out, "Pool({} of {} bytes)", self.in_use_bytes(), self.budget_bytes())
     }
 }
 
@@ -91,13 +95,20 @@ impl Pool {
     /// A pool that hands out at most `budget_bytes` at a time, and keeps what comes back.
     #[must_use]
     pub fn new(budget_bytes: usize) -> Self {
+        Self::reduced(budget_bytes, budget_bytes)
+    }
+
+    /// As [`Pool::new`], but [`Pool::grow_for_batch`] can raise the budget up to `full_bytes`.
+    #[must_use]
+    pub fn reduced(budget_bytes: usize, full_bytes: usize) -> Self {
         let free = BUFFER_CLASS_BYTES.map(|class_bytes| {
             // All that the tails of logs give back in a pause of their producers: the first touch
             // of a huge page stops a shard for milliseconds in a virtual machine.
             let share = if class_bytes == TAIL_CHUNK_MAX_BYTES { TAIL_BUDGET_SHARE } else { 4 };
             ArrayQueue::new((budget_bytes / class_bytes / share).clamp(4, 4096))
         });
-        Self { home: Arc::new(Home { free, in_use_bytes: AtomicUsize::new(0), budget_bytes }) }
+        let budget = Budget::new(budget_bytes, full_bytes);
+        Self { home: Arc::new(Home { free, in_use_bytes: AtomicUsize::new(0), budget }) }
     }
 
     /// An empty buffer, of fresh or recycled memory, of the smallest class that holds `bytes` (the
@@ -108,7 +119,7 @@ impl Pool {
             BUFFER_CLASS_BYTES.iter().position(|&size| size >= bytes).unwrap_or(CLASSES - 1);
         let size = BUFFER_CLASS_BYTES[class];
         let before = self.home.in_use_bytes.fetch_add(size, Ordering::Relaxed);
-        if before + size > self.home.budget_bytes {
+        if before + size > self.budget_bytes() {
             self.home.in_use_bytes.fetch_sub(size, Ordering::Relaxed);
             return None;
         }
@@ -133,12 +144,6 @@ impl Pool {
         self.home.in_use_bytes.load(Ordering::Relaxed)
     }
 
-    /// The most that is handed out at a time, in bytes.
-    #[must_use]
-    pub fn budget_bytes(&self) -> usize {
-        self.home.budget_bytes
-    }
-
     /// Whether the last quarter of the buffers, which is for what cannot do without, stays free
     /// when `bytes` more are taken.
     #[must_use]
@@ -148,6 +153,7 @@ impl Pool {
 
     /// Gives cached free buffers back to the allocator, all but `keep` of each class.
     pub fn trim(&self, keep: usize) {
+        self.home.budget.shrink(self.in_use_bytes());
         for queue in &self.home.free {
             while queue.len() > keep {
                 let Some(handle) = queue.pop() else { break };

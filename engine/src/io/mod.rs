@@ -9,6 +9,7 @@
 //! interrupted and short transfers.
 
 pub mod buf;
+pub mod cgroup;
 #[cfg(any(test, feature = "fake-io"))]
 pub mod fake;
 pub mod file;

@@ -437,6 +437,9 @@ impl<'a, F: DiskFile> Walk<'a, F> {
                 }
                 break;
             }
+            if self.at == first {
+                self.pool.grow_for_batch(batch.bytes);
+            }
             self.doubtful = Some(Reached { end, next: batch.next });
             self.at = end;
             if self.source.order.is_certain() {

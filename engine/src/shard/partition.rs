@@ -151,6 +151,7 @@ impl<E: Env> Partition<E> {
         if self.standstill.is_on() {
             return Some(wanted);
         }
+        self.shard.pool().grow_for_batch(wanted.batch.header.size_bytes());
         match self.log().append(&wanted.batch, self.epoch.get(), wanted.now_ms) {
             Ok(appended) => self.appended(appended, wanted.acks, wanted.reply),
             Err(error) => match Failure::of_append(&error) {

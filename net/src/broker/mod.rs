@@ -5,6 +5,7 @@
 //! start is one line that says what to do.
 
 mod accept;
+mod resources;
 mod route;
 mod shard;
 mod sockets;
@@ -28,7 +29,7 @@ use millrace_engine::{
         mesh::Remote,
         net::Listener,
         probe,
-        runtime::{RuntimeOptions, Shards, run_shards},
+        runtime::{MemoryScale, RuntimeOptions, Shards, run_shards},
     },
     meta::{Image, MetaHandle, writer},
     metrics::{self, DiskMetrics},
@@ -37,6 +38,7 @@ use millrace_engine::{
     types::ShardId,
 };
 
+pub use self::resources::Resources;
 use self::route::Route;
 use crate::{admin, handler::Nodes};
 
@@ -54,6 +56,8 @@ struct Plan {
     health: Vec<DiskHealth>,
     /// What the rates of clients with quotas are measured with.
     quotas: quota::Settings,
+    /// How the default memory budgets shrink under a memory limit.
+    memory_scale: MemoryScale,
     /// What the shards cannot open, for all of them to tell.
     offline: OfflinePartitions,
     ready: Mutex<mpsc::SyncSender<Result<Ready>>>,
@@ -109,6 +113,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let plan = Arc::new(Plan {
         nodes: Arc::new(nodes),
         health,
+        memory_scale: options.memory_scale,
         offline: OfflinePartitions::default(),
         quotas: quota_settings(&config.quotas),
         config,

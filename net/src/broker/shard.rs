@@ -15,7 +15,7 @@ use millrace_engine::{
         buf::Pool,
         file::RealDisk,
         race,
-        runtime::{RealEnv, ShardContext},
+        runtime::{MemoryScale, RealEnv, ShardContext},
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::CleanerLimits,
@@ -47,9 +47,9 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
             }
         }
     }
-    look_after_logs(&shard, &plan.config);
+    look_after_logs(&shard, &plan.config, plan.memory_scale);
     let broker = Rc::new(broker_of(&plan, shard.clone()));
-    let connections = Connections::new(broker.clone());
+    let connections = Connections::scaled(broker.clone(), plan.memory_scale);
     env.spawn(conn::sweep::run(connections.clone()));
     let (recovered, metrics) = (shard.counters().recovered, shard.disk_metrics());
     plan.report(Ok(Ready { disks, recovered, metrics }));
@@ -62,13 +62,14 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
 }
 
 /// Starts retention, compaction and scrubbing.
-fn look_after_logs(shard: &Shard<RealEnv>, config: &BrokerConfig) {
+fn look_after_logs(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: MemoryScale) {
     let (env, shards) = (shard.env(), shard.count());
     let interval = Duration::from_millis(config.log_retention_check_interval_ms);
     env.spawn_background(shard.clone().run_upkeep(interval));
     if config.log_cleaner_enable {
         env.spawn_background(shard.clone().run_cleaner(move |config| {
-            (Duration::from_millis(config.log_cleaner_backoff_ms), cleaner_limits(config, shards))
+            let backoff = Duration::from_millis(config.log_cleaner_backoff_ms);
+            (backoff, cleaner_limits(config, shards, scale))
         }));
     }
     if config.scrub_bytes_per_second > 0 {
@@ -110,8 +111,12 @@ async fn open(
 }
 
 /// What the cleaner of one of `shards` may use: an equal share.
-fn cleaner_limits(config: &BrokerConfig, shards: u16) -> CleanerLimits {
-    let keys_bytes = config.log_cleaner_dedupe_buffer_size / u64::from(shards);
+fn cleaner_limits(config: &BrokerConfig, shards: u16, scale: MemoryScale) -> CleanerLimits {
+    let mut total_bytes = config.log_cleaner_dedupe_buffer_size;
+    if !config.is_set("log.cleaner.dedupe.buffer.size") {
+        total_bytes = scale.apply(usize::try_from(total_bytes).unwrap_or(usize::MAX)) as u64;
+    }
+    let keys_bytes = total_bytes / u64::from(shards);
     CleanerLimits {
         keys_bytes: keys_bytes.clamp(CLEAN_KEYS_MIN_BYTES, CLEAN_KEYS_MAX_BYTES),
         load_factor: config.log_cleaner_io_buffer_load_factor,
@@ -120,7 +125,7 @@ fn cleaner_limits(config: &BrokerConfig, shards: u16) -> CleanerLimits {
 }
 
 fn broker_of(plan: &Plan, shard: Shard<RealEnv>) -> Broker {
-    let config = &plan.config;
+    let (config, scale) = (&plan.config, plan.memory_scale);
     let forever = Duration::from_secs(u64::from(u32::MAX));
     let settings = Settings {
         frame_cap_bytes: config.socket_request_max_bytes,
@@ -128,16 +133,18 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>) -> Broker {
         fetch_max_bytes: config.fetch_max_bytes,
         auto_create_topics: config.auto_create_topics_enable,
     };
-    let sessions = Sessions::new(shard.id(), shard.count(), config.fetch_session_slots);
+    let sessions =
+        Sessions::new(shard.id(), shard.count(), config.fetch_session_slots).scaled(scale);
+    let responses = Pool::new(scale.apply(limits::ANSWER_BUDGET_BYTES));
     Broker {
         shard,
         meta: plan.meta.clone(),
         published: plan.published.clone(),
         config: config.clone(),
         settings,
-        encoder: RefCell::new(Encoder::for_answers(Pool::new(limits::ANSWER_BUDGET_BYTES))),
-        long_frames: Room::new(limits::LONG_FRAMES_BYTES_PER_SHARD),
-        decoded: DecodedRequests::default(),
+        encoder: RefCell::new(Encoder::for_answers(responses)),
+        long_frames: Room::new(scale.apply(limits::LONG_FRAMES_BYTES_PER_SHARD)),
+        decoded: DecodedRequests::scaled(scale),
         describing: Room::new(1),
         deleting: Room::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(sessions),

@@ -146,7 +146,7 @@ impl Connections {
     /// ones first.
     fn relieve_begun(&self) {
         let bound = limits::BEGUN_BYTES_PER_SHARD.max(self.broker.settings.frame_cap_bytes);
-        let excess_bytes = self.begun_bytes.get().saturating_sub(bound);
+        let excess_bytes = self.excess_bytes(self.begun_bytes.get(), bound, |one| &one.begun);
         let rank = |one: &Shared| Some((one.begun.is_small(), one.begun.since_ns.get()));
         self.relieve(excess_bytes, |one| &one.begun, rank, Shared::close);
     }
@@ -155,8 +155,8 @@ impl Connections {
     /// largest first, of small ones those that wait longest. Who ends is counted until its memory
     /// is free.
     fn relieve_queued(&self) {
-        let sum_bytes = self.queued_bytes.get();
-        let excess_bytes = sum_bytes.saturating_sub(limits::QUEUED_BYTES_PER_SHARD);
+        let bound = limits::QUEUED_BYTES_PER_SHARD;
+        let excess_bytes = self.excess_bytes(self.queued_bytes.get(), bound, |one| &one.queued);
         let rank = |one: &Shared| {
             let is_small = one.queued.is_small();
             let bytes = if is_small { 0 } else { one.queued.bytes() };
@@ -186,12 +186,23 @@ impl Connections {
     /// Ends connections until the answers not taken are within the bound for what lies outside the
     /// pools, whose own budgets bound the rest: the largest first, at once.
     fn relieve_unsent_own(&self) {
-        let sum_bytes = self.unsent_own_bytes.get();
-        let excess_bytes = sum_bytes.saturating_sub(limits::UNSENT_OWN_BYTES_PER_SHARD);
+        let (sum_bytes, bound) = (self.unsent_own_bytes.get(), limits::UNSENT_OWN_BYTES_PER_SHARD);
+        let excess_bytes = self.excess_bytes(sum_bytes, bound, |one| &one.unsent_own);
         let rank = |one: &Shared| {
             Some((!one.closing.get(), Reverse(one.unsent_own.bytes()), one.unsent.since_ns.get()))
         };
         self.relieve(excess_bytes, |one| &one.unsent_own, rank, Shared::end);
+    }
+
+    /// How far `sum_bytes` is over `bound`, after a memory limit has scaled the bound. The largest
+    /// holder is exempt from the scaling, so that any single request or response still fits.
+    fn excess_bytes(&self, sum_bytes: usize, bound: usize, held: fn(&Shared) -> &Held) -> usize {
+        let scaled = self.memory_scale.apply(bound);
+        if scaled == bound || sum_bytes <= scaled {
+            return sum_bytes.saturating_sub(bound);
+        }
+        let largest = self.living().map(|one| held(&one).bytes()).max().unwrap_or(0);
+        sum_bytes.saturating_sub(bound.min(scaled + largest))
     }
 
     /// Ends connections, by `end`, until `excess_bytes` of what they hold are gone: those of the

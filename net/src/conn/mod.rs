@@ -28,6 +28,7 @@ use millrace_engine::{
         buf::{Chain, Pool, Slice, TailBuf},
         net::Stream,
         race,
+        runtime::MemoryScale,
     },
     shard::{message::Arrival, signal::Signal},
 };
@@ -125,6 +126,8 @@ impl Shared {
 /// The connections that one shard serves.
 pub struct Connections {
     broker: Rc<Broker>,
+    /// How the bounds on the sums below shrink under a memory limit.
+    memory_scale: MemoryScale,
     /// Those that live.
     list: RefCell<BTreeMap<u64, Weak<Shared>>>,
     /// The number of the connection that came last.
@@ -145,8 +148,15 @@ impl Connections {
     /// No connections yet.
     #[must_use]
     pub fn new(broker: Rc<Broker>) -> Rc<Self> {
+        Self::scaled(broker, MemoryScale::default())
+    }
+
+    /// No connections yet, on a shard under a memory limit.
+    #[must_use]
+    pub fn scaled(broker: Rc<Broker>, memory_scale: MemoryScale) -> Rc<Self> {
         Rc::new(Self {
             broker,
+            memory_scale,
             list: RefCell::default(),
             last: Cell::new(0),
             begun_bytes: Cell::new(0),

@@ -117,6 +117,19 @@ fn any_number_of_connections_is_closed_at_once() {
     });
 }
 
+#[test]
+fn a_memory_limit_lowers_the_bound_but_any_single_request_fits() {
+    on_a_shard(async |broker| {
+        let scale = millrace_engine::io::runtime::MemoryScale::new(256 << 20, 1);
+        let connections = Connections::scaled(broker, scale);
+        let ask =
+            |one: &Shared, bytes| one.enqueue(Queued { work: Work::Run(Chain::new()), bytes });
+        let (_client, crowd) = idle(&connections, 3);
+        assert!(ask(&crowd[0], 90 << 20) && ask(&crowd[1], 16 << 20) && !crowd[0].closing.get());
+        assert!(ask(&crowd[2], 1 << 20) && crowd[0].closing.get(), "the largest one is closed");
+    });
+}
+
 /// Five large requests of one connection ended all those with one, which had waited longer.
 #[test]
 fn who_waits_with_most_goes_first() {

@@ -6,6 +6,8 @@
 //! a line of their own: large ones that a stuck disk holds up do not keep clients from finding
 //! their leaders.
 
+use millrace_engine::io::runtime::MemoryScale;
+
 use super::room::{Reserved, Room};
 use crate::limits;
 
@@ -17,14 +19,20 @@ pub struct DecodedRequests {
 
 impl Default for DecodedRequests {
     fn default() -> Self {
-        Self {
-            small: Room::new(limits::DECODED_SMALL_BYTES_PER_SHARD),
-            large: Room::new(limits::DECODED_LARGE_BYTES_PER_SHARD),
-        }
+        Self::scaled(MemoryScale::default())
     }
 }
 
 impl DecodedRequests {
+    /// The budgets of a shard under a memory limit.
+    #[must_use]
+    pub fn scaled(scale: MemoryScale) -> Self {
+        Self {
+            small: Room::new(scale.apply(limits::DECODED_SMALL_BYTES_PER_SHARD)),
+            large: Room::new(scale.apply(limits::DECODED_LARGE_BYTES_PER_SHARD)),
+        }
+    }
+
     /// Reserves `bytes` of memory as soon as there is room and those in the same line who asked
     /// before have theirs. A large request alone may be of any size: its frame was admitted.
     pub async fn reserve(&self, bytes: usize) -> Reserved {

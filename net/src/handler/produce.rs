@@ -19,7 +19,7 @@ use millrace_engine::{
     },
     limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
     meta::{PartitionState, Topic},
-    shard::{Produced, join::Join},
+    shard::{Produced, failure::Failure, join::Join},
     types::{PartitionIndex, TopicId, TopicPartition},
 };
 use smallvec::SmallVec;
@@ -52,6 +52,9 @@ const LEADER_HINTS_SINCE: i16 = 10;
 
 /// From this version on topics are named by their ids (KIP-516).
 const TOPIC_IDS_SINCE: i16 = 13;
+
+const POSSIBLY_STORED: &str = "The batch may have been stored: the broker's disk is full or failed \
+                               after the append. A retry without idempotence can duplicate it.";
 
 /// A request whose batches have their places; the answer is due when the acks rule holds.
 pub struct Started {
@@ -260,7 +263,7 @@ async fn start_partition(
         Err(error) => return Some(Some(Refused::plain(error))),
     };
     let now_ms = broker.shard.env().wall_ms();
-    let pool_bytes = broker.shard.pool().budget_bytes();
+    let pool_bytes = broker.shard.pool().full_budget_bytes();
     let strict = broker.config.check_records;
     let rules = Rules { strict, ..rules_of(&topic.config, started.version, pool_bytes) };
     let accepted = match begin(topic, &data.records, &rules, now_ms) {
@@ -525,7 +528,12 @@ fn answer<'a>(
             appended.log_append_time_ms,
             appended.log_start.0,
         ),
-        Some(Err(failure)) => PartitionProduceResponse::refused(index, code_of_failure(*failure)),
+        Some(Err(failure)) => {
+            let mut answer = PartitionProduceResponse::refused(index, code_of_failure(*failure));
+            let is_appended = *failure == Failure::PossiblyStored;
+            answer.error_message = is_appended.then_some(Cow::Borrowed(POSSIBLY_STORED));
+            answer
+        }
         None => PartitionProduceResponse::refused(index, missing),
     }
 }

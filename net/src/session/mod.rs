@@ -20,7 +20,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use millrace_engine::types::ShardId;
+use millrace_engine::{io::runtime::MemoryScale, types::ShardId};
 
 pub use self::partitions::{Answers, Partitions};
 use crate::{
@@ -43,6 +43,8 @@ pub struct Reader {
 /// The sessions of one shard.
 pub struct Sessions {
     slots: usize,
+    /// The memory budget of all sessions, in bytes.
+    budget_bytes: usize,
     /// Ids that no other shard gives.
     ids: Range<i32>,
     secret: RandomState,
@@ -93,6 +95,7 @@ impl Sessions {
         let first = i32::from(shard.0) * count;
         Self {
             slots: slots.div_ceil(usize::from(shards)),
+            budget_bytes: limits::SESSIONS_BYTES_PER_SHARD,
             // 0 stands for no session.
             ids: first.max(1)..first + count,
             secret: RandomState::new(),
@@ -100,6 +103,12 @@ impl Sessions {
             by_id: HashMap::new(),
             held_bytes: Rc::default(),
         }
+    }
+
+    /// Shrinks the memory budget for a shard under a memory limit.
+    #[must_use]
+    pub fn scaled(self, scale: MemoryScale) -> Self {
+        Self { budget_bytes: scale.apply(limits::SESSIONS_BYTES_PER_SHARD), ..self }
     }
 
     /// Begins a session for the reader of a full request, who was `told` that of its partitions, in
@@ -160,7 +169,7 @@ impl Sessions {
         }
         let has_grown = session.count_bytes();
         let is_too_much = session.own_bytes.get() > limits::SESSION_BYTES_MAX
-            || self.held_bytes.get() > limits::SESSIONS_BYTES_PER_SHARD;
+            || self.held_bytes.get() > self.budget_bytes;
         if has_grown && is_too_much {
             self.end(asked.id);
             return Err(ErrorCode::FetchSessionIdNotFound);
@@ -192,7 +201,7 @@ impl Sessions {
         if bytes > limits::SESSION_BYTES_MAX {
             return false;
         }
-        while self.held_bytes.get() + bytes > limits::SESSIONS_BYTES_PER_SHARD {
+        while self.held_bytes.get() + bytes > self.budget_bytes {
             if !self.end_unused(now_ms) {
                 return false;
             }

@@ -10,6 +10,7 @@ mod bridged;
 mod env;
 mod executor;
 pub(super) mod queues;
+mod scale;
 mod shard;
 mod tasks;
 
@@ -20,8 +21,8 @@ use std::{
     thread,
 };
 
-pub use self::env::RealEnv;
 use self::{blocking::Blocking, shard::Setup};
+pub use self::{env::RealEnv, scale::MemoryScale};
 use super::{
     buf::Pool,
     mesh::{self, Mesh, Remote},
@@ -51,6 +52,10 @@ pub struct RuntimeOptions {
     pub shards: usize,
     /// Budget of pooled buffers of each shard, in bytes.
     pub buffer_budget_bytes: usize,
+    /// A smaller budget for normal use, which only a large batch raises; see [`Pool::reduced`].
+    pub reduced_buffer_bytes: Option<usize>,
+    /// How the other memory budgets of each shard shrink.
+    pub memory_scale: MemoryScale,
     /// Longest spin before sleep in microseconds; used only while it pays, and not at all with
     /// more shards than CPUs. 0 never spins.
     pub spin_us: u32,
@@ -68,6 +73,8 @@ impl Default for RuntimeOptions {
         Self {
             shards: sys::allowed_cpus().map_or(1, |cpus| cpus.len()).clamp(1, SHARDS_MAX),
             buffer_budget_bytes: BUFFER_BUDGET_PER_SHARD_BYTES,
+            reduced_buffer_bytes: None,
+            memory_scale: MemoryScale::default(),
             spin_us: 20,
             allow_shared_cpus: false,
             pin: true,
@@ -88,6 +95,8 @@ impl RuntimeOptions {
         Self {
             shards,
             buffer_budget_bytes: BUFFER_BUDGET_PER_SHARD_BYTES / 4,
+            reduced_buffer_bytes: None,
+            memory_scale: MemoryScale::default(),
             spin_us: 0,
             allow_shared_cpus: true,
             pin: false,
@@ -182,6 +191,7 @@ where
             executor: options.executor,
             spin_us: if shared { 0 } else { options.spin_us },
             buffer_budget_bytes: options.buffer_budget_bytes,
+            reduced_buffer_bytes: options.reduced_buffer_bytes,
             blocking: blocking.clone(),
             ready: ready_sender.clone(),
             start,

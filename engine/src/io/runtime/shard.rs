@@ -25,6 +25,7 @@ pub(super) struct Setup {
     pub(super) executor: Executor,
     pub(super) spin_us: u32,
     pub(super) buffer_budget_bytes: usize,
+    pub(super) reduced_buffer_bytes: Option<usize>,
     pub(super) blocking: Blocking,
     pub(super) ready: mpsc::Sender<()>,
     pub(super) start: mpsc::Receiver<()>,
@@ -41,7 +42,8 @@ where
     let explain = |what: &str, error: &dyn std::fmt::Display| {
         failed(format!("shard {shard}: {what}: {error}"))
     };
-    let pool = Pool::new(setup.buffer_budget_bytes);
+    let full_bytes = setup.buffer_budget_bytes;
+    let pool = Pool::reduced(setup.reduced_buffer_bytes.unwrap_or(full_bytes), full_bytes);
     if let Some(cpu) = setup.cpu {
         sys::pin_to(cpu).map_err(|error| explain(&format!("no use of CPU {cpu}"), &error))?;
     }

@@ -1,0 +1,187 @@
+//! Fits the broker to its CPUs and its cgroup limits: shard count, pinning and memory budgets.
+//!
+//! The limits are read once, at startup. An explicit setting always wins over a limit.
+
+use millrace_engine::{
+    config::{BrokerConfig, CpuList},
+    error::{Error, Kind, Result},
+    io::{
+        allowed_cpus,
+        cgroup::CgroupLimits,
+        keep_on,
+        runtime::{MemoryScale, RuntimeOptions},
+    },
+    limits::{MEMORY_PER_SHARD_MIN_BYTES, SHARDS_MAX},
+};
+
+use crate::handler::Nodes;
+
+/// The runtime options of a broker, and the cgroup limits that they were derived from.
+#[derive(Clone, Debug)]
+pub struct Resources {
+    options: RuntimeOptions,
+    limits: CgroupLimits,
+}
+
+impl Resources {
+    /// Moves the calling thread to the CPUs of `millrace.cpu.list` and reads the cgroup limits.
+    /// Call it before starting other threads, because they inherit these CPUs.
+    ///
+    /// # Errors
+    /// `millrace.cpu.list` names a CPU that this process may not use.
+    pub fn claim(config: &BrokerConfig) -> Result<Self> {
+        let mut cpus = allowed_cpus()
+            .map_err(|error| Error::from_io("reading the CPU affinity of the process", &error))?;
+        if let Some(chosen) = &config.cpu_list {
+            check_allowed(chosen, &cpus)?;
+            cpus = chosen.as_slice().to_vec();
+            keep_on(&cpus).map_err(|error| Error::from_io("applying millrace.cpu.list", &error))?;
+        }
+        Ok(Self::new(config, cpus.len(), CgroupLimits::of_this_process()))
+    }
+
+    fn new(config: &BrokerConfig, cpus: usize, limits: CgroupLimits) -> Self {
+        let shards = config.shards.unwrap_or_else(|| default_shards(config, cpus, limits));
+        let scale = limits.memory_bytes.map(|bytes| MemoryScale::new(bytes, shards));
+        let memory_scale = scale.unwrap_or_default();
+        let is_buffer_default = !config.is_set("millrace.buffer.bytes");
+        let options = RuntimeOptions {
+            shards,
+            // Processes under a quota share their CPUs, and all would pin to the first few.
+            pin: limits.cpu_millis.is_none(),
+            allow_shared_cpus: config.shards_share_cpus,
+            spin_us: u32::try_from(config.spin_us).unwrap_or(u32::MAX),
+            buffer_budget_bytes: config.buffer_bytes,
+            reduced_buffer_bytes: is_buffer_default
+                .then(|| memory_scale.apply(config.buffer_bytes)),
+            memory_scale,
+            ..RuntimeOptions::default()
+        };
+        Self { options, limits }
+    }
+
+    /// The options to pass to [`start`](super::start).
+    #[must_use]
+    pub fn options(&self) -> RuntimeOptions {
+        self.options.clone()
+    }
+
+    /// One log line for each cgroup limit that changed the options.
+    #[must_use]
+    pub fn adjustments(&self) -> Vec<String> {
+        let options = &self.options;
+        let cpu = self.limits.cpu_millis.map(|millis| {
+            let cpus = millis as f64 / 1_000.0;
+            format!("the cgroup has a CPU quota of {cpus}, so shards are not pinned to CPUs")
+        });
+        let is_scaled = options.memory_scale != MemoryScale::default();
+        let memory = self.limits.memory_bytes.filter(|_| is_scaled).map(|bytes| {
+            let buffer_bytes = options.reduced_buffer_bytes.unwrap_or(options.buffer_budget_bytes);
+            format!(
+                "the cgroup has a memory limit of {} MiB, so the default memory budgets are \
+                 reduced; each shard has {} MiB of buffers (millrace.buffer.bytes)",
+                bytes >> 20,
+                buffer_bytes >> 20
+            )
+        });
+        cpu.into_iter().chain(memory).collect()
+    }
+
+    /// A warning if the budgets do not fit the memory limit.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        let (limit_bytes, options) = (self.limits.memory_bytes?, &self.options);
+        let buffer_bytes = options.reduced_buffer_bytes.unwrap_or(options.buffer_budget_bytes);
+        let shard_bytes = MEMORY_PER_SHARD_MIN_BYTES.max(2 * buffer_bytes as u64);
+        let needed_bytes = shard_bytes * options.shards as u64;
+        (limit_bytes < needed_bytes).then(|| {
+            format!(
+                "the cgroup memory limit of {} MiB is below the {} MiB that the shards can use \
+                 under load, so the kernel may kill the broker; raise the limit, or lower \
+                 millrace.shards or millrace.buffer.bytes",
+                limit_bytes >> 20,
+                needed_bytes >> 20
+            )
+        })
+    }
+}
+
+fn check_allowed(chosen: &CpuList, allowed: &[usize]) -> Result<()> {
+    let Some(cpu) = chosen.as_slice().iter().find(|cpu| !allowed.contains(cpu)) else {
+        return Ok(());
+    };
+    let allowed: CpuList = allowed.iter().copied().collect();
+    let message = format!(
+        "millrace.cpu.list includes CPU {cpu}, but this process may only use CPUs {allowed}; \
+         choose from those, or widen its CPU affinity or cpuset"
+    );
+    Err(Error::new(Kind::Invalid, message))
+}
+
+/// One shard for each CPU, or for each CPU's worth of the quota, rounded up.
+fn default_shards(config: &BrokerConfig, cpus: usize, limits: CgroupLimits) -> usize {
+    let quota = limits.cpu_millis.and_then(|millis| usize::try_from(millis.div_ceil(1_000)).ok());
+    // Clients know the port of each per-core listener, so a quota must not remove one.
+    let listeners = usize::from(Nodes::count_for(cpus, config.listeners_per_core));
+    quota.unwrap_or(cpus).min(cpus).clamp(listeners, SHARDS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_engine::config::Sources;
+
+    use super::*;
+
+    fn resources(settings: &[&str], cpus: usize, limits: CgroupLimits) -> Resources {
+        let set = settings.iter().map(ToString::to_string).collect();
+        let config = BrokerConfig::load(&Sources { set, ..Sources::default() }).expect("valid");
+        Resources::new(&config, cpus, limits)
+    }
+
+    fn shards_and_pin(settings: &[&str], cpus: usize, cpu_millis: Option<u64>) -> (usize, bool) {
+        let limits = CgroupLimits { cpu_millis, memory_bytes: None };
+        let options = resources(settings, cpus, limits).options();
+        (options.shards, options.pin)
+    }
+
+    fn with_memory(settings: &[&str], cpus: usize, mib: u64) -> Resources {
+        resources(settings, cpus, CgroupLimits { cpu_millis: None, memory_bytes: Some(mib << 20) })
+    }
+
+    #[test]
+    fn the_default_shard_count_follows_the_quota_and_nothing_is_pinned_under_it() {
+        assert_eq!(shards_and_pin(&[], 64, None), (64, true));
+        assert_eq!(shards_and_pin(&[], 512, None), (SHARDS_MAX, true));
+        for (millis, shards) in [(1, 1), (1_000, 1), (2_500, 3), (64_000, 64), (99_000, 64)] {
+            assert_eq!(shards_and_pin(&[], 64, Some(millis)), (shards, false), "{millis}");
+        }
+        assert_eq!(shards_and_pin(&["millrace.shards=5"], 64, Some(1_000)), (5, false));
+    }
+
+    #[test]
+    fn a_quota_removes_no_per_core_listener() {
+        let per_core = ["millrace.listeners.mode=per-core"];
+        for (cpus, millis, shards) in [(4, 1_000, 4), (64, 1_000, 8), (64, 12_000, 12)] {
+            assert_eq!(shards_and_pin(&per_core, cpus, Some(millis)), (shards, false));
+        }
+    }
+
+    #[test]
+    fn a_memory_limit_reduces_the_buffers_unless_they_are_set() {
+        let limited = with_memory(&[], 2, 1_024);
+        assert_eq!(limited.options().reduced_buffer_bytes, Some(64 << 20));
+        assert_eq!(limited.options().buffer_budget_bytes, 256 << 20, "for the largest batch");
+        assert!(limited.adjustments()[0].contains("each shard has 64 MiB"));
+        let set = with_memory(&["millrace.buffer.bytes=268435456"], 2, 1_024).options();
+        assert_eq!(set.reduced_buffer_bytes, None);
+        assert_eq!(set.memory_scale, limited.options().memory_scale, "other budgets still shrink");
+        assert!(with_memory(&[], 2, 4_096).adjustments().is_empty());
+    }
+
+    #[test]
+    fn a_limit_that_the_budgets_do_not_fit_gets_a_warning() {
+        assert_eq!(with_memory(&[], 2, 256).warning(), None);
+        assert!(with_memory(&[], 16, 256).warning().is_some());
+        assert!(with_memory(&["millrace.buffer.bytes=268435456"], 2, 256).warning().is_some());
+    }
+}
