@@ -26,6 +26,7 @@ pub mod reaction;
 pub mod ready;
 pub mod results;
 pub mod server;
+pub mod speed;
 pub use millrace_bench::spread;
 pub mod still;
 pub mod tidy;

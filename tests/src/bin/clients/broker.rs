@@ -15,7 +15,7 @@ use millrace_tests::port::free_port;
 use crate::Outcome;
 
 /// First look at the port is after process start; loaded machines get this long.
-const START_LIMIT: Duration = Duration::from_secs(30);
+const START_LIMIT: Duration = Duration::from_secs(60);
 /// Drain, flush and mark: bounded by the broker, and this is far above its bound.
 const STOP_LIMIT: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -24,10 +24,11 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// members of the classic protocol to ask for.
 pub const SESSION_TIMEOUT_MS: u64 = 6_000;
 
-/// Groups that settle soon, and notice soon that a member is dead.
+/// Groups settle soon and notice soon that a member is dead. Retention runs often.
 fn settings() -> Vec<String> {
     let consumer = |name: &str, value_ms: u64| format!("group.consumer.{name}.ms={value_ms}");
     vec![
+        "log.retention.check.interval.ms=200".to_owned(),
         "group.initial.rebalance.delay.ms=500".to_owned(),
         consumer("min.heartbeat.interval", 1_000),
         consumer("heartbeat.interval", 1_000),

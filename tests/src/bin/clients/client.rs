@@ -30,6 +30,8 @@ pub enum Client {
     Kafkajs,
     /// franz-go.
     FranzGo,
+    /// sarama 1.45.0, which sends -1 as the maximum timestamp of each batch.
+    Sarama,
     /// kafka-clients 3.9.
     Java39,
     /// kafka-clients 4.0.
@@ -63,7 +65,7 @@ impl Task {
 
 impl Client {
     /// All clients in the order in which they run; `rdkafka` first, which also reads for another.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Rdkafka,
         Self::Kcat,
         Self::ConfluentKafka,
@@ -71,6 +73,7 @@ impl Client {
         Self::Aiokafka,
         Self::Kafkajs,
         Self::FranzGo,
+        Self::Sarama,
         Self::Java39,
         Self::Java40,
         Self::Java44,
@@ -87,6 +90,7 @@ impl Client {
             Self::Aiokafka => "aiokafka",
             Self::Kafkajs => "kafkajs",
             Self::FranzGo => "franz-go",
+            Self::Sarama => "sarama",
             Self::Java39 => "java39",
             Self::Java40 => "java40",
             Self::Java44 => "java44",
@@ -157,7 +161,7 @@ impl Client {
                 command.env("NODE_PATH", home.join("node_modules"));
                 command
             }
-            Self::FranzGo => Command::new(places.franz_go()?),
+            Self::FranzGo | Self::Sarama => Command::new(places.go(self.name())?),
             Self::Java39 => java(places, "3.9.2")?,
             Self::Java40 => java(places, "4.0.1")?,
             Self::Java44 => java(places, "4.4.0")?,

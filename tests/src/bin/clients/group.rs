@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use millrace_net::client::admin::{Admin, OffsetSpec};
 use millrace_net::client::config::ClientConfig;
 use millrace_net::client::group::Partitions;
+use millrace_tests::speed::{self, TIMEOUT};
 
 use crate::Outcome;
 use crate::client::Client;
@@ -29,8 +30,6 @@ use crate::rdkafka;
 
 /// Members of a group.
 pub const MEMBERS: usize = 3;
-/// Within this time everything has happened that happens at all.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// What the others take behind the end of a session: a heartbeat, a rebalance and a fetch, on a
 /// busy machine.
 const SETTLING: Duration = Duration::from_secs(10);
@@ -62,17 +61,17 @@ impl Trial {
     pub fn run(mut self, bootstrap: &str) -> Outcome<()> {
         let corpus = Corpus::new(self.shape, self.client.profile());
         let mut group = Group::start(&mut self, &corpus, bootstrap)?;
-        group.until(PATIENCE, |group| Ok(group.unsettled()))?;
+        group.until(TIMEOUT, |group| Ok(group.unsettled()))?;
         group.send(0..RUNS / 2)?;
-        group.until(PATIENCE, Group::short_of_half)?;
+        group.until(TIMEOUT, Group::short_of_half)?;
         group.kill_the_victim()?;
         let died = Instant::now();
         group.send(RUNS / 2..RUNS)?;
-        let patience = Duration::from_millis(self.session_timeout_ms) + SETTLING;
-        group.until(patience.saturating_sub(died.elapsed()), |group| Ok(group.left_alone()))?;
-        group.until(PATIENCE, |group| Ok(group.unread()))?;
+        let timeout = Duration::from_millis(self.session_timeout_ms) + speed::limit(SETTLING);
+        group.until(timeout.saturating_sub(died.elapsed()), |group| Ok(group.left_alone()))?;
+        group.until(TIMEOUT, |group| Ok(group.unread()))?;
         // What a rebalance kept its reader from committing, the next owner has yet to read again.
-        group.until(PATIENCE, Group::uncommitted)?;
+        group.until(TIMEOUT, Group::uncommitted)?;
         group.end()?;
         if let Some(text) = group.uncommitted()? {
             return Err(text.into());
@@ -144,15 +143,15 @@ impl<'a> Group<'a> {
     /// Follows the members until `lacking` has nothing to say any more.
     fn until(
         &mut self,
-        patience: Duration,
+        timeout: Duration,
         mut lacking: impl FnMut(&mut Self) -> Outcome<Option<String>>,
     ) -> Outcome<()> {
         let started = Instant::now();
         loop {
             self.catch_up()?;
             let Some(text) = lacking(self)? else { return Ok(()) };
-            if started.elapsed() > patience {
-                return Err(format!("{text}, {} s later", patience.as_secs()).into());
+            if started.elapsed() > timeout {
+                return Err(format!("{text}, {} s later", timeout.as_secs()).into());
             }
             for member in &mut self.members {
                 member.check()?;

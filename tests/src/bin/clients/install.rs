@@ -65,21 +65,23 @@ impl Places {
                 fs::copy(lock, home.join(lock.file_name().ok_or("a lock file has a name")?))?;
             }
             // Two plug-ins are C++; the headers are those of the installed Node.js.
+            // Optimizing them would take longer than the tests that use them.
             run(Command::new("npm")
                 .args(["ci", "--no-audit", "--no-fund", "--loglevel=error", "--nodedir=/usr"])
+                .envs([("CFLAGS", "-O0"), ("CXXFLAGS", "-O0"), ("JOBS", "max")])
                 .current_dir(home))
         })?;
         Ok(home)
     }
 
-    /// The franz-go client, built; returns the program.
+    /// Builds the Go client with this name; returns the program.
     ///
     /// # Errors
     /// The package managers' and the compiler's.
-    pub fn franz_go(&self) -> Outcome<PathBuf> {
-        let program = self.cache.join("franz-go");
+    pub fn go(&self, name: &str) -> Outcome<PathBuf> {
+        let program = self.cache.join(name);
         let go = install::go()?;
-        let sources = self.sources.join("franz-go");
+        let sources = self.sources.join("go").join(name);
         run(Command::new(go).args(["build", "-o"]).arg(&program).arg(".").current_dir(sources))?;
         Ok(program)
     }

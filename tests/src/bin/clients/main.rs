@@ -19,6 +19,7 @@ mod limit;
 mod member;
 mod progress;
 mod rdkafka;
+mod times;
 
 use std::env;
 use std::fs;
@@ -221,10 +222,27 @@ impl Bench<'_> {
                 table.row(client, "plants", 0, begun.elapsed(), caught);
             }
             if !readable {
-                break;
+                return Ok(());
             }
         }
+        self.check_times(client, &job, &corpus, table);
         Ok(())
+    }
+
+    /// Checks lookups by time and retention. This deletes records, so it comes last.
+    fn check_times(&self, client: Client, job: &Job, corpus: &Corpus, table: &mut Table) {
+        if !client.profile().has_timestamps() {
+            return;
+        }
+        let begun = Instant::now();
+        let found = times::check_lookups(job, corpus);
+        table.row(client, "by time", 0, begun.elapsed(), found);
+        // Another broker may run its retention check only every five minutes.
+        if self.options.bootstrap_server.is_none() {
+            let begun = Instant::now();
+            let retained = times::check_retention(job);
+            table.row(client, "retain", 0, begun.elapsed(), retained);
+        }
     }
 
     /// Proves on this client's own dumps that each kind of difference would have been found.

@@ -14,7 +14,7 @@ use crate::corpus::Record;
 use crate::dump::{DumpReader, Entry, Lane};
 
 /// A client leaves its group and ends within this time.
-const END_LIMIT: Duration = Duration::from_secs(30);
+const END_LIMIT: Duration = Duration::from_secs(60);
 
 /// A running member; killed when dropped.
 pub struct Member {

@@ -10,21 +10,23 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace.invalid/clients/harness"
 )
 
 // member is a member of a group. Its partitions change in goroutines of the library.
 type member struct {
-	job  *job
+	job  *harness.Job
 	lock sync.Mutex
-	out  *dump
+	out  *harness.Dump
 	// owned are its partitions, next the offsets behind what it has read and not committed.
-	owned map[lane]bool
-	next  map[lane]int64
+	owned map[harness.Lane]bool
+	next  map[harness.Lane]int64
 }
 
 // share reads as a member of a group until there is a file named end, and commits what it has read.
-func share(job *job, out *dump, end string) error {
-	member := &member{job: job, out: out, owned: map[lane]bool{}, next: map[lane]int64{}}
+func share(job *harness.Job, out *harness.Dump, end string) error {
+	member := &member{job: job, out: out, owned: map[harness.Lane]bool{}, next: map[harness.Lane]int64{}}
 	client, err := kgo.NewClient(member.options()...)
 	if err != nil {
 		return err
@@ -49,11 +51,11 @@ func share(job *job, out *dump, end string) error {
 }
 
 func (m *member) options() []kgo.Opt {
-	group := m.job.group
+	group := m.job.Group
 	options := []kgo.Opt{
-		kgo.SeedBrokers(m.job.bootstrap),
-		kgo.ConsumerGroup(group.id),
-		kgo.ConsumeTopics(m.job.topics...),
+		kgo.SeedBrokers(m.job.Bootstrap),
+		kgo.ConsumerGroup(group.ID),
+		kgo.ConsumeTopics(m.job.Topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.DisableAutoCommit(),
 		// What was read is committed before partitions go to others.
@@ -62,11 +64,11 @@ func (m *member) options() []kgo.Opt {
 		kgo.OnPartitionsRevoked(m.change(false)),
 		kgo.OnPartitionsLost(m.change(false)),
 	}
-	if group.protocol == "consumer" {
+	if group.Protocol == "consumer" {
 		// The times of this protocol are the broker's.
 		return append(options, kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
 	}
-	timeout := time.Duration(group.sessionTimeoutMs) * time.Millisecond
+	timeout := time.Duration(group.SessionTimeoutMs) * time.Millisecond
 	return append(options, kgo.SessionTimeout(timeout), kgo.HeartbeatInterval(time.Second))
 }
 
@@ -77,7 +79,7 @@ func (m *member) change(isOwned bool) func(context.Context, *kgo.Client, map[str
 		defer m.lock.Unlock()
 		for topic, partitions := range changed {
 			for _, partition := range partitions {
-				lane := lane{m.job.index[topic], partition}
+				lane := harness.Lane{Topic: m.job.Index[topic], Partition: partition}
 				if isOwned {
 					m.owned[lane] = true
 				} else {
@@ -86,9 +88,9 @@ func (m *member) change(isOwned bool) func(context.Context, *kgo.Client, map[str
 				}
 			}
 		}
-		m.out.owns(m.owned)
+		m.out.Owns(m.owned)
 		// The next flush tells of an error.
-		_ = m.out.flush()
+		_ = m.out.Flush()
 	}
 }
 
@@ -97,11 +99,11 @@ func (m *member) take(fetches kgo.Fetches) error {
 	m.lock.Lock()
 	defer m.lock.Unlock()
 	fetches.EachRecord(func(record *kgo.Record) {
-		lane := lane{m.job.index[record.Topic], record.Partition}
-		m.out.read('b', lane.topic, record)
+		lane := harness.Lane{Topic: m.job.Index[record.Topic], Partition: record.Partition}
+		m.out.Read('b', lane.Topic, record.Offset, fromKgo(record))
 		m.next[lane] = record.Offset + 1
 	})
-	return m.out.flush()
+	return m.out.Flush()
 }
 
 // commit reports whether nothing is left to commit. What a rebalance overtakes is tried again, where
@@ -110,18 +112,16 @@ func (m *member) commit(client *kgo.Client) bool {
 	m.lock.Lock()
 	offsets := map[string]map[int32]kgo.EpochOffset{}
 	for lane, offset := range m.next {
-		if limit, isLimited := m.job.group.limits[lane]; isLimited {
-			offset = min(offset, limit)
-		}
-		topic := m.job.topics[lane.topic]
+		offset = m.job.Group.Committable(lane, offset)
+		topic := m.job.Topics[lane.Topic]
 		if offsets[topic] == nil {
 			offsets[topic] = map[int32]kgo.EpochOffset{}
 		}
-		offsets[topic][lane.partition] = kgo.EpochOffset{Epoch: -1, Offset: offset}
+		offsets[topic][lane.Partition] = kgo.EpochOffset{Epoch: -1, Offset: offset}
 	}
 	m.lock.Unlock()
 	var failure error
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	client.CommitOffsetsSync(ctx, offsets, func(
 		_ *kgo.Client, _ *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, err error,

@@ -1,20 +1,17 @@
 // Command franz-go is franz-go as a client: JOB produce|consume|share DUMP.
-//
-// The formats are those of tests/src/bin/clients/{job,corpus,dump}.rs.
 package main
 
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-)
 
-const timeout = 60 * time.Second
+	"millrace.invalid/clients/harness"
+)
 
 var codecs = map[string]kgo.CompressionCodec{
 	"none":   kgo.NoCompression(),
@@ -27,53 +24,42 @@ var codecs = map[string]kgo.CompressionCodec{
 var acks = map[string]kgo.Acks{"0": kgo.NoAck(), "1": kgo.LeaderAck(), "all": kgo.AllISRAcks()}
 
 func main() {
-	job, err := readJob(os.Args[1])
-	check(err)
-	out, err := createDump(os.Args[3])
-	check(err)
-	switch os.Args[2] {
-	case "produce":
-		err = produce(job, out)
-	case "consume":
-		err = consume(job, out)
-	case "share":
-		err = share(job, out, os.Args[3]+".end")
-	default:
-		err = fmt.Errorf("unknown task %q", os.Args[2])
-	}
-	check(err)
-	check(out.close())
+	harness.Main("franz-go", harness.Client{ProduceRun: produceRun, Consume: consume, Share: share})
 }
 
-func check(err error) {
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "franz-go:", err)
-		os.Exit(1)
+func toKgo(topic string, record *harness.Record) *kgo.Record {
+	converted := &kgo.Record{
+		Topic: topic, Partition: record.Partition, Timestamp: record.Timestamp,
+		Key: record.Key, Value: record.Value,
 	}
+	for _, header := range record.Headers {
+		converted.Headers = append(converted.Headers,
+			kgo.RecordHeader{Key: string(header.Key), Value: header.Value})
+	}
+	return converted
 }
 
-func produce(job *job, out *dump) error {
-	corpus, err := openCorpus(job.corpus)
-	if err != nil {
-		return err
+func fromKgo(record *kgo.Record) *harness.Record {
+	converted := &harness.Record{
+		Partition: record.Partition, Timestamp: record.Timestamp,
+		Key: record.Key, Value: record.Value,
 	}
-	for _, run := range job.runs {
-		if err := produceRun(job, run, corpus, out); err != nil {
-			return err
-		}
+	for _, header := range record.Headers {
+		converted.Headers = append(converted.Headers,
+			harness.Header{Key: []byte(header.Key), Value: header.Value})
 	}
-	return nil
+	return converted
 }
 
-func produceRun(job *job, run run, corpus *corpus, out *dump) error {
+func produceRun(job *harness.Job, run harness.Run, corpus *harness.Corpus, out *harness.Dump) error {
 	options := []kgo.Opt{
-		kgo.SeedBrokers(job.bootstrap),
-		kgo.RequiredAcks(acks[run.acks]),
-		kgo.ProducerBatchCompression(codecs[run.codec]),
+		kgo.SeedBrokers(job.Bootstrap),
+		kgo.RequiredAcks(acks[run.Acks]),
+		kgo.ProducerBatchCompression(codecs[run.Codec]),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(5 * time.Millisecond),
 	}
-	if !run.idempotent {
+	if !run.Idempotent {
 		options = append(options, kgo.DisableIdempotentWrite())
 	}
 	client, err := kgo.NewClient(options...)
@@ -81,25 +67,24 @@ func produceRun(job *job, run run, corpus *corpus, out *dump) error {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	var lock sync.Mutex
 	var failure error
 	reports := 0
-	for index := run.first; index < run.first+run.count; index++ {
-		record, err := corpus.next()
+	for index := run.First; index < run.First+run.Count; index++ {
+		record, err := corpus.Next()
 		if err != nil {
 			return err
 		}
-		record.Topic = job.topics[run.topic]
-		client.Produce(ctx, record, func(record *kgo.Record, err error) {
+		client.Produce(ctx, toKgo(job.Topics[run.Topic], record), func(record *kgo.Record, err error) {
 			lock.Lock()
 			defer lock.Unlock()
 			reports++
 			if err != nil {
 				failure = fmt.Errorf("record %d: %w", index, err)
-			} else if run.acks != "0" {
-				out.acked(index, record.Partition, record.Offset)
+			} else if run.Acks != "0" {
+				out.Acked(index, record.Partition, record.Offset)
 			}
 		})
 	}
@@ -108,43 +93,40 @@ func produceRun(job *job, run run, corpus *corpus, out *dump) error {
 	}
 	lock.Lock()
 	defer lock.Unlock()
-	if failure == nil && reports != run.count {
-		failure = fmt.Errorf("%d of %d delivery reports", reports, run.count)
+	if failure == nil && reports != run.Count {
+		failure = fmt.Errorf("%d of %d delivery reports", reports, run.Count)
 	}
 	return failure
 }
 
-func consume(job *job, out *dump) error {
+func consume(job *harness.Job, out *harness.Dump) error {
 	places := map[string]map[int32]kgo.Offset{}
-	for lane := range job.lanes {
-		name := job.topics[lane.topic]
+	for lane := range job.Lanes {
+		name := job.Topics[lane.Topic]
 		if places[name] == nil {
 			places[name] = map[int32]kgo.Offset{}
 		}
-		places[name][lane.partition] = kgo.NewOffset().AtStart()
+		places[name][lane.Partition] = kgo.NewOffset().AtStart()
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(job.bootstrap), kgo.ConsumePartitions(places))
+	client, err := kgo.NewClient(kgo.SeedBrokers(job.Bootstrap), kgo.ConsumePartitions(places))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	if err := read(client, job, out, 'b', job.lanes); err != nil {
+	if err := read(client, job, out, 'b', job.Lanes); err != nil {
 		return err
 	}
 	for _, phase := range []byte{'t', 'm'} {
-		offsets, wanted := map[int32]kgo.EpochOffset{}, map[lane]int{}
-		for lane, count := range job.lanes {
-			if lane.topic != ackedTopic {
+		offsets, wanted := map[int32]kgo.EpochOffset{}, map[harness.Lane]int{}
+		for lane, count := range job.Lanes {
+			if lane.Topic != harness.AckedTopic {
 				continue
 			}
-			start, records := max(0, count-job.tail), min(count, job.tail)
-			if phase == 'm' {
-				start, records = count/2, min(count-count/2, job.middle)
-			}
-			offsets[lane.partition] = kgo.EpochOffset{Epoch: -1, Offset: int64(start)}
+			start, records := job.Seek(phase, count)
+			offsets[lane.Partition] = kgo.EpochOffset{Epoch: -1, Offset: start}
 			wanted[lane] = records
 		}
-		client.SetOffsets(map[string]map[int32]kgo.EpochOffset{job.topics[ackedTopic]: offsets})
+		client.SetOffsets(map[string]map[int32]kgo.EpochOffset{job.Topics[harness.AckedTopic]: offsets})
 		if err := read(client, job, out, phase, wanted); err != nil {
 			return err
 		}
@@ -154,35 +136,35 @@ func consume(job *job, out *dump) error {
 
 // read dumps records until each lane of wanted gave its number. What comes on top is dumped too,
 // for the comparison to see, except after a seek to the middle, which ends before the end.
-func read(client *kgo.Client, job *job, out *dump, phase byte, wanted map[lane]int) error {
-	missing, left := 0, map[lane]int{}
+func read(client *kgo.Client, job *harness.Job, out *harness.Dump, phase byte, wanted map[harness.Lane]int) error {
+	missing, left := 0, map[harness.Lane]int{}
 	for lane, count := range wanted {
 		left[lane] = count
 		missing += count
 	}
 	for missing > 0 {
-		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 		fetches := client.PollFetches(ctx)
 		cancel()
 		if err := fetches.Err(); err != nil {
 			return fmt.Errorf("%c: %d records did not come: %w", phase, missing, err)
 		}
 		fetches.EachRecord(func(record *kgo.Record) {
-			lane := lane{job.index[record.Topic], record.Partition}
+			lane := harness.Lane{Topic: job.Index[record.Topic], Partition: record.Partition}
 			if left[lane] > 0 {
 				left[lane]--
 				missing--
 			} else if phase == 'm' {
 				return
 			}
-			out.read(phase, lane.topic, record)
+			out.Read(phase, lane.Topic, record.Offset, fromKgo(record))
 		})
 	}
 	return nil
 }
 
 // ends asks ListOffsets for the first and the next offset of the acknowledged topic.
-func ends(client *kgo.Client, job *job, out *dump) error {
+func ends(client *kgo.Client, job *harness.Job, out *harness.Dump) error {
 	low, err := listOffsets(client, job, -2)
 	if err != nil {
 		return err
@@ -192,18 +174,18 @@ func ends(client *kgo.Client, job *job, out *dump) error {
 		return err
 	}
 	for partition, offset := range high {
-		out.ends(ackedTopic, partition, low[partition], offset)
+		out.Ends(harness.AckedTopic, partition, low[partition], offset)
 	}
 	return nil
 }
 
-func listOffsets(client *kgo.Client, job *job, timestamp int64) (map[int32]int64, error) {
+func listOffsets(client *kgo.Client, job *harness.Job, timestamp int64) (map[int32]int64, error) {
 	topic := kmsg.NewListOffsetsRequestTopic()
-	topic.Topic = job.topics[ackedTopic]
-	for lane := range job.lanes {
-		if lane.topic == ackedTopic {
+	topic.Topic = job.Topics[harness.AckedTopic]
+	for lane := range job.Lanes {
+		if lane.Topic == harness.AckedTopic {
 			partition := kmsg.NewListOffsetsRequestTopicPartition()
-			partition.Partition = lane.partition
+			partition.Partition = lane.Partition
 			partition.Timestamp = timestamp
 			topic.Partitions = append(topic.Partitions, partition)
 		}
@@ -212,7 +194,7 @@ func listOffsets(client *kgo.Client, job *job, timestamp int64) (map[int32]int64
 	request.ReplicaID = -1
 	request.Topics = append(request.Topics, topic)
 	offsets := map[int32]int64{}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	for _, shard := range client.RequestSharded(ctx, request) {
 		if shard.Err != nil {
