@@ -25,4 +25,7 @@ pub mod notice;
 mod planted;
 pub mod quota;
 pub mod shard;
+#[cfg(test)]
+#[path = "../../tests/src/speed.rs"]
+mod speed;
 pub mod types;

@@ -15,4 +15,7 @@ pub mod handler;
 pub mod limits;
 pub mod session;
 pub mod sink;
+#[cfg(test)]
+#[path = "../../tests/src/speed.rs"]
+mod speed;
 pub mod wire;

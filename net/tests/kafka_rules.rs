@@ -58,6 +58,8 @@ mod rig;
 mod sessions;
 #[path = "socket/socket.rs"]
 mod socket;
+#[path = "../../tests/src/speed.rs"]
+mod speed;
 #[path = "kafka_rules/times.rs"]
 mod times;
 #[path = "kafka_rules/topic_partitions.rs"]
@@ -90,7 +92,7 @@ fn delete_records(connection: &Connection, topic: &str) -> i16 {
     named.partitions = vec![partition];
     let mut request = DeleteRecordsRequest::default();
     request.topics = vec![named];
-    request.timeout_ms = 1_000;
+    request.timeout_ms = 30_000;
     connection.call(2, &request, |response| response.topics[0].partitions[0].error_code)
 }
 
@@ -247,7 +249,7 @@ fn a_topic_to_delete_is_named_in_one_way() {
         state
     };
     let mut request = DeleteTopicsRequest::default();
-    request.timeout_ms = 10_000;
+    request.timeout_ms = 30_000;
     request.topics = vec![
         entry(None, [0; 16]),
         entry(Some("orders"), [9; 16]),

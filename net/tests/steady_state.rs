@@ -16,12 +16,15 @@ mod limits;
 mod rig;
 #[path = "socket/socket.rs"]
 mod socket;
+#[path = "../../tests/src/speed.rs"]
+mod speed;
 
 use std::{
     hint::black_box,
     path::Path,
     sync::{Mutex, MutexGuard, PoisonError},
     thread,
+    time::Instant,
 };
 
 use counters::Taken;
@@ -252,8 +255,15 @@ fn a_second_copy_is_seen() {
     let frame = frames::produce(rig.partition_of(0), &batch);
     let (front, back) = frame.split_at(frame.len() / 2);
     let taken = rig.measure(|| {
+        let (before, begun) = (counters::taken(0), Instant::now());
         connection.send(front);
-        thread::sleep(millrace_net::limits::STALL_SETTLE * 4);
+        loop {
+            thread::sleep(millrace_net::limits::STALL_SETTLE * 4);
+            if (counters::taken(0) - before).heap_bytes >= front.len() as u64 {
+                break;
+            }
+            assert!(begun.elapsed() < speed::TIMEOUT, "the frame stays in the receive buffers");
+        }
         connection.send(back);
         frames::produced(&connection.receive());
     });

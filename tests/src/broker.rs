@@ -20,14 +20,15 @@ use tempfile::TempDir;
 use crate::{
     kernel::{self, Confinement, Signal},
     port::free_port,
+    speed,
     wire::Connection,
 };
 
-/// How long a start may take before it counts as failed.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a startup may take if speed is checked.
+const START_BOUND: Duration = Duration::from_secs(30);
 
-/// How long a stop may take before it counts as failed.
-pub const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a shutdown may take if speed is checked.
+const STOP_BOUND: Duration = Duration::from_secs(20);
 
 /// Between two looks at a process that is about to start or stop.
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
@@ -136,8 +137,8 @@ impl Broker {
             if let Some(status) = self.process.try_wait().expect("our own child") {
                 return Err(FailedStart { code: status.code(), stderr: self.log() });
             }
-            let late = self.started.elapsed() > START_TIMEOUT;
-            assert!(!late, "no answer in {START_TIMEOUT:?}; log:\n{}", self.log());
+            let took = self.started.elapsed();
+            assert!(took < speed::limit(START_BOUND), "no answer in {took:?}:\n{}", self.log());
             std::thread::sleep(LOOK_AGAIN);
         }
     }
@@ -209,8 +210,9 @@ impl Broker {
             if let Some(status) = self.process.try_wait().expect("our own child") {
                 return (status, asked.elapsed());
             }
-            let late = asked.elapsed() > STOP_TIMEOUT;
-            assert!(!late, "still running {STOP_TIMEOUT:?} after {signal:?}:\n{}", self.log());
+            let took = asked.elapsed();
+            let late = took > speed::limit(STOP_BOUND);
+            assert!(!late, "still running {took:?} after {signal:?}:\n{}", self.log());
             std::thread::sleep(LOOK_AGAIN);
         }
     }
@@ -263,9 +265,9 @@ pub fn serve_until_exit<A: AsRef<OsStr>>(
     let mut process = command.spawn().expect("the binary starts");
     let asked = Instant::now();
     while process.try_wait().expect("our own child").is_none() {
-        if asked.elapsed() > START_TIMEOUT {
+        if asked.elapsed() > speed::limit(START_BOUND) {
             let _ = process.kill();
-            panic!("{command:?} neither failed nor ended within {START_TIMEOUT:?}");
+            panic!("{command:?} neither failed nor ended within {:?}", asked.elapsed());
         }
         std::thread::sleep(LOOK_AGAIN);
     }

@@ -15,7 +15,7 @@ use std::{
 
 use crate::{
     broker::{Broker, Options},
-    kernel,
+    kernel, speed,
     wire::Connection,
 };
 
@@ -25,7 +25,7 @@ pub const BUDGET_BYTES: u64 = 32 << 20;
 /// What the broker may hold beside its buffers: code, stacks, tables, thousands of connections.
 pub const REST_BYTES: u64 = 96 << 20;
 
-/// The worst that a well-behaved client may meet, on a machine that does other things too.
+/// The longest that the well-behaved client may wait for a response, if speed is checked.
 const SLOWEST_ANSWER: Duration = Duration::from_secs(3);
 
 /// A well-behaved client at work, and what it met.
@@ -79,7 +79,7 @@ pub fn withstand(options: Options, attack: impl FnOnce(SocketAddr)) {
     );
     assert!(broker.is_running(), "it ended:\n{}", broker.log());
     assert!(!broker.log().contains("panicked"), "{}", broker.log());
-    assert!(slowest < SLOWEST_ANSWER, "an answer took {slowest:?}");
+    assert!(slowest < speed::limit(SLOWEST_ANSWER), "an answer took {slowest:?}");
     assert!(peak < 2 * BUDGET_BYTES + REST_BYTES, "{} MiB at its peak", peak >> 20);
     let mut fresh = Connection::open(broker.address()).expect("it still accepts");
     fresh.api_versions().expect("it still answers");

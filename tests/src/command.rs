@@ -8,7 +8,7 @@ use std::{
 use crate::broker::{Broker, binary, millrace};
 
 /// What ends a consumer whose records do not come.
-pub const PATIENCE: [&str; 2] = ["--timeout-ms", "20000"];
+pub const CONSUME_TIMEOUT: [&str; 2] = ["--timeout-ms", "120000"];
 
 /// Runs `millrace` with these arguments and this standard input, to its end.
 #[must_use]

@@ -47,7 +47,7 @@ pub fn signal(pid: u32, signal: Signal) -> bool {
 }
 
 /// Whether all threads of a process have stopped, as [`Signal::Stop`] asks them to.
-pub fn stands_still(pid: u32) -> io::Result<bool> {
+pub fn is_suspended(pid: u32) -> io::Result<bool> {
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         // A thread may have ended by now.
         let stat = fs::read_to_string(thread?.path().join("stat")).unwrap_or_default();
@@ -345,7 +345,7 @@ mod tests {
         let command = format!("/proc/{}/cmdline", sleeper.trim());
         let killed = Instant::now();
         while fs::read(&command).is_ok_and(|words| !words.is_empty()) {
-            assert!(killed.elapsed() < Duration::from_secs(10), "{command} is there");
+            assert!(killed.elapsed() < crate::speed::TIMEOUT, "{command} is there");
             std::thread::sleep(Duration::from_millis(1));
         }
     }

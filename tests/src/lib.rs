@@ -28,7 +28,7 @@ pub mod results;
 pub mod server;
 pub mod speed;
 pub use millrace_bench::spread;
-pub mod still;
+pub mod suspend;
 pub mod tidy;
 pub mod transcript;
 pub mod wanted;

@@ -88,10 +88,16 @@ impl Proxy {
         self.shared.state().forwarded
     }
 
-    /// Runs `trap` right after the next produce request has been forwarded in full, and waits
-    /// until it ran; false where none came in time.
-    pub fn spring_on_produce(&self, trap: Trap, timeout: Duration) -> bool {
+    /// Runs `trap` right after the next produce request has been forwarded in full. The later
+    /// requests of that connection wait until it returns.
+    pub fn set_trap(&self, trap: Trap) {
         self.shared.state().trap = Some(trap);
+    }
+
+    /// Calls [`Proxy::set_trap`] and waits for the trap to run. Returns false if no produce request
+    /// came in time.
+    pub fn spring_on_produce(&self, trap: Trap, timeout: Duration) -> bool {
+        self.set_trap(trap);
         self.wait(timeout, |state| state.trap.is_none())
     }
 

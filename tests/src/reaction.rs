@@ -43,7 +43,7 @@ pub enum Reaction {
 pub struct Prober {
     address: SocketAddr,
     /// How long any answer, or the end of a connection, may take.
-    patience: Duration,
+    timeout: Duration,
     /// The connection of the last request, if that one has left it.
     link: Option<Connection>,
     encoder: Encoder,
@@ -52,9 +52,9 @@ pub struct Prober {
 impl Prober {
     /// One that sends to the broker at `address` and waits for so long.
     #[must_use]
-    pub fn new(address: SocketAddr, patience: Duration) -> Self {
+    pub fn new(address: SocketAddr, timeout: Duration) -> Self {
         let encoder = Encoder::new(Pool::new(ANSWERS_BYTES));
-        Self { address, patience, link: None, encoder }
+        Self { address, timeout, link: None, encoder }
     }
 
     /// Sends a frame, given without its length; an error is what is wrong with the reaction.
@@ -106,7 +106,7 @@ impl Prober {
     fn connect(&self) -> Result<Connection, String> {
         let link = Connection::open(self.address);
         let link = link.map_err(|error| format!("it takes no connection: {error}"))?;
-        let timeout = link.stream().set_read_timeout(Some(self.patience));
+        let timeout = link.stream().set_read_timeout(Some(self.timeout));
         timeout.map_err(|error| error.to_string())?;
         Ok(link)
     }
@@ -206,7 +206,8 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_millis(300);
+    /// The wait for a broker that is known to stall.
+    const STALL_TIMEOUT: Duration = Duration::from_millis(100);
 
     /// What a broker does with a heartbeat.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -225,21 +226,17 @@ mod tests {
     fn answer(way: Way, request: &[u8]) -> (Vec<u8>, bool) {
         let id = &request[4..8];
         let good = [&[0, 0, 0, 6][..], id, &[0, 0]].concat();
-        if [BEFORE, BEHIND].map(i32::to_be_bytes).iter().any(|sound| sound == id) {
+        if id == BEFORE.to_be_bytes() || id == BEHIND.to_be_bytes() && way != Way::Stalls {
             return (good, true);
         }
         match way {
             Way::Answers => (good, true),
-            Way::SaysNothing => (Vec::new(), true),
+            Way::SaysNothing | Way::Stalls => (Vec::new(), true),
             Way::AnswersAnother => (vec![0, 0, 0, 6, 9, 9, 9, 9, 0, 0], true),
             Way::SaysTooMuch => ([&[0, 0, 0, 7][..], id, &[0, 0, 0]].concat(), true),
             Way::EndsWithinAnswer => (good[..7].to_vec(), false),
             Way::EndsBehindAnswer => (good, false),
             Way::Ends => (Vec::new(), false),
-            Way::Stalls => {
-                thread::sleep(3 * PATIENCE);
-                (Vec::new(), false)
-            }
         }
     }
 
@@ -280,7 +277,8 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
             let address = listener.local_addr().expect("it is bound");
             let broker = thread::spawn(move || serve(&listener, way));
-            let mut prober = Prober::new(address, PATIENCE);
+            let timeout = if way == Way::Stalls { STALL_TIMEOUT } else { crate::speed::TIMEOUT };
+            let mut prober = Prober::new(address, timeout);
             match (prober.send(request), expected) {
                 (Err(text), Err(part)) => assert!(text.contains(part), "{way:?}: {text}"),
                 (reaction, expected) => assert_eq!(reaction.ok(), expected.ok(), "{way:?}"),

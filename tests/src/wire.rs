@@ -10,8 +10,10 @@ use std::{
     time::Duration,
 };
 
-/// How long to wait for an answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::speed;
+
+/// How long a response may take if speed is checked.
+const RESPONSE_BOUND: Duration = Duration::from_secs(10);
 
 /// No answer that a suite asks for is longer.
 const ANSWER_CAP_BYTES: usize = 64 << 20;
@@ -40,10 +42,11 @@ pub struct Connection {
 impl Connection {
     /// Connects, without a word.
     pub fn open(address: SocketAddr) -> io::Result<Self> {
-        let stream = TcpStream::connect_timeout(&address, ANSWER_TIMEOUT)?;
+        let timeout = speed::limit(RESPONSE_BOUND);
+        let stream = TcpStream::connect_timeout(&address, timeout)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
-        stream.set_write_timeout(Some(ANSWER_TIMEOUT))?;
+        stream.set_read_timeout(Some(timeout))?;
+        stream.set_write_timeout(Some(timeout))?;
         Ok(Self { stream, correlation: 0 })
     }
 

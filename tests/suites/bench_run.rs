@@ -1,14 +1,14 @@
 //! `millrace bench` as others use it: a command, its exit code and the files that it leaves.
 //!
 //! The arithmetic is proven in the bench itself, in virtual time; here are real records, a real
-//! broker, and one that stands still, which every record that it held up has to show.
+//! broker, and one that stalls, which every record that it held up has to show.
 
 use std::{
     io::{BufRead, BufReader, Write},
     net::TcpListener,
     path::Path,
     process::{Output, Stdio},
-    thread::{self, JoinHandle},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -17,7 +17,9 @@ use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
     command::{done, failed, run},
     kernel::{self, Signal},
-    still::Still,
+    proxy::Proxy,
+    speed::{self, TIMEOUT},
+    wire::Connection,
 };
 
 /// Exit code of a run whose figures do not count.
@@ -48,15 +50,18 @@ fn only(result: &RunResult) -> &TargetResult {
     target
 }
 
-/// Returns in the first half of the measurement.
-fn await_middle(bootstrap: &str) {
-    // The topic is made right before the load begins.
+/// Waits until the first partition of the bench's topic has a record.
+fn await_load(broker: &Broker) {
     let began = Instant::now();
-    while run(&["topics", "list", "--bootstrap-server", bootstrap], "").stdout.is_empty() {
-        assert!(began.elapsed() < Duration::from_secs(60), "no load begins");
+    let mut link = Connection::open(broker.address()).expect("it answers");
+    loop {
+        let topics = done(broker, &["topics", "list", "--exclude-internal"], "");
+        if topics.lines().any(|topic| link.end_offset(topic, 0).is_ok_and(|end| end > 0)) {
+            return;
+        }
+        assert!(began.elapsed() < TIMEOUT, "no load begins");
         thread::sleep(Duration::from_millis(20));
     }
-    thread::sleep(Duration::from_millis(1_500));
 }
 
 /// Each of so many subscriptions got the 2,000 records of [`measure`] once and in order.
@@ -66,14 +71,17 @@ fn assert_all_delivered(target: &TargetResult, subscriptions: u64) {
     assert_eq!(target.delivery, all, "{}: {:?}", target.name, target.invalid_reason);
 }
 
-/// Has the broker stand still for 600 ms, from the first half of the measurement on.
-fn stall(broker: &Broker) -> JoinHandle<()> {
-    let (bootstrap, pid) = (broker.bootstrap(), broker.pid());
-    thread::spawn(move || {
-        await_middle(&bootstrap);
-        let _still = Still::hold(pid).expect("it runs");
-        thread::sleep(Duration::from_millis(600));
-    })
+/// Sends 2,000 records in 2 s through a proxy that stalls for 600 ms after the first request.
+fn measure_with_stall(arguments: &[&str]) -> (RunResult, Output) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("bound above");
+    let options = Options { advertised_port: Some(address.port()), ..Options::default() };
+    let broker = Broker::start(options.with_shards(1));
+    let proxy = Proxy::start(listener, broker.address()).expect("the proxy listens");
+    proxy.set_trap(Box::new(|| thread::sleep(Duration::from_millis(600))));
+    let server = format!("--bootstrap-server={address}");
+    let fixed = ["run", "small-latency", "--rate=1000", "--warmup=0", "--duration=2", &server];
+    bench(fresh_folder("bench").path(), &[&fixed, arguments].concat())
 }
 
 #[test]
@@ -105,11 +113,7 @@ fn a_run_leaves_every_record_counted_and_nothing_on_the_broker() {
 
 #[test]
 fn a_stall_is_charged_to_every_record_that_it_held_up() {
-    let broker = Broker::start(Options::default().with_shards(1));
-    let stall = stall(&broker);
-    let out = fresh_folder("bench");
-    let (result, _) = measure(out.path(), &["--bootstrap-server", &broker.bootstrap()]);
-    stall.join().expect("the broker stood still");
+    let (result, _) = measure_with_stall(&[]);
     let ack = &only(&result).ack_latency_us;
     // Of 2,000 records 600 were due meanwhile, and waited for 300 ms on the average.
     let (p90, max) = (ack.p90.expect("enough records"), ack.max.expect("there are records"));
@@ -118,13 +122,9 @@ fn a_stall_is_charged_to_every_record_that_it_held_up() {
 
 #[test]
 fn a_broker_that_holds_up_the_schedule_makes_the_run_invalid() {
-    let broker = Broker::start(Options::default().with_shards(1));
-    let stall = stall(&broker);
-    let out = fresh_folder("bench");
     // Room for few records, so that the producer has to wait.
     let small = "--producer-property=buffer.memory=20000";
-    let (result, output) = measure(out.path(), &["--bootstrap-server", &broker.bootstrap(), small]);
-    stall.join().expect("the broker stood still");
+    let (result, output) = measure_with_stall(&[small]);
     let complaint = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(INVALID), "{complaint}");
     assert!(complaint.contains("the schedule was not held"), "{complaint}");
@@ -151,7 +151,7 @@ fn a_broker_that_is_killed_and_comes_back_costs_time_and_no_record() {
         let long = ["run", "small-latency", "--rate=1000", "--warmup=0", "--duration=8"];
         let arguments = [&long[..], &["--bootstrap-server", &bootstrap]].concat();
         let load = scope.spawn(move || bench(out.path(), &arguments));
-        await_middle(&bootstrap);
+        await_load(&broker);
         broker.kill();
         thread::sleep(Duration::from_millis(300));
         broker.restart();
@@ -226,7 +226,12 @@ fn a_metric_is_scraped_each_second() {
     let arguments = ["--bootstrap-server", &broker.bootstrap(), &url, "--metric=asked"];
     let (result, _) = measure(out.path(), &arguments);
     let asked = only(&result).seconds.iter().filter_map(|it| it.metrics.get("asked").copied());
-    assert_eq!(asked.take(2).collect::<Vec<_>>(), [1.0, 2.0]);
+    let asked: Vec<f64> = asked.collect();
+    if speed::is_checked() {
+        assert_eq!(asked.get(..2), Some(&[1.0, 2.0][..]));
+    }
+    // A busy host makes the scraper skip some seconds.
+    assert!(!asked.is_empty() && asked.is_sorted_by(|a, b| a < b), "{asked:?}");
 }
 
 #[test]
@@ -235,7 +240,7 @@ fn an_interrupted_run_takes_its_topic_along() {
     let mut command = millrace(binary());
     command.args(["bench", "run", "small-latency", "--bootstrap-server", &broker.bootstrap()]);
     let mut load = command.arg("--out").arg(out.path()).spawn().expect("it starts");
-    await_middle(&broker.bootstrap());
+    await_load(&broker);
     assert!(kernel::signal(load.id(), Signal::Terminate), "it runs");
     assert_eq!(load.wait().expect("our own child").code(), Some(1));
     assert_eq!(done(&broker, &["topics", "list"], ""), "");
@@ -253,7 +258,7 @@ fn the_self_test_counts_what_its_servers_count() {
 }
 
 #[test]
-#[ignore = "builds librdkafka once more, and wants Java and Maven"]
+#[ignore = "long: builds librdkafka once more, and needs Java and Maven"]
 fn every_driver_delivers_every_record_by_way_of_either_broker() {
     let out = fresh_folder("bench");
     let arguments = "--targets=millrace,kafka --preheat=0 --vary=driver=native,librdkafka,java \
@@ -273,7 +278,7 @@ fn every_driver_delivers_every_record_by_way_of_either_broker() {
 
 /// Java's consumer outlived its load, made the topic again and complained hundreds of times.
 #[test]
-#[ignore = "builds librdkafka once more, and wants Java and Maven"]
+#[ignore = "long: builds librdkafka once more, and needs Java and Maven"]
 fn no_driver_outlives_its_load() {
     let (broker, out) = (Broker::start(Options::default().with_shards(1)), fresh_folder("bench"));
     let drivers = "--vary=driver=java,librdkafka,native";

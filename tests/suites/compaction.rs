@@ -11,6 +11,7 @@ use millrace_tests::{
     kafka::Installation,
     random::Random,
     server::Server,
+    speed::TIMEOUT,
     wire::Connection,
 };
 use rdkafka::{
@@ -25,7 +26,6 @@ const KEYS: usize = 500;
 const VALUE_BYTES: usize = 2_000;
 const ROUNDS: usize = 5;
 const UPDATES_PER_ROUND: usize = 4_000;
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// What a reader of the topic ends up with, by key: the update that was the last.
 type Table = BTreeMap<String, usize>;
@@ -92,7 +92,7 @@ fn read(bootstrap: &str) -> (Table, usize) {
     let (mut table, mut records, mut last) = (Table::new(), 0, -1);
     let started = Instant::now();
     loop {
-        assert!(started.elapsed() < PATIENCE, "the end does not come");
+        assert!(started.elapsed() < TIMEOUT, "the end does not come");
         match consumer.poll(Duration::from_millis(200)) {
             Some(Ok(message)) => {
                 assert!(message.offset() > last, "offsets ascend");
@@ -134,24 +134,24 @@ fn the_last_value_of_each_key_is_left_whenever_the_broker_dies() {
     let mut expected = Table::new();
     let producer: BaseProducer = client(&broker.bootstrap())
         .set("enable.idempotence", "true")
-        .set("message.timeout.ms", "90000")
+        .set("message.timeout.ms", "300000")
         .create()
         .expect("a producer");
     for round in 0..ROUNDS {
         let first = round * UPDATES_PER_ROUND;
         send(&producer, first..first + UPDATES_PER_ROUND / 2, &mut expected);
-        producer.flush(PATIENCE).expect("acknowledged");
+        producer.flush(TIMEOUT).expect("acknowledged");
         broker.kill();
         broker.restart();
         send(&producer, first + UPDATES_PER_ROUND / 2..first + UPDATES_PER_ROUND, &mut expected);
-        producer.flush(PATIENCE).expect("acknowledged");
+        producer.flush(TIMEOUT).expect("acknowledged");
         assert_eq!(read(&broker.bootstrap()).0, expected, "round {round}");
     }
     let sent = (ROUNDS * UPDATES_PER_ROUND * VALUE_BYTES) as u64;
     let started = Instant::now();
     // What is left: each key once, and the segment that is written to.
     while log_bytes(&broker) > sent / 10 {
-        assert!(started.elapsed() < PATIENCE, "{} of {sent} bytes", log_bytes(&broker));
+        assert!(started.elapsed() < TIMEOUT, "{} of {sent} bytes", log_bytes(&broker));
         std::thread::sleep(Duration::from_millis(50));
     }
     let (table, records) = read(&broker.bootstrap());
@@ -188,7 +188,7 @@ fn feed_and_kill(broker: &mut Server) -> Table {
             broker.restart();
         }
     }
-    producer.flush(PATIENCE).expect("acknowledged");
+    producer.flush(TIMEOUT).expect("acknowledged");
     table
 }
 
@@ -210,7 +210,7 @@ fn read_by_java(bootstrap: &str) -> (Table, usize) {
 }
 
 #[test]
-#[ignore = "takes minutes, and needs Java and Maven"]
+#[ignore = "long: takes minutes, and needs Java and Maven"]
 fn ten_million_updates_leave_the_same_table_here_and_in_apache_kafka() {
     let settings = [
         ("log.cleanup.policy", "compact"),

@@ -11,12 +11,12 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options},
+    speed::TIMEOUT,
     wire::Connection,
 };
 
 const PARTITIONS: i32 = 4;
 const ROUNDS: usize = 40;
-const PATIENCE: Duration = Duration::from_secs(10);
 
 fn is_unknown_or_moving(error: &std::io::Error) -> bool {
     ["error 3", "error 6", "error 36"].iter().any(|known| error.to_string().ends_with(known))
@@ -27,7 +27,7 @@ fn take_over(link: &mut Connection, topic: &str, old_ends: i64) {
     for partition in 0..PARTITIONS {
         let begun = Instant::now();
         loop {
-            assert!(begun.elapsed() < PATIENCE, "{topic}-{partition} is not served");
+            assert!(begun.elapsed() < TIMEOUT, "{topic}-{partition} is not served");
             link.create_topic(topic, PARTITIONS).expect("made, or there already");
             match link.produce(topic, partition, b"new") {
                 // The old topic still: its records go with it.
@@ -77,7 +77,7 @@ fn a_name_used_again_keeps_the_new_topics_records() {
     // What was renamed for deletion goes in the background, over the restart too.
     let begun = Instant::now();
     while !left_behind(&broker).is_empty() {
-        assert!(begun.elapsed() < PATIENCE, "left behind: {:?}", left_behind(&broker));
+        assert!(begun.elapsed() < TIMEOUT, "left behind: {:?}", left_behind(&broker));
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -95,7 +95,7 @@ fn a_deletion_that_a_kill_cut_short_is_finished_at_the_next_start() {
     broker.restart();
     let begun = Instant::now();
     while left.exists() {
-        assert!(begun.elapsed() < PATIENCE, "it stays");
+        assert!(begun.elapsed() < TIMEOUT, "it stays");
         thread::sleep(Duration::from_millis(10));
     }
     assert!(other.exists(), "only what we renamed is ours to remove");

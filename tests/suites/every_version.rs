@@ -10,14 +10,12 @@ use millrace_tests::{
     bystander::withstand,
     exchange::{Exchange, Stage},
     reaction::{Prober, Reaction, group_to_join, is_patient},
+    speed,
     wire::{self, Connection, Reader},
 };
 
 /// Damaged requests where the environment does not say how many: a few seconds of them.
 const RUNS: u64 = 4_000;
-
-/// No answer takes as long.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Members of groups begin at once.
 fn options() -> Options {
@@ -165,7 +163,7 @@ fn hostile_requests_of_every_version_are_answered_or_refused() {
             Some((lowest..=highest).map(move |version| (exchange, version)))
         });
         let versions: Vec<_> = apis.flatten().collect();
-        let mut prober = Prober::new(address, PATIENCE);
+        let mut prober = Prober::new(address, speed::limit(Duration::from_secs(10)));
         let (mut count, mut seen) = (0, Seen::default());
         slow_runs(RUNS, |random| {
             let (exchange, version) = random.pick(&versions);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use millrace_tests::{server::Server, wire::Connection};
+use millrace_tests::{server::Server, speed::TIMEOUT, wire::Connection};
 use rdkafka::{
     Message, Offset, TopicPartitionList,
     config::ClientConfig,
@@ -14,7 +14,6 @@ use rdkafka::{
 
 const RECORDS: usize = 10_000;
 const PARTITIONS: i32 = 3;
-const PATIENCE: Duration = Duration::from_secs(60);
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 /// The record at this place of the sequence: some have no value, some an empty one.
@@ -76,7 +75,7 @@ fn produce(producer: &BaseProducer, topic: &str, places: std::ops::Range<usize>)
             producer.poll(Duration::from_millis(10));
         }
     }
-    producer.flush(PATIENCE).expect("all records are acknowledged");
+    producer.flush(TIMEOUT).expect("all records are acknowledged");
     assert_eq!(producer.in_flight_count(), 0);
 }
 
@@ -85,7 +84,7 @@ fn read(consumer: &BaseConsumer, count: usize, mut each: impl FnMut(&BorrowedMes
     let started = Instant::now();
     for at in 0..count {
         loop {
-            assert!(started.elapsed() < PATIENCE, "only {at} of {count} records came");
+            assert!(started.elapsed() < TIMEOUT, "only {at} of {count} records came");
             match consumer.poll(Duration::from_millis(200)) {
                 Some(Ok(message)) => break each(&message),
                 Some(Err(error)) => panic!("at record {at}: {error}"),
@@ -142,7 +141,7 @@ fn librdkafka_gets_back_every_record_as_sent_with_every_codec() {
     let quiet = consumer.poll(Duration::from_millis(300));
     assert!(quiet.is_none(), "nothing more than was sent: {quiet:?}");
     for (partition, next) in (0..).zip(next) {
-        let marks = consumer.fetch_watermarks(topic, partition, PATIENCE).expect("offsets");
+        let marks = consumer.fetch_watermarks(topic, partition, TIMEOUT).expect("offsets");
         assert_eq!(marks, (0, next));
     }
 }
@@ -174,14 +173,14 @@ fn a_consumer_seeks_by_offset_and_by_time() {
 
     assign(&consumer, topic, Offset::Beginning);
     read(&consumer, 1, |message| assert_eq!(message.offset(), 0));
-    consumer.seek(topic, 1, Offset::Offset(500), PATIENCE).expect("seek");
+    consumer.seek(topic, 1, Offset::Offset(500), TIMEOUT).expect("seek");
 
     let mut times = TopicPartitionList::new();
     let moment = expected(1_500).timestamp_ms;
     for partition in 0..PARTITIONS {
         times.add_partition_offset(topic, partition, Offset::Offset(moment)).expect("a time");
     }
-    let found = consumer.offsets_for_times(times, PATIENCE).expect("offsets for times");
+    let found = consumer.offsets_for_times(times, TIMEOUT).expect("offsets for times");
     for element in found.elements() {
         assert_eq!(element.offset(), Offset::Offset(500), "1,500 is the 500th of each partition");
     }
@@ -196,13 +195,13 @@ fn a_topic_appears_with_its_first_record() {
     let producer = producer(&server.bootstrap(), &[]);
     let record: BaseRecord<'_, str, str> = BaseRecord::to("made-on-use").payload("first");
     producer.send(record).map_err(|(error, _)| error).expect("queued");
-    producer.flush(PATIENCE).expect("acknowledged");
+    producer.flush(TIMEOUT).expect("acknowledged");
     let consumer = consumer(&server.bootstrap());
-    let metadata = consumer.fetch_metadata(Some("made-on-use"), PATIENCE).expect("metadata");
+    let metadata = consumer.fetch_metadata(Some("made-on-use"), TIMEOUT).expect("metadata");
     let partitions = metadata.topics().first().map_or(0, |topic| topic.partitions().len());
     let ends = (0..partitions).map(|partition| {
         let partition = i32::try_from(partition).expect("an index");
-        consumer.fetch_watermarks("made-on-use", partition, PATIENCE).expect("offsets").1
+        consumer.fetch_watermarks("made-on-use", partition, TIMEOUT).expect("offsets").1
     });
     assert_eq!(ends.sum::<i64>(), 1, "one record in {partitions} partitions");
 }
@@ -213,7 +212,7 @@ fn a_waiting_consumer_gets_a_record_as_soon_as_it_is_acknowledged() {
     let topic = "tail";
     create(&server, topic);
     let consumer = consumer(&server.bootstrap());
-    assign(&consumer, topic, Offset::End);
+    assign(&consumer, topic, Offset::Beginning);
     assert!(consumer.poll(Duration::from_secs(1)).is_none());
     let producer = producer(&server.bootstrap(), &[("linger.ms", "0")]);
     produce(&producer, topic, 0..30);
@@ -225,7 +224,7 @@ fn a_waiting_consumer_gets_a_record_as_soon_as_it_is_acknowledged() {
 fn librdkafka_has_a_transaction_or_is_told_that_there_are_none() {
     let server = Server::start(None);
     let producer = producer(&server.bootstrap(), &[("transactional.id", "first use")]);
-    match producer.init_transactions(PATIENCE / 2) {
+    match producer.init_transactions(TIMEOUT / 2) {
         Ok(()) => {}
         Err(KafkaError::Transaction(error)) => assert!(error.is_fatal(), "{error}"),
         Err(error) => panic!("{error}"),

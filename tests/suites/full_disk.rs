@@ -15,13 +15,11 @@ use millrace_tests::{
     broker::{self, Broker, Options},
     kernel::Signal,
     mount::{Mount, may_mount},
+    speed::{self, TIMEOUT},
     wire::Connection,
 };
 
-/// Within which a partition is served once nothing stands in its way.
-const PATIENCE: Duration = Duration::from_secs(20);
-
-/// Within which a stop ends, on a machine that is busy with other things.
+/// How long a shutdown may take if speed is checked.
 const STOP_BOUND: Duration = Duration::from_secs(10);
 
 /// Kafka's KAFKA_STORAGE_ERROR, as the tests' client words it.
@@ -76,7 +74,7 @@ fn assert_kept(link: &mut Connection, topic: &str) {
 fn assert_goes_on(link: &mut Connection, topic: &str, partition: i32) {
     let begun = Instant::now();
     while link.produce(topic, partition, b"value").is_err() {
-        assert!(begun.elapsed() < PATIENCE, "{topic}-{partition} takes nothing");
+        assert!(begun.elapsed() < TIMEOUT, "{topic}-{partition} takes nothing");
     }
 }
 
@@ -89,7 +87,7 @@ fn assert_heals(link: &mut Connection, topic: &str, partitions: i32) {
                 Ok(offset) => break assert_eq!(offset, 0, "{topic}-{partition} is new"),
                 Err(error) => assert_eq!(error.to_string(), STORAGE_ERROR, "{topic}-{partition}"),
             }
-            assert!(begun.elapsed() < PATIENCE, "{topic}-{partition} is not served");
+            assert!(begun.elapsed() < TIMEOUT, "{topic}-{partition} is not served");
         }
     }
 }
@@ -248,7 +246,7 @@ fn a_stop_on_a_full_disk_ends_soon_and_in_one_line() {
         println!("round {round}: {status} after {took:?}: {said}");
         assert!(matches!(status.code(), Some(0 | 1)), "{status}: {said}");
         assert_eq!(said.lines().count(), usize::from(!status.success()), "one line: {said}");
-        assert!(took < STOP_BOUND, "{took:?}");
+        assert!(took < speed::limit(STOP_BOUND), "{took:?}");
         fs::remove_file(filler).expect("our own file");
         broker.restart();
         let mut link = link_to(&broker);

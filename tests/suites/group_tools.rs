@@ -3,12 +3,11 @@
 use std::{
     io::{BufRead, BufReader},
     process::{Child, Stdio},
-    time::{Duration, Instant},
 };
 
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
-    command::{PATIENCE, done, done_saying, failed},
+    command::{CONSUME_TIMEOUT, done, done_saying, failed},
     kernel::{self, Signal},
 };
 
@@ -28,7 +27,8 @@ fn start() -> Broker {
 fn consumed(broker: &Broker, group: &str, arguments: &[&str]) -> Vec<String> {
     let consume = ["consume", "--topic", "line", "--group", group, "--format", "%p%v\\n"];
     // On a busy machine it may say that it waits for the coordinator.
-    let (printed, _) = done_saying(broker, &[&consume[..], arguments, &PATIENCE].concat(), "");
+    let (printed, _) =
+        done_saying(broker, &[&consume[..], arguments, &CONSUME_TIMEOUT].concat(), "");
     let mut lines: Vec<String> = printed.lines().map(str::to_owned).collect();
     lines.sort();
     lines
@@ -141,7 +141,7 @@ fn topics_that_match_are_read_each_to_its_own_end() {
     let read = ["consume", "--include", "lin.*|_.*", "--from-beginning", "--exit-at-end"];
     for (group, expected) in [(&["--group=g"][..], "abcdex"), (&["--group=g"], ""), (&[], "abcdex")]
     {
-        let (printed, _) = done_saying(&broker, &[&read[..], group, &PATIENCE].concat(), "");
+        let (printed, _) = done_saying(&broker, &[&read[..], group, &CONSUME_TIMEOUT].concat(), "");
         let mut lines: Vec<&str> = printed.lines().collect();
         lines.sort_unstable();
         assert_eq!(lines.concat(), expected, "{group:?}");
@@ -155,7 +155,7 @@ fn topics_that_match_are_found_when_they_are_made() {
         let mut command = millrace(binary());
         command.args(["kafka-console-consumer", "--include", "lin.*", "--from-beginning"]);
         command.args(["--max-messages", "6", "--bootstrap-server", &broker.bootstrap()]);
-        command.args(group).args(PATIENCE).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.args(group).args(CONSUME_TIMEOUT).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut reader = command.spawn().expect("the binary starts");
         let mut lines = BufReader::new(reader.stdout.take().expect("piped above")).lines();
         assert_eq!(lines.by_ref().take(RECORDS).count(), RECORDS);
@@ -236,12 +236,13 @@ fn a_group_with_members_is_left_alone_until_they_are_gone() {
 #[test]
 fn members_that_are_stopped_make_way_at_once() {
     let broker = start();
-    let first = Running::start(&broker, "g", &["--max-messages", "1000"]);
-    first.stop();
+    // The next member would time out if it had to wait for the end of this session.
+    let session = ["--consumer-property", "session.timeout.ms=1800000"];
+    Running::start(&broker, "g", &[session, ["--max-messages", "1000"]].concat()).stop();
+    let states = done(&broker, &["groups", "list", "--state"], "");
+    assert_eq!(table(&states), [["g", "Empty"]]);
     done(&broker, &["produce", "--topic", "line", "--partition", "1"], "f\n");
-    let started = Instant::now();
     assert_eq!(consumed(&broker, "g", &["--max-messages", "1"]), ["1f"]);
-    assert!(started.elapsed() < Duration::from_secs(15), "it waited for a session to end");
 }
 
 #[test]

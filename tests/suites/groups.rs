@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_tests::{server::Server, wire::Connection};
+use millrace_tests::{server::Server, speed::TIMEOUT, wire::Connection};
 use rdkafka::{
     ClientContext, Message,
     admin::{AdminClient, AdminOptions},
@@ -26,7 +26,6 @@ use rdkafka::{
 
 const TOPIC: &str = "shared";
 const PARTITIONS: i32 = 6;
-const PATIENCE: Duration = Duration::from_secs(90);
 const TURN: Duration = Duration::from_millis(20);
 
 /// How long a commit is tried again with an epoch that is over: several heartbeats.
@@ -98,7 +97,7 @@ fn produce(server: &Server, each: usize) {
             producer.send(record).map_err(|(error, _)| error).expect("queued");
         }
     }
-    producer.flush(PATIENCE).expect("acknowledged");
+    producer.flush(TIMEOUT).expect("acknowledged");
 }
 
 /// How far the members of a group are together, by partition.
@@ -134,7 +133,7 @@ impl Progress {
     fn until(&mut self, members: &[&Member], holds: impl Fn(&Self) -> bool) {
         let started = Instant::now();
         while !holds(self) {
-            assert!(started.elapsed() < PATIENCE, "this takes too long: {self:?}");
+            assert!(started.elapsed() < TIMEOUT, "this takes too long: {self:?}");
             members.iter().for_each(|member| self.turn(member));
         }
     }
@@ -154,7 +153,7 @@ fn commit(member: &Member, message: &BorrowedMessage<'_>) -> bool {
         if is_lost(&error) || is_stale && started.elapsed() > STALE_FOR {
             return false;
         }
-        assert!(started.elapsed() < PATIENCE, "{error}");
+        assert!(started.elapsed() < TIMEOUT, "{error}");
         thread::sleep(TURN);
     }
 }
@@ -310,10 +309,10 @@ fn a_static_member_comes_back_without_a_rebalance() {
 /// The only group of that name.
 fn group_of(member: &Member, name: &str, look: impl FnOnce(&GroupInfo)) {
     for asked_for in [Some(name), None] {
-        let list = member.fetch_group_list(asked_for, PATIENCE).expect("a list of groups");
+        let list = member.fetch_group_list(asked_for, TIMEOUT).expect("a list of groups");
         assert_eq!(list.groups().iter().filter(|group| group.name() == name).count(), 1);
     }
-    let list = member.fetch_group_list(Some(name), PATIENCE).expect("a list of groups");
+    let list = member.fetch_group_list(Some(name), TIMEOUT).expect("a list of groups");
     look(&list.groups()[0]);
 }
 
@@ -349,7 +348,7 @@ fn tools_see_a_group_and_delete_it_once_it_is_empty() {
     let config = config.set("bootstrap.servers", server.bootstrap());
     let admin: AdminClient<DefaultClientContext> = config.create().expect("a client");
     let delete = || {
-        let options = AdminOptions::new().request_timeout(Some(PATIENCE));
+        let options = AdminOptions::new().request_timeout(Some(TIMEOUT));
         let mut deleted = wait_for(admin.delete_groups(&[GROUP], &options)).expect("it answers");
         deleted.pop().expect("of the one group").map_err(|(_, code)| code)
     };

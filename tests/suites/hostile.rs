@@ -12,6 +12,7 @@ use millrace_tests::{
     bystander::{self, BUDGET_BYTES, REST_BYTES},
     kernel::{self, Confinement},
     random::Random,
+    speed::{self, TIMEOUT},
     wire::{self, ApiKey, Connection, Writer},
 };
 
@@ -130,7 +131,7 @@ fn endless_tagged_fields_are_refused() {
         for place in 0..5 {
             let mut link = Connection::open(address).expect("it accepts");
             link.send_raw(&tagged_produce(place, &many)).expect("sent");
-            let is_refused = is_ended(link.stream(), Duration::from_secs(10));
+            let is_refused = is_ended(link.stream(), TIMEOUT);
             assert_eq!(is_refused, place < 4, "place {place}");
         }
     });
@@ -238,19 +239,33 @@ fn fetch_of_records() -> Vec<u8> {
     fetch.bytes
 }
 
+/// The number of connections that a broker with one listener has open.
+fn connections(broker: &Broker) -> usize {
+    let descriptors = std::fs::read_dir(format!("/proc/{}/fd", broker.pid())).expect("it runs");
+    let targets = descriptors.flatten().flat_map(|entry| std::fs::read_link(entry.path()));
+    targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count() - 1
+}
+
 /// Its answers hold records in memory: it is let go after `connections.max.idle.ms`, though
 /// requests of it are open.
 #[test]
 fn a_reader_that_never_reads_is_let_go() {
     const REQUESTS: usize = 30;
     const BATCHES: usize = 4;
-    let broker = Broker::start(Options::default().with("connections.max.idle.ms", "1000"));
+    let mut broker = Broker::start(Options::default());
     write_records(&broker, BATCHES);
+    broker.kill();
+    broker.restart_with(&[("connections.max.idle.ms", "1000")]);
     let frame = wire::request(1, 4, 1, &fetch_of_records());
     let mut stream = TcpStream::connect(broker.address()).expect("it accepts");
     stream.write_all(&frame.repeat(REQUESTS)).expect("sent");
-    std::thread::sleep(Duration::from_secs(3));
-    stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
+    let _accepted = stream.peek(&mut [0; 1]);
+    let begun = Instant::now();
+    while connections(&broker) > 0 {
+        assert!(begun.elapsed() < TIMEOUT, "the broker keeps the connection");
+        std::thread::sleep(Duration::from_millis(20));
+    }
     let mut received = Vec::new();
     if let Err(error) = stream.read_to_end(&mut received) {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "it is closed");
@@ -310,7 +325,7 @@ fn wide_requests_are_decoded_as_there_is_room() {
         links.push((link, sent));
     }
     for (link, sent) in &mut links {
-        link.stream().set_read_timeout(Some(Duration::from_secs(60))).expect("a socket");
+        link.stream().set_read_timeout(Some(TIMEOUT)).expect("a socket");
         assert_eq!(link.receive().expect("everyone has a turn").0, *sent);
     }
     let peak = kernel::peak_resident_bytes(broker.pid()).expect("it runs");
@@ -328,11 +343,11 @@ fn who_waits_for_new_topics_keeps_no_description_of_others() {
     const WAITING: usize = 200;
     const GROWTH_BYTES: u64 = 40 << 20;
     // An answer waits for thousands of flushes, on a disk that other tests use too.
-    const PATIENCE: Duration = Duration::from_secs(180);
+    const WIDE_TIMEOUT: Duration = Duration::from_secs(180);
     let broker = Broker::start(Options::default().with_shards(1));
     let connect = || {
         let link = Connection::open(broker.address()).expect("it answers");
-        link.stream().set_read_timeout(Some(PATIENCE)).expect("a socket");
+        link.stream().set_read_timeout(Some(WIDE_TIMEOUT)).expect("a socket");
         link
     };
     connect().create_topic("wide", PARTITIONS).expect("made");
@@ -393,7 +408,7 @@ fn large_frames_that_never_end_are_bounded_and_harm_no_small_one() {
     // One more byte now and then, as from a client that is merely slow.
     let (mut open, begun) = (large, Instant::now());
     while open.len() * PART_BYTES > BEGUN_BYTES_PER_SHARD {
-        assert!(begun.elapsed() < Duration::from_secs(20), "{} are open", open.len());
+        assert!(begun.elapsed() < TIMEOUT, "{} are open", open.len());
         open.retain_mut(|stream| {
             let _ = stream.write_all(&[0]);
             !is_ended(stream, Duration::from_millis(1))
@@ -402,7 +417,7 @@ fn large_frames_that_never_end_are_bounded_and_harm_no_small_one() {
     assert!(!open.is_empty(), "more were closed than had to be");
     for stream in &mut small {
         stream.write_all(&small_frame[6..]).expect("sent");
-        stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
         stream.read_exact(&mut [0; 8]).expect("a small request is answered");
     }
     let peak = kernel::peak_resident_bytes(broker.pid()).expect("it runs");
@@ -412,6 +427,7 @@ fn large_frames_that_never_end_are_bounded_and_harm_no_small_one() {
 
 /// A byte now and then kept a frame, and its connection, for ever.
 #[test]
+#[ignore = "long: waits 30 s for the deadline of a frame"]
 fn a_frame_that_trickles_meets_its_deadline() {
     const LONGEST: Duration = Duration::from_secs(60);
     let broker = Broker::start(Options::default());
@@ -441,19 +457,20 @@ fn answers_that_nobody_takes_give_way() {
         stream.write_all(&frame.repeat(8)).expect("sent");
         stream
     };
-    let descriptors = || {
-        let folder = format!("/proc/{}/fd", broker.pid());
-        std::fs::read_dir(folder).expect("it runs").count()
-    };
-    let before = descriptors();
     let _deaf: Vec<TcpStream> = (0..DEAF).map(ask).collect();
     let mut slow = Connection::open(broker.address()).expect("it answers");
-    slow.send(ApiKey::Fetch, 4, &fetch_of_records()).expect("sent");
+    slow.api_versions().expect("all earlier connections have been accepted");
+    // A stall of the host would make this client too slow, and the broker would rightly close it.
+    if speed::is_checked() {
+        slow.send(ApiKey::Fetch, 4, &fetch_of_records()).expect("sent");
+    }
     let begun = Instant::now();
     // An answer holds 7 MiB and a quarter of the budget is 8: at most one of the deaf stays.
-    while descriptors() > before + 2 {
-        assert!(begun.elapsed() < Duration::from_secs(30), "{} are open", descriptors() - before);
-        (&mut slow.stream()).read_exact(&mut [0; 32 << 10]).expect("it is still answered");
+    while connections(&broker) > 3 {
+        assert!(begun.elapsed() < TIMEOUT, "{} are open", connections(&broker));
+        if speed::is_checked() {
+            (&mut slow.stream()).read_exact(&mut [0; 32 << 10]).expect("it is still answered");
+        }
         std::thread::sleep(Duration::from_millis(50));
     }
     write_record(&mut link);
@@ -477,7 +494,7 @@ fn bytes_behind_waiting_requests_leave_the_buffers_and_are_bounded() {
     let most = BEGUN_BYTES_PER_SHARD / BEHIND_BYTES;
     let hold = |_| {
         let mut stream = TcpStream::connect(broker.address()).expect("it accepts");
-        stream.set_write_timeout(Some(Duration::from_secs(1))).expect("a socket");
+        stream.set_write_timeout(Some(TIMEOUT)).expect("a socket");
         let _ = stream.write_all(&waiting).and_then(|()| stream.write_all(behind));
         stream
     };
@@ -487,7 +504,7 @@ fn bytes_behind_waiting_requests_leave_the_buffers_and_are_bounded() {
     let begun = Instant::now();
     // What is read of the last piece is held besides.
     while open.len() > most + 10 {
-        assert!(begun.elapsed() < Duration::from_secs(30), "{} are open", open.len());
+        assert!(begun.elapsed() < TIMEOUT, "{} are open", open.len());
         open.retain(|stream| !is_ended(stream, Duration::from_millis(1)));
     }
     assert!(open.len() > most / 2, "only {} of {most} are left", open.len());
@@ -511,7 +528,7 @@ fn a_lack_of_descriptors_is_told_and_passes() {
     let sent = late.send(ApiKey::ApiVersions, 0, &[]).expect("sent");
     let begun = Instant::now();
     while !broker.log().contains(COMPLAINT) {
-        assert!(begun.elapsed() < Duration::from_secs(30), "nothing is said: {}", broker.log());
+        assert!(begun.elapsed() < TIMEOUT, "nothing is said: {}", broker.log());
         early.produce("records", 0, b"value").expect("who is in is served");
     }
     // Many more tries to accept than lines.

@@ -11,6 +11,7 @@ use millrace_tests::{
     command,
     kafka::{self, Installation, Kafka},
     kernel::Signal,
+    speed::TIMEOUT,
     wire::Connection,
 };
 use rdkafka::{
@@ -22,7 +23,6 @@ use rdkafka::{
 
 const TOPIC: &str = "segments";
 const RECORDS: usize = 5_000;
-const PATIENCE: Duration = Duration::from_secs(60);
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 /// Small, so that a few thousand records seal several segments.
@@ -54,7 +54,7 @@ fn produce(bootstrap: &str) {
                 producer.poll(Duration::from_millis(10));
             }
         }
-        producer.flush(PATIENCE).expect("acknowledged");
+        producer.flush(TIMEOUT).expect("acknowledged");
     }
 }
 
@@ -70,7 +70,7 @@ fn assert_reads_back(bootstrap: &str) {
     list.add_partition_offset(TOPIC, 0, Offset::Beginning).expect("a valid offset");
     consumer.assign(&list).expect("assign without a group");
     for place in 0..RECORDS {
-        let message = consumer.poll(PATIENCE).unwrap_or_else(|| panic!("{place} records came"));
+        let message = consumer.poll(TIMEOUT).unwrap_or_else(|| panic!("{place} records came"));
         let message = message.expect("no error");
         assert_eq!(message.offset(), i64::try_from(place).expect("few records"));
         assert_eq!(message.key(), Some(format!("key {place}").as_bytes()));
@@ -160,8 +160,7 @@ fn assert_imports(kafka_dir: &Path) {
 }
 
 #[test]
-#[ignore = "needs Java and Maven: cargo test -p millrace-tests --test kafka_tools_read_segments \
-            -- --ignored"]
+#[ignore = "needs Java and Maven"]
 fn kafkas_dump_tool_reads_our_sealed_segments_without_complaint() {
     let installation = Installation::fetch().expect("Kafka's jars");
     let mut broker = Broker::start(Options::default());
@@ -191,8 +190,7 @@ fn kafkas_dump_tool_reads_our_sealed_segments_without_complaint() {
 }
 
 #[test]
-#[ignore = "needs Java and Maven: cargo test -p millrace-tests --test kafka_tools_read_segments \
-            -- --ignored"]
+#[ignore = "needs Java and Maven"]
 fn a_partition_written_by_apache_kafka_opens_here() {
     let mut kafka = Kafka::start(kafka::Options::default()).expect("Apache Kafka starts");
     let mut link = Connection::open(kafka.address()).expect("it answers");

@@ -22,7 +22,9 @@ use millrace_tests::{
     broker, corpus,
     kernel::{self, Signal},
     proxy::Proxy,
+    random::Random,
     server::Server,
+    speed::TIMEOUT,
     wire::Connection,
 };
 use tempfile::TempDir;
@@ -30,12 +32,6 @@ use tempfile::TempDir;
 const TOPIC: &str = "corpus";
 const PARTITIONS: i32 = 12;
 const LINES_PER_SECOND: usize = 3_000;
-
-/// How long the producer may go without a request; longer than its own retry backoff by far.
-const NEXT_REQUEST: Duration = Duration::from_secs(30);
-
-/// How long the producer may stand still: a run of lines between two kills takes far less.
-const STALLED: Duration = Duration::from_secs(120);
 
 /// Kills that miss (the answer was faster) before the suite calls itself broken.
 const MISSES: usize = 200;
@@ -47,15 +43,13 @@ struct Plan {
 }
 
 #[test]
-#[ignore = "needs kcat; a slice of 20 s for CI: cargo test -p millrace-tests --test \
-            kill_under_load -- --ignored three_kills"]
+#[ignore = "needs kcat"]
 fn three_kills_lose_and_double_nothing() {
     run(&Plan { lines: 20_000, kills: 3 });
 }
 
 #[test]
-#[ignore = "needs kcat and minutes: cargo test -p millrace-tests --test kill_under_load -- \
-            --ignored --nocapture twenty_kills; MILLRACE_CORPUS_LINES sets how many lines"]
+#[ignore = "long: needs kcat and takes minutes; MILLRACE_CORPUS_LINES sets the number of lines"]
 fn twenty_kills_lose_and_double_nothing() {
     let lines = std::env::var("MILLRACE_CORPUS_LINES").ok().and_then(|text| text.parse().ok());
     run(&Plan { lines: lines.unwrap_or(400_000), kills: 20 });
@@ -77,11 +71,11 @@ fn run(plan: &Plan) {
     let written = Arc::new(AtomicUsize::new(0));
     let input = producer.process.stdin.take().expect("piped");
     let pacer = pace(Arc::clone(&lines), input, Arc::clone(&written));
-    let mut misses = 0;
+    let (mut misses, mut random) = (0, Random::new(1));
     for kill in 1..=plan.kills {
         let point = lines.len() * kill / (plan.kills + 1);
         producer.wait_until(|| written.load(Ordering::Relaxed) >= point);
-        misses += kill_with_work_in_hand(&mut server, &proxy, misses);
+        misses += kill_with_work_in_hand(&mut server, &proxy, &mut random);
     }
     producer.wait_until(|| pacer.is_finished());
     pacer.join().expect("the pacer does not panic").expect("kcat takes all lines");
@@ -136,7 +130,7 @@ impl Producer {
         while !done() {
             let ended = self.process.try_wait().expect("our own child");
             assert!(ended.is_none(), "kcat -P ended early: {ended:?}\n{}", self.log());
-            assert!(started.elapsed() < STALLED, "kcat -P stands still\n{}", self.log());
+            assert!(started.elapsed() < TIMEOUT, "kcat -P stands still\n{}", self.log());
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -147,7 +141,7 @@ impl Producer {
             if let Some(status) = self.process.try_wait().expect("our own child") {
                 return status;
             }
-            assert!(started.elapsed() < STALLED, "kcat -P does not end\n{}", self.log());
+            assert!(started.elapsed() < TIMEOUT, "kcat -P does not end\n{}", self.log());
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -170,31 +164,24 @@ fn pace(
 
 /// Kills and restarts the broker until a kill cut off a produce request; returns the misses. The
 /// moment within the request wanders over 2 ms, nearer to its start after each miss.
-fn kill_with_work_in_hand(server: &mut Server, proxy: &Proxy, seed: usize) -> usize {
+fn kill_with_work_in_hand(server: &mut Server, proxy: &Proxy, random: &mut Random) -> usize {
     for miss in 0..MISSES {
         let spread_us = 2_000 >> miss.min(6);
-        let delay = Duration::from_micros(random(seed + miss) % spread_us);
+        let delay = Duration::from_micros(random.bits() % spread_us);
         let pid = server.pid();
         let trap = move || {
             std::thread::sleep(delay);
             let _ = kernel::signal(pid, Signal::Kill);
         };
-        assert!(proxy.spring_on_produce(Box::new(trap), NEXT_REQUEST), "no produce request came");
+        assert!(proxy.spring_on_produce(Box::new(trap), TIMEOUT), "no produce request came");
         server.kill();
-        let cut_off = proxy.cut_off(NEXT_REQUEST).expect("a dead broker's connections end");
+        let cut_off = proxy.cut_off(TIMEOUT).expect("a dead broker's connections end");
         server.restart();
         if cut_off > 0 {
             return miss;
         }
     }
     panic!("{MISSES} kills, and each time every produce request had been answered");
-}
-
-/// A number that differs from call to call; the low bits of the clock are as good as any.
-fn random(seed: usize) -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let nanos = now.map_or(0, |now| now.subsec_nanos());
-    u64::from(nanos).wrapping_mul(6_364_136_223_846_793_005).rotate_left(17) ^ seed as u64
 }
 
 /// All lines of the topic, as `kcat -C` prints them.

@@ -50,7 +50,8 @@ fn broker(settings: &[(&str, &str)]) -> Broker {
     let size = [("max.message.bytes", "104857600")];
     let settings: Vec<_> = settings.iter().chain(&size).copied().collect();
     link.create_topic_with("looked-at", 1, &settings).expect("made");
-    link.create_topic("small", 1).expect("made");
+    // Without a flush for each request, the speed of the disk does not limit their number.
+    link.create_topic_with("small", 1, &[("flush.messages", "1000000")]).expect("made");
     broker
 }
 

@@ -9,8 +9,9 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
-    command::{PATIENCE, done, failed, run},
+    command::{CONSUME_TIMEOUT, done, failed, run},
     kernel::Signal,
+    speed::TIMEOUT,
     wire::Connection,
 };
 
@@ -109,7 +110,7 @@ fn two_flipped_bits_are_named_by_the_tool_and_by_the_scrubber_and_never_served()
     broker.restart();
     let begun = Instant::now();
     while !broker.log().contains(&named) {
-        assert!(begun.elapsed() < Duration::from_secs(30), "{}", broker.log());
+        assert!(begun.elapsed() < TIMEOUT, "{}", broker.log());
         thread::sleep(Duration::from_millis(20));
     }
     let consume =
@@ -117,7 +118,7 @@ fn two_flipped_bits_are_named_by_the_tool_and_by_the_scrubber_and_never_served()
     let in_group = ["--group=g", "--consumer-property=check.crcs=false"];
     // The second time the group goes on behind what was printed.
     for records in [4, 0] {
-        let read = run(&[&consume[..], &PATIENCE, &in_group].concat(), "");
+        let read = run(&[&consume[..], &CONSUME_TIMEOUT, &in_group].concat(), "");
         let said = String::from_utf8_lossy(&read.stderr);
         assert_eq!(read.stdout.len(), records * 100_001, "{said}");
         assert!(!read.status.success() && said.contains("offset 4"), "{said}");
@@ -152,7 +153,7 @@ fn an_import_keeps_the_start_and_the_epoch_of_a_log_and_forgets_its_producers() 
     new.restart();
     done(&new, &["produce", "--topic=t"], "new\n");
     let consume = ["consume", "--topic=t", "--from-beginning", "--max-messages=2"];
-    assert_eq!(done(&new, &[&consume[..], &PATIENCE].concat(), ""), "old\nnew\n");
+    assert_eq!(done(&new, &[&consume[..], &CONSUME_TIMEOUT].concat(), ""), "old\nnew\n");
     let last = log(&["dump"], &data.path().join("t-0/00000000000000000002.log"), 0);
     assert!(last.contains("partitionLeaderEpoch: 7"), "{last}");
 }

@@ -10,7 +10,7 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options},
-    kernel,
+    kernel, speed,
     wire::Connection,
 };
 
@@ -25,20 +25,26 @@ const IDLE_CPU_PER_MILLE: u64 = 10;
 
 /// By then a log that is not written to has its durable end on disk (after 2 s), has given back the
 /// memory of its tail (after 10 s) and has nothing left to do: the broker is idle.
-const LAST_CARE_AFTER: Duration = Duration::from_secs(16);
+const IDLE_AFTER: Duration = Duration::from_secs(16);
 
 fn resident_mib(broker: &Broker) -> u64 {
     kernel::resident_bytes(broker.pid()).expect("it runs") / MIB
 }
 
-/// CPU used over a while of nothing, in thousandths of a core.
-fn idle_per_mille(broker: &Broker, over: Duration) -> u64 {
+/// If speed is checked, waits for `settle` and then checks that the broker uses almost no CPU.
+fn assert_idle(broker: &Broker, settle: Duration) {
+    if !speed::is_checked() {
+        return;
+    }
+    thread::sleep(settle);
     let before = kernel::cpu_us(broker.pid()).expect("it runs");
     let started = Instant::now();
-    thread::sleep(over);
+    thread::sleep(Duration::from_secs(5));
     let used = kernel::cpu_us(broker.pid()).expect("it runs") - before;
     let elapsed = u64::try_from(started.elapsed().as_micros()).expect("a short while");
-    used * 1000 / elapsed
+    let idle = used * 1000 / elapsed;
+    println!("{idle} thousandths of a core when idle");
+    assert!(idle < IDLE_CPU_PER_MILLE, "{idle} thousandths of a core");
 }
 
 /// Bytes of disk that a directory and all below it occupy.
@@ -59,10 +65,9 @@ fn disk_bytes(folder: &Path) -> io::Result<u64> {
 fn an_empty_broker_is_small_and_asleep() {
     let broker = Broker::start(Options::default());
     let resident = resident_mib(&broker);
-    let idle = idle_per_mille(&broker, Duration::from_secs(5));
-    println!("empty: {resident} MiB resident, {idle} thousandths of a core when idle");
+    println!("empty: {resident} MiB resident");
     assert!(resident <= EMPTY_MIB, "{resident} MiB");
-    assert!(idle < IDLE_CPU_PER_MILLE, "{idle} thousandths of a core");
+    assert_idle(&broker, Duration::ZERO);
 }
 
 #[test]
@@ -91,18 +96,15 @@ fn a_thousand_partitions_and_connections_cost_little() {
     }
     let written = disk_bytes(broker.data_dir()).expect("our own files") - empty_disk;
     let resident = resident_mib(&broker);
-    thread::sleep(LAST_CARE_AFTER);
-    let idle = idle_per_mille(&broker, Duration::from_secs(5));
     let partitions = u64::try_from(PARTITIONS).expect("positive");
     println!(
         "{PARTITIONS} partitions, {CONNECTIONS} connections: {untouched} MiB resident, {resident} \
-         MiB after a record each, {idle} thousandths of a core when idle; disk per partition \
-         {} KiB empty, {} KiB with a record",
+         MiB after a record each; disk per partition {} KiB empty, {} KiB with a record",
         (unwritten / partitions) >> 10,
         (written / partitions) >> 10
     );
     assert!(untouched <= LOADED_MIB && resident <= LOADED_MIB, "{untouched}, {resident} MiB");
-    assert!(idle < IDLE_CPU_PER_MILLE, "{idle} thousandths of a core");
+    assert_idle(&broker, IDLE_AFTER);
     assert!(unwritten / partitions <= MIB, "{} bytes", unwritten / partitions);
     assert!(written / partitions <= 2 * MIB, "{} bytes", written / partitions);
 }

@@ -16,13 +16,13 @@ use millrace_net::client::{
 use millrace_tests::{
     broker::{Broker, Options},
     proxy::Proxy,
+    speed::TIMEOUT,
     wire::Connection,
 };
 
 const TOPIC: &str = "orders";
 const PARTITIONS: i32 = 3;
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How often connections break in a run.
+/// How often connections break in a run, at least.
 const CUTS: usize = 12;
 /// Between two records of such a run, so that it has thousands of them and not millions.
 const PACE: Duration = Duration::from_micros(300);
@@ -70,7 +70,7 @@ fn fill(bootstrap: &str, partition: i32, numbers: std::ops::Range<u32>) {
         let sent = producer.send(&record(partition, number.to_string().as_bytes()), None);
         sent.expect("queued");
     }
-    producer.close(PATIENCE).expect("acknowledged");
+    producer.close(TIMEOUT).expect("acknowledged");
 }
 
 fn number_of(record: &Record) -> u32 {
@@ -83,7 +83,7 @@ fn read(consumer: &mut Consumer, count: usize) -> Vec<Record> {
     let started = Instant::now();
     let mut found = Vec::new();
     while found.len() < count {
-        assert!(started.elapsed() < PATIENCE, "{} of {count} records", found.len());
+        assert!(started.elapsed() < TIMEOUT, "{} of {count} records", found.len());
         found.extend(consumer.poll(Duration::from_millis(100)).expect("it reads"));
     }
     found
@@ -112,15 +112,19 @@ fn a_consumer_without_a_position_starts_where_its_reset_says() {
         assert_eq!(reader.position(TOPIC, 0).expect("known"), start, "{reset}");
         // So does one whose position is outside of the log.
         reader.seek(TOPIC, 0, 99).expect("assigned");
-        let first = reader.poll(Duration::from_millis(500)).expect("it reads");
-        assert_eq!(first.first().map(number_of), (start == 0).then_some(0), "{reset}");
-        assert_eq!(reader.position(TOPIC, 0).expect("known"), 10, "{reset}: all is read");
+        let (mut numbers, started) = (Vec::new(), Instant::now());
+        while reader.position(TOPIC, 0).expect("known") != 10 {
+            assert!(started.elapsed() < TIMEOUT, "{reset}: only {numbers:?} came");
+            let records = reader.poll(Duration::from_millis(100)).expect("it reads");
+            numbers.extend(records.iter().map(|record| i64::from(number_of(record))));
+        }
+        assert_eq!(numbers, (start..10).collect::<Vec<_>>(), "{reset}");
     }
     let mut reader = consumer(&bootstrap, &[("auto.offset.reset", "none")]);
     reader.assign(&[(TOPIC, 0)]);
-    assert!(reader.poll(PATIENCE).is_err(), "nothing says where to start");
+    assert!(reader.poll(TIMEOUT).is_err(), "nothing says where to start");
     reader.seek(TOPIC, 0, 99).expect("assigned");
-    assert!(reader.poll(PATIENCE).is_err(), "nothing says where to go on");
+    assert!(reader.poll(TIMEOUT).is_err(), "nothing says where to go on");
     reader.seek(TOPIC, 0, 4).expect("assigned");
     assert_eq!(number_of(&read(&mut reader, 6)[0]), 4, "it can be used on");
 }
@@ -135,7 +139,7 @@ fn a_consumer_reads_on_where_it_was_or_was_told_to() {
     let mut reader = consumer(&bootstrap, &settings);
     assert!(reader.seek(TOPIC, 0, 1).is_err(), "it is not assigned");
     reader.assign(&[(TOPIC, 0)]);
-    let first = reader.poll(PATIENCE).expect("it reads");
+    let first = reader.poll(TIMEOUT).expect("it reads");
     assert!((1..=30).contains(&first.len()), "{} records", first.len());
     let place = i64::try_from(first.len()).expect("few");
     assert_eq!(reader.position(TOPIC, 0).expect("known"), place);
@@ -153,6 +157,7 @@ fn a_consumer_reads_on_where_it_was_or_was_told_to() {
     reader.seek_to_beginning(TOPIC, 0).expect("assigned");
     assert_eq!(number_of(&read(&mut reader, 1)[0]), 0);
     reader.seek_to_end(TOPIC, 0).expect("assigned");
+    assert_eq!(reader.position(TOPIC, 0).expect("known"), 100);
     assert!(reader.poll(Duration::from_millis(200)).expect("it reads").is_empty());
     fill(&bootstrap, 0, 100..101);
     assert_eq!(number_of(&read(&mut reader, 1)[0]), 100);
@@ -177,7 +182,7 @@ fn each_codec_and_each_acks_brings_all_records_in_order() {
                 let text = number.to_string();
                 producer.send(&record(0, text.as_bytes()), Some(Box::new(tell))).expect("queued");
             }
-            producer.close(PATIENCE).expect("sent");
+            producer.close(TIMEOUT).expect("sent");
             let offsets = told.lock().expect("nobody panicked").clone();
             let each = |at: u32| if acks == "0" { -1 } else { end + i64::from(at) };
             assert_eq!(offsets, (0..RECORDS).map(each).collect::<Vec<_>>(), "{codec} {acks}");
@@ -195,7 +200,7 @@ fn await_end(broker: &Broker, end: i64) {
     let mut link = Connection::open(broker.address()).expect("it listens");
     let started = Instant::now();
     while link.end_offset(TOPIC, 0).expect("an offset") < end {
-        assert!(started.elapsed() < PATIENCE, "the end is not {end}");
+        assert!(started.elapsed() < TIMEOUT, "the end is not {end}");
         thread::sleep(Duration::from_millis(2));
     }
 }
@@ -212,9 +217,10 @@ fn send_through_breaks(settings: &[(&str, &str)]) -> (Broker, u32) {
     let cutter = thread::spawn({
         let proxy = Arc::clone(&proxy);
         move || {
-            for at in 0..CUTS {
+            // The response can overtake a cut, so go on until at least one response was lost.
+            for at in (0..100 * CUTS).take_while(|at| *at < CUTS || proxy.undelivered() == 0) {
                 let cut = Arc::clone(&proxy);
-                let sprung = proxy.spring_on_produce(Box::new(move || cut.cut()), PATIENCE);
+                let sprung = proxy.spring_on_produce(Box::new(move || cut.cut()), TIMEOUT);
                 assert!(sprung, "no request after {at} breaks");
             }
         }
@@ -231,7 +237,7 @@ fn send_through_breaks(settings: &[(&str, &str)]) -> (Broker, u32) {
         thread::sleep(PACE);
     }
     cutter.join().expect("all breaks were made");
-    producer.close(PATIENCE).expect("all are delivered");
+    producer.close(TIMEOUT).expect("all are delivered");
     assert!(proxy.undelivered() > 0, "every append became known to its sender");
     (broker, sent)
 }

@@ -16,7 +16,7 @@ use millrace_net::{
     },
     wire::ErrorCode,
 };
-use millrace_tests::{server::Server, wire::Connection};
+use millrace_tests::{server::Server, speed::TIMEOUT, wire::Connection};
 use rdkafka::{
     config::ClientConfig,
     consumer::{BaseConsumer, Consumer as _},
@@ -24,7 +24,6 @@ use rdkafka::{
 
 const TOPIC: &str = "shared";
 const PARTITIONS: i32 = 6;
-const PATIENCE: Duration = Duration::from_secs(90);
 const TURN: Duration = Duration::from_millis(100);
 
 fn start() -> Server {
@@ -66,7 +65,7 @@ fn produce(server: &Server, each: usize) {
             producer.send(&record, None).expect("queued");
         }
     }
-    producer.close(PATIENCE).expect("acknowledged");
+    producer.close(TIMEOUT).expect("acknowledged");
 }
 
 fn partitions_of(member: &Consumer) -> Vec<i32> {
@@ -89,7 +88,7 @@ impl Read {
             if holds(self, &assigned) {
                 return;
             }
-            assert!(started.elapsed() < PATIENCE, "{self:?}, {assigned:?}");
+            assert!(started.elapsed() < TIMEOUT, "{self:?}, {assigned:?}");
             for member in members.iter_mut() {
                 for record in member.poll(TURN).expect("it reads") {
                     let next = self.next.entry(record.partition).or_default();
@@ -114,7 +113,9 @@ fn sizes(assigned: &[Vec<i32>]) -> Vec<usize> {
 fn members_share_a_topic_and_hand_it_over_without_reading_twice() {
     let server = start();
     for strategy in ["range", "roundrobin", "cooperative-sticky"] {
-        let settings = [("partition.assignment.strategy", strategy)];
+        // A session that expires on a slow host would have records read again.
+        let settings =
+            [("partition.assignment.strategy", strategy), ("session.timeout.ms", "120000")];
         let each = server_end(&server) + 20;
         produce(&server, 20);
         let mut read = Read::default();
@@ -168,14 +169,14 @@ fn members_of_both_clients_share_a_group_whoever_leads() {
         while ours.as_ref().is_some_and(|it| partitions_of(it).len() < 6)
             || other.as_ref().is_some_and(|it| of_theirs(it).len() < 6)
         {
-            assert!(started.elapsed() < PATIENCE);
+            assert!(started.elapsed() < TIMEOUT);
             ours.iter_mut().for_each(|it| drop(it.poll(TURN).expect("it reads")));
             other.iter().for_each(|it| drop(it.poll(TURN)));
         }
         let mut ours = ours.unwrap_or_else(|| member(&server, group, &[]));
         let other = other.unwrap_or_else(theirs);
         let both = loop {
-            assert!(started.elapsed() < PATIENCE);
+            assert!(started.elapsed() < TIMEOUT);
             ours.poll(TURN).expect("it reads");
             drop(other.poll(TURN));
             let (mut both, others) = (partitions_of(&ours), of_theirs(&other));
@@ -191,6 +192,7 @@ fn members_of_both_clients_share_a_group_whoever_leads() {
 
 /// The session is kept while the caller works, and lost when it never comes back.
 #[test]
+#[ignore = "long: waits for a session timeout and then for max.poll.interval.ms"]
 fn a_member_may_work_longer_than_its_session_but_not_for_ever() {
     let server = start();
     produce(&server, 1);

@@ -9,6 +9,7 @@ use std::{
 use millrace_tests::{
     broker::{Broker, Options},
     kernel::Signal,
+    speed::TIMEOUT,
     wire::Connection,
 };
 use rdkafka::{
@@ -20,7 +21,6 @@ use rdkafka::{
 const TOPICS: [&str; 3] = ["orders", "payments", "audit"];
 const PARTITIONS: i32 = 5;
 const RECORDS_PER_ROUND: i32 = 4;
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Every record that was acknowledged, by topic and partition, in order.
 type Records = BTreeMap<(String, i32), Vec<String>>;
@@ -59,7 +59,7 @@ fn read_all(broker: &Broker, count: usize) -> Records {
     consumer.assign(&list).expect("assign without a group");
     let mut records = Records::new();
     for at in 0..count {
-        let message = consumer.poll(PATIENCE).unwrap_or_else(|| panic!("{at} of {count} came"));
+        let message = consumer.poll(TIMEOUT).unwrap_or_else(|| panic!("{at} of {count} came"));
         let message = message.expect("no error");
         let value = String::from_utf8_lossy(message.payload().unwrap_or_default()).into_owned();
         let place = (message.topic().to_owned(), message.partition());

@@ -13,12 +13,12 @@ use millrace_tests::{
 
 const PARTITIONS: i32 = 10_000;
 const FIRST_SEGMENT: &str = "00000000000000000000.log";
-const PATIENCE: Duration = Duration::from_mins(10);
+const TIMEOUT: Duration = Duration::from_mins(10);
 /// Two do not fit into a segment.
 const VALUE_BYTES: usize = 600_000;
 
 #[test]
-#[ignore = "minutes, and more than 10,000 descriptors"]
+#[ignore = "long: takes minutes and more than 10,000 descriptors"]
 fn appends_go_on_while_all_partitions_are_emptied() {
     let options = Options::default()
         .with_shards(1)
@@ -48,7 +48,7 @@ fn appends_go_on_while_all_partitions_are_emptied() {
         let dir = broker.data_dir().join(format!("{topic}-{partition}"));
         let files = || fs::read_dir(&dir).expect("there").flatten();
         while files().any(|file| file.file_name().to_string_lossy().starts_with(FIRST_SEGMENT)) {
-            assert!(started.elapsed() < PATIENCE, "{} keeps its segment", dir.display());
+            assert!(started.elapsed() < TIMEOUT, "{} keeps its segment", dir.display());
             let sent = Instant::now();
             link.produce("busy", 0, &vec![1; VALUE_BYTES]).expect("taken");
             for (topic, partition) in spread.by_ref().take(10) {

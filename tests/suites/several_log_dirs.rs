@@ -16,6 +16,7 @@ use millrace_tests::{
     broker::{self, Broker, Options},
     kernel::{Confinement, Signal},
     port::free_port,
+    speed::TIMEOUT,
     wire::Connection,
 };
 use rdkafka::{
@@ -29,7 +30,6 @@ const TOPIC: &str = "spread";
 const PARTITIONS: i32 = 12;
 const RECORDS: i32 = 20;
 const KAFKA_STORAGE_ERROR: i16 = 56;
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Three directories of one node, which a broker is started over in any order.
 struct Node {
@@ -126,7 +126,7 @@ fn produce_all(broker: &Broker) {
             producer.send(record).expect("room in the queue");
         }
     }
-    producer.flush(PATIENCE).expect("all is acknowledged");
+    producer.flush(TIMEOUT).expect("all is acknowledged");
 }
 
 /// Reads every partition from its start and sees all records, in order, and no others.
@@ -142,7 +142,7 @@ fn read_all(broker: &Broker) {
     consumer.assign(&list).expect("assign without a group");
     let mut next = vec![0; usize::try_from(PARTITIONS).expect("small")];
     for at in 0..PARTITIONS * RECORDS {
-        let message = consumer.poll(PATIENCE).unwrap_or_else(|| panic!("only {at} came"));
+        let message = consumer.poll(TIMEOUT).unwrap_or_else(|| panic!("only {at} came"));
         let message = message.expect("no error");
         let next = &mut next[usize::try_from(message.partition()).expect("small")];
         let expected = value(message.partition(), *next);
@@ -260,13 +260,20 @@ fn partitions_of_a_directory_that_is_gone_wait_for_it_or_for_leave_to_begin_anew
     assert!(broker.log().contains("move the older one away"), "{}", broker.log());
 }
 
+/// Each writer goes on until more records than this have been acknowledged.
+const LEAST_APPENDS: usize = 100;
+
 /// Appends records to one partition until told to stop, over kills of the broker. Returns those
 /// that were acknowledged, with their offsets.
 fn append_on(address: SocketAddr, partition: i32, stops: &AtomicBool) -> Vec<(i64, String)> {
     let (mut link, mut kept) = (None, Vec::new());
+    let mut stopped = None;
     for place in RECORDS.. {
         if stops.load(Ordering::Relaxed) {
-            break;
+            let is_late = stopped.get_or_insert_with(Instant::now).elapsed() > TIMEOUT;
+            if kept.len() > LEAST_APPENDS || is_late {
+                break;
+            }
         }
         if link.is_none() {
             link = Connection::open(address).ok();
@@ -301,7 +308,7 @@ fn stored(broker: &Broker, partition: i32) -> Vec<(i64, String)> {
     list.add_partition_offset(TOPIC, partition, Offset::Beginning).expect("a valid offset");
     consumer.assign(&list).expect("assign without a group");
     let read = (0..end).map(|offset| {
-        let message = consumer.poll(PATIENCE).unwrap_or_else(|| panic!("only {offset} came"));
+        let message = consumer.poll(TIMEOUT).unwrap_or_else(|| panic!("only {offset} came"));
         let message = message.expect("no error");
         assert_eq!(message.offset(), offset, "partition {partition}");
         let value = String::from_utf8_lossy(message.payload().expect("a value")).into_owned();
@@ -331,7 +338,7 @@ fn partitions_move_under_load_and_through_kills() {
         assert!(move_all(&broker, &node.dir("b")), "{}", broker.log());
         let began = Instant::now();
         while partitions_in(&node.dir("a")) > 0 {
-            assert!(began.elapsed() < PATIENCE, "{}", broker.log());
+            assert!(began.elapsed() < TIMEOUT, "{}", broker.log());
             thread::sleep(Duration::from_millis(10));
         }
         stops.store(true, Ordering::Relaxed);
@@ -339,7 +346,7 @@ fn partitions_move_under_load_and_through_kills() {
     });
     assert_eq!(partitions_in(&node.dir("b")), 12, "{}", broker.log());
     for (partition, acknowledged) in (0..).zip(acknowledged) {
-        assert!(acknowledged.len() > 100, "{} records", acknowledged.len());
+        assert!(acknowledged.len() > LEAST_APPENDS, "{} records", acknowledged.len());
         let stored = stored(&broker, partition);
         for (offset, value) in acknowledged {
             let found = usize::try_from(offset).ok().and_then(|at| stored.get(at));

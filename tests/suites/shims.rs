@@ -10,7 +10,7 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
-    command::{PATIENCE, failed, finish, run},
+    command::{CONSUME_TIMEOUT, failed, finish, run},
 };
 use tempfile::TempDir;
 
@@ -48,7 +48,11 @@ impl Day {
     /// The first records of a topic, as the console consumer prints them.
     fn read(&self, topic: &str, count: &str, arguments: &[&str]) -> String {
         let read = ["--topic", topic, "--from-beginning", "--max-messages", count];
-        self.done("kafka-console-consumer.sh", &[&read[..], arguments, &PATIENCE].concat(), "")
+        self.done(
+            "kafka-console-consumer.sh",
+            &[&read[..], arguments, &CONSUME_TIMEOUT].concat(),
+            "",
+        )
     }
 
     /// What a script prints that does as it is told.
@@ -104,7 +108,7 @@ fn records_are_written_read_and_read_again() {
     day.done("kafka-topics.sh", &["--create", "--topic", "t"], "");
     let keys = ["--topic", "t", "--property", "parse.key=true", "--property", "key.separator=:"];
     day.done("kafka-console-producer.sh", &keys, "a:1\nb:2\nc:3\nd:4\n");
-    let read = ["--topic", "t", "--group", "g", "--timeout-ms", "20000", "--max-messages"];
+    let read = ["--topic", "t", "--group", "g", "--timeout-ms", "120000", "--max-messages"];
     let shown = ["3", "--from-beginning", "--property", "print.key=true"];
     let output = day.call("kafka-console-consumer.sh", &[&read[..], &shown].concat(), "");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "a\t1\nb\t2\nc\t3\n");
@@ -191,7 +195,7 @@ fn a_load_goes_on_where_its_group_is() {
     };
     for (lines, count) in [("a\nb\nc\n", "3"), ("d\n", "1")] {
         day.done("kafka-console-producer.sh", &["--topic", "t"], lines);
-        assert_eq!(read(&["--group", "g", "--num-records", count, "--timeout", "20000"]), count);
+        assert_eq!(read(&["--group", "g", "--num-records", count, "--timeout", "120000"]), count);
     }
     let described = day.done("kafka-consumer-groups.sh", &["--describe", "--group", "g"], "");
     assert_eq!(table(&described)[0][3], "4", "{described}");

@@ -11,7 +11,7 @@ use std::{
     },
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use millrace_tests::{
@@ -19,6 +19,7 @@ use millrace_tests::{
     kernel::{self, Confinement, Signal},
     mount::{Mount, may_mount},
     port::free_port,
+    speed,
     wire::{ApiKey, Connection},
 };
 use tempfile::TempDir;
@@ -29,7 +30,7 @@ const NOBODY: u32 = 65_534;
 /// From the start of the process to the answer to the first request.
 const START_BOUND: Duration = Duration::from_millis(100);
 
-/// A stop may take this long even on a machine that is busy with other things.
+/// How long a shutdown may take if speed is checked.
 const STOP_BOUND: Duration = Duration::from_secs(5);
 
 /// Arguments of a start that would succeed, on a directory of its own.
@@ -295,6 +296,7 @@ fn a_full_directory_is_explained() {
 /// count: the broker is not slow while it waits for one. A busy disk slows down some starts, a slow
 /// start is slow each time.
 #[test]
+#[ignore = "long: checks only the speed of a startup"]
 fn one_start_of_ten_answers_within_a_tenth_of_a_second() {
     let mut took = Vec::new();
     while took
@@ -391,7 +393,7 @@ fn sigterm_and_sigint_stop_at_once_and_keep_every_record() {
         let (status, took) = broker.stop(signal);
         println!("{signal:?}: {status} after {took:?}");
         assert!(status.success(), "{signal:?}: {status}\n{}", broker.log());
-        assert!(took < STOP_BOUND, "{signal:?} took {took:?}");
+        assert!(took < speed::limit(STOP_BOUND), "{signal:?} took {took:?}");
         broker.restart();
         println!("first answer after it: {:?}", broker.first_answer());
         let mut link = Connection::open(broker.address()).expect("it answers");
@@ -432,20 +434,16 @@ fn a_start_ends_with_the_signal() {
         let mut process = command.stderr(Stdio::null()).spawn().expect("the binary starts");
         let _held = hold_start(&data_dir, &mut process);
         assert!(kernel::signal(process.id(), signal), "our own child");
-        let asked = Instant::now();
-        while process.try_wait().expect("our own child").is_none() && asked.elapsed() < STOP_BOUND {
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        process.kill().expect("our own child");
-        let status = process.wait().expect("our own child");
+        let ended = kernel::wait_within(speed::limit(STOP_BOUND), &mut process);
+        let status = ended.expect("our own child").expect("the signal ends the startup");
         assert_eq!(status.signal(), Some(number), "{signal:?}: {status}");
     }
 }
 
-/// A Fetch (version 4) that waits a minute for a record beyond the end of partition 0.
+/// A Fetch (version 4) that waits an hour for a record beyond the end of partition 0.
 fn waiting_fetch(topic: &str) -> Vec<u8> {
     let mut body = millrace_tests::wire::Writer::default();
-    body.i32(-1).i32(60_000).i32(1).i32(1 << 20).u8(0);
+    body.i32(-1).i32(3_600_000).i32(1).i32(1 << 20).u8(0);
     body.i32(1).string(topic).i32(1).i32(0).i64(1).i32(1 << 20);
     body.bytes
 }

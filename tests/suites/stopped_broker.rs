@@ -1,10 +1,10 @@
-//! A broker that stands still (SIGSTOP) holds up nobody for ever: neither our own client, whose
+//! A broker that is suspended (SIGSTOP) holds up nobody for ever: neither our own client, whose
 //! records fail in time, nor more connections than its backlog has room for.
 
 use std::{
     net::{SocketAddr, TcpStream},
     sync::mpsc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use millrace_net::client::{
@@ -13,12 +13,10 @@ use millrace_net::client::{
 };
 use millrace_tests::{
     broker::{Broker, Options},
-    still::Still,
+    speed::TIMEOUT,
+    suspend::Suspended,
     wire::Connection,
 };
-
-/// Far above every timeout of the producer below: beyond it, a call hangs.
-const HANGS: Duration = Duration::from_secs(60);
 
 /// More than the sockets' buffers of both sides take, so that a write waits for the broker.
 const VALUE_BYTES: usize = 24 << 20;
@@ -26,8 +24,8 @@ const VALUE_BYTES: usize = 24 << 20;
 /// Below the second after which the kernel asks again where a backlog was full.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-fn stand_still(broker: &Broker) -> Still {
-    Still::hold(broker.pid()).expect("it runs")
+fn suspend(broker: &Broker) -> Suspended {
+    Suspended::new(broker.pid()).expect("it runs")
 }
 
 fn producer(broker: &Broker) -> Producer {
@@ -50,10 +48,13 @@ fn a_write_that_nobody_takes_ends_and_its_records_fail() {
     link.create_topic_with("large", 1, &[("max.message.bytes", "33554432")]).expect("made");
     let producer = producer(&broker);
     let record = ProducerRecord { topic: "large", ..ProducerRecord::default() };
-    producer
-        .send_and_wait(&ProducerRecord { value: Some(b"opens the connection"), ..record })
-        .expect("the broker runs");
-    let _still = stand_still(&broker);
+    // On a slow host the first record can miss the short timeouts too.
+    let first = ProducerRecord { value: Some(b"opens the connection"), ..record };
+    let begun = Instant::now();
+    while let Err(error) = producer.send_and_wait(&first) {
+        assert!(begun.elapsed() < TIMEOUT, "{error}");
+    }
+    let _suspended = suspend(&broker);
     let value = vec![7; VALUE_BYTES];
     let (told, outcomes) = mpsc::sync_channel(1);
     let callback: Callback = Box::new(move |outcome| {
@@ -67,16 +68,15 @@ fn a_write_that_nobody_takes_ends_and_its_records_fail() {
         producer.flush();
         let _ = flushed.send(());
     });
-    waiting.recv_timeout(HANGS).expect("flush() ends");
+    waiting.recv_timeout(TIMEOUT).expect("flush() ends");
     assert_eq!(outcomes.recv(), Ok(false), "what was not acknowledged has failed");
 }
 
 /// How many of some connections are made while the broker accepts none.
-fn connected(address: SocketAddr) -> usize {
+fn connected(address: SocketAddr, timeout: Duration) -> usize {
     const ASKED: usize = 8;
-    let streams: Vec<_> = (0..ASKED)
-        .filter_map(|_| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).ok())
-        .collect();
+    let streams: Vec<_> =
+        (0..ASKED).filter_map(|_| TcpStream::connect_timeout(&address, timeout).ok()).collect();
     assert!(!streams.is_empty(), "the kernel takes one at least");
     streams.len()
 }
@@ -87,8 +87,8 @@ fn the_backlog_is_as_long_as_its_setting_says() {
     for (backlog, all) in [("1", false), ("100", true)] {
         let options = options.clone().with("socket.listen.backlog.size", backlog);
         let broker = Broker::start(options);
-        let _still = stand_still(&broker);
-        let connected = connected(broker.address());
+        let _suspended = suspend(&broker);
+        let connected = connected(broker.address(), if all { TIMEOUT } else { CONNECT_TIMEOUT });
         assert_eq!(connected == 8, all, "{connected} with a backlog of {backlog}");
     }
 }

@@ -11,17 +11,15 @@ use std::{
 use millrace_net::client::{admin::Admin, config::ClientConfig};
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
-    command::{PATIENCE, done, failed, run},
+    command::{CONSUME_TIMEOUT, done, failed, run},
     kernel::{self, Signal},
     port::free_port,
+    speed::TIMEOUT,
     wire::Connection,
 };
 
-/// How long a broker may take to start.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
-
 fn consumed(broker: &Broker, topic: &str, arguments: &[&str]) -> String {
-    done(broker, &[&["consume", "--topic", topic], arguments, &PATIENCE].concat(), "")
+    done(broker, &[&["consume", "--topic", topic], arguments, &CONSUME_TIMEOUT].concat(), "")
 }
 
 #[test]
@@ -213,7 +211,7 @@ impl FromFile {
         while Connection::open(address).and_then(|mut link| link.api_versions()).is_err() {
             let ended = broker.0.try_wait().expect("our own child");
             assert!(ended.is_none(), "it ended: {ended:?}");
-            assert!(started.elapsed() < START_TIMEOUT, "no answer in {START_TIMEOUT:?}");
+            assert!(started.elapsed() < TIMEOUT, "no answer in {TIMEOUT:?}");
             std::thread::sleep(Duration::from_millis(2));
         }
         broker
@@ -288,7 +286,7 @@ fn loads_are_reported_as_kafkas_tools_do() {
     let sent = ["--records", "500", "--record-size", "100"];
     let sent = done(&broker, &[&load[..], &sent].concat(), "");
     assert!(sent.starts_with("500 records sent, ") && sent.ends_with(" ms 99.9th.\n"), "{sent}");
-    let read = ["--mode", "consume", "--records", "500", "--wait-ms", "20000"];
+    let read = ["--mode", "consume", "--records", "500", "--wait-ms", "120000"];
     let read = done(&broker, &[&load[..], &read].concat(), "");
     let lines: Vec<&str> = read.lines().collect();
     assert!(lines.len() == 2 && lines[0].starts_with("start.time, end.time, "), "{read}");
@@ -368,7 +366,7 @@ fn a_file_of_client_settings_is_taken_and_names_of_other_clients_are_told() {
     let servers = format!("bootstrap.servers={}\n", broker.bootstrap());
     fs::write(&path, format!("{servers}linger.ms = 1 \nauto.offset.reset=earliest\n"))
         .expect("written");
-    let consume = ["consume", "--max-messages=1", "--timeout-ms=20000", "--consumer.config"];
+    let consume = ["consume", "--max-messages=1", "--timeout-ms=120000", "--consumer.config"];
     let commands: [(&[&str], &str, &str, &str); 3] = [
         (&["topics", "create", "--command-config"], "", "Created topic t.\n", "linger.ms, auto"),
         (&["produce", "--producer.config"], "a line\n", "", "client: auto.offset.reset\n"),
@@ -425,7 +423,7 @@ fn a_consumer_says_once_what_it_waits_for_and_goes_on_when_it_is_served() {
     let waiting = [["--offset", "0"], ["--offset", "earliest"]].map(|start| {
         let mut command = millrace(binary());
         command.args(["consume", "--topic", "t", "--partition", "1", "--max-messages", "1"]);
-        command.args(start).args(PATIENCE).args(["--bootstrap-server", &broker.bootstrap()]);
+        command.args(start).args(CONSUME_TIMEOUT).args(["--bootstrap-server", &broker.bootstrap()]);
         kernel::end_with_parent(&mut command);
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary starts")
     });

@@ -10,6 +10,7 @@ use millrace_tests::{
     broker::{Broker, Options, SHARE_CPUS},
     kernel::Signal,
     port::free_ports,
+    speed::TIMEOUT,
     wire::Connection,
 };
 use rdkafka::{
@@ -21,7 +22,6 @@ use rdkafka::{
 
 const TOPIC: &str = "spread";
 const PARTITIONS: i32 = 12;
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// The setting that this is about.
 const MODE: &str = "millrace.listeners.mode";
@@ -78,12 +78,12 @@ impl Clients {
                     BaseRecord::to(TOPIC).payload("value").partition(partition);
                 self.producer.send(record).map_err(|(error, _)| error).expect("queued");
             }
-            self.producer.flush(PATIENCE).expect("acknowledged");
+            self.producer.flush(TIMEOUT).expect("acknowledged");
         }
         self.sent += rounds;
         let started = Instant::now();
         while !(0..PARTITIONS).all(|partition| self.read.get(&partition) == Some(&self.sent)) {
-            assert!(started.elapsed() < PATIENCE, "{} of each, read {:?}", self.sent, self.read);
+            assert!(started.elapsed() < TIMEOUT, "{} of each, read {:?}", self.sent, self.read);
             match self.consumer.poll(Duration::from_millis(100)) {
                 Some(Ok(message)) => {
                     let read = self.read.entry(message.partition()).or_default();
@@ -100,7 +100,7 @@ impl Clients {
 
     /// Node ids of the brokers that there are, and how many partitions each leads.
     fn brokers(&self) -> Vec<(i32, usize)> {
-        let metadata = self.consumer.fetch_metadata(Some(TOPIC), PATIENCE).expect("metadata");
+        let metadata = self.consumer.fetch_metadata(Some(TOPIC), TIMEOUT).expect("metadata");
         let partitions = metadata.topics()[0].partitions();
         let led = |id| partitions.iter().filter(|partition| partition.leader() == id).count();
         let brokers = metadata.brokers().iter().map(|broker| (broker.id(), led(broker.id())));

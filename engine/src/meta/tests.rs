@@ -8,7 +8,11 @@ mod model;
 mod quotas;
 mod settings;
 
-use std::{path::Path, sync::Arc, time::Instant};
+use std::{
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use super::{writer::Publish, *};
 use crate::{
@@ -270,7 +274,10 @@ fn images_of_many_topics_are_cheap() {
     }
     let each = start.elapsed() / rounds;
     println!("one topic among 10,000 and an image of it: {each:?}");
-    assert!(each.as_millis() < 5, "{each:?} is a copy of everything");
+    assert!(
+        each < crate::speed::limit(Duration::from_millis(5)),
+        "{each:?} is a copy of everything"
+    );
     assert_eq!((before.topic_count(), state.image().topic_count()), (10_002, 11_002));
     assert!(before.topic("more-0").is_none());
 }

@@ -1,6 +1,7 @@
 //! What is answered to what, and what slow and hostile clients get.
 
 use super::*;
+use crate::speed;
 
 const GET: &str = "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n";
 
@@ -47,10 +48,13 @@ fn silent_clients_give_way_to_a_scraper_and_hold_up_no_stop() {
     scraper.write_all(GET.as_bytes()).expect("sent");
     scraper.read_to_string(&mut answer).expect("answered");
     assert!(answer.contains("Content-Length: 5\r\n") && answer.ends_with("up 1\n"), "{answer}");
-    assert!(is_closed_within(&silent[0], METRICS_DEADLINE / 5), "the oldest gave way");
+    assert!(
+        is_closed_within(&silent[0], speed::limit(METRICS_DEADLINE / 5)),
+        "the oldest gave way"
+    );
     assert!(!is_closed_within(&silent[1], Duration::from_millis(10)), "and no other");
     drop(server);
-    assert!(is_closed_within(&silent[1], METRICS_DEADLINE / 5));
+    assert!(is_closed_within(&silent[1], speed::limit(METRICS_DEADLINE / 5)));
 }
 
 #[test]
@@ -59,7 +63,9 @@ fn a_request_that_trickles_is_given_up() {
     let mut client = TcpStream::connect(listener.local_addr().expect("bound")).expect("it listens");
     let (stream, _) = listener.accept().expect("it has come");
     let server = thread::spawn(move || serve(&stream, &page(), Duration::from_millis(100)));
-    for byte in GET.bytes() {
+    // The path of this request never ends.
+    for byte in "GET /".bytes().chain(std::iter::repeat(b'a')).take_while(|_| !server.is_finished())
+    {
         let _closed_at_some_time = client.write_all(&[byte]);
         thread::sleep(Duration::from_millis(20));
     }

@@ -15,6 +15,7 @@ use millrace_net::wire::{
 };
 
 use super::rig::{Connection, Rig};
+use crate::speed;
 
 /// Kafka's resource type of topics.
 const TOPIC: i8 = 2;
@@ -146,7 +147,11 @@ fn as_many_settings_as_a_request_may_name_are_deleted_at_once() {
     all.configs = (0..MANY).map(deletion).collect();
     let begun = Instant::now();
     assert_eq!(alter(&connection, vec![all]), [("orders".to_owned(), 0)]);
-    assert!(begun.elapsed() < Duration::from_secs(2), "it took {:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() < speed::limit(Duration::from_secs(2)),
+        "it took {:?}",
+        begun.elapsed()
+    );
 }
 
 /// A topic that is to have these settings alone.

@@ -9,6 +9,7 @@ use millrace_net::wire::{
 };
 
 use crate::rig::{BY_NAME, Connection, Rig, batch};
+use crate::speed;
 
 /// A Fetch of "orders".
 struct Fetch<'a> {
@@ -61,7 +62,7 @@ fn send(
     min_bytes: i32,
 ) {
     let request =
-        FetchRequest { max_wait_ms: 60_000, min_bytes, max_bytes, topics, ..Default::default() };
+        FetchRequest { max_wait_ms: 3_600_000, min_bytes, max_bytes, topics, ..Default::default() };
     connection.send(BY_NAME, &request);
 }
 
@@ -280,5 +281,9 @@ fn a_fetch_of_many_partitions_takes_time_for_each_once() {
     let begun = Instant::now();
     let fetch = Fetch { partitions: &partitions, max_bytes: 1 << 20, min_bytes: 0 };
     assert_eq!(fetch.call(&connection), vec![(0, 0); 2 * MANY]);
-    assert!(begun.elapsed() < Duration::from_secs(10), "it took {:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() < speed::limit(Duration::from_secs(10)),
+        "it took {:?}",
+        begun.elapsed()
+    );
 }

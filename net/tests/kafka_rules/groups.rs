@@ -29,6 +29,7 @@ use millrace_net::{
 use crate::{
     internal_topics::find,
     rig::{Connection, Rig},
+    speed,
 };
 
 /// From this version on a member gets its id before it joins.
@@ -315,10 +316,14 @@ fn groups_are_listed_by_state_and_type_and_deleted_when_empty() {
 #[test]
 fn a_member_that_waits_for_others_holds_up_no_stop() {
     let (mut rig, link) = coordinated();
-    let (first, _) = only_member(&link, "waiting");
+    let (first, generation) = only_member(&link, "waiting");
     let second = rig.connect();
     second.send(3, &joining("waiting", ""));
-    assert!(!second.is_ended(Duration::from_millis(300)), "the first is to join as well");
+    let begun = Instant::now();
+    while beat(&link, 4, "waiting", (&first, generation)) != ErrorCode::RebalanceInProgress.code() {
+        assert!(begun.elapsed() < speed::TIMEOUT, "the second member does not join");
+        thread::sleep(Duration::from_millis(1));
+    }
     // Read while the broker stops: what it sends at its very end comes after the bound.
     let (told, took) = thread::scope(|scope| {
         let asked = Instant::now();
@@ -330,7 +335,7 @@ fn a_member_that_waits_for_others_holds_up_no_stop() {
         answer.join().expect("an answer")
     });
     assert_eq!(told, ErrorCode::NotCoordinator.code(), "it is to look for the next one");
-    assert!(took < DRAIN_DEADLINE, "{took:?}");
+    assert!(took < speed::limit(DRAIN_DEADLINE), "{took:?}");
     // The member is one still, to whichever connection it speaks through.
     let again = join(&rig.connect(), 3, &joining("waiting", &first));
     assert_eq!((again.error, again.member_id), (0, first));

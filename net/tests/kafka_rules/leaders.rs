@@ -8,9 +8,7 @@ use std::{
 use millrace_net::wire::{ErrorCode, typed::metadata::MetadataRequest};
 
 use crate::rig::{Connection, Rig};
-
-/// Far above the longest pause between two tries to open a partition.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::speed::TIMEOUT;
 
 /// The file of partition 1 of "orders" that names its topic.
 const MARK: &str = "orders-1/partition.metadata";
@@ -47,7 +45,7 @@ fn a_partition_that_does_not_open_has_no_leader_until_it_does() {
     fs::write(rig.data().join(MARK), good).expect("our own folder");
     let repaired = Instant::now();
     while leaders(&connections[0], 12) != vec![led.clone(); 4] {
-        assert!(repaired.elapsed() < PATIENCE, "{:?}", leaders(&connections[0], 12));
+        assert!(repaired.elapsed() < TIMEOUT, "{:?}", leaders(&connections[0], 12));
         thread::sleep(Duration::from_millis(10));
     }
 }

@@ -29,6 +29,7 @@ use crate::{
     admin::creatable,
     produce::batch_with,
     rig::{BY_NAME, Connection, Rig, batch_of},
+    speed::TIMEOUT,
 };
 
 /// Shards of the rig.
@@ -77,7 +78,7 @@ fn large_requests_behind_a_waiting_fetch_are_bounded_and_harm_no_small_one() {
     }
     let begun = Instant::now();
     while open.len() > most {
-        assert!(begun.elapsed() < Duration::from_secs(20), "{} are open", open.len());
+        assert!(begun.elapsed() < TIMEOUT, "{} are open", open.len());
         open.retain(|connection: &Connection| !connection.is_ended(Duration::from_millis(1)));
     }
     assert!(open.len() > most / 2, "only {} of {most} are left", open.len());

@@ -2,7 +2,7 @@
 
 use std::{
     borrow::Cow,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{SystemTime, UNIX_EPOCH},
 };
 
 use millrace_engine::{
@@ -21,9 +21,7 @@ use millrace_net::wire::{
 };
 
 use crate::rig::{BY_NAME, Connection, Rig, batch};
-
-/// Within this a connection that is to end has ended.
-const PATIENCE: Duration = Duration::from_secs(20);
+use crate::speed::TIMEOUT;
 
 /// What a partition of a Produce was answered.
 #[derive(Debug)]
@@ -252,7 +250,7 @@ fn who_wants_no_answer_is_told_of_an_error_by_the_end_of_the_connection() {
     for (at, produce) in refused.iter().enumerate() {
         let connection = rig.connect();
         produce.send(&connection);
-        assert!(connection.is_ended(PATIENCE), "case {at}");
+        assert!(connection.is_ended(TIMEOUT), "case {at}");
     }
     assert_eq!(rig.connect().produce(0, 10, 30_000), (ErrorCode::None, 2));
 }
@@ -357,7 +355,7 @@ fn a_produce_behind_a_waiting_fetch_starts_and_is_answered_after_it() {
     let partitions = [FetchPartition::new(0, 0, 1 << 20)];
     let topics = Grouped::Values { topics: &topics, partitions: &partitions };
     let fetch = FetchRequest {
-        max_wait_ms: 60_000,
+        max_wait_ms: 3_600_000,
         min_bytes: 1,
         max_bytes: 1 << 20,
         topics,

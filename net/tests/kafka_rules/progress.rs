@@ -16,9 +16,7 @@ use millrace_net::wire::{
 };
 
 use crate::rig::{BY_NAME, Connection, Rig, batch_of};
-
-/// Nothing that is waited for takes as long.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::speed::{self, TIMEOUT};
 
 /// What a partition is answered: its error, the end of what can be read, and the batches.
 type Told = (ErrorCode, i64, Vec<Vec<u8>>);
@@ -71,7 +69,8 @@ fn who_waits_in_vain_is_answered_when_the_time_is_up() {
     let answer = fetch(&connection, "orders", &all, WAIT_MS);
     let took = begun.elapsed();
     assert_eq!(answer, vec![(ErrorCode::None, 0, vec![]); 4]);
-    assert!(took >= Duration::from_millis(290) && took < Duration::from_secs(20), "{took:?}");
+    let expected = Duration::from_millis(290)..speed::limit(Duration::from_secs(20));
+    assert!(expected.contains(&took), "{took:?}");
 }
 
 /// What partition `index` has at an offset: about 100 KB, so that few of them fill the buffers.
@@ -83,7 +82,7 @@ fn value(index: i32, offset: i64) -> Vec<u8> {
 fn catch_up(connection: &Connection, index: i32, end: i64) {
     let (mut next, begun) = (0, Instant::now());
     while next < end {
-        assert!(begun.elapsed() < PATIENCE, "{index} stands still at {next}");
+        assert!(begun.elapsed() < TIMEOUT, "{index} stands still at {next}");
         let (error, _, batches) = fetch(connection, "orders", &[(index, next)], 500).remove(0);
         assert_eq!(error, ErrorCode::None, "{index} at {next}");
         for batch in batches {
@@ -159,7 +158,7 @@ fn every_offset_of_a_compacted_log_leads_on() {
     let begun = Instant::now();
     // Its key comes again, and its producer has forgotten it.
     while read(0).2.first().is_some_and(|first| header(first).last_offset().0 == 0) {
-        assert!(begun.elapsed() < PATIENCE, "nothing is compacted");
+        assert!(begun.elapsed() < TIMEOUT, "nothing is compacted");
         thread::sleep(Duration::from_millis(20));
     }
     for from in 0..i64::from(BATCHES) {

@@ -24,11 +24,15 @@ use millrace_net::wire::{
 };
 
 use super::rig::{BY_NAME, Connection, Rig, batch};
+use crate::speed::TIMEOUT;
 
 /// Two windows of a second: a client may use its quota of one or two seconds at once.
 const SHORT: &[&str] = &["quota.window.num=2"];
 
-/// Long enough for any answer, and shorter than anybody here is held back.
+/// Windows of 100 s, so that no usage expires and no throttle ends while a slow host runs a test.
+const LONG: &str = "quota.window.size.seconds=100";
+
+/// How long a throttled connection is watched for a response that must not come.
 const SOON: Duration = Duration::from_millis(300);
 
 /// The types of an entity's parts with their names; `None` is the default.
@@ -222,6 +226,13 @@ fn fetch(connection: &Connection) -> (i32, Option<usize>) {
     })
 }
 
+/// Asserts that the throttle time in a response has passed since its request was sent.
+fn assert_throttled(sent: Instant, told_ms: i32) {
+    // The broker rounds to milliseconds.
+    let least = Duration::from_millis(u64::try_from(told_ms - 2).expect("positive"));
+    assert!(sent.elapsed() >= least, "read after {:?}, told {told_ms} ms", sent.elapsed());
+}
+
 #[test]
 fn a_producer_over_its_quota_is_answered_and_then_not_read() {
     let rig = Rig::start_with(SHORT);
@@ -229,13 +240,14 @@ fn a_producer_over_its_quota_is_answered_and_then_not_read() {
     set(&rig.connect(), held, &[("producer_byte_rate", Some(10_000.0))]);
     let connection = rig.connect_as("held");
     assert_eq!(produce(&connection, 1_000), 0, "it is within its quota");
+    let begun = Instant::now();
     let told_ms = produce(&connection, 30_000);
     assert!((1_000..2_200).contains(&told_ms), "31,000 bytes are three seconds' worth: {told_ms}");
     connection.send(12, &MetadataRequest::default());
-    assert!(connection.is_silent(SOON), "nobody reads what it sends");
     assert_eq!(produce(&rig.connect_as("other"), 30_000), 0, "nobody else pays for it");
     let brokers = connection.receive::<MetadataRequest, _>(12, |response| response.brokers.len());
     assert_eq!(brokers, 1, "its time is up");
+    assert_throttled(begun, told_ms);
     // A user's quota comes before that of a client id.
     let user: Parts<'_> = &[("user", Some("ANONYMOUS"))];
     set(&rig.connect(), user, &[("producer_byte_rate", Some(1e9))]);
@@ -253,17 +265,17 @@ fn fetch_held_back(rig: &Rig) -> i32 {
 
 #[test]
 fn a_consumer_over_its_quota_gets_an_empty_answer_that_is_not_counted() {
-    let rig = Rig::start();
+    let rig = Rig::start_with(&[LONG]);
     let admin = rig.connect();
     assert_eq!(produce(&admin, 90_000), 0);
     let rate = |rate| set(&admin, &[("client-id", None)], &[("consumer_byte_rate", Some(rate))]);
-    rate(10_000.0);
+    rate(100.0);
     let connection = rig.connect_as("held");
     let (told_ms, records) = fetch(&rig.connect_as("held"));
     assert!(told_ms == 0 && records.is_some_and(|bytes| bytes > 90_000), "{records:?}");
     for _ in 0..2 {
         let told_ms = fetch_held_back(&rig);
-        assert!((5_000..9_000).contains(&told_ms), "the answer was counted: {told_ms}");
+        assert!((500_000..900_000).contains(&told_ms), "the answer was counted: {told_ms}");
     }
     rate(1e6);
     let (told_ms, records) = fetch(&connection);
@@ -274,16 +286,16 @@ fn a_consumer_over_its_quota_gets_an_empty_answer_that_is_not_counted() {
 /// No Fetch brings less than one batch: such a consumer got empty answers for ever.
 #[test]
 fn a_batch_larger_than_a_quota_gets_through_and_is_waited_for() {
-    let rig = Rig::start_with(SHORT);
+    let rig = Rig::start_with(&[SHORT[0], LONG]);
     let admin = rig.connect();
     assert_eq!(produce(&admin, 30_000), 0);
-    let rate = ("consumer_byte_rate", Some(10_000.0));
+    let rate = ("consumer_byte_rate", Some(100.0));
     set(&admin, &[("client-id", None)], &[rate]);
     let connection = rig.connect_as("held");
     let (told_ms, records) = fetch(&connection);
     assert!(records.is_some_and(|bytes| bytes > 30_000), "{records:?}");
-    assert!((900..2_200).contains(&told_ms), "three seconds' worth: {told_ms}");
-    assert!(fetch_held_back(&rig) > 2_000, "it was counted");
+    assert!((90_000..220_000).contains(&told_ms), "three windows' worth: {told_ms}");
+    assert!(fetch_held_back(&rig) > 200_000, "it was counted");
     connection.send(12, &MetadataRequest::default());
     assert!(connection.is_silent(SOON), "nobody reads what it sends");
 }
@@ -291,18 +303,18 @@ fn a_batch_larger_than_a_quota_gets_through_and_is_waited_for() {
 /// Connections are dealt out to the shards in turn, and each shard counts by itself.
 #[test]
 fn connections_on_all_shards_share_a_quota() {
-    let rig = Rig::start();
-    set(&rig.connect(), &[("client-id", None)], &[("producer_byte_rate", Some(10_000.0))]);
+    let rig = Rig::start_with(&[LONG]);
+    set(&rig.connect(), &[("client-id", None)], &[("producer_byte_rate", Some(100.0))]);
     let (one, other) = (rig.connect_as("held"), rig.connect_as("held"));
     let told_ms = produce(&one, 400_000);
-    assert!(told_ms > 20_000, "{told_ms}");
+    assert!(told_ms > 2_000_000, "{told_ms}");
     let begun = Instant::now();
     let mut told_ms = 0;
     while told_ms == 0 {
-        assert!(begun.elapsed() < Duration::from_secs(9), "the other shard does not know");
+        assert!(begun.elapsed() < TIMEOUT, "the other shard does not know");
         told_ms = produce(&other, 10);
     }
-    assert!(told_ms > 10_000, "{told_ms}");
+    assert!(told_ms > 1_000_000, "{told_ms}");
 }
 
 #[test]
@@ -315,17 +327,18 @@ fn a_client_pays_for_the_time_of_its_requests() {
         connection.call(12, &MetadataRequest::default(), |response| response.throttle_time_ms)
     };
     let connection = rig.connect_as("held");
+    let begun = Instant::now();
     assert_eq!(ask(&connection), 1_000, "one window at most");
-    connection.send(12, &MetadataRequest::default());
-    assert!(connection.is_silent(SOON), "nobody reads what it sends");
+    ask(&connection);
+    assert_throttled(begun, 1_000);
     assert_eq!(ask(&rig.connect_as("other")), 0);
     set(&admin, held, &[("request_percentage", None)]);
-    let told_ms = connection.receive::<MetadataRequest, _>(12, |answer| answer.throttle_time_ms);
-    assert_eq!(told_ms, 0);
+    assert_eq!(ask(&connection), 0);
 }
 
-/// A client may use one second's worth of partitions at once.
-const NARROW: &[&str] = &["controller.quota.window.num=1"];
+/// A client may use 100 seconds' worth of partitions at once, which is one partition here.
+const NARROW: &[&str] =
+    &["controller.quota.window.num=1", "controller.quota.window.size.seconds=100"];
 
 /// Makes a topic. Returns the error, and for how long the client is told to wait, in milliseconds.
 fn create(connection: &Connection, version: i16, name: &str, partitions: i32) -> (i16, i32) {
@@ -344,7 +357,7 @@ fn create(connection: &Connection, version: i16, name: &str, partitions: i32) ->
 #[test]
 fn whoever_has_made_too_many_partitions_is_refused_more_or_held_back() {
     let rig = Rig::start_with(NARROW);
-    let rate = ("controller_mutation_rate", Some(1.0));
+    let rate = ("controller_mutation_rate", Some(0.01));
     set(&rig.connect(), &[("client-id", Some("held"))], &[rate]);
     let connection = rig.connect_as("held");
     assert_eq!(create(&connection, 7, "large", 20), (0, 0), "nothing was lacking before");
@@ -352,14 +365,14 @@ fn whoever_has_made_too_many_partitions_is_refused_more_or_held_back() {
     assert_eq!(create(&connection, 7, "large", 20), (exists, 0), "it says what is wrong first");
     let (error, told_ms) = create(&connection, 7, "next", 1);
     assert_eq!(error, ErrorCode::ThrottlingQuotaExceeded.code());
-    assert!((9_000..=19_000).contains(&told_ms), "twenty seconds' worth: {told_ms}");
+    assert!((900_000..=1_900_000).contains(&told_ms), "twenty windows' worth: {told_ms}");
     connection.send(12, &MetadataRequest::default());
     assert!(connection.is_silent(SOON), "nobody reads what it sends");
     // On the same shard, a client that does not know the refusal.
     let _on_the_other = rig.connect();
     let older = rig.connect_as("held");
     let (error, told_ms) = create(&older, 5, "next", 1);
-    assert!(error == 0 && told_ms > 9_000, "{error}, {told_ms}");
+    assert!(error == 0 && told_ms > 900_000, "{error}, {told_ms}");
     assert_eq!(create(&rig.connect_as("other"), 7, "free", 20), (0, 0));
 }
 
@@ -367,7 +380,7 @@ fn whoever_has_made_too_many_partitions_is_refused_more_or_held_back() {
 fn partitions_that_are_added_and_deleted_count_too() {
     let rig = Rig::start_with(NARROW);
     rig.create("old", &[]);
-    let rate = ("controller_mutation_rate", Some(1.0));
+    let rate = ("controller_mutation_rate", Some(0.01));
     set(&rig.connect(), &[("client-id", Some("held"))], &[rate]);
     let connection = rig.connect_as("held");
     let mut topic = CreatePartitionsTopic::default();
@@ -401,7 +414,7 @@ fn connections_beyond_the_rate_of_their_address_are_ended() {
     let is_served = || {
         let connection = rig.connect();
         let is_sent = connection.try_send(12, &MetadataRequest::default());
-        is_sent && !connection.is_ended(Duration::from_secs(9))
+        is_sent && !connection.is_ended(TIMEOUT)
     };
     set(&admin, address, &[("connection_creation_rate", Some(5.0))]);
     let served = (0..60).take_while(|_| is_served()).count();

@@ -1,7 +1,7 @@
 //! Settings of what is no topic: brokers, their loggers, groups. What can change while the broker
 //! runs, what follows from it, and who is told where a value comes from.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use millrace_net::wire::{
     ErrorCode,
@@ -17,6 +17,7 @@ use millrace_net::wire::{
 };
 
 use super::rig::{Connection, Rig};
+use crate::speed::TIMEOUT;
 
 /// Kafka's numbers of what has settings.
 const TOPIC: i8 = 2;
@@ -179,7 +180,10 @@ fn max_connections_can_change() {
     assert_eq!(set(Some("1")), ErrorCode::None);
     // Each of the two shards has room for one, and connections come to them in turn.
     let more = [rig.connect(), rig.connect()];
-    assert!(more.iter().any(|one| one.is_ended(Duration::from_secs(3))));
+    let begun = Instant::now();
+    while !more.iter().any(|one| one.is_ended(Duration::from_millis(10))) {
+        assert!(begun.elapsed() < TIMEOUT, "both connections stay open");
+    }
     drop(more);
     assert_eq!(set(None), ErrorCode::None);
     assert_eq!(rig.connect().produce(0, 10, 30_000).0, ErrorCode::None);

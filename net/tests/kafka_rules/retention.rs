@@ -16,6 +16,7 @@ use crate::{
     offsets::earliest,
     produce::init_producer_id,
     rig::{Connection, Rig, batch},
+    speed::TIMEOUT,
 };
 
 /// Looks for segments to let go all the time, and files that go at once.
@@ -27,14 +28,11 @@ const MOST_OF_A_SEGMENT: usize = 600_000;
 const SMALL_SEGMENTS: (&str, &str) = ("segment.bytes", "1048576");
 const FOR_EVER: (&str, &str) = ("retention.ms", "-1");
 
-/// Nothing that is waited for takes as long.
-const PATIENCE: Duration = Duration::from_secs(30);
-
 /// Waits until `done` is.
 fn wait(what: &str, mut done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !done() {
-        assert!(started.elapsed() < PATIENCE, "{what}");
+        assert!(started.elapsed() < TIMEOUT, "{what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

@@ -1,7 +1,7 @@
 //! Fetch sessions (KIP-227) and what an answer says of leaders and diverging logs, as a client sees
 //! them. Connections are dealt out to the two shards in turn, so every other one is of the same.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use millrace_engine::types::TopicId;
 use millrace_net::wire::{
@@ -15,13 +15,14 @@ use millrace_net::wire::{
 use crate::{
     BY_ID,
     rig::{BY_NAME, Connection, Rig, batch},
+    speed::TIMEOUT,
 };
 
 /// The newest version there is.
 const NEWEST: i16 = 18;
 
 /// Longer than any test waits for an answer.
-const LONG_MS: i32 = 60_000;
+const LONG_MS: i32 = 3_600_000;
 
 /// A reader of one topic, as it names it.
 struct Reader<'a> {
@@ -210,7 +211,7 @@ fn a_waiting_session_is_woken_by_its_partitions_and_by_its_next_request() {
     reader.send((session, 2), &[(3, 1)], &[], LONG_MS);
     let other = reader.over(&connections[2]);
     while other.call((session, 3), &[], &[]).error != ErrorCode::None {
-        assert!(begun.elapsed() < Duration::from_secs(20), "the first request has come");
+        assert!(begun.elapsed() < TIMEOUT, "the first request has come");
     }
     let over = Told { session, ..refused(ErrorCode::InvalidFetchSessionEpoch) };
     assert_eq!(reader.receive(), over, "nobody waits for it any more");

@@ -6,8 +6,10 @@ use std::{
     time::Duration,
 };
 
-/// No answer takes this long.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+use crate::speed;
+
+/// How long a response may take if speed is checked.
+const RESPONSE_BOUND: Duration = Duration::from_secs(30);
 
 /// An open connection.
 pub struct Socket {
@@ -20,8 +22,8 @@ impl Socket {
     pub fn open(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).expect("the broker listens");
         stream.set_nodelay(true).expect("a TCP socket");
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT)).expect("a TCP socket");
-        stream.set_write_timeout(Some(ANSWER_TIMEOUT)).expect("a TCP socket");
+        stream.set_read_timeout(Some(speed::limit(RESPONSE_BOUND))).expect("a TCP socket");
+        stream.set_write_timeout(Some(speed::limit(RESPONSE_BOUND))).expect("a TCP socket");
         Self { stream }
     }
 

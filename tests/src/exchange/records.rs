@@ -132,7 +132,7 @@ fn produce(stage: &mut Stage, version: i16) -> Vec<u8> {
     let topics = [stage.records(1)];
     let topics = Grouped::Values { topics: &topics, partitions: &partitions };
     let request =
-        ProduceRequest { acks: -1, timeout_ms: 5_000, topics, ..ProduceRequest::default() };
+        ProduceRequest { acks: -1, timeout_ms: 30_000, topics, ..ProduceRequest::default() };
     stage.frame(version, &request)
 }
 
@@ -156,7 +156,7 @@ fn delete_records(stage: &mut Stage, version: i16) -> Vec<u8> {
     let _ = stage.link.produce(RECORDS, 1, b"value");
     let partition = filled!(DeleteRecordsPartition { partition_index: 1, offset: -1 });
     let topic = filled!(DeleteRecordsTopic { name: RECORDS.into(), partitions: vec![partition] });
-    let request = filled!(DeleteRecordsRequest { topics: vec![topic], timeout_ms: 5_000 });
+    let request = filled!(DeleteRecordsRequest { topics: vec![topic], timeout_ms: 30_000 });
     stage.frame(version, &request)
 }
 

@@ -32,7 +32,7 @@ const MADE: &str = "made";
 const DELETED: &str = "deleted";
 
 /// How long anything here may take, in milliseconds.
-const TIMEOUT_MS: i32 = 5_000;
+const TIMEOUT_MS: i32 = 30_000;
 
 /// From this version on topics are asked for by their ids.
 const DESCRIBED_BY_ID_SINCE: i16 = 12;

@@ -32,7 +32,7 @@ async fn echo(stream: Stream) {
 /// Runs `server` on one shard while `client` runs on the test's thread.
 fn serve<T: Future<Output = ()> + 'static>(
     server: impl Fn(ShardContext<u64>, Rc<Listener>) -> T + Send + Sync + 'static,
-    client: impl FnOnce(SocketAddr) + Send + 'static,
+    client: impl FnOnce(SocketAddr),
 ) {
     let listener = local_listener();
     let address = listener.local_address();
@@ -256,6 +256,7 @@ fn a_rush_of_connections_loses_none() {
 
 #[test]
 fn dropping_a_stream_tells_the_other_side() {
+    let mut deaf = None;
     serve(
         |shard, listener| async move {
             let stream = Stream::attach(listener.accept().await.expect("a connection"));
@@ -273,8 +274,8 @@ fn dropping_a_stream_tells_the_other_side() {
         |address| {
             let mut idle = TcpStream::connect(address).expect("listening");
             assert_eq!(idle.read(&mut [0; 1]).expect("closed in order"), 0);
-            let _deaf = TcpStream::connect(address).expect("listening");
-            thread::sleep(Duration::from_millis(15));
+            // It stays open until the shard has ended.
+            deaf = Some(TcpStream::connect(address).expect("listening"));
         },
     );
 }
@@ -313,29 +314,30 @@ fn a_reader_that_lags_stops_the_sender_and_not_its_neighbour() {
 fn an_empty_pool_delays_and_never_stalls() {
     serve(
         |shard, listener| async move {
-            let stream = Stream::attach(listener.accept().await.expect("a connection"));
+            let stream = Rc::new(Stream::attach(listener.accept().await.expect("a connection")));
             let mut hoard = Vec::new();
             hoard.extend(std::iter::from_fn(|| shard.pool.take(1 << 20)));
             hoard.extend(std::iter::from_fn(|| shard.pool.take(1 << 16)));
             let (env, waited) = (shard.env.clone(), Rc::new(Cell::new(false)));
-            let release = waited.clone();
+            let (release, watched) = (waited.clone(), stream.clone());
             shard.env.spawn(async move {
+                while !watched.pool_pressure() {
+                    env.sleep(Duration::from_millis(1)).await;
+                }
                 env.sleep(Duration::from_millis(30)).await;
                 release.set(true);
                 hoard.clear();
             });
             let mut received = 0;
-            let mut pressed = false;
             let mut held = Vec::new();
             while let Some(piece) = stream.recv().await.expect("no error") {
                 received += piece.len();
                 if !waited.get() {
                     held.push(piece);
                 }
-                pressed |= stream.pool_pressure();
             }
             assert_eq!(received, 4 << 20);
-            assert!(pressed, "an empty pool shows");
+            assert!(waited.get(), "an empty pool shows");
         },
         |address| {
             let mut stream = TcpStream::connect(address).expect("listening");

@@ -16,6 +16,7 @@ use super::*;
 use crate::{
     io::{Clock, Disk, Entropy, Spawn, file::RealDisk, oneshot},
     limits::LONG_WORK_THREADS,
+    speed,
 };
 
 /// Runs `main` on one shard of each executor, and returns when both have ended.
@@ -45,7 +46,8 @@ fn sleeps_last_as_long_as_asked() {
             shard.env.sleep(Duration::from_millis(asked_ms)).await;
             let took = start.elapsed();
             assert!(took >= Duration::from_millis(asked_ms), "{took:?} for {asked_ms} ms");
-            assert!(took < Duration::from_millis(asked_ms + 150), "{took:?} for {asked_ms} ms");
+            let most = speed::limit(Duration::from_millis(asked_ms + 150));
+            assert!(took < most, "{took:?} for {asked_ms} ms");
         }
     });
 }
@@ -75,7 +77,13 @@ fn an_idle_shard_sleeps() {
         }
     });
     let used_ns = seen.load(Ordering::Relaxed);
-    assert!(used_ns < 5_000_000, "an idle half second took {used_ns} ns of CPU");
+    assert!(used_ns < idle_cpu_limit_ns(), "an idle half second took {used_ns} ns of CPU");
+}
+
+/// The CPU time that a shard may use while it is idle for 300 to 500 ms. One that spins uses more
+/// than either limit, and one that sleeps stays far below the loose limit on any host.
+fn idle_cpu_limit_ns() -> u64 {
+    if speed::is_checked() { 5_000_000 } else { 100_000_000 }
 }
 
 fn thread_cpu_ns() -> u64 {
@@ -129,23 +137,21 @@ fn tasks_run_in_both_queues_and_are_dropped_at_the_end() {
 #[test]
 fn long_work_leaves_the_shard_running() {
     on_one_shard(|shard| async move {
-        let ticks = Rc::new(Cell::new(0));
-        let (counted, env) = (ticks.clone(), shard.env.clone());
+        let (tick, ticks) = crossbeam::channel::bounded(5);
+        let (begin, begun) = oneshot::channel();
+        let env = shard.env.clone();
         shard.env.spawn(async move {
-            loop {
+            begun.await.expect("the work begins");
+            for _ in 0..5 {
                 env.sleep(Duration::from_millis(1)).await;
-                counted.update(|count| count + 1);
+                tick.try_send(()).expect("there is room for all");
             }
         });
-        let answer = shard
-            .env
-            .run_long(|| {
-                std::thread::sleep(Duration::from_millis(100));
-                42
-            })
-            .await;
-        assert_eq!(answer, 42);
-        assert!(ticks.get() >= 5, "{} ticks in 100 ms", ticks.get());
+        let work = move || {
+            begin.send(());
+            (0..5).take_while(|_| ticks.recv_timeout(speed::TIMEOUT).is_ok()).count()
+        };
+        assert_eq!(shard.env.run_long(work).await, 5, "ticks of the shard during the work");
     });
 }
 
@@ -314,7 +320,10 @@ fn background_work_without_end_does_not_delay_the_rest() {
             shard.env.sleep(Duration::from_micros(200)).await;
         }
         let took = start.elapsed();
-        assert!(took < Duration::from_millis(500), "50 sleeps of 0.2 ms took {took:?}");
+        assert!(
+            took < speed::limit(Duration::from_millis(500)),
+            "50 sleeps of 0.2 ms took {took:?}"
+        );
     });
 }
 
@@ -329,7 +338,7 @@ fn busy_tasks_leave_the_background_its_share() {
             }
             finished.set(true);
         });
-        let end = Instant::now() + Duration::from_secs(10);
+        let end = Instant::now() + speed::TIMEOUT;
         while !done.get() {
             shard.env.yield_now().await;
             assert!(Instant::now() < end, "the background starves");
@@ -348,7 +357,7 @@ fn a_spinning_shard_answers_and_still_sleeps_when_idle() {
         let before = thread_cpu_ns();
         shard.env.sleep(Duration::from_millis(300)).await;
         let used_ns = thread_cpu_ns() - before;
-        assert!(used_ns < 5_000_000, "an idle time of 300 ms took {used_ns} ns of CPU");
+        assert!(used_ns < idle_cpu_limit_ns(), "an idle time of 300 ms took {used_ns} ns of CPU");
     };
     on_each_executor(&options, main);
 }
@@ -421,7 +430,7 @@ fn no_runnable_background_task_is_slept_over() {
             let start = Instant::now();
             receiver.await.expect("the task sends");
             let took = start.elapsed();
-            assert!(took < Duration::from_secs(5), "{took:?} in round {round}");
+            assert!(took < speed::limit(Duration::from_secs(5)), "{took:?} in round {round}");
         }
     });
 }

@@ -41,7 +41,7 @@ const SESSION_TIMEOUT_MS: u64 = 6_000;
 /// its last commit.
 const HEARTBEAT_SLACK_MS: u64 = 2_000;
 /// All is read this long after the churn.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// Consumer groups whose members come, go and are killed
@@ -213,7 +213,7 @@ fn judge(
     let group = crowd.protocol.word();
     let mut admin = Admin::connect(ClientConfig::new(bootstrap))?;
     let asked = Instant::now();
-    while committed(&mut admin, group)? != *sent && asked.elapsed() < PATIENCE {
+    while committed(&mut admin, group)? != *sent && asked.elapsed() < TIMEOUT {
         thread::sleep(LOOK_AGAIN);
     }
     let left = crowd.leave();

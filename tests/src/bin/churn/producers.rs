@@ -30,7 +30,7 @@ const PRODUCERS: i32 = 2;
 /// Between two records of a partition.
 const PACE: Duration = Duration::from_millis(100);
 /// All records are acknowledged this long after the last one was sent.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Running producers.
 pub struct Producers {
@@ -105,7 +105,7 @@ fn produce(bootstrap: &str, partitions: &[i32], stop: &AtomicBool) -> Outcome<BT
         producer.poll(Duration::ZERO);
         thread::sleep(PACE);
     }
-    producer.flush(PATIENCE)?;
+    producer.flush(TIMEOUT)?;
     let fault = producer.context().0.lock().unwrap_or_else(PoisonError::into_inner).take();
     match fault {
         Some(fault) => Err(fault.into()),

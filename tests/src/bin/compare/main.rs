@@ -27,7 +27,7 @@ use millrace_tests::{
     manifest::Manifest,
     port::free_ports,
     server::{Server, against_kafka},
-    still::Still,
+    suspend::Suspended,
     wire::Connection,
 };
 
@@ -172,7 +172,7 @@ fn run_scenario(
 /// so that the next run finds a quiet one.
 fn run_once(brokers: &Brokers, scenario: &Scenario, side: Side, round: usize) -> io::Result<Run> {
     let (address, pid, other) = brokers.places(side);
-    let _still = Still::hold(other)?;
+    let _suspended = Suspended::new(other)?;
     // What it had to make up for since it stood still itself: timers, its own heartbeats.
     thread::sleep(AWAKE_AFTER);
     let topic = format!("compare-{}-{round}", scenario.name);

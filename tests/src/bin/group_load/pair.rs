@@ -4,7 +4,7 @@ use std::{io, net::SocketAddr, thread, time::Duration};
 
 use millrace_tests::{
     server::{Server, against_kafka},
-    still::Still,
+    suspend::Suspended,
     wire::Connection,
 };
 
@@ -64,7 +64,7 @@ impl Pair {
                 (&self.ours, &self.theirs, &mut runs.ours),
                 (&self.theirs, &self.ours, &mut runs.theirs),
             ] {
-                let _still = Still::hold(other.pid())?;
+                let _suspended = Suspended::new(other.pid())?;
                 thread::sleep(AWAKE_AFTER);
                 let result = run(measured.address(), number)?;
                 if number >= warm_ups {
