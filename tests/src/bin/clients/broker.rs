@@ -10,6 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use millrace_tests::broker::millrace;
 use millrace_tests::port::free_port;
 
 use crate::Outcome;
@@ -51,7 +52,7 @@ impl Broker {
     /// The binary cannot be run, ends at once, or does not accept connections in time.
     pub fn start(binary: &Path, data_dir: &Path) -> Outcome<Self> {
         let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
-        let process = Command::new(binary)
+        let process = millrace(binary)
             .arg("serve")
             .arg("--data-dir")
             .arg(data_dir)

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use millrace_net::client::admin::{Admin, AlterOp, OffsetSpec, Resource};
 use millrace_net::client::config::ClientConfig;
+use millrace_tests::speed::TIMEOUT;
+use millrace_tests::wire::Connection;
 
 use crate::Outcome;
 use crate::corpus::{ACKED_TOPIC, Corpus, PARTITIONS};
@@ -18,7 +20,6 @@ use crate::job::Job;
 const KEEP_NEWEST_MS: i64 = 90 * 60_000;
 /// With this `retention.ms` all records of a corpus have expired.
 const KEEP_NONE_MS: i64 = 30 * 60_000;
-const RETENTION_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Looks up records by timestamp in each partition of the acknowledged topic.
@@ -71,13 +72,29 @@ fn lookups(times: &[i64]) -> Vec<(OffsetSpec, (i64, i64))> {
 pub fn check_retention(job: &Job) -> Outcome<()> {
     let mut admin = Admin::connect(ClientConfig::new(&job.bootstrap))?;
     let kept = job.topic(ACKED_TOPIC)?;
+    // This record is from 1970. A broker that trusts headers of -1 takes it for the newest one.
+    let mut link = Connection::open(job.bootstrap.parse()?)?;
+    for partition in 0..PARTITIONS {
+        link.produce(kept, partition, b"old")?;
+    }
     set_retention(&mut admin, kept, KEEP_NEWEST_MS)?;
     // Each of these topics takes a retention pass of its own, so a whole pass has seen `kept`.
     for expired in job.topics.iter().filter(|topic| *topic != kept) {
         set_retention(&mut admin, expired, KEEP_NONE_MS)?;
-        await_empty(&mut admin, expired)?;
+        let started = Instant::now();
+        while !is_empty(&mut admin, expired)? {
+            check_complete(&mut admin, kept)?;
+            if started.elapsed() > TIMEOUT {
+                return Err(format!("{expired}: expired records were not deleted").into());
+            }
+            thread::sleep(POLL_INTERVAL);
+        }
     }
-    let starts = admin.list_offsets(kept, OffsetSpec::Earliest)?;
+    check_complete(&mut admin, kept)
+}
+
+fn check_complete(admin: &mut Admin, topic: &str) -> Outcome<()> {
+    let starts = admin.list_offsets(topic, OffsetSpec::Earliest)?;
     match starts.iter().find(|(_, start)| start.offset != 0) {
         None => Ok(()),
         Some((partition, start)) => Err(format!(
@@ -93,15 +110,8 @@ fn set_retention(admin: &mut Admin, topic: &str, retention_ms: i64) -> Outcome<(
     Ok(admin.alter_configs(&Resource::Topic(topic.to_owned()), &[change])?)
 }
 
-fn await_empty(admin: &mut Admin, topic: &str) -> Outcome<()> {
-    let started = Instant::now();
-    for (partition, end) in admin.list_offsets(topic, OffsetSpec::Latest)? {
-        while admin.list_offset(topic, partition, OffsetSpec::Earliest)?.offset < end.offset {
-            if started.elapsed() > RETENTION_TIMEOUT {
-                return Err(format!("{topic}-{partition}: expired records were not deleted").into());
-            }
-            thread::sleep(POLL_INTERVAL);
-        }
-    }
-    Ok(())
+fn is_empty(admin: &mut Admin, topic: &str) -> Outcome<bool> {
+    let starts = admin.list_offsets(topic, OffsetSpec::Earliest)?;
+    let ends = admin.list_offsets(topic, OffsetSpec::Latest)?;
+    Ok(starts.values().zip(ends.values()).all(|(start, end)| start.offset == end.offset))
 }
