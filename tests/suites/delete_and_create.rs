@@ -16,7 +16,6 @@ use millrace_tests::{
 };
 
 const PARTITIONS: i32 = 4;
-const ROUNDS: usize = 40;
 
 fn is_unknown_or_moving(error: &std::io::Error) -> bool {
     ["error 3", "error 6", "error 36"].iter().any(|known| error.to_string().ends_with(known))
@@ -49,10 +48,20 @@ fn left_behind(broker: &Broker) -> Vec<String> {
 
 #[test]
 fn a_name_used_again_keeps_the_new_topics_records() {
+    reuse_names(10);
+}
+
+#[test]
+#[ignore = "long: more rounds of a race"]
+fn many_names_used_again_keep_the_new_topics_records() {
+    reuse_names(40);
+}
+
+fn reuse_names(rounds: usize) {
     let mut broker = Broker::start(Options::default().with_shards(2));
     let mut deleting = Connection::open(broker.address()).expect("it answers");
     let mut making = Connection::open(broker.address()).expect("it answers");
-    let topics: Vec<_> = (0..ROUNDS).map(|round| format!("orders{round}")).collect();
+    let topics: Vec<_> = (0..rounds).map(|round| format!("orders{round}")).collect();
     for topic in &topics {
         deleting.create_topic(topic, PARTITIONS).expect("made");
         for partition in 0..PARTITIONS {

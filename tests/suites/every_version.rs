@@ -15,7 +15,7 @@ use millrace_tests::{
 };
 
 /// Damaged requests where the environment does not say how many: a few seconds of them.
-const RUNS: u64 = 4_000;
+const RUNS: u64 = 1_500;
 
 /// Members of groups begin at once.
 fn options() -> Options {

@@ -213,12 +213,22 @@ fn a_start_on_a_nearly_full_disk_serves_what_is_there() {
 
 #[test]
 fn a_stop_on_a_full_disk_ends_soon_and_in_one_line() {
+    stop_on_a_full_disk(2);
+}
+
+#[test]
+#[ignore = "long: fills a file system ten times"]
+fn ten_stops_on_a_full_disk_end_soon_and_in_one_line() {
+    stop_on_a_full_disk(10);
+}
+
+fn stop_on_a_full_disk(rounds: usize) {
     if !may_mount() {
         return;
     }
     let mount = Mount::ext4(160, 2_000);
     let mut broker = broker_in(&mount);
-    for round in 0..10 {
+    for round in 0..rounds {
         let mut link = link_to(&broker);
         let (strict, relaxed) = (format!("strict{round}"), format!("relaxed{round}"));
         link.create_topic(&strict, PARTITIONS).expect("made");

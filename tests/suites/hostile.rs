@@ -239,11 +239,13 @@ fn fetch_of_records() -> Vec<u8> {
     fetch.bytes
 }
 
-/// The number of connections that a broker with one listener has open.
+/// The number of connections that a broker has open.
 fn connections(broker: &Broker) -> usize {
+    // The listener, and the pair of sockets that carries signals.
+    const OWN_SOCKETS: usize = 3;
     let descriptors = std::fs::read_dir(format!("/proc/{}/fd", broker.pid())).expect("it runs");
     let targets = descriptors.flatten().flat_map(|entry| std::fs::read_link(entry.path()));
-    targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count() - 1
+    targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count() - OWN_SOCKETS
 }
 
 /// Its answers hold records in memory: it is let go after `connections.max.idle.ms`, though

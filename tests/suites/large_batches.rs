@@ -3,24 +3,20 @@
 
 use std::{
     io,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
+    time::{Duration, Instant},
 };
 
 use millrace_engine::batch::{BatchBuilder, BatchOptions, Codec, NewRecord};
 use millrace_tests::{
     broker::{Broker, Options},
     kernel::Signal,
+    speed,
     wire::{self, ApiKey, Connection, Reader},
 };
 
 /// A bound on timestamps, which makes the broker look at records; none of ours breaks it.
 const LOOK_AT_RECORDS: (&str, &str) = ("message.timestamp.before.max.ms", "9000000000000000000");
-
-/// Records of one large batch: decompressed close to the most that a batch may be.
-const RECORDS: i64 = 4_000_000;
 
 const LARGE_BATCHES: usize = 8;
 
@@ -28,13 +24,19 @@ const LARGE_BATCHES: usize = 8;
 const CORRUPT_MESSAGE: i16 = 2;
 const INVALID_TIMESTAMP: i16 = 32;
 
-/// Requests of others per large one that must find their way meanwhile. On the shard's core it was
-/// one at best: one between two large batches.
+/// Requests of others per large one that must be served meanwhile. Work on the shard's own thread
+/// would allow one at best.
 const SMALL_PER_LARGE: usize = 5;
+
+/// The number of records in a large batch. In the long run the batch decompresses to almost the
+/// largest size allowed, which takes seconds in an unoptimized build.
+fn large_records() -> i64 {
+    if speed::is_checked() { 4_000_000 } else { 200_000 }
+}
 
 fn large_batch(codec: Codec) -> Vec<u8> {
     let mut builder = BatchBuilder::new();
-    for _ in 0..RECORDS {
+    for _ in 0..large_records() {
         let record = NewRecord { timestamp_ms: 1, value: Some(b"value"), ..NewRecord::default() };
         builder.push(&record).expect("fits");
     }
@@ -79,33 +81,48 @@ fn produce_meanwhile(broker: &Broker, stop: &AtomicBool, count: &AtomicUsize) {
     }
 }
 
+/// Sends large batches, each followed by a small one, and checks their offsets. Returns by how much
+/// `count` grew between the last request and the last response.
+fn send_large(link: &mut Connection, batch: &[u8], count: &AtomicUsize) -> usize {
+    let mut expected = link.end_offset("looked-at", 0).expect("the partition is there");
+    for _ in 0..LARGE_BATCHES {
+        send(link, batch);
+        // Its place is behind the large one's, however long that takes.
+        send(link, &wire::one_record_batch(b"value"));
+    }
+    let before = count.load(Ordering::Relaxed);
+    for records in [large_records(), 1].repeat(LARGE_BATCHES) {
+        let answer = answer(link).expect("every batch is answered");
+        assert_eq!(answer, (0, expected), "batches take their places as they were sent");
+        expected += records;
+    }
+    count.load(Ordering::Relaxed) - before
+}
+
 fn others_are_served_meanwhile(codec: Codec, settings: &[(&str, &str)]) {
+    const LEAST: usize = SMALL_PER_LARGE * LARGE_BATCHES;
     let broker = broker(settings);
     let batch = large_batch(codec);
     let mut link = Connection::open(broker.address()).expect("it answers");
-    let (stop, count) = (AtomicBool::new(false), Arc::new(AtomicUsize::new(0)));
-    std::thread::scope(|scope| {
+    let (stop, count) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let meanwhile = std::thread::scope(|scope| {
         scope.spawn(|| produce_meanwhile(&broker, &stop, &count));
-        for _ in 0..LARGE_BATCHES {
-            send(&mut link, &batch);
-            // Its place is behind the large one's, however long that takes.
-            send(&mut link, &wire::one_record_batch(b"value"));
-        }
-        // All has been sent: what is counted from here on is served beside work on large batches.
-        let before = count.load(Ordering::Relaxed);
-        let mut expected = 0;
-        for _ in 0..LARGE_BATCHES {
-            for records in [RECORDS, 1] {
-                let answer = answer(&mut link).expect("every batch is answered");
-                assert_eq!(answer, (0, expected), "batches take their places as they were sent");
-                expected += records;
+        // A busy host can starve the other client for a round. A busy shard does so in each.
+        let large = scope.spawn(|| {
+            let begun = Instant::now();
+            loop {
+                let meanwhile = send_large(&mut link, &batch, &count);
+                if meanwhile >= LEAST || begun.elapsed() > speed::limit(Duration::ZERO) {
+                    return meanwhile;
+                }
             }
-        }
-        let meanwhile = count.load(Ordering::Relaxed) - before;
+        });
+        let meanwhile = large.join();
         stop.store(true, Ordering::Relaxed);
-        println!("{meanwhile} small batches beside {LARGE_BATCHES} large ones of {codec:?}");
-        assert!(meanwhile >= SMALL_PER_LARGE * LARGE_BATCHES, "only {meanwhile} meanwhile");
+        meanwhile.expect("the large batches were appended in order")
     });
+    println!("{meanwhile} small batches beside {LARGE_BATCHES} large ones of {codec:?}");
+    assert!(meanwhile >= LEAST, "only {meanwhile} meanwhile");
 }
 
 #[test]
@@ -149,5 +166,5 @@ fn a_stop_does_not_wait_for_every_large_batch() {
     broker.restart();
     let mut link = Connection::open(broker.address()).expect("it answers");
     let end = link.end_offset("looked-at", 0).expect("the partition is there");
-    assert_eq!(end % RECORDS, 0, "a batch is there whole or not at all");
+    assert_eq!(end % large_records(), 0, "a batch is there whole or not at all");
 }

@@ -200,13 +200,24 @@ fn errors(link: &Connection) -> Vec<ErrorCode> {
 /// this one what clients see of it.
 #[test]
 fn a_long_request_is_refused_as_a_whole_and_one_always_fits() {
+    send_two_long_requests("lz4");
+}
+
+/// The slow codec makes it likely that the second request arrives during the first.
+#[test]
+#[ignore = "long: compresses more than 100 MB with gzip"]
+fn a_long_request_is_refused_as_a_whole_while_another_is_compressed() {
+    send_two_long_requests("gzip");
+}
+
+fn send_two_long_requests(codec: &str) {
     const BATCH_BYTES: usize = 1_000_000;
     let rig = Rig::start();
-    rig.create("packed", &[("compression.type", "gzip")]);
+    rig.create("packed", &[("compression.type", codec)]);
     let first = rig.connect();
     let _other_shard = rig.connect();
     let second = rig.connect();
-    // Two of these are more than the bound, and one is work for seconds.
+    // Two of these are more than the bound.
     let count = LONG_FRAMES_BYTES_PER_SHARD / BATCH_BYTES / 2 + 5;
     let records = Chain::from(Slice::copy_of(&batch_of(&noise(BATCH_BYTES))));
     let partitions = vec![PartitionProduceData { index: 0, records }; count];

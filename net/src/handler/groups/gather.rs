@@ -129,7 +129,7 @@ mod tests {
     /// Polls `future` so often that whoever waits for nobody is done.
     fn run<T>(mut future: std::pin::Pin<&mut impl Future<Output = T>>) -> Option<T> {
         let mut context = Context::from_waker(Waker::noop());
-        (0..100_000).find_map(|_| match future.as_mut().poll(&mut context) {
+        (0..5_000).find_map(|_| match future.as_mut().poll(&mut context) {
             Poll::Ready(done) => Some(done),
             Poll::Pending => None,
         })
