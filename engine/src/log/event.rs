@@ -3,7 +3,11 @@
 //! Invariant: a waiter polls its condition after registering, so no change is missed; wake-ups may
 //! be spurious, the condition decides.
 
-use std::{cell::RefCell, future::poll_fn, task::Poll, task::Waker};
+use std::{
+    cell::RefCell,
+    future::poll_fn,
+    task::{Poll, Waker},
+};
 
 use crate::io::race;
 

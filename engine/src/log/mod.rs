@@ -9,75 +9,35 @@
 //! final for its log, a failed flush for its disk: appends are refused, reads go on. Want of room
 //! is neither: appends are refused until there is some.
 
-mod adopt;
-mod age;
-mod append;
-mod cache;
-mod care;
-mod checkpoint;
-mod clock_guard;
-mod close;
-mod cold;
-mod compact;
-mod epochs;
+mod compaction;
 mod event;
-mod fence;
-mod filling;
-mod frame;
-mod gate;
-mod headcount;
-mod index;
+mod format;
 pub mod inspect;
-mod inventory;
-mod marks;
-#[cfg(test)]
-mod model;
-mod order;
-mod pace;
-mod point;
-mod prepare;
+mod maintenance;
+mod pacing;
 mod producers;
-mod ration;
 mod read;
-mod read_ahead;
-mod reclaim;
-mod recover;
-mod recycle;
-mod reindex;
-mod remove;
-mod retain;
-mod room;
-mod scan;
-mod scrub;
-mod seal;
-mod segment;
+mod recovery;
 mod settings;
-mod shares;
-mod snapshot;
 mod state;
-mod tail;
 #[cfg(test)]
 mod tests;
-mod timestamps;
 pub mod transfer;
-mod truncate;
-mod volume;
-mod writer;
+mod write;
 
 use std::{cell::RefCell, path::PathBuf, rc::Rc};
 
-pub(crate) use adopt::adoption;
-pub use append::{AppendError, Appended};
-pub use compact::{CleanerLimits, Dirt};
+pub use compaction::{CleanerLimits, Dirt};
 pub(crate) use event::Event;
-pub use marks::Marks;
+pub(crate) use format::adoption::adoption;
+pub use format::scan::REMEDY;
+pub use maintenance::delete::{delete_directory, is_deleted_name, name_aside, remove_later};
+pub(crate) use maintenance::delete::{deleted_name, stray_name};
 pub use producers::ActiveProducer;
 pub use read::{ColdRead, Read};
-pub use remove::{delete_directory, is_deleted_name, name_aside, remove_later};
-pub(crate) use remove::{deleted_name, stray_name};
-pub use scan::REMEDY;
 pub use settings::Settings;
-pub use volume::Volume;
+pub use state::{offsets::Marks, volume::Volume};
+pub use write::append::{AppendError, Appended};
 
 use crate::{
     batch::{Accepted, TimestampedOffset},
@@ -88,8 +48,11 @@ use crate::{
     },
     types::{LeaderEpoch, Offset},
 };
-use recover::Recovery;
+use maintenance::{delete, retention, scrub, truncate};
+use read::{cold, timestamps};
+use recovery::{Recovery, reindex};
 use state::Shared;
+use write::{append, checkpoint, close, producer_limit, seal, writer};
 
 /// One partition's log; clones are handles of the same one.
 pub struct Log<E: Env> {
@@ -152,7 +115,7 @@ impl<E: Env> Log<E> {
         });
         shared.volume.join(&shared);
         let met = shared.state.borrow_mut().producers.take_met();
-        headcount::note(&shared, met);
+        producer_limit::note(&shared, met);
         if must_record(&shared) {
             let written = checkpoint::write(&shared).await;
             written.map_err(|error| Error::from_io(&path, &error))?;
@@ -282,7 +245,7 @@ impl<E: Env> Log<E> {
     /// `Invalid` when `to` lies outside, the failure of the log, or what recording the start was
     /// short of ([`Error::is_of_shortage`]): then it has moved, and may be back after a restart.
     pub async fn delete_records(&self, to: Offset) -> Result<Offset> {
-        retain::delete_records(&self.shared, to).await
+        retention::delete_records(&self.shared, to).await
     }
 
     /// The wall time in ms by which to delete and compact: it follows no large jump ahead.
@@ -299,7 +262,7 @@ impl<E: Env> Log<E> {
     /// The failure of the log, or what a removal was short of ([`Error::is_of_shortage`]): those
     /// before it are removed, and the next call goes on there.
     pub async fn apply_retention(&self, now_ms: i64) -> Result<usize> {
-        retain::apply_retention(&self.shared, now_ms).await
+        retention::apply_retention(&self.shared, now_ms).await
     }
 
     /// Completes once no seal is being written, as that of a segment which retention has ended.
@@ -312,7 +275,7 @@ impl<E: Env> Log<E> {
     /// waited for too long is ended.
     #[must_use]
     pub fn dirt(&self, now_ms: i64) -> Option<Dirt> {
-        compact::look(&self.shared, now_ms)
+        compaction::look(&self.shared, now_ms)
     }
 
     /// Compacts the log once, within `limits`, in the background of all else: of each key that has
@@ -325,7 +288,7 @@ impl<E: Env> Log<E> {
     /// again, and after want of room [`Log::dirt`] knows of none for some minutes. Else the failure
     /// of the log.
     pub async fn compact(&self, limits: &CleanerLimits) -> Result<bool> {
-        compact::clean(&self.shared, limits).await
+        compaction::clean(&self.shared, limits).await
     }
 
     /// Reads all sealed segments from the disk, at `bytes_per_second` at most, and has damaged
@@ -340,7 +303,7 @@ impl<E: Env> Log<E> {
     /// # Errors
     /// The disk's: the directory has its name still, or may have it again after a power cut.
     pub async fn delete(&self) -> Result<()> {
-        remove::delete(&self.shared).await
+        delete::delete(&self.shared).await
     }
 
     /// A clean stop: refuses appends from now on, makes everything durable and seals it.
@@ -380,7 +343,7 @@ impl<E: Env> Log<E> {
     /// Gives the memory of a log back that stands still and that another handle has taken over: it
     /// names no file any more.
     pub fn abandon(&self) {
-        remove::abandon(&self.shared);
+        delete::abandon(&self.shared);
     }
 
     /// Bytes between two offsets, as near as memory tells without I/O; for `fetch.min.bytes`.

@@ -2,7 +2,10 @@
 //!
 //! Knows neither where they come from nor how they are written; the shard converts.
 
-use crate::{error::Kind, error::Result, limits::RESERVE_FROM_BYTES_PER_FLUSH};
+use crate::{
+    error::{Kind, Result},
+    limits::RESERVE_FROM_BYTES_PER_FLUSH,
+};
 
 /// Settings of one log; the defaults are Kafka's but for `flush_messages`, which is 1 here.
 #[derive(Clone, Debug, PartialEq)]

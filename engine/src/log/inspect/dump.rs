@@ -11,20 +11,24 @@ use crate::{
     io::{Disk, DiskFile, OpenMode, buf::Chain},
     limits::{DIRECT_ALIGNMENT_BYTES, FRAME_CAP_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
-        checkpoint::{self, Checkpoint},
-        compact::progress,
-        epochs,
-        fence::Fence,
-        filling::Filling,
-        frame::Fields,
-        point::Point,
-        scan::{self, DenseFrom, Scanner},
-        seal::SealRecord,
-        segment::{
+        format::{
+            cleaner_offset,
+            frame::Fields,
+            leader_epochs,
+            recycle_guard::Fence,
+            scan::{self, DenseFrom, Scanner},
+            snapshot,
+            stale_contents::Filling,
+        },
+        state::segment::{
             FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
             TIME_INDEX_SUFFIX, parse_name,
         },
-        snapshot,
+        write::{
+            checkpoint::{self, Checkpoint},
+            recovery_point::Point,
+            seal::SealRecord,
+        },
     },
     types::Offset,
 };
@@ -59,11 +63,11 @@ pub async fn dump(
             writeln!(out, "newestStaleTimestamp: {newest_stale_ms} leaderEpoch: {}", leader_epoch.0)
         }
         (None, checkpoint::FILE_NAME) => durable_end(&read().await?, out),
-        (None, progress::FILE_NAME) => {
-            let first_dirty = progress::decode(&read().await?).ok_or_else(damaged)?;
+        (None, cleaner_offset::FILE_NAME) => {
+            let first_dirty = cleaner_offset::decode(&read().await?).ok_or_else(damaged)?;
             writeln!(out, "firstDirtyOffset: {first_dirty}")
         }
-        (None, epochs::FILE_NAME) => out.write_all(&read().await?),
+        (None, leader_epochs::FILE_NAME) => out.write_all(&read().await?),
         _ => Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             "name a file of a partition: .log, .index, .timeindex, .seal, .producers, durable-end, \

@@ -8,18 +8,20 @@ mod verify;
 
 use std::{io, path::Path};
 
-pub use dump::dump;
-pub use verify::{Verified, verify};
-
-use super::{
-    inventory::{self, FoundSegment, Inventory, Names},
-    recover::durable_end,
-    segment::{LOG_SUFFIX, file_name, parse_name},
-};
 use crate::{
     io::{Disk, OpenMode},
+    log::{
+        recovery::{
+            durable_end,
+            inventory::{self, FoundSegment, Inventory, Names},
+        },
+        state::segment::{LOG_SUFFIX, file_name, parse_name},
+    },
     types::Offset,
 };
+
+pub use dump::dump;
+pub use verify::{Verified, verify};
 
 /// How often a directory is looked at whose files go meanwhile.
 const LOOKS_MAX: usize = 20;

@@ -14,18 +14,20 @@ use crate::{
     io::{Disk, OpenMode, buf::Chain},
     limits::{DECOMPRESSED_BATCH_CAP_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
-        checkpoint,
-        fence::Fence,
-        inventory::{FoundSegment, Inventory},
-        point::Point,
-        recover::load_indexes,
-        scan::{self, REMEDY},
-        seal::SealRecord,
-        segment::{
+        format::{
+            recycle_guard::Fence,
+            scan::{self, REMEDY},
+            snapshot,
+        },
+        recovery::{
+            inventory::{FoundSegment, Inventory},
+            load_indexes,
+        },
+        state::segment::{
             FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
             file_name,
         },
-        snapshot,
+        write::{checkpoint, recovery_point::Point, seal::SealRecord},
     },
     types::Offset,
 };

@@ -116,8 +116,8 @@ fn append_keys(world: &World, log: &Log<FakeEnv>, keys: &str) {
 /// Ends the active segment, so that all before can be cleaned.
 fn end_segment(world: &World, log: &Log<FakeEnv>) {
     let now_ms = world.sim.env().wall_ms();
-    crate::log::append::roll_segment(&mut log.shared.state.borrow_mut(), now_ms);
-    crate::log::seal::start(&log.shared);
+    crate::log::write::append::roll_segment(&mut log.shared.state.borrow_mut(), now_ms);
+    crate::log::write::seal::start(&log.shared);
     world.sim.settle();
 }
 

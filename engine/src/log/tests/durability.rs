@@ -319,7 +319,7 @@ fn a_recovery_point_asks_for_no_flush_of_what_is_durable() {
     let flushes = world.volume.flushes();
     world
         .sim
-        .block_on(async move { crate::log::point::write(&log.shared).await })
+        .block_on(async move { crate::log::write::recovery_point::write(&log.shared).await })
         .expect("written");
     world.sim.settle();
     assert!(world.files().iter().any(|(name, _)| name.ends_with(".point")));

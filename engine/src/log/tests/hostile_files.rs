@@ -7,15 +7,19 @@ use crate::{
     counting::counted,
     fuzz::{Random, damage, reaching_runs},
     log::{
-        checkpoint::{Checkpoint, Found},
-        epochs::Epochs,
-        frame::{FRAME_BYTES, Format},
-        index::{Indexes, SegmentIndex},
+        format::{
+            frame::{FRAME_BYTES, Format},
+            index::{Indexes, SegmentIndex},
+            leader_epochs::Epochs,
+            snapshot,
+        },
         producers::Producers,
-        recover::sealed_segment,
-        seal::SealRecord,
-        segment::Segment,
-        snapshot,
+        recovery::sealed_segment,
+        state::segment::Segment,
+        write::{
+            checkpoint::{Checkpoint, Found},
+            seal::SealRecord,
+        },
     },
     types::ProducerId,
 };

@@ -10,6 +10,7 @@ mod hostile_files;
 mod hostile_start;
 mod indexes;
 mod misplaced;
+mod model;
 mod producers;
 mod read_ahead;
 mod real;

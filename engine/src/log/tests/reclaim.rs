@@ -11,7 +11,7 @@ use crate::{
     error::Kind,
     io::{Disk, Spawn, fake::FaultPoint},
     limits::{RECLAIM_STEP_MAX_BYTES, RECLAIM_STEP_MIN_BYTES},
-    log::{delete_directory, reclaim::Turn},
+    log::{delete_directory, state::volume::reclaim::Turn},
 };
 
 const MIB: usize = 1 << 20;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{super::cache::Cached, *};
+use super::{super::state::volume::cache::Cached, *};
 use crate::{
     io::{buf::copied_bytes, fake::FaultPoint},
     limits::{INDEX_CACHE_BYTES, OPEN_SEALED_FILES},

@@ -19,20 +19,23 @@ use std::{
     rc::Rc,
 };
 
-use super::{
-    Log, Volume,
-    inventory::is_unfinished,
-    pace::Pace,
-    remove::ignore_missing,
-    segment::{
-        DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, Phase, SEAL_SUFFIX, TIME_INDEX_SUFFIX, file_name,
-        parse_name,
-    },
-    state::Shared,
-};
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env, sticky::StickyDisk},
+    log::{
+        Log,
+        maintenance::delete::ignore_missing,
+        pacing::throttler::Pace,
+        recovery::inventory::is_unfinished,
+        state::{
+            Shared,
+            segment::{
+                DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, Phase, SEAL_SUFFIX, TIME_INDEX_SUFFIX,
+                file_name, parse_name,
+            },
+            volume::Volume,
+        },
+    },
     types::Offset,
 };
 use piece::Haste;

@@ -12,8 +12,8 @@ use crate::{
     io::Disk,
     limits::SMALL_FILE_CAP_BYTES,
     log::{
-        frame::{Fields, Format},
-        remove::{ignore_missing, name_aside},
+        format::frame::{Fields, Format},
+        maintenance::delete::{ignore_missing, name_aside},
     },
 };
 

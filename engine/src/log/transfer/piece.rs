@@ -13,7 +13,7 @@ use crate::{
         buf::{Slice, TailBuf},
     },
     limits::{CLEAN_MEMORY_PAUSE_MS, DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES},
-    log::{segment::in_memory, state::Naming},
+    log::state::{Naming, segment::in_memory},
 };
 
 const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;

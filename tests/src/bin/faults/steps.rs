@@ -13,7 +13,7 @@ use crate::{life::Plan, tally::Tally};
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// The tests of partitions' logs, of the metadata log, and of imports.
 const MODELS: [&str; 3] =
-    ["log::model::", "meta::writer::tests::crash_points::", "import::tests::"];
+    ["log::tests::model::", "meta::writer::tests::crash_points::", "import::tests::"];
 /// The others run in one of so many rounds: their steps differ little from seed to seed.
 const ROUNDS_OF_LOGS: usize = 10;
 /// Seeds of random work in one round; the first one also has a fault at each of its steps.

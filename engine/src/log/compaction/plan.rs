@@ -1,0 +1,149 @@
+//! What of a log can be compacted now, how dirty that is, and which of its segments become one.
+//!
+//! Kafka's rules (`LogCleanerManager.cleanableOffsets`, `Cleaner.groupSegmentsBySize`), but for
+//! timestamps that lie ahead: a segment is at most as young as the moment it was complete, or one
+//! wrong clock would keep all behind it from being compacted for ever.
+
+use crate::{
+    io::Env,
+    limits::OVERDUE_SEGMENT_MS,
+    log::{
+        settings::Settings,
+        state::{
+            FileOf, State,
+            segment::{Phase, Segment},
+        },
+    },
+    types::Offset,
+};
+
+/// A sealed segment as it was when a pass began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Member {
+    pub(super) base: Offset,
+    pub(super) end: Offset,
+    pub(super) size: u64,
+    generation: u64,
+    index_bytes: u64,
+    time_index_bytes: u64,
+}
+
+impl Member {
+    fn of<F>(segment: &Segment<F>) -> Self {
+        let seal = segment.seal.expect("a sealed segment has its record");
+        Self {
+            base: segment.base,
+            end: segment.end,
+            size: segment.size,
+            generation: segment.generation,
+            index_bytes: u64::from(seal.index.length),
+            time_index_bytes: u64::from(seal.time_index.length),
+        }
+    }
+
+    /// Whether the segment is still in the log, unchanged.
+    pub(super) fn is_current<E: Env>(&self, state: &State<E>) -> bool {
+        let at = state.segments.partition_point(|segment| segment.base < self.base);
+        state.segments.get(at).is_some_and(|segment| {
+            (segment.base, segment.generation) == (self.base, self.generation)
+        })
+    }
+}
+
+/// What can be compacted now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Reach {
+    /// From here on keys are learned.
+    pub(super) first_dirty: Offset,
+    /// End of the last segment that may be cleaned.
+    pub(super) end: Offset,
+    /// Bytes of the segments before `first_dirty`, and of those behind it and before `end`.
+    pub(super) clean_bytes: u64,
+    pub(super) dirty_bytes: u64,
+    /// The oldest of the dirty segments has waited for longer than `max.compaction.lag.ms`.
+    pub(super) overdue: bool,
+}
+
+impl Reach {
+    /// Share of the bytes that is dirty, 0 to 1.
+    pub(super) fn dirty_ratio(&self) -> f64 {
+        let dirty = self.dirty_bytes as f64;
+        if self.dirty_bytes == 0 { 0.0 } else { dirty / (dirty + self.clean_bytes as f64) }
+    }
+}
+
+/// What of the log can be compacted at wall time `now_ms`.
+pub(super) fn reach<E: Env>(state: &State<E>, now_ms: i64) -> Reach {
+    let front = state.segments.front().expect("a log has a segment").base;
+    let first_dirty = state.cleaner.first_dirty.max(front).max(state.marks.log_start());
+    let mut reach =
+        Reach { first_dirty, end: front, clean_bytes: 0, dirty_bytes: 0, overdue: false };
+    let settings = &*state.settings;
+    for (segment, next) in state.segments.iter().zip(state.segments.iter().skip(1)) {
+        let is_dirty = segment.end > first_dirty;
+        let stable = segment.end <= state.marks.last_stable_offset();
+        let waits = is_dirty && is_young(segment, next.begun_ms, settings, now_ms);
+        if segment.phase != Phase::Sealed || !stable || waits {
+            break;
+        }
+        if is_dirty {
+            reach.dirty_bytes += segment.size;
+            reach.overdue |= is_overdue(segment, settings, now_ms);
+        } else {
+            reach.clean_bytes += segment.size;
+        }
+        assert!(segment.end >= reach.end, "segments follow one another");
+        reach.end = segment.end;
+    }
+    reach
+}
+
+/// A timestamp, or, where it is none or lies ahead, what this process knows instead.
+fn moment(timestamp_ms: Option<i64>, known_ms: i64, now_ms: i64) -> i64 {
+    timestamp_ms.filter(|ms| (0..=now_ms).contains(ms)).unwrap_or(known_ms)
+}
+
+fn is_young<F>(segment: &Segment<F>, complete_ms: i64, settings: &Settings, now_ms: i64) -> bool {
+    let newest_ms = moment(Some(segment.max_timestamp_ms), complete_ms, now_ms);
+    let lag_ms = settings.min_compaction_lag_ms;
+    lag_ms > 0 && newest_ms > now_ms.saturating_sub(lag_ms)
+}
+
+fn is_overdue<F>(segment: &Segment<F>, settings: &Settings, now_ms: i64) -> bool {
+    let oldest_ms = moment(segment.first_timestamp_ms, segment.begun_ms, now_ms);
+    oldest_ms < now_ms.saturating_sub(settings.max_compaction_lag_ms)
+}
+
+/// Whether the active segment has waited for so long that it must be ended to be compacted. Records
+/// may be overdue when they come, where they were copied with their timestamps: each look would end
+/// a segment, and write the one before it anew for a few of them.
+pub(super) fn is_active_overdue<E: Env>(state: &State<E>, now_ms: i64) -> bool {
+    let active = state.segments.back().expect("a log has a segment");
+    let least_ms = state.settings.max_compaction_lag_ms.min(OVERDUE_SEGMENT_MS);
+    let stood = now_ms.saturating_sub(active.begun_ms) >= least_ms;
+    active.size > 0 && stood && is_overdue(active, &state.settings, now_ms)
+}
+
+/// The segments that begin before `until`, in groups that become one segment each: within
+/// `segment.bytes`, `segment.index.bytes` and what an index can address.
+pub(super) fn groups<E: Env>(state: &State<E>, until: Offset) -> Vec<Vec<Member>> {
+    let settings = &*state.settings;
+    let mut groups: Vec<Vec<Member>> = Vec::new();
+    for segment in state.segments.iter().take_while(|segment| segment.base < until) {
+        let member = Member::of::<FileOf<E>>(segment);
+        match groups.last_mut() {
+            Some(group) if fits(group, member, settings) => group.push(member),
+            _ => groups.push(vec![member]),
+        }
+    }
+    groups
+}
+
+fn fits(group: &[Member], member: Member, settings: &Settings) -> bool {
+    let sum = |bytes: fn(&Member) -> u64| group.iter().map(bytes).sum::<u64>() + bytes(&member);
+    let span = member.end.distance_from(group[0].base);
+    sum(|member| member.size) <= settings.segment_bytes
+        && sum(|member| member.index_bytes) <= settings.segment_index_bytes
+        && sum(|member| member.time_index_bytes) <= settings.segment_index_bytes
+        && span <= i64::from(i32::MAX)
+}

@@ -1,0 +1,132 @@
+//! Reading a sealed segment from end to end in pieces of whole batches, at the lowest priority: as
+//! long as the shard's buffers are short, it waits.
+
+use std::{io, rc::Rc, time::Duration};
+
+use super::{Halt, plan::Member};
+use crate::{
+    batch::Header,
+    error::Error,
+    io::{Disk, DiskFile, Env, OpenMode},
+    limits::{CLEAN_MEMORY_PAUSE_MS, CLEAN_PIECE_BYTES, FRAME_CAP_BYTES, READ_CHUNK_BYTES},
+    log::state::{
+        FileOf, Shared,
+        segment::{LOG_SUFFIX, file_name, in_memory},
+    },
+    types::Offset,
+};
+
+/// A segment being read.
+pub(super) struct Source<'a, E: Env> {
+    shared: &'a Rc<Shared<E>>,
+    member: Member,
+    file: FileOf<E>,
+    at: u64,
+    /// Read and not given away yet.
+    rest: Vec<u8>,
+    /// Offset behind the batches given away.
+    end: Offset,
+}
+
+impl<'a, E: Env> Source<'a, E> {
+    /// Opens the segment by its name.
+    pub(super) async fn open(shared: &'a Rc<Shared<E>>, member: Member) -> Result<Self, Halt> {
+        let path = shared.dir.join(file_name(member.base, LOG_SUFFIX));
+        let opened = shared.disk().open(&path, OpenMode::Read).await;
+        let file = opened.map_err(|error| halt_of(shared, member, error))?;
+        if !member.is_current(&shared.state.borrow()) {
+            return Err(Halt::Over);
+        }
+        Ok(Self { shared, member, file, at: 0, rest: Vec::new(), end: member.base })
+    }
+
+    /// The next whole batches, of about [`CLEAN_PIECE_BYTES`]; `None` at the end.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<u8>>, Halt> {
+        let (mut whole, mut end) = self.whole_batches()?;
+        while whole < CLEAN_PIECE_BYTES && self.at < self.member.size {
+            self.load().await?;
+            (whole, end) = self.whole_batches()?;
+        }
+        let is_last = whole == self.rest.len() && self.at == self.member.size;
+        if whole == 0 && !self.rest.is_empty() || is_last && end != self.member.end {
+            return Err(self.refuse("its last batch is cut"));
+        }
+        self.end = end;
+        let behind = self.rest.split_off(whole);
+        let piece = std::mem::replace(&mut self.rest, behind);
+        Ok((!piece.is_empty()).then_some(piece))
+    }
+
+    /// Length of the whole batches at the front of what was read, as many as make a piece, and the
+    /// offset behind them.
+    fn whole_batches(&self) -> Result<(usize, Offset), Halt> {
+        let (mut whole, mut end) = (0, self.end);
+        while let Some(header) = Header::from_prefix(&self.rest[whole..]) {
+            let behind = self.rest.len() - whole + in_memory(self.member.size - self.at);
+            if !self.continues(&header, end) || header.size_bytes() > behind {
+                let text = format!("no batch at file position {}", self.position(whole));
+                return Err(self.refuse(&text));
+            }
+            let next = whole + header.size_bytes();
+            if next > self.rest.len() || (whole > 0 && next > CLEAN_PIECE_BYTES) {
+                break;
+            }
+            (whole, end) = (next, header.next_offset());
+        }
+        Ok((whole, end))
+    }
+
+    /// Whether this can be the batch behind offset `end` of the segment. Its checksum covers
+    /// neither its length nor its offset, by which its records may seem newer than others.
+    fn continues(&self, header: &Header, end: Offset) -> bool {
+        header.is_plausible()
+            && header.size_bytes() <= FRAME_CAP_BYTES
+            && header.base_offset >= end
+            && header.next_offset() <= self.member.end
+    }
+
+    /// File position of byte `at` of what was read.
+    fn position(&self, at: usize) -> u64 {
+        self.at - (self.rest.len() - at) as u64
+    }
+
+    async fn load(&mut self) -> Result<(), Halt> {
+        let left = in_memory(self.member.size - self.at);
+        loop {
+            self.shared.clean_goes_on()?;
+            if self.shared.pool.leaves_reserve(READ_CHUNK_BYTES) {
+                match self.file.read_at(self.at, left.min(READ_CHUNK_BYTES)).await {
+                    Ok(bytes) if bytes.is_empty() => return Err(self.refuse("it is cut")),
+                    Ok(bytes) => {
+                        self.at += bytes.len() as u64;
+                        self.rest.extend_from_slice(&bytes);
+                        return Ok(());
+                    }
+                    Err(error) if error.kind() == io::ErrorKind::OutOfMemory => {}
+                    Err(error) => return Err(halt_of(self.shared, self.member, error)),
+                }
+            }
+            self.shared.env.sleep(Duration::from_millis(CLEAN_MEMORY_PAUSE_MS)).await;
+        }
+    }
+
+    fn refuse(&self, what: &str) -> Halt {
+        refuse(self.shared, self.member, what)
+    }
+}
+
+/// What a failed read means: nothing, where retention has taken the segment meanwhile.
+fn halt_of<E: Env>(shared: &Shared<E>, member: Member, error: io::Error) -> Halt {
+    if Error::is_shortage(&error) {
+        return Halt::Short(error);
+    }
+    refuse(shared, member, &error.to_string())
+}
+
+fn refuse<E: Env>(shared: &Shared<E>, member: Member, what: &str) -> Halt {
+    if member.is_current(&shared.state.borrow()) {
+        Halt::Unreadable(format!("segment {}: {what}", member.base))
+    } else {
+        Halt::Over
+    }
+}

@@ -1,0 +1,44 @@
+//! What tells the batches of a segment from those that its file held before it was recycled.
+//!
+//! Offsets alone do not: no checksum covers them, and a write that tears behind a new base offset
+//! makes the old batch in that place look like the next one. Timestamps are covered. So all batches
+//! of such a segment are newer than all that its file held, and one that is not begins another
+//! segment. Appends and recovery ask the same question. Knows no I/O.
+
+use super::frame::{Fields, Format};
+use crate::{batch::Header, types::LeaderEpoch};
+
+const FORMAT: Format = Format { magic: *b"MRRF", version: 1 };
+
+/// What holds for each batch of a segment, and for none that was in its file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Fence {
+    /// No old batch has a larger timestamp.
+    pub(crate) newest_stale_ms: i64,
+    pub(crate) leader_epoch: LeaderEpoch,
+}
+
+impl Fence {
+    /// Whether this may be a batch of the segment. An old record's value can be made to look like a
+    /// batch of any time; so none is admitted that would change epochs or transactions.
+    pub(crate) fn admits(self, header: &Header) -> bool {
+        header.max_timestamp_ms > self.newest_stale_ms
+            && header.partition_leader_epoch == self.leader_epoch
+            && !header.is_control()
+            && !header.is_transactional()
+            && header.last_offset_delta.checked_add(1) == Some(header.record_count)
+    }
+
+    /// The bytes of its file.
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let (newest, epoch) =
+            (self.newest_stale_ms.to_be_bytes(), self.leader_epoch.0.to_be_bytes());
+        FORMAT.encode(&[&newest[..], &epoch].concat())
+    }
+
+    /// The fence in a file's bytes; `None` for damage.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut fields = Fields(FORMAT.decode(bytes)?);
+        Some(Self { newest_stale_ms: fields.i64()?, leader_epoch: LeaderEpoch(fields.i32()?) })
+    }
+}

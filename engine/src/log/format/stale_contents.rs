@@ -1,0 +1,79 @@
+//! What a segment's file holds behind its batches, and how a torn write shows against that.
+
+use std::{io, ops::Range, path::Path};
+
+use super::{
+    recycle_guard::Fence,
+    scan::{DenseFrom, Scanner},
+};
+use crate::{
+    io::{Disk, DiskFile},
+    limits::{DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES, SMALL_FILE_CAP_BYTES},
+    log::state::segment::{FENCE_SUFFIX, file_name, in_memory},
+    types::Offset,
+};
+
+/// What appends overwrite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Filling {
+    Zeros,
+    /// Those of an earlier segment. Where the fence is damaged, their offsets have to tell them.
+    OldBatches(Option<Fence>),
+}
+
+impl Filling {
+    /// That of the segment at `base` in `dir`.
+    pub(crate) async fn read(disk: &impl Disk, dir: &Path, base: Offset) -> io::Result<Self> {
+        let path = dir.join(file_name(base, FENCE_SUFFIX));
+        match disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::Zeros),
+            read => Ok(Self::OldBatches(Fence::decode(&read?))),
+        }
+    }
+
+    /// What the segment's own batches keep to.
+    pub(crate) fn fence(self) -> Option<Fence> {
+        match self {
+            Self::Zeros => None,
+            Self::OldBatches(fence) => fence,
+        }
+    }
+
+    /// How much was written to the `rest` of a file, behind batches that end at offset `end`.
+    /// Among old batches that is a lower bound.
+    pub(crate) async fn torn_bytes(
+        self,
+        file: &impl DiskFile,
+        rest: Range<u64>,
+        end: Offset,
+    ) -> io::Result<u64> {
+        assert!(rest.start <= rest.end, "batches lie within their file");
+        if self == Self::Zeros {
+            return nonzero_bytes(file, rest.start, rest.end).await;
+        }
+        let mut scanner =
+            Scanner::new(file.clone(), rest.end, end, DenseFrom(end)).behind(rest.start, end);
+        while scanner.next_header().await?.is_some() {}
+        // Each write fills its last block with zeros.
+        let block_end = rest.start.next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64).min(rest.end);
+        Ok(nonzero_bytes(file, rest.start, block_end).await?.max(scanner.position() - rest.start))
+    }
+}
+
+/// Bytes of a file from `from` up to the last one before `to` that is not zero: what is not just
+/// space prepared for writes to come.
+async fn nonzero_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<u64> {
+    let (mut at, mut torn) = (from, 0);
+    while at < to {
+        let wanted = in_memory(to - at).min(READ_CHUNK_BYTES);
+        let piece = file.read_at(at, wanted).await?;
+        if piece.is_empty() {
+            break;
+        }
+        if let Some(last) = piece.iter().rposition(|byte| *byte != 0) {
+            torn = at + last as u64 + 1 - from;
+        }
+        at += piece.len() as u64;
+    }
+    Ok(torn)
+}

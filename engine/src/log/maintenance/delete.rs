@@ -1,0 +1,314 @@
+//! Taking the files of a segment, or of a whole log, away: renamed to `.deleted` and the directory
+//! synced first, so that no crash brings half of it back; then unlinked, at the volume's pace.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    rc::Rc,
+    time::Duration,
+};
+
+use crate::{
+    error::{Error, Kind, Result},
+    io::{Disk, DiskFile, Env, OpenMode},
+    limits::{FILE_NAME_BYTES_MAX, SHORTAGE_PAUSE_MS},
+    log::{
+        state::{
+            FileOf, Naming, Shared,
+            segment::{
+                DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, file_name,
+            },
+            volume::{Volume, reclaim::Turn},
+        },
+        write::recycle,
+    },
+    types::{Offset, TopicId},
+};
+
+/// Suffixes of a segment's files; the batches go first, as all else means nothing without them.
+const SUFFIXES: [&str; 4] = [LOG_SUFFIX, SEAL_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX];
+
+const PAUSE: Duration = Duration::from_millis(SHORTAGE_PAUSE_MS);
+
+/// Ends the name of a partition's directory that is to be removed, behind a dot and 16 digits.
+const DELETED_DIRECTORY_SUFFIX: &str = "-delete";
+
+/// Renames the segment's files to `.deleted`, durably; may be repeated.
+pub(crate) async fn rename_segment_files<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    base: Offset,
+) -> io::Result<()> {
+    rename_aside(disk, dir, base).await?;
+    disk.sync_dir(dir).await
+}
+
+/// Renames the segment's files to `.deleted`; durable once the directory is synced.
+pub(crate) async fn rename_aside<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Result<()> {
+    for suffix in SUFFIXES {
+        let path = dir.join(file_name(base, suffix));
+        let target = dir.join(file_name(base, suffix) + DELETED_SUFFIX);
+        ignore_missing(disk.rename(&path, &target).await)?;
+    }
+    Ok(())
+}
+
+/// Unlinks the segment's renamed files.
+pub(crate) async fn unlink_renamed<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Result<()> {
+    for suffix in SUFFIXES {
+        let path = dir.join(file_name(base, suffix) + DELETED_SUFFIX);
+        ignore_missing(disk.remove_file(&path).await)?;
+    }
+    Ok(())
+}
+
+/// Both steps at once.
+pub(crate) async fn remove_segment_files<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    base: Offset,
+) -> io::Result<()> {
+    rename_segment_files(disk, dir, base).await?;
+    unlink_renamed(disk, dir, base).await
+}
+
+/// A file that is gone already is as good as removed or renamed.
+pub(crate) fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}
+
+/// Unlinks the segment's renamed files after `delay`, in the background; again and again where
+/// anything is short. What is left over at worst the next start removes.
+pub(crate) fn unlink_later<E: Env>(shared: &Rc<Shared<E>>, base: Offset, delay: Duration) {
+    let shared = shared.clone();
+    let env = shared.env.clone();
+    env.spawn_background(async move {
+        let mut pause = delay;
+        loop {
+            shared.env.sleep(pause).await;
+            recycle::withdraw(&shared, base).await;
+            match unlink_in_steps(&shared, base).await {
+                Err(error) if Error::is_shortage(&error) => pause = PAUSE,
+                _done_or_left => return,
+            }
+        }
+    });
+}
+
+/// Unlinks the segment's renamed files, the batches in steps. Ends where it stands when the log is
+/// deleted: what is left goes with the directory.
+async fn unlink_in_steps<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
+    let mut turn = Turn::of_segment(&shared.volume).await;
+    let file = open_renamed(shared, base).await;
+    let left_bytes = shrink(&mut turn, file.as_ref(), || !shared.state.borrow().deleted).await;
+    if file.is_some_and(|file| file.links().is_ok_and(|links| links == 0)) {
+        // A cleaning has given the name to another file, whose turn is still to come.
+        return Ok(());
+    }
+    let unlink = async {
+        let Some(_naming) = Naming::begin(shared) else { return Ok(()) };
+        unlink_renamed(shared.disk(), &shared.dir, base).await
+    };
+    turn.free(left_bytes, unlink).await
+}
+
+/// Empties what waits under the segment's renamed name, if anything does, for as long as it
+/// `goes_on`: another rename to that name would free all of it at once.
+pub(crate) async fn make_way<E: Env>(
+    shared: &Rc<Shared<E>>,
+    base: Offset,
+    goes_on: impl Fn() -> bool,
+) {
+    let file = open_renamed(shared, base).await;
+    shrink(&mut Turn::out_of_line(&shared.volume), file.as_ref(), goes_on).await;
+}
+
+/// Holds the log's names for a moment only, as a deletion and a truncation wait for who does.
+async fn open_renamed<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<FileOf<E>> {
+    let _naming = Naming::begin(shared)?;
+    let path = shared.dir.join(file_name(base, LOG_SUFFIX) + DELETED_SUFFIX);
+    open_to_shrink(shared.disk(), &path).await
+}
+
+/// `None` where the file is to be unlinked in one go: somebody keeps it under another name, or
+/// descriptors are short.
+async fn open_to_shrink<D: Disk>(disk: &D, path: &Path) -> Option<D::File> {
+    let file = disk.open(path, OpenMode::WriteExisting).await.ok()?;
+    (file.links().ok()? <= 1).then_some(file)
+}
+
+/// Returns the bytes that are known to be left for the unlinking to free.
+async fn shrink<E: Env>(
+    turn: &mut Turn<'_, E>,
+    file: Option<&impl DiskFile>,
+    goes_on: impl Fn() -> bool,
+) -> u64 {
+    let Some(file) = file else { return 0 };
+    turn.shrink(file, 0, goes_on).await.unwrap_or(0)
+}
+
+/// A name for the directory `name` under which a start removes it; `id` tells several apart.
+pub(crate) fn deleted_name(name: &str, id: u64) -> String {
+    name_aside(name, &format!(".{id:016x}{DELETED_DIRECTORY_SUFFIX}"))
+}
+
+/// Whether a directory of this name is a partition's that [`crate::log::Log::delete`] has renamed.
+#[must_use]
+pub fn is_deleted_name(name: &str) -> bool {
+    let id = name.strip_suffix(DELETED_DIRECTORY_SUFFIX).and_then(|rest| rest.rsplit_once('.'));
+    id.is_some_and(|(_, id)| id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+/// Removes a partition's directory and all in it, large files in steps; also one that an earlier
+/// process renamed to `-delete` and left. No error when it is gone already.
+///
+/// # Errors
+/// The disk's; what is left can be removed by another call.
+async fn remove_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<()> {
+    let (mut turn, disk) = (Turn::of_directory(volume).await, volume.disk());
+    let names = match disk.list(dir).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        other => other?,
+    };
+    for name in names {
+        let path = dir.join(&name);
+        let may_be_large = name.contains(LOG_SUFFIX);
+        let file = if may_be_large { open_to_shrink(disk, &path).await } else { None };
+        let left_bytes = shrink(&mut turn, file.as_ref(), || true).await;
+        drop(file);
+        ignore_missing(turn.free(left_bytes, disk.remove_file(&path)).await)?;
+    }
+    ignore_missing(turn.free(0, disk.remove_dir(dir)).await)?;
+    drop(turn);
+    match dir.parent() {
+        Some(parent) => disk.sync_dir(parent).await,
+        None => Ok(()),
+    }
+}
+
+/// The name of a partition's directory with `suffix` (ASCII), and of its topic as much as fits into
+/// a name, as Kafka's `LocalLog.logDirNameWithSuffixCappedLength` has it.
+#[must_use]
+pub fn name_aside(name: &str, suffix: &str) -> String {
+    let (topic, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
+    let room = FILE_NAME_BYTES_MAX.saturating_sub(partition.len() + suffix.len());
+    format!("{}{partition}{suffix}", &topic[..topic.floor_char_boundary(room)])
+}
+
+/// The name under which the directory `name` of `topic` is kept while no such topic is known.
+pub(crate) fn stray_name(name: &str, topic: TopicId) -> String {
+    name_aside(name, &format!(".{topic}-stray"))
+}
+
+/// Gives a partition's directory up as Kafka does: renamed to `<topic>-<partition>.<id>-delete`,
+/// durably, when it completes; then removed in the background, or by the next start.
+///
+/// # Errors
+/// The disk's: the directory has its name still, or may have it again after a power cut; but for
+/// that, it is removed.
+pub async fn delete_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<()> {
+    let (env, disk) = (volume.env(), volume.disk());
+    let name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let target = dir.with_file_name(deleted_name(&name, env.next_u64()));
+    disk.rename(dir, &target).await?;
+    let synced = match target.parent() {
+        Some(parent) => disk.sync_dir(parent).await,
+        None => Ok(()),
+    };
+    // Its topic is gone for good, whatever a power cut brings back.
+    remove_later(volume, target);
+    synced
+}
+
+/// Removes a directory that was renamed for deletion, in the background; again and again where
+/// descriptors are short.
+pub fn remove_later<E: Env>(volume: &Volume<E>, target: PathBuf) {
+    let (env, volume) = (volume.env(), volume.clone());
+    env.spawn_background(async move {
+        loop {
+            match remove_directory(&volume, &target).await {
+                Ok(()) => return,
+                Err(error) if Error::is_shortage(&error) => volume.env().sleep(PAUSE).await,
+                Err(error) => {
+                    return crate::notice!("millrace: {} stays behind: {error}", target.display());
+                }
+            }
+        }
+    });
+}
+
+/// Deletes the whole log: no append is taken any more, and its directory is given up once no task
+/// of the log can name a file in it, since the next log of that name may be there at once.
+pub(crate) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+    shared.state.borrow_mut().deleted = true;
+    let text = format!("{}: the partition was deleted", shared.dir.display());
+    shared.fail(Error::new(Kind::NotOwner, text));
+    shared.changed.notify();
+    shared
+        .changed
+        .wait_for(|| {
+            let state = shared.state.borrow();
+            let busy = state.writing
+                || state.preparing.is_some()
+                || state.sealing
+                || state.recording
+                || state.reindexing.is_some();
+            (!busy && state.naming == 0).then_some(())
+        })
+        .await;
+    abandon(shared);
+    let deleted = delete_directory(&shared.volume, &shared.dir).await;
+    deleted.map_err(|error| Error::from_io(&shared.dir.display().to_string(), &error))
+}
+
+/// Gives all memory of a log back, none of whose tasks is at work: its files are others' now.
+pub(crate) fn abandon<E: Env>(shared: &Rc<Shared<E>>) {
+    let mut state = shared.state.borrow_mut();
+    state.deleted = true;
+    // For late readers. The log's listener is not told: it listens to the next one by now.
+    let text = format!("{}: the partition was moved", shared.dir.display());
+    state.failure.get_or_insert(Error::new(Kind::NotOwner, text));
+    state.release();
+    drop(state);
+    shared.volume.read_ahead().forget_before(shared, Offset(i64::MAX));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::Cell, path::Path};
+
+    use super::*;
+    use crate::io::{Spawn, fake::Sim, health::DiskHealth};
+
+    /// One made a file again that the other had unlinked, to shrink it, and the other found the
+    /// directory not empty.
+    #[test]
+    fn a_directory_may_be_removed_twice_at_a_time() {
+        let dir = Path::new("/data/gone-0.0123456789abcdef-delete");
+        for seed in 0..500 {
+            let sim = Sim::new(seed);
+            let disk = sim.disk();
+            sim.block_on(async move {
+                disk.create_dir(dir).await.expect("made");
+                for name in ["0.log", "1.log", "2.log"] {
+                    disk.open(&dir.join(name), OpenMode::Write).await.expect("made");
+                }
+            });
+            let removed = Rc::new(Cell::new(0));
+            for _ in 0..2 {
+                // As two shards do.
+                let volume = Volume::new(sim.env(), sim.disk(), DiskHealth::new(), 0);
+                let removed = removed.clone();
+                sim.env().spawn(async move {
+                    remove_directory(&volume, dir).await.expect("it goes");
+                    removed.set(removed.get() + 1);
+                });
+            }
+            sim.settle();
+            assert_eq!((removed.get(), sim.disk().names(dir).len()), (2, 0), "seed {seed}");
+        }
+    }
+}

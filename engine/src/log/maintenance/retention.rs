@@ -1,0 +1,222 @@
+//! The start of the log moves: by retention (time, size) and by `DeleteRecords`.
+//!
+//! Whole segments go from the oldest on; the active one is rolled first when it has aged too. A
+//! segment is renamed and the directory synced before its bytes go, later and in steps, so a power
+//! cut leaves no gap: at worst a segment comes back. What `DeleteRecords` was answered for does
+//! not: its start is in the durable-end record before the answer.
+
+use std::{io, rc::Rc, time::Duration};
+
+use super::delete;
+use crate::{
+    error::{Error, Kind, Result},
+    io::{Disk, Env},
+    log::{
+        state::{
+            FileOf, Naming, Shared, State,
+            segment::{LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, Segment, file_name},
+        },
+        write::{append::roll_segment, checkpoint, recycle, seal},
+    },
+    types::Offset,
+};
+
+/// Raises the start of the log to `to`; durable when it completes. Returns the start.
+pub(crate) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> Result<Offset> {
+    shared.volume.health().failure().map_or(Ok(()), Err)?;
+    let start = {
+        let mut state = shared.state.borrow_mut();
+        if let Some(error) = state.failure.as_ref().or(state.closed.as_ref()) {
+            return Err(error.clone());
+        }
+        if to > state.marks.high_watermark() || to.0 < 0 {
+            let text = format!("{to} is not in 0..={}", state.marks.high_watermark());
+            return Err(Error::new(Kind::Invalid, text));
+        }
+        if to > state.marks.log_start() {
+            state.marks.set_log_start(to);
+            shared.volume.read_ahead().forget_before(shared, to);
+        }
+        state.marks.log_start()
+    };
+    let written = checkpoint::write(shared).await;
+    let marks = shared.state.borrow().marks;
+    // Also where something was short: it has moved all the same.
+    shared.tell(&marks);
+    written.map_err(|error| {
+        if !Error::is_shortage(&error) {
+            shared.fail_io("record the log start", &error);
+        }
+        Error::from_io(&shared.dir.display().to_string(), &error)
+    })?;
+    Ok(start)
+}
+
+/// Removes what `retention.ms`, `retention.bytes` and the start of the log allow, and forgets
+/// silent producers. Returns the number of segments removed.
+pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Result<usize> {
+    shared.volume.health().failure().map_or(Ok(()), Err)?;
+    let active = shared.state.borrow_mut().active().base;
+    resolve_age(shared, active, now_ms).await;
+    let flush = {
+        let mut state = shared.state.borrow_mut();
+        if let Some(error) = state.failure.as_ref().or(state.closed.as_ref()) {
+            return Err(error.clone());
+        }
+        let expiration_ms = state.settings.producer_id_expiration_ms;
+        state.producers.expire(now_ms, expiration_ms);
+        roll_when_aged(&mut state, now_ms)
+    };
+    if flush {
+        shared.volume.request_flush(shared);
+    }
+    seal::start(shared);
+    let Some(_naming) = Naming::begin(shared) else { return Ok(0) };
+    let start = shared.state.borrow().marks.log_start();
+    let removed = remove_what_may_go(shared, now_ms).await;
+    let marks = shared.state.borrow().marks;
+    // Also where something was short: the first of them are gone all the same.
+    if marks.log_start() > start {
+        shared.tell(&marks);
+    }
+    removed
+}
+
+/// Removes one segment after the other. Returns how many.
+async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Result<usize> {
+    let mut removed = 0;
+    while let Some(base) = find_next_to_remove(shared, now_ms).await {
+        let gone = remove_oldest(shared, base).await;
+        gone.map_err(|error| {
+            // The next round goes on there: this is what makes room on a full disk.
+            if !Error::is_shortage(&error) {
+                shared.fail_io("remove a segment", &error);
+            }
+            Error::from_io(&shared.dir.display().to_string(), &error)
+        })?;
+        removed += 1;
+        shared.env.yield_now().await;
+    }
+    Ok(removed)
+}
+
+/// Kafka rolls a segment that would be removed were it not the active one. Returns whether it waits
+/// for a flush: one is due though the topic's own settings may never ask for it.
+fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64) -> bool {
+    let (retention_ms, end) = (state.settings.retention_ms, state.marks.log_end());
+    let settled = state.marks.durable_end() == end && state.marks.high_watermark() == end;
+    let segment = state.active();
+    let is_due =
+        is_expired(segment, retention_ms, now_ms) || recycle::has_lingered(segment, now_ms);
+    let aged = segment.size > 0 && is_due;
+    if aged && settled {
+        roll_segment(state, now_ms);
+    }
+    aged && state.has_unflushed()
+}
+
+/// The segment's largest timestamp, or -1. Batches that compaction has emptied count if no other
+/// batch has one.
+fn newest_ms<F>(segment: &Segment<F>) -> i64 {
+    let known = [Some(segment.max_timestamp_ms), segment.first_timestamp_ms];
+    known.into_iter().flatten().find(|newest| *newest >= 0).unwrap_or(-1)
+}
+
+/// The wall time before which records expire; `None` if they are kept for ever.
+fn cutoff_ms(retention_ms: i64, now_ms: i64) -> Option<i64> {
+    (retention_ms >= 0).then(|| now_ms.saturating_sub(retention_ms))
+}
+
+fn is_expired<F>(segment: &Segment<F>, retention_ms: i64, now_ms: i64) -> bool {
+    let cutoff_ms = cutoff_ms(retention_ms, now_ms);
+    cutoff_ms.is_some_and(|cutoff_ms| segment.age.is_expired(newest_ms(segment), cutoff_ms))
+}
+
+/// Reads from disk what decides whether the segment at `base` has expired, if that is in doubt.
+/// After an I/O error the segment counts as young, and the next check tries again.
+async fn resolve_age<E: Env>(shared: &Shared<E>, base: Offset, now_ms: i64) {
+    let in_doubt = || {
+        let mut state = shared.state.borrow_mut();
+        let cutoff_ms = cutoff_ms(state.settings.retention_ms, now_ms)?;
+        let segment = state.segment(base).filter(|it| it.size > 0 && !it.pinned)?;
+        let is_in_doubt = segment.age.is_in_doubt(newest_ms(segment), cutoff_ms);
+        is_in_doubt.then_some((segment.age, segment.generation, cutoff_ms))
+    };
+    let Some((before, generation, cutoff_ms)) = in_doubt() else { return };
+    let path = shared.dir.join(file_name(base, LOG_SUFFIX));
+    let Ok(read) = before.read(shared.disk(), &path, base, cutoff_ms).await else { return };
+    // Appends and compaction may have changed the segment meanwhile.
+    let mut state = shared.state.borrow_mut();
+    if let Some(segment) =
+        state.segment(base).filter(|it| it.generation == generation && !it.pinned)
+    {
+        segment.age.merge(read);
+    }
+}
+
+/// As [`next_to_remove`], but first resolves the oldest segment's age if that stands in the way.
+async fn find_next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
+    if let Some(base) = next_to_remove(shared, now_ms) {
+        return Some(base);
+    }
+    let oldest = shared.state.borrow().segments.front()?.base;
+    resolve_age(shared, oldest, now_ms).await;
+    next_to_remove(shared, now_ms)
+}
+
+/// What an earlier try could not remove, else the oldest segment, if it may go now; it is taken out
+/// of the log at once.
+fn next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
+    let mut state = shared.state.borrow_mut();
+    if state.has_failed() || state.removing.is_some() {
+        return state.removing.filter(|_| !state.has_failed());
+    }
+    if state.segments.len() < 2 || state.cleaner.swapping {
+        return None;
+    }
+    assert!(!state.damaged, "a damaged log keeps all it has");
+    let total: u64 = state.segments.iter().map(|segment| segment.size).sum();
+    let settings = state.settings.clone();
+    let oldest = state.segments.front()?;
+    let too_old = is_expired(oldest, settings.retention_ms, now_ms);
+    let keep_bytes = u64::try_from(settings.retention_bytes).ok();
+    let too_much = keep_bytes.is_some_and(|keep| total - oldest.size >= keep);
+    let deleted = oldest.end <= state.marks.log_start();
+    let visible = oldest.end <= state.marks.high_watermark();
+    if oldest.phase != Phase::Sealed || !visible || !(too_old || too_much || deleted) {
+        return None;
+    }
+    let base = oldest.base;
+    let oldest = state.segments.pop_front()?;
+    let start = state.segments.front().map_or(state.marks.log_end(), |segment| segment.base);
+    assert!(start >= base, "the log starts at or behind what was removed");
+    let start = start.max(state.marks.log_start());
+    state.marks.set_log_start(start);
+    shared.volume.read_ahead().forget_before(shared, start);
+    state.epochs.start_at(start);
+    state.epochs_changed = true;
+    state.removing = Some(base);
+    recycle::offer(&mut state, &oldest);
+    Some(base)
+}
+
+async fn remove_oldest<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
+    let is_free = || (shared.state.borrow().reindexing != Some(base)).then_some(());
+    shared.changed.wait_for(is_free).await;
+    // Without a segment's file the durable-end record is all that says where the log goes on. The
+    // segments that are left may all be too young to have one.
+    let named =
+        |segment: &Segment<FileOf<E>>| segment.phase == Phase::Sealed || segment.file.is_some();
+    let is_last_name = !shared.state.borrow().segments.iter().any(named);
+    if is_last_name {
+        checkpoint::write(shared).await?;
+    }
+    delete::rename_segment_files(shared.disk(), &shared.dir, base).await?;
+    shared.state.borrow_mut().removing = None;
+    let snapshot = shared.dir.join(file_name(base, PRODUCERS_SUFFIX));
+    let _may_be_gone = shared.disk().remove_file(&snapshot).await;
+    let delay_ms = shared.state.borrow().settings.file_delete_delay_ms;
+    let delay = Duration::from_millis(u64::try_from(delay_ms).unwrap_or(0));
+    delete::unlink_later(shared, base, delay);
+    Ok(())
+}

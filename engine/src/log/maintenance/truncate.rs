@@ -1,0 +1,91 @@
+//! The end of a log is taken back, as a replica's is where it has diverged (KIP-101).
+//!
+//! Rare, so it has no state of its own: the log is closed, its files are cut, and who opens it
+//! again finds producers and indexes as after any crash. Order: what vouches for bytes goes before
+//! they do, and segments go from the last one on, so a crash leaves a log between the two ends.
+
+use std::{io, rc::Rc};
+
+use super::delete::{self, ignore_missing};
+use crate::{
+    error::{Error, Kind, Result},
+    io::{Disk, DiskFile, Env, OpenMode},
+    log::{
+        format::scan::{self, DenseFrom, Scanner},
+        recovery::inventory::Names,
+        state::{
+            Naming, Shared, State,
+            offsets::Marks,
+            segment::{LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name},
+        },
+        write::{checkpoint, close, seal},
+    },
+    types::Offset,
+};
+
+/// See [`crate::log::Log::close_and_truncate`].
+pub(crate) async fn close_and_truncate<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> Result<()> {
+    let dir = shared.dir.display().to_string();
+    let refused =
+        || Error::new(Kind::Invalid, format!("{dir}: cannot be truncated to offset {to}"));
+    {
+        let state = shared.state.borrow();
+        let offsets = state.marks.log_start().max(state.dense_from)..state.marks.log_end();
+        if state.has_ended() || state.cleaner.running || !offsets.contains(&to) {
+            return Err(refused());
+        }
+    }
+    close::close(shared).await?;
+    shared.changed.wait_for(|| (shared.state.borrow().naming == 0).then_some(())).await;
+    let _naming = Naming::begin(shared).ok_or_else(refused)?;
+    let outcome = cut(shared, to).await;
+    delete::abandon(shared);
+    outcome.map_err(|error| Error::from_io(&dir, &error))
+}
+
+async fn cut<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
+    let (disk, dir) = (shared.disk(), &shared.dir);
+    let names = Names::of(disk.list(dir).await?);
+    let (kept, behind) = names.logs.split_at(names.logs.partition_point(|base| *base <= to));
+    let base = *kept.last().ok_or(io::ErrorKind::NotFound)?;
+    let file = disk.open(&dir.join(file_name(base, LOG_SUFFIX)), OpenMode::WriteExisting).await?;
+    let (size, end) = last_border(&file, base, to).await?;
+    assert!(end <= to, "nothing from there on stays");
+    move_back(&mut shared.state.borrow_mut(), end);
+    // By the older record the cut would be a loss.
+    checkpoint::write_both(shared).await?;
+    for base in behind.iter().rev() {
+        delete::remove_segment_files(disk, dir, *base).await?;
+    }
+    let snapshots = names.snapshots.iter().filter(|offset| **offset > end);
+    let snapshots = snapshots.map(|offset| file_name(*offset, PRODUCERS_SUFFIX));
+    for name in snapshots.chain([file_name(base, SEAL_SUFFIX)]) {
+        ignore_missing(disk.remove_file(&dir.join(name)).await)?;
+    }
+    disk.sync_dir(dir).await?;
+    file.set_length(size).await?;
+    file.sync().await?;
+    shared.state.borrow_mut().epochs.cut(end);
+    shared.state.borrow_mut().epochs_changed = true;
+    seal::write_epochs(shared).await
+}
+
+/// The marks, and what a flush that is still under way would move them to.
+fn move_back<E: Env>(state: &mut State<E>, end: Offset) {
+    let (start, end) = (state.marks.log_start(), end.max(state.marks.log_start()));
+    state.marks = Marks::recovered(start, end);
+    (state.written_end, state.submitted_end, state.flush_target) = (end, end, end);
+}
+
+/// File position and offset behind the last batch of a segment that ends at or before `to`.
+async fn last_border(file: &impl DiskFile, base: Offset, to: Offset) -> io::Result<(u64, Offset)> {
+    assert!(base <= to, "the segment holds that offset");
+    let mut scanner = Scanner::new(file.clone(), file.length().await?, base, DenseFrom(to));
+    loop {
+        let border = (scanner.position(), scanner.end());
+        let header = scanner.next().await?.ok_or_else(|| scan::no_batch(to, border.0))?;
+        if header.next_offset() > to {
+            return Ok(border);
+        }
+    }
+}

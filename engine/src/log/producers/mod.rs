@@ -1,0 +1,327 @@
+//! What a log remembers of idempotent producers (KIP-98; protocol section 4.1): the last five
+//! batches of each, so that a repeated one is recognised and a gap is refused.
+//!
+//! Invariant: the state follows from the batch headers in order alone, so recovery rebuilds it. A
+//! producer unknown here may start at any sequence: retention may have removed its past, or too
+//! many others may have been met since. What it sent before it was forgotten is appended again if
+//! it comes again, so those silent longest go first.
+
+pub(crate) mod cow_map;
+
+use smallvec::SmallVec;
+
+use crate::{
+    batch::Header,
+    limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG},
+    types::{Offset, ProducerId},
+};
+use cow_map::Shares;
+
+/// One remembered batch of a producer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ProducerBatch {
+    pub(crate) first_sequence: i32,
+    pub(crate) last_sequence: i32,
+    pub(crate) base_offset: Offset,
+    pub(crate) last_offset: Offset,
+    pub(crate) timestamp_ms: i64,
+}
+
+/// What is known of one producer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Producer {
+    pub(crate) epoch: i16,
+    /// Epoch of the transaction coordinator that wrote its last marker; -1 until there is one.
+    pub(crate) coordinator_epoch: i32,
+    /// First offset of its open transaction.
+    pub(crate) transaction_start: Option<Offset>,
+    /// Largest timestamp of its last batch.
+    pub(crate) last_timestamp_ms: i64,
+    /// When that batch came, by the broker's clock; 0 where that was before the start. Silence
+    /// counts from here: records may be of any time.
+    pub(crate) heard_ms: i64,
+    /// Oldest first.
+    pub(crate) batches: SmallVec<[ProducerBatch; PRODUCER_BATCHES_KEPT]>,
+}
+
+impl Producer {
+    /// Offset of its last record; before all others where no batch is remembered.
+    fn last_offset(&self) -> Offset {
+        self.batches.last().map_or(Offset(-1), |batch| batch.last_offset)
+    }
+}
+
+/// What others are told of a producer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ActiveProducer {
+    /// Its id.
+    pub id: ProducerId,
+    /// Its epoch.
+    pub epoch: i16,
+    /// Sequence number of its last record; -1 where no batch is remembered.
+    pub last_sequence: i32,
+    /// Largest timestamp of its last batch, in milliseconds; -1 where there is none.
+    pub last_timestamp_ms: i64,
+    /// Epoch of the transaction coordinator that wrote its last marker; -1 until there is one.
+    pub coordinator_epoch: i32,
+    /// First offset of its open transaction.
+    pub transaction_start: Option<Offset>,
+}
+
+/// What an arriving batch is to the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// Append it.
+    New,
+    /// Already here: answer with the offsets it got then.
+    Duplicate(ProducerBatch),
+    /// Sequence number is neither the next one nor that of a remembered batch.
+    OutOfOrder {
+        /// The sequence number that the log waits for.
+        expected: i32,
+    },
+    /// The producer's epoch is older than the one known.
+    OldEpoch {
+        /// The epoch in force.
+        current: i16,
+    },
+}
+
+/// The producers of one log. A copy costs little.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Producers {
+    known: Shares<Producer>,
+    /// Those that were not known before, since they were last asked for.
+    met: usize,
+    /// The time, by the broker's clock, as far as it was told.
+    now_ms: i64,
+    /// When it was first looked for silent ones.
+    looked_ms: Option<i64>,
+}
+
+impl Producers {
+    /// Judges a batch that would be appended next. `header.base_offset` is not looked at.
+    pub(crate) fn judge(&self, header: &Header) -> Verdict {
+        if !header.is_idempotent() || header.is_control() {
+            return Verdict::New;
+        }
+        let Some(producer) = self.known.get(header.producer_id) else { return Verdict::New };
+        if header.producer_epoch < producer.epoch {
+            return Verdict::OldEpoch { current: producer.epoch };
+        }
+        if header.producer_epoch > producer.epoch {
+            return if header.base_sequence == 0 {
+                Verdict::New
+            } else {
+                Verdict::OutOfOrder { expected: 0 }
+            };
+        }
+        let (first, last) = (header.base_sequence, header.last_sequence());
+        let same =
+            |batch: &&ProducerBatch| batch.first_sequence == first && batch.last_sequence == last;
+        if let Some(batch) = producer.batches.iter().find(same) {
+            return Verdict::Duplicate(*batch);
+        }
+        match producer.batches.last().map(|batch| next_sequence(batch.last_sequence)) {
+            Some(expected) if expected != first => Verdict::OutOfOrder { expected },
+            _ => Verdict::New,
+        }
+    }
+
+    /// Tells the time at which the next batches come.
+    pub(crate) fn at(&mut self, now_ms: i64) -> &mut Self {
+        self.now_ms = now_ms;
+        self
+    }
+
+    /// Remembers a batch just appended (or found at recovery), its header as stored.
+    pub(crate) fn remember(&mut self, header: &Header) {
+        if !header.is_idempotent() || header.is_control() {
+            return;
+        }
+        if self.known.len() >= PRODUCERS_PER_LOG && self.known.get(header.producer_id).is_none() {
+            self.forget_oldest();
+        }
+        let (met, now_ms) = (&mut self.met, self.now_ms);
+        let producer = self.known.entry(header.producer_id, || {
+            *met += 1;
+            Producer {
+                epoch: header.producer_epoch,
+                coordinator_epoch: -1,
+                transaction_start: None,
+                last_timestamp_ms: -1,
+                heard_ms: now_ms,
+                batches: SmallVec::new(),
+            }
+        });
+        if producer.epoch != header.producer_epoch {
+            producer.epoch = header.producer_epoch;
+            producer.batches.clear();
+        }
+        if producer.batches.len() == PRODUCER_BATCHES_KEPT {
+            producer.batches.remove(0);
+        }
+        let in_order =
+            producer.batches.last().is_none_or(|last| last.last_offset < header.base_offset);
+        assert!(in_order, "batches are remembered in the order of their offsets");
+        producer.last_timestamp_ms = header.max_timestamp_ms;
+        producer.heard_ms = now_ms;
+        producer.batches.push(ProducerBatch {
+            first_sequence: header.base_sequence,
+            last_sequence: header.last_sequence(),
+            base_offset: header.base_offset,
+            last_offset: header.last_offset(),
+            timestamp_ms: header.max_timestamp_ms,
+        });
+    }
+
+    /// Forgets producers silent for `expiration_ms`, but none with an open transaction. Those that
+    /// a start has found count as silent since the first look.
+    pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
+        let looked_ms = *self.looked_ms.get_or_insert(now_ms);
+        self.known.retain(|producer| {
+            let since_ms = if producer.heard_ms > 0 { producer.heard_ms } else { looked_ms };
+            producer.transaction_start.is_some() || now_ms.saturating_sub(since_ms) < expiration_ms
+        });
+    }
+
+    /// Forgets the eighth of the producers that has been silent longest, but none with an open
+    /// transaction; so many at once that the search is rare. The order is that of the log: clients
+    /// choose their timestamps, and may all choose the same.
+    pub(crate) fn forget_oldest(&mut self) {
+        let idle = self.known.iter().filter(|(_, producer)| producer.transaction_start.is_none());
+        let mut ranks: Vec<_> = idle.map(|(id, producer)| (producer.last_offset(), id)).collect();
+        if ranks.is_empty() {
+            return;
+        }
+        let eighth = ranks.len() / 8;
+        let (older, newest_to_go, _) = ranks.select_nth_unstable(eighth);
+        for (_, id) in older.iter().chain([&*newest_to_go]) {
+            self.known.remove(*id);
+        }
+    }
+
+    /// First offsets, ascending, of the batches before `end` that are remembered.
+    pub(crate) fn named_before(&self, end: Offset) -> Vec<Offset> {
+        let batches = self.known.iter().flat_map(|(_, producer)| &producer.batches);
+        let bases = batches.map(|batch| batch.base_offset).filter(|base| *base < end);
+        let mut bases: Vec<Offset> = bases.collect();
+        bases.sort_unstable();
+        bases
+    }
+
+    /// The sequence number that comes next from a producer that is known.
+    #[cfg(test)]
+    pub(crate) fn next_sequence_of(&self, id: ProducerId) -> Option<i32> {
+        let last = self.known.get(id)?.batches.last()?;
+        Some(next_sequence(last.last_sequence))
+    }
+
+    /// How many producers have been met since the last call.
+    pub(crate) fn take_met(&mut self) -> usize {
+        std::mem::take(&mut self.met)
+    }
+
+    /// Number of producers known.
+    pub(crate) fn len(&self) -> usize {
+        self.known.len()
+    }
+
+    /// All producers, in no order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (ProducerId, &Producer)> {
+        self.known.iter()
+    }
+
+    /// All producers as others are told of them, by ascending id.
+    pub(crate) fn describe(&self) -> Vec<ActiveProducer> {
+        let described = self.known.iter().map(|(id, producer)| ActiveProducer {
+            id,
+            epoch: producer.epoch,
+            last_sequence: producer.batches.last().map_or(-1, |batch| batch.last_sequence),
+            last_timestamp_ms: producer.last_timestamp_ms,
+            coordinator_epoch: producer.coordinator_epoch,
+            transaction_start: producer.transaction_start,
+        });
+        let mut described: Vec<_> = described.collect();
+        described.sort_unstable_by_key(|producer| producer.id.0);
+        described
+    }
+
+    /// Puts a producer back as a snapshot has it.
+    pub(crate) fn restore(&mut self, id: ProducerId, producer: Producer) {
+        self.met += 1;
+        self.known.insert(id, producer);
+    }
+}
+
+/// The sequence behind `last`: wraps from `i32::MAX` to 0.
+fn next_sequence(last: i32) -> i32 {
+    last.checked_add(1).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::HEADER_BYTES;
+
+    fn batch(producer: i64, offset: i64, timestamp_ms: i64) -> Header {
+        let mut header = Header::parse(&[0; HEADER_BYTES]);
+        header.producer_id = ProducerId(producer);
+        header.base_offset = Offset(offset);
+        header.max_timestamp_ms = timestamp_ms;
+        header.record_count = 1;
+        header
+    }
+
+    /// With one timestamp for all, or with ones that run backwards, the bound once dropped every
+    /// producer or the newest ones, and what they sent again was appended twice.
+    #[test]
+    fn the_bound_forgets_an_eighth_by_place_in_the_log_whatever_the_timestamps() {
+        let most = i64::try_from(PRODUCERS_PER_LOG).expect("a small number");
+        for step_ms in [0, -1, 1] {
+            let mut producers = Producers::default();
+            for at in 0..most {
+                producers.remember(&batch(at, at, 1_000_000 + at * step_ms));
+            }
+            producers.remember(&batch(most, most, 1_000_000));
+            let gone = most / 8 + 1;
+            assert_eq!(i64::try_from(producers.len()).expect("small"), most - gone + 1);
+            for at in [gone, most - 1, most] {
+                let verdict = producers.judge(&batch(at, 0, 0));
+                assert!(matches!(verdict, Verdict::Duplicate(_)), "{at}: {verdict:?}");
+            }
+            assert_eq!(producers.judge(&batch(gone - 1, 0, 0)), Verdict::New);
+        }
+    }
+
+    /// Who copies old records was taken for one that is silent for years, and a batch that came
+    /// again was appended twice.
+    #[test]
+    fn silence_counts_by_the_clock_and_not_by_the_times_of_records() {
+        const DAY_MS: i64 = 86_400_000;
+        let now_ms = 20_000 * DAY_MS;
+        let mut producers = Producers::default();
+        // As a start finds it.
+        producers.remember(&batch(1, 0, 0));
+        producers.at(now_ms).remember(&batch(2, 1, 0));
+        producers.remember(&batch(3, 2, i64::MAX));
+        for (later_ms, left) in [(0, 3), (DAY_MS - 1, 3), (DAY_MS, 0)] {
+            producers.expire(now_ms + later_ms, DAY_MS);
+            assert_eq!(producers.len(), left, "{later_ms} later");
+        }
+    }
+
+    #[test]
+    fn the_bound_forgets_no_open_transaction() {
+        let most = i64::try_from(PRODUCERS_PER_LOG).expect("a small number");
+        let mut producers = Producers::default();
+        for at in 0..most {
+            producers.remember(&batch(at, at, 0));
+        }
+        let open = producers.known.entry(ProducerId(0), || panic!("remembered"));
+        open.transaction_start = Some(Offset(0));
+        producers.remember(&batch(most, most, 0));
+        assert!(matches!(producers.judge(&batch(0, 0, 0)), Verdict::Duplicate(_)));
+        assert_eq!(producers.judge(&batch(1, 0, 0)), Verdict::New);
+    }
+}

@@ -1,0 +1,542 @@
+//! Reading from the file: what the tail no longer has. Bytes go from disk into pooled buffers and
+//! out as they lie; headers say where to cut, and checksums whether the disk has kept them.
+//!
+//! Failure: a header that cannot be, or not there, and a wrong checksum are `Corrupt`, told to the
+//! operator and neither served nor stepped over; nothing is repaired here.
+
+use std::{io, rc::Rc};
+
+use super::{ColdRead, order::Order};
+use crate::{
+    batch::{HEADER_BYTES, Header, checksum},
+    error::{Error, Kind, Result},
+    io::{
+        Disk, DiskFile, Env, OpenMode,
+        buf::{Chain, Pool},
+    },
+    limits::{DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES},
+    log::{
+        format::{
+            index::{IndexedBatch, Indexes},
+            scan::{self, DenseFrom, REMEDY},
+        },
+        recovery::{
+            load_indexes,
+            reindex::{self, Remade},
+        },
+        state::{
+            FileOf, Naming, Shared,
+            segment::{LOG_SUFFIX, Phase, Segment, file_name, in_memory},
+            volume::{
+                cache::Cached,
+                read_ahead::{self, Place, Taken},
+            },
+        },
+        write::seal::SealRecord,
+    },
+    types::Offset,
+};
+
+/// A first read takes at least this much, so that an index interval is skipped in one.
+const FIRST_READ_BYTES: usize = 16 << 10;
+
+/// A segment as a reader needs it.
+struct Source<F> {
+    file: Rc<F>,
+    base: Offset,
+    generation: u64,
+    size: u64,
+    position: u64,
+    /// That of the batches from `position` on.
+    order: Order,
+}
+
+/// Whole batches from the one that holds `read.from` on. Empty also when memory is short: nothing
+/// now, and the reader asks again.
+pub(crate) async fn read_cold<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) -> Result<Chain> {
+    let chain = match read_or_retry(shared, read).await {
+        Err(error) if error.kind() == Kind::Retry => Chain::new(),
+        other => other?,
+    };
+    if chain.len() >= READ_CHUNK_BYTES {
+        // What was read ahead waits for nothing: the checksums of a whole fetch were compared in
+        // one go.
+        shared.env.yield_now().await;
+    }
+    Ok(chain)
+}
+
+/// As [`read_cold`], for who must know that nothing was read: `Retry` when memory is short, and
+/// empty only where a gap in the offsets leaves nothing before `read.up_to`.
+pub(crate) async fn read_or_retry<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) -> Result<Chain> {
+    let mut from = read.from;
+    let mut evicted = false;
+    let mut ahead = read_ahead::take(shared, from).await;
+    let in_order = ahead.is_some();
+    loop {
+        let Some(source) = source(shared, from).await? else {
+            if let Some(error) = shared.failure().filter(|_| shared.state.borrow().deleted) {
+                return Err(error);
+            }
+            let text = format!("{}: offset {from} has been deleted", shared.dir.display());
+            return Err(Error::new(Kind::Invalid, text));
+        };
+        let (base, generation) = (source.base, source.generation);
+        let mut walk = Walk::new(source, from, &shared.pool, ahead.take());
+        let chain = match walk.collect(read.max_bytes, read.up_to).await {
+            Ok(_) if shared.state.borrow().spares.may_have_reused(base) => continue,
+            Ok(chain) => chain,
+            Err(error) if is_short(&error) && !evicted => {
+                evicted = true;
+                drop(walk);
+                shared.volume.evict(read.max_bytes.max(READ_CHUNK_BYTES));
+                continue;
+            }
+            // The file may have been cut, once another had its place.
+            Err(_) if !is_current(shared, base, generation) => continue,
+            Err(error) => {
+                let error = read_error(shared, base, &error);
+                tell_damage(shared, base, &error);
+                return Err(error);
+            }
+        };
+        if !chain.is_empty() {
+            if let Some(place) = walk.place() {
+                read_ahead::follow(shared, place, read.max_bytes, in_order);
+            }
+            return Ok(chain);
+        }
+        // The offset lies in a gap at the end of the segment.
+        match next_base(shared, base) {
+            Some(next) if next < read.up_to => from = next,
+            _ => return Ok(chain),
+        }
+    }
+}
+
+pub(crate) fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &io::Error) -> Error {
+    let path = shared.dir.join(file_name(base, LOG_SUFFIX));
+    if is_short(error) {
+        // No fault of the disk.
+        return Error::new(Kind::Retry, format!("{}: {error}", path.display()));
+    }
+    if error.kind() == io::ErrorKind::InvalidData {
+        return Error::new(Kind::Corrupt, format!("{}: {error}", path.display()));
+    }
+    Error::from_io(&path.display().to_string(), error)
+}
+
+/// Tells the operator of damage, or of a device that does not give the bytes, once for a segment:
+/// its readers come again and again.
+fn tell_damage<E: Env>(shared: &Shared<E>, base: Offset, error: &Error) {
+    if error.kind() != Kind::Corrupt && !error.is_final() {
+        return;
+    }
+    let mut state = shared.state.borrow_mut();
+    let Some(segment) = state.segment(base) else { return };
+    if !std::mem::replace(&mut segment.damage_told, true) {
+        crate::notice!(error: "millrace: {error}: what is damaged there is not served; {REMEDY}");
+    }
+}
+
+fn next_base<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<Offset> {
+    let state = shared.state.borrow();
+    let next = state.segments.partition_point(|segment| segment.base <= base);
+    state.segments.get(next).map(|segment| segment.base)
+}
+
+/// Whether the segment is in the log, and not another of its base. None is in a deleted log.
+pub(crate) fn is_current<E: Env>(shared: &Shared<E>, base: Offset, generation: u64) -> bool {
+    let mut state = shared.state.borrow_mut();
+    !state.deleted && state.segment(base).is_some_and(|segment| segment.generation == generation)
+}
+
+/// The file that holds `offset` and where in it to start; `None` when it was deleted. Tried anew
+/// where compaction has put another segment in the place of the one that was found.
+async fn source<E: Env>(
+    shared: &Rc<Shared<E>>,
+    offset: Offset,
+) -> Result<Option<Source<FileOf<E>>>> {
+    loop {
+        let found = {
+            let state = shared.state.borrow();
+            let next = state.segments.partition_point(|segment| segment.base <= offset);
+            let segment = next.checked_sub(1).map(|at| &state.segments[at]);
+            segment.filter(|_| !state.deleted).map(|segment| (segment.base, segment.generation))
+        };
+        let Some((base, generation)) = found else { return Ok(None) };
+        let Some(file) = open_file(shared, base).await? else { continue };
+        let Some(indexes) = indexes(shared, base).await? else { continue };
+        let state = shared.state.borrow();
+        let at = state.segments.partition_point(|segment| segment.base < base);
+        let same = |segment: &&Segment<FileOf<E>>| {
+            (segment.base, segment.generation) == (base, generation)
+        };
+        if let Some(segment) = state.segments.get(at).filter(same) {
+            let (size, end) = state.written_part(segment);
+            let growing = segment.growing.entries();
+            let start = indexes.batch_before(base, offset, growing);
+            let mut order = Order::new(offset, base..end, DenseFrom(state.dense_from), start);
+            if offset < state.dense_from {
+                order.compare_with(indexes.shared(growing));
+            }
+            let position = start.map_or(0, |batch| batch.position);
+            return Ok(Some(Source { file, base, generation, size, position, order }));
+        }
+    }
+}
+
+/// The segment's file, opened if need be; `None` when the segment is gone, or is another one by
+/// now.
+pub(crate) async fn open_file<E: Env>(
+    shared: &Rc<Shared<E>>,
+    base: Offset,
+) -> Result<Option<Rc<FileOf<E>>>> {
+    let generation = match shared.state.borrow_mut().segment(base) {
+        None => return Ok(None),
+        Some(segment) => {
+            if let Some(file) = &segment.file {
+                return Ok(Some(file.clone()));
+            }
+            segment.generation
+        }
+    };
+    // A deletion does not wait for readers, but for the opening of a file by its name.
+    let Some(_naming) = Naming::begin(shared) else { return Ok(None) };
+    let path = shared.dir.join(file_name(base, LOG_SUFFIX));
+    let opened = shared.disk().open(&path, OpenMode::Read).await;
+    if !is_current(shared, base, generation) {
+        return Ok(None);
+    }
+    let file = Rc::new(opened.map_err(|error| read_error(shared, base, &error))?);
+    let mut state = shared.state.borrow_mut();
+    if let Some(segment) = state.segment(base).filter(|segment| segment.phase == Phase::Sealed) {
+        segment.file.get_or_insert_with(|| file.clone());
+        // What makes room in the cache may be this log's.
+        drop(state);
+        shared.volume.note_cached(shared, base, Cached::File);
+    }
+    Ok(Some(file))
+}
+
+/// Where a segment's index lies: in memory while it grows, else shared out of the cache.
+pub(crate) enum Found {
+    Growing,
+    Sealed(Rc<Indexes>),
+}
+
+impl Found {
+    /// See [`Indexes::batch_before`].
+    fn batch_before(
+        &self,
+        base: Offset,
+        offset: Offset,
+        growing: &Indexes,
+    ) -> Option<IndexedBatch> {
+        match self {
+            Self::Growing => growing.batch_before(base, offset),
+            Self::Sealed(indexes) => indexes.batch_before(base, offset),
+        }
+    }
+
+    /// All of it, for as long as a read takes. Copied while the segment grows.
+    fn shared(self, growing: &Indexes) -> Rc<Indexes> {
+        match self {
+            Self::Growing => Rc::new(growing.clone()),
+            Self::Sealed(indexes) => indexes,
+        }
+    }
+
+    /// See [`Indexes::offset_before`].
+    pub(crate) fn offset_before(&self, base: Offset, time_ms: i64, growing: &Indexes) -> Offset {
+        match self {
+            Self::Growing => growing.offset_before(base, time_ms),
+            Self::Sealed(indexes) => indexes.offset_before(base, time_ms),
+        }
+    }
+}
+
+/// The segment's indexes, loaded and checked at first use, rebuilt when damaged; `None` when the
+/// segment is gone, or is another one by now.
+pub(crate) async fn indexes<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Result<Option<Found>> {
+    let (record, generation) = match shared.state.borrow_mut().segment(base) {
+        None => return Ok(None),
+        Some(segment) if segment.phase != Phase::Sealed => return Ok(Some(Found::Growing)),
+        Some(segment) => {
+            if let Some(indexes) = &segment.cached {
+                return Ok(Some(Found::Sealed(indexes.clone())));
+            }
+            (segment.seal.expect("a sealed segment has its record"), segment.generation)
+        }
+    };
+    let loaded = load_or_rebuild(shared, &record).await;
+    if !is_current(shared, base, generation) {
+        return Ok(None);
+    }
+    let mut state = shared.state.borrow_mut();
+    let Some(segment) = state.segment(base) else { return Ok(None) };
+    let Some(indexes) = loaded? else { return Ok(None) };
+    let bytes = indexes.held_bytes();
+    let indexes = Rc::new(indexes);
+    segment.cached = Some(indexes.clone());
+    drop(state);
+    shared.volume.note_cached(shared, base, Cached::Indexes(bytes));
+    Ok(Some(Found::Sealed(indexes)))
+}
+
+async fn load_or_rebuild<E: Env>(
+    shared: &Rc<Shared<E>>,
+    record: &SealRecord,
+) -> Result<Option<Indexes>> {
+    let Some(naming) = Naming::begin(shared) else { return Ok(None) };
+    let loaded = load_indexes(shared.disk(), &shared.dir, record).await;
+    drop(naming);
+    match loaded.map_err(|error| read_error(shared, record.base, &error))? {
+        Some(indexes) => Ok(Some(indexes)),
+        None => {
+            reindex::note(shared, record.base);
+            rebuild(shared, record).await
+        }
+    }
+}
+
+/// The indexes of a sealed segment by a walk over its headers.
+async fn rebuild<E: Env>(shared: &Rc<Shared<E>>, record: &SealRecord) -> Result<Option<Indexes>> {
+    let Some(file) = open_file(shared, record.base).await? else { return Ok(None) };
+    let mut remade = Remade::new((*file).clone(), *record, &shared.state.borrow());
+    loop {
+        let header = remade.scanner.next_header().await;
+        if !remade.add(header.map_err(|error| read_error(shared, record.base, &error))?) {
+            return Ok(Some(remade.into_indexes()));
+        }
+    }
+}
+
+/// Whether it was the shard's buffers that did not suffice.
+fn is_short(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::OutOfMemory
+}
+
+/// A batch that a walk has come to.
+struct Met {
+    header: Header,
+    bytes: usize,
+    /// Offset behind it.
+    next: Offset,
+}
+
+/// Where an answer ends.
+#[derive(Clone, Copy)]
+struct Reached {
+    /// Where in the chain its last batch ends.
+    end: usize,
+    /// Offset behind it.
+    next: Offset,
+}
+
+/// A walk over one segment's headers that keeps the bytes it read.
+struct Walk<'a, F> {
+    source: Source<F>,
+    pool: &'a Pool,
+    /// Offset in `chain` of the batch looked at.
+    at: usize,
+    /// What was read from `source.position` on.
+    chain: Chain,
+    from: Offset,
+    /// The last batch stepped over, and its file position.
+    passed: Option<(Header, u64)>,
+    /// Where in `chain` the answer begins, once found.
+    first: Option<usize>,
+    /// Where those batches of the answer end that are in `chain` as a whole.
+    whole: usize,
+    /// Where the answer ends; `None` when memory was short.
+    reached: Option<Reached>,
+    /// The same with the last batch, while the next one may say that its offsets are damaged.
+    doubtful: Option<Reached>,
+}
+
+impl<'a, F: DiskFile> Walk<'a, F> {
+    /// A walk from where the index says, or, with the segment's bytes read ahead, from there.
+    fn new(mut source: Source<F>, from: Offset, pool: &'a Pool, ahead: Option<Taken>) -> Self {
+        let mut chain = Chain::new();
+        if let Some(ahead) =
+            ahead.filter(|ahead| (ahead.base, ahead.generation) == (source.base, source.generation))
+        {
+            source.position = ahead.position;
+            source.order.begin_at(ahead.position);
+            chain = ahead.bytes;
+        }
+        assert!(source.position <= source.size, "a walk starts within its segment");
+        let (passed, first, whole, reached, doubtful) = (None, None, 0, None, None);
+        Self { source, pool, at: 0, chain, from, passed, first, whole, reached, doubtful }
+    }
+
+    /// Where a reader goes on, with the bytes read beyond the answer.
+    fn place(self) -> Option<Place<F>> {
+        let Reached { end, next } = self.reached?;
+        let Source { file, base, generation, position, .. } = self.source;
+        let rest = self.chain.sub(end.min(self.chain.len())..self.chain.len());
+        let position = position + end as u64;
+        Some(Place { file, base, generation, position, next, rest })
+    }
+
+    /// Where memory is short or the file is damaged, the whole batches before that are the answer,
+    /// and who asks for the next one hears of it; only the first batch may go into the last quarter
+    /// of the buffers.
+    async fn collect(&mut self, max_bytes: usize, up_to: Offset) -> io::Result<Chain> {
+        let walked = self.walk(max_bytes, up_to).await;
+        let (Some(first), Some(Reached { mut end, .. })) = (self.first, self.reached) else {
+            return walked.map(|()| Chain::new());
+        };
+        while self.chain.len() < end {
+            match self.load(end - self.chain.len()).await {
+                Ok(()) => {}
+                Err(_) if self.has_one() => {
+                    end = self.whole;
+                    self.reached = None;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        assert!(self.source.position + end as u64 <= self.source.size, "within the segment");
+        self.intact_part(first, end)
+    }
+
+    /// The batches from `first` to `end` of the chain, or those before one with a wrong checksum.
+    fn intact_part(&mut self, first: usize, end: usize) -> io::Result<Chain> {
+        let mut at = first;
+        while at < end {
+            let header = Header::from_chain(&self.chain, at).expect("it was walked over");
+            let payload = self.chain.sub(at + HEADER_BYTES..at + header.size_bytes());
+            let pieces = payload.slices().iter().map(|slice| &**slice);
+            if header.crc != checksum(&header.encode(), pieces) {
+                if at == first {
+                    return Err(scan::wrong_checksum(&header, self.source.position + at as u64));
+                }
+                self.reached = None;
+                break;
+            }
+            at += header.size_bytes();
+        }
+        assert!(at <= end, "an answer ends with a batch");
+        Ok(self.chain.sub(first..at))
+    }
+
+    /// Finds the batches of the answer: of `max_bytes` but one at least, none that ends behind
+    /// `up_to`.
+    async fn walk(&mut self, max_bytes: usize, up_to: Offset) -> io::Result<()> {
+        while let Some(batch) = self.next(max_bytes).await? {
+            if self.first.is_none() && batch.next <= self.from {
+                self.skip(&batch);
+                continue;
+            }
+            if self.first.is_none() && batch.header.base_offset > self.from {
+                self.check_passed().await?;
+            }
+            let first = *self.first.get_or_insert(self.at);
+            let end = self.at + batch.bytes;
+            let is_full = end - first > max_bytes && self.at > first;
+            if is_full || batch.next > up_to {
+                if self.reached.is_none() && !self.source.order.is_certain() {
+                    // Nothing to answer, by offsets that may be damaged.
+                    self.at = end;
+                    self.next(max_bytes).await?;
+                }
+                break;
+            }
+            if self.at == first {
+                self.pool.grow_for_batch(batch.bytes);
+            }
+            self.doubtful = Some(Reached { end, next: batch.next });
+            self.at = end;
+            if self.source.order.is_certain() {
+                self.believe();
+                if end - first >= max_bytes {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The last batch belongs to the answer.
+    fn believe(&mut self) {
+        let Some(reached) = self.doubtful.take() else { return };
+        self.reached = Some(reached);
+        if reached.end <= self.chain.len() {
+            self.whole = reached.end;
+        }
+    }
+
+    /// Steps over a batch before the one asked for, and forgets its bytes.
+    fn skip(&mut self, batch: &Met) {
+        let (bytes, loaded) = (batch.bytes, self.chain.len());
+        self.passed = Some((batch.header, self.source.position));
+        self.chain = if bytes < loaded { self.chain.sub(bytes..loaded) } else { Chain::new() };
+        self.source.position += bytes as u64;
+    }
+
+    /// Asked where the offset looked for lies in a gap. A damaged length of the batch before it
+    /// takes the next ones along, which then look like one; its checksum tells.
+    async fn check_passed(&self) -> io::Result<()> {
+        let Some((header, position)) = self.passed else { return Ok(()) };
+        let file = (*self.source.file).clone();
+        if scan::is_intact_at(file, position, &header).await? {
+            return Ok(());
+        }
+        Err(scan::wrong_checksum(&header, position))
+    }
+
+    /// The batch at `at`; `None` at the end of the segment.
+    async fn next(&mut self, max_bytes: usize) -> io::Result<Option<Met>> {
+        let position = self.source.position + self.at as u64;
+        if position >= self.source.size {
+            if !self.source.order.is_complete() {
+                return Err(scan::no_batch(self.from, position));
+            }
+            self.believe();
+            return Ok(None);
+        }
+        while self.chain.len() < self.at + HEADER_BYTES {
+            self.load(max_bytes.max(FIRST_READ_BYTES)).await?;
+        }
+        let header = Header::from_chain(&self.chain, self.at)
+            .filter(Header::is_plausible)
+            .filter(|header| position + header.size_bytes() as u64 <= self.source.size);
+        if !header.is_some_and(|header| self.source.order.goes_back(&header)) {
+            self.believe();
+        }
+        let met = header.and_then(|header| {
+            let next = self.source.order.take(&header, position)?;
+            let bytes = header.size_bytes();
+            // No header contradicts the last one, but where the segment ends is known.
+            let is_last = position + bytes as u64 == self.source.size;
+            (!is_last || self.source.order.is_complete()).then_some(Met { header, bytes, next })
+        });
+        met.map(Some).ok_or_else(|| scan::no_batch(self.from, position))
+    }
+
+    /// Whether a whole batch of the answer is there.
+    fn has_one(&self) -> bool {
+        self.first.is_some_and(|first| self.whole > first)
+    }
+
+    /// Reads some of the `wanted` bytes; with a whole batch there already, only while a quarter of
+    /// the buffers stays free for what cannot do without.
+    async fn load(&mut self, wanted: usize) -> io::Result<()> {
+        if self.has_one() && !self.pool.leaves_reserve(wanted.min(READ_CHUNK_BYTES)) {
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        let at = self.source.position + self.chain.len() as u64;
+        let left = in_memory(self.source.size.saturating_sub(at));
+        // A direct read starts at the alignment below: the chunk ends with the buffer that its
+        // size is the class of, else each chunk would take a buffer of the next class.
+        let chunk = READ_CHUNK_BYTES - in_memory(at % DIRECT_ALIGNMENT_BYTES as u64);
+        let piece = self.source.file.read_at(at, wanted.min(chunk).min(left)).await?;
+        if piece.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        self.chain.push(piece);
+        Ok(())
+    }
+}

@@ -1,0 +1,315 @@
+//! What lies in a log's directory at start: names, seal records, snapshots and lengths, before any
+//! batch is read. Knows every file name of a partition's directory; changes nothing.
+
+use std::{collections::BTreeSet, io, path::Path};
+
+use crate::{
+    io::{Disk, DiskFile, TEMPORARY_SUFFIX},
+    limits::SMALL_FILE_CAP_BYTES,
+    log::{
+        compaction::swap,
+        format::{
+            cleaner_offset,
+            leader_epochs::{self, Epochs},
+            scan::{DenseFrom, Scanner},
+            snapshot,
+            stale_contents::Filling,
+        },
+        producers::Producers,
+        state::segment::{
+            CLEANED_SUFFIX, DELETED_SUFFIX, FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX,
+            PRODUCERS_SUFFIX, SEAL_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name, parse_name,
+        },
+        write::{
+            checkpoint::{self, Checkpoint},
+            seal::{FileMark, SealRecord},
+        },
+    },
+    types::Offset,
+};
+
+/// The entries of a partition's directory, by kind.
+#[derive(Debug, Default)]
+pub(crate) struct Names {
+    pub(crate) logs: Vec<Offset>,
+    pub(crate) seals: BTreeSet<Offset>,
+    pub(crate) fences: BTreeSet<Offset>,
+    pub(crate) points: BTreeSet<Offset>,
+    /// Bases with an index or a time index.
+    indexes: BTreeSet<Offset>,
+    pub(crate) snapshots: Vec<Offset>,
+    pub(crate) deleted: Vec<String>,
+    /// Swaps that a crash may have cut short.
+    pub(crate) swaps: Vec<Offset>,
+    /// What is left of cleanings that did not come to their swap.
+    pub(crate) unfinished: Vec<String>,
+    has_progress: bool,
+    has_checkpoint: bool,
+    has_epochs: bool,
+}
+
+impl Names {
+    /// Sorts the names of a directory out; unknown ones are left alone.
+    pub(crate) fn of(entries: Vec<String>) -> Self {
+        let mut names = Self::default();
+        for name in entries {
+            if name.ends_with(DELETED_SUFFIX) {
+                names.deleted.push(name);
+            } else if is_unfinished(&name) {
+                names.unfinished.push(name);
+            } else if let Some(base) = parse_name(&name, SWAP_SUFFIX) {
+                names.swaps.push(base);
+            } else if let Some(base) = parse_name(&name, LOG_SUFFIX) {
+                names.logs.push(base);
+            } else if let Some(base) = parse_name(&name, SEAL_SUFFIX) {
+                names.seals.insert(base);
+            } else if let Some(base) = parse_name(&name, FENCE_SUFFIX) {
+                names.fences.insert(base);
+            } else if let Some(base) = parse_name(&name, POINT_SUFFIX) {
+                names.points.insert(base);
+            } else if let Some(base) =
+                parse_name(&name, INDEX_SUFFIX).or_else(|| parse_name(&name, TIME_INDEX_SUFFIX))
+            {
+                names.indexes.insert(base);
+            } else if let Some(offset) = parse_name(&name, PRODUCERS_SUFFIX) {
+                names.snapshots.push(offset);
+            } else {
+                names.has_progress |= name == cleaner_offset::FILE_NAME;
+                names.has_checkpoint |= name == checkpoint::FILE_NAME;
+                names.has_epochs |= name == leader_epochs::FILE_NAME;
+            }
+        }
+        names.logs.sort_unstable();
+        names.snapshots.sort_unstable();
+        names
+    }
+
+    /// Bases of which there is something left but no batches: a removal that a crash cut short.
+    pub(crate) fn orphans(&self) -> impl Iterator<Item = Offset> + '_ {
+        let has_batches = |base: &Offset| self.logs.binary_search(base).is_ok();
+        self.seals.union(&self.indexes).copied().filter(move |base| !has_batches(base))
+    }
+
+    /// Snapshots of the producers that no start will need, in a log whose producers were read from
+    /// the one at `used`: those that are at no border of a segment (the log has grown since a clean
+    /// stop, or was cut), and all before the last one before `used`.
+    pub(crate) fn spent_snapshots(
+        &self,
+        borders: &BTreeSet<Offset>,
+        used: Offset,
+    ) -> impl Iterator<Item = Offset> {
+        let at_border = self.snapshots.iter().filter(|offset| borders.contains(offset));
+        let second = at_border.filter(|offset| **offset < used).max().copied();
+        self.snapshots.iter().copied().filter(move |offset| {
+            let kept = *offset >= used || Some(*offset) == second;
+            !kept || !borders.contains(offset)
+        })
+    }
+
+    /// Whether we made this log or took it over. A directory with batches but without a durable-end
+    /// record, which is there before the first segment, is Kafka's.
+    fn is_ours(&self, found: checkpoint::Found) -> bool {
+        self.logs.is_empty() || found != checkpoint::Found::Unwritten
+    }
+}
+
+/// Whether a file of this name is part of a cleaning that did not come to its swap, or of another
+/// small file that was being written when the process ended.
+pub(crate) fn is_unfinished(name: &str) -> bool {
+    const SMALL: [&str; 7] = [
+        INDEX_SUFFIX,
+        TIME_INDEX_SUFFIX,
+        SEAL_SUFFIX,
+        PRODUCERS_SUFFIX,
+        SWAP_SUFFIX,
+        FENCE_SUFFIX,
+        POINT_SUFFIX,
+    ];
+    match name.strip_suffix(TEMPORARY_SUFFIX) {
+        Some(whole) => {
+            let is_small = SMALL.iter().any(|suffix| parse_name(whole, suffix).is_some());
+            is_small || whole.ends_with(CLEANED_SUFFIX)
+        }
+        None => name.ends_with(CLEANED_SUFFIX),
+    }
+}
+
+/// A segment's file as found, before a batch is read. Not open: a log may have more segments than a
+/// process may have files open.
+pub(crate) struct FoundSegment {
+    pub(crate) base: Offset,
+    pub(crate) length: u64,
+    /// Its record, when it has one that vouches for exactly this length.
+    pub(crate) seal: Option<SealRecord>,
+    /// Both index files have the lengths that the record names.
+    pub(crate) indexes_fit: bool,
+    pub(crate) filling: Filling,
+}
+
+impl FoundSegment {
+    /// Walks over its `file`, and takes nothing for a batch that an earlier segment has left there.
+    pub(crate) fn scanner<F: DiskFile>(&self, file: F, dense_from: DenseFrom) -> Scanner<F> {
+        Scanner::new(file, self.length, self.base, dense_from).within(self.filling.fence())
+    }
+}
+
+/// All that is known before batches are read.
+pub(crate) struct Inventory {
+    pub(crate) names: Names,
+    pub(crate) segments: Vec<FoundSegment>,
+    pub(crate) checkpoint: Checkpoint,
+    /// The durable-end record is damaged: what it said is not known.
+    pub(crate) record_lost: bool,
+    /// We made this log or took it over before.
+    pub(crate) is_ours: bool,
+    pub(crate) dense_from: DenseFrom,
+    /// Where the part of the log that compaction has cleaned ends, at most.
+    pub(crate) first_dirty: Offset,
+    pub(crate) epochs: Epochs,
+    /// Producers at `replay_from`, where the batches to replay begin.
+    pub(crate) producers: Producers,
+    pub(crate) replay_from: Offset,
+}
+
+/// The names in `dir`, once each swap of segments that was decided is done.
+pub(crate) async fn settle<D: Disk>(disk: &D, dir: &Path) -> io::Result<Names> {
+    let names = Names::of(disk.list(dir).await?);
+    if names.swaps.is_empty() {
+        return Ok(names);
+    }
+    for base in names.swaps {
+        swap::redo(disk, dir, base).await?;
+    }
+    Ok(Names::of(disk.list(dir).await?))
+}
+
+/// Takes stock of `dir`, whose names these are.
+pub(crate) async fn take<D: Disk>(disk: &D, dir: &Path, names: Names) -> io::Result<Inventory> {
+    let found = read_checkpoint(disk, dir, &names).await?;
+    let checkpoint = match found {
+        checkpoint::Found::Good(record) => record,
+        checkpoint::Found::Unwritten | checkpoint::Found::Damaged => Checkpoint::default(),
+    };
+    let record_lost = found == checkpoint::Found::Damaged;
+    let epochs = read_epochs(disk, dir, &names).await?;
+    let first_dirty =
+        if names.has_progress { cleaner_offset::read(disk, dir).await? } else { Offset(0) };
+    let mut segments = Vec::with_capacity(names.logs.len());
+    for base in &names.logs {
+        segments.push(find_segment(disk, dir, &names, *base).await?);
+    }
+    let (producers, replay_from) =
+        read_producers(disk, dir, &names, &segments, checkpoint.log_start).await?;
+    let is_ours = names.is_ours(found);
+    // Where the record is lost, whatever can be read is to be read.
+    let is_dense = is_ours && !record_lost;
+    let dense_from = if is_dense { DenseFrom(checkpoint.dense_from) } else { DenseFrom::NEVER };
+    let inventory = Inventory {
+        names,
+        segments,
+        checkpoint,
+        record_lost,
+        is_ours,
+        dense_from,
+        first_dirty,
+        epochs,
+        producers,
+        replay_from,
+    };
+    Ok(inventory)
+}
+
+async fn find_segment<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    names: &Names,
+    base: Offset,
+) -> io::Result<FoundSegment> {
+    let path = |suffix| dir.join(file_name(base, suffix));
+    let files = [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX].map(path);
+    let [length, index, time_index] = disk.file_lengths(files).await;
+    let length = length?;
+    let mut seal = None;
+    if names.seals.contains(&base) {
+        let bytes = read_remakable(disk, &path(SEAL_SUFFIX), SMALL_FILE_CAP_BYTES).await?;
+        seal = bytes
+            .and_then(|bytes| SealRecord::decode(&bytes))
+            .filter(|record| record.base == base && record.size == length);
+    }
+    let fits = |found: io::Result<u64>, mark: FileMark| {
+        found.is_ok_and(|length| length == u64::from(mark.length))
+    };
+    let indexes_fit =
+        seal.is_some_and(|record| fits(index, record.index) && fits(time_index, record.time_index));
+    let filling = if names.fences.contains(&base) {
+        Filling::read(disk, dir, base).await?
+    } else {
+        Filling::Zeros
+    };
+    Ok(FoundSegment { base, length, seal, indexes_fit, filling })
+}
+
+/// The bytes of a file that can be made again from batches: one that is gone, too long, or that the
+/// device cannot read, is as good as absent. Want of descriptors or memory says nothing about it.
+pub(crate) async fn read_remakable<D: Disk>(
+    disk: &D,
+    path: &Path,
+    cap_bytes: u64,
+) -> io::Result<Option<Vec<u8>>> {
+    match disk.read_file(path, cap_bytes).await {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.raw_os_error() == Some(libc::EIO) => Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+async fn read_checkpoint<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    names: &Names,
+) -> io::Result<checkpoint::Found> {
+    if !names.has_checkpoint {
+        return Ok(checkpoint::Found::Unwritten);
+    }
+    let bytes = disk.read_file(&dir.join(checkpoint::FILE_NAME), SMALL_FILE_CAP_BYTES).await?;
+    Ok(Checkpoint::find(&bytes))
+}
+
+async fn read_epochs<D: Disk>(disk: &D, dir: &Path, names: &Names) -> io::Result<Epochs> {
+    if !names.has_epochs {
+        return Ok(Epochs::default());
+    }
+    let bytes = disk.read_file(&dir.join(leader_epochs::FILE_NAME), SMALL_FILE_CAP_BYTES).await?;
+    let text = String::from_utf8(bytes).unwrap_or_default();
+    Ok(Epochs::decode(&text).unwrap_or_default())
+}
+
+/// The newest good snapshot taken at a boundary between segments. Without one, everything is
+/// replayed.
+async fn read_producers<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    names: &Names,
+    segments: &[FoundSegment],
+    log_start: Offset,
+) -> io::Result<(Producers, Offset)> {
+    let ends = segments.iter().filter_map(|found| found.seal.map(|record| record.end));
+    let mut boundaries: BTreeSet<Offset> =
+        segments.iter().map(|found| found.base).chain(ends).collect();
+    if segments.is_empty() {
+        // Retention has taken everything: the log goes on where it starts.
+        boundaries.insert(log_start);
+    }
+    for offset in names.snapshots.iter().rev().filter(|offset| boundaries.contains(offset)) {
+        let path = dir.join(file_name(*offset, PRODUCERS_SUFFIX));
+        let bytes = read_remakable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+        if let Some((producers, end)) = bytes.and_then(|bytes| snapshot::decode(&bytes))
+            && end == *offset
+        {
+            return Ok((producers, end));
+        }
+    }
+    Ok((Producers::default(), Offset(0)))
+}

@@ -1,0 +1,444 @@
+//! Recovery at open (rules R4 and R5): trust sealed segments by their record, read the rest, and
+//! tell a torn tail (cut) from damage (kept, reported, never written to).
+//!
+//! The border between the two is the largest offset known to have been durable: the durable-end
+//! record's and the ends of sealed segments. Damage behind it cannot be told from a torn tail
+//! and is cut as one. Nothing is appended before what was cut is gone for good: lengths and names
+//! are synced here. A start reads only what neither a seal nor a recovery point vouches for.
+
+pub(crate) mod inventory;
+pub(crate) mod reindex;
+
+use std::{collections::VecDeque, io, path::Path, rc::Rc};
+
+use crate::{
+    error::{Error, Kind},
+    io::{
+        Disk, DiskFile, Env, OpenMode,
+        buf::{Pool, TailBuf},
+        sticky::StickyDisk,
+    },
+    limits::{DIRECT_ALIGNMENT_BYTES, INDEX_FILE_CAP_BYTES},
+    log::{
+        RecoveryReport,
+        format::{
+            index::{Indexes, SegmentIndex},
+            stale_contents::Filling,
+        },
+        maintenance::delete,
+        settings::Settings,
+        state::{
+            FileOf, State,
+            age::Age,
+            offsets::Marks,
+            segment::{
+                FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, Phase,
+                Segment, TIME_INDEX_SUFFIX, file_name, in_memory,
+            },
+            tail::Tail,
+        },
+        write::{
+            checkpoint,
+            recovery_point::{self, Point},
+            seal::{FileMark, SealRecord},
+        },
+    },
+    planted::{Bug, is_planted},
+    types::Offset,
+};
+use inventory::{FoundSegment, Inventory};
+
+/// What recovery works with.
+pub(crate) struct Recovery<'a, E: Env> {
+    pub(crate) disk: &'a StickyDisk<E::Disk>,
+    pub(crate) pool: &'a Pool,
+    pub(crate) dir: &'a Path,
+    pub(crate) settings: Rc<Settings>,
+    pub(crate) now_ms: i64,
+    pub(crate) report: RecoveryReport,
+    /// Reading has ended at damage, before the last segment or in it.
+    pub(crate) broken: bool,
+}
+
+impl<E: Env> Recovery<'_, E> {
+    /// The state of the log in the directory, which exists.
+    pub(crate) async fn run(&mut self) -> io::Result<State<E>> {
+        let names = inventory::settle(self.disk, self.dir).await?;
+        let mut inventory = inventory::take(self.disk, self.dir, names).await?;
+        let durable = durable_end(&inventory);
+        let fillings: Vec<_> = inventory.segments.iter().map(|it| (it.base, it.filling)).collect();
+        let segments = self.read_segments(&mut inventory, durable).await?;
+        let last = segments.back().map(|last| last.base);
+        let filling = fillings.into_iter().rfind(|(base, _)| Some(*base) == last);
+        self.build(inventory, segments, durable, filling.map_or(Filling::Zeros, |it| it.1)).await
+    }
+
+    async fn read_segments(
+        &mut self,
+        inventory: &mut Inventory,
+        durable: Offset,
+    ) -> io::Result<VecDeque<Segment<FileOf<E>>>> {
+        let mut segments: VecDeque<Segment<FileOf<E>>> = VecDeque::new();
+        let mut left = std::mem::take(&mut inventory.segments).into_iter().peekable();
+        while let Some(found) = left.next() {
+            let end = segments.back().map(|segment| segment.end);
+            let dense_from = inventory.dense_from;
+            let fits = end.is_none_or(|end| dense_from.continues(end, found.base));
+            // Only a torn write of ours leaves a segment behind the end, and no end lies before
+            // what was durable. Anywhere else bytes are missing, and nothing is touched.
+            let is_left_over =
+                inventory.is_ours && !inventory.record_lost && end.is_none_or(|end| end >= durable);
+            if fits {
+                let next = left.peek().map(|next| next.base);
+                segments.push_back(self.read_segment(inventory, found, next).await?);
+            } else if is_left_over {
+                // Gone before anything is appended.
+                let file = self.open(found.base).await?;
+                self.report.cut_bytes +=
+                    found.filling.torn_bytes(&*file, 0..found.length, found.base).await?;
+                delete::remove_segment_files(self.disk, self.dir, found.base).await?;
+            } else {
+                self.broken = true;
+            }
+            if self.broken {
+                break;
+            }
+        }
+        Ok(segments)
+    }
+
+    async fn read_segment(
+        &mut self,
+        inventory: &mut Inventory,
+        found: FoundSegment,
+        next: Option<Offset>,
+    ) -> io::Result<Segment<FileOf<E>>> {
+        let is_last = next.is_none();
+        let replay = found.base >= inventory.replay_from;
+        match found.seal {
+            Some(record) if !is_last && !replay => {
+                let mut segment = sealed_segment(&record, self.now_ms);
+                segment.misindexed = !found.indexes_fit;
+                Ok(segment)
+            }
+            Some(record) if record.end <= inventory.replay_from => {
+                match load_indexes(self.disk, self.dir, &record).await? {
+                    Some(indexes) => {
+                        let file = self.open(found.base).await?;
+                        Ok(resumed_segment(&record, indexes, file, self.now_ms))
+                    }
+                    None => self.scan_segment(inventory, found, next).await,
+                }
+            }
+            _ => self.scan_segment(inventory, found, next).await,
+        }
+    }
+
+    async fn open(&self, base: Offset) -> io::Result<Rc<FileOf<E>>> {
+        let path = self.dir.join(file_name(base, LOG_SUFFIX));
+        Ok(Rc::new(self.disk.open(&path, OpenMode::Write).await?))
+    }
+
+    /// A segment up to its recovery point, or empty; the inventory has the producers of that place.
+    async fn known_part(
+        &self,
+        inventory: &mut Inventory,
+        found: &FoundSegment,
+    ) -> io::Result<Segment<FileOf<E>>> {
+        let has_one =
+            inventory.names.points.contains(&found.base) && found.base >= inventory.replay_from;
+        let point =
+            if has_one { recovery_point::read(self.disk, self.dir, found).await? } else { None };
+        let Some(Point { record, indexes, producers }) = point else {
+            return Ok(Segment::empty(found.base, 0, self.now_ms));
+        };
+        inventory.producers = producers;
+        Ok(Segment {
+            phase: Phase::Open,
+            seal: None,
+            growing: SegmentIndex::resumed(indexes),
+            point_bytes: record.size,
+            ..sealed_segment(&record, self.now_ms)
+        })
+    }
+
+    async fn scan_segment(
+        &mut self,
+        inventory: &mut Inventory,
+        found: FoundSegment,
+        next: Option<Offset>,
+    ) -> io::Result<Segment<FileOf<E>>> {
+        let is_last = next.is_none();
+        let mut segment = self.known_part(inventory, &found).await?;
+        let file = self.open(found.base).await?;
+        let mut scanner = found
+            .scanner((*file).clone(), inventory.dense_from)
+            .behind(segment.size, segment.end)
+            .up_to(next);
+        while let Some(header) = scanner.next().await? {
+            segment.add(&header, self.settings.index_interval_bytes);
+            inventory.epochs.note(header.partition_leader_epoch, header.base_offset);
+            if header.base_offset >= inventory.replay_from {
+                inventory.producers.remember(&header);
+            }
+        }
+        assert!(segment.size == scanner.position(), "what counts is what was walked");
+        self.broken = match next {
+            // What follows seems to continue the log whatever is missing before it.
+            Some(next) if next <= inventory.dense_from.0 => {
+                found.filling.torn_bytes(&*file, segment.size..found.length, segment.end).await? > 0
+            }
+            None if !inventory.is_ours && found.filling == Filling::Zeros => {
+                scanner.ends_at_misplaced().await?
+            }
+            _ => false,
+        };
+        if !is_last {
+            let newest = (segment.max_timestamp_ms, segment.max_timestamp_offset);
+            segment.growing.add_time(segment.base, newest);
+            let producers = || inventory.producers.clone();
+            segment.producers_at_end = (segment.base >= inventory.replay_from).then(producers);
+        }
+        self.report.scanned_bytes += segment.size - segment.point_bytes;
+        // Read back is not durable: bytes and name may lie in a cache that a killed process filled.
+        file.sync().await?;
+        self.disk.sync_dir(self.dir).await?;
+        segment.prepared = found.length;
+        // All but the last one wait for their seal, which opens them one by one.
+        segment.file = is_last.then_some(file);
+        Ok(segment)
+    }
+
+    async fn build(
+        &mut self,
+        inventory: Inventory,
+        mut segments: VecDeque<Segment<FileOf<E>>>,
+        durable: Offset,
+        last_filling: Filling,
+    ) -> io::Result<State<E>> {
+        let log_start = inventory.checkpoint.log_start;
+        let ends_before_start = segments.back().is_some_and(|last| last.end < log_start);
+        if ends_before_start && log_start >= durable && !self.broken {
+            // Only deleted records are missing: offsets go on behind them and are never used twice.
+            for segment in segments.drain(..) {
+                delete::remove_segment_files(self.disk, self.dir, segment.base).await?;
+            }
+        }
+        if segments.is_empty() {
+            segments.push_back(Segment::empty(log_start, 0, self.now_ms));
+        }
+        number_segments(&mut segments);
+        let log_end = segments.back().map_or(log_start, |segment| segment.end);
+        let damage = self.damage(&inventory, durable, log_end);
+        let damaged = damage.is_some();
+        if !damaged {
+            self.remove_empty(&mut segments).await?;
+            self.clear_left(&inventory, &segments).await?;
+            self.cut(segments.back_mut().expect("there is one by now"), last_filling).await?;
+            self.remove_void(&inventory, &segments).await?;
+        }
+        let first = segments.front().map_or(log_start, |segment| segment.base);
+        assert!(log_end >= first, "a log does not end before it begins");
+        let active = segments.back_mut().expect("there is one by now");
+        active.phase = Phase::Open;
+        let tail = self.tail(active, damaged).await?;
+        let log_start = inventory.checkpoint.log_start.max(first).min(log_end);
+        let marks = Marks::recovered(log_start, log_end);
+        let mut state = State::new(self.settings.clone(), marks, segments, tail);
+        state.producers = inventory.producers;
+        state.epochs = inventory.epochs;
+        state.epochs.cut(log_end);
+        state.epochs_changed = true;
+        state.checkpoint_sequence = inventory.checkpoint.sequence;
+        state.dense_from = inventory.dense_from.0.min(log_end);
+        let active = state.active().base;
+        state.cleaner.first_dirty = inventory.first_dirty.min(active);
+        if let Some(text) = damage {
+            self.report.damage.push(text.clone());
+            state.damaged = true;
+            state.closed = Some(Error::new(Kind::Corrupt, text));
+        }
+        Ok(state)
+    }
+
+    /// Removes the segments without a batch that Kafka's compaction leaves, but for the last one.
+    async fn remove_empty(&self, segments: &mut VecDeque<Segment<FileOf<E>>>) -> io::Result<()> {
+        let last = segments.back().map(|last| last.base);
+        let is_kept = |segment: &Segment<FileOf<E>>| segment.size > 0 || last == Some(segment.base);
+        for segment in segments.iter().filter(|segment| !is_kept(segment)) {
+            delete::remove_segment_files(self.disk, self.dir, segment.base).await?;
+        }
+        segments.retain(is_kept);
+        Ok(())
+    }
+
+    /// Removes what a crash left of removals, and snapshots of the producers that have had their
+    /// time.
+    async fn clear_left(
+        &self,
+        inventory: &Inventory,
+        segments: &VecDeque<Segment<FileOf<E>>>,
+    ) -> io::Result<()> {
+        let names = &inventory.names;
+        for name in names.deleted.iter().chain(&names.unfinished) {
+            // Not there is one whose name is not of ours.
+            delete::ignore_missing(self.disk.remove_file(&self.dir.join(name)).await)?;
+        }
+        for base in names.orphans() {
+            delete::remove_segment_files(self.disk, self.dir, base).await?;
+        }
+        let ends = segments.iter().filter_map(|segment| segment.seal.map(|record| record.end));
+        let borders = segments.iter().map(|segment| segment.base).chain(ends).collect();
+        for offset in names.spent_snapshots(&borders, inventory.replay_from) {
+            let path = self.dir.join(file_name(offset, PRODUCERS_SUFFIX));
+            self.disk.remove_file(&path).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes, durably, what would be held against batches to come: the fences of all segments but
+    /// those that wait for their seal, and recovery points that were not used.
+    async fn remove_void(
+        &self,
+        inventory: &Inventory,
+        segments: &VecDeque<Segment<FileOf<E>>>,
+    ) -> io::Result<()> {
+        let waiting =
+            segments.iter().rev().skip(1).filter(|segment| segment.phase != Phase::Sealed);
+        let waiting = waiting.map(|segment| segment.base).collect();
+        let fences = inventory.names.fences.difference(&waiting);
+        let fences = fences.map(|base| file_name(*base, FENCE_SUFFIX));
+        let used = segments.iter().filter(|segment| segment.point_bytes > 0);
+        let used = used.map(|segment| segment.base).collect();
+        let points = inventory.names.points.difference(&used);
+        for name in fences.chain(points.map(|base| file_name(*base, POINT_SUFFIX))) {
+            self.disk.remove_file(&self.dir.join(name)).await?;
+            self.disk.sync_dir(self.dir).await?;
+        }
+        Ok(())
+    }
+
+    /// What is wrong with a log that ends at `log_end`, as a line for the operator.
+    fn damage(&self, inventory: &Inventory, durable: Offset, log_end: Offset) -> Option<String> {
+        let kept =
+            format!("readable up to offset {log_end}, nothing was changed, appends are refused");
+        let dir = self.dir.display();
+        if log_end < durable || self.broken {
+            return Some(format!(
+                "{dir}: bytes before the recorded durable end {durable} are missing or damaged; \
+                 {kept}"
+            ));
+        }
+        inventory.record_lost.then(|| {
+            format!(
+                "{dir}: both copies of the durable-end record are damaged, so that lost records \
+                 would not be noticed; {kept} until its file `{}` is removed, which takes the log \
+                 as it is",
+                checkpoint::FILE_NAME
+            )
+        })
+    }
+
+    /// Takes the torn tail and all prepared space off the active segment, durably, so that no byte
+    /// behind the end can ever be taken for a batch.
+    async fn cut(&mut self, active: &mut Segment<FileOf<E>>, filling: Filling) -> io::Result<()> {
+        if active.prepared > 0 && active.file.is_none() {
+            active.file = Some(self.open(active.base).await?);
+        }
+        let Some(file) = &active.file else { return Ok(()) };
+        if active.prepared > active.size && !is_planted(Bug::KeepStaleBytes) {
+            self.report.cut_bytes +=
+                filling.torn_bytes(&**file, active.size..active.prepared, active.end).await?;
+            file.set_length(active.size).await?;
+            file.sync().await?;
+        }
+        active.prepared = active.size;
+        Ok(())
+    }
+
+    async fn tail(&mut self, active: &Segment<FileOf<E>>, damaged: bool) -> io::Result<Tail> {
+        let rest = active.size % DIRECT_ALIGNMENT_BYTES as u64;
+        let start = active.size - rest;
+        let Some(file) = active.file.as_ref().filter(|_| rest > 0 && !damaged) else {
+            return Ok(Tail::new(active.virtual_end()));
+        };
+        let bytes = file.read_at(start, in_memory(rest)).await?;
+        if bytes.len() as u64 != rest {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let block = self.pool.take(DIRECT_ALIGNMENT_BYTES);
+        let mut block = block.unwrap_or_else(|| TailBuf::unpooled(DIRECT_ALIGNMENT_BYTES));
+        block.append(&bytes);
+        Ok(Tail::resumed(active.origin + start, block, self.now_ms))
+    }
+}
+
+/// The largest offset known to have been durable. Kafka keeps no such record, so of a log of its
+/// own all but the last segment counts as durable.
+pub(crate) fn durable_end(inventory: &Inventory) -> Offset {
+    if is_planted(Bug::IgnoreDurableEnd) {
+        return Offset(0);
+    }
+    let sealed = inventory.segments.iter().filter_map(|found| found.seal);
+    let durable =
+        sealed.map(|record| record.end).fold(inventory.checkpoint.durable_end, Offset::max);
+    match inventory.segments.last() {
+        Some(last) if !inventory.is_ours => durable.max(last.base),
+        _ => durable,
+    }
+}
+
+/// Gives the segments virtual positions one behind the other, each starting at a multiple of the
+/// direct alignment as files do.
+fn number_segments<F>(segments: &mut VecDeque<Segment<F>>) {
+    let mut origin = 0;
+    for segment in segments {
+        segment.origin = origin;
+        origin = segment.virtual_end().next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
+    }
+}
+
+/// A sealed segment as its record has it.
+pub(crate) fn sealed_segment<F>(record: &SealRecord, now_ms: i64) -> Segment<F> {
+    let mut segment = Segment::empty(record.base, 0, now_ms);
+    segment.end = record.end;
+    segment.size = record.size;
+    segment.prepared = record.size;
+    segment.max_timestamp_ms = record.max_timestamp_ms;
+    segment.max_timestamp_offset = record.max_timestamp_offset;
+    segment.first_timestamp_ms = (record.size > 0).then_some(record.first_timestamp_ms);
+    segment.age = Age::new(record.size, now_ms);
+    segment.phase = Phase::Sealed;
+    segment.seal = Some(*record);
+    segment
+}
+
+fn resumed_segment<F>(
+    record: &SealRecord,
+    indexes: Indexes,
+    file: Rc<F>,
+    now_ms: i64,
+) -> Segment<F> {
+    let mut segment = sealed_segment(record, now_ms);
+    segment.growing = SegmentIndex::resumed(indexes);
+    segment.file = Some(file);
+    segment
+}
+
+/// The indexes that a seal record vouches for; `None` when they are not what it says.
+pub(crate) async fn load_indexes<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    record: &SealRecord,
+) -> io::Result<Option<Indexes>> {
+    let read = async |suffix, mark: FileMark| {
+        let path = dir.join(file_name(record.base, suffix));
+        let bytes = inventory::read_remakable(disk, &path, INDEX_FILE_CAP_BYTES).await?;
+        io::Result::Ok(bytes.filter(|bytes| FileMark::of(bytes) == mark))
+    };
+    let offsets = read(INDEX_SUFFIX, record.index).await?;
+    let times = read(TIME_INDEX_SUFFIX, record.time_index).await?;
+    let span = record.end.distance_from(record.base);
+    let both = offsets.zip(times);
+    Ok(both.and_then(|(offsets, times)| Indexes::decode(&offsets, &times, record.size, span)))
+}

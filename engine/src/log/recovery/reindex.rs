@@ -1,0 +1,291 @@
+//! Index files that are not what their seal says: cut, changed or gone.
+//!
+//! A start compares their lengths, the first use their checksums. Who needs an index then has one
+//! in memory at once, from a walk over the headers. The files are replaced in the background, one
+//! segment of a volume at a time, by what batches with good checksums say, so that later starts and
+//! Kafka's own tools find them right.
+//!
+//! Invariant: while a segment's files are replaced nobody renames them. Failure: want of room,
+//! descriptors or buffers is waited out; a segment that cannot be read to its end keeps its files.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::VecDeque,
+    io,
+    rc::{Rc, Weak},
+    time::Duration,
+};
+
+use super::load_indexes;
+use crate::{
+    batch::Header,
+    error::Error,
+    io::{Disk, DiskFile, Env, OpenMode},
+    limits::{READ_CHUNK_BYTES, REINDEX_PAUSE_MS, SEAL_PAUSE_MAX_MS, SHORTAGE_PAUSE_MS},
+    log::{
+        format::{
+            index::Indexes,
+            scan::{DenseFrom, Scanner},
+        },
+        state::{
+            Naming, Shared, State,
+            segment::{LOG_SUFFIX, Phase, Segment, file_name},
+            volume::Volume,
+        },
+        write::seal::{self, SealRecord},
+    },
+    types::Offset,
+};
+
+/// The logs of one volume that have such segments, each at most once.
+pub(crate) struct Misindexed<E: Env> {
+    logs: RefCell<VecDeque<Weak<Shared<E>>>>,
+    /// A task is at work on them.
+    running: Cell<bool>,
+}
+
+impl<E: Env> Misindexed<E> {
+    /// No logs.
+    pub(crate) fn new() -> Self {
+        Self { logs: RefCell::default(), running: Cell::new(false) }
+    }
+}
+
+/// Has the index files of the sealed segment at `base` replaced: they were found damaged.
+pub(crate) fn note<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
+    if let Some(segment) = shared.state.borrow_mut().segment(base) {
+        segment.misindexed = segment.phase == Phase::Sealed;
+    }
+    start(shared);
+}
+
+/// Has the index files of all segments replaced that are marked, if any is.
+pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>) {
+    {
+        let mut state = shared.state.borrow_mut();
+        let is_marked = state.segments.iter().any(|segment| segment.misindexed);
+        if !is_marked || state.has_ended() || state.awaits_reindex {
+            return;
+        }
+        state.awaits_reindex = true;
+    }
+    let waiting = shared.volume.misindexed();
+    waiting.logs.borrow_mut().push_back(Rc::downgrade(shared));
+    if !waiting.running.replace(true) {
+        shared.env.spawn_background(run(shared.volume.clone()));
+    }
+}
+
+async fn run<E: Env>(volume: Volume<E>) {
+    let waiting = volume.misindexed();
+    loop {
+        let next = waiting.logs.borrow_mut().pop_front();
+        let Some(log) = next else { break };
+        if let Some(log) = log.upgrade() {
+            reindex_log(&log).await;
+        }
+    }
+    waiting.running.set(false);
+}
+
+async fn reindex_log<E: Env>(shared: &Rc<Shared<E>>) {
+    let mut replaced = 0;
+    while let Some(target) = take_marked(shared) {
+        match reindex(shared, &target).await {
+            Ok(true) => replaced += 1,
+            Ok(false) => {}
+            Err(error) => shared.fail_io("replace an index", &error),
+        }
+    }
+    shared.state.borrow_mut().awaits_reindex = false;
+    if replaced > 0 {
+        let path = shared.dir.display();
+        crate::notice!(
+            "millrace: {path}: the indexes of {replaced} of its segments were cut, changed or \
+             missing, and have been made again"
+        );
+    }
+}
+
+/// A sealed segment whose index files are to be replaced.
+struct Target {
+    record: SealRecord,
+    generation: u64,
+}
+
+impl Target {
+    /// Whether the segment is still in the log, unchanged, and its files may be.
+    fn is_current<E: Env>(&self, state: &mut State<E>) -> bool {
+        let found = state.segment(self.record.base).map(|segment| segment.generation);
+        found == Some(self.generation) && !state.has_ended()
+    }
+}
+
+/// The first of the marked segments, which is marked no more.
+fn take_marked<E: Env>(shared: &Shared<E>) -> Option<Target> {
+    let mut state = shared.state.borrow_mut();
+    if state.has_ended() {
+        return None;
+    }
+    let segment = state.segments.iter_mut().find(|segment| segment.misindexed)?;
+    segment.misindexed = false;
+    let record = segment.seal.expect("a sealed segment has its record");
+    Some(Target { record, generation: segment.generation })
+}
+
+/// Replaces the files of one segment, unless they are right by now. Returns whether it did.
+async fn reindex<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> io::Result<bool> {
+    let made = with_patience(shared, async || make(shared, target).await).await;
+    // What cannot be read is for its readers to hear of.
+    let Ok(Some(indexes)) = made else { return Ok(false) };
+    with_patience(shared, async || replace(shared, target, &indexes).await).await
+}
+
+/// Does `work` again and again, ever less often, while it is short of anything.
+async fn with_patience<E: Env, T>(
+    shared: &Shared<E>,
+    work: impl AsyncFn() -> io::Result<T>,
+) -> io::Result<T> {
+    let mut pause_ms = SHORTAGE_PAUSE_MS;
+    loop {
+        match work().await {
+            Err(error) if Error::is_shortage(&error) || is_of_memory(&error) => {
+                shared.env.sleep(Duration::from_millis(pause_ms)).await;
+                pause_ms = (pause_ms * 2).min(SEAL_PAUSE_MAX_MS);
+            }
+            done => return done,
+        }
+    }
+}
+
+/// Whether the shard's buffers did not suffice.
+fn is_of_memory(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::OutOfMemory
+}
+
+/// The indexes that the segment's files are to have; `None` where the files are right, and where
+/// the segment has gone or cannot be read to its end.
+async fn make<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> io::Result<Option<Indexes>> {
+    let record = target.record;
+    let file = {
+        let Some(_naming) = Naming::begin(shared) else { return Ok(None) };
+        if load_indexes(shared.disk(), &shared.dir, &record).await?.is_some() {
+            return Ok(None);
+        }
+        let path = shared.dir.join(file_name(record.base, LOG_SUFFIX));
+        shared.disk().open(&path, OpenMode::Read).await?
+    };
+    let mut remade = Remade::new(file, record, &shared.state.borrow());
+    let mut rests_at = 0;
+    loop {
+        if remade.segment.size >= rests_at {
+            rests_at = remade.segment.size + READ_CHUNK_BYTES as u64;
+            if !rest(shared, target).await {
+                return Ok(None);
+            }
+        }
+        let header = remade.scanner.next().await?;
+        if !remade.add(header) {
+            break;
+        }
+    }
+    let is_whole = remade.segment.size == record.size && remade.segment.end == record.end;
+    Ok(is_whole.then(|| remade.into_indexes()))
+}
+
+/// Leaves the disk and the buffers to others for a while. Returns whether to go on.
+async fn rest<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> bool {
+    loop {
+        shared.env.sleep(Duration::from_millis(REINDEX_PAUSE_MS)).await;
+        if !target.is_current(&mut shared.state.borrow_mut()) {
+            return false;
+        }
+        if shared.pool.leaves_reserve(READ_CHUNK_BYTES) {
+            return true;
+        }
+    }
+}
+
+/// Gives the segment's files these indexes, and its seal their checksums: another
+/// `index.interval.bytes` than when it was sealed makes other entries. Returns whether the segment
+/// was still there.
+async fn replace<E: Env>(
+    shared: &Rc<Shared<E>>,
+    target: &Target,
+    indexes: &Indexes,
+) -> io::Result<bool> {
+    let Some(_replacing) = Replacing::begin(shared, target).await else { return Ok(false) };
+    let record = target.record.with_indexes(indexes);
+    seal::write_files(shared.disk(), &shared.dir, "", indexes, &record).await?;
+    let mut state = shared.state.borrow_mut();
+    if let Some(segment) = state.segment(record.base) {
+        assert!(segment.generation == target.generation, "nobody swaps it meanwhile");
+        segment.seal = Some(record);
+    }
+    Ok(true)
+}
+
+/// Held while a segment's index files are replaced. Retention, compaction, a stop and a deletion
+/// wait for it.
+struct Replacing<'a, E: Env>(&'a Shared<E>);
+
+impl<'a, E: Env> Replacing<'a, E> {
+    /// `None` when the segment is gone, or is another one by now.
+    async fn begin(shared: &'a Shared<E>, target: &Target) -> Option<Self> {
+        let begin = || {
+            let mut state = shared.state.borrow_mut();
+            if !target.is_current(&mut state) {
+                return Some(false);
+            }
+            if state.cleaner.swapping {
+                return None;
+            }
+            assert!(state.reindexing.is_none(), "one segment at a time");
+            state.reindexing = Some(target.record.base);
+            Some(true)
+        };
+        shared.changed.wait_for(begin).await.then(|| Self(shared))
+    }
+}
+
+impl<E: Env> Drop for Replacing<'_, E> {
+    fn drop(&mut self) {
+        self.0.state.borrow_mut().reindexing = None;
+        self.0.changed.notify();
+    }
+}
+
+/// The indexes of a sealed segment as they are made again from its batches.
+pub(crate) struct Remade<F> {
+    /// Where the next header comes from.
+    pub(crate) scanner: Scanner<F>,
+    segment: Segment<F>,
+    end: Offset,
+    interval_bytes: u64,
+}
+
+impl<F: DiskFile> Remade<F> {
+    /// Those of the segment in `file` of a log with this state; none yet.
+    pub(crate) fn new<E: Env>(file: F, record: SealRecord, state: &State<E>) -> Self {
+        let SealRecord { base, end, size, .. } = record;
+        let scanner = Scanner::new(file, size, base, DenseFrom(state.dense_from));
+        let interval_bytes = state.settings.index_interval_bytes;
+        Self { scanner, segment: Segment::empty(base, 0, 0), end, interval_bytes }
+    }
+
+    /// Takes note of the next batch. Returns whether there was one, and one of this segment.
+    pub(crate) fn add(&mut self, header: Option<Header>) -> bool {
+        let header = header.filter(|header| header.next_offset() <= self.end);
+        if let Some(header) = &header {
+            self.segment.add(header, self.interval_bytes);
+        }
+        header.is_some()
+    }
+
+    /// The indexes of the batches so far, which are all there are.
+    pub(crate) fn into_indexes(mut self) -> Indexes {
+        let newest = (self.segment.max_timestamp_ms, self.segment.max_timestamp_offset);
+        self.segment.growing.add_time(self.segment.base, newest);
+        self.segment.growing.into_entries()
+    }
+}

@@ -1,0 +1,44 @@
+//! The wall time by which records are deleted: the clock's, unless that has jumped ahead.
+//!
+//! A clock that is set to next year would have retention take everything. So where it runs ahead of
+//! monotonic time by more than [`CLOCK_JUMP_GUARD_MS`], time goes on from where it was, until the
+//! clock comes back or a restart says that it was right. A clock that is behind deletes nothing
+//! early, and is followed. Knows no log.
+
+use std::cell::Cell;
+
+use crate::{io::Env, limits::CLOCK_JUMP_GUARD_MS, log::write::preallocate::monotonic_ms};
+
+/// Of one volume; shard thread only.
+pub(crate) struct ClockGuard {
+    /// The wall time at which the monotonic clock was 0, as far as it is believed.
+    origin_ms: Cell<i64>,
+    is_told: Cell<bool>,
+}
+
+impl ClockGuard {
+    /// Believes the clock as it is now.
+    pub(crate) fn new(env: &impl Env) -> Self {
+        Self { origin_ms: Cell::new(env.wall_ms() - monotonic_ms(env)), is_told: Cell::new(false) }
+    }
+
+    /// Milliseconds since the Unix epoch. The operator hears of each jump once.
+    pub(crate) fn now_ms(&self, env: &impl Env) -> i64 {
+        let wall_ms = env.wall_ms();
+        let ahead_ms = wall_ms - monotonic_ms(env) - self.origin_ms.get();
+        if ahead_ms <= CLOCK_JUMP_GUARD_MS {
+            // Never back: the return of a clock that was behind is no jump.
+            self.origin_ms.update(|origin_ms| origin_ms + ahead_ms.max(0));
+            self.is_told.set(false);
+            return wall_ms;
+        }
+        if !self.is_told.replace(true) {
+            crate::notice!(
+                "millrace: the clock has jumped {} s ahead, which retention and compaction do not \
+                 follow; set it right, or restart the broker if it is",
+                ahead_ms / 1_000
+            );
+        }
+        wall_ms - ahead_ms
+    }
+}

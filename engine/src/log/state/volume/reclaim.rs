@@ -1,0 +1,182 @@
+//! Space goes back to the file system one file at a time, in small steps, with rests between them.
+//!
+//! A device that is told to discard what is freed does nothing else meanwhile, and every flush
+//! waits for it. While files wait, the steps keep ahead of what the shard writes to the disk: by
+//! growing, then by not resting, then by not waiting for one another. A volume that is short of
+//! room does not rest either. Knows no logs, and hands the disk's errors on. Invariant: no rest is
+//! longer than [`RECLAIM_REST_MAX_NS`].
+
+use std::{cell::Cell, io, time::Duration};
+
+use super::Volume;
+use crate::{
+    io::{DiskFile, Env, oneshot},
+    limits::{
+        RECLAIM_BYTES_PER_S, RECLAIM_REST_MAX_NS, RECLAIM_REST_MIN_NS, RECLAIM_REST_TIMES,
+        RECLAIM_STEP_MAX_BYTES, RECLAIM_STEP_MIN_BYTES, RECLAIM_TIMES_WRITTEN,
+    },
+};
+
+/// The lines of one volume, each with a pace of its own: the many small files of a deleted topic
+/// take minutes, in which retention must go on making room. Shard thread only.
+#[derive(Default)]
+pub(crate) struct Reclaim {
+    segments: Line,
+    directories: Line,
+}
+
+#[derive(Default)]
+struct Line {
+    /// Turns that wait or are under way.
+    turns: Cell<usize>,
+    /// Ends with the turn of the last in the line.
+    last: Cell<Option<oneshot::Receiver<()>>>,
+    /// What the shard had written when that was last looked at.
+    written_bytes: Cell<u64>,
+    /// What is to be freed to stay ahead of that.
+    owed_bytes: Cell<u64>,
+    /// When the disk has rested from all steps so far.
+    rested_ns: Cell<u64>,
+}
+
+impl Line {
+    /// The shard has written so many bytes in all. Returns what is owed.
+    fn owe(&self, written_bytes: u64) -> u64 {
+        let more = written_bytes - self.written_bytes.replace(written_bytes);
+        self.owed_bytes.update(|owed| owed + more * RECLAIM_TIMES_WRITTEN);
+        self.owed_bytes.get()
+    }
+
+    /// A step frees so many bytes. Returns what is still owed.
+    fn pay(&self, bytes: u64) -> u64 {
+        // A small file costs the disk as much as a small step.
+        self.owed_bytes.update(|owed| owed.saturating_sub(bytes.max(RECLAIM_STEP_MIN_BYTES)));
+        self.owed_bytes.get()
+    }
+
+    /// Puts the next step off by `more_ns`. Steps that one stall held up together each come here.
+    fn put_off(&self, more_ns: u64, now_ns: u64) {
+        self.rested_ns.update(|rested_ns| (rested_ns + more_ns).min(now_ns + RECLAIM_REST_MAX_NS));
+    }
+}
+
+/// The right to free space, until it is dropped.
+pub(crate) struct Turn<'a, E: Env> {
+    volume: &'a Volume<E>,
+    line: &'a Line,
+    /// Keeps the next in the line waiting.
+    place: Option<oneshot::Sender<()>>,
+    /// While it says so, the steps are the largest, without a rest.
+    is_urgent: &'a dyn Fn() -> bool,
+}
+
+impl<'a, E: Env> Turn<'a, E> {
+    /// Completes when all segments that asked before have had theirs.
+    pub(crate) async fn of_segment(volume: &'a Volume<E>) -> Self {
+        Self::new(volume, &volume.reclaim().segments).behind_the_others().await
+    }
+
+    /// Completes when all directories that asked before have had theirs.
+    pub(crate) async fn of_directory(volume: &'a Volume<E>) -> Self {
+        Self::new(volume, &volume.reclaim().directories).behind_the_others().await
+    }
+
+    /// One that keeps the pace of the segments, for work that somebody may be waiting for.
+    pub(crate) fn out_of_line(volume: &'a Volume<E>) -> Self {
+        Self::new(volume, &volume.reclaim().segments)
+    }
+
+    fn new(volume: &'a Volume<E>, line: &'a Line) -> Self {
+        if line.turns.replace(line.turns.get() + 1) == 0 {
+            line.written_bytes.set(volume.disk().metering().written_bytes());
+            line.owed_bytes.set(0);
+        }
+        Self { volume, line, place: None, is_urgent: &|| false }
+    }
+
+    async fn behind_the_others(mut self) -> Self {
+        let (place, ended) = oneshot::channel();
+        self.place = Some(place);
+        if let Some(before) = self.line.last.replace(Some(ended)) {
+            let _nothing_is_sent = before.await;
+        }
+        self
+    }
+
+    /// The same, which takes the largest steps without a rest once it `is_urgent`.
+    pub(crate) fn hurried_when(mut self, is_urgent: &'a dyn Fn() -> bool) -> Self {
+        self.is_urgent = is_urgent;
+        self
+    }
+
+    fn is_hurried(&self) -> bool {
+        (self.is_urgent)() || self.volume.is_short()
+    }
+
+    /// Shortens `file` for as long as it `goes_on`, until at most a small step lies behind
+    /// `kept_bytes`. Returns how many bytes still do.
+    pub(crate) async fn shrink(
+        &mut self,
+        file: &impl DiskFile,
+        kept_bytes: u64,
+        goes_on: impl Fn() -> bool,
+    ) -> io::Result<u64> {
+        let mut left = file.length().await?.saturating_sub(kept_bytes);
+        while left > RECLAIM_STEP_MIN_BYTES && goes_on() {
+            let step = self.rest(&goes_on).await.min(left);
+            left -= step;
+            self.take(step, file.set_length(kept_bytes + left)).await?;
+        }
+        Ok(left)
+    }
+
+    /// Runs `step`, which frees so many bytes, when it is due.
+    pub(crate) async fn free<T>(&mut self, bytes: u64, step: impl Future<Output = T>) -> T {
+        self.rest(|| true).await;
+        self.take(bytes, step).await
+    }
+
+    /// Waits until the next step is due, while it `goes_on`. Returns that step's size in bytes.
+    async fn rest(&self, goes_on: impl Fn() -> bool) -> u64 {
+        let (env, line) = (self.volume.env(), self.line);
+        while goes_on() && !self.is_hurried() {
+            let left_ns = line.rested_ns.get().saturating_sub(env.monotonic_ns());
+            if left_ns < RECLAIM_REST_MIN_NS {
+                break;
+            }
+            env.sleep(Duration::from_nanos(left_ns)).await;
+        }
+        let owed = line.owe(self.volume.disk().metering().written_bytes());
+        let least = if self.is_hurried() { RECLAIM_STEP_MAX_BYTES } else { RECLAIM_STEP_MIN_BYTES };
+        owed.clamp(least, RECLAIM_STEP_MAX_BYTES)
+    }
+
+    /// Runs `step` now, and notes the rest that it calls for.
+    async fn take<T>(&mut self, bytes: u64, step: impl Future<Output = T>) -> T {
+        let (env, line) = (self.volume.env(), self.line);
+        let owed = line.pay(bytes);
+        if owed >= RECLAIM_STEP_MAX_BYTES {
+            self.place = None;
+        }
+        if owed > 0 || self.is_hurried() {
+            return step.await;
+        }
+        let began_ns = env.monotonic_ns();
+        let least_ns = bytes.min(RECLAIM_STEP_MIN_BYTES) * 1_000_000_000 / RECLAIM_BYTES_PER_S;
+        // Noted at once, so that turns out of the line do not begin together.
+        line.rested_ns.update(|rested_ns| rested_ns.max(began_ns) + least_ns);
+        let freed = step.await;
+        let now_ns = env.monotonic_ns();
+        let with_rest_ns = (now_ns - began_ns) * (1 + RECLAIM_REST_TIMES);
+        line.put_off(with_rest_ns.saturating_sub(least_ns), now_ns);
+        freed
+    }
+}
+
+impl<E: Env> Drop for Turn<'_, E> {
+    fn drop(&mut self) {
+        let turns = &self.line.turns;
+        assert!(turns.get() > 0, "each was counted once");
+        turns.update(|turns| turns - 1);
+    }
+}

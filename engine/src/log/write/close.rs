@@ -1,0 +1,112 @@
+//! A clean stop: everything appended becomes durable and every segment sealed, so that the next
+//! start reads no batch at all.
+
+use std::{io, rc::Rc};
+
+use super::{checkpoint, seal, writer};
+use crate::{
+    error::{Error, Kind, Result},
+    io::Env,
+    log::state::Shared,
+    types::Offset,
+};
+
+/// Refuses further appends, drains, flushes and seals.
+pub(crate) async fn close<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+    if !refuse_appends(shared) {
+        return Ok(());
+    }
+    drain(shared).await?;
+    seal_last(shared).await.map_err(|error| fail(shared, &error))
+}
+
+/// As [`close`], where want of room or descriptors is no failure: what was refused for it was
+/// acknowledged to nobody, and what has no seal is read by whoever opens the log next.
+pub(crate) async fn stand_still<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+    if refuse_appends(shared) {
+        match drain(shared).await {
+            Err(_) if shared.state.borrow().shortage.is_some() => {}
+            drained => drained?,
+        }
+        match seal_last(shared).await {
+            Err(error) if Error::is_shortage(&error) => {}
+            sealed => sealed.map_err(|error| fail(shared, &error))?,
+        }
+    }
+    let is_quiet = || (!shared.state.borrow().recording).then_some(());
+    shared.changed.wait_for(is_quiet).await;
+    Ok(())
+}
+
+/// Returns whether the log took appends until now.
+fn refuse_appends<E: Env>(shared: &Shared<E>) -> bool {
+    let mut state = shared.state.borrow_mut();
+    let took_some = state.closed.is_none();
+    let text = format!("{}: the log is closed", shared.dir.display());
+    state.closed.get_or_insert(Error::new(Kind::NotOwner, text));
+    took_some
+}
+
+async fn seal_last<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
+    if shared.state.borrow().shortage.is_some() {
+        return Ok(());
+    }
+    if let Some(base) = prepare_active(shared) {
+        seal::seal(shared, base).await?;
+    }
+    checkpoint::write(shared).await
+}
+
+fn fail<E: Env>(shared: &Shared<E>, error: &io::Error) -> Error {
+    shared.fail_io("close", error);
+    Error::from_io(&shared.dir.display().to_string(), error)
+}
+
+/// Waits until all is durable and no task of the log is at work any more.
+async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+    writer::kick(shared);
+    shared
+        .changed
+        .wait_for(|| {
+            let state = shared.state.borrow();
+            (!state.writing || state.has_failed()).then_some(())
+        })
+        .await;
+    // A relaxed log may have written records that no flush was asked for.
+    shared.volume.request_flush(shared);
+    shared
+        .changed
+        .wait_for(|| {
+            let state = shared.state.borrow();
+            let busy = state.writing
+                || state.preparing.is_some()
+                || state.sealing
+                || state.reindexing.is_some()
+                || state.cleaner.running;
+            // What finds no room was acknowledged to nobody.
+            let writable_end =
+                if state.shortage.is_some() { state.written_end } else { state.marks.log_end() };
+            let durable = state.marks.durable_end() == writable_end;
+            let failed = shared.volume.health().is_failed() || state.has_failed();
+            let complete = durable && (state.seal_waits || !seal::is_due(&state));
+            (failed || (!busy && complete)).then_some(())
+        })
+        .await;
+    shared.failure().map_or(Ok(()), Err)
+}
+
+/// Readies the active segment for its seal; `None` when it has no bytes or is sealed as it is.
+fn prepare_active<E: Env>(shared: &Shared<E>) -> Option<Offset> {
+    let mut state = shared.state.borrow_mut();
+    let producers = state.producers.clone();
+    let segment = state.active();
+    let unchanged = segment.seal.is_some_and(|record| record.size == segment.size)
+        && segment.prepared == segment.size;
+    if segment.size == 0 || unchanged {
+        return None;
+    }
+    let newest = (segment.max_timestamp_ms, segment.max_timestamp_offset);
+    segment.growing.add_time(segment.base, newest);
+    segment.producers_at_end = Some(producers);
+    Some(segment.base)
+}

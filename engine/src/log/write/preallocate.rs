@@ -1,0 +1,316 @@
+//! Space for the appends: files are made and zeros are written and synced ahead, in growing steps,
+//! so that an append overwrites initialised extents and a device flush alone makes it durable.
+//! For a log that grows much between two flushes, writing everything twice costs more than a sync
+//! of its own file at each: its space is only reserved.
+//!
+//! Invariant: `prepared` of a segment covers only what is there *and* synced, its name included.
+//! Zeros never touch bytes below `prepared`. A failure here is a failed write: final for the log.
+//! Want of room or descriptors is not: nothing was acknowledged of what was to go there.
+
+use std::{io, ops::Range, rc::Rc, time::Duration};
+
+use super::{checkpoint, out_of_space, recycle, seal};
+use crate::{
+    error::Error,
+    io::{Disk, DiskFile, Env, OpenMode},
+    limits::{
+        DIRECT_ALIGNMENT_BYTES, PREPARE_FIRST_STEP_BYTES, PREPARE_PAUSE_MAX, PREPARE_PIECE_BYTES,
+        PREPARE_PIECES_MAX, PREPARE_STEP_FLUSHES, PREPARE_STEP_MAX_BYTES, PREPARE_STEP_MIN_BYTES,
+        SHORTAGE_PAUSE_MS,
+    },
+    log::{
+        event::Event,
+        state::{
+            FileOf, Shared,
+            segment::{LOG_SUFFIX, Phase, file_name},
+        },
+    },
+    types::Offset,
+};
+
+const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;
+/// A step used up faster than this is followed by a larger one.
+const FAST_STEP_MS: i64 = 1_000;
+/// Space ahead that was wanted in vain is not wanted again before that.
+const SHORTAGE_PAUSE: i64 = SHORTAGE_PAUSE_MS.cast_signed();
+/// A step that lasted longer than this is followed by a smaller one.
+const SLOW_STEP_MS: i64 = 60_000;
+
+struct Plan<F> {
+    file: Option<Rc<F>>,
+    from: u64,
+    length: u64,
+    /// Between pieces, while nobody waits for them.
+    pause: Duration,
+    may_be_reserved: bool,
+}
+
+/// Who wants the space.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    /// The next write, which has none.
+    Now,
+    /// A later one.
+    Ahead,
+}
+
+/// Starts preparing the segment at `base` for a write that waits for it, unless something is being
+/// prepared already.
+pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
+    start_for(shared, base, Wanted::Now);
+    // A step that is under way pauses no longer.
+    shared.changed.notify();
+}
+
+/// At normal priority: it is little work but much waiting, and at low shares a busy shard would
+/// run into its end.
+fn start_for<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) {
+    {
+        let mut state = shared.state.borrow_mut();
+        if state.preparing.is_some() || state.has_failed() {
+            return;
+        }
+        assert!(!state.damaged, "a damaged log takes no appends");
+        state.preparing = Some(base);
+    }
+    shared.env.spawn(run(shared.clone(), base, wanted));
+}
+
+/// Prepares more of the active segment when the appends come near the end of what is prepared.
+pub(crate) fn start_ahead<E: Env>(shared: &Rc<Shared<E>>) {
+    let now_ms = monotonic_ms(&shared.env);
+    let base = {
+        let mut state = shared.state.borrow_mut();
+        let waits = now_ms - state.missed_ahead_ms < SHORTAGE_PAUSE;
+        let (step, cap) = (state.prepare_step_bytes, state.settings.segment_bytes);
+        let segment = state.active();
+        let ahead = segment.prepared.saturating_sub(segment.size);
+        let full = segment.prepared >= cap.next_multiple_of(ALIGNMENT);
+        if waits || full || ahead > step / 2 || segment.file.is_none() {
+            return;
+        }
+        segment.base
+    };
+    start_for(shared, base, Wanted::Ahead);
+}
+
+async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
+    match extend(&shared, base).await {
+        Ok(()) => out_of_space::found(&shared),
+        Err(error) if Error::is_shortage(&error) => match wanted {
+            Wanted::Now => out_of_space::missed(&shared, &error),
+            Wanted::Ahead => out_of_space::missed_ahead(&shared),
+        },
+        Err(error) => shared.fail_io("prepare space", &error),
+    }
+    shared.state.borrow_mut().preparing = None;
+    shared.changed.notify();
+}
+
+async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
+    let Some(plan) = plan(shared, base) else { return Ok(()) };
+    let (file, made) = match plan.file {
+        Some(file) => (file, false),
+        None => {
+            seal::caught_up(shared, base).await;
+            if recycle::reuse(shared, base).await? {
+                return Ok(());
+            }
+            // A directory with a segment but no durable-end record would be taken for Kafka's.
+            checkpoint::write_if_none(shared).await?;
+            let path = shared.dir.join(file_name(base, LOG_SUFFIX));
+            (Rc::new(shared.disk().open(&path, OpenMode::Write).await?), true)
+        }
+    };
+    assert!(plan.length > 0, "a step prepares something");
+    assert!(plan.from.is_multiple_of(ALIGNMENT), "zeros are written directly");
+    let is_reserved = file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
+    if !is_reserved {
+        let is_awaited =
+            || shared.state.borrow_mut().segment(base).is_some_and(|it| it.size > it.prepared);
+        let range = plan.from..plan.from + plan.length;
+        write_zeros(&shared.env, &*file, range, plan.pause, &shared.changed, is_awaited).await?;
+    }
+    file.sync().await?;
+    if made {
+        shared.disk().sync_dir(&shared.dir).await?;
+    }
+    let mut state = shared.state.borrow_mut();
+    if let Some(segment) = state.segment(base) {
+        assert!(segment.phase == Phase::Open, "a segment being sealed is not extended");
+        assert!(segment.prepared <= plan.from, "one preparation at a time");
+        segment.prepared = plan.from + plan.length;
+        segment.file = Some(file);
+        let end = segment.origin + segment.prepared;
+        if is_reserved {
+            state.reserved_end = state.reserved_end.max(end);
+        }
+    }
+    Ok(())
+}
+
+/// In small pieces, with pauses: the flush that comes next takes along what is written by then, and
+/// who waits for it would wait for a whole step of zeros. Once appends have caught up and the step
+/// `is_awaited`, the rest goes at once.
+async fn write_zeros<E: Env>(
+    env: &E,
+    file: &impl DiskFile,
+    range: Range<u64>,
+    pause: Duration,
+    changed: &Event,
+    is_awaited: impl Fn() -> bool,
+) -> io::Result<()> {
+    let (mut from, piece_bytes) = (range.start, piece_bytes(range.end - range.start));
+    while from < range.end {
+        let left = range.end - from;
+        let length = if is_awaited() { left } else { left.min(piece_bytes) };
+        file.write_zeros(from, length).await?;
+        from += length;
+        if from < range.end && !pause.is_zero() {
+            changed.wait_within(env.sleep(pause), &is_awaited).await;
+        }
+    }
+    Ok(())
+}
+
+fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
+    let mut state = shared.state.borrow_mut();
+    if state.has_failed() {
+        return None;
+    }
+    let now_ms = monotonic_ms(&shared.env);
+    let lasted_ms = now_ms - std::mem::replace(&mut state.prepared_at_ms, now_ms);
+    let end = state.tail.end();
+    let grown_bytes = end - std::mem::replace(&mut state.prepared_at_end, end);
+    let flushes = std::mem::take(&mut state.flushes_since_prepared).max(1);
+    let may_be_reserved = grown_bytes / flushes >= state.settings.reserve_from_bytes_per_flush;
+    let mut step = next_step_bytes(state.prepare_step_bytes, lasted_ms);
+    if state.shortage.is_none() && flushes > 1 {
+        step = step.max(lasting_step_bytes(grown_bytes / flushes));
+    }
+    if !may_be_reserved && state.segment(base)?.file.is_none() {
+        step = step.min(PREPARE_FIRST_STEP_BYTES);
+    }
+    state.prepare_step_bytes = step;
+    let cap = state.settings.segment_bytes;
+    let segment = state.segment(base)?;
+    let from = segment.prepared.next_multiple_of(ALIGNMENT);
+    let needed = segment.size.next_multiple_of(ALIGNMENT);
+    // A file cut in mid-block reaches to the end of that block only if something follows.
+    let least = if from > segment.prepared { needed.max(from + ALIGNMENT) } else { needed };
+    let until = (from.max(needed) + step).min(cap.next_multiple_of(ALIGNMENT)).max(least);
+    let pause = pause(lasted_ms, until.saturating_sub(from));
+    (until > from).then(|| Plan {
+        file: segment.file.clone(),
+        from,
+        length: until - from,
+        pause,
+        may_be_reserved,
+    })
+}
+
+/// The step behind one that lasted so long.
+fn next_step_bytes(step: u64, lasted_ms: i64) -> u64 {
+    match lasted_ms {
+        ..FAST_STEP_MS => (step * 4).min(PREPARE_STEP_MAX_BYTES),
+        FAST_STEP_MS..=SLOW_STEP_MS => step,
+        _ => (step / 4).max(PREPARE_STEP_MIN_BYTES),
+    }
+}
+
+/// The least step for a log that grows by so much at a time, however seldom.
+fn lasting_step_bytes(bytes_per_flush: u64) -> u64 {
+    (bytes_per_flush * PREPARE_STEP_FLUSHES).next_power_of_two().min(PREPARE_FIRST_STEP_BYTES)
+}
+
+/// What of a step is written at once.
+fn piece_bytes(step_bytes: u64) -> u64 {
+    step_bytes.div_ceil(PREPARE_PIECES_MAX).next_multiple_of(ALIGNMENT).max(PREPARE_PIECE_BYTES)
+}
+
+/// How long to wait between the pieces of a step: done in a quarter of the time that the last one
+/// lasted, since half of it is used up when the next one begins.
+fn pause(lasted_ms: i64, step_bytes: u64) -> Duration {
+    let lasted = Duration::from_millis(u64::try_from(lasted_ms).unwrap_or(0));
+    let pieces = u32::try_from(step_bytes / piece_bytes(step_bytes)).unwrap_or(u32::MAX);
+    (lasted / 4 / pieces.max(1)).min(PREPARE_PAUSE_MAX)
+}
+
+/// The monotonic clock in milliseconds.
+pub(crate) fn monotonic_ms<E: Env>(env: &E) -> i64 {
+    i64::try_from(env.monotonic_ns() / 1_000_000).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::{
+        Clock,
+        fake::{FakeDisk, FakeEnv, FaultPoint, Sim},
+    };
+
+    const PIECES: u64 = 8;
+    const PAUSE: Duration = Duration::from_millis(3);
+    const AWAITED_AFTER: Duration = Duration::from_secs(1);
+
+    /// Writes a step; returns how long it took of the simulated time.
+    async fn write_step(env: FakeEnv, disk: FakeDisk, pause: Duration) -> io::Result<Duration> {
+        disk.create_dir("/d".as_ref()).await?;
+        let file = disk.open("/d/zeros".as_ref(), OpenMode::Write).await?;
+        let since_ns = env.monotonic_ns();
+        let is_awaited = || Duration::from_nanos(env.monotonic_ns() - since_ns) >= AWAITED_AFTER;
+        write_zeros(
+            &env,
+            &file,
+            0..PIECES * PREPARE_PIECE_BYTES,
+            pause,
+            &Event::default(),
+            is_awaited,
+        )
+        .await?;
+        Ok(Duration::from_nanos(env.monotonic_ns() - since_ns))
+    }
+
+    /// A step was one write of up to 8 MiB, and the next flush took all of it along.
+    #[test]
+    fn a_step_ahead_is_written_in_pieces_with_pauses_between() {
+        for (pause, at_least) in [(PAUSE, PAUSE * 7), (Duration::ZERO, Duration::ZERO)] {
+            let sim = Sim::new(1);
+            sim.disk().fail(FaultPoint::Zeros, 8, libc::EIO);
+            let took =
+                sim.block_on(write_step(sim.env(), sim.disk(), pause)).expect("eight pieces");
+            assert!(took >= at_least && took < at_least + PAUSE, "{took:?}");
+            let disk = sim.disk();
+            let length = sim.block_on(async move { disk.file_length("/d/zeros".as_ref()).await });
+            assert_eq!(length.expect("there"), PIECES * PREPARE_PIECE_BYTES);
+            sim.disk().fail(FaultPoint::Zeros, 7, libc::EIO);
+            sim.block_on(write_step(sim.env(), sim.disk(), pause)).expect_err("not in fewer");
+        }
+    }
+
+    /// Appends that had caught up with a step waited through all of its pauses.
+    #[test]
+    fn a_step_that_is_awaited_pauses_no_more() {
+        let sim = Sim::new(1);
+        let took = sim.block_on(write_step(sim.env(), sim.disk(), AWAITED_AFTER)).expect("written");
+        assert!(took < AWAITED_AFTER * 2, "{took:?}");
+    }
+
+    #[test]
+    fn pieces_are_whole_blocks_and_grow_with_their_step() {
+        let pieces = [64 << 10, 1 << 20, (2 << 20) + 4096, 8 << 20].map(piece_bytes);
+        assert_eq!(pieces, [128 << 10, 128 << 10, 260 << 10, 1 << 20]);
+    }
+
+    #[test]
+    fn a_step_is_there_long_before_it_is_needed() {
+        for (lasted_ms, step) in [(40, 256 << 10), (900, 4 << 20), (2_400, 4 << 20), (1, 8 << 20)] {
+            let pieces = u32::try_from(step / piece_bytes(step)).expect("few");
+            let all = pause(lasted_ms, step) * pieces;
+            let quarter = Duration::from_millis(u64::try_from(lasted_ms).expect("small")) / 4;
+            assert!(all <= quarter, "{all:?} of {lasted_ms} ms");
+        }
+        assert_eq!(pause(i64::MAX, 8 << 20), PREPARE_PAUSE_MAX);
+        assert_eq!(pause(i64::MIN, 8 << 20), Duration::ZERO);
+    }
+}
