@@ -271,8 +271,8 @@ const _: () = assert!(PRODUCERS_PER_LOG * 2 <= PRODUCERS_PER_VOLUME);
 const _: () = assert!(CLEAN_BUFFER_BYTES.is_multiple_of(DIRECT_ALIGNMENT_BYTES));
 // A chunk comes from the pool, and zeroing steps and writes are direct.
 const _: () = assert!(TAIL_CHUNK_MAX_BYTES == BUFFER_CLASS_BYTES[3]);
-const _: () = assert!(PREPARE_STEP_MIN_BYTES.is_multiple_of(DIRECT_ALIGNMENT_BYTES as u64));
-const _: () = assert!(PREPARE_STEP_MAX_BYTES.is_multiple_of(PREPARE_STEP_MIN_BYTES));
+const _: () = assert!(PREALLOCATE_STEP_MIN_BYTES.is_multiple_of(DIRECT_ALIGNMENT_BYTES as u64));
+const _: () = assert!(PREALLOCATE_STEP_MAX_BYTES.is_multiple_of(PREALLOCATE_STEP_MIN_BYTES));
 // What is read ahead and the tails leave a quarter of the buffers to what cannot do without.
 const _: () = assert!(TAIL_BUDGET_SHARE * READ_AHEAD_BUDGET_SHARE >= 8);
 const _: () = assert!(

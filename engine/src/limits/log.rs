@@ -8,7 +8,7 @@ use super::READ_CHUNK_BYTES;
 pub const TAIL_CHUNK_MAX_BYTES: usize = 256 << 10;
 
 /// Bytes of batches between two remembered batch positions of a log's tail in memory.
-pub const TAIL_POINT_BYTES: u64 = 4096;
+pub const TAIL_INDEX_INTERVAL_BYTES: u64 = 4096;
 
 /// Bytes of one log appended but not yet taken by the device, beyond which appends wait.
 pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
@@ -17,20 +17,20 @@ pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
 pub const WRITE_DURING_FLUSH_BYTES: u64 = 256 << 10;
 
 /// Writes a second to one disk by one shard from which on they gather behind its flushes.
-pub const GATHER_FROM_WRITES_PER_S: u64 = 1_500;
+pub const GROUP_COMMIT_FROM_WRITES_PER_S: u64 = 1_500;
 
 /// Time over which that rate is taken, in nanoseconds: several groups of writes with their flush.
 pub const FLUSH_RATE_WINDOW_NS: u64 = 10_000_000;
 
 /// The rest in units of the time that the writes and the flush before it took.
-pub const FLUSH_REST_SHARE: u64 = 2;
+pub const COMMIT_DELAY_FACTOR: u64 = 2;
 
 /// Bytes of a group of writes from which on no rest follows its flush: their producers have sent
 /// all that they may have in flight, and would only wait.
-pub const FLUSH_REST_BELOW_BYTES: u64 = 256 << 10;
+pub const COMMIT_DELAY_BELOW_BYTES: u64 = 256 << 10;
 
 /// The longest rest of a disk together with the writes and the flush before it, in nanoseconds.
-pub const FLUSH_REST_MAX_NS: u64 = 600_000;
+pub const COMMIT_DELAY_MAX_NS: u64 = 600_000;
 
 /// A flush is held up that takes longer than this, in nanoseconds, and than so many usual ones.
 pub const FLUSH_STALL_NS: u64 = 4_000_000;
@@ -43,16 +43,16 @@ pub const FLUSH_STALLS_APART_NS: u64 = 150_000_000;
 
 /// The pause between flushes after the first two that were held up in a row, in nanoseconds. Each
 /// further one doubles it.
-pub const FLUSH_PAUSE_MIN_NS: u64 = 125_000;
+pub const FLUSH_BACKOFF_MIN_NS: u64 = 125_000;
 
 /// The longest such pause, in nanoseconds: a thousand flushes a second cover all writes.
-pub const FLUSH_PAUSE_MAX_NS: u64 = 1_000_000;
+pub const FLUSH_BACKOFF_MAX_NS: u64 = 1_000_000;
 
 /// A pause shorter than this is none: timers are no more exact.
-pub const FLUSH_PAUSE_LEAST_NS: u64 = 20_000;
+pub const FLUSH_BACKOFF_LEAST_NS: u64 = 20_000;
 
 /// Without a flush that is held up the pause falls to about a third in this time, in nanoseconds.
-pub const FLUSH_CALM_NS: u64 = 4_000_000_000;
+pub const FLUSH_BACKOFF_DECAY_NS: u64 = 4_000_000_000;
 
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
 pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
@@ -61,20 +61,20 @@ pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
 pub const FLUSH_TIMER_STEP: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Smallest and first step of zeroing ahead of the appends, in bytes.
-pub const PREPARE_STEP_MIN_BYTES: u64 = 64 << 10;
+pub const PREALLOCATE_STEP_MIN_BYTES: u64 = 64 << 10;
 
 /// Largest step of zeroing ahead of the appends, in bytes.
-pub const PREPARE_STEP_MAX_BYTES: u64 = 8 << 20;
+pub const PREALLOCATE_STEP_MAX_BYTES: u64 = 8 << 20;
 
 /// The least of a step that is written at once, in bytes: the next flush takes it along.
-pub const PREPARE_PIECE_BYTES: u64 = 128 << 10;
+pub const PREALLOCATE_PIECE_BYTES: u64 = 128 << 10;
 
 /// Pieces of a step at most: each is a request to the device, among those of the appends.
-pub const PREPARE_PIECES_MAX: u64 = 8;
+pub const PREALLOCATE_PIECES_MAX: u64 = 8;
 
 /// Longest pause between two pieces of a step. A write that runs out of space, a seal or a stop
 /// waits for the rest of a step.
-pub const PREPARE_PAUSE_MAX: Duration = Duration::from_millis(5);
+pub const PREALLOCATE_PAUSE_MAX: Duration = Duration::from_millis(5);
 
 /// Offsets that are taken from a file or its name: what is counted on from them stays within an
 /// `i64`. No log reaches the last of them by appends.
@@ -135,16 +135,16 @@ pub const RECLAIM_BYTES_PER_S: u64 = 1 << 30;
 pub const RECLAIM_TIMES_WRITTEN: u64 = 2;
 
 /// The rest behind a step of freeing, in multiples of what the step took.
-pub const RECLAIM_REST_TIMES: u64 = 2;
+pub const RECLAIM_PAUSE_FACTOR: u64 = 2;
 
 /// Rests between steps of freeing add up until they are worth a timer: so many nanoseconds.
-pub const RECLAIM_REST_MIN_NS: u64 = 500_000;
+pub const RECLAIM_PAUSE_MIN_NS: u64 = 500_000;
 
 /// Longest rest behind a step of freeing, in nanoseconds.
-pub const RECLAIM_REST_MAX_NS: u64 = 100_000_000;
+pub const RECLAIM_PAUSE_MAX_NS: u64 = 100_000_000;
 
 const _: () = assert!(RECLAIM_STEP_MIN_BYTES <= RECLAIM_STEP_MAX_BYTES);
-const _: () = assert!(RECLAIM_REST_MIN_NS < RECLAIM_REST_MAX_NS);
+const _: () = assert!(RECLAIM_PAUSE_MIN_NS < RECLAIM_PAUSE_MAX_NS);
 const _: () = assert!(RECLAIM_TIMES_WRITTEN > 1, "or what waits would never get less");
 
 /// Bytes read at a time in a search by timestamp.
@@ -170,7 +170,7 @@ pub const READ_AHEAD_IDLE_MS: u64 = 2_000;
 pub const TAIL_IDLE_MS: i64 = 10_000;
 
 /// Pause between two rounds of a volume's care for quiet logs, in milliseconds.
-pub const CARE_INTERVAL_MS: u64 = 2_000;
+pub const PERIODIC_CHECK_INTERVAL_MS: u64 = 2_000;
 
 /// Bytes written since the last durable-end record, beyond which the next round of care writes a
 /// new one for the next flush to cover.
@@ -185,16 +185,16 @@ pub const RECYCLED_SEGMENT_MS: i64 = 600_000;
 
 /// Logs that may sync a small file in one round of a volume's care. Each holds the flushes of
 /// appends up; thousands of logs that fall quiet take turns.
-pub const CARE_SYNCS_PER_ROUND: usize = 16;
+pub const PERIODIC_CHECK_SYNCS_PER_ROUND: usize = 16;
 
 /// Pause behind each of them.
-pub const CARE_PAUSE: Duration = Duration::from_millis(20);
+pub const PERIODIC_CHECK_PAUSE: Duration = Duration::from_millis(20);
 
 /// Largest first step of a segment, in bytes: an append waits for it.
-pub const PREPARE_FIRST_STEP_BYTES: u64 = 256 << 10;
+pub const PREALLOCATE_FIRST_STEP_BYTES: u64 = 256 << 10;
 
 /// A step lasts for so many flushes at least, as it costs some itself.
-pub const PREPARE_STEP_FLUSHES: u64 = 16;
+pub const PREALLOCATE_STEP_FLUSHES: u64 = 16;
 
 /// Bytes of a growing segment behind its recovery point from which on the next one is due.
 pub const RECOVERY_POINT_BYTES: u64 = 64 << 20;
@@ -211,3 +211,93 @@ pub const CLEAN_TRANSACTIONS_MAX: usize = 100_000;
 
 /// Longest wait of retention for one log's seal before it goes on to the next.
 pub const SEAL_WAIT: Duration = Duration::from_millis(100);
+
+// Former names.
+
+/// The former name of [`TAIL_INDEX_INTERVAL_BYTES`].
+#[deprecated(note = "renamed to `TAIL_INDEX_INTERVAL_BYTES`")]
+pub const TAIL_POINT_BYTES: u64 = TAIL_INDEX_INTERVAL_BYTES;
+
+/// The former name of [`GROUP_COMMIT_FROM_WRITES_PER_S`].
+#[deprecated(note = "renamed to `GROUP_COMMIT_FROM_WRITES_PER_S`")]
+pub const GATHER_FROM_WRITES_PER_S: u64 = GROUP_COMMIT_FROM_WRITES_PER_S;
+
+/// The former name of [`COMMIT_DELAY_FACTOR`].
+#[deprecated(note = "renamed to `COMMIT_DELAY_FACTOR`")]
+pub const FLUSH_REST_SHARE: u64 = COMMIT_DELAY_FACTOR;
+
+/// The former name of [`COMMIT_DELAY_BELOW_BYTES`].
+#[deprecated(note = "renamed to `COMMIT_DELAY_BELOW_BYTES`")]
+pub const FLUSH_REST_BELOW_BYTES: u64 = COMMIT_DELAY_BELOW_BYTES;
+
+/// The former name of [`COMMIT_DELAY_MAX_NS`].
+#[deprecated(note = "renamed to `COMMIT_DELAY_MAX_NS`")]
+pub const FLUSH_REST_MAX_NS: u64 = COMMIT_DELAY_MAX_NS;
+
+/// The former name of [`FLUSH_BACKOFF_DECAY_NS`].
+#[deprecated(note = "renamed to `FLUSH_BACKOFF_DECAY_NS`")]
+pub const FLUSH_CALM_NS: u64 = FLUSH_BACKOFF_DECAY_NS;
+
+/// The former name of [`RECLAIM_PAUSE_FACTOR`].
+#[deprecated(note = "renamed to `RECLAIM_PAUSE_FACTOR`")]
+pub const RECLAIM_REST_TIMES: u64 = RECLAIM_PAUSE_FACTOR;
+
+/// The former name of [`FLUSH_BACKOFF_MIN_NS`].
+#[deprecated(note = "renamed to `FLUSH_BACKOFF_MIN_NS`")]
+pub const FLUSH_PAUSE_MIN_NS: u64 = FLUSH_BACKOFF_MIN_NS;
+
+/// The former name of [`FLUSH_BACKOFF_MAX_NS`].
+#[deprecated(note = "renamed to `FLUSH_BACKOFF_MAX_NS`")]
+pub const FLUSH_PAUSE_MAX_NS: u64 = FLUSH_BACKOFF_MAX_NS;
+
+/// The former name of [`FLUSH_BACKOFF_LEAST_NS`].
+#[deprecated(note = "renamed to `FLUSH_BACKOFF_LEAST_NS`")]
+pub const FLUSH_PAUSE_LEAST_NS: u64 = FLUSH_BACKOFF_LEAST_NS;
+
+/// The former name of [`PREALLOCATE_STEP_MIN_BYTES`].
+#[deprecated(note = "renamed to `PREALLOCATE_STEP_MIN_BYTES`")]
+pub const PREPARE_STEP_MIN_BYTES: u64 = PREALLOCATE_STEP_MIN_BYTES;
+
+/// The former name of [`PREALLOCATE_STEP_MAX_BYTES`].
+#[deprecated(note = "renamed to `PREALLOCATE_STEP_MAX_BYTES`")]
+pub const PREPARE_STEP_MAX_BYTES: u64 = PREALLOCATE_STEP_MAX_BYTES;
+
+/// The former name of [`PREALLOCATE_PIECE_BYTES`].
+#[deprecated(note = "renamed to `PREALLOCATE_PIECE_BYTES`")]
+pub const PREPARE_PIECE_BYTES: u64 = PREALLOCATE_PIECE_BYTES;
+
+/// The former name of [`PREALLOCATE_PIECES_MAX`].
+#[deprecated(note = "renamed to `PREALLOCATE_PIECES_MAX`")]
+pub const PREPARE_PIECES_MAX: u64 = PREALLOCATE_PIECES_MAX;
+
+/// The former name of [`PREALLOCATE_PAUSE_MAX`].
+#[deprecated(note = "renamed to `PREALLOCATE_PAUSE_MAX`")]
+pub const PREPARE_PAUSE_MAX: Duration = PREALLOCATE_PAUSE_MAX;
+
+/// The former name of [`RECLAIM_PAUSE_MIN_NS`].
+#[deprecated(note = "renamed to `RECLAIM_PAUSE_MIN_NS`")]
+pub const RECLAIM_REST_MIN_NS: u64 = RECLAIM_PAUSE_MIN_NS;
+
+/// The former name of [`RECLAIM_PAUSE_MAX_NS`].
+#[deprecated(note = "renamed to `RECLAIM_PAUSE_MAX_NS`")]
+pub const RECLAIM_REST_MAX_NS: u64 = RECLAIM_PAUSE_MAX_NS;
+
+/// The former name of [`PERIODIC_CHECK_INTERVAL_MS`].
+#[deprecated(note = "renamed to `PERIODIC_CHECK_INTERVAL_MS`")]
+pub const CARE_INTERVAL_MS: u64 = PERIODIC_CHECK_INTERVAL_MS;
+
+/// The former name of [`PERIODIC_CHECK_SYNCS_PER_ROUND`].
+#[deprecated(note = "renamed to `PERIODIC_CHECK_SYNCS_PER_ROUND`")]
+pub const CARE_SYNCS_PER_ROUND: usize = PERIODIC_CHECK_SYNCS_PER_ROUND;
+
+/// The former name of [`PERIODIC_CHECK_PAUSE`].
+#[deprecated(note = "renamed to `PERIODIC_CHECK_PAUSE`")]
+pub const CARE_PAUSE: Duration = PERIODIC_CHECK_PAUSE;
+
+/// The former name of [`PREALLOCATE_FIRST_STEP_BYTES`].
+#[deprecated(note = "renamed to `PREALLOCATE_FIRST_STEP_BYTES`")]
+pub const PREPARE_FIRST_STEP_BYTES: u64 = PREALLOCATE_FIRST_STEP_BYTES;
+
+/// The former name of [`PREALLOCATE_STEP_FLUSHES`].
+#[deprecated(note = "renamed to `PREALLOCATE_STEP_FLUSHES`")]
+pub const PREPARE_STEP_FLUSHES: u64 = PREALLOCATE_STEP_FLUSHES;

@@ -61,7 +61,7 @@ const SMALLVEC: &[&str] = &[
     "engine/src/log/producers/mod.rs",
     "engine/src/log/format/snapshot.rs",
     "engine/src/log/state/tail.rs",
-    "engine/src/log/state/volume/mod.rs",
+    "engine/src/log/state/volume/flush_queue.rs",
     "engine/src/meta/image.rs",
     "engine/src/shard/",
     "net/src/handler/fetch",
@@ -73,7 +73,7 @@ const SMALLVEC: &[&str] = &[
 const LIBC: &[&str] = &[
     "engine/src/error.rs",
     "engine/src/io/",
-    "engine/src/log/recovery/inventory.rs",
+    "engine/src/log/format/files.rs",
     "engine/src/log/write/preallocate.rs",
     "engine/src/log/tests/",
     "engine/src/shard/strays.rs",

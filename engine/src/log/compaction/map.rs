@@ -7,7 +7,7 @@
 
 use siphasher::sip128::SipHasher13;
 
-use crate::{log::state::segment::in_memory, types::Offset};
+use crate::{log::format::in_memory, types::Offset};
 
 /// Bytes of an entry: the hash, and the offset plus one; 0 there is a free place.
 const SLOT_BYTES: u64 = 24;

@@ -17,7 +17,7 @@ mod pass;
 mod piece;
 mod plan;
 mod source;
-pub(super) mod swap;
+mod swap;
 mod transactions;
 
 use std::{io, rc::Rc};
@@ -25,12 +25,10 @@ use std::{io, rc::Rc};
 use crate::{
     error::{Error, Kind, Result},
     io::Env,
-    limits::CLEAN_FULL_PAUSE_MS,
     log::{
         state::Shared,
-        write::{append::roll_segment, seal},
+        write::{append::roll_segment, flush, seal},
     },
-    types::Offset,
 };
 
 /// What one cleaning of a log may use.
@@ -46,32 +44,11 @@ pub struct CleanerLimits {
 
 /// A log that is due to be cleaned.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Dirt {
+pub struct DirtyRatio {
     /// Share of the bytes that may be cleaned that have not been, 0 to 1.
     pub ratio: f64,
     /// `max.compaction.lag.ms` has passed.
     pub overdue: bool,
-}
-
-/// What a log remembers of its cleanings.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Cleaner {
-    /// All before it is clean.
-    pub(super) first_dirty: Offset,
-    /// A pass is at work.
-    pub(super) running: bool,
-    /// A swap is under way: the segments stay as they are.
-    pub(super) swapping: bool,
-    /// Swaps so far, which number the segments that they made.
-    pub(super) swaps: u64,
-    /// What was in reach when a pass found that none of it can be cleaned.
-    blocked_at: Option<plan::Reach>,
-    /// Monotonic time until which it is not due: a pass has found no room.
-    rests_until_ns: u64,
-    /// Something in the log is not understood: it is left alone.
-    given_up: bool,
-    /// Copies of the log that are being made: none of its files is replaced meanwhile.
-    pub(super) holds: usize,
 }
 
 /// Why a pass ended early. Whole groups are done, the rest is as it was.
@@ -95,52 +72,47 @@ impl Halt {
 
 impl<E: Env> Shared<E> {
     /// Whether a pass may go on.
-    fn clean_goes_on(&self) -> std::result::Result<(), Halt> {
+    fn check_may_compact(&self) -> std::result::Result<(), Halt> {
         let wanted = {
             let state = self.state.borrow();
-            state.settings.compact && state.cleaner.holds == 0
+            state.settings.compact && !state.tasks.cleaner.is_held()
         };
-        if wanted { self.clean_may_write() } else { Err(Halt::Over) }
+        if wanted { self.check_may_write() } else { Err(Halt::Over) }
     }
 
     /// Whether a pass may still change files.
-    fn clean_may_write(&self) -> std::result::Result<(), Halt> {
-        let ended = self.state.borrow().has_ended() || self.volume.health().is_failed();
+    fn check_may_write(&self) -> std::result::Result<(), Halt> {
+        let ended = self.state.borrow().status.has_ended() || self.volume.health().is_failed();
         if ended { Err(Halt::Over) } else { Ok(()) }
     }
 }
 
 /// How dirty the log is at wall time `now_ms`; `None` when it is not due to be cleaned. Ends an
 /// active segment that has waited for longer than `max.compaction.lag.ms`.
-pub(super) fn look<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Option<Dirt> {
-    shared.clean_goes_on().ok()?;
+pub(super) fn dirty_ratio<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Option<DirtyRatio> {
+    shared.check_may_compact().ok()?;
     if roll_when_overdue(shared, now_ms) {
-        shared.volume.request_flush(shared);
+        flush::request(shared);
     }
     seal::start(shared);
     let state = shared.state.borrow();
-    let reach = plan::reach(&state, now_ms);
-    let cleaner = &state.cleaner;
-    let rests = shared.env.monotonic_ns() < cleaner.rests_until_ns;
-    // The marker that it waits for may never come, and each look for it reads all that is dirty.
-    let blocked = rests
-        || cleaner.blocked_at.is_some_and(|then| {
-            then.first_dirty == reach.first_dirty && reach.dirty_bytes < 2 * then.dirty_bytes
-        });
-    if cleaner.running || cleaner.given_up || state.damaged || blocked || reach.dirty_bytes == 0 {
+    let range = plan::cleanable_range(&state, now_ms);
+    let now_ns = shared.env.monotonic_ns();
+    let is_ready = state.tasks.cleaner.is_ready(range.first_dirty, range.dirty_bytes, now_ns);
+    if !is_ready || state.status.is_corrupt() || range.dirty_bytes == 0 {
         return None;
     }
-    let ratio = reach.dirty_ratio();
-    let due = reach.overdue || ratio > state.settings.min_cleanable_dirty_ratio;
-    due.then_some(Dirt { ratio, overdue: reach.overdue })
+    let ratio = range.dirty_ratio();
+    let due = range.overdue || ratio > state.settings.min_cleanable_dirty_ratio;
+    due.then_some(DirtyRatio { ratio, overdue: range.overdue })
 }
 
 /// Returns whether the segment waits for a flush, which the topic's settings may never ask for.
 fn roll_when_overdue<E: Env>(shared: &Shared<E>, now_ms: i64) -> bool {
     let mut state = shared.state.borrow_mut();
-    let end = state.marks.log_end();
-    let settled = state.marks.durable_end() == end && state.marks.high_watermark() == end;
-    let overdue = !state.damaged && plan::is_active_overdue(&state, now_ms);
+    let end = state.offsets.log_end();
+    let settled = state.offsets.durable_end() == end && state.offsets.high_watermark() == end;
+    let overdue = !state.status.is_corrupt() && plan::is_active_overdue(&state, now_ms);
     if overdue && settled {
         roll_segment(&mut state, now_ms);
     }
@@ -152,29 +124,21 @@ struct Running<'a, E: Env>(&'a Shared<E>);
 
 impl<E: Env> Drop for Running<'_, E> {
     fn drop(&mut self) {
-        self.0.state.borrow_mut().cleaner.running = false;
+        self.0.state.borrow_mut().tasks.cleaner.stop();
         self.0.changed.notify();
     }
 }
 
-/// Lets the log be for a while: a pass that finds no room has taken what there was, and producers
-/// were refused until it gave that back.
-fn rest<E: Env>(shared: &Shared<E>) {
-    let until_ns = shared.env.monotonic_ns().saturating_add(CLEAN_FULL_PAUSE_MS * 1_000_000);
-    shared.state.borrow_mut().cleaner.rests_until_ns = until_ns;
-}
-
-/// Cleans the log once, as [`look`] found it. Returns whether it came further.
+/// Cleans the log once, as [`dirty_ratio`] found it. Returns whether it came further.
 pub(super) async fn clean<E: Env>(shared: &Rc<Shared<E>>, limits: &CleanerLimits) -> Result<bool> {
     {
         let mut state = shared.state.borrow_mut();
-        if state.cleaner.running || state.cleaner.given_up || state.damaged {
+        if state.status.is_corrupt() || !state.tasks.cleaner.try_start() {
             return Ok(false);
         }
-        state.cleaner.running = true;
     }
     let running = Running(shared);
-    let outcome = match shared.clean_goes_on() {
+    let outcome = match shared.check_may_compact() {
         Ok(()) => pass::run(shared, limits).await,
         Err(halt) => Err(halt),
     };
@@ -184,10 +148,10 @@ pub(super) async fn clean<E: Env>(shared: &Rc<Shared<E>>, limits: &CleanerLimits
         Ok(further) => Ok(further),
         Err(Halt::Over) => Ok(false),
         // Its tasks are refused what they ask for.
-        Err(_) if shared.state.borrow().deleted => Ok(false),
+        Err(_) if shared.state.borrow().status.is_deleted() => Ok(false),
         Err(Halt::Short(error)) => {
             if Error::is_full(&error) {
-                rest(shared);
+                shared.state.borrow_mut().tasks.cleaner.postpone(shared.env.monotonic_ns());
             }
             Err(Error::from_io(&path.to_string(), &error))
         }
@@ -196,7 +160,7 @@ pub(super) async fn clean<E: Env>(shared: &Rc<Shared<E>>, limits: &CleanerLimits
             Err(Error::from_io(&path.to_string(), &error))
         }
         Err(Halt::Unreadable(text)) => {
-            shared.state.borrow_mut().cleaner.given_up = true;
+            shared.state.borrow_mut().tasks.cleaner.give_up();
             let text = format!(
                 "{path}: {text}; the log is not compacted any more until a restart, nothing was \
                  removed; restore the segment or delete the records before it"

@@ -8,15 +8,14 @@ use crate::{
     io::{Disk, DiskFile, Env, OpenMode, buf::TailBuf},
     limits::{CLEAN_BUFFER_BYTES, DIRECT_ALIGNMENT_BYTES},
     log::{
-        format::index::Indexes,
-        state::{
-            FileOf, Shared,
-            segment::{
-                CLEANED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, Segment, TIME_INDEX_SUFFIX,
-                file_name,
+        format::{
+            index::Indexes,
+            names::{
+                CLEANED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, file_name,
             },
+            seal_record::{self, SealRecord},
         },
-        write::seal::{self, SealRecord},
+        state::{FileOf, Shared, segment::Segment},
     },
     types::Offset,
 };
@@ -35,7 +34,7 @@ pub(super) struct Output<E: Env> {
 }
 
 /// A segment that is complete and durable under its `.cleaned` names.
-pub(super) struct Made<F> {
+pub(super) struct CleanedSegment<F> {
     pub(super) file: F,
     pub(super) indexes: Indexes,
     pub(super) seal: SealRecord,
@@ -102,23 +101,24 @@ impl<E: Env> Output<E> {
     }
 
     /// Makes the segment durable, with its indexes and its seal.
-    pub(super) async fn finish(mut self) -> Result<Made<FileOf<E>>, Halt> {
+    pub(super) async fn finish(mut self) -> Result<CleanedSegment<FileOf<E>>, Halt> {
         assert!(self.segment.size > 0, "the last batch of a group stays");
         self.flush_buffer().await.map_err(Halt::of_write)?;
         self.file.set_length(self.segment.size).await.map_err(Halt::of_write)?;
         self.file.sync().await.map_err(Halt::of_write)?;
         let Self { shared, file, segment, .. } = self;
-        let made = complete(file, segment);
+        let cleaned = complete(file, segment);
         let (disk, dir) = (shared.disk(), &shared.dir);
-        let written = seal::write_files(disk, dir, CLEANED_SUFFIX, &made.indexes, &made.seal).await;
+        let written =
+            seal_record::write_files(disk, dir, CLEANED_SUFFIX, &cleaned.indexes, &cleaned.seal)
+                .await;
         written.map_err(Halt::of_write)?;
-        Ok(made)
+        Ok(cleaned)
     }
 }
 
-fn complete<F>(file: F, mut segment: Segment<F>) -> Made<F> {
-    let newest = (segment.max_timestamp_ms, segment.max_timestamp_offset);
-    segment.growing.add_time(segment.base, newest);
-    let seal = SealRecord::of(&segment, segment.growing.entries());
-    Made { file, indexes: segment.growing.into_entries(), seal }
+fn complete<F>(file: F, mut segment: Segment<F>) -> CleanedSegment<F> {
+    segment.complete(None);
+    let seal = segment.describe(segment.indexes());
+    CleanedSegment { file, indexes: segment.into_indexes(), seal }
 }

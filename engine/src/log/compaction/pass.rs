@@ -12,7 +12,7 @@ use super::{
     map::OffsetMap,
     output::{self, Output},
     piece::{self, Cleaned, Learned, Rules, Stop, Unmarked},
-    plan::{self, Member, Reach},
+    plan::{self, CleanableRange, InputSegment},
     source::Source,
     swap,
     transactions::Outcomes,
@@ -22,8 +22,8 @@ use crate::{
     limits::CLEAN_TRANSACTIONS_MAX,
     log::{
         format::cleaner_offset,
-        pacing::throttler::Pace,
-        state::{Naming, Shared},
+        pacing::throttler::Throttler,
+        state::{PathGuard, Shared},
         write::checkpoint,
     },
     types::Offset,
@@ -37,18 +37,18 @@ pub(super) async fn run<E: Env>(
     shared: &Rc<Shared<E>>,
     limits: &CleanerLimits,
 ) -> Result<bool, Halt> {
-    let Some(_naming) = Naming::begin(shared) else { return Err(Halt::Over) };
-    let pace = Pace::new(limits.bytes_per_second, shared.env.monotonic_ns());
-    let mut pass = Pass { shared, pace, unmarked: Unmarked::new() };
-    let reach = plan::reach(&shared.state.borrow(), shared.volume.guarded_wall_ms());
-    if reach.dirty_bytes == 0 {
+    let Some(_paths) = PathGuard::begin(shared) else { return Err(Halt::Over) };
+    let throttler = Throttler::new(limits.bytes_per_second, shared.env.monotonic_ns());
+    let mut pass = Pass { shared, throttler, unmarked: Unmarked::new() };
+    let range = plan::cleanable_range(&shared.state.borrow(), shared.volume.guarded_wall_ms());
+    if range.dirty_bytes == 0 {
         return Ok(false);
     }
-    let rules = pass.learn(&reach, limits).await?;
+    let rules = pass.learn(&range, limits).await?;
     let end = rules.end;
-    assert!((reach.first_dirty..=reach.end).contains(&end), "what was learned is in reach");
-    if end == reach.first_dirty {
-        shared.state.borrow_mut().cleaner.blocked_at = Some(reach);
+    assert!((range.first_dirty..=range.end).contains(&end), "what was learned is in reach");
+    if end == range.first_dirty {
+        shared.state.borrow_mut().tasks.cleaner.block(range.first_dirty, range.dirty_bytes);
         return Ok(false);
     }
     let rules = Arc::new(rules);
@@ -56,11 +56,9 @@ pub(super) async fn run<E: Env>(
     // The kernel takes milliseconds to have so much memory back.
     shared.env.run_long(move || drop(rules)).await;
     cleaned?;
-    shared.clean_goes_on()?;
+    shared.check_may_compact()?;
     cleaner_offset::write(shared.disk(), &shared.dir, end).await.map_err(Halt::of_write)?;
-    let mut state = shared.state.borrow_mut();
-    assert!(end >= state.cleaner.first_dirty, "what is clean stays clean");
-    state.cleaner.first_dirty = end;
+    shared.state.borrow_mut().tasks.cleaner.advance_to(end);
     Ok(true)
 }
 
@@ -68,7 +66,7 @@ pub(super) async fn run<E: Env>(
 async fn allow_gaps<E: Env>(shared: &Rc<Shared<E>>, end: Offset) -> Result<(), Halt> {
     {
         let mut state = shared.state.borrow_mut();
-        assert!(end <= state.marks.durable_end(), "only durable records are cleaned");
+        assert!(end <= state.offsets.durable_end(), "only durable records are cleaned");
         state.dense_from = state.dense_from.max(end);
     }
     // By the older record readers would take gaps for damage.
@@ -77,12 +75,12 @@ async fn allow_gaps<E: Env>(shared: &Rc<Shared<E>>, end: Offset) -> Result<(), H
 
 struct Pass<'a, E: Env> {
     shared: &'a Rc<Shared<E>>,
-    pace: Pace,
+    throttler: Throttler,
     unmarked: Unmarked,
 }
 
 /// What has been learned of the records before `end`.
-struct Lesson {
+struct KeyScan {
     map: OffsetMap,
     outcomes: Outcomes,
     end: Offset,
@@ -91,67 +89,81 @@ struct Lesson {
 
 impl<E: Env> Pass<'_, E> {
     /// Learns the keys of what is dirty, as many as there is memory for.
-    async fn learn(&mut self, reach: &Reach, limits: &CleanerLimits) -> Result<Rules, Halt> {
+    async fn learn(
+        &mut self,
+        range: &CleanableRange,
+        limits: &CleanerLimits,
+    ) -> Result<Rules, Halt> {
         let env = &self.shared.env;
-        let records = reach.end.distance_from(reach.first_dirty);
+        let records = range.end.distance_from(range.first_dirty);
         let records = u64::try_from(records).expect("what is dirty ends behind its begin");
         let secret = [env.next_u64(), env.next_u64()];
         let map = OffsetMap::new(records, limits.keys_bytes, limits.load_factor, secret);
-        let mut lesson =
-            Lesson { map, outcomes: Outcomes::default(), end: reach.first_dirty, stop: None };
-        lesson = self.learn_on(lesson, reach).await?;
+        let mut scan =
+            KeyScan { map, outcomes: Outcomes::default(), end: range.first_dirty, stop: None };
+        scan = self.learn_on(scan, range).await?;
         // Most logs have no transaction, and are not read for their markers.
-        if lesson.stop == Some(Stop::Undecided) {
-            lesson.outcomes = self.survey(lesson.end, reach).await?;
-            lesson = self.learn_on(lesson, reach).await?;
+        if scan.stop == Some(Stop::Undecided) {
+            scan.outcomes = self.scan_transactions(scan.end, range).await?;
+            scan = self.learn_on(scan, range).await?;
         }
-        self.rules(lesson).await
+        self.rules(scan).await
     }
 
-    async fn learn_on(&mut self, mut lesson: Lesson, reach: &Reach) -> Result<Lesson, Halt> {
-        for member in self.segments_from(lesson.end, reach) {
-            let mut source = Source::open(self.shared, member).await?;
+    async fn learn_on(
+        &mut self,
+        mut scan: KeyScan,
+        range: &CleanableRange,
+    ) -> Result<KeyScan, Halt> {
+        for input in self.segments_from(scan.end, range) {
+            let mut source = Source::open(self.shared, input).await?;
             while let Some(piece) = source.next().await? {
                 let bytes = piece.len();
                 let work = move || {
                     let Learned { end, stop } =
-                        piece::learn(&mut lesson.map, &lesson.outcomes, &piece, lesson.end)?;
-                    assert!(end >= lesson.end, "learning goes on where it ended");
-                    Ok(Lesson { end, stop, ..lesson })
+                        piece::learn(&mut scan.map, &scan.outcomes, &piece, scan.end)?;
+                    assert!(end >= scan.end, "learning goes on where it ended");
+                    Ok(KeyScan { end, stop, ..scan })
                 };
-                lesson = self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
-                if lesson.stop.is_some() {
-                    return Ok(lesson);
+                scan = self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
+                if scan.stop.is_some() {
+                    return Ok(scan);
                 }
-                self.keep_pace(bytes).await?;
+                self.throttle(bytes).await?;
             }
-            lesson.end = lesson.end.max(member.end);
+            scan.end = scan.end.max(input.end);
         }
-        Ok(lesson)
+        Ok(scan)
     }
 
     /// How the transactions from offset `from` on end, as far as they do within reach.
-    async fn survey(&mut self, from: Offset, reach: &Reach) -> Result<Outcomes, Halt> {
+    async fn scan_transactions(
+        &mut self,
+        from: Offset,
+        range: &CleanableRange,
+    ) -> Result<Outcomes, Halt> {
         let mut outcomes = Outcomes::new(CLEAN_TRANSACTIONS_MAX);
-        for member in self.segments_from(from, reach) {
-            let mut source = Source::open(self.shared, member).await?;
+        for input in self.segments_from(from, range) {
+            let mut source = Source::open(self.shared, input).await?;
             while let Some(piece) = source.next().await? {
                 let bytes = piece.len();
-                let work = move || piece::survey(&mut outcomes, &piece, from).map(|()| outcomes);
+                let work = move || {
+                    piece::scan_transactions(&mut outcomes, &piece, from).map(|()| outcomes)
+                };
                 outcomes = self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
-                self.keep_pace(bytes).await?;
+                self.throttle(bytes).await?;
             }
         }
         Ok(outcomes)
     }
 
-    fn segments_from(&self, from: Offset, reach: &Reach) -> Vec<Member> {
-        let members = plan::groups(&self.shared.state.borrow(), reach.end).into_iter().flatten();
-        members.filter(|member| member.end > from).collect()
+    fn segments_from(&self, from: Offset, range: &CleanableRange) -> Vec<InputSegment> {
+        let inputs = plan::groups(&self.shared.state.borrow(), range.end).into_iter().flatten();
+        inputs.filter(|input| input.end > from).collect()
     }
 
-    async fn rules(&self, lesson: Lesson) -> Result<Rules, Halt> {
-        let Lesson { map, outcomes, end, .. } = lesson;
+    async fn rules(&self, scan: KeyScan) -> Result<Rules, Halt> {
+        let KeyScan { map, outcomes, end, .. } = scan;
         let (producers, delete_retention_ms) = {
             let state = self.shared.state.borrow();
             (state.producers.clone(), state.settings.delete_retention_ms)
@@ -179,18 +191,22 @@ impl<E: Env> Pass<'_, E> {
 
     /// Makes one segment of a group, and gives it the group's place. One that would stay as it is
     /// is only read: in a large log most are.
-    async fn clean_group(&mut self, group: &[Member], rules: &Arc<Rules>) -> Result<(), Halt> {
+    async fn clean_group(
+        &mut self,
+        group: &[InputSegment],
+        rules: &Arc<Rules>,
+    ) -> Result<(), Halt> {
         if let [only] = group
             && !self.changes(*only, rules).await?
         {
             return Ok(());
         }
-        let made = match self.write_group(group, rules).await {
+        let cleaned = match self.write_group(group, rules).await {
             Ok(output) => output.finish().await,
             Err(halt) => Err(halt),
         };
-        match made {
-            Ok(made) => swap::commit(self.shared, group, made).await,
+        match cleaned {
+            Ok(cleaned) => swap::commit(self.shared, group, cleaned).await,
             Err(halt) => {
                 output::discard(self.shared, group[0].base).await;
                 Err(halt)
@@ -199,11 +215,11 @@ impl<E: Env> Pass<'_, E> {
     }
 
     /// Whether a segment loses anything by `rules`.
-    async fn changes(&mut self, member: Member, rules: &Arc<Rules>) -> Result<bool, Halt> {
+    async fn changes(&mut self, input: InputSegment, rules: &Arc<Rules>) -> Result<bool, Halt> {
         let before = self.unmarked.clone();
-        let mut source = Source::open(self.shared, member).await?;
+        let mut source = Source::open(self.shared, input).await?;
         while let Some(piece) = source.next().await? {
-            let cleaned = self.clean_piece(piece, rules, member.end).await?;
+            let cleaned = self.clean_piece(piece, rules, input.end).await?;
             if cleaned.changed {
                 // It is read again from its start.
                 self.unmarked = before;
@@ -216,17 +232,17 @@ impl<E: Env> Pass<'_, E> {
     /// Writes what is left of a group's batches.
     async fn write_group(
         &mut self,
-        group: &[Member],
+        group: &[InputSegment],
         rules: &Arc<Rules>,
     ) -> Result<Output<E>, Halt> {
         let end = group.last().expect("a group has a segment").end;
         let mut output = Output::create(self.shared, group[0].base).await?;
-        for member in group {
-            let mut source = Source::open(self.shared, *member).await?;
+        for input in group {
+            let mut source = Source::open(self.shared, *input).await?;
             while let Some(piece) = source.next().await? {
                 let cleaned = self.clean_piece(piece, rules, end).await?;
                 output.write(&cleaned).await?;
-                self.keep_pace(cleaned.bytes.len()).await?;
+                self.throttle(cleaned.bytes.len()).await?;
             }
         }
         Ok(output)
@@ -246,18 +262,18 @@ impl<E: Env> Pass<'_, E> {
         let cleaned;
         (cleaned, self.unmarked) =
             self.shared.env.run_long(work).await.map_err(Halt::Unreadable)?;
-        self.keep_pace(read).await?;
+        self.throttle(read).await?;
         Ok(cleaned)
     }
 
     /// Waits until so many bytes more keep within the rate.
-    async fn keep_pace(&mut self, bytes: usize) -> Result<(), Halt> {
+    async fn throttle(&mut self, bytes: usize) -> Result<(), Halt> {
         let env = &self.shared.env;
-        self.pace.count(bytes, env.monotonic_ns());
-        self.shared.clean_goes_on()?;
-        while let Some(pause) = self.pace.wait(env.monotonic_ns()) {
+        self.throttler.count(bytes, env.monotonic_ns());
+        self.shared.check_may_compact()?;
+        while let Some(pause) = self.throttler.wait(env.monotonic_ns()) {
             env.sleep(pause.min(NAP)).await;
-            self.shared.clean_goes_on()?;
+            self.shared.check_may_compact()?;
         }
         env.yield_now().await;
         Ok(())

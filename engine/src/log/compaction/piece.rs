@@ -96,7 +96,7 @@ fn marker_in(header: &Header, batch: &[u8]) -> Result<Option<Marker>, Refused> {
 }
 
 /// Notes where transactions begin and end in a piece, from offset `from` on.
-pub(super) fn survey(
+pub(super) fn scan_transactions(
     outcomes: &mut Outcomes,
     mut piece: &[u8],
     from: Offset,

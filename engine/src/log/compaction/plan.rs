@@ -9,17 +9,14 @@ use crate::{
     limits::OVERDUE_SEGMENT_MS,
     log::{
         settings::Settings,
-        state::{
-            FileOf, State,
-            segment::{Phase, Segment},
-        },
+        state::{FileOf, State, segment::Segment},
     },
     types::Offset,
 };
 
 /// A sealed segment as it was when a pass began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Member {
+pub(super) struct InputSegment {
     pub(super) base: Offset,
     pub(super) end: Offset,
     pub(super) size: u64,
@@ -28,9 +25,9 @@ pub(super) struct Member {
     time_index_bytes: u64,
 }
 
-impl Member {
+impl InputSegment {
     fn of<F>(segment: &Segment<F>) -> Self {
-        let seal = segment.seal.expect("a sealed segment has its record");
+        let seal = segment.seal().expect("a sealed segment has its record");
         Self {
             base: segment.base,
             end: segment.end,
@@ -52,7 +49,7 @@ impl Member {
 
 /// What can be compacted now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Reach {
+pub(super) struct CleanableRange {
     /// From here on keys are learned.
     pub(super) first_dirty: Offset,
     /// End of the last segment that may be cleaned.
@@ -64,7 +61,7 @@ pub(super) struct Reach {
     pub(super) overdue: bool,
 }
 
-impl Reach {
+impl CleanableRange {
     /// Share of the bytes that is dirty, 0 to 1.
     pub(super) fn dirty_ratio(&self) -> f64 {
         let dirty = self.dirty_bytes as f64;
@@ -73,29 +70,29 @@ impl Reach {
 }
 
 /// What of the log can be compacted at wall time `now_ms`.
-pub(super) fn reach<E: Env>(state: &State<E>, now_ms: i64) -> Reach {
+pub(super) fn cleanable_range<E: Env>(state: &State<E>, now_ms: i64) -> CleanableRange {
     let front = state.segments.front().expect("a log has a segment").base;
-    let first_dirty = state.cleaner.first_dirty.max(front).max(state.marks.log_start());
-    let mut reach =
-        Reach { first_dirty, end: front, clean_bytes: 0, dirty_bytes: 0, overdue: false };
+    let first_dirty = state.tasks.cleaner.first_dirty().max(front).max(state.offsets.log_start());
+    let mut range =
+        CleanableRange { first_dirty, end: front, clean_bytes: 0, dirty_bytes: 0, overdue: false };
     let settings = &*state.settings;
     for (segment, next) in state.segments.iter().zip(state.segments.iter().skip(1)) {
         let is_dirty = segment.end > first_dirty;
-        let stable = segment.end <= state.marks.last_stable_offset();
-        let waits = is_dirty && is_young(segment, next.begun_ms, settings, now_ms);
-        if segment.phase != Phase::Sealed || !stable || waits {
+        let stable = segment.end <= state.offsets.last_stable_offset();
+        let waits = is_dirty && is_young(segment, next.begun_ms(), settings, now_ms);
+        if !segment.is_sealed() || !stable || waits {
             break;
         }
         if is_dirty {
-            reach.dirty_bytes += segment.size;
-            reach.overdue |= is_overdue(segment, settings, now_ms);
+            range.dirty_bytes += segment.size;
+            range.overdue |= is_overdue(segment, settings, now_ms);
         } else {
-            reach.clean_bytes += segment.size;
+            range.clean_bytes += segment.size;
         }
-        assert!(segment.end >= reach.end, "segments follow one another");
-        reach.end = segment.end;
+        assert!(segment.end >= range.end, "segments follow one another");
+        range.end = segment.end;
     }
-    reach
+    range
 }
 
 /// A timestamp, or, where it is none or lies ahead, what this process knows instead.
@@ -104,13 +101,13 @@ fn moment(timestamp_ms: Option<i64>, known_ms: i64, now_ms: i64) -> i64 {
 }
 
 fn is_young<F>(segment: &Segment<F>, complete_ms: i64, settings: &Settings, now_ms: i64) -> bool {
-    let newest_ms = moment(Some(segment.max_timestamp_ms), complete_ms, now_ms);
+    let newest_ms = moment(Some(segment.max_timestamp_ms()), complete_ms, now_ms);
     let lag_ms = settings.min_compaction_lag_ms;
     lag_ms > 0 && newest_ms > now_ms.saturating_sub(lag_ms)
 }
 
 fn is_overdue<F>(segment: &Segment<F>, settings: &Settings, now_ms: i64) -> bool {
-    let oldest_ms = moment(segment.first_timestamp_ms, segment.begun_ms, now_ms);
+    let oldest_ms = moment(segment.first_timestamp_ms(), segment.begun_ms(), now_ms);
     oldest_ms < now_ms.saturating_sub(settings.max_compaction_lag_ms)
 }
 
@@ -120,30 +117,31 @@ fn is_overdue<F>(segment: &Segment<F>, settings: &Settings, now_ms: i64) -> bool
 pub(super) fn is_active_overdue<E: Env>(state: &State<E>, now_ms: i64) -> bool {
     let active = state.segments.back().expect("a log has a segment");
     let least_ms = state.settings.max_compaction_lag_ms.min(OVERDUE_SEGMENT_MS);
-    let stood = now_ms.saturating_sub(active.begun_ms) >= least_ms;
+    let stood = now_ms.saturating_sub(active.begun_ms()) >= least_ms;
     active.size > 0 && stood && is_overdue(active, &state.settings, now_ms)
 }
 
 /// The segments that begin before `until`, in groups that become one segment each: within
 /// `segment.bytes`, `segment.index.bytes` and what an index can address.
-pub(super) fn groups<E: Env>(state: &State<E>, until: Offset) -> Vec<Vec<Member>> {
+pub(super) fn groups<E: Env>(state: &State<E>, until: Offset) -> Vec<Vec<InputSegment>> {
     let settings = &*state.settings;
-    let mut groups: Vec<Vec<Member>> = Vec::new();
+    let mut groups: Vec<Vec<InputSegment>> = Vec::new();
     for segment in state.segments.iter().take_while(|segment| segment.base < until) {
-        let member = Member::of::<FileOf<E>>(segment);
+        let input = InputSegment::of::<FileOf<E>>(segment);
         match groups.last_mut() {
-            Some(group) if fits(group, member, settings) => group.push(member),
-            _ => groups.push(vec![member]),
+            Some(group) if fits(group, input, settings) => group.push(input),
+            _ => groups.push(vec![input]),
         }
     }
     groups
 }
 
-fn fits(group: &[Member], member: Member, settings: &Settings) -> bool {
-    let sum = |bytes: fn(&Member) -> u64| group.iter().map(bytes).sum::<u64>() + bytes(&member);
-    let span = member.end.distance_from(group[0].base);
-    sum(|member| member.size) <= settings.segment_bytes
-        && sum(|member| member.index_bytes) <= settings.segment_index_bytes
-        && sum(|member| member.time_index_bytes) <= settings.segment_index_bytes
+fn fits(group: &[InputSegment], input: InputSegment, settings: &Settings) -> bool {
+    let sum =
+        |bytes: fn(&InputSegment) -> u64| group.iter().map(bytes).sum::<u64>() + bytes(&input);
+    let span = input.end.distance_from(group[0].base);
+    sum(|input| input.size) <= settings.segment_bytes
+        && sum(|input| input.index_bytes) <= settings.segment_index_bytes
+        && sum(|input| input.time_index_bytes) <= settings.segment_index_bytes
         && span <= i64::from(i32::MAX)
 }

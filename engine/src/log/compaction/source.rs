@@ -3,15 +3,18 @@
 
 use std::{io, rc::Rc, time::Duration};
 
-use super::{Halt, plan::Member};
+use super::{Halt, plan::InputSegment};
 use crate::{
     batch::Header,
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode},
     limits::{CLEAN_MEMORY_PAUSE_MS, CLEAN_PIECE_BYTES, FRAME_CAP_BYTES, READ_CHUNK_BYTES},
-    log::state::{
-        FileOf, Shared,
-        segment::{LOG_SUFFIX, file_name, in_memory},
+    log::{
+        format::{
+            in_memory,
+            names::{LOG_SUFFIX, file_name},
+        },
+        state::{FileOf, Shared},
     },
     types::Offset,
 };
@@ -19,7 +22,7 @@ use crate::{
 /// A segment being read.
 pub(super) struct Source<'a, E: Env> {
     shared: &'a Rc<Shared<E>>,
-    member: Member,
+    input: InputSegment,
     file: FileOf<E>,
     at: u64,
     /// Read and not given away yet.
@@ -30,25 +33,25 @@ pub(super) struct Source<'a, E: Env> {
 
 impl<'a, E: Env> Source<'a, E> {
     /// Opens the segment by its name.
-    pub(super) async fn open(shared: &'a Rc<Shared<E>>, member: Member) -> Result<Self, Halt> {
-        let path = shared.dir.join(file_name(member.base, LOG_SUFFIX));
+    pub(super) async fn open(shared: &'a Rc<Shared<E>>, input: InputSegment) -> Result<Self, Halt> {
+        let path = shared.dir.join(file_name(input.base, LOG_SUFFIX));
         let opened = shared.disk().open(&path, OpenMode::Read).await;
-        let file = opened.map_err(|error| halt_of(shared, member, error))?;
-        if !member.is_current(&shared.state.borrow()) {
+        let file = opened.map_err(|error| halt_of(shared, input, error))?;
+        if !input.is_current(&shared.state.borrow()) {
             return Err(Halt::Over);
         }
-        Ok(Self { shared, member, file, at: 0, rest: Vec::new(), end: member.base })
+        Ok(Self { shared, input, file, at: 0, rest: Vec::new(), end: input.base })
     }
 
     /// The next whole batches, of about [`CLEAN_PIECE_BYTES`]; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<u8>>, Halt> {
         let (mut whole, mut end) = self.whole_batches()?;
-        while whole < CLEAN_PIECE_BYTES && self.at < self.member.size {
+        while whole < CLEAN_PIECE_BYTES && self.at < self.input.size {
             self.load().await?;
             (whole, end) = self.whole_batches()?;
         }
-        let is_last = whole == self.rest.len() && self.at == self.member.size;
-        if whole == 0 && !self.rest.is_empty() || is_last && end != self.member.end {
+        let is_last = whole == self.rest.len() && self.at == self.input.size;
+        if whole == 0 && !self.rest.is_empty() || is_last && end != self.input.end {
             return Err(self.refuse("its last batch is cut"));
         }
         self.end = end;
@@ -62,7 +65,7 @@ impl<'a, E: Env> Source<'a, E> {
     fn whole_batches(&self) -> Result<(usize, Offset), Halt> {
         let (mut whole, mut end) = (0, self.end);
         while let Some(header) = Header::from_prefix(&self.rest[whole..]) {
-            let behind = self.rest.len() - whole + in_memory(self.member.size - self.at);
+            let behind = self.rest.len() - whole + in_memory(self.input.size - self.at);
             if !self.continues(&header, end) || header.size_bytes() > behind {
                 let text = format!("no batch at file position {}", self.position(whole));
                 return Err(self.refuse(&text));
@@ -82,7 +85,7 @@ impl<'a, E: Env> Source<'a, E> {
         header.is_plausible()
             && header.size_bytes() <= FRAME_CAP_BYTES
             && header.base_offset >= end
-            && header.next_offset() <= self.member.end
+            && header.next_offset() <= self.input.end
     }
 
     /// File position of byte `at` of what was read.
@@ -91,9 +94,9 @@ impl<'a, E: Env> Source<'a, E> {
     }
 
     async fn load(&mut self) -> Result<(), Halt> {
-        let left = in_memory(self.member.size - self.at);
+        let left = in_memory(self.input.size - self.at);
         loop {
-            self.shared.clean_goes_on()?;
+            self.shared.check_may_compact()?;
             if self.shared.pool.leaves_reserve(READ_CHUNK_BYTES) {
                 match self.file.read_at(self.at, left.min(READ_CHUNK_BYTES)).await {
                     Ok(bytes) if bytes.is_empty() => return Err(self.refuse("it is cut")),
@@ -103,7 +106,7 @@ impl<'a, E: Env> Source<'a, E> {
                         return Ok(());
                     }
                     Err(error) if error.kind() == io::ErrorKind::OutOfMemory => {}
-                    Err(error) => return Err(halt_of(self.shared, self.member, error)),
+                    Err(error) => return Err(halt_of(self.shared, self.input, error)),
                 }
             }
             self.shared.env.sleep(Duration::from_millis(CLEAN_MEMORY_PAUSE_MS)).await;
@@ -111,21 +114,21 @@ impl<'a, E: Env> Source<'a, E> {
     }
 
     fn refuse(&self, what: &str) -> Halt {
-        refuse(self.shared, self.member, what)
+        refuse(self.shared, self.input, what)
     }
 }
 
 /// What a failed read means: nothing, where retention has taken the segment meanwhile.
-fn halt_of<E: Env>(shared: &Shared<E>, member: Member, error: io::Error) -> Halt {
+fn halt_of<E: Env>(shared: &Shared<E>, input: InputSegment, error: io::Error) -> Halt {
     if Error::is_shortage(&error) {
         return Halt::Short(error);
     }
-    refuse(shared, member, &error.to_string())
+    refuse(shared, input, &error.to_string())
 }
 
-fn refuse<E: Env>(shared: &Shared<E>, member: Member, what: &str) -> Halt {
-    if member.is_current(&shared.state.borrow()) {
-        Halt::Unreadable(format!("segment {}: {what}", member.base))
+fn refuse<E: Env>(shared: &Shared<E>, input: InputSegment, what: &str) -> Halt {
+    if input.is_current(&shared.state.borrow()) {
+        Halt::Unreadable(format!("segment {}: {what}", input.base))
     } else {
         Halt::Over
     }

@@ -2,11 +2,13 @@
 
 use std::{io, path::Path};
 
-use super::frame::{Fields, Format};
+use super::{
+    files::read_rebuildable,
+    frame::{Fields, Format},
+};
 use crate::{
     io::Disk,
     limits::{OFFSETS, SMALL_FILE_CAP_BYTES},
-    log::recovery::inventory::read_remakable,
     types::Offset,
 };
 
@@ -23,7 +25,7 @@ pub(crate) async fn write(disk: &impl Disk, dir: &Path, first_dirty: Offset) -> 
 
 /// The first dirty offset by the file, which is there; 0 where it is damaged.
 pub(crate) async fn read(disk: &impl Disk, dir: &Path) -> io::Result<Offset> {
-    let bytes = read_remakable(disk, &dir.join(FILE_NAME), SMALL_FILE_CAP_BYTES).await?;
+    let bytes = read_rebuildable(disk, &dir.join(FILE_NAME), SMALL_FILE_CAP_BYTES).await?;
     Ok(bytes.as_deref().and_then(decode).unwrap_or_default())
 }
 

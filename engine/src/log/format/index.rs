@@ -6,7 +6,8 @@
 //!
 //! Invariant: an index is never trusted beyond its checksum; it can always be rebuilt by a scan.
 
-use crate::{log::state::segment::in_memory, types::Offset};
+use super::in_memory;
+use crate::types::Offset;
 
 /// Bytes of an entry of the offset index.
 pub(crate) const INDEX_ENTRY_BYTES: usize = 8;

@@ -24,7 +24,7 @@ impl Epochs {
         let newer = epoch.0 >= 0 && self.latest().is_none_or(|latest| epoch > latest);
         if newer {
             // A new epoch that starts where an older one did replaces it: that one had no record.
-            self.cut(offset);
+            self.truncate_from(offset);
             self.entries.push((epoch, offset));
         }
         newer
@@ -54,7 +54,7 @@ impl Epochs {
     }
 
     /// Forgets what began at or behind `end`.
-    pub(crate) fn cut(&mut self, end: Offset) {
+    pub(crate) fn truncate_from(&mut self, end: Offset) {
         self.entries.retain(|entry| entry.1 < end);
     }
 

@@ -2,10 +2,23 @@
 
 pub(crate) mod adoption;
 pub(crate) mod cleaner_offset;
+pub(crate) mod durable_end;
+pub(crate) mod files;
 pub(crate) mod frame;
 pub(crate) mod index;
 pub(crate) mod leader_epochs;
+pub(crate) mod names;
+pub(crate) mod point_record;
 pub(crate) mod recycle_guard;
 pub(crate) mod scan;
+pub(crate) mod seal_record;
 pub(crate) mod snapshot;
 pub(crate) mod stale_contents;
+pub(crate) mod swap_record;
+
+/// A file position or length as a size in memory.
+///
+/// Panics where that does not fit, which no supported machine knows.
+pub(crate) fn in_memory(bytes: u64) -> usize {
+    usize::try_from(bytes).expect("a file range fits a 64-bit address space")
+}

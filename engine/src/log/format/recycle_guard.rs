@@ -12,13 +12,13 @@ const FORMAT: Format = Format { magic: *b"MRRF", version: 1 };
 
 /// What holds for each batch of a segment, and for none that was in its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Fence {
+pub(crate) struct RecycleGuard {
     /// No old batch has a larger timestamp.
     pub(crate) newest_stale_ms: i64,
     pub(crate) leader_epoch: LeaderEpoch,
 }
 
-impl Fence {
+impl RecycleGuard {
     /// Whether this may be a batch of the segment. An old record's value can be made to look like a
     /// batch of any time; so none is admitted that would change epochs or transactions.
     pub(crate) fn admits(self, header: &Header) -> bool {

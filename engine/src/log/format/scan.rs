@@ -2,7 +2,7 @@
 //! disk become a log again after an unclean stop.
 //!
 //! A batch counts when its header is plausible, its checksum fits and its offset continues the
-//! chain; in a recycled file its [`Fence`] has to admit it too. Nothing here writes.
+//! chain; in a recycled file its [`RecycleGuard`] has to admit it too. Nothing here writes.
 //!
 //! The checksum does not cover the offset, and where gaps are legal a flipped bit of it continues
 //! the chain. So no batch counts that reaches the next segment, or further from the base than an
@@ -10,7 +10,7 @@
 
 use std::io;
 
-use super::recycle_guard::Fence;
+use super::{in_memory, recycle_guard::RecycleGuard};
 use crate::{
     batch::{HEADER_BYTES, Header},
     crc::crc32c_append,
@@ -19,7 +19,6 @@ use crate::{
         buf::{Chain, Slice},
     },
     limits::{OFFSETS, READ_CHUNK_BYTES, SEGMENT_OFFSETS_MAX},
-    log::state::segment::in_memory,
     planted::{Bug, is_planted},
     types::Offset,
 };
@@ -82,7 +81,7 @@ pub(crate) struct Scanner<F> {
     most: Offset,
     expected: Offset,
     dense_from: DenseFrom,
-    fence: Option<Fence>,
+    guard: Option<RecycleGuard>,
     piece: Slice,
     piece_at: u64,
 }
@@ -99,7 +98,7 @@ impl<F: DiskFile> Scanner<F> {
             most,
             expected: base,
             dense_from,
-            fence: None,
+            guard: None,
             piece,
             piece_at: 0,
         }
@@ -119,8 +118,8 @@ impl<F: DiskFile> Scanner<F> {
     }
 
     /// The same where the file may be a recycled one.
-    pub(crate) fn within(mut self, fence: Option<Fence>) -> Self {
-        self.fence = fence.filter(|_| !is_planted(Bug::BelieveRecycledBytes));
+    pub(crate) fn within(mut self, guard: Option<RecycleGuard>) -> Self {
+        self.guard = guard.filter(|_| !is_planted(Bug::BelieveRecycledBytes));
         self
     }
 
@@ -216,7 +215,7 @@ impl<F: DiskFile> Scanner<F> {
         Ok(header.filter(|header| {
             let follows = self.dense_from.continues(self.expected, header.base_offset);
             let fits = follows && header.last_offset() < self.most;
-            let is_new = self.fence.is_none_or(|fence| fence.admits(header));
+            let is_new = self.guard.is_none_or(|guard| guard.admits(header));
             header.is_plausible() && fits && is_new && self.is_inside(header)
         }))
     }

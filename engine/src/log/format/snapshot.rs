@@ -49,14 +49,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
     let mut producers = Producers::default();
     for _ in 0..count {
         let id = ProducerId(fields.i64()?);
-        let producer = producer(&mut fields).filter(|producer| can_be(producer, end))?;
+        let producer = producer(&mut fields).filter(|producer| is_plausible(producer, end))?;
         producers.restore(id, producer);
     }
     fields.0.is_empty().then_some((producers, end))
 }
 
 /// Whether a log can know this of a producer at `end`: what follows is appended behind it.
-fn can_be(producer: &Producer, end: Offset) -> bool {
+fn is_plausible(producer: &Producer, end: Offset) -> bool {
     let batches = &producer.batches;
     let follow = batches.is_sorted_by(|earlier, later| earlier.last_offset < later.base_offset);
     let whole = batches.iter().all(|batch| {

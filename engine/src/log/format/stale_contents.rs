@@ -3,39 +3,40 @@
 use std::{io, ops::Range, path::Path};
 
 use super::{
-    recycle_guard::Fence,
+    in_memory,
+    names::{RECYCLE_GUARD_SUFFIX, file_name},
+    recycle_guard::RecycleGuard,
     scan::{DenseFrom, Scanner},
 };
 use crate::{
     io::{Disk, DiskFile},
     limits::{DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES, SMALL_FILE_CAP_BYTES},
-    log::state::segment::{FENCE_SUFFIX, file_name, in_memory},
     types::Offset,
 };
 
 /// What appends overwrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Filling {
+pub(crate) enum StaleContents {
     Zeros,
     /// Those of an earlier segment. Where the fence is damaged, their offsets have to tell them.
-    OldBatches(Option<Fence>),
+    OldBatches(Option<RecycleGuard>),
 }
 
-impl Filling {
+impl StaleContents {
     /// That of the segment at `base` in `dir`.
     pub(crate) async fn read(disk: &impl Disk, dir: &Path, base: Offset) -> io::Result<Self> {
-        let path = dir.join(file_name(base, FENCE_SUFFIX));
+        let path = dir.join(file_name(base, RECYCLE_GUARD_SUFFIX));
         match disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::Zeros),
-            read => Ok(Self::OldBatches(Fence::decode(&read?))),
+            read => Ok(Self::OldBatches(RecycleGuard::decode(&read?))),
         }
     }
 
     /// What the segment's own batches keep to.
-    pub(crate) fn fence(self) -> Option<Fence> {
+    pub(crate) fn guard(self) -> Option<RecycleGuard> {
         match self {
             Self::Zeros => None,
-            Self::OldBatches(fence) => fence,
+            Self::OldBatches(guard) => guard,
         }
     }
 

@@ -10,25 +10,21 @@ use crate::{
     batch::{Codec, Header, Record, Records, record_bytes},
     io::{Disk, DiskFile, OpenMode, buf::Chain},
     limits::{DIRECT_ALIGNMENT_BYTES, FRAME_CAP_BYTES, SMALL_FILE_CAP_BYTES},
-    log::{
-        format::{
-            cleaner_offset,
-            frame::Fields,
-            leader_epochs,
-            recycle_guard::Fence,
-            scan::{self, DenseFrom, Scanner},
-            snapshot,
-            stale_contents::Filling,
+    log::format::{
+        cleaner_offset,
+        durable_end::{self, Checkpoint},
+        frame::Fields,
+        leader_epochs,
+        names::{
+            INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX,
+            RECYCLE_GUARD_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, parse_name,
         },
-        state::segment::{
-            FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
-            TIME_INDEX_SUFFIX, parse_name,
-        },
-        write::{
-            checkpoint::{self, Checkpoint},
-            recovery_point::Point,
-            seal::SealRecord,
-        },
+        point_record::RecoveryPoint,
+        recycle_guard::RecycleGuard,
+        scan::{self, DenseFrom, Scanner},
+        seal_record::SealRecord,
+        snapshot,
+        stale_contents::StaleContents,
     },
     types::Offset,
 };
@@ -49,22 +45,24 @@ pub async fn dump(
     let read = async || disk.read_file(path, SMALL_FILE_CAP_BYTES).await;
     match (parse_name(&name, kind), kind) {
         (Some(base), LOG_SUFFIX) => {
-            let filling = Filling::read(disk, &path.with_file_name(""), base).await?;
-            batches(&disk.open(path, OpenMode::Read).await?, base, filling, with_records, out).await
+            let stale = StaleContents::read(disk, &path.with_file_name(""), base).await?;
+            batches(&disk.open(path, OpenMode::Read).await?, base, stale, with_records, out).await
         }
         (Some(base), INDEX_SUFFIX) => index(&read().await?, base, out),
         (Some(base), TIME_INDEX_SUFFIX) => time_index(&read().await?, base, out),
         (Some(_), SEAL_SUFFIX) => seal(SealRecord::decode(&read().await?), out),
-        (Some(_), POINT_SUFFIX) => seal(Point::decode(&read().await?).map(|it| it.record), out),
+        (Some(_), RECOVERY_POINT_SUFFIX) => {
+            seal(RecoveryPoint::decode(&read().await?).map(|it| it.record), out)
+        }
         (Some(_), PRODUCERS_SUFFIX) => producers(&read().await?, out),
-        (Some(_), FENCE_SUFFIX) => {
-            let Fence { newest_stale_ms, leader_epoch } =
-                Fence::decode(&read().await?).ok_or_else(damaged)?;
+        (Some(_), RECYCLE_GUARD_SUFFIX) => {
+            let RecycleGuard { newest_stale_ms, leader_epoch } =
+                RecycleGuard::decode(&read().await?).ok_or_else(corrupt)?;
             writeln!(out, "newestStaleTimestamp: {newest_stale_ms} leaderEpoch: {}", leader_epoch.0)
         }
-        (None, checkpoint::FILE_NAME) => durable_end(&read().await?, out),
+        (None, durable_end::FILE_NAME) => durable_end(&read().await?, out),
         (None, cleaner_offset::FILE_NAME) => {
-            let first_dirty = cleaner_offset::decode(&read().await?).ok_or_else(damaged)?;
+            let first_dirty = cleaner_offset::decode(&read().await?).ok_or_else(corrupt)?;
             writeln!(out, "firstDirtyOffset: {first_dirty}")
         }
         (None, leader_epochs::FILE_NAME) => out.write_all(&read().await?),
@@ -76,20 +74,20 @@ pub async fn dump(
     }
 }
 
-fn damaged() -> io::Error {
+fn corrupt() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "it is damaged")
 }
 
 async fn batches(
     file: &impl DiskFile,
     base: Offset,
-    filling: Filling,
+    stale: StaleContents,
     with_records: bool,
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let length = file.length().await?;
     let mut scanner =
-        Scanner::new(file.clone(), length, base, DenseFrom::NEVER).within(filling.fence());
+        Scanner::new(file.clone(), length, base, DenseFrom::NEVER).within(stale.guard());
     while let Some((header, is_intact)) = scanner.next_judged().await? {
         let position = scanner.position() - header.size_bytes() as u64;
         writeln!(out, "{} position: {position} isvalid: {is_intact}", batch_line(&header))?;
@@ -97,7 +95,7 @@ async fn batches(
             records(&header, &scanner.payload(&header).await?, out)?;
         }
     }
-    if filling.torn_bytes(file, scanner.position()..length, scanner.end()).await? > 0 {
+    if stale.torn_bytes(file, scanner.position()..length, scanner.end()).await? > 0 {
         writeln!(out, "{}", scan::no_batch(scanner.end(), scanner.position()))?;
     }
     Ok(())
@@ -170,7 +168,7 @@ fn time_index(bytes: &[u8], base: Offset, out: &mut dyn Write) -> io::Result<()>
 
 fn seal(record: Option<SealRecord>, out: &mut dyn Write) -> io::Result<()> {
     let SealRecord { base, end, size, max_timestamp_ms, index, time_index, .. } =
-        record.ok_or_else(damaged)?;
+        record.ok_or_else(corrupt)?;
     writeln!(
         out,
         "baseOffset: {base} endOffset: {end} size: {size} maxTimestamp: {max_timestamp_ms} \
@@ -180,7 +178,7 @@ fn seal(record: Option<SealRecord>, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn producers(bytes: &[u8], out: &mut dyn Write) -> io::Result<()> {
-    let (producers, _) = snapshot::decode(bytes).ok_or_else(damaged)?;
+    let (producers, _) = snapshot::decode(bytes).ok_or_else(corrupt)?;
     for (id, producer) in producers.iter() {
         let (epoch, last_ms) = (producer.epoch, producer.last_timestamp_ms);
         writeln!(out, "producerId: {} producerEpoch: {epoch} lastTimestamp: {last_ms}", id.0)?;

@@ -11,11 +11,11 @@ use std::{io, path::Path};
 use crate::{
     io::{Disk, OpenMode},
     log::{
+        format::names::{LOG_SUFFIX, file_name, parse_name},
         recovery::{
-            durable_end,
             inventory::{self, FoundSegment, Inventory, Names},
+            known_durable_end,
         },
-        state::segment::{LOG_SUFFIX, file_name, parse_name},
     },
     types::Offset,
 };
@@ -87,7 +87,7 @@ impl Stats {
         let log_start = inventory.checkpoint.log_start.max(first);
         Self {
             log_start,
-            durable_end: durable_end(inventory),
+            durable_end: known_durable_end(inventory),
             log_end: log_start,
             ..Self::default()
         }

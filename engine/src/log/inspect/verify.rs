@@ -15,24 +15,23 @@ use crate::{
     limits::{DECOMPRESSED_BATCH_CAP_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
         format::{
-            recycle_guard::Fence,
+            durable_end,
+            names::{
+                INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX,
+                RECYCLE_GUARD_SUFFIX, SEAL_SUFFIX, file_name,
+            },
+            point_record::RecoveryPoint,
+            recycle_guard::RecycleGuard,
             scan::{self, REMEDY},
+            seal_record::{SealRecord, load_indexes},
             snapshot,
         },
-        recovery::{
-            inventory::{FoundSegment, Inventory},
-            load_indexes,
-        },
-        state::segment::{
-            FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
-            file_name,
-        },
-        write::{checkpoint, recovery_point::Point, seal::SealRecord},
+        recovery::inventory::{FoundSegment, Inventory},
     },
     types::Offset,
 };
 
-const REMADE: &str = "no record is lost, and the broker does without or makes it again";
+const REBUILT: &str = "no record is lost, and the broker does without or makes it again";
 
 /// What was found of a log.
 #[derive(Clone, Debug, Default)]
@@ -82,7 +81,7 @@ async fn pass(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
         let next = inventory.segments.get(at + 1).map(|next| next.base);
         if let Err(error) = pass.segment(found, next).await {
             let what = format!("{error}; the rest of the file is unchecked");
-            pass.damaged(&pass.path(found.base, LOG_SUFFIX), what, REMEDY);
+            pass.report_corrupt(&pass.path(found.base, LOG_SUFFIX), what, REMEDY);
         }
     }
     if inventory.segments.is_empty() {
@@ -104,7 +103,7 @@ impl<D: Disk> Pass<'_, D> {
         self.dir.join(file_name(offset, suffix))
     }
 
-    fn damaged(&mut self, path: &Path, what: impl Display, remedy: &str) {
+    fn report_corrupt(&mut self, path: &Path, what: impl Display, remedy: &str) {
         self.seen.damage.push(format!("{}: {what}; {remedy}", path.display()));
     }
 
@@ -126,7 +125,7 @@ impl<D: Disk> Pass<'_, D> {
                     self.check_records(&path, &header, &scanner.payload(&header).await?);
                 }
                 false if end < durable_end => {
-                    self.damaged(&path, scan::wrong_checksum(&header, size), REMEDY)
+                    self.report_corrupt(&path, scan::wrong_checksum(&header, size), REMEDY)
                 }
                 false => break,
             }
@@ -134,14 +133,18 @@ impl<D: Disk> Pass<'_, D> {
         }
         self.seen.stats.add(found, size, end);
         self.seen.files.extend((size > 0).then(|| (path.clone(), size)));
-        let torn_bytes = found.filling.torn_bytes(&file, size..found.length, end).await?;
+        let torn_bytes = found.stale.torn_bytes(&file, size..found.length, end).await?;
         let belies_its_seal = found.seal.is_some_and(|it| (it.size, it.end) != (size, end));
         if belies_its_seal || torn_bytes > 0 && end < durable_end {
             return Err(scan::no_batch(end, size));
         }
         if torn_bytes > 0 && !self.inventory.is_ours {
             // Nothing says how much of it was durable.
-            self.damaged(&path, scan::no_batch(end, size), "start its broker if that has crashed");
+            self.report_corrupt(
+                &path,
+                scan::no_batch(end, size),
+                "start its broker if that has crashed",
+            );
         } else if torn_bytes > 0 {
             self.seen.remarks.push(format!(
                 "{}: {torn_bytes} bytes from file position {size} and offset {end} on are torn or \
@@ -178,9 +181,13 @@ impl<D: Disk> Pass<'_, D> {
     /// Whether all that was durable behind `end` is in the segments from `next` on.
     fn check_continued(&mut self, end: Offset, next: Option<Offset>) {
         let Stats { log_start, durable_end, .. } = self.seen.stats;
-        let goes_on = next.is_some_and(|next| self.inventory.dense_from.continues(end, next));
-        if !goes_on && end.max(log_start) < durable_end && !self.is_amid_a_swap() {
-            self.damaged(self.dir, format!("records from offset {end} on are missing"), REMEDY);
+        let is_continued = next.is_some_and(|next| self.inventory.dense_from.continues(end, next));
+        if !is_continued && end.max(log_start) < durable_end && !self.is_amid_a_swap() {
+            self.report_corrupt(
+                self.dir,
+                format!("records from offset {end} on are missing"),
+                REMEDY,
+            );
         }
     }
 
@@ -188,16 +195,20 @@ impl<D: Disk> Pass<'_, D> {
         let Inventory { names, segments, record_lost, .. } = self.inventory;
         if *record_lost {
             let remedy = "remove it to take the log as it is";
-            self.damaged(&self.dir.join(checkpoint::FILE_NAME), "both copies are damaged", remedy);
+            self.report_corrupt(
+                &self.dir.join(durable_end::FILE_NAME),
+                "both copies are damaged",
+                remedy,
+            );
         }
         for base in &names.seals {
             self.small_file(self.path(*base, SEAL_SUFFIX), SealRecord::decode).await;
         }
-        for base in &names.fences {
-            self.small_file(self.path(*base, FENCE_SUFFIX), Fence::decode).await;
+        for base in &names.guards {
+            self.small_file(self.path(*base, RECYCLE_GUARD_SUFFIX), RecycleGuard::decode).await;
         }
         for base in &names.points {
-            self.small_file(self.path(*base, POINT_SUFFIX), Point::decode).await;
+            self.small_file(self.path(*base, RECOVERY_POINT_SUFFIX), RecoveryPoint::decode).await;
         }
         for offset in &names.snapshots {
             self.small_file(self.path(*offset, PRODUCERS_SUFFIX), snapshot::decode).await;
@@ -210,7 +221,7 @@ impl<D: Disk> Pass<'_, D> {
         for record in segments.iter().filter_map(|found| found.seal) {
             if load_indexes(self.disk, self.dir, &record).await?.is_none() {
                 let what = "it or its time index is missing or damaged";
-                self.damaged(&self.path(record.base, INDEX_SUFFIX), what, REMADE);
+                self.report_corrupt(&self.path(record.base, INDEX_SUFFIX), what, REBUILT);
             }
         }
         Ok(())
@@ -219,8 +230,8 @@ impl<D: Disk> Pass<'_, D> {
     async fn small_file<T>(&mut self, path: PathBuf, decode: fn(&[u8]) -> Option<T>) {
         match self.disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
             Ok(bytes) if decode(&bytes).is_some() => {}
-            Ok(_) => self.damaged(&path, "damaged", REMADE),
-            Err(error) => self.damaged(&path, error, REMADE),
+            Ok(_) => self.report_corrupt(&path, "damaged", REBUILT),
+            Err(error) => self.report_corrupt(&path, error, REBUILT),
         }
     }
 }

@@ -13,72 +13,23 @@ use crate::{
     io::{Disk, DiskFile, Env, OpenMode},
     limits::{FILE_NAME_BYTES_MAX, SHORTAGE_PAUSE_MS},
     log::{
+        format::{
+            files::{self, ignore_missing},
+            names::{DELETED_SUFFIX, LOG_SUFFIX, file_name},
+        },
         state::{
-            FileOf, Naming, Shared,
-            segment::{
-                DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, file_name,
-            },
-            volume::{Volume, reclaim::Turn},
+            FileOf, PathGuard, Shared,
+            volume::{Volume, reclaim::ReclaimPermit},
         },
         write::recycle,
     },
     types::{Offset, TopicId},
 };
 
-/// Suffixes of a segment's files; the batches go first, as all else means nothing without them.
-const SUFFIXES: [&str; 4] = [LOG_SUFFIX, SEAL_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX];
-
 const PAUSE: Duration = Duration::from_millis(SHORTAGE_PAUSE_MS);
 
 /// Ends the name of a partition's directory that is to be removed, behind a dot and 16 digits.
 const DELETED_DIRECTORY_SUFFIX: &str = "-delete";
-
-/// Renames the segment's files to `.deleted`, durably; may be repeated.
-pub(crate) async fn rename_segment_files<D: Disk>(
-    disk: &D,
-    dir: &Path,
-    base: Offset,
-) -> io::Result<()> {
-    rename_aside(disk, dir, base).await?;
-    disk.sync_dir(dir).await
-}
-
-/// Renames the segment's files to `.deleted`; durable once the directory is synced.
-pub(crate) async fn rename_aside<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Result<()> {
-    for suffix in SUFFIXES {
-        let path = dir.join(file_name(base, suffix));
-        let target = dir.join(file_name(base, suffix) + DELETED_SUFFIX);
-        ignore_missing(disk.rename(&path, &target).await)?;
-    }
-    Ok(())
-}
-
-/// Unlinks the segment's renamed files.
-pub(crate) async fn unlink_renamed<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Result<()> {
-    for suffix in SUFFIXES {
-        let path = dir.join(file_name(base, suffix) + DELETED_SUFFIX);
-        ignore_missing(disk.remove_file(&path).await)?;
-    }
-    Ok(())
-}
-
-/// Both steps at once.
-pub(crate) async fn remove_segment_files<D: Disk>(
-    disk: &D,
-    dir: &Path,
-    base: Offset,
-) -> io::Result<()> {
-    rename_segment_files(disk, dir, base).await?;
-    unlink_renamed(disk, dir, base).await
-}
-
-/// A file that is gone already is as good as removed or renamed.
-pub(crate) fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
-}
 
 /// Unlinks the segment's renamed files after `delay`, in the background; again and again where
 /// anything is short. What is left over at worst the next start removes.
@@ -101,34 +52,36 @@ pub(crate) fn unlink_later<E: Env>(shared: &Rc<Shared<E>>, base: Offset, delay: 
 /// Unlinks the segment's renamed files, the batches in steps. Ends where it stands when the log is
 /// deleted: what is left goes with the directory.
 async fn unlink_in_steps<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
-    let mut turn = Turn::of_segment(&shared.volume).await;
+    let mut permit = ReclaimPermit::of_segment(&shared.volume).await;
     let file = open_renamed(shared, base).await;
-    let left_bytes = shrink(&mut turn, file.as_ref(), || !shared.state.borrow().deleted).await;
+    let left_bytes =
+        shrink(&mut permit, file.as_ref(), || !shared.state.borrow().status.is_deleted()).await;
     if file.is_some_and(|file| file.links().is_ok_and(|links| links == 0)) {
         // A cleaning has given the name to another file, whose turn is still to come.
         return Ok(());
     }
     let unlink = async {
-        let Some(_naming) = Naming::begin(shared) else { return Ok(()) };
-        unlink_renamed(shared.disk(), &shared.dir, base).await
+        let Some(_paths) = PathGuard::begin(shared) else { return Ok(()) };
+        files::unlink_renamed(shared.disk(), &shared.dir, base).await
     };
-    turn.free(left_bytes, unlink).await
+    permit.free(left_bytes, unlink).await
 }
 
 /// Empties what waits under the segment's renamed name, if anything does, for as long as it
-/// `goes_on`: another rename to that name would free all of it at once.
+/// `should_continue`: another rename to that name would free all of it at once.
 pub(crate) async fn make_way<E: Env>(
     shared: &Rc<Shared<E>>,
     base: Offset,
-    goes_on: impl Fn() -> bool,
+    should_continue: impl Fn() -> bool,
 ) {
     let file = open_renamed(shared, base).await;
-    shrink(&mut Turn::out_of_line(&shared.volume), file.as_ref(), goes_on).await;
+    shrink(&mut ReclaimPermit::without_queueing(&shared.volume), file.as_ref(), should_continue)
+        .await;
 }
 
 /// Holds the log's names for a moment only, as a deletion and a truncation wait for who does.
 async fn open_renamed<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<FileOf<E>> {
-    let _naming = Naming::begin(shared)?;
+    let _paths = PathGuard::begin(shared)?;
     let path = shared.dir.join(file_name(base, LOG_SUFFIX) + DELETED_SUFFIX);
     open_to_shrink(shared.disk(), &path).await
 }
@@ -142,12 +95,12 @@ async fn open_to_shrink<D: Disk>(disk: &D, path: &Path) -> Option<D::File> {
 
 /// Returns the bytes that are known to be left for the unlinking to free.
 async fn shrink<E: Env>(
-    turn: &mut Turn<'_, E>,
+    permit: &mut ReclaimPermit<'_, E>,
     file: Option<&impl DiskFile>,
-    goes_on: impl Fn() -> bool,
+    should_continue: impl Fn() -> bool,
 ) -> u64 {
     let Some(file) = file else { return 0 };
-    turn.shrink(file, 0, goes_on).await.unwrap_or(0)
+    permit.shrink(file, 0, should_continue).await.unwrap_or(0)
 }
 
 /// A name for the directory `name` under which a start removes it; `id` tells several apart.
@@ -168,7 +121,7 @@ pub fn is_deleted_name(name: &str) -> bool {
 /// # Errors
 /// The disk's; what is left can be removed by another call.
 async fn remove_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<()> {
-    let (mut turn, disk) = (Turn::of_directory(volume).await, volume.disk());
+    let (mut permit, disk) = (ReclaimPermit::of_directory(volume).await, volume.disk());
     let names = match disk.list(dir).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         other => other?,
@@ -177,12 +130,12 @@ async fn remove_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<
         let path = dir.join(&name);
         let may_be_large = name.contains(LOG_SUFFIX);
         let file = if may_be_large { open_to_shrink(disk, &path).await } else { None };
-        let left_bytes = shrink(&mut turn, file.as_ref(), || true).await;
+        let left_bytes = shrink(&mut permit, file.as_ref(), || true).await;
         drop(file);
-        ignore_missing(turn.free(left_bytes, disk.remove_file(&path)).await)?;
+        ignore_missing(permit.free(left_bytes, disk.remove_file(&path)).await)?;
     }
-    ignore_missing(turn.free(0, disk.remove_dir(dir)).await)?;
-    drop(turn);
+    ignore_missing(permit.free(0, disk.remove_dir(dir)).await)?;
+    drop(permit);
     match dir.parent() {
         Some(parent) => disk.sync_dir(parent).await,
         None => Ok(()),
@@ -194,8 +147,8 @@ async fn remove_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<
 #[must_use]
 pub fn name_aside(name: &str, suffix: &str) -> String {
     let (topic, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
-    let room = FILE_NAME_BYTES_MAX.saturating_sub(partition.len() + suffix.len());
-    format!("{}{partition}{suffix}", &topic[..topic.floor_char_boundary(room)])
+    let available = FILE_NAME_BYTES_MAX.saturating_sub(partition.len() + suffix.len());
+    format!("{}{partition}{suffix}", &topic[..topic.floor_char_boundary(available)])
 }
 
 /// The name under which the directory `name` of `topic` is kept while no such topic is known.
@@ -243,7 +196,7 @@ pub fn remove_later<E: Env>(volume: &Volume<E>, target: PathBuf) {
 /// Deletes the whole log: no append is taken any more, and its directory is given up once no task
 /// of the log can name a file in it, since the next log of that name may be there at once.
 pub(crate) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
-    shared.state.borrow_mut().deleted = true;
+    shared.state.borrow_mut().status.mark_deleted();
     let text = format!("{}: the partition was deleted", shared.dir.display());
     shared.fail(Error::new(Kind::NotOwner, text));
     shared.changed.notify();
@@ -251,12 +204,8 @@ pub(crate) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
         .changed
         .wait_for(|| {
             let state = shared.state.borrow();
-            let busy = state.writing
-                || state.preparing.is_some()
-                || state.sealing
-                || state.recording
-                || state.reindexing.is_some();
-            (!busy && state.naming == 0).then_some(())
+            let busy = state.is_writing_segments() || state.tasks.checkpointer.is_writing();
+            (!busy && !state.status.are_paths_in_use()).then_some(())
         })
         .await;
     abandon(shared);
@@ -267,10 +216,10 @@ pub(crate) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
 /// Gives all memory of a log back, none of whose tasks is at work: its files are others' now.
 pub(crate) fn abandon<E: Env>(shared: &Rc<Shared<E>>) {
     let mut state = shared.state.borrow_mut();
-    state.deleted = true;
+    state.status.mark_deleted();
     // For late readers. The log's listener is not told: it listens to the next one by now.
     let text = format!("{}: the partition was moved", shared.dir.display());
-    state.failure.get_or_insert(Error::new(Kind::NotOwner, text));
+    state.status.fail(Error::new(Kind::NotOwner, text));
     state.release();
     drop(state);
     shared.volume.read_ahead().forget_before(shared, Offset(i64::MAX));

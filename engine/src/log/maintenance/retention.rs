@@ -12,11 +12,12 @@ use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env},
     log::{
-        state::{
-            FileOf, Naming, Shared, State,
-            segment::{LOG_SUFFIX, PRODUCERS_SUFFIX, Phase, Segment, file_name},
+        format::{
+            files,
+            names::{LOG_SUFFIX, PRODUCERS_SUFFIX, file_name},
         },
-        write::{append::roll_segment, checkpoint, recycle, seal},
+        state::{FileOf, PathGuard, Shared, State, segment::Segment},
+        write::{append::roll_segment, checkpoint, flush, recycle, seal},
     },
     types::Offset,
 };
@@ -26,23 +27,23 @@ pub(crate) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -
     shared.volume.health().failure().map_or(Ok(()), Err)?;
     let start = {
         let mut state = shared.state.borrow_mut();
-        if let Some(error) = state.failure.as_ref().or(state.closed.as_ref()) {
+        if let Some(error) = state.status.refusal() {
             return Err(error.clone());
         }
-        if to > state.marks.high_watermark() || to.0 < 0 {
-            let text = format!("{to} is not in 0..={}", state.marks.high_watermark());
+        if to > state.offsets.high_watermark() || to.0 < 0 {
+            let text = format!("{to} is not in 0..={}", state.offsets.high_watermark());
             return Err(Error::new(Kind::Invalid, text));
         }
-        if to > state.marks.log_start() {
-            state.marks.set_log_start(to);
+        if to > state.offsets.log_start() {
+            state.offsets.set_log_start(to);
             shared.volume.read_ahead().forget_before(shared, to);
         }
-        state.marks.log_start()
+        state.offsets.log_start()
     };
     let written = checkpoint::write(shared).await;
-    let marks = shared.state.borrow().marks;
+    let offsets = shared.state.borrow().offsets;
     // Also where something was short: it has moved all the same.
-    shared.tell(&marks);
+    shared.notify_listener(&offsets);
     written.map_err(|error| {
         if !Error::is_shortage(&error) {
             shared.fail_io("record the log start", &error);
@@ -60,7 +61,7 @@ pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
     resolve_age(shared, active, now_ms).await;
     let flush = {
         let mut state = shared.state.borrow_mut();
-        if let Some(error) = state.failure.as_ref().or(state.closed.as_ref()) {
+        if let Some(error) = state.status.refusal() {
             return Err(error.clone());
         }
         let expiration_ms = state.settings.producer_id_expiration_ms;
@@ -68,16 +69,16 @@ pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
         roll_when_aged(&mut state, now_ms)
     };
     if flush {
-        shared.volume.request_flush(shared);
+        flush::request(shared);
     }
     seal::start(shared);
-    let Some(_naming) = Naming::begin(shared) else { return Ok(0) };
-    let start = shared.state.borrow().marks.log_start();
+    let Some(_paths) = PathGuard::begin(shared) else { return Ok(0) };
+    let start = shared.state.borrow().offsets.log_start();
     let removed = remove_what_may_go(shared, now_ms).await;
-    let marks = shared.state.borrow().marks;
+    let offsets = shared.state.borrow().offsets;
     // Also where something was short: the first of them are gone all the same.
-    if marks.log_start() > start {
-        shared.tell(&marks);
+    if offsets.log_start() > start {
+        shared.notify_listener(&offsets);
     }
     removed
 }
@@ -103,8 +104,8 @@ async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Resu
 /// Kafka rolls a segment that would be removed were it not the active one. Returns whether it waits
 /// for a flush: one is due though the topic's own settings may never ask for it.
 fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64) -> bool {
-    let (retention_ms, end) = (state.settings.retention_ms, state.marks.log_end());
-    let settled = state.marks.durable_end() == end && state.marks.high_watermark() == end;
+    let (retention_ms, end) = (state.settings.retention_ms, state.offsets.log_end());
+    let settled = state.offsets.durable_end() == end && state.offsets.high_watermark() == end;
     let segment = state.active();
     let is_due =
         is_expired(segment, retention_ms, now_ms) || recycle::has_lingered(segment, now_ms);
@@ -118,7 +119,7 @@ fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64) -> bool {
 /// The segment's largest timestamp, or -1. Batches that compaction has emptied count if no other
 /// batch has one.
 fn newest_ms<F>(segment: &Segment<F>) -> i64 {
-    let known = [Some(segment.max_timestamp_ms), segment.first_timestamp_ms];
+    let known = [Some(segment.max_timestamp_ms()), segment.first_timestamp_ms()];
     known.into_iter().flatten().find(|newest| *newest >= 0).unwrap_or(-1)
 }
 
@@ -138,7 +139,7 @@ async fn resolve_age<E: Env>(shared: &Shared<E>, base: Offset, now_ms: i64) {
     let in_doubt = || {
         let mut state = shared.state.borrow_mut();
         let cutoff_ms = cutoff_ms(state.settings.retention_ms, now_ms)?;
-        let segment = state.segment(base).filter(|it| it.size > 0 && !it.pinned)?;
+        let segment = state.segment(base).filter(|it| it.size > 0 && !it.is_pinned())?;
         let is_in_doubt = segment.age.is_in_doubt(newest_ms(segment), cutoff_ms);
         is_in_doubt.then_some((segment.age, segment.generation, cutoff_ms))
     };
@@ -148,7 +149,7 @@ async fn resolve_age<E: Env>(shared: &Shared<E>, base: Offset, now_ms: i64) {
     // Appends and compaction may have changed the segment meanwhile.
     let mut state = shared.state.borrow_mut();
     if let Some(segment) =
-        state.segment(base).filter(|it| it.generation == generation && !it.pinned)
+        state.segment(base).filter(|it| it.generation == generation && !it.is_pinned())
     {
         segment.age.merge(read);
     }
@@ -168,51 +169,50 @@ async fn find_next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<
 /// of the log at once.
 fn next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
     let mut state = shared.state.borrow_mut();
-    if state.has_failed() || state.removing.is_some() {
-        return state.removing.filter(|_| !state.has_failed());
+    if state.status.has_failed() || state.tasks.retention.removing().is_some() {
+        return state.tasks.retention.removing().filter(|_| !state.status.has_failed());
     }
-    if state.segments.len() < 2 || state.cleaner.swapping {
+    if state.segments.len() < 2 || state.tasks.cleaner.is_swapping() {
         return None;
     }
-    assert!(!state.damaged, "a damaged log keeps all it has");
+    assert!(!state.status.is_corrupt(), "a damaged log keeps all it has");
     let total: u64 = state.segments.iter().map(|segment| segment.size).sum();
     let settings = state.settings.clone();
     let oldest = state.segments.front()?;
     let too_old = is_expired(oldest, settings.retention_ms, now_ms);
     let keep_bytes = u64::try_from(settings.retention_bytes).ok();
     let too_much = keep_bytes.is_some_and(|keep| total - oldest.size >= keep);
-    let deleted = oldest.end <= state.marks.log_start();
-    let visible = oldest.end <= state.marks.high_watermark();
-    if oldest.phase != Phase::Sealed || !visible || !(too_old || too_much || deleted) {
+    let deleted = oldest.end <= state.offsets.log_start();
+    let visible = oldest.end <= state.offsets.high_watermark();
+    if !oldest.is_sealed() || !visible || !(too_old || too_much || deleted) {
         return None;
     }
     let base = oldest.base;
     let oldest = state.segments.pop_front()?;
-    let start = state.segments.front().map_or(state.marks.log_end(), |segment| segment.base);
+    let start = state.segments.front().map_or(state.offsets.log_end(), |segment| segment.base);
     assert!(start >= base, "the log starts at or behind what was removed");
-    let start = start.max(state.marks.log_start());
-    state.marks.set_log_start(start);
+    let start = start.max(state.offsets.log_start());
+    state.offsets.set_log_start(start);
     shared.volume.read_ahead().forget_before(shared, start);
     state.epochs.start_at(start);
-    state.epochs_changed = true;
-    state.removing = Some(base);
+    state.tasks.retention.begin_removal(base);
     recycle::offer(&mut state, &oldest);
     Some(base)
 }
 
 async fn remove_oldest<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {
-    let is_free = || (shared.state.borrow().reindexing != Some(base)).then_some(());
+    let is_free =
+        || (shared.state.borrow().tasks.reindexer.replacing() != Some(base)).then_some(());
     shared.changed.wait_for(is_free).await;
     // Without a segment's file the durable-end record is all that says where the log goes on. The
     // segments that are left may all be too young to have one.
-    let named =
-        |segment: &Segment<FileOf<E>>| segment.phase == Phase::Sealed || segment.file.is_some();
+    let named = |segment: &Segment<FileOf<E>>| segment.is_sealed() || segment.file.is_some();
     let is_last_name = !shared.state.borrow().segments.iter().any(named);
     if is_last_name {
         checkpoint::write(shared).await?;
     }
-    delete::rename_segment_files(shared.disk(), &shared.dir, base).await?;
-    shared.state.borrow_mut().removing = None;
+    files::rename_segment_files(shared.disk(), &shared.dir, base).await?;
+    shared.state.borrow_mut().tasks.retention.finish_removal();
     let snapshot = shared.dir.join(file_name(base, PRODUCERS_SUFFIX));
     let _may_be_gone = shared.disk().remove_file(&snapshot).await;
     let delay_ms = shared.state.borrow().settings.file_delete_delay_ms;

@@ -11,15 +11,15 @@ use crate::{
     io::Env,
     limits::{READ_CHUNK_BYTES, SHORTAGE_PAUSE_MS},
     log::{
-        format::scan::{DenseFrom, Scanner},
-        pacing::throttler::Pace,
-        read::cold,
-        recovery::{load_indexes, reindex},
-        state::{
-            FileOf, Naming, Shared,
-            segment::{Phase, in_memory},
+        format::{
+            in_memory,
+            scan::{DenseFrom, Scanner},
+            seal_record::{SealRecord, load_indexes},
         },
-        write::seal::SealRecord,
+        pacing::throttler::Throttler,
+        read::cold,
+        recovery::reindex,
+        state::{FileOf, PathGuard, Shared},
     },
 };
 
@@ -27,20 +27,21 @@ use crate::{
 pub(crate) async fn scrub<E: Env>(shared: &Rc<Shared<E>>, bytes_per_second: f64) -> Vec<Error> {
     let sealed: Vec<_> = {
         let state = shared.state.borrow();
-        let sealed = state.segments.iter().filter(|segment| segment.phase == Phase::Sealed);
-        sealed.map(|it| (it.seal.expect("it is sealed"), it.generation)).collect()
+        let sealed = state.segments.iter().filter(|segment| segment.is_sealed());
+        sealed.map(|it| (it.seal().expect("it is sealed"), it.generation)).collect()
     };
-    let mut damage = Vec::new();
+    let mut corruption = Vec::new();
     for (record, generation) in sealed {
-        let pace = Pace::new(bytes_per_second, shared.env.monotonic_ns());
-        let mut scrub = Scrub { shared, record, generation, pace };
+        let throttler = Throttler::new(bytes_per_second, shared.env.monotonic_ns());
+        let mut scrub = Scrub { shared, record, generation, throttler };
         let found = scrub.run().await.err();
         // The file of a segment that has gone is cut short under its readers.
-        let counts =
-            |it: &Error| scrub.goes_on() && it.kind() != Kind::Retry && !it.is_of_shortage();
-        damage.extend(found.filter(counts));
+        let counts = |it: &Error| {
+            scrub.should_continue() && it.kind() != Kind::Retry && !it.is_of_shortage()
+        };
+        corruption.extend(found.filter(counts));
     }
-    damage
+    corruption
 }
 
 /// That of one segment.
@@ -48,12 +49,12 @@ struct Scrub<'a, E: Env> {
     shared: &'a Rc<Shared<E>>,
     record: SealRecord,
     generation: u64,
-    pace: Pace,
+    throttler: Throttler,
 }
 
 impl<E: Env> Scrub<'_, E> {
-    fn goes_on(&self) -> bool {
-        let has_ended = self.shared.state.borrow().has_ended();
+    fn should_continue(&self) -> bool {
+        let has_ended = self.shared.state.borrow().status.has_ended();
         !has_ended && cold::is_current(self.shared, self.record.base, self.generation)
     }
 
@@ -61,12 +62,12 @@ impl<E: Env> Scrub<'_, E> {
         let (shared, base) = (self.shared, self.record.base);
         let failed = |error| cold::read_error(shared, base, &error);
         // Three files are opened, however small they are.
-        if !self.rest(READ_CHUNK_BYTES).await {
+        if !self.pause(READ_CHUNK_BYTES).await {
             return Ok(());
         }
         let Some(file) = cold::open_file(shared, base).await? else { return Ok(()) };
         self.read(&file).await.map_err(failed)?;
-        let Some(_naming) = Naming::begin(shared) else { return Ok(()) };
+        let Some(_paths) = PathGuard::begin(shared) else { return Ok(()) };
         if load_indexes(shared.disk(), &shared.dir, &self.record).await.map_err(failed)?.is_none() {
             reindex::note(shared, base);
         }
@@ -77,12 +78,12 @@ impl<E: Env> Scrub<'_, E> {
         let SealRecord { base, end, size, .. } = self.record;
         let dense_from = DenseFrom(self.shared.state.borrow().dense_from);
         let mut scanner = Scanner::new(file.clone(), size, base, dense_from).up_to(Some(end));
-        let mut rested_at = 0;
+        let mut paused_at = 0;
         while scanner.next().await?.is_some() {
-            let read_bytes = in_memory(scanner.position() - rested_at);
+            let read_bytes = in_memory(scanner.position() - paused_at);
             if read_bytes >= READ_CHUNK_BYTES {
-                rested_at = scanner.position();
-                if !self.rest(read_bytes).await {
+                paused_at = scanner.position();
+                if !self.pause(read_bytes).await {
                     return Ok(());
                 }
             }
@@ -93,13 +94,13 @@ impl<E: Env> Scrub<'_, E> {
     }
 
     /// Waits for as long as so many bytes may take, and for buffers. Returns whether to go on.
-    async fn rest(&mut self, bytes: usize) -> bool {
+    async fn pause(&mut self, bytes: usize) -> bool {
         let Shared { env, pool, .. } = &**self.shared;
-        self.pace.count(bytes, env.monotonic_ns());
-        env.sleep(self.pace.wait(env.monotonic_ns()).unwrap_or_default()).await;
-        while self.goes_on() && !pool.leaves_reserve(READ_CHUNK_BYTES) {
+        self.throttler.count(bytes, env.monotonic_ns());
+        env.sleep(self.throttler.wait(env.monotonic_ns()).unwrap_or_default()).await;
+        while self.should_continue() && !pool.leaves_reserve(READ_CHUNK_BYTES) {
             env.sleep(Duration::from_millis(SHORTAGE_PAUSE_MS)).await;
         }
-        self.goes_on()
+        self.should_continue()
     }
 }

@@ -6,18 +6,18 @@
 
 use std::{io, rc::Rc};
 
-use super::delete::{self, ignore_missing};
+use super::delete;
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, DiskFile, Env, OpenMode},
     log::{
-        format::scan::{self, DenseFrom, Scanner},
-        recovery::inventory::Names,
-        state::{
-            Naming, Shared, State,
-            offsets::Marks,
-            segment::{LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name},
+        format::{
+            files::{self, ignore_missing},
+            names::{LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX, file_name},
+            scan::{self, DenseFrom, Scanner},
         },
+        recovery::inventory::Names,
+        state::{PathGuard, Shared},
         write::{checkpoint, close, seal},
     },
     types::Offset,
@@ -30,20 +30,23 @@ pub(crate) async fn close_and_truncate<E: Env>(shared: &Rc<Shared<E>>, to: Offse
         || Error::new(Kind::Invalid, format!("{dir}: cannot be truncated to offset {to}"));
     {
         let state = shared.state.borrow();
-        let offsets = state.marks.log_start().max(state.dense_from)..state.marks.log_end();
-        if state.has_ended() || state.cleaner.running || !offsets.contains(&to) {
+        let offsets = state.offsets.log_start().max(state.dense_from)..state.offsets.log_end();
+        if state.status.has_ended() || state.tasks.cleaner.is_running() || !offsets.contains(&to) {
             return Err(refused());
         }
     }
     close::close(shared).await?;
-    shared.changed.wait_for(|| (shared.state.borrow().naming == 0).then_some(())).await;
-    let _naming = Naming::begin(shared).ok_or_else(refused)?;
-    let outcome = cut(shared, to).await;
+    shared
+        .changed
+        .wait_for(|| (!shared.state.borrow().status.are_paths_in_use()).then_some(()))
+        .await;
+    let _paths = PathGuard::begin(shared).ok_or_else(refused)?;
+    let outcome = truncate_files(shared, to).await;
     delete::abandon(shared);
     outcome.map_err(|error| Error::from_io(&dir, &error))
 }
 
-async fn cut<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
+async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
     let (disk, dir) = (shared.disk(), &shared.dir);
     let names = Names::of(disk.list(dir).await?);
     let (kept, behind) = names.logs.split_at(names.logs.partition_point(|base| *base <= to));
@@ -51,11 +54,11 @@ async fn cut<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
     let file = disk.open(&dir.join(file_name(base, LOG_SUFFIX)), OpenMode::WriteExisting).await?;
     let (size, end) = last_border(&file, base, to).await?;
     assert!(end <= to, "nothing from there on stays");
-    move_back(&mut shared.state.borrow_mut(), end);
+    shared.state.borrow_mut().rewind(end);
     // By the older record the cut would be a loss.
     checkpoint::write_both(shared).await?;
     for base in behind.iter().rev() {
-        delete::remove_segment_files(disk, dir, *base).await?;
+        files::remove_segment_files(disk, dir, *base).await?;
     }
     let snapshots = names.snapshots.iter().filter(|offset| **offset > end);
     let snapshots = snapshots.map(|offset| file_name(*offset, PRODUCERS_SUFFIX));
@@ -65,16 +68,8 @@ async fn cut<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
     disk.sync_dir(dir).await?;
     file.set_length(size).await?;
     file.sync().await?;
-    shared.state.borrow_mut().epochs.cut(end);
-    shared.state.borrow_mut().epochs_changed = true;
+    shared.state.borrow_mut().epochs.truncate_from(end);
     seal::write_epochs(shared).await
-}
-
-/// The marks, and what a flush that is still under way would move them to.
-fn move_back<E: Env>(state: &mut State<E>, end: Offset) {
-    let (start, end) = (state.marks.log_start(), end.max(state.marks.log_start()));
-    state.marks = Marks::recovered(start, end);
-    (state.written_end, state.submitted_end, state.flush_target) = (end, end, end);
 }
 
 /// File position and offset behind the last batch of a segment that ends at or before `to`.

@@ -14,8 +14,8 @@ use std::{cell::Cell, time::Duration};
 
 use crate::{
     limits::{
-        FLUSH_RATE_WINDOW_NS, FLUSH_REST_BELOW_BYTES, FLUSH_REST_MAX_NS, FLUSH_REST_SHARE,
-        GATHER_FROM_WRITES_PER_S,
+        COMMIT_DELAY_BELOW_BYTES, COMMIT_DELAY_FACTOR, COMMIT_DELAY_MAX_NS, FLUSH_RATE_WINDOW_NS,
+        GROUP_COMMIT_FROM_WRITES_PER_S,
     },
     log::event::Event,
 };
@@ -29,12 +29,12 @@ enum Phase {
     Draining,
     /// A flush is in flight, or has been and the disk rests; only large writes start, for they
     /// gain nothing by waiting.
-    Shut,
+    Closed,
 }
 
 /// The gate in front of one volume's writes; shard thread only.
 #[derive(Default)]
-pub(crate) struct Gate {
+pub(crate) struct GroupCommit {
     phase: Cell<Phase>,
     writing: Cell<usize>,
     /// A write has been held up since the gate last opened.
@@ -61,7 +61,7 @@ impl Rate {
         let window_ns = now_ns.saturating_sub(self.window_start_ns.get());
         if window_ns >= FLUSH_RATE_WINDOW_NS {
             let per_s = self.writes.take().saturating_mul(1_000_000_000) / window_ns;
-            self.was_high.set(per_s >= GATHER_FROM_WRITES_PER_S);
+            self.was_high.set(per_s >= GROUP_COMMIT_FROM_WRITES_PER_S);
             self.window_start_ns.set(now_ns);
         }
         self.was_high.get()
@@ -69,16 +69,16 @@ impl Rate {
 }
 
 /// A write in flight; counts itself off when dropped.
-pub(crate) struct Pass<'a>(&'a Gate);
+pub(crate) struct WriteInFlight<'a>(&'a GroupCommit);
 
-impl Gate {
+impl GroupCommit {
     /// Waits until a write may start; `is_large` tells whether it need not wait for a flush.
     pub(crate) async fn wait(&self, is_large: impl Fn() -> bool) {
         let may_start = || match self.phase.get() {
-            _ if !self.gathers() => Some(()),
+            _ if !self.is_grouping() => Some(()),
             Phase::Open => Some(()),
             Phase::Draining => None,
-            Phase::Shut => is_large().then_some(()),
+            Phase::Closed => is_large().then_some(()),
         };
         if may_start().is_none() {
             self.is_awaited.set(true);
@@ -88,21 +88,22 @@ impl Gate {
 
     /// Counts a write of so many new bytes in until the pass is dropped. What direct I/O writes
     /// again or adds to fill a block does not count.
-    pub(crate) fn pass(&self, new_bytes: u64) -> Pass<'_> {
+    pub(crate) fn begin_write(&self, new_bytes: u64) -> WriteInFlight<'_> {
         self.writing.update(|writing| writing + 1);
         self.rate.writes.update(|writes| writes + 1);
         self.group_bytes.update(|before| before + new_bytes);
-        Pass(self)
+        WriteInFlight(self)
     }
 
-    /// Whether writes wait for one another. Changes in [`Gate::rest`] alone, before the gate opens.
-    fn gathers(&self) -> bool {
+    /// Whether writes wait for one another. Changes in [`GroupCommit::commit_delay`] alone, before
+    /// the gate opens.
+    fn is_grouping(&self) -> bool {
         self.rate.was_high.get()
     }
 
     /// Where writes gather: lets none start and waits until none is in flight.
     pub(crate) async fn drain(&self) {
-        if !self.gathers() {
+        if !self.is_grouping() {
             return;
         }
         self.phase.set(Phase::Draining);
@@ -111,27 +112,28 @@ impl Gate {
 
     /// The flush starts.
     pub(crate) fn flush(&self) {
-        self.phase.set(Phase::Shut);
+        self.phase.set(Phase::Closed);
         self.changed.notify();
     }
 
     /// How long the disk had better rest at `now_ns`, after a flush that took `busy_ns` with its
-    /// writes: for `pause` at least, unless the group was large enough to be worth its flush.
-    pub(crate) fn rest(&self, busy_ns: u64, now_ns: u64, pause: Duration) -> Duration {
+    /// writes: for `backoff` at least, unless the group was large enough to be worth its flush.
+    pub(crate) fn commit_delay(&self, busy_ns: u64, now_ns: u64, backoff: Duration) -> Duration {
         // Who sends one request at a time never waits here, and a rest would gather nothing.
         let pays = self.rate.is_high(now_ns) && self.is_awaited.get();
-        if self.group_bytes.take() >= FLUSH_REST_BELOW_BYTES {
+        if self.group_bytes.take() >= COMMIT_DELAY_BELOW_BYTES {
             return Duration::ZERO;
         }
-        let rest_ns =
-            busy_ns.saturating_mul(FLUSH_REST_SHARE).min(FLUSH_REST_MAX_NS.saturating_sub(busy_ns));
-        if pays { pause.max(Duration::from_nanos(rest_ns)) } else { pause }
+        let delay_ns = busy_ns
+            .saturating_mul(COMMIT_DELAY_FACTOR)
+            .min(COMMIT_DELAY_MAX_NS.saturating_sub(busy_ns));
+        if pays { backoff.max(Duration::from_nanos(delay_ns)) } else { backoff }
     }
 
     /// Whether writes gather, and whether one has been held up since the gate last opened.
     #[cfg(test)]
     pub(crate) fn holds(&self) -> (bool, bool) {
-        (self.gathers(), self.is_awaited.get())
+        (self.is_grouping(), self.is_awaited.get())
     }
 
     /// Lets all writes start.
@@ -142,7 +144,7 @@ impl Gate {
     }
 }
 
-impl Drop for Pass<'_> {
+impl Drop for WriteInFlight<'_> {
     fn drop(&mut self) {
         self.0.writing.update(|writing| writing - 1);
         if self.0.writing.get() == 0 {
@@ -165,49 +167,50 @@ mod tests {
         pin!(future).poll(&mut Context::from_waker(Waker::noop())) == Poll::Ready(())
     }
 
-    const MANY: u64 = GATHER_FROM_WRITES_PER_S * FLUSH_RATE_WINDOW_NS / 1_000_000_000;
+    const MANY: u64 = GROUP_COMMIT_FROM_WRITES_PER_S * FLUSH_RATE_WINDOW_NS / 1_000_000_000;
 
-    fn write(gate: &Gate, count: u64, bytes: u64) {
-        (0..count).for_each(|_| drop(gate.pass(bytes)));
+    fn write(group_commit: &GroupCommit, count: u64, bytes: u64) {
+        (0..count).for_each(|_| drop(group_commit.begin_write(bytes)));
     }
 
     /// A gate that has seen many writes.
-    fn busy() -> Gate {
-        let gate = Gate::default();
-        write(&gate, MANY, 1);
-        gate.rest(1, FLUSH_RATE_WINDOW_NS, Duration::ZERO);
-        gate
+    fn busy() -> GroupCommit {
+        let group_commit = GroupCommit::default();
+        write(&group_commit, MANY, 1);
+        group_commit.commit_delay(1, FLUSH_RATE_WINDOW_NS, Duration::ZERO);
+        group_commit
     }
 
     /// The rest behind a flush of `bytes` that took `busy_us`, during which another write came or
     /// did not.
-    fn rest_us(bytes: u64, busy_us: u64, is_awaited: bool, pause_us: u64) -> u128 {
-        let gate = busy();
-        write(&gate, 1, bytes);
-        gate.flush();
-        assert!(!is_awaited || !is_ready(gate.wait(|| false)));
-        gate.rest(busy_us * 1_000, FLUSH_RATE_WINDOW_NS, Duration::from_micros(pause_us))
+    fn delay_us(bytes: u64, busy_us: u64, is_awaited: bool, pause_us: u64) -> u128 {
+        let group_commit = busy();
+        write(&group_commit, 1, bytes);
+        group_commit.flush();
+        assert!(!is_awaited || !is_ready(group_commit.wait(|| false)));
+        group_commit
+            .commit_delay(busy_us * 1_000, FLUSH_RATE_WINDOW_NS, Duration::from_micros(pause_us))
             .as_micros()
     }
 
     #[test]
     fn where_few_writes_come_nothing_waits() {
-        let gate = Gate::default();
-        let _in_flight = gate.pass(1);
-        assert!(is_ready(gate.drain()), "the flush covers what is complete");
-        gate.flush();
-        assert!(is_ready(gate.wait(|| false)), "the next flush covers it");
+        let group_commit = GroupCommit::default();
+        let _in_flight = group_commit.begin_write(1);
+        assert!(is_ready(group_commit.drain()), "the flush covers what is complete");
+        group_commit.flush();
+        assert!(is_ready(group_commit.wait(|| false)), "the next flush covers it");
     }
 
     #[test]
     fn a_flush_waits_for_the_writes_in_flight_and_lets_none_start() {
-        let gate = busy();
-        assert!(is_ready(gate.wait(|| false)), "an open gate lets writes start");
-        let (first, second) = (gate.pass(1), gate.pass(1));
-        let mut drained = pin!(gate.drain());
+        let group_commit = busy();
+        assert!(is_ready(group_commit.wait(|| false)), "an open gate lets writes start");
+        let (first, second) = (group_commit.begin_write(1), group_commit.begin_write(1));
+        let mut drained = pin!(group_commit.drain());
         let mut context = Context::from_waker(Waker::noop());
         assert!(drained.as_mut().poll(&mut context).is_pending());
-        assert!(!is_ready(gate.wait(|| true)), "nothing starts while the flush waits");
+        assert!(!is_ready(group_commit.wait(|| true)), "nothing starts while the flush waits");
         drop(first);
         assert!(drained.as_mut().poll(&mut context).is_pending());
         drop(second);
@@ -216,42 +219,42 @@ mod tests {
 
     #[test]
     fn only_large_writes_start_during_a_flush_and_all_after_it() {
-        let gate = busy();
-        assert!(is_ready(gate.drain()));
-        gate.flush();
-        assert!(is_ready(gate.wait(|| true)));
-        assert!(!is_ready(gate.wait(|| false)));
-        gate.open();
-        assert!(is_ready(gate.wait(|| false)));
+        let group_commit = busy();
+        assert!(is_ready(group_commit.drain()));
+        group_commit.flush();
+        assert!(is_ready(group_commit.wait(|| true)));
+        assert!(!is_ready(group_commit.wait(|| false)));
+        group_commit.open();
+        assert!(is_ready(group_commit.wait(|| false)));
     }
 
     #[test]
     fn writes_gather_where_many_come_for_a_while_and_not_after_a_burst() {
-        let (gate, window) = (Gate::default(), FLUSH_RATE_WINDOW_NS);
-        let gathers_after = |count, bytes, now_ns| {
-            write(&gate, count, bytes);
-            gate.rest(100_000, now_ns, Duration::ZERO);
-            gate.gathers()
+        let (group_commit, window) = (GroupCommit::default(), FLUSH_RATE_WINDOW_NS);
+        let groups_after = |count, bytes, now_ns| {
+            write(&group_commit, count, bytes);
+            group_commit.commit_delay(100_000, now_ns, Duration::ZERO);
+            group_commit.is_grouping()
         };
-        assert!(!gathers_after(0, 0, window), "nothing came");
-        assert!(!gathers_after(MANY - 1, 1 << 20, window + 100_000), "a burst");
-        assert!(!gathers_after(0, 0, 2 * window), "few in a window, however large");
-        assert!(gathers_after(MANY, 1, 3 * window), "many in a window");
-        assert!(gathers_after(0, 0, 3 * window + 1), "still");
-        assert!(!gathers_after(MANY, 1, 1000 * window), "one group after a long silence");
+        assert!(!groups_after(0, 0, window), "nothing came");
+        assert!(!groups_after(MANY - 1, 1 << 20, window + 100_000), "a burst");
+        assert!(!groups_after(0, 0, 2 * window), "few in a window, however large");
+        assert!(groups_after(MANY, 1, 3 * window), "many in a window");
+        assert!(groups_after(0, 0, 3 * window + 1), "still");
+        assert!(!groups_after(MANY, 1, 1000 * window), "one group after a long silence");
     }
 
     #[test]
     fn a_rest_is_a_share_of_what_the_disk_takes_up_to_a_bound() {
-        let rests = [40, 400, 5_000].map(|busy_us| rest_us(1, busy_us, true, 0));
-        assert_eq!(rests, [80, 200, 0]);
-        assert_eq!([true, false].map(|awaited| rest_us(1, 40, awaited, 900)), [900; 2], "a pause");
+        let delays = [40, 400, 5_000].map(|busy_us| delay_us(1, busy_us, true, 0));
+        assert_eq!(delays, [80, 200, 0]);
+        assert_eq!([true, false].map(|awaited| delay_us(1, 40, awaited, 900)), [900; 2], "a pause");
     }
 
     /// A producer at full rate has all its requests in one group, and waited through each rest.
     #[test]
     fn no_rest_follows_a_large_group_or_one_that_nobody_came_behind() {
-        assert_eq!(rest_us(FLUSH_REST_BELOW_BYTES, 40, true, 900), 0);
-        assert_eq!(rest_us(1, 40, false, 0), 0);
+        assert_eq!(delay_us(COMMIT_DELAY_BELOW_BYTES, 40, true, 900), 0);
+        assert_eq!(delay_us(1, 40, false, 0), 0);
     }
 }

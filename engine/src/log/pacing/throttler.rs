@@ -8,13 +8,13 @@ const ANY_RATE: f64 = 1e12;
 
 /// Counts bytes against a rate.
 #[derive(Clone, Debug)]
-pub(crate) struct Pace {
+pub(crate) struct Throttler {
     bytes_per_second: f64,
     /// When all that was counted may have been done.
     free_ns: u64,
 }
 
-impl Pace {
+impl Throttler {
     /// A pace of so many bytes per second, from `now_ns` of monotonic time on. A rate that is none
     /// is taken as one byte.
     pub(crate) fn new(bytes_per_second: f64, now_ns: u64) -> Self {
@@ -44,23 +44,23 @@ mod tests {
 
     #[test]
     fn bytes_are_spread_over_time_and_idleness_is_not_saved_up() {
-        let mut pace = Pace::new(1_000.0, 5);
-        assert_eq!(pace.wait(5), None);
-        pace.count(500, 5);
-        assert_eq!(pace.wait(5), Some(Duration::from_millis(500)));
-        pace.count(500, 5);
-        assert_eq!(pace.wait(5), Some(Duration::from_secs(1)));
-        assert_eq!(pace.wait(1_000_000_005), None);
-        pace.count(100, 60_000_000_000);
-        assert_eq!(pace.wait(60_000_000_000), Some(Duration::from_millis(100)));
+        let mut throttler = Throttler::new(1_000.0, 5);
+        assert_eq!(throttler.wait(5), None);
+        throttler.count(500, 5);
+        assert_eq!(throttler.wait(5), Some(Duration::from_millis(500)));
+        throttler.count(500, 5);
+        assert_eq!(throttler.wait(5), Some(Duration::from_secs(1)));
+        assert_eq!(throttler.wait(1_000_000_005), None);
+        throttler.count(100, 60_000_000_000);
+        assert_eq!(throttler.wait(60_000_000_000), Some(Duration::from_millis(100)));
     }
 
     #[test]
     fn no_rate_stops_the_clock() {
         for (rate, some) in [(f64::MAX, false), (1e15, false), (0.0, true), (-1.0, true)] {
-            let mut pace = Pace::new(rate, 0);
-            pace.count(usize::MAX, 0);
-            assert_eq!(pace.wait(0).is_some(), some, "{rate}");
+            let mut throttler = Throttler::new(rate, 0);
+            throttler.count(usize::MAX, 0);
+            assert_eq!(throttler.wait(0).is_some(), some, "{rate}");
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG},
     types::{Offset, ProducerId},
 };
-use cow_map::Shares;
+use cow_map::CowMap;
 
 /// One remembered batch of a producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub struct ActiveProducer {
 
 /// What an arriving batch is to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum SequenceCheck {
     /// Append it.
     New,
     /// Already here: answer with the offsets it got then.
@@ -90,9 +90,9 @@ pub(crate) enum Verdict {
 /// The producers of one log. A copy costs little.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Producers {
-    known: Shares<Producer>,
+    known: CowMap<Producer>,
     /// Those that were not known before, since they were last asked for.
-    met: usize,
+    new_count: usize,
     /// The time, by the broker's clock, as far as it was told.
     now_ms: i64,
     /// When it was first looked for silent ones.
@@ -101,30 +101,30 @@ pub(crate) struct Producers {
 
 impl Producers {
     /// Judges a batch that would be appended next. `header.base_offset` is not looked at.
-    pub(crate) fn judge(&self, header: &Header) -> Verdict {
+    pub(crate) fn check_sequence(&self, header: &Header) -> SequenceCheck {
         if !header.is_idempotent() || header.is_control() {
-            return Verdict::New;
+            return SequenceCheck::New;
         }
-        let Some(producer) = self.known.get(header.producer_id) else { return Verdict::New };
+        let Some(producer) = self.known.get(header.producer_id) else { return SequenceCheck::New };
         if header.producer_epoch < producer.epoch {
-            return Verdict::OldEpoch { current: producer.epoch };
+            return SequenceCheck::OldEpoch { current: producer.epoch };
         }
         if header.producer_epoch > producer.epoch {
             return if header.base_sequence == 0 {
-                Verdict::New
+                SequenceCheck::New
             } else {
-                Verdict::OutOfOrder { expected: 0 }
+                SequenceCheck::OutOfOrder { expected: 0 }
             };
         }
         let (first, last) = (header.base_sequence, header.last_sequence());
         let same =
             |batch: &&ProducerBatch| batch.first_sequence == first && batch.last_sequence == last;
         if let Some(batch) = producer.batches.iter().find(same) {
-            return Verdict::Duplicate(*batch);
+            return SequenceCheck::Duplicate(*batch);
         }
         match producer.batches.last().map(|batch| next_sequence(batch.last_sequence)) {
-            Some(expected) if expected != first => Verdict::OutOfOrder { expected },
-            _ => Verdict::New,
+            Some(expected) if expected != first => SequenceCheck::OutOfOrder { expected },
+            _ => SequenceCheck::New,
         }
     }
 
@@ -140,11 +140,11 @@ impl Producers {
             return;
         }
         if self.known.len() >= PRODUCERS_PER_LOG && self.known.get(header.producer_id).is_none() {
-            self.forget_oldest();
+            self.evict_oldest();
         }
-        let (met, now_ms) = (&mut self.met, self.now_ms);
+        let (new_count, now_ms) = (&mut self.new_count, self.now_ms);
         let producer = self.known.entry(header.producer_id, || {
-            *met += 1;
+            *new_count += 1;
             Producer {
                 epoch: header.producer_epoch,
                 coordinator_epoch: -1,
@@ -161,9 +161,9 @@ impl Producers {
         if producer.batches.len() == PRODUCER_BATCHES_KEPT {
             producer.batches.remove(0);
         }
-        let in_order =
+        let is_in_order =
             producer.batches.last().is_none_or(|last| last.last_offset < header.base_offset);
-        assert!(in_order, "batches are remembered in the order of their offsets");
+        assert!(is_in_order, "batches are remembered in the order of their offsets");
         producer.last_timestamp_ms = header.max_timestamp_ms;
         producer.heard_ms = now_ms;
         producer.batches.push(ProducerBatch {
@@ -188,7 +188,7 @@ impl Producers {
     /// Forgets the eighth of the producers that has been silent longest, but none with an open
     /// transaction; so many at once that the search is rare. The order is that of the log: clients
     /// choose their timestamps, and may all choose the same.
-    pub(crate) fn forget_oldest(&mut self) {
+    pub(crate) fn evict_oldest(&mut self) {
         let idle = self.known.iter().filter(|(_, producer)| producer.transaction_start.is_none());
         let mut ranks: Vec<_> = idle.map(|(id, producer)| (producer.last_offset(), id)).collect();
         if ranks.is_empty() {
@@ -210,16 +210,9 @@ impl Producers {
         bases
     }
 
-    /// The sequence number that comes next from a producer that is known.
-    #[cfg(test)]
-    pub(crate) fn next_sequence_of(&self, id: ProducerId) -> Option<i32> {
-        let last = self.known.get(id)?.batches.last()?;
-        Some(next_sequence(last.last_sequence))
-    }
-
     /// How many producers have been met since the last call.
-    pub(crate) fn take_met(&mut self) -> usize {
-        std::mem::take(&mut self.met)
+    pub(crate) fn take_new_count(&mut self) -> usize {
+        std::mem::take(&mut self.new_count)
     }
 
     /// Number of producers known.
@@ -249,7 +242,7 @@ impl Producers {
 
     /// Puts a producer back as a snapshot has it.
     pub(crate) fn restore(&mut self, id: ProducerId, producer: Producer) {
-        self.met += 1;
+        self.new_count += 1;
         self.known.insert(id, producer);
     }
 }
@@ -287,10 +280,10 @@ mod tests {
             let gone = most / 8 + 1;
             assert_eq!(i64::try_from(producers.len()).expect("small"), most - gone + 1);
             for at in [gone, most - 1, most] {
-                let verdict = producers.judge(&batch(at, 0, 0));
-                assert!(matches!(verdict, Verdict::Duplicate(_)), "{at}: {verdict:?}");
+                let outcome = producers.check_sequence(&batch(at, 0, 0));
+                assert!(matches!(outcome, SequenceCheck::Duplicate(_)), "{at}: {outcome:?}");
             }
-            assert_eq!(producers.judge(&batch(gone - 1, 0, 0)), Verdict::New);
+            assert_eq!(producers.check_sequence(&batch(gone - 1, 0, 0)), SequenceCheck::New);
         }
     }
 
@@ -321,7 +314,7 @@ mod tests {
         let open = producers.known.entry(ProducerId(0), || panic!("remembered"));
         open.transaction_start = Some(Offset(0));
         producers.remember(&batch(most, most, 0));
-        assert!(matches!(producers.judge(&batch(0, 0, 0)), Verdict::Duplicate(_)));
-        assert_eq!(producers.judge(&batch(1, 0, 0)), Verdict::New);
+        assert!(matches!(producers.check_sequence(&batch(0, 0, 0)), SequenceCheck::Duplicate(_)));
+        assert_eq!(producers.check_sequence(&batch(1, 0, 0)), SequenceCheck::New);
     }
 }

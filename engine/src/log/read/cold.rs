@@ -6,7 +6,7 @@
 
 use std::{io, rc::Rc};
 
-use super::{ColdRead, order::Order};
+use super::{ColdRead, order::Order, prefetch};
 use crate::{
     batch::{HEADER_BYTES, Header, checksum},
     error::{Error, Kind, Result},
@@ -17,22 +17,21 @@ use crate::{
     limits::{DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES},
     log::{
         format::{
+            in_memory,
             index::{IndexedBatch, Indexes},
+            names::{LOG_SUFFIX, file_name},
             scan::{self, DenseFrom, REMEDY},
+            seal_record::{SealRecord, load_indexes},
         },
-        recovery::{
-            load_indexes,
-            reindex::{self, Remade},
-        },
+        recovery::reindex::{self, IndexBuilder},
         state::{
-            FileOf, Naming, Shared,
-            segment::{LOG_SUFFIX, Phase, Segment, file_name, in_memory},
+            FileOf, PathGuard, Shared,
+            segment::Segment,
             volume::{
                 cache::Cached,
-                read_ahead::{self, Place, Taken},
+                read_ahead::{Prefetched, ReadPosition},
             },
         },
-        write::seal::SealRecord,
     },
     types::Offset,
 };
@@ -71,11 +70,13 @@ pub(crate) async fn read_cold<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) ->
 pub(crate) async fn read_or_retry<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead) -> Result<Chain> {
     let mut from = read.from;
     let mut evicted = false;
-    let mut ahead = read_ahead::take(shared, from).await;
-    let in_order = ahead.is_some();
+    let mut ahead = shared.volume.read_ahead().take(shared, from).await;
+    let is_sequential = ahead.is_some();
     loop {
         let Some(source) = source(shared, from).await? else {
-            if let Some(error) = shared.failure().filter(|_| shared.state.borrow().deleted) {
+            if let Some(error) =
+                shared.failure().filter(|_| shared.state.borrow().status.is_deleted())
+            {
                 return Err(error);
             }
             let text = format!("{}: offset {from} has been deleted", shared.dir.display());
@@ -84,9 +85,9 @@ pub(crate) async fn read_or_retry<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead
         let (base, generation) = (source.base, source.generation);
         let mut walk = Walk::new(source, from, &shared.pool, ahead.take());
         let chain = match walk.collect(read.max_bytes, read.up_to).await {
-            Ok(_) if shared.state.borrow().spares.may_have_reused(base) => continue,
+            Ok(_) if shared.state.borrow().tasks.recycler.may_have_reused(base) => continue,
             Ok(chain) => chain,
-            Err(error) if is_short(&error) && !evicted => {
+            Err(error) if is_out_of_memory(&error) && !evicted => {
                 evicted = true;
                 drop(walk);
                 shared.volume.evict(read.max_bytes.max(READ_CHUNK_BYTES));
@@ -96,13 +97,13 @@ pub(crate) async fn read_or_retry<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead
             Err(_) if !is_current(shared, base, generation) => continue,
             Err(error) => {
                 let error = read_error(shared, base, &error);
-                tell_damage(shared, base, &error);
+                report_corruption(shared, base, &error);
                 return Err(error);
             }
         };
         if !chain.is_empty() {
-            if let Some(place) = walk.place() {
-                read_ahead::follow(shared, place, read.max_bytes, in_order);
+            if let Some((file, read_position)) = walk.read_position() {
+                prefetch::follow(shared, file, read_position, read.max_bytes, is_sequential);
             }
             return Ok(chain);
         }
@@ -116,7 +117,7 @@ pub(crate) async fn read_or_retry<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead
 
 pub(crate) fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &io::Error) -> Error {
     let path = shared.dir.join(file_name(base, LOG_SUFFIX));
-    if is_short(error) {
+    if is_out_of_memory(error) {
         // No fault of the disk.
         return Error::new(Kind::Retry, format!("{}: {error}", path.display()));
     }
@@ -128,13 +129,13 @@ pub(crate) fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &i
 
 /// Tells the operator of damage, or of a device that does not give the bytes, once for a segment:
 /// its readers come again and again.
-fn tell_damage<E: Env>(shared: &Shared<E>, base: Offset, error: &Error) {
+fn report_corruption<E: Env>(shared: &Shared<E>, base: Offset, error: &Error) {
     if error.kind() != Kind::Corrupt && !error.is_final() {
         return;
     }
     let mut state = shared.state.borrow_mut();
     let Some(segment) = state.segment(base) else { return };
-    if !std::mem::replace(&mut segment.damage_told, true) {
+    if segment.note_corruption() {
         crate::notice!(error: "millrace: {error}: what is damaged there is not served; {REMEDY}");
     }
 }
@@ -148,7 +149,8 @@ fn next_base<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<Offset> {
 /// Whether the segment is in the log, and not another of its base. None is in a deleted log.
 pub(crate) fn is_current<E: Env>(shared: &Shared<E>, base: Offset, generation: u64) -> bool {
     let mut state = shared.state.borrow_mut();
-    !state.deleted && state.segment(base).is_some_and(|segment| segment.generation == generation)
+    !state.status.is_deleted()
+        && state.segment(base).is_some_and(|segment| segment.generation == generation)
 }
 
 /// The file that holds `offset` and where in it to start; `None` when it was deleted. Tried anew
@@ -162,7 +164,9 @@ async fn source<E: Env>(
             let state = shared.state.borrow();
             let next = state.segments.partition_point(|segment| segment.base <= offset);
             let segment = next.checked_sub(1).map(|at| &state.segments[at]);
-            segment.filter(|_| !state.deleted).map(|segment| (segment.base, segment.generation))
+            segment
+                .filter(|_| !state.status.is_deleted())
+                .map(|segment| (segment.base, segment.generation))
         };
         let Some((base, generation)) = found else { return Ok(None) };
         let Some(file) = open_file(shared, base).await? else { continue };
@@ -174,7 +178,7 @@ async fn source<E: Env>(
         };
         if let Some(segment) = state.segments.get(at).filter(same) {
             let (size, end) = state.written_part(segment);
-            let growing = segment.growing.entries();
+            let growing = segment.indexes();
             let start = indexes.batch_before(base, offset, growing);
             let mut order = Order::new(offset, base..end, DenseFrom(state.dense_from), start);
             if offset < state.dense_from {
@@ -202,7 +206,7 @@ pub(crate) async fn open_file<E: Env>(
         }
     };
     // A deletion does not wait for readers, but for the opening of a file by its name.
-    let Some(_naming) = Naming::begin(shared) else { return Ok(None) };
+    let Some(_paths) = PathGuard::begin(shared) else { return Ok(None) };
     let path = shared.dir.join(file_name(base, LOG_SUFFIX));
     let opened = shared.disk().open(&path, OpenMode::Read).await;
     if !is_current(shared, base, generation) {
@@ -210,22 +214,22 @@ pub(crate) async fn open_file<E: Env>(
     }
     let file = Rc::new(opened.map_err(|error| read_error(shared, base, &error))?);
     let mut state = shared.state.borrow_mut();
-    if let Some(segment) = state.segment(base).filter(|segment| segment.phase == Phase::Sealed) {
+    if let Some(segment) = state.segment(base).filter(|segment| segment.is_sealed()) {
         segment.file.get_or_insert_with(|| file.clone());
         // What makes room in the cache may be this log's.
         drop(state);
-        shared.volume.note_cached(shared, base, Cached::File);
+        shared.volume.cache().note(shared, base, Cached::File);
     }
     Ok(Some(file))
 }
 
 /// Where a segment's index lies: in memory while it grows, else shared out of the cache.
-pub(crate) enum Found {
+pub(crate) enum IndexSource {
     Growing,
     Sealed(Rc<Indexes>),
 }
 
-impl Found {
+impl IndexSource {
     /// See [`Indexes::batch_before`].
     fn batch_before(
         &self,
@@ -258,15 +262,18 @@ impl Found {
 
 /// The segment's indexes, loaded and checked at first use, rebuilt when damaged; `None` when the
 /// segment is gone, or is another one by now.
-pub(crate) async fn indexes<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Result<Option<Found>> {
+pub(crate) async fn indexes<E: Env>(
+    shared: &Rc<Shared<E>>,
+    base: Offset,
+) -> Result<Option<IndexSource>> {
     let (record, generation) = match shared.state.borrow_mut().segment(base) {
         None => return Ok(None),
-        Some(segment) if segment.phase != Phase::Sealed => return Ok(Some(Found::Growing)),
+        Some(segment) if !segment.is_sealed() => return Ok(Some(IndexSource::Growing)),
         Some(segment) => {
-            if let Some(indexes) = &segment.cached {
-                return Ok(Some(Found::Sealed(indexes.clone())));
+            if let Some(indexes) = segment.cached_indexes() {
+                return Ok(Some(IndexSource::Sealed(indexes.clone())));
             }
-            (segment.seal.expect("a sealed segment has its record"), segment.generation)
+            (segment.seal().expect("a sealed segment has its record"), segment.generation)
         }
     };
     let loaded = load_or_rebuild(shared, &record).await;
@@ -278,19 +285,19 @@ pub(crate) async fn indexes<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Res
     let Some(indexes) = loaded? else { return Ok(None) };
     let bytes = indexes.held_bytes();
     let indexes = Rc::new(indexes);
-    segment.cached = Some(indexes.clone());
+    segment.cache_indexes(indexes.clone());
     drop(state);
-    shared.volume.note_cached(shared, base, Cached::Indexes(bytes));
-    Ok(Some(Found::Sealed(indexes)))
+    shared.volume.cache().note(shared, base, Cached::Indexes(bytes));
+    Ok(Some(IndexSource::Sealed(indexes)))
 }
 
 async fn load_or_rebuild<E: Env>(
     shared: &Rc<Shared<E>>,
     record: &SealRecord,
 ) -> Result<Option<Indexes>> {
-    let Some(naming) = Naming::begin(shared) else { return Ok(None) };
+    let Some(paths) = PathGuard::begin(shared) else { return Ok(None) };
     let loaded = load_indexes(shared.disk(), &shared.dir, record).await;
-    drop(naming);
+    drop(paths);
     match loaded.map_err(|error| read_error(shared, record.base, &error))? {
         Some(indexes) => Ok(Some(indexes)),
         None => {
@@ -303,22 +310,22 @@ async fn load_or_rebuild<E: Env>(
 /// The indexes of a sealed segment by a walk over its headers.
 async fn rebuild<E: Env>(shared: &Rc<Shared<E>>, record: &SealRecord) -> Result<Option<Indexes>> {
     let Some(file) = open_file(shared, record.base).await? else { return Ok(None) };
-    let mut remade = Remade::new((*file).clone(), *record, &shared.state.borrow());
+    let mut builder = IndexBuilder::new((*file).clone(), *record, &shared.state.borrow());
     loop {
-        let header = remade.scanner.next_header().await;
-        if !remade.add(header.map_err(|error| read_error(shared, record.base, &error))?) {
-            return Ok(Some(remade.into_indexes()));
+        let header = builder.scanner.next_header().await;
+        if !builder.add(header.map_err(|error| read_error(shared, record.base, &error))?) {
+            return Ok(Some(builder.into_indexes()));
         }
     }
 }
 
 /// Whether it was the shard's buffers that did not suffice.
-fn is_short(error: &io::Error) -> bool {
+fn is_out_of_memory(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::OutOfMemory
 }
 
 /// A batch that a walk has come to.
-struct Met {
+struct WalkedBatch {
     header: Header,
     bytes: usize,
     /// Offset behind it.
@@ -327,7 +334,7 @@ struct Met {
 
 /// Where an answer ends.
 #[derive(Clone, Copy)]
-struct Reached {
+struct ResponseEnd {
     /// Where in the chain its last batch ends.
     end: usize,
     /// Offset behind it.
@@ -350,14 +357,14 @@ struct Walk<'a, F> {
     /// Where those batches of the answer end that are in `chain` as a whole.
     whole: usize,
     /// Where the answer ends; `None` when memory was short.
-    reached: Option<Reached>,
+    reached: Option<ResponseEnd>,
     /// The same with the last batch, while the next one may say that its offsets are damaged.
-    doubtful: Option<Reached>,
+    doubtful: Option<ResponseEnd>,
 }
 
 impl<'a, F: DiskFile> Walk<'a, F> {
     /// A walk from where the index says, or, with the segment's bytes read ahead, from there.
-    fn new(mut source: Source<F>, from: Offset, pool: &'a Pool, ahead: Option<Taken>) -> Self {
+    fn new(mut source: Source<F>, from: Offset, pool: &'a Pool, ahead: Option<Prefetched>) -> Self {
         let mut chain = Chain::new();
         if let Some(ahead) =
             ahead.filter(|ahead| (ahead.base, ahead.generation) == (source.base, source.generation))
@@ -372,12 +379,12 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 
     /// Where a reader goes on, with the bytes read beyond the answer.
-    fn place(self) -> Option<Place<F>> {
-        let Reached { end, next } = self.reached?;
+    fn read_position(self) -> Option<(Rc<F>, ReadPosition)> {
+        let ResponseEnd { end, next } = self.reached?;
         let Source { file, base, generation, position, .. } = self.source;
         let rest = self.chain.sub(end.min(self.chain.len())..self.chain.len());
         let position = position + end as u64;
-        Some(Place { file, base, generation, position, next, rest })
+        Some((file, ReadPosition { base, generation, position, next, rest }))
     }
 
     /// Where memory is short or the file is damaged, the whole batches before that are the answer,
@@ -385,7 +392,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// of the buffers.
     async fn collect(&mut self, max_bytes: usize, up_to: Offset) -> io::Result<Chain> {
         let walked = self.walk(max_bytes, up_to).await;
-        let (Some(first), Some(Reached { mut end, .. })) = (self.first, self.reached) else {
+        let (Some(first), Some(ResponseEnd { mut end, .. })) = (self.first, self.reached) else {
             return walked.map(|()| Chain::new());
         };
         while self.chain.len() < end {
@@ -447,7 +454,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             if self.at == first {
                 self.pool.grow_for_batch(batch.bytes);
             }
-            self.doubtful = Some(Reached { end, next: batch.next });
+            self.doubtful = Some(ResponseEnd { end, next: batch.next });
             self.at = end;
             if self.source.order.is_certain() {
                 self.believe();
@@ -469,7 +476,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 
     /// Steps over a batch before the one asked for, and forgets its bytes.
-    fn skip(&mut self, batch: &Met) {
+    fn skip(&mut self, batch: &WalkedBatch) {
         let (bytes, loaded) = (batch.bytes, self.chain.len());
         self.passed = Some((batch.header, self.source.position));
         self.chain = if bytes < loaded { self.chain.sub(bytes..loaded) } else { Chain::new() };
@@ -488,7 +495,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 
     /// The batch at `at`; `None` at the end of the segment.
-    async fn next(&mut self, max_bytes: usize) -> io::Result<Option<Met>> {
+    async fn next(&mut self, max_bytes: usize) -> io::Result<Option<WalkedBatch>> {
         let position = self.source.position + self.at as u64;
         if position >= self.source.size {
             if !self.source.order.is_complete() {
@@ -506,14 +513,18 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         if !header.is_some_and(|header| self.source.order.goes_back(&header)) {
             self.believe();
         }
-        let met = header.and_then(|header| {
+        let batch = header.and_then(|header| {
             let next = self.source.order.take(&header, position)?;
             let bytes = header.size_bytes();
             // No header contradicts the last one, but where the segment ends is known.
             let is_last = position + bytes as u64 == self.source.size;
-            (!is_last || self.source.order.is_complete()).then_some(Met { header, bytes, next })
+            (!is_last || self.source.order.is_complete()).then_some(WalkedBatch {
+                header,
+                bytes,
+                next,
+            })
         });
-        met.map(Some).ok_or_else(|| scan::no_batch(self.from, position))
+        batch.map(Some).ok_or_else(|| scan::no_batch(self.from, position))
     }
 
     /// Whether a whole batch of the answer is there.

@@ -6,6 +6,7 @@
 
 pub(crate) mod cold;
 pub(crate) mod order;
+pub(crate) mod prefetch;
 pub(crate) mod timestamps;
 
 use std::rc::Rc;
@@ -45,15 +46,15 @@ pub(crate) fn read<E: Env>(
     up_to: Offset,
 ) -> Read {
     let state = shared.state.borrow();
-    if from < state.marks.log_start() || from > state.marks.log_end() {
+    if from < state.offsets.log_start() || from > state.offsets.log_end() {
         return Read::OutOfRange;
     }
-    let up_to = up_to.min(state.marks.log_end());
+    let up_to = up_to.min(state.offsets.log_end());
     if from >= up_to {
         return Read::Empty;
     }
     if state.tail.first_offset().is_none_or(|first| from < first) {
-        let up_to = up_to.min(state.written_end);
+        let up_to = up_to.min(state.writer.end());
         return if from < up_to {
             Read::Cold(ColdRead { from, max_bytes, up_to })
         } else {
@@ -70,7 +71,7 @@ pub(crate) fn read<E: Env>(
 /// cached.
 pub(crate) fn bytes_between<E: Env>(shared: &Shared<E>, from: Offset, up_to: Offset) -> usize {
     let state = shared.state.borrow();
-    let up_to = up_to.min(state.marks.log_end());
+    let up_to = up_to.min(state.offsets.log_end());
     if from >= up_to {
         return 0;
     }
@@ -93,6 +94,6 @@ fn position<E: Env>(state: &State<E>, offset: Offset) -> u64 {
     if state.tail.first_offset().is_some_and(|first| offset >= first.max(segment.base)) {
         return before + (state.tail.locate(offset) - segment.origin);
     }
-    let indexes = segment.cached.as_ref().map(Rc::as_ref).unwrap_or(segment.growing.entries());
+    let indexes = segment.cached_indexes().map_or(segment.indexes(), Rc::as_ref);
     before + indexes.position_before(segment.base, offset)
 }

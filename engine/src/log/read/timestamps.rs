@@ -34,20 +34,20 @@ pub(crate) async fn offset_for_timestamp<E: Env>(
     timestamp_ms: i64,
     up_to: Offset,
 ) -> Result<Option<TimestampedOffset>> {
-    let mut from = shared.state.borrow().marks.log_start();
+    let mut from = shared.state.borrow().offsets.log_start();
     while let Some(base) = next_late_segment(shared, from, timestamp_ms) {
         let Some(found) = cold::indexes(shared, base).await? else {
             // Retention has taken the segment, or the whole log has been deleted.
-            if shared.state.borrow().deleted {
+            if shared.state.borrow().status.is_deleted() {
                 break;
             }
             continue;
         };
         let (near, end) = {
             let mut state = shared.state.borrow_mut();
-            let log_start = state.marks.log_start();
+            let log_start = state.offsets.log_start();
             let Some(segment) = state.segment(base) else { continue };
-            let near = found.offset_before(base, timestamp_ms, segment.growing.entries());
+            let near = found.offset_before(base, timestamp_ms, segment.indexes());
             (near.max(from).max(log_start), segment.end)
         };
         let hit = search(shared, near, end.min(up_to), Wanted::AtOrAfter(timestamp_ms));
@@ -64,7 +64,7 @@ pub(crate) async fn offset_for_timestamp<E: Env>(
 
 /// Why nothing can be looked for: the log was deleted.
 fn deleted<E: Env>(shared: &Shared<E>) -> Option<Error> {
-    shared.failure().filter(|_| shared.state.borrow().deleted)
+    shared.failure().filter(|_| shared.state.borrow().status.is_deleted())
 }
 
 /// The first segment that ends behind `from` and has a record late enough.
@@ -77,7 +77,7 @@ fn next_late_segment<E: Env>(
     let mut late = state
         .segments
         .iter()
-        .filter(|segment| segment.end > from && segment.max_timestamp_ms >= timestamp_ms);
+        .filter(|segment| segment.end > from && segment.max_timestamp_ms() >= timestamp_ms);
     late.next().map(|segment| segment.base)
 }
 
@@ -86,13 +86,13 @@ pub(crate) async fn max_timestamp_offset<E: Env>(
     shared: &Rc<Shared<E>>,
 ) -> Result<Option<TimestampedOffset>> {
     loop {
-        let swaps = shared.state.borrow().cleaner.swaps;
+        let swaps = shared.state.borrow().tasks.cleaner.swaps();
         let Some(last_offset) = newest_batch(shared) else { return Ok(None) };
         let hit = search(shared, last_offset, last_offset.plus(1), Wanted::Newest).await?;
-        let is_unwritten = hit.is_none() && last_offset >= shared.state.borrow().written_end;
+        let is_unwritten = hit.is_none() && last_offset >= shared.state.borrow().writer.end();
         shared.failure().filter(|_| is_unwritten).map_or(Ok(()), Err)?;
         // Compaction may have taken it meanwhile.
-        if hit.is_some() || shared.state.borrow().cleaner.swaps == swaps {
+        if hit.is_some() || shared.state.borrow().tasks.cleaner.swaps() == swaps {
             return Ok(hit);
         }
     }
@@ -103,8 +103,8 @@ fn newest_batch<E: Env>(shared: &Shared<E>) -> Option<Offset> {
     let state = shared.state.borrow();
     let mut newest: Option<(i64, Offset)> = None;
     for segment in state.segments.iter().filter(|segment| segment.size > 0) {
-        if newest.is_none_or(|newest| segment.max_timestamp_ms > newest.0) {
-            newest = Some((segment.max_timestamp_ms, segment.max_timestamp_offset));
+        if newest.is_none_or(|newest| segment.max_timestamp_ms() > newest.0) {
+            newest = Some((segment.max_timestamp_ms(), segment.max_timestamp_offset()));
         }
     }
     newest.map(|(_, last_offset)| last_offset)
@@ -150,7 +150,7 @@ async fn search<E: Env>(
 }
 
 fn log_start_of<E: Env>(shared: &Shared<E>) -> Offset {
-    shared.state.borrow().marks.log_start()
+    shared.state.borrow().offsets.log_start()
 }
 
 /// Looks for the wanted record in one batch. A large batch goes to the thread pool for long work,

@@ -3,27 +3,27 @@
 
 use std::{collections::BTreeSet, io, path::Path};
 
+use super::swap;
 use crate::{
-    io::{Disk, DiskFile, TEMPORARY_SUFFIX},
+    io::{Disk, DiskFile},
     limits::SMALL_FILE_CAP_BYTES,
     log::{
-        compaction::swap,
         format::{
             cleaner_offset,
+            durable_end::{self, Checkpoint, CheckpointFile},
+            files::read_rebuildable,
             leader_epochs::{self, Epochs},
+            names::{
+                DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX,
+                RECYCLE_GUARD_SUFFIX, SEAL_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name,
+                is_unfinished, parse_name,
+            },
             scan::{DenseFrom, Scanner},
+            seal_record::{FileChecksum, SealRecord},
             snapshot,
-            stale_contents::Filling,
+            stale_contents::StaleContents,
         },
         producers::Producers,
-        state::segment::{
-            CLEANED_SUFFIX, DELETED_SUFFIX, FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX,
-            PRODUCERS_SUFFIX, SEAL_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name, parse_name,
-        },
-        write::{
-            checkpoint::{self, Checkpoint},
-            seal::{FileMark, SealRecord},
-        },
     },
     types::Offset,
 };
@@ -33,7 +33,7 @@ use crate::{
 pub(crate) struct Names {
     pub(crate) logs: Vec<Offset>,
     pub(crate) seals: BTreeSet<Offset>,
-    pub(crate) fences: BTreeSet<Offset>,
+    pub(crate) guards: BTreeSet<Offset>,
     pub(crate) points: BTreeSet<Offset>,
     /// Bases with an index or a time index.
     indexes: BTreeSet<Offset>,
@@ -63,9 +63,9 @@ impl Names {
                 names.logs.push(base);
             } else if let Some(base) = parse_name(&name, SEAL_SUFFIX) {
                 names.seals.insert(base);
-            } else if let Some(base) = parse_name(&name, FENCE_SUFFIX) {
-                names.fences.insert(base);
-            } else if let Some(base) = parse_name(&name, POINT_SUFFIX) {
+            } else if let Some(base) = parse_name(&name, RECYCLE_GUARD_SUFFIX) {
+                names.guards.insert(base);
+            } else if let Some(base) = parse_name(&name, RECOVERY_POINT_SUFFIX) {
                 names.points.insert(base);
             } else if let Some(base) =
                 parse_name(&name, INDEX_SUFFIX).or_else(|| parse_name(&name, TIME_INDEX_SUFFIX))
@@ -75,7 +75,7 @@ impl Names {
                 names.snapshots.push(offset);
             } else {
                 names.has_progress |= name == cleaner_offset::FILE_NAME;
-                names.has_checkpoint |= name == checkpoint::FILE_NAME;
+                names.has_checkpoint |= name == durable_end::FILE_NAME;
                 names.has_epochs |= name == leader_epochs::FILE_NAME;
             }
         }
@@ -108,29 +108,8 @@ impl Names {
 
     /// Whether we made this log or took it over. A directory with batches but without a durable-end
     /// record, which is there before the first segment, is Kafka's.
-    fn is_ours(&self, found: checkpoint::Found) -> bool {
-        self.logs.is_empty() || found != checkpoint::Found::Unwritten
-    }
-}
-
-/// Whether a file of this name is part of a cleaning that did not come to its swap, or of another
-/// small file that was being written when the process ended.
-pub(crate) fn is_unfinished(name: &str) -> bool {
-    const SMALL: [&str; 7] = [
-        INDEX_SUFFIX,
-        TIME_INDEX_SUFFIX,
-        SEAL_SUFFIX,
-        PRODUCERS_SUFFIX,
-        SWAP_SUFFIX,
-        FENCE_SUFFIX,
-        POINT_SUFFIX,
-    ];
-    match name.strip_suffix(TEMPORARY_SUFFIX) {
-        Some(whole) => {
-            let is_small = SMALL.iter().any(|suffix| parse_name(whole, suffix).is_some());
-            is_small || whole.ends_with(CLEANED_SUFFIX)
-        }
-        None => name.ends_with(CLEANED_SUFFIX),
+    fn is_ours(&self, found: CheckpointFile) -> bool {
+        self.logs.is_empty() || found != CheckpointFile::Unwritten
     }
 }
 
@@ -143,13 +122,13 @@ pub(crate) struct FoundSegment {
     pub(crate) seal: Option<SealRecord>,
     /// Both index files have the lengths that the record names.
     pub(crate) indexes_fit: bool,
-    pub(crate) filling: Filling,
+    pub(crate) stale: StaleContents,
 }
 
 impl FoundSegment {
     /// Walks over its `file`, and takes nothing for a batch that an earlier segment has left there.
     pub(crate) fn scanner<F: DiskFile>(&self, file: F, dense_from: DenseFrom) -> Scanner<F> {
-        Scanner::new(file, self.length, self.base, dense_from).within(self.filling.fence())
+        Scanner::new(file, self.length, self.base, dense_from).within(self.stale.guard())
     }
 }
 
@@ -187,10 +166,10 @@ pub(crate) async fn settle<D: Disk>(disk: &D, dir: &Path) -> io::Result<Names> {
 pub(crate) async fn take<D: Disk>(disk: &D, dir: &Path, names: Names) -> io::Result<Inventory> {
     let found = read_checkpoint(disk, dir, &names).await?;
     let checkpoint = match found {
-        checkpoint::Found::Good(record) => record,
-        checkpoint::Found::Unwritten | checkpoint::Found::Damaged => Checkpoint::default(),
+        CheckpointFile::Good(record) => record,
+        CheckpointFile::Unwritten | CheckpointFile::Damaged => Checkpoint::default(),
     };
-    let record_lost = found == checkpoint::Found::Damaged;
+    let record_lost = found == CheckpointFile::Damaged;
     let epochs = read_epochs(disk, dir, &names).await?;
     let first_dirty =
         if names.has_progress { cleaner_offset::read(disk, dir).await? } else { Offset(0) };
@@ -231,49 +210,33 @@ async fn find_segment<D: Disk>(
     let length = length?;
     let mut seal = None;
     if names.seals.contains(&base) {
-        let bytes = read_remakable(disk, &path(SEAL_SUFFIX), SMALL_FILE_CAP_BYTES).await?;
+        let bytes = read_rebuildable(disk, &path(SEAL_SUFFIX), SMALL_FILE_CAP_BYTES).await?;
         seal = bytes
             .and_then(|bytes| SealRecord::decode(&bytes))
             .filter(|record| record.base == base && record.size == length);
     }
-    let fits = |found: io::Result<u64>, mark: FileMark| {
-        found.is_ok_and(|length| length == u64::from(mark.length))
+    let fits = |found: io::Result<u64>, checksum: FileChecksum| {
+        found.is_ok_and(|length| length == u64::from(checksum.length))
     };
     let indexes_fit =
         seal.is_some_and(|record| fits(index, record.index) && fits(time_index, record.time_index));
-    let filling = if names.fences.contains(&base) {
-        Filling::read(disk, dir, base).await?
+    let stale = if names.guards.contains(&base) {
+        StaleContents::read(disk, dir, base).await?
     } else {
-        Filling::Zeros
+        StaleContents::Zeros
     };
-    Ok(FoundSegment { base, length, seal, indexes_fit, filling })
-}
-
-/// The bytes of a file that can be made again from batches: one that is gone, too long, or that the
-/// device cannot read, is as good as absent. Want of descriptors or memory says nothing about it.
-pub(crate) async fn read_remakable<D: Disk>(
-    disk: &D,
-    path: &Path,
-    cap_bytes: u64,
-) -> io::Result<Option<Vec<u8>>> {
-    match disk.read_file(path, cap_bytes).await {
-        Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if error.raw_os_error() == Some(libc::EIO) => Ok(None),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
-        Err(error) => Err(error),
-    }
+    Ok(FoundSegment { base, length, seal, indexes_fit, stale })
 }
 
 async fn read_checkpoint<D: Disk>(
     disk: &D,
     dir: &Path,
     names: &Names,
-) -> io::Result<checkpoint::Found> {
+) -> io::Result<CheckpointFile> {
     if !names.has_checkpoint {
-        return Ok(checkpoint::Found::Unwritten);
+        return Ok(CheckpointFile::Unwritten);
     }
-    let bytes = disk.read_file(&dir.join(checkpoint::FILE_NAME), SMALL_FILE_CAP_BYTES).await?;
+    let bytes = disk.read_file(&dir.join(durable_end::FILE_NAME), SMALL_FILE_CAP_BYTES).await?;
     Ok(Checkpoint::find(&bytes))
 }
 
@@ -304,7 +267,7 @@ async fn read_producers<D: Disk>(
     }
     for offset in names.snapshots.iter().rev().filter(|offset| boundaries.contains(offset)) {
         let path = dir.join(file_name(*offset, PRODUCERS_SUFFIX));
-        let bytes = read_remakable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+        let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
         if let Some((producers, end)) = bytes.and_then(|bytes| snapshot::decode(&bytes))
             && end == *offset
         {

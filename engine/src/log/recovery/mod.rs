@@ -8,6 +8,7 @@
 
 pub(crate) mod inventory;
 pub(crate) mod reindex;
+pub(crate) mod swap;
 
 use std::{collections::VecDeque, io, path::Path, rc::Rc};
 
@@ -18,29 +19,24 @@ use crate::{
         buf::{Pool, TailBuf},
         sticky::StickyDisk,
     },
-    limits::{DIRECT_ALIGNMENT_BYTES, INDEX_FILE_CAP_BYTES},
+    limits::{DIRECT_ALIGNMENT_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
-        RecoveryReport,
         format::{
-            index::{Indexes, SegmentIndex},
-            stale_contents::Filling,
+            durable_end,
+            files::{self, ignore_missing, read_rebuildable},
+            in_memory,
+            names::{
+                LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX, RECYCLE_GUARD_SUFFIX,
+                file_name,
+            },
+            point_record::RecoveryPoint,
+            seal_record::load_indexes,
+            stale_contents::StaleContents,
         },
-        maintenance::delete,
         settings::Settings,
         state::{
-            FileOf, State,
-            age::Age,
-            offsets::Marks,
-            segment::{
-                FENCE_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, POINT_SUFFIX, PRODUCERS_SUFFIX, Phase,
-                Segment, TIME_INDEX_SUFFIX, file_name, in_memory,
-            },
+            FileOf, State, epoch_cache::EpochCache, offsets::LogOffsets, segment::Segment,
             tail::Tail,
-        },
-        write::{
-            checkpoint,
-            recovery_point::{self, Point},
-            seal::{FileMark, SealRecord},
         },
     },
     planted::{Bug, is_planted},
@@ -48,29 +44,58 @@ use crate::{
 };
 use inventory::{FoundSegment, Inventory};
 
-/// What recovery works with.
-pub(crate) struct Recovery<'a, E: Env> {
-    pub(crate) disk: &'a StickyDisk<E::Disk>,
-    pub(crate) pool: &'a Pool,
-    pub(crate) dir: &'a Path,
-    pub(crate) settings: Rc<Settings>,
-    pub(crate) now_ms: i64,
-    pub(crate) report: RecoveryReport,
-    /// Reading has ended at damage, before the last segment or in it.
-    pub(crate) broken: bool,
+/// What opening a log found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecoveryReport {
+    /// Bytes of batches read and checked.
+    pub scanned_bytes: u64,
+    /// Bytes cut off the log's end, from a torn batch on or a damaged one that looks like it. Space
+    /// prepared for writes and never used is not counted.
+    pub cut_bytes: u64,
+    /// Damage found before the recorded durable end, one line each; those bytes are kept and the
+    /// partition takes no appends.
+    pub damage: Vec<String>,
+}
+
+/// Recovers the log in `dir`, which exists.
+pub(crate) async fn recover<E: Env>(
+    disk: &StickyDisk<E::Disk>,
+    pool: &Pool,
+    dir: &Path,
+    settings: Settings,
+    now_ms: i64,
+) -> io::Result<(State<E>, RecoveryReport)> {
+    let (settings, report) = (Rc::new(settings), RecoveryReport::default());
+    let mut recovery = Recovery::<E> { disk, pool, dir, settings, now_ms, report, broken: false };
+    let state = recovery.run().await?;
+    Ok((state, recovery.report))
+}
+
+/// The recovery of one log.
+struct Recovery<'a, E: Env> {
+    disk: &'a StickyDisk<E::Disk>,
+    pool: &'a Pool,
+    dir: &'a Path,
+    settings: Rc<Settings>,
+    now_ms: i64,
+    report: RecoveryReport,
+    /// The scan has stopped at corruption, in the last segment or before it.
+    broken: bool,
 }
 
 impl<E: Env> Recovery<'_, E> {
     /// The state of the log in the directory, which exists.
-    pub(crate) async fn run(&mut self) -> io::Result<State<E>> {
+    async fn run(&mut self) -> io::Result<State<E>> {
         let names = inventory::settle(self.disk, self.dir).await?;
         let mut inventory = inventory::take(self.disk, self.dir, names).await?;
-        let durable = durable_end(&inventory);
-        let fillings: Vec<_> = inventory.segments.iter().map(|it| (it.base, it.filling)).collect();
+        let durable = known_durable_end(&inventory);
+        let stale_contents: Vec<_> =
+            inventory.segments.iter().map(|it| (it.base, it.stale)).collect();
         let segments = self.read_segments(&mut inventory, durable).await?;
         let last = segments.back().map(|last| last.base);
-        let filling = fillings.into_iter().rfind(|(base, _)| Some(*base) == last);
-        self.build(inventory, segments, durable, filling.map_or(Filling::Zeros, |it| it.1)).await
+        let stale = stale_contents.into_iter().rfind(|(base, _)| Some(*base) == last);
+        self.build(inventory, segments, durable, stale.map_or(StaleContents::Zeros, |it| it.1))
+            .await
     }
 
     async fn read_segments(
@@ -95,8 +120,8 @@ impl<E: Env> Recovery<'_, E> {
                 // Gone before anything is appended.
                 let file = self.open(found.base).await?;
                 self.report.cut_bytes +=
-                    found.filling.torn_bytes(&*file, 0..found.length, found.base).await?;
-                delete::remove_segment_files(self.disk, self.dir, found.base).await?;
+                    found.stale.torn_bytes(&*file, 0..found.length, found.base).await?;
+                files::remove_segment_files(self.disk, self.dir, found.base).await?;
             } else {
                 self.broken = true;
             }
@@ -117,15 +142,17 @@ impl<E: Env> Recovery<'_, E> {
         let replay = found.base >= inventory.replay_from;
         match found.seal {
             Some(record) if !is_last && !replay => {
-                let mut segment = sealed_segment(&record, self.now_ms);
-                segment.misindexed = !found.indexes_fit;
+                let mut segment = Segment::sealed(&record, self.now_ms);
+                if !found.indexes_fit {
+                    segment.request_reindex();
+                }
                 Ok(segment)
             }
             Some(record) if record.end <= inventory.replay_from => {
                 match load_indexes(self.disk, self.dir, &record).await? {
                     Some(indexes) => {
                         let file = self.open(found.base).await?;
-                        Ok(resumed_segment(&record, indexes, file, self.now_ms))
+                        Ok(Segment::resumed(&record, indexes, file, self.now_ms))
                     }
                     None => self.scan_segment(inventory, found, next).await,
                 }
@@ -148,18 +175,12 @@ impl<E: Env> Recovery<'_, E> {
         let has_one =
             inventory.names.points.contains(&found.base) && found.base >= inventory.replay_from;
         let point =
-            if has_one { recovery_point::read(self.disk, self.dir, found).await? } else { None };
-        let Some(Point { record, indexes, producers }) = point else {
+            if has_one { read_recovery_point(self.disk, self.dir, found).await? } else { None };
+        let Some(RecoveryPoint { record, indexes, producers }) = point else {
             return Ok(Segment::empty(found.base, 0, self.now_ms));
         };
         inventory.producers = producers;
-        Ok(Segment {
-            phase: Phase::Open,
-            seal: None,
-            growing: SegmentIndex::resumed(indexes),
-            point_bytes: record.size,
-            ..sealed_segment(&record, self.now_ms)
-        })
+        Ok(Segment::at_recovery_point(&record, indexes, self.now_ms))
     }
 
     async fn scan_segment(
@@ -186,24 +207,22 @@ impl<E: Env> Recovery<'_, E> {
         self.broken = match next {
             // What follows seems to continue the log whatever is missing before it.
             Some(next) if next <= inventory.dense_from.0 => {
-                found.filling.torn_bytes(&*file, segment.size..found.length, segment.end).await? > 0
+                found.stale.torn_bytes(&*file, segment.size..found.length, segment.end).await? > 0
             }
-            None if !inventory.is_ours && found.filling == Filling::Zeros => {
+            None if !inventory.is_ours && found.stale == StaleContents::Zeros => {
                 scanner.ends_at_misplaced().await?
             }
             _ => false,
         };
         if !is_last {
-            let newest = (segment.max_timestamp_ms, segment.max_timestamp_offset);
-            segment.growing.add_time(segment.base, newest);
-            let producers = || inventory.producers.clone();
-            segment.producers_at_end = (segment.base >= inventory.replay_from).then(producers);
+            let is_replayed = segment.base >= inventory.replay_from;
+            segment.complete(is_replayed.then(|| inventory.producers.clone()));
         }
-        self.report.scanned_bytes += segment.size - segment.point_bytes;
+        self.report.scanned_bytes += segment.bytes_since_recovery_point();
         // Read back is not durable: bytes and name may lie in a cache that a killed process filled.
         file.sync().await?;
         self.disk.sync_dir(self.dir).await?;
-        segment.prepared = found.length;
+        segment.preallocated = found.length;
         // All but the last one wait for their seal, which opens them one by one.
         segment.file = is_last.then_some(file);
         Ok(segment)
@@ -214,14 +233,14 @@ impl<E: Env> Recovery<'_, E> {
         inventory: Inventory,
         mut segments: VecDeque<Segment<FileOf<E>>>,
         durable: Offset,
-        last_filling: Filling,
+        last_stale: StaleContents,
     ) -> io::Result<State<E>> {
         let log_start = inventory.checkpoint.log_start;
         let ends_before_start = segments.back().is_some_and(|last| last.end < log_start);
         if ends_before_start && log_start >= durable && !self.broken {
             // Only deleted records are missing: offsets go on behind them and are never used twice.
             for segment in segments.drain(..) {
-                delete::remove_segment_files(self.disk, self.dir, segment.base).await?;
+                files::remove_segment_files(self.disk, self.dir, segment.base).await?;
             }
         }
         if segments.is_empty() {
@@ -229,34 +248,32 @@ impl<E: Env> Recovery<'_, E> {
         }
         number_segments(&mut segments);
         let log_end = segments.back().map_or(log_start, |segment| segment.end);
-        let damage = self.damage(&inventory, durable, log_end);
-        let damaged = damage.is_some();
-        if !damaged {
+        let damage = self.corruption(&inventory, durable, log_end);
+        let is_corrupt = damage.is_some();
+        if !is_corrupt {
             self.remove_empty(&mut segments).await?;
             self.clear_left(&inventory, &segments).await?;
-            self.cut(segments.back_mut().expect("there is one by now"), last_filling).await?;
+            self.truncate_torn_tail(segments.back_mut().expect("there is one by now"), last_stale)
+                .await?;
             self.remove_void(&inventory, &segments).await?;
         }
         let first = segments.front().map_or(log_start, |segment| segment.base);
         assert!(log_end >= first, "a log does not end before it begins");
         let active = segments.back_mut().expect("there is one by now");
-        active.phase = Phase::Open;
-        let tail = self.tail(active, damaged).await?;
+        active.reopen();
+        let tail = self.tail(active, is_corrupt).await?;
         let log_start = inventory.checkpoint.log_start.max(first).min(log_end);
-        let marks = Marks::recovered(log_start, log_end);
-        let mut state = State::new(self.settings.clone(), marks, segments, tail);
+        let offsets = LogOffsets::recovered(log_start, log_end);
+        let mut state = State::new(self.settings.clone(), offsets, segments, tail);
         state.producers = inventory.producers;
-        state.epochs = inventory.epochs;
-        state.epochs.cut(log_end);
-        state.epochs_changed = true;
-        state.checkpoint_sequence = inventory.checkpoint.sequence;
+        state.epochs = EpochCache::recovered(inventory.epochs, log_end);
+        state.tasks.checkpointer.resume_after(inventory.checkpoint.sequence);
         state.dense_from = inventory.dense_from.0.min(log_end);
         let active = state.active().base;
-        state.cleaner.first_dirty = inventory.first_dirty.min(active);
+        state.tasks.cleaner.advance_to(inventory.first_dirty.min(active));
         if let Some(text) = damage {
             self.report.damage.push(text.clone());
-            state.damaged = true;
-            state.closed = Some(Error::new(Kind::Corrupt, text));
+            state.status.mark_corrupt(Error::new(Kind::Corrupt, text));
         }
         Ok(state)
     }
@@ -266,7 +283,7 @@ impl<E: Env> Recovery<'_, E> {
         let last = segments.back().map(|last| last.base);
         let is_kept = |segment: &Segment<FileOf<E>>| segment.size > 0 || last == Some(segment.base);
         for segment in segments.iter().filter(|segment| !is_kept(segment)) {
-            delete::remove_segment_files(self.disk, self.dir, segment.base).await?;
+            files::remove_segment_files(self.disk, self.dir, segment.base).await?;
         }
         segments.retain(is_kept);
         Ok(())
@@ -282,12 +299,12 @@ impl<E: Env> Recovery<'_, E> {
         let names = &inventory.names;
         for name in names.deleted.iter().chain(&names.unfinished) {
             // Not there is one whose name is not of ours.
-            delete::ignore_missing(self.disk.remove_file(&self.dir.join(name)).await)?;
+            ignore_missing(self.disk.remove_file(&self.dir.join(name)).await)?;
         }
         for base in names.orphans() {
-            delete::remove_segment_files(self.disk, self.dir, base).await?;
+            files::remove_segment_files(self.disk, self.dir, base).await?;
         }
-        let ends = segments.iter().filter_map(|segment| segment.seal.map(|record| record.end));
+        let ends = segments.iter().filter_map(|segment| segment.seal().map(|record| record.end));
         let borders = segments.iter().map(|segment| segment.base).chain(ends).collect();
         for offset in names.spent_snapshots(&borders, inventory.replay_from) {
             let path = self.dir.join(file_name(offset, PRODUCERS_SUFFIX));
@@ -303,15 +320,14 @@ impl<E: Env> Recovery<'_, E> {
         inventory: &Inventory,
         segments: &VecDeque<Segment<FileOf<E>>>,
     ) -> io::Result<()> {
-        let waiting =
-            segments.iter().rev().skip(1).filter(|segment| segment.phase != Phase::Sealed);
+        let waiting = segments.iter().rev().skip(1).filter(|segment| !segment.is_sealed());
         let waiting = waiting.map(|segment| segment.base).collect();
-        let fences = inventory.names.fences.difference(&waiting);
-        let fences = fences.map(|base| file_name(*base, FENCE_SUFFIX));
-        let used = segments.iter().filter(|segment| segment.point_bytes > 0);
+        let guards = inventory.names.guards.difference(&waiting);
+        let guards = guards.map(|base| file_name(*base, RECYCLE_GUARD_SUFFIX));
+        let used = segments.iter().filter(|segment| segment.has_recovery_point());
         let used = used.map(|segment| segment.base).collect();
         let points = inventory.names.points.difference(&used);
-        for name in fences.chain(points.map(|base| file_name(*base, POINT_SUFFIX))) {
+        for name in guards.chain(points.map(|base| file_name(*base, RECOVERY_POINT_SUFFIX))) {
             self.disk.remove_file(&self.dir.join(name)).await?;
             self.disk.sync_dir(self.dir).await?;
         }
@@ -319,7 +335,12 @@ impl<E: Env> Recovery<'_, E> {
     }
 
     /// What is wrong with a log that ends at `log_end`, as a line for the operator.
-    fn damage(&self, inventory: &Inventory, durable: Offset, log_end: Offset) -> Option<String> {
+    fn corruption(
+        &self,
+        inventory: &Inventory,
+        durable: Offset,
+        log_end: Offset,
+    ) -> Option<String> {
         let kept =
             format!("readable up to offset {log_end}, nothing was changed, appends are refused");
         let dir = self.dir.display();
@@ -334,32 +355,36 @@ impl<E: Env> Recovery<'_, E> {
                 "{dir}: both copies of the durable-end record are damaged, so that lost records \
                  would not be noticed; {kept} until its file `{}` is removed, which takes the log \
                  as it is",
-                checkpoint::FILE_NAME
+                durable_end::FILE_NAME
             )
         })
     }
 
     /// Takes the torn tail and all prepared space off the active segment, durably, so that no byte
     /// behind the end can ever be taken for a batch.
-    async fn cut(&mut self, active: &mut Segment<FileOf<E>>, filling: Filling) -> io::Result<()> {
-        if active.prepared > 0 && active.file.is_none() {
+    async fn truncate_torn_tail(
+        &mut self,
+        active: &mut Segment<FileOf<E>>,
+        stale: StaleContents,
+    ) -> io::Result<()> {
+        if active.preallocated > 0 && active.file.is_none() {
             active.file = Some(self.open(active.base).await?);
         }
         let Some(file) = &active.file else { return Ok(()) };
-        if active.prepared > active.size && !is_planted(Bug::KeepStaleBytes) {
+        if active.preallocated > active.size && !is_planted(Bug::KeepStaleBytes) {
             self.report.cut_bytes +=
-                filling.torn_bytes(&**file, active.size..active.prepared, active.end).await?;
+                stale.torn_bytes(&**file, active.size..active.preallocated, active.end).await?;
             file.set_length(active.size).await?;
             file.sync().await?;
         }
-        active.prepared = active.size;
+        active.preallocated = active.size;
         Ok(())
     }
 
-    async fn tail(&mut self, active: &Segment<FileOf<E>>, damaged: bool) -> io::Result<Tail> {
+    async fn tail(&mut self, active: &Segment<FileOf<E>>, is_corrupt: bool) -> io::Result<Tail> {
         let rest = active.size % DIRECT_ALIGNMENT_BYTES as u64;
         let start = active.size - rest;
-        let Some(file) = active.file.as_ref().filter(|_| rest > 0 && !damaged) else {
+        let Some(file) = active.file.as_ref().filter(|_| rest > 0 && !is_corrupt) else {
             return Ok(Tail::new(active.virtual_end()));
         };
         let bytes = file.read_at(start, in_memory(rest)).await?;
@@ -375,7 +400,7 @@ impl<E: Env> Recovery<'_, E> {
 
 /// The largest offset known to have been durable. Kafka keeps no such record, so of a log of its
 /// own all but the last segment counts as durable.
-pub(crate) fn durable_end(inventory: &Inventory) -> Offset {
+pub(crate) fn known_durable_end(inventory: &Inventory) -> Offset {
     if is_planted(Bug::IgnoreDurableEnd) {
         return Offset(0);
     }
@@ -398,47 +423,16 @@ fn number_segments<F>(segments: &mut VecDeque<Segment<F>>) {
     }
 }
 
-/// A sealed segment as its record has it.
-pub(crate) fn sealed_segment<F>(record: &SealRecord, now_ms: i64) -> Segment<F> {
-    let mut segment = Segment::empty(record.base, 0, now_ms);
-    segment.end = record.end;
-    segment.size = record.size;
-    segment.prepared = record.size;
-    segment.max_timestamp_ms = record.max_timestamp_ms;
-    segment.max_timestamp_offset = record.max_timestamp_offset;
-    segment.first_timestamp_ms = (record.size > 0).then_some(record.first_timestamp_ms);
-    segment.age = Age::new(record.size, now_ms);
-    segment.phase = Phase::Sealed;
-    segment.seal = Some(*record);
-    segment
-}
-
-fn resumed_segment<F>(
-    record: &SealRecord,
-    indexes: Indexes,
-    file: Rc<F>,
-    now_ms: i64,
-) -> Segment<F> {
-    let mut segment = sealed_segment(record, now_ms);
-    segment.growing = SegmentIndex::resumed(indexes);
-    segment.file = Some(file);
-    segment
-}
-
-/// The indexes that a seal record vouches for; `None` when they are not what it says.
-pub(crate) async fn load_indexes<D: Disk>(
+/// The point of a segment, if it is good and the file reaches that far.
+async fn read_recovery_point<D: Disk>(
     disk: &D,
     dir: &Path,
-    record: &SealRecord,
-) -> io::Result<Option<Indexes>> {
-    let read = async |suffix, mark: FileMark| {
-        let path = dir.join(file_name(record.base, suffix));
-        let bytes = inventory::read_remakable(disk, &path, INDEX_FILE_CAP_BYTES).await?;
-        io::Result::Ok(bytes.filter(|bytes| FileMark::of(bytes) == mark))
+    found: &FoundSegment,
+) -> io::Result<Option<RecoveryPoint>> {
+    let path = dir.join(file_name(found.base, RECOVERY_POINT_SUFFIX));
+    let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+    let fits = |point: &RecoveryPoint| {
+        point.record.base == found.base && point.record.size <= found.length
     };
-    let offsets = read(INDEX_SUFFIX, record.index).await?;
-    let times = read(TIME_INDEX_SUFFIX, record.time_index).await?;
-    let span = record.end.distance_from(record.base);
-    let both = offsets.zip(times);
-    Ok(both.and_then(|(offsets, times)| Indexes::decode(&offsets, &times, record.size, span)))
+    Ok(bytes.and_then(|bytes| RecoveryPoint::decode(&bytes)).filter(fits))
 }

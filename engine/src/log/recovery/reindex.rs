@@ -8,15 +8,8 @@
 //! Invariant: while a segment's files are replaced nobody renames them. Failure: want of room,
 //! descriptors or buffers is waited out; a segment that cannot be read to its end keeps its files.
 
-use std::{
-    cell::{Cell, RefCell},
-    collections::VecDeque,
-    io,
-    rc::{Rc, Weak},
-    time::Duration,
-};
+use std::{io, rc::Rc, time::Duration};
 
-use super::load_indexes;
 use crate::{
     batch::Header,
     error::Error,
@@ -25,36 +18,19 @@ use crate::{
     log::{
         format::{
             index::Indexes,
+            names::{LOG_SUFFIX, file_name},
             scan::{DenseFrom, Scanner},
+            seal_record::{self, SealRecord, load_indexes},
         },
-        state::{
-            Naming, Shared, State,
-            segment::{LOG_SUFFIX, Phase, Segment, file_name},
-            volume::Volume,
-        },
-        write::seal::{self, SealRecord},
+        state::{PathGuard, Shared, State, segment::Segment, volume::Volume},
     },
     types::Offset,
 };
 
-/// The logs of one volume that have such segments, each at most once.
-pub(crate) struct Misindexed<E: Env> {
-    logs: RefCell<VecDeque<Weak<Shared<E>>>>,
-    /// A task is at work on them.
-    running: Cell<bool>,
-}
-
-impl<E: Env> Misindexed<E> {
-    /// No logs.
-    pub(crate) fn new() -> Self {
-        Self { logs: RefCell::default(), running: Cell::new(false) }
-    }
-}
-
 /// Has the index files of the sealed segment at `base` replaced: they were found damaged.
 pub(crate) fn note<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
     if let Some(segment) = shared.state.borrow_mut().segment(base) {
-        segment.misindexed = segment.phase == Phase::Sealed;
+        segment.request_reindex();
     }
     start(shared);
 }
@@ -63,29 +39,22 @@ pub(crate) fn note<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
 pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>) {
     {
         let mut state = shared.state.borrow_mut();
-        let is_marked = state.segments.iter().any(|segment| segment.misindexed);
-        if !is_marked || state.has_ended() || state.awaits_reindex {
+        let is_marked = state.segments.iter().any(|segment| segment.needs_reindex());
+        if !is_marked || state.status.has_ended() || !state.tasks.reindexer.try_enqueue() {
             return;
         }
-        state.awaits_reindex = true;
     }
-    let waiting = shared.volume.misindexed();
-    waiting.logs.borrow_mut().push_back(Rc::downgrade(shared));
-    if !waiting.running.replace(true) {
+    if shared.volume.reindex_queue().push(shared) {
         shared.env.spawn_background(run(shared.volume.clone()));
     }
 }
 
 async fn run<E: Env>(volume: Volume<E>) {
-    let waiting = volume.misindexed();
-    loop {
-        let next = waiting.logs.borrow_mut().pop_front();
-        let Some(log) = next else { break };
+    while let Some(log) = volume.reindex_queue().pop_or_stop() {
         if let Some(log) = log.upgrade() {
             reindex_log(&log).await;
         }
     }
-    waiting.running.set(false);
 }
 
 async fn reindex_log<E: Env>(shared: &Rc<Shared<E>>) {
@@ -97,7 +66,7 @@ async fn reindex_log<E: Env>(shared: &Rc<Shared<E>>) {
             Err(error) => shared.fail_io("replace an index", &error),
         }
     }
-    shared.state.borrow_mut().awaits_reindex = false;
+    shared.state.borrow_mut().tasks.reindexer.dequeue();
     if replaced > 0 {
         let path = shared.dir.display();
         crate::notice!(
@@ -117,32 +86,30 @@ impl Target {
     /// Whether the segment is still in the log, unchanged, and its files may be.
     fn is_current<E: Env>(&self, state: &mut State<E>) -> bool {
         let found = state.segment(self.record.base).map(|segment| segment.generation);
-        found == Some(self.generation) && !state.has_ended()
+        found == Some(self.generation) && !state.status.has_ended()
     }
 }
 
 /// The first of the marked segments, which is marked no more.
 fn take_marked<E: Env>(shared: &Shared<E>) -> Option<Target> {
     let mut state = shared.state.borrow_mut();
-    if state.has_ended() {
+    if state.status.has_ended() {
         return None;
     }
-    let segment = state.segments.iter_mut().find(|segment| segment.misindexed)?;
-    segment.misindexed = false;
-    let record = segment.seal.expect("a sealed segment has its record");
-    Some(Target { record, generation: segment.generation })
+    let segment = state.segments.iter_mut().find(|segment| segment.needs_reindex())?;
+    Some(Target { record: segment.begin_reindex(), generation: segment.generation })
 }
 
 /// Replaces the files of one segment, unless they are right by now. Returns whether it did.
 async fn reindex<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> io::Result<bool> {
-    let made = with_patience(shared, async || make(shared, target).await).await;
+    let made = with_retries(shared, async || make(shared, target).await).await;
     // What cannot be read is for its readers to hear of.
     let Ok(Some(indexes)) = made else { return Ok(false) };
-    with_patience(shared, async || replace(shared, target, &indexes).await).await
+    with_retries(shared, async || replace(shared, target, &indexes).await).await
 }
 
 /// Does `work` again and again, ever less often, while it is short of anything.
-async fn with_patience<E: Env, T>(
+async fn with_retries<E: Env, T>(
     shared: &Shared<E>,
     work: impl AsyncFn() -> io::Result<T>,
 ) -> io::Result<T> {
@@ -168,33 +135,33 @@ fn is_of_memory(error: &io::Error) -> bool {
 async fn make<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> io::Result<Option<Indexes>> {
     let record = target.record;
     let file = {
-        let Some(_naming) = Naming::begin(shared) else { return Ok(None) };
+        let Some(_paths) = PathGuard::begin(shared) else { return Ok(None) };
         if load_indexes(shared.disk(), &shared.dir, &record).await?.is_some() {
             return Ok(None);
         }
         let path = shared.dir.join(file_name(record.base, LOG_SUFFIX));
         shared.disk().open(&path, OpenMode::Read).await?
     };
-    let mut remade = Remade::new(file, record, &shared.state.borrow());
-    let mut rests_at = 0;
+    let mut builder = IndexBuilder::new(file, record, &shared.state.borrow());
+    let mut pause_at = 0;
     loop {
-        if remade.segment.size >= rests_at {
-            rests_at = remade.segment.size + READ_CHUNK_BYTES as u64;
-            if !rest(shared, target).await {
+        if builder.segment.size >= pause_at {
+            pause_at = builder.segment.size + READ_CHUNK_BYTES as u64;
+            if !pause(shared, target).await {
                 return Ok(None);
             }
         }
-        let header = remade.scanner.next().await?;
-        if !remade.add(header) {
+        let header = builder.scanner.next().await?;
+        if !builder.add(header) {
             break;
         }
     }
-    let is_whole = remade.segment.size == record.size && remade.segment.end == record.end;
-    Ok(is_whole.then(|| remade.into_indexes()))
+    let is_whole = builder.segment.size == record.size && builder.segment.end == record.end;
+    Ok(is_whole.then(|| builder.into_indexes()))
 }
 
 /// Leaves the disk and the buffers to others for a while. Returns whether to go on.
-async fn rest<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> bool {
+async fn pause<E: Env>(shared: &Rc<Shared<E>>, target: &Target) -> bool {
     loop {
         shared.env.sleep(Duration::from_millis(REINDEX_PAUSE_MS)).await;
         if !target.is_current(&mut shared.state.borrow_mut()) {
@@ -216,11 +183,11 @@ async fn replace<E: Env>(
 ) -> io::Result<bool> {
     let Some(_replacing) = Replacing::begin(shared, target).await else { return Ok(false) };
     let record = target.record.with_indexes(indexes);
-    seal::write_files(shared.disk(), &shared.dir, "", indexes, &record).await?;
+    seal_record::write_files(shared.disk(), &shared.dir, "", indexes, &record).await?;
     let mut state = shared.state.borrow_mut();
     if let Some(segment) = state.segment(record.base) {
         assert!(segment.generation == target.generation, "nobody swaps it meanwhile");
-        segment.seal = Some(record);
+        segment.finish_reindex(record);
     }
     Ok(true)
 }
@@ -237,11 +204,10 @@ impl<'a, E: Env> Replacing<'a, E> {
             if !target.is_current(&mut state) {
                 return Some(false);
             }
-            if state.cleaner.swapping {
+            if state.tasks.cleaner.is_swapping() {
                 return None;
             }
-            assert!(state.reindexing.is_none(), "one segment at a time");
-            state.reindexing = Some(target.record.base);
+            state.tasks.reindexer.begin_replacing(target.record.base);
             Some(true)
         };
         shared.changed.wait_for(begin).await.then(|| Self(shared))
@@ -250,13 +216,13 @@ impl<'a, E: Env> Replacing<'a, E> {
 
 impl<E: Env> Drop for Replacing<'_, E> {
     fn drop(&mut self) {
-        self.0.state.borrow_mut().reindexing = None;
+        self.0.state.borrow_mut().tasks.reindexer.end_replacing();
         self.0.changed.notify();
     }
 }
 
 /// The indexes of a sealed segment as they are made again from its batches.
-pub(crate) struct Remade<F> {
+pub(crate) struct IndexBuilder<F> {
     /// Where the next header comes from.
     pub(crate) scanner: Scanner<F>,
     segment: Segment<F>,
@@ -264,7 +230,7 @@ pub(crate) struct Remade<F> {
     interval_bytes: u64,
 }
 
-impl<F: DiskFile> Remade<F> {
+impl<F: DiskFile> IndexBuilder<F> {
     /// Those of the segment in `file` of a log with this state; none yet.
     pub(crate) fn new<E: Env>(file: F, record: SealRecord, state: &State<E>) -> Self {
         let SealRecord { base, end, size, .. } = record;
@@ -284,8 +250,7 @@ impl<F: DiskFile> Remade<F> {
 
     /// The indexes of the batches so far, which are all there are.
     pub(crate) fn into_indexes(mut self) -> Indexes {
-        let newest = (self.segment.max_timestamp_ms, self.segment.max_timestamp_offset);
-        self.segment.growing.add_time(self.segment.base, newest);
-        self.segment.growing.into_entries()
+        self.segment.complete(None);
+        self.segment.into_indexes()
     }
 }

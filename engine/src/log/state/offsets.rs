@@ -8,7 +8,7 @@ use crate::types::Offset;
 
 /// The marks of one log. A copy is a consistent picture of one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Marks {
+pub struct LogOffsets {
     log_start: Offset,
     last_stable_offset: Offset,
     high_watermark: Offset,
@@ -17,13 +17,13 @@ pub struct Marks {
     log_end: Offset,
 }
 
-impl Marks {
+impl LogOffsets {
     /// The marks of a log found on disk: all of it is durable, acknowledged and visible.
     ///
     /// Panics when `log_start` lies behind `log_end`.
     #[must_use]
     pub fn recovered(log_start: Offset, log_end: Offset) -> Self {
-        let marks = Self {
+        let offsets = Self {
             log_start,
             last_stable_offset: log_end,
             high_watermark: log_end,
@@ -31,8 +31,8 @@ impl Marks {
             durable_end: log_end,
             log_end,
         };
-        marks.assert_order();
-        marks
+        offsets.assert_order();
+        offsets
     }
 
     /// First offset that may be read.

@@ -6,18 +6,20 @@
 //! alignment, so that memory and file agree modulo it and a direct write needs no copy.
 //!
 //! Invariant: the chunks cover `[start, end)` without a gap; every chunk in which a batch starts
-//! has a point for the first of them. When no memory is left, `make_room` says so and changes
+//! has a point for the first of them. When no memory is left, `reserve` says so and changes
 //! nothing.
 
 use std::collections::VecDeque;
 
 use smallvec::SmallVec;
 
-use super::segment::in_memory;
 use crate::{
     batch::{HEADER_BYTES, Header},
     io::buf::{Chain, IoRange, Pool, TailBuf},
-    limits::{BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, TAIL_CHUNK_MAX_BYTES, TAIL_POINT_BYTES},
+    limits::{
+        BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, TAIL_CHUNK_MAX_BYTES, TAIL_INDEX_INTERVAL_BYTES,
+    },
+    log::format::in_memory,
     types::Offset,
 };
 
@@ -34,7 +36,7 @@ struct Chunk {
     buffer: TailBuf,
     opened_ms: i64,
     /// A batch starts in this chunk (and its first has a point).
-    has_point: bool,
+    has_batch_start: bool,
     /// No more bytes go in: a new segment starts behind it.
     closed: bool,
 }
@@ -51,7 +53,7 @@ impl Chunk {
 
 /// Where a batch starts; kept for the first batch of each chunk and every few KiB.
 #[derive(Clone, Copy)]
-struct Point {
+struct BatchStart {
     offset: Offset,
     at: u64,
 }
@@ -59,7 +61,7 @@ struct Point {
 /// The buffers of the end of one log.
 pub(crate) struct Tail {
     chunks: VecDeque<Chunk>,
-    points: VecDeque<Point>,
+    starts: VecDeque<BatchStart>,
     spare: VecDeque<TailBuf>,
     end: u64,
     chunk_bytes: usize,
@@ -75,7 +77,7 @@ impl Tail {
     pub(crate) fn new(end: u64) -> Self {
         Self {
             chunks: VecDeque::new(),
-            points: VecDeque::new(),
+            starts: VecDeque::new(),
             spare: VecDeque::new(),
             end,
             chunk_bytes: BUFFER_CLASS_BYTES[0],
@@ -93,7 +95,7 @@ impl Tail {
             start: block_start,
             buffer: block,
             opened_ms: now_ms,
-            has_point: false,
+            has_batch_start: false,
             closed: false,
         });
         tail
@@ -106,7 +108,7 @@ impl Tail {
 
     /// Offset from which on all batches lie here in memory; `None` when none does.
     pub(crate) fn first_offset(&self) -> Option<Offset> {
-        self.points.front().map(|point| point.offset)
+        self.starts.front().map(|batch| batch.offset)
     }
 
     /// Bytes of pooled memory held.
@@ -116,25 +118,19 @@ impl Tail {
 
     /// Sees to it that `bytes` can be appended, in a chunk of their own if `fresh`; `false` when
     /// the pool has not got them.
-    pub(crate) fn make_room(
-        &mut self,
-        pool: &Pool,
-        bytes: usize,
-        fresh: bool,
-        now_ms: i64,
-    ) -> bool {
+    pub(crate) fn reserve(&mut self, pool: &Pool, bytes: usize, fresh: bool, now_ms: i64) -> bool {
         let open = self.chunks.back().filter(|chunk| !chunk.closed && !fresh);
-        let mut room = open.map_or(0, |chunk| chunk.buffer.spare());
-        room += self.spare.iter().map(TailBuf::spare).sum::<usize>();
-        while room < bytes {
+        let mut free_bytes = open.map_or(0, |chunk| chunk.buffer.spare());
+        free_bytes += self.spare.iter().map(TailBuf::spare).sum::<usize>();
+        while free_bytes < bytes {
             self.adapt(pool, now_ms);
-            let needed = (bytes - room).min(TAIL_CHUNK_MAX_BYTES);
+            let needed = (bytes - free_bytes).min(TAIL_CHUNK_MAX_BYTES);
             let buffer = pool.take(self.chunk_bytes.max(needed)).or_else(|| pool.take(needed));
             let Some(buffer) = buffer else {
                 self.spare.clear();
                 return false;
             };
-            room += buffer.capacity();
+            free_bytes += buffer.capacity();
             self.spare.push_back(buffer);
         }
         true
@@ -161,13 +157,14 @@ impl Tail {
         }
         let at = self.end;
         let chunk = self.chunks.back_mut().expect("a chunk is open");
-        let stale = self.points.back().is_none_or(|point| at - point.at >= TAIL_POINT_BYTES);
-        if !chunk.has_point || stale {
-            chunk.has_point = true;
+        let stale =
+            self.starts.back().is_none_or(|batch| at - batch.at >= TAIL_INDEX_INTERVAL_BYTES);
+        if !chunk.has_batch_start || stale {
+            chunk.has_batch_start = true;
             let ascends =
-                self.points.back().is_none_or(|last| last.offset < offset && last.at < at);
+                self.starts.back().is_none_or(|last| last.offset < offset && last.at < at);
             assert!(ascends, "batches are appended in the order of their offsets");
-            self.points.push_back(Point { offset, at });
+            self.starts.push_back(BatchStart { offset, at });
         }
     }
 
@@ -204,7 +201,7 @@ impl Tail {
             start,
             buffer,
             opened_ms: now_ms,
-            has_point: false,
+            has_batch_start: false,
             closed: false,
         });
     }
@@ -250,8 +247,8 @@ impl Tail {
     pub(crate) fn evict_front(&mut self) -> usize {
         let Some(chunk) = self.chunks.pop_front() else { return 0 };
         let start = self.chunks.front().map_or(self.end, |chunk| chunk.start);
-        while self.points.front().is_some_and(|point| point.at < start) {
-            self.points.pop_front();
+        while self.starts.front().is_some_and(|batch| batch.at < start) {
+            self.starts.pop_front();
         }
         self.held_bytes -= chunk.buffer.capacity();
         chunk.buffer.capacity()
@@ -325,9 +322,9 @@ impl Tail {
 
     /// Position of the batch that holds `offset`, which lies in memory.
     pub(crate) fn locate(&self, offset: Offset) -> u64 {
-        let next = self.points.partition_point(|point| point.offset <= offset);
+        let next = self.starts.partition_point(|batch| batch.offset <= offset);
         assert!(next > 0, "the caller asked for the first offset in memory");
-        let mut at = self.points[next - 1].at;
+        let mut at = self.starts[next - 1].at;
         loop {
             let header = self.header(at);
             if header.last_offset() >= offset {
@@ -342,8 +339,8 @@ impl Tail {
     pub(crate) fn limit(&self, start: u64, max_bytes: usize, up_to: Offset) -> u64 {
         assert!(start <= self.end, "a read starts inside the tail");
         let cap = start.saturating_add(max_bytes as u64);
-        let next = self.points.partition_point(|point| point.at <= cap && point.offset <= up_to);
-        let mut at = next.checked_sub(1).map_or(start, |last| self.points[last].at).max(start);
+        let next = self.starts.partition_point(|batch| batch.at <= cap && batch.offset <= up_to);
+        let mut at = next.checked_sub(1).map_or(start, |last| self.starts[last].at).max(start);
         while at < self.end {
             let header = self.header(at);
             let end = at + header.size_bytes() as u64;

@@ -57,7 +57,7 @@ fn kept(world: &World, log: &Log<FakeEnv>) -> i64 {
         retention::apply(world, log);
         world.sim.advance(Duration::from_secs(1));
     }
-    end(log).distance_from(log.marks().log_start())
+    end(log).distance_from(log.offsets().log_start())
 }
 
 #[test]

@@ -169,7 +169,7 @@ fn the_last_of_each_key_stays_at_its_offset() {
     assert!(compact(&world, &log));
     assert_eq!(shown(&world, &log), ["5b", "6C", "7d", "8a", "9e", "10a"]);
     assert!(log.size_bytes() < before);
-    assert_eq!((log.marks().log_start(), end(&log)), (Offset(0), Offset(11)));
+    assert_eq!((log.offsets().log_start(), end(&log)), (Offset(0), Offset(11)));
     assert_eq!(leftovers(&world), Vec::<String>::new());
     assert!(!compact(&world, &log), "nothing is dirty");
     drop(log);
@@ -265,7 +265,7 @@ fn a_log_that_loses_all_records_keeps_its_offsets() {
         }
         let (log, report) = world.open(&compacted());
         assert_eq!(report.damage, Vec::<String>::new());
-        assert_eq!((log.marks().log_start(), end(&log)), (Offset(0), Offset(5)));
+        assert_eq!((log.offsets().log_start(), end(&log)), (Offset(0), Offset(5)));
     }
 }
 
@@ -391,7 +391,7 @@ fn what_is_damaged_ends_it_until_a_restart_and_nothing_is_lost() {
     let refused = try_compact(&world, &log).expect_err("a checksum is wrong");
     assert_eq!(refused.kind(), Kind::Corrupt, "{refused}");
     assert!(log.failure().is_none(), "appends go on");
-    assert_eq!(log.dirt(world.sim.env().wall_ms()), None);
+    assert_eq!(log.dirty_ratio(world.sim.env().wall_ms()), None);
     assert!(!compact(&world, &log), "it is left alone");
     assert_eq!(world.sim.disk().content(&file(name)), before);
     assert_eq!(leftovers(&world), Vec::<String>::new());
@@ -446,14 +446,14 @@ fn a_full_disk_is_not_filled_at_every_look() {
     let before = expected(&world, &log);
     let used = world.sim.disk().used_bytes();
     world.sim.disk().set_room(used + 200);
-    assert!(dirt(&world, &log).is_some());
+    assert!(dirty_ratio(&world, &log).is_some());
     let refused = try_compact(&world, &log).expect_err("there is no room");
     assert!(refused.is_of_shortage(), "{refused}");
     assert_eq!(world.sim.disk().used_bytes(), used, "it is given back");
     world.sim.disk().set_room(usize::MAX);
     for (wait_s, due) in [(0, false), (290, false), (11, true)] {
         world.sim.advance(Duration::from_secs(wait_s));
-        assert_eq!(dirt(&world, &log).is_some(), due, "{wait_s}");
+        assert_eq!(dirty_ratio(&world, &log).is_some(), due, "{wait_s}");
     }
     while compact(&world, &log) {}
     assert_eq!(expected(&world, &log), before);
@@ -635,14 +635,14 @@ fn retention_and_deletion_come_in_between() {
             }
             retention::apply(&world, &log);
             world.sim.settle();
-            let start = log.marks().log_start();
+            let start = log.offsets().log_start();
             while compact(&world, &log) {}
             let left = world.read_all(&log);
             drop(log);
             let world = world.power_cut();
             let (log, report) = world.open(&settings);
             assert_eq!(report.damage, Vec::<String>::new(), "seed {seed}");
-            assert_eq!((log.marks().log_start(), world.read_all(&log)), (start, left));
+            assert_eq!((log.offsets().log_start(), world.read_all(&log)), (start, left));
         }
     }
 }
@@ -681,8 +681,8 @@ fn append_at(world: &World, log: &Log<FakeEnv>, timestamp_ms: i64) {
     world.sim.settle();
 }
 
-fn dirt(world: &World, log: &Log<FakeEnv>) -> Option<crate::log::Dirt> {
-    log.dirt(world.sim.env().wall_ms())
+fn dirty_ratio(world: &World, log: &Log<FakeEnv>) -> Option<crate::log::DirtyRatio> {
+    log.dirty_ratio(world.sim.env().wall_ms())
 }
 
 #[test]
@@ -694,19 +694,19 @@ fn a_log_is_due_by_the_share_that_is_dirty() {
         ..compacted()
     });
     append_keys(&world, &log, "abcdefgh");
-    assert_eq!(dirt(&world, &log), None, "the active segment does not count");
+    assert_eq!(dirty_ratio(&world, &log), None, "the active segment does not count");
     end_segment(&world, &log);
-    assert_eq!(dirt(&world, &log).map(|dirt| dirt.ratio), Some(1.0));
+    assert_eq!(dirty_ratio(&world, &log).map(|due| due.ratio), Some(1.0));
     assert!(compact(&world, &log));
     append_keys(&world, &log, "ab");
     end_segment(&world, &log);
-    assert_eq!(dirt(&world, &log), None, "a fifth");
+    assert_eq!(dirty_ratio(&world, &log), None, "a fifth");
     append_keys(&world, &log, "cdef");
     end_segment(&world, &log);
-    let ratio = dirt(&world, &log).expect("due").ratio;
+    let ratio = dirty_ratio(&world, &log).expect("due").ratio;
     assert!((0.4..0.5).contains(&ratio), "{ratio}");
     log.set_settings(Settings { compact: false, ..compacted() }).expect("valid");
-    assert_eq!(dirt(&world, &log), None, "it is not compacted any more");
+    assert_eq!(dirty_ratio(&world, &log), None, "it is not compacted any more");
     assert!(!compact(&world, &log));
 }
 
@@ -721,7 +721,7 @@ fn records_wait_for_the_least_lag_and_none_for_ever() {
         end_segment(&world, &log);
         for (wait_s, due) in [(0, false), (50, false), (20, true)] {
             world.sim.advance(Duration::from_secs(wait_s));
-            assert_eq!(dirt(&world, &log).is_some(), due, "ahead {ahead_ms}, {wait_s}");
+            assert_eq!(dirty_ratio(&world, &log).is_some(), due, "ahead {ahead_ms}, {wait_s}");
         }
     }
 }
@@ -735,14 +735,14 @@ fn records_wait_for_the_greatest_lag_at_most() {
         append_at(&world, &log, world.sim.env().wall_ms() + ahead_ms);
         append_keys(&world, &log, "bab");
         world.sim.advance(Duration::from_secs(50));
-        assert_eq!((dirt(&world, &log), log.segment_count()), (None, 1), "ahead {ahead_ms}");
+        assert_eq!((dirty_ratio(&world, &log), log.segment_count()), (None, 1), "ahead {ahead_ms}");
         world.sim.advance(Duration::from_secs(20));
-        let _ends_the_segment = dirt(&world, &log);
+        let _ends_the_segment = dirty_ratio(&world, &log);
         world.sim.settle();
-        assert!(dirt(&world, &log).is_some_and(|dirt| dirt.overdue), "ahead {ahead_ms}");
+        assert!(dirty_ratio(&world, &log).is_some_and(|due| due.overdue), "ahead {ahead_ms}");
         assert!(compact(&world, &log));
         assert_eq!(shown(&world, &log), ["2a", "3b"]);
-        assert_eq!(dirt(&world, &log), None);
+        assert_eq!(dirty_ratio(&world, &log), None);
     }
 }
 

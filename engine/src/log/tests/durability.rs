@@ -17,8 +17,8 @@ fn an_append_is_acknowledged_by_the_flush_and_not_before() {
     let target = told.clone();
     log.set_on_advance(Box::new(move |marks| target.set(marks.ack_end())));
     world.send(&log, &[b"one"], &BatchOptions::default()).expect("taken");
-    assert_eq!((end(&log), log.marks().ack_end()), (Offset(1), Offset(0)));
-    while log.marks().ack_end() == Offset(0) {
+    assert_eq!((end(&log), log.offsets().ack_end()), (Offset(1), Offset(0)));
+    while log.offsets().ack_end() == Offset(0) {
         assert_eq!(world.volume.flushes(), 0, "no acknowledgement before the flush");
         assert!(world.sim.run(1), "work goes on");
     }
@@ -32,15 +32,15 @@ fn a_relaxed_log_acknowledges_what_the_device_has() {
     for _ in 0..2 {
         world.append(&log, &[b"x"]);
     }
-    assert_eq!((log.marks().durable_end(), world.volume.flushes()), (Offset(0), 0));
+    assert_eq!((log.offsets().durable_end(), world.volume.flushes()), (Offset(0), 0));
     world.append(&log, &[b"x"]);
-    assert_eq!(log.marks().durable_end(), Offset(3), "flush.messages is reached");
+    assert_eq!(log.offsets().durable_end(), Offset(3), "flush.messages is reached");
     let settings = Settings { flush_messages: 100, flush_ms: 50, ..Settings::default() };
     log.set_settings(settings).expect("good settings");
     world.append(&log, &[b"x"]);
-    assert_eq!(log.marks().durable_end(), Offset(3));
+    assert_eq!(log.offsets().durable_end(), Offset(3));
     world.sim.advance(std::time::Duration::from_millis(60));
-    assert_eq!(log.marks().durable_end(), Offset(4), "flush.ms has passed");
+    assert_eq!(log.offsets().durable_end(), Offset(4), "flush.ms has passed");
 }
 
 /// The timer of an hour kept another one from starting: a busy log's records waited for its end.
@@ -55,7 +55,7 @@ fn a_lowered_flush_ms_is_obeyed_at_once() {
         // Busy: a quiet log is flushed in any case.
         for n in 0..20 {
             world.sim.advance(Duration::from_millis(500));
-            let durable = log.marks().durable_end();
+            let durable = log.offsets().durable_end();
             assert!(durable >= Offset(n - 3), "{durable} at {n} half seconds");
             world.append(&log, &[b"more"]);
         }
@@ -67,10 +67,10 @@ fn what_waits_is_flushed_when_the_topic_is_relaxed_no_more() {
     let world = World::fresh();
     let (log, _) = world.open(&Settings { flush_messages: 1_000, ..Settings::default() });
     world.append(&log, &[b"waits"]);
-    assert_eq!(log.marks().durable_end(), Offset(0));
+    assert_eq!(log.offsets().durable_end(), Offset(0));
     log.set_settings(Settings::default()).expect("good settings");
     world.sim.settle();
-    assert_eq!(log.marks().durable_end(), Offset(1));
+    assert_eq!(log.offsets().durable_end(), Offset(1));
 }
 
 /// The write completed while `flush.messages` was 1, so only its flush would acknowledge it; the
@@ -81,14 +81,14 @@ fn a_flush_acknowledges_though_the_topic_was_relaxed_meanwhile() {
     let (log, _) = world.open(&Settings::default());
     world.append(&log, &[b"prepares the space"]);
     world.send(&log, &[b"strict"], &BatchOptions::default()).expect("taken");
-    while log.shared.state.borrow().written_end < Offset(2) {
+    while log.shared.state.borrow().writer.end() < Offset(2) {
         assert!(world.sim.run(1), "work goes on");
     }
-    assert_eq!(log.marks().ack_end(), Offset(1), "the flush is not done");
+    assert_eq!(log.offsets().ack_end(), Offset(1), "the flush is not done");
     let relaxed = Settings { flush_messages: 100, ..Settings::default() };
     log.set_settings(relaxed).expect("good settings");
     world.sim.settle();
-    assert_eq!(log.marks().ack_end(), Offset(2));
+    assert_eq!(log.offsets().ack_end(), Offset(2));
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn one_flush_covers_many_logs() {
     // The disk rests between flushes of so much.
     world.sim.advance(Duration::from_secs(1));
     let flushes = world.volume.flushes() - before;
-    assert!(logs.iter().all(|log| log.marks().ack_end() == Offset(11)));
+    assert!(logs.iter().all(|log| log.offsets().ack_end() == Offset(11)));
     assert!(flushes < 40, "{flushes} flushes for 200 appends to 20 logs");
 }
 
@@ -126,7 +126,7 @@ fn a_failed_write_ends_its_log_only() {
     world.send(&log, &[b"lost"], &BatchOptions::default()).expect("taken");
     world.sim.settle();
     assert_eq!(log.failure().map(|error| error.kind()), Some(Kind::Fatal));
-    assert_eq!(log.marks().ack_end(), Offset(1));
+    assert_eq!(log.offsets().ack_end(), Offset(1));
     let refused = world.send(&log, &[b"no"], &BatchOptions::default());
     assert!(matches!(refused, Err(AppendError::Failed(_))));
     assert!(!world.read_all(&log).is_empty(), "reads go on");
@@ -155,7 +155,7 @@ fn a_failed_flush_ends_the_disk_in_all_shards_and_is_never_repeated() {
     world.sim.disk().fail(FaultPoint::Flush, 0, libc::EIO);
     world.send(&log, &[b"lost"], &BatchOptions::default()).expect("taken");
     world.sim.settle();
-    assert_eq!(log.marks().ack_end(), Offset(1));
+    assert_eq!(log.offsets().ack_end(), Offset(1));
     for log in [&log, &other] {
         let refused = world.send(log, &[b"no"], &BatchOptions::default());
         assert!(matches!(refused, Err(AppendError::Failed(_))));
@@ -188,7 +188,7 @@ fn a_log_short_of_room_or_descriptors_says_so_and_goes_on_when_there_is_some() {
             assert!(log.failure().is_none(), "{point:?} {after}: {:?}", log.failure());
             world.append(&log, &[b"goes on"]);
             let bytes = world.read_all(&log);
-            let acknowledged = log.marks().ack_end();
+            let acknowledged = log.offsets().ack_end();
             drop(log);
             let world = world.power_cut();
             let (log, report) = world.open(&small_segments());
@@ -227,19 +227,19 @@ fn no_writer_waits_at_the_gate_with_nothing_to_write() {
         for log in &logs {
             world.send(log, &[b"one"], &BatchOptions::default()).expect("taken");
         }
-        while logs.iter().any(|log| log.marks().ack_end() < end(log)) {
-            let was_awaited = world.volume.gate().holds().1;
+        while logs.iter().any(|log| log.offsets().ack_end() < end(log)) {
+            let was_awaited = world.volume.group_commit().holds().1;
             let has_work =
-                logs.iter().any(|log| log.shared.state.borrow().submitted_end < end(log));
+                logs.iter().any(|log| log.shared.state.borrow().writer.submitted_end() < end(log));
             world.sim.run(1);
             assert!(
-                was_awaited || has_work || !world.volume.gate().holds().1,
+                was_awaited || has_work || !world.volume.group_commit().holds().1,
                 "who waits has work"
             );
         }
         world.sim.advance(Duration::from_millis(1));
     }
-    assert!(world.volume.gate().holds().0, "so many writes gather");
+    assert!(world.volume.group_commit().holds().0, "so many writes gather");
 }
 
 #[test]

@@ -8,18 +8,15 @@ use crate::{
     fuzz::{Random, damage, reaching_runs},
     log::{
         format::{
+            durable_end::{Checkpoint, CheckpointFile},
             frame::{FRAME_BYTES, Format},
             index::{Indexes, SegmentIndex},
             leader_epochs::Epochs,
+            seal_record::SealRecord,
             snapshot,
         },
         producers::Producers,
-        recovery::sealed_segment,
         state::segment::Segment,
-        write::{
-            checkpoint::{Checkpoint, Found},
-            seal::SealRecord,
-        },
     },
     types::ProducerId,
 };
@@ -95,9 +92,9 @@ fn seals() {
         let forged = forged(random, seal, other);
         let Some(record) = read(&forged, SealRecord::decode) else { return false };
         assert_eq!(SealRecord::decode(&record.encode()), Some(record));
-        let mut segment: Segment<()> = sealed_segment(&record, 0);
+        let mut segment: Segment<()> = Segment::sealed(&record, 0);
         segment.add(&next_batch(record.end, (ProducerId::NONE, -1)), 0);
-        assert!(segment.end > record.end && segment.end > segment.max_timestamp_offset);
+        assert!(segment.end > record.end && segment.end > segment.max_timestamp_offset());
         true
     });
 }
@@ -160,7 +157,7 @@ fn producers() {
         let some: Vec<_> = producers.iter().map(|(id, one)| (id, one.epoch)).take(5).collect();
         for producer in some {
             let header = next_batch(end, producer);
-            let _any = producers.judge(&header);
+            let _any = producers.check_sequence(&header);
             producers.remember(&header);
         }
         true
@@ -193,7 +190,7 @@ fn durable_ends() {
         damaged[at] = forged(random, records[at], records[1 - at]);
         damaged[1 - at] = random.pick(&[&[][..], &[1]]).to_vec();
         let found = read(&slots([&damaged[0], &damaged[1]]), Checkpoint::find);
-        let Found::Good(record) = found else { return false };
+        let CheckpointFile::Good(record) = found else { return false };
         assert!(record.sequence.checked_add(1 << 40).is_some(), "many more can follow");
         for offset in [record.durable_end, record.log_start, record.dense_from] {
             assert!(offset.0 >= 0 && offset.plus(1 << 40) > offset, "and many more records");
@@ -223,7 +220,7 @@ fn leader_epochs() {
         }
         assert!(epochs.at(at).is_none_or(|found| found.0 >= 0));
         epochs.start_at(at);
-        epochs.cut(Offset(150));
+        epochs.truncate_from(Offset(150));
         epochs.note(LeaderEpoch(i32::MAX), Offset(150));
         assert_eq!(Epochs::decode(&epochs.encode()), Some(epochs));
         true

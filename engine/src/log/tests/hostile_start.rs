@@ -121,7 +121,7 @@ fn disturb(random: &mut Random, files: &mut Files) {
 
 /// All batches from offset `from` on, as far as they can be read, and whether damage ends them.
 async fn served(log: &Log<FakeEnv>, mut from: Offset) -> (Vec<u8>, bool) {
-    let end = log.marks().high_watermark();
+    let end = log.offsets().high_watermark();
     let mut bytes = Vec::new();
     while from < end {
         let chain = match log.read(from, 10_000, end) {
@@ -150,10 +150,10 @@ async fn served(log: &Log<FakeEnv>, mut from: Offset) -> (Vec<u8>, bool) {
 fn read_and_search(random: &mut Random, world: &World, log: &Log<FakeEnv>) -> (Vec<u8>, bool) {
     let (log, time_ms) = (log.clone(), random.pick(&[-1, 0, 1_005, 1_700_000_000_005, i64::MAX]));
     world.sim.block_on(async move {
-        let end = log.marks().high_watermark();
+        let end = log.offsets().high_watermark();
         let _found_or_corrupt = log.offset_for_timestamp(time_ms, end).await;
         let _found_or_corrupt = log.max_timestamp_offset().await;
-        served(&log, log.marks().log_start()).await
+        served(&log, log.offsets().log_start()).await
     })
 }
 
@@ -169,7 +169,7 @@ fn go_on(world: World, log: Log<FakeEnv>, settings: &Settings, before: &(Vec<u8>
     let (log, report) = world.open(settings);
     assert_eq!(report.damage, Vec::<String>::new());
     let (after, (last, is_unreadable)) = world.sim.block_on(async move {
-        let (after, _) = served(&log, log.marks().log_start()).await;
+        let (after, _) = served(&log, log.offsets().log_start()).await;
         (after, served(&log, newest).await)
     });
     assert!(is_unreadable || !last.is_empty(), "the new record is missing");

@@ -104,7 +104,7 @@ impl World {
     pub(super) fn append(&self, log: &Log<FakeEnv>, values: &[&[u8]]) -> Appended {
         let appended = self.send(log, values, &BatchOptions::default()).expect("taken");
         self.sim.settle();
-        assert!(log.marks().ack_end() > appended.last_offset, "acknowledged");
+        assert!(log.offsets().ack_end() > appended.last_offset, "acknowledged");
         appended
     }
 
@@ -177,12 +177,12 @@ fn contents(world: &World) -> Vec<(String, Option<Vec<u8>>)> {
 
 /// The offset behind the last record, for short.
 pub(super) fn end<E: crate::io::Env>(log: &Log<E>) -> Offset {
-    log.marks().log_end()
+    log.offsets().log_end()
 }
 
 /// All bytes of the log that consumers may see, `max_bytes` at a time.
 async fn read_through(log: &Log<FakeEnv>, max_bytes: usize) -> Vec<u8> {
-    let (mut from, end) = (log.marks().log_start(), log.marks().high_watermark());
+    let (mut from, end) = (log.offsets().log_start(), log.offsets().high_watermark());
     let mut bytes = Vec::new();
     while from < end {
         let chain = match log.read(from, max_bytes, end) {
@@ -198,4 +198,17 @@ async fn read_through(log: &Log<FakeEnv>, max_bytes: usize) -> Vec<u8> {
         bytes.extend(chain.to_vec());
     }
     bytes
+}
+
+impl<E: crate::io::Env> Log<E> {
+    /// As [`Log::append`], for a header and a payload that a test has built.
+    pub(crate) fn append_parts(
+        &self,
+        header: &Header,
+        payload: &crate::io::buf::Chain,
+        epoch: LeaderEpoch,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        super::write::append::append(&self.shared, header, payload, epoch, now_ms)
+    }
 }

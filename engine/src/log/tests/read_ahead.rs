@@ -56,7 +56,7 @@ fn next_offset(bytes: &[u8]) -> Offset {
 /// Reads all that lies on disk in order; what `between` does happens after each read. Returns the
 /// bytes and the reads waited for.
 fn in_order(world: &World, log: &Log<FakeEnv>, between: impl Fn()) -> (Vec<u8>, u64) {
-    let (mut all, mut waited, mut from) = (Vec::new(), 0, log.marks().log_start());
+    let (mut all, mut waited, mut from) = (Vec::new(), 0, log.offsets().log_start());
     while matches!(log.read(from, FETCH_BYTES, end(log)), Read::Cold(_)) {
         let (bytes, reads) = fetch(world, log, from, FETCH_BYTES);
         from = next_offset(&bytes);

@@ -81,18 +81,18 @@ async fn fill(log: &Log<RealEnv>, advances: &Advances, batches: i64) {
             match log.append_parts(&header, &payload, LeaderEpoch(1), 1_000) {
                 Ok(_) => break,
                 Err(AppendError::Busy) => {
-                    let before = log.marks().ack_end();
-                    advances.until(|| log.marks().ack_end() > before).await;
+                    let before = log.offsets().ack_end();
+                    advances.until(|| log.offsets().ack_end() > before).await;
                 }
                 Err(error) => panic!("{error:?}"),
             }
         }
     }
-    advances.until(|| log.marks().ack_end() == log.marks().log_end()).await;
+    advances.until(|| log.offsets().ack_end() == log.offsets().log_end()).await;
 }
 
 async fn count(log: &Log<RealEnv>) -> i64 {
-    let (mut from, end) = (log.marks().log_start(), log.marks().high_watermark());
+    let (mut from, end) = (log.offsets().log_start(), log.offsets().high_watermark());
     let mut batches = 0;
     while from < end {
         let chain = match log.read(from, 1 << 20, end) {

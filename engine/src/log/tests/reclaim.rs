@@ -11,7 +11,7 @@ use crate::{
     error::Kind,
     io::{Disk, Spawn, fake::FaultPoint},
     limits::{RECLAIM_STEP_MAX_BYTES, RECLAIM_STEP_MIN_BYTES},
-    log::{delete_directory, state::volume::reclaim::Turn},
+    log::{delete_directory, state::volume::reclaim::ReclaimPermit},
 };
 
 const MIB: usize = 1 << 20;
@@ -112,7 +112,7 @@ fn a_line_that_falls_behind_the_writes_lets_more_go_until_it_has_caught_up() {
     for number in 0..5 {
         let (volume, env, began) = (world.volume.clone(), world.sim.env(), began.clone());
         world.sim.env().spawn(async move {
-            let mut turn = Turn::of_segment(&volume).await;
+            let mut turn = ReclaimPermit::of_segment(&volume).await;
             let step = async {
                 began.borrow_mut().push(number);
                 env.sleep(Duration::from_secs(1)).await;
@@ -135,12 +135,16 @@ fn steps_that_one_stall_held_up_together_call_for_one_rest() {
     for _ in 0..20 {
         let (volume, env) = (world.volume.clone(), world.sim.env());
         world.sim.env().spawn(async move {
-            Turn::out_of_line(&volume).free(0, env.sleep(Duration::from_secs(2))).await;
+            ReclaimPermit::without_queueing(&volume)
+                .free(0, env.sleep(Duration::from_secs(2)))
+                .await;
         });
     }
     world.sim.advance(Duration::from_millis(2_001));
     let volume = world.volume.clone();
-    world.sim.block_on(async move { Turn::out_of_line(&volume).free(0, async {}).await });
+    world
+        .sim
+        .block_on(async move { ReclaimPermit::without_queueing(&volume).free(0, async {}).await });
     assert!(world.sim.env().monotonic_ns() / 1_000 < 2_110_000);
 }
 
@@ -188,7 +192,7 @@ fn retention_does_not_wait_for_deleted_topics() {
     let world = World::fresh();
     let (log, volume) = (large_log(&world, 0), world.volume.clone());
     world.sim.env().spawn(async move {
-        let _turn = Turn::of_directory(&volume).await;
+        let _turn = ReclaimPermit::of_directory(&volume).await;
         std::future::pending::<()>().await;
     });
     apply(&world, &log);
@@ -233,7 +237,7 @@ fn a_late_reader_of_a_moved_log_is_told_to_look_for_it_again() {
     let log = large_log(&world, 0);
     let Read::Cold(cold) = log.read(Offset(0), MIB, end(&log)) else { panic!("evicted") };
     let read = world.sim.block_on(async move {
-        log.stand_still().await.expect("durable");
+        log.quiesce().await.expect("durable");
         log.abandon();
         log.read_cold(cold).await
     });

@@ -35,7 +35,7 @@ fn minus_one_keeps_everything() {
     let log = filled(&world, &settings);
     world.sim.advance(Duration::from_secs(1 << 30));
     assert_eq!(apply(&world, &log), 0);
-    assert_eq!(log.marks().log_start(), Offset(0));
+    assert_eq!(log.offsets().log_start(), Offset(0));
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn old_segments_go_and_the_active_one_too_in_the_end() {
     let world = World::fresh();
     let log = filled(&world, &Settings { retention_ms: 15_000, ..small_segments() });
     let removed = apply(&world, &log);
-    let start = log.marks().log_start();
+    let start = log.offsets().log_start();
     assert!(removed > 2 && start > Offset(10) && start < Offset(16), "{removed}, {start}");
     assert!(matches!(log.read(Offset(3), 100, end(&log)), Read::OutOfRange));
     world.sim.advance(Duration::from_secs(100));
@@ -52,7 +52,7 @@ fn old_segments_go_and_the_active_one_too_in_the_end() {
     world.sim.settle();
     apply(&world, &log);
     apply(&world, &log);
-    assert_eq!(log.marks().log_start(), Offset(30));
+    assert_eq!(log.offsets().log_start(), Offset(30));
     assert_eq!(log_files(&world), 0);
     world.sim.advance(Duration::from_secs(100));
     let left = world.sim.disk().names(dir());
@@ -61,7 +61,7 @@ fn old_segments_go_and_the_active_one_too_in_the_end() {
     let world = world.power_cut();
     let (log, report) = world.open(&small_segments());
     assert!(report.damage.is_empty());
-    let marks = log.marks();
+    let marks = log.offsets();
     assert_eq!((marks.log_start(), marks.log_end()), (Offset(30), Offset(30)));
     assert_eq!(world.append(&log, &[b"goes on"]).base_offset, Offset(30));
 }
@@ -71,7 +71,7 @@ fn size_keeps_the_newest() {
     let world = World::fresh();
     let log = filled(&world, &Settings { retention_bytes: 3_000, ..small_segments() });
     assert!(apply(&world, &log) > 0);
-    let bytes = log.bytes_between(log.marks().log_start(), end(&log));
+    let bytes = log.bytes_between(log.offsets().log_start(), end(&log));
     assert!((3_000..4_100).contains(&bytes), "{bytes}");
 }
 
@@ -91,7 +91,7 @@ fn deleted_records_do_not_come_back() {
     drop(log);
     let world = world.power_cut();
     let (log, _) = world.open(&small_segments());
-    assert_eq!(log.marks().log_start(), Offset(13));
+    assert_eq!(log.offsets().log_start(), Offset(13));
 }
 
 #[test]
@@ -174,15 +174,15 @@ fn the_last_records_of_a_silent_relaxed_topic_age_too() {
         apply(&world, &log);
         world.sim.settle();
     }
-    assert_eq!(log.marks().log_start(), Offset(30));
+    assert_eq!(log.offsets().log_start(), Offset(30));
     let (log, _) = world.open_at(Path::new("/data/topic-1"), &relaxed);
     world.append(&log, &[b"last"]);
-    assert_eq!(log.marks().durable_end(), Offset(0), "relaxed");
+    assert_eq!(log.offsets().durable_end(), Offset(0), "relaxed");
     apply(&world, &log);
     world.sim.settle();
-    assert_eq!(log.marks().durable_end(), Offset(0), "retention leaves young records alone");
+    assert_eq!(log.offsets().durable_end(), Offset(0), "retention leaves young records alone");
     world.sim.advance(Duration::from_secs(100));
-    assert_eq!(log.marks().durable_end(), Offset(1), "a silent log is flushed in the end");
+    assert_eq!(log.offsets().durable_end(), Offset(1), "a silent log is flushed in the end");
 }
 
 /// The suffix made the name of the directory longer than a file system takes.

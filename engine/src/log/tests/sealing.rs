@@ -174,6 +174,6 @@ fn segments_are_begun_no_faster_than_they_are_sealed() {
         let state = log.shared.state.borrow();
         most = most.max(state.segments.iter().filter(|segment| segment.file.is_some()).count());
     }
-    assert_eq!(log.marks().ack_end(), Offset(100));
+    assert_eq!(log.offsets().ack_end(), Offset(100));
     assert!(most <= crate::limits::UNSEALED_SEGMENTS_MAX + 1, "{most} files at once");
 }

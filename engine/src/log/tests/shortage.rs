@@ -47,13 +47,13 @@ fn a_full_disk_heals_by_retention_and_by_nothing_else() {
     world.sim.advance(Duration::from_secs(100));
     assert_eq!(log.failure().map(|error| error.kind()), Some(Kind::Full), "still full");
     assert!(apply(&world, &log) > 0, "retention goes on");
-    let start = log.marks().log_start();
+    let start = log.offsets().log_start();
     let deleting = log.clone();
     let deleted = world.sim.block_on(async move { deleting.delete_records(start.plus(1)).await });
     assert_eq!(deleted.expect("so does deletion"), start.plus(1));
     let delay_ms = u64::try_from(settings.file_delete_delay_ms).expect("positive");
     world.sim.advance(Duration::from_millis(delay_ms + 10_000));
-    assert_eq!(log.marks().ack_end(), end(&log), "what waited is written");
+    assert_eq!(log.offsets().ack_end(), end(&log), "what waited is written");
     world.append(&log, &[b"goes on"]);
 }
 
@@ -111,19 +111,19 @@ fn a_start_that_has_moved_is_told_though_something_was_short() {
     for after in 0..24 {
         let world = World::fresh();
         let log = with_too_much(&world);
-        let told = Rc::new(Cell::new(log.marks().log_start()));
+        let told = Rc::new(Cell::new(log.offsets().log_start()));
         let heard = told.clone();
         log.set_on_advance(Box::new(move |marks| heard.set(marks.log_start())));
         world.sim.disk().fail(FaultPoint::Other, after, libc::ENOSPC);
         let outcome = try_apply(&world, &log);
-        assert_eq!(told.get(), log.marks().log_start(), "after {after}");
+        assert_eq!(told.get(), log.offsets().log_start(), "after {after}");
         cut_short += usize::from(outcome.is_err_and(|error| error.is_of_shortage()));
     }
     assert!(cut_short > 4, "{cut_short}");
     for after in 0..8 {
         let world = World::fresh();
         let log = filled(&world, &small_segments());
-        let told = Rc::new(Cell::new(log.marks().log_start()));
+        let told = Rc::new(Cell::new(log.offsets().log_start()));
         let heard = told.clone();
         log.set_on_advance(Box::new(move |marks| heard.set(marks.log_start())));
         world.sim.disk().fail(FaultPoint::Descriptor, 0, libc::EMFILE);
@@ -131,7 +131,7 @@ fn a_start_that_has_moved_is_told_though_something_was_short() {
         let deleting = log.clone();
         let _may_be_short =
             world.sim.block_on(async move { deleting.delete_records(Offset(3)).await });
-        assert_eq!(told.get(), log.marks().log_start(), "after {after}");
+        assert_eq!(told.get(), log.offsets().log_start(), "after {after}");
         assert_eq!(told.get(), Offset(3), "it has moved in memory");
     }
 }
@@ -174,19 +174,19 @@ fn space_that_nothing_waits_for_yet_is_no_shortage() {
     world.sim.disk().fail_until_healed(FaultPoint::Zeros, libc::ENOSPC);
     let mut taken = 0;
     while log.failure().is_none() {
-        let before = log.marks().ack_end();
+        let before = log.offsets().ack_end();
         world.send(&log, &[&[1; 5_000]], &BatchOptions::default()).expect("taken");
         world.sim.settle();
         match log.failure_behind() {
-            None => taken += i64::from(log.marks().ack_end() > before),
+            None => taken += i64::from(log.offsets().ack_end() > before),
             Some((end, _)) => assert_eq!(end, before, "what is written is not concerned"),
         }
     }
     assert!(taken > 8, "{taken} of 64 KiB");
-    assert_eq!(log.marks().ack_end(), Offset(1 + taken));
+    assert_eq!(log.offsets().ack_end(), Offset(1 + taken));
     world.sim.disk().heal();
     world.sim.advance(Duration::from_secs(2));
-    assert_eq!(log.marks().ack_end(), end(&log));
+    assert_eq!(log.offsets().ack_end(), end(&log));
 }
 
 /// A world, and a log that has a second segment with its file and begins to seal the first.
@@ -213,7 +213,7 @@ fn a_seal_that_is_short_of_something_waits_ever_longer() {
     let (world, log) = about_to_seal(SEED);
     world.sim.disk().fail_until_healed(FaultPoint::Descriptor, libc::EMFILE);
     world.sim.settle();
-    assert!(log.shared.state.borrow().seal_waits);
+    assert!(log.shared.state.borrow().tasks.sealer.is_backing_off());
     let before = world.sim.disk().syncs();
     world.sim.advance(Duration::from_millis(20 * SEAL_PAUSE_MAX_MS));
     let tries = world.sim.disk().syncs() - before;
@@ -221,8 +221,8 @@ fn a_seal_that_is_short_of_something_waits_ever_longer() {
     world.sim.disk().heal();
     world.sim.advance(Duration::from_millis(SEAL_PAUSE_MAX_MS));
     let state = log.shared.state.borrow();
-    assert!(state.segments[0].seal.is_some() && !state.seal_waits);
-    assert_eq!(state.seal_pause_ms, SHORTAGE_PAUSE_MS, "the next one is tried soon");
+    assert!(state.segments[0].seal().is_some() && !state.tasks.sealer.is_backing_off());
+    assert_eq!(state.tasks.sealer.backoff_ms(), SHORTAGE_PAUSE_MS, "the next one is tried soon");
 }
 
 /// Each round took the turn of a recovery point that could not begin, and synced.
@@ -232,14 +232,14 @@ fn a_quiet_log_syncs_no_record_while_its_seal_waits() {
     let (log, _) = world.open(&Settings { segment_bytes: 2 << 20, ..Settings::default() });
     world.append(&log, &[&vec![1; 1_500_000]]);
     world.send(&log, &[&vec![2; 1_500_000]], &BatchOptions::default()).expect("taken");
-    while log.marks().ack_end() < Offset(2) {
+    while log.offsets().ack_end() < Offset(2) {
         assert!(world.sim.run(1), "work goes on");
     }
     world.sim.disk().set_room(0);
     let records_after_a_minute = || {
         world.sim.advance(Duration::from_secs(60));
-        assert!(log.shared.state.borrow().seal_waits);
-        log.shared.state.borrow().checkpoint_sequence
+        assert!(log.shared.state.borrow().tasks.sealer.is_backing_off());
+        log.shared.state.borrow().tasks.checkpointer.sequence()
     };
     assert_eq!(records_after_a_minute(), records_after_a_minute());
     world.sim.disk().set_room(usize::MAX);
@@ -255,7 +255,7 @@ fn a_stop_and_a_seal_that_waited_do_not_meet() {
         let (world, log) = about_to_seal(seed);
         world.sim.disk().fail_until_healed(FaultPoint::Descriptor, libc::EMFILE);
         world.sim.settle();
-        assert!(log.shared.state.borrow().seal_waits);
+        assert!(log.shared.state.borrow().tasks.sealer.is_backing_off());
         world.sim.disk().heal();
         let (env, closing) = (world.sim.env(), log.clone());
         let pause = Duration::from_millis(SHORTAGE_PAUSE_MS) - Duration::from_micros(seed);
@@ -283,7 +283,7 @@ fn a_log_is_listed_once_for_care() {
     };
     let (world, log) = begun();
     let mut quiet_ms = 0;
-    while log.shared.state.borrow().recorded == 0 {
+    while log.shared.state.borrow().tasks.checkpointer.position() == 0 {
         world.sim.advance(Duration::from_millis(1));
         quiet_ms += 1;
     }
@@ -292,14 +292,14 @@ fn a_log_is_listed_once_for_care() {
     world.sim.disk().fail_until_healed(FaultPoint::Descriptor, libc::EMFILE);
     let (env, seen) = (world.sim.env(), log.shared.clone());
     world.sim.block_on(async move {
-        while !seen.state.borrow().recording {
+        while !seen.state.borrow().tasks.checkpointer.is_writing() {
             env.yield_now().await;
         }
     });
     world.send(&log, &[b"goes on"], &BatchOptions::default()).expect("taken");
     world.sim.settle();
-    assert_eq!(world.volume.cared_for(), 1);
+    assert_eq!(world.volume.periodic_checks().len(), 1);
     world.sim.disk().heal();
     world.sim.advance(Duration::from_secs(60));
-    assert_eq!(world.volume.cared_for(), 0, "quiet, and recorded");
+    assert_eq!(world.volume.periodic_checks().len(), 0, "quiet, and recorded");
 }

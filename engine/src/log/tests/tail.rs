@@ -120,7 +120,7 @@ fn a_log_may_push_its_own_files_and_indexes_out_of_the_cache() {
     let all = world.read_all(&log);
     world.sim.advance(Duration::from_secs(30));
     for _ in 0..2 {
-        world.volume.note_cached(&log.shared, Offset(0), Cached::Indexes(INDEX_CACHE_BYTES));
+        world.volume.cache().note(&log.shared, Offset(0), Cached::Indexes(INDEX_CACHE_BYTES));
         assert!(world.read_all(&log) == all);
     }
     let state = log.shared.state.borrow();

@@ -23,22 +23,20 @@ use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env, sticky::StickyDisk},
     log::{
-        Log,
-        maintenance::delete::ignore_missing,
-        pacing::throttler::Pace,
-        recovery::inventory::is_unfinished,
-        state::{
-            Shared,
-            segment::{
-                DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, Phase, SEAL_SUFFIX, TIME_INDEX_SUFFIX,
-                file_name, parse_name,
+        format::{
+            files::ignore_missing,
+            names::{
+                DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX,
+                file_name, is_unfinished, parse_name,
             },
-            volume::Volume,
         },
+        handle::Log,
+        pacing::throttler::Throttler,
+        state::{Shared, volume::Volume},
     },
     types::Offset,
 };
-use piece::Haste;
+use piece::Priority;
 
 /// Files that are beside a sealed segment's batches.
 const BESIDE: [&str; 3] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, SEAL_SUFFIX];
@@ -51,8 +49,8 @@ pub struct Transfer<E: Env> {
     segments: RefCell<BTreeMap<Offset, Copied>>,
     /// It is not wanted any more.
     cancelled: Cell<bool>,
-    haste: Cell<Haste>,
-    pace: RefCell<Pace>,
+    priority: Cell<Priority>,
+    throttler: RefCell<Throttler>,
 }
 
 /// What the copy has of a segment.
@@ -82,18 +80,20 @@ impl<E: Env> Transfer<E> {
     /// The disk's.
     pub async fn begin(log: &Log<E>, volume: &Volume<E>, dir: PathBuf) -> Result<Self> {
         let log = log.shared.clone();
-        log.state.borrow_mut().cleaner.holds += 1;
+        log.state.borrow_mut().tasks.cleaner.hold();
         let transfer = Self {
             log,
             disk: volume.disk().clone(),
             dir,
             segments: RefCell::default(),
             cancelled: Cell::new(false),
-            haste: Cell::new(Haste::Low),
-            pace: RefCell::new(Pace::new(f64::MAX, 0)),
+            priority: Cell::new(Priority::Low),
+            throttler: RefCell::new(Throttler::new(f64::MAX, 0)),
         };
         let log = &transfer.log;
-        log.changed.wait_for(|| (!log.state.borrow().cleaner.running).then_some(())).await;
+        log.changed
+            .wait_for(|| (!log.state.borrow().tasks.cleaner.is_running()).then_some(()))
+            .await;
         if let Err(error) = transfer.disk.create_dir(&transfer.dir).await {
             let _may_stay = transfer.disk.remove_dir(&transfer.dir).await;
             return Err(failed(&transfer.dir)(error));
@@ -121,11 +121,13 @@ impl<E: Env> Transfer<E> {
     /// Offsets that the log has and the copy has not, at most.
     #[must_use]
     pub fn offset_lag(&self) -> i64 {
-        let marks = self.log.state.borrow().marks;
+        let offsets = self.log.state.borrow().offsets;
         let ends = self.segments.borrow();
         let reached = ends.values().filter_map(|copied| copied.end).max();
-        marks.log_end().distance_from(
-            reached.map_or(marks.log_start(), |end| end.clamp(marks.log_start(), marks.log_end())),
+        offsets.log_end().distance_from(
+            reached.map_or(offsets.log_start(), |end| {
+                end.clamp(offsets.log_start(), offsets.log_end())
+            }),
         )
     }
 
@@ -143,9 +145,10 @@ impl<E: Env> Transfer<E> {
     /// # Errors
     /// The disks', and `Retry` once the copy is not wanted any more.
     pub async fn follow(&self, bytes_per_second: f64) -> Result<()> {
-        *self.pace.borrow_mut() = Pace::new(bytes_per_second, self.log.env.monotonic_ns());
+        *self.throttler.borrow_mut() =
+            Throttler::new(bytes_per_second, self.log.env.monotonic_ns());
         self.copy_segments().await?;
-        self.haste.set(Haste::High);
+        self.priority.set(Priority::High);
         Ok(())
     }
 
@@ -155,7 +158,7 @@ impl<E: Env> Transfer<E> {
     /// # Errors
     /// As [`Transfer::follow`].
     pub async fn complete(&self) -> Result<()> {
-        self.haste.set(Haste::Utmost);
+        self.priority.set(Priority::Exclusive);
         self.copy_segments().await?;
         let names = self.log.disk().list(&self.log.dir).await.map_err(failed(&self.log.dir))?;
         for name in names.iter().filter(|name| self.is_wanted(name)) {
@@ -173,7 +176,7 @@ impl<E: Env> Transfer<E> {
         let of_segment = |suffix| parse_name(name, suffix);
         // What retention could not rename yet is not the log's any more. As a segment without its
         // batches it would end the copy there.
-        let removing = self.log.state.borrow().removing;
+        let removing = self.log.state.borrow().tasks.retention.removing();
         if removing.is_some()
             && removing == [LOG_SUFFIX].into_iter().chain(BESIDE).find_map(of_segment)
         {
@@ -208,7 +211,7 @@ impl<E: Env> Transfer<E> {
         let state = self.log.state.borrow();
         let parts = state.segments.iter().map(|segment| {
             let (bytes, end) = state.written_part(segment);
-            Part { base: segment.base, bytes, end, is_sealed: segment.phase == Phase::Sealed }
+            Part { base: segment.base, bytes, end, is_sealed: segment.is_sealed() }
         });
         parts.collect()
     }
@@ -257,7 +260,7 @@ impl<E: Env> Transfer<E> {
 
     /// Whether the work is to go on.
     fn admit(&self) -> Result<()> {
-        if self.cancelled.get() || self.log.state.borrow().deleted {
+        if self.cancelled.get() || self.log.state.borrow().status.is_deleted() {
             let text = format!("{}: the copy is not wanted any more", self.dir.display());
             return Err(Error::new(Kind::Retry, text));
         }
@@ -267,9 +270,7 @@ impl<E: Env> Transfer<E> {
 
 impl<E: Env> Drop for Transfer<E> {
     fn drop(&mut self) {
-        let holds = &mut self.log.state.borrow_mut().cleaner.holds;
-        assert!(*holds > 0, "each holds it once");
-        *holds -= 1;
+        self.log.state.borrow_mut().tasks.cleaner.release();
     }
 }
 

@@ -12,8 +12,11 @@ use crate::{
     io::Disk,
     limits::SMALL_FILE_CAP_BYTES,
     log::{
-        format::frame::{Fields, Format},
-        maintenance::delete::{ignore_missing, name_aside},
+        format::{
+            files::ignore_missing,
+            frame::{Fields, Format},
+        },
+        maintenance::delete::name_aside,
     },
 };
 

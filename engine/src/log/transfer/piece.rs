@@ -13,20 +13,20 @@ use crate::{
         buf::{Slice, TailBuf},
     },
     limits::{CLEAN_MEMORY_PAUSE_MS, DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES},
-    log::state::{Naming, segment::in_memory},
+    log::{format::in_memory, state::PathGuard},
 };
 
 const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;
 
 /// Who gives way to whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Haste {
+pub(super) enum Priority {
     /// The copy: the disks rest between its pieces.
     Low,
     /// Nobody: it would never reach a log that grows.
     High,
     /// Everybody: appends wait for it.
-    Utmost,
+    Exclusive,
 }
 
 impl<E: Env> Transfer<E> {
@@ -43,9 +43,9 @@ impl<E: Env> Transfer<E> {
         let (from, to) = (self.log.dir.join(name), self.dir.join(name));
         self.admit()?;
         let source = {
-            let naming = Naming::begin(&self.log);
+            let paths = PathGuard::begin(&self.log);
             let opened = self.log.disk().open(&from, OpenMode::Read).await;
-            drop(naming);
+            drop(paths);
             match opened {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
                 other => other.map_err(failed(&from))?,
@@ -64,7 +64,7 @@ impl<E: Env> Transfer<E> {
             write(&target, at, &bytes).await.map_err(failed(&to))?;
             at += bytes.len() as u64;
             reached(at);
-            self.rest(bytes.len(), began_ns).await;
+            self.pause(bytes.len(), began_ns).await;
         }
         target.set_length(length).await.map_err(failed(&to))?;
         target.sync().await.map_err(failed(&to))?;
@@ -81,7 +81,7 @@ impl<E: Env> Transfer<E> {
     ) -> Result<io::Result<Slice>> {
         loop {
             self.admit()?;
-            if self.haste.get() == Haste::Utmost || self.log.pool.leaves_reserve(length) {
+            if self.priority.get() == Priority::Exclusive || self.log.pool.leaves_reserve(length) {
                 match file.read_at(at, length).await {
                     Ok(bytes) if bytes.len() < length => {
                         return Ok(Err(io::ErrorKind::UnexpectedEof.into()));
@@ -97,15 +97,15 @@ impl<E: Env> Transfer<E> {
     }
 
     /// Leaves the disks to others for a while behind a piece that was begun at `began_ns`.
-    async fn rest(&self, bytes: usize, began_ns: u64) {
+    async fn pause(&self, bytes: usize, began_ns: u64) {
         let now_ns = self.log.env.monotonic_ns();
         let mut pause = Duration::ZERO;
-        if self.haste.get() != Haste::Utmost {
-            let mut pace = self.pace.borrow_mut();
-            pace.count(bytes, now_ns);
-            pause = pace.wait(now_ns).unwrap_or_default();
+        if self.priority.get() != Priority::Exclusive {
+            let mut throttler = self.throttler.borrow_mut();
+            throttler.count(bytes, now_ns);
+            pause = throttler.wait(now_ns).unwrap_or_default();
         }
-        if self.haste.get() == Haste::Low {
+        if self.priority.get() == Priority::Low {
             pause = pause.max(Duration::from_nanos(now_ns - began_ns));
         }
         if pause.is_zero() {

@@ -5,14 +5,14 @@
 
 use std::rc::Rc;
 
-use super::{out_of_space::Shortage, producer_limit, recycle, writer};
+use super::{periodic_check, producer_limit, recycle, writer};
 use crate::{
     batch::{Header, TimestampType},
     error::Error,
     io::{Env, buf::Chain},
     limits::{TAIL_CHUNK_MAX_BYTES, UNWRITTEN_PER_LOG_BYTES},
     log::{
-        producers::Verdict,
+        producers::SequenceCheck,
         state::{FileOf, Shared, State, segment::Segment},
     },
     types::{LeaderEpoch, Offset},
@@ -87,19 +87,19 @@ pub(crate) fn append<E: Env>(
 
 /// Tells everybody who has work with a grown tail; no borrow of the state is held.
 fn wake<E: Env>(shared: &Rc<Shared<E>>) {
-    let (opened, met, care) = {
+    let (opened, new_producers, needs_check) = {
         let mut state = shared.state.borrow_mut();
-        let care = !std::mem::replace(&mut state.cared_for, true);
-        (state.tail.take_opened(), state.producers.take_met(), care)
+        let needs_check = state.tasks.periodic_check.try_enqueue();
+        (state.tail.take_opened(), state.producers.take_new_count(), needs_check)
     };
     if let Some(bytes) = opened {
-        shared.volume.note_tail(shared, bytes);
+        shared.volume.tail_budget().note(shared, bytes);
     }
-    if met > 0 {
-        producer_limit::note(shared, met);
+    if new_producers > 0 {
+        producer_limit::note(shared, new_producers);
     }
-    if care {
-        shared.volume.care_for(shared);
+    if needs_check {
+        periodic_check::enqueue(shared);
     }
     writer::kick(shared);
 }
@@ -112,40 +112,38 @@ fn try_append<E: Env>(
 ) -> Result<Appended, AppendError> {
     let mut state = shared.state.borrow_mut();
     let state = &mut *state;
-    let shortage = state.shortage.as_ref().map(Shortage::error);
-    let refusal = state.failure.as_ref().or(state.closed.as_ref()).or(shortage);
-    if let Some(error) = refusal {
+    if let Some(error) = state.status.refusal().or(state.tasks.out_of_space.error()) {
         return Err(AppendError::Failed(error.clone()));
     }
     if header.is_transactional() || header.is_control() {
         return Err(AppendError::TransactionalRefused);
     }
-    match state.producers.judge(header) {
-        Verdict::New => {}
-        Verdict::Duplicate(known) => {
+    match state.producers.check_sequence(header) {
+        SequenceCheck::New => {}
+        SequenceCheck::Duplicate(known) => {
             return Ok(Appended {
                 base_offset: known.base_offset,
                 last_offset: known.last_offset,
                 log_append_time_ms: append_time(header, known.timestamp_ms),
-                log_start: state.marks.log_start(),
+                log_start: state.offsets.log_start(),
                 duplicate: true,
             });
         }
-        Verdict::OutOfOrder { expected } => {
+        SequenceCheck::OutOfOrder { expected } => {
             return Err(AppendError::OutOfOrderSequence { expected });
         }
-        Verdict::OldEpoch { current } => {
+        SequenceCheck::OldEpoch { current } => {
             return Err(AppendError::InvalidProducerEpoch { current });
         }
     }
-    header.base_offset = state.marks.log_end();
-    make_room(shared, state, header, now_ms)?;
+    header.base_offset = state.offsets.log_end();
+    reserve(shared, state, header, now_ms)?;
     store(state, header, payload, now_ms);
     Ok(Appended {
         base_offset: header.base_offset,
         last_offset: header.last_offset(),
         log_append_time_ms: append_time(header, header.max_timestamp_ms),
-        log_start: state.marks.log_start(),
+        log_start: state.offsets.log_start(),
         duplicate: false,
     })
 }
@@ -158,7 +156,7 @@ fn append_time(header: &Header, stored_ms: i64) -> i64 {
 }
 
 /// Reserves memory for the batch and, if it is due, starts the next segment.
-fn make_room<E: Env>(
+fn reserve<E: Env>(
     shared: &Shared<E>,
     state: &mut State<E>,
     header: &Header,
@@ -170,13 +168,13 @@ fn make_room<E: Env>(
         return Err(AppendError::Busy);
     }
     let roll = is_roll_due(state, header, now_ms);
-    if !state.tail.make_room(&shared.pool, size, roll, now_ms) {
+    if !state.tail.reserve(&shared.pool, size, roll, now_ms) {
         return Err(AppendError::Busy);
     }
     if roll {
-        let fence = recycle::fence_for(shared, state, header, now_ms);
+        let guard = recycle::guard_for(shared, state, header, now_ms);
         roll_segment(state, now_ms);
-        state.active().fence = fence;
+        state.active().guard = guard;
     }
     Ok(())
 }
@@ -189,15 +187,15 @@ fn is_roll_due<E: Env>(state: &mut State<E>, header: &Header, now_ms: i64) -> bo
     if segment.size == 0 {
         return false;
     }
-    let waited_ms = match segment.first_timestamp_ms {
+    let waited_ms = match segment.first_timestamp_ms() {
         Some(first) if first >= 0 => header.max_timestamp_ms.saturating_sub(first),
-        _ => now_ms.saturating_sub(segment.begun_ms),
+        _ => now_ms.saturating_sub(segment.begun_ms()),
     };
     segment.size + header.size_bytes() as u64 > settings.segment_bytes
         || waited_ms > settings.segment_ms
-        || segment.growing.is_full(settings.segment_index_bytes)
+        || segment.is_index_full(settings.segment_index_bytes)
         || header.last_offset().distance_from(segment.base) > i64::from(i32::MAX)
-        || segment.fence.is_some_and(|fence| !fence.admits(header))
+        || segment.guard.is_some_and(|guard| !guard.admits(header))
         || recycle::has_lingered(segment, now_ms)
 }
 
@@ -206,18 +204,16 @@ pub(crate) fn roll_segment<E: Env>(state: &mut State<E>, now_ms: i64) {
     let producers = state.producers.clone();
     let segment = state.active();
     assert!(segment.size > 0, "a segment without a batch is not rolled");
-    let newest = (segment.max_timestamp_ms, segment.max_timestamp_offset);
-    segment.growing.add_time(segment.base, newest);
-    segment.producers_at_end = Some(producers);
+    segment.complete(Some(producers));
     let (base, origin) = (segment.end, segment.virtual_end());
-    assert!(base == state.marks.log_end(), "segments follow one another without a gap");
+    assert!(base == state.offsets.log_end(), "segments follow one another without a gap");
     state.tail.close_chunk();
     state.segments.push_back(Segment::empty(base, origin, now_ms));
 }
 
 fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Chain, now_ms: i64) {
     let size = header.size_bytes();
-    assert!(header.base_offset == state.marks.log_end(), "offsets are dense");
+    assert!(header.base_offset == state.offsets.log_end(), "offsets are dense");
     assert!(header.last_offset() >= header.base_offset, "a batch holds at least one record");
     let bytes = header.encode();
     assert!(size == bytes.len() + payload.len(), "a checked batch is as long as it says");
@@ -230,12 +226,11 @@ fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Chain, now_ms:
     state.active().add(header, interval);
     state.active().age.note_append(now_ms);
     state.producers.at(now_ms).remember(header);
-    let new_epoch = state.epochs.note(header.partition_leader_epoch, header.base_offset);
-    state.epochs_changed |= new_epoch;
-    state.marks.append_to(header.next_offset());
+    state.epochs.note(header.partition_leader_epoch, header.base_offset);
+    state.offsets.append_to(header.next_offset());
     let segment_end = state.active().end;
-    assert!(segment_end == state.marks.log_end(), "the log ends with its last segment");
-    state.last_append_ms = now_ms;
+    assert!(segment_end == state.offsets.log_end(), "the log ends with its last segment");
+    state.tasks.periodic_check.note_append(now_ms);
     let end = state.active().virtual_end();
     assert!(end == state.tail.end(), "the segment ends where the tail does");
 }

@@ -3,7 +3,7 @@
 
 use std::{io, rc::Rc};
 
-use super::{checkpoint, seal, writer};
+use super::{checkpoint, flush, seal, writer};
 use crate::{
     error::{Error, Kind, Result},
     io::Env,
@@ -22,10 +22,10 @@ pub(crate) async fn close<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
 
 /// As [`close`], where want of room or descriptors is no failure: what was refused for it was
 /// acknowledged to nobody, and what has no seal is read by whoever opens the log next.
-pub(crate) async fn stand_still<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+pub(crate) async fn quiesce<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     if refuse_appends(shared) {
         match drain(shared).await {
-            Err(_) if shared.state.borrow().shortage.is_some() => {}
+            Err(_) if shared.state.borrow().tasks.out_of_space.is_active() => {}
             drained => drained?,
         }
         match seal_last(shared).await {
@@ -33,22 +33,19 @@ pub(crate) async fn stand_still<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
             sealed => sealed.map_err(|error| fail(shared, &error))?,
         }
     }
-    let is_quiet = || (!shared.state.borrow().recording).then_some(());
-    shared.changed.wait_for(is_quiet).await;
+    let is_idle = || (!shared.state.borrow().tasks.checkpointer.is_writing()).then_some(());
+    shared.changed.wait_for(is_idle).await;
     Ok(())
 }
 
 /// Returns whether the log took appends until now.
 fn refuse_appends<E: Env>(shared: &Shared<E>) -> bool {
-    let mut state = shared.state.borrow_mut();
-    let took_some = state.closed.is_none();
     let text = format!("{}: the log is closed", shared.dir.display());
-    state.closed.get_or_insert(Error::new(Kind::NotOwner, text));
-    took_some
+    shared.state.borrow_mut().status.close(Error::new(Kind::NotOwner, text))
 }
 
 async fn seal_last<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
-    if shared.state.borrow().shortage.is_some() {
+    if shared.state.borrow().tasks.out_of_space.is_active() {
         return Ok(());
     }
     if let Some(base) = prepare_active(shared) {
@@ -69,26 +66,26 @@ async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
         .changed
         .wait_for(|| {
             let state = shared.state.borrow();
-            (!state.writing || state.has_failed()).then_some(())
+            (!state.writer.is_running() || state.status.has_failed()).then_some(())
         })
         .await;
     // A relaxed log may have written records that no flush was asked for.
-    shared.volume.request_flush(shared);
+    flush::request(shared);
     shared
         .changed
         .wait_for(|| {
             let state = shared.state.borrow();
-            let busy = state.writing
-                || state.preparing.is_some()
-                || state.sealing
-                || state.reindexing.is_some()
-                || state.cleaner.running;
+            let busy = state.is_writing_segments() || state.tasks.cleaner.is_running();
             // What finds no room was acknowledged to nobody.
-            let writable_end =
-                if state.shortage.is_some() { state.written_end } else { state.marks.log_end() };
-            let durable = state.marks.durable_end() == writable_end;
-            let failed = shared.volume.health().is_failed() || state.has_failed();
-            let complete = durable && (state.seal_waits || !seal::is_due(&state));
+            let writable_end = if state.tasks.out_of_space.is_active() {
+                state.writer.end()
+            } else {
+                state.offsets.log_end()
+            };
+            let durable = state.offsets.durable_end() == writable_end;
+            let failed = shared.volume.health().is_failed() || state.status.has_failed();
+            let complete =
+                durable && (state.tasks.sealer.is_backing_off() || !seal::is_due(&state));
             (failed || (!busy && complete)).then_some(())
         })
         .await;
@@ -100,13 +97,11 @@ fn prepare_active<E: Env>(shared: &Shared<E>) -> Option<Offset> {
     let mut state = shared.state.borrow_mut();
     let producers = state.producers.clone();
     let segment = state.active();
-    let unchanged = segment.seal.is_some_and(|record| record.size == segment.size)
-        && segment.prepared == segment.size;
+    let unchanged = segment.seal().is_some_and(|record| record.size == segment.size)
+        && segment.preallocated == segment.size;
     if segment.size == 0 || unchanged {
         return None;
     }
-    let newest = (segment.max_timestamp_ms, segment.max_timestamp_offset);
-    segment.growing.add_time(segment.base, newest);
-    segment.producers_at_end = Some(producers);
+    segment.complete(Some(producers));
     Some(segment.base)
 }

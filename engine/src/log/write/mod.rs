@@ -3,6 +3,7 @@
 pub(crate) mod append;
 pub(crate) mod checkpoint;
 pub(crate) mod close;
+pub(crate) mod flush;
 pub(crate) mod out_of_space;
 pub(crate) mod periodic_check;
 pub(crate) mod preallocate;

@@ -1,107 +1,143 @@
 //! What a log does now and then, and once it is quiet: give its tail's memory back, note its
 //! durable end and its recovery point on disk.
 
-use std::{io, rc::Rc};
+use std::{
+    io,
+    rc::{Rc, Weak},
+    time::Duration,
+};
 
-use super::{checkpoint, recovery_point};
+use super::{checkpoint, flush, recovery_point};
 use crate::{
     error::Error,
     io::Env,
-    limits::{CARE_PAUSE, DURABLE_RECORD_BYTES, DURABLE_RECORD_SYNC_BYTES, TAIL_IDLE_MS},
-    log::state::{Shared, State},
+    limits::{
+        DURABLE_RECORD_BYTES, DURABLE_RECORD_SYNC_BYTES, PERIODIC_CHECK_INTERVAL_MS,
+        PERIODIC_CHECK_PAUSE, PERIODIC_CHECK_SYNCS_PER_ROUND,
+    },
+    log::state::{Shared, State, volume::Volume},
 };
 
 /// What is to be written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Chore {
+enum Task {
     /// A durable-end record that the next flush takes along.
-    NotedRecord,
-    SyncedRecord,
+    UnsyncedCheckpoint,
+    SyncedCheckpoint,
     RecoveryPoint,
 }
 
 /// When a log wants the next look.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Next {
+enum Next {
     /// After its next append.
     Never,
-    InItsPlace,
+    KeepPlace,
     /// It has had its turn to sync.
-    BehindAll,
+    MoveToBack,
 }
 
-/// One look, in a round that has so many syncs left.
-pub(crate) async fn look_after<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
-    let is_quiet = calm_down(shared);
-    let wants_point = recovery_point::is_due(&shared.state.borrow(), is_quiet);
-    let may_begin = || *syncs_left > 0 && recovery_point::has_its_turn(&shared.state.borrow());
-    let chore = match wants_point && may_begin() {
-        true => Some(Chore::RecoveryPoint),
-        false => record_due(&shared.state.borrow(), is_quiet),
-    };
-    let mut next = Next::InItsPlace;
-    if let Some(chore) = chore {
-        if chore != Chore::NotedRecord {
-            let Some(left) = syncs_left.checked_sub(1) else { return next };
-            (*syncs_left, next) = (left, Next::BehindAll);
+/// Checks the log every few seconds until it is idle and has nothing left to do.
+pub(crate) fn enqueue<E: Env>(shared: &Rc<Shared<E>>) {
+    if shared.volume.periodic_checks().push(shared) {
+        shared.volume.env().spawn_background(run(shared.volume.clone()));
+    }
+}
+
+async fn run<E: Env>(volume: Volume<E>) {
+    let (env, queue) = (volume.env(), volume.periodic_checks());
+    loop {
+        env.sleep(Duration::from_millis(PERIODIC_CHECK_INTERVAL_MS)).await;
+        let logs = queue.begin_round();
+        let (mut waiting, mut served) = (Vec::new(), Vec::new());
+        let mut syncs_left = PERIODIC_CHECK_SYNCS_PER_ROUND;
+        for log in logs.iter().filter_map(Weak::upgrade) {
+            match check(&log, &mut syncs_left).await {
+                Next::Never => {}
+                Next::KeepPlace => waiting.push(Rc::downgrade(&log)),
+                Next::MoveToBack => served.push(Rc::downgrade(&log)),
+            }
+            env.yield_now().await;
         }
-        match carry_out(shared, chore).await {
+        if !queue.end_round(waiting, served) {
+            return;
+        }
+    }
+}
+
+/// Checks one log, in a round that may still do `syncs_left` syncs.
+async fn check<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
+    let is_idle = flush_if_idle(shared);
+    let wants_point = recovery_point::is_due(&shared.state.borrow(), is_idle);
+    let may_begin = || *syncs_left > 0 && recovery_point::may_begin(&shared.state.borrow());
+    let task = match wants_point && may_begin() {
+        true => Some(Task::RecoveryPoint),
+        false => checkpoint_due(&shared.state.borrow(), is_idle),
+    };
+    let mut next = Next::KeepPlace;
+    if let Some(task) = task {
+        if task != Task::UnsyncedCheckpoint {
+            let Some(left) = syncs_left.checked_sub(1) else { return next };
+            (*syncs_left, next) = (left, Next::MoveToBack);
+        }
+        match run_task(shared, task).await {
             Err(error) if !Error::is_shortage(&error) => {
                 shared.fail_io("record the durable end or recovery point", &error)
             }
             _done_or_put_off => {}
         }
-    } else if is_quiet && !wants_point {
-        shared.state.borrow_mut().cared_for = false;
+    } else if is_idle && !wants_point {
+        shared.state.borrow_mut().tasks.periodic_check.dequeue();
         next = Next::Never;
     }
     next
 }
 
 /// Has a silent log flushed, and its memory given back. Returns whether it is quiet.
-fn calm_down<E: Env>(shared: &Rc<Shared<E>>) -> bool {
+fn flush_if_idle<E: Env>(shared: &Rc<Shared<E>>) -> bool {
     let now_ms = shared.env.wall_ms();
     let mut state = shared.state.borrow_mut();
-    assert!(state.cared_for, "who is looked after stands in the list");
-    if state.has_ended() || now_ms.saturating_sub(state.last_append_ms) < TAIL_IDLE_MS {
-        return state.has_ended();
+    if !state.tasks.periodic_check.is_idle(now_ms) || state.status.has_ended() {
+        return state.status.has_ended();
     }
-    let is_settled = state.marks.durable_end() == state.marks.log_end();
+    let is_settled = state.offsets.durable_end() == state.offsets.log_end();
     if is_settled {
         state.tail.shrink(&shared.pool, now_ms);
     } else if state.has_unflushed() {
         drop(state);
         // The settings of a relaxed log may never ask for its last records.
-        shared.volume.request_flush(shared);
+        flush::request(shared);
     }
     is_settled
 }
 
-fn record_due<E: Env>(state: &State<E>, is_quiet: bool) -> Option<Chore> {
-    match state.written - state.recorded {
-        _ if state.has_ended() => None,
+fn checkpoint_due<E: Env>(state: &State<E>, is_idle: bool) -> Option<Task> {
+    let recorded = state.tasks.checkpointer.position();
+    let is_reserved = state.tasks.preallocator.may_be_reserved(recorded);
+    match state.writer.position() - recorded {
+        _ if state.status.has_ended() => None,
         0 => None,
-        _ if is_quiet => Some(Chore::SyncedRecord),
-        DURABLE_RECORD_SYNC_BYTES.. => Some(Chore::SyncedRecord),
+        _ if is_idle => Some(Task::SyncedCheckpoint),
+        DURABLE_RECORD_SYNC_BYTES.. => Some(Task::SyncedCheckpoint),
         // There may be no flush of the whole disk to take it along.
-        DURABLE_RECORD_BYTES.. if state.recorded < state.reserved_end => Some(Chore::SyncedRecord),
-        DURABLE_RECORD_BYTES.. => Some(Chore::NotedRecord),
+        DURABLE_RECORD_BYTES.. if is_reserved => Some(Task::SyncedCheckpoint),
+        DURABLE_RECORD_BYTES.. => Some(Task::UnsyncedCheckpoint),
         _ => None,
     }
 }
 
-async fn carry_out<E: Env>(shared: &Rc<Shared<E>>, chore: Chore) -> io::Result<()> {
-    match chore {
-        Chore::NotedRecord => return checkpoint::note(shared).await,
-        Chore::SyncedRecord => checkpoint::write(shared).await?,
-        Chore::RecoveryPoint => {
+async fn run_task<E: Env>(shared: &Rc<Shared<E>>, task: Task) -> io::Result<()> {
+    match task {
+        Task::UnsyncedCheckpoint => return checkpoint::note(shared).await,
+        Task::SyncedCheckpoint => checkpoint::write(shared).await?,
+        Task::RecoveryPoint => {
             recovery_point::write(shared).await?;
             // Behind the point's flush, so that the record knows as much.
-            if !shared.state.borrow().has_ended() {
+            if !shared.state.borrow().status.has_ended() {
                 checkpoint::write(shared).await?;
             }
         }
     }
-    shared.env.sleep(CARE_PAUSE).await;
+    shared.env.sleep(PERIODIC_CHECK_PAUSE).await;
     Ok(())
 }

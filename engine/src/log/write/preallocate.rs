@@ -3,9 +3,10 @@
 //! For a log that grows much between two flushes, writing everything twice costs more than a sync
 //! of its own file at each: its space is only reserved.
 //!
-//! Invariant: `prepared` of a segment covers only what is there *and* synced, its name included.
-//! Zeros never touch bytes below `prepared`. A failure here is a failed write: final for the log.
-//! Want of room or descriptors is not: nothing was acknowledged of what was to go there.
+//! Invariant: `preallocated` of a segment covers only what is there *and* synced, its name
+//! included. Zeros never touch bytes below `preallocated`. A failure here is a failed write: final
+//! for the log. Want of room or descriptors is not: nothing was acknowledged of what was to go
+//! there.
 
 use std::{io, ops::Range, rc::Rc, time::Duration};
 
@@ -14,27 +15,18 @@ use crate::{
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode},
     limits::{
-        DIRECT_ALIGNMENT_BYTES, PREPARE_FIRST_STEP_BYTES, PREPARE_PAUSE_MAX, PREPARE_PIECE_BYTES,
-        PREPARE_PIECES_MAX, PREPARE_STEP_FLUSHES, PREPARE_STEP_MAX_BYTES, PREPARE_STEP_MIN_BYTES,
-        SHORTAGE_PAUSE_MS,
+        DIRECT_ALIGNMENT_BYTES, PREALLOCATE_PAUSE_MAX, PREALLOCATE_PIECE_BYTES,
+        PREALLOCATE_PIECES_MAX,
     },
     log::{
         event::Event,
-        state::{
-            FileOf, Shared,
-            segment::{LOG_SUFFIX, Phase, file_name},
-        },
+        format::names::{LOG_SUFFIX, file_name},
+        state::{FileOf, Shared, volume::clock_guard::monotonic_ms},
     },
     types::Offset,
 };
 
 const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;
-/// A step used up faster than this is followed by a larger one.
-const FAST_STEP_MS: i64 = 1_000;
-/// Space ahead that was wanted in vain is not wanted again before that.
-const SHORTAGE_PAUSE: i64 = SHORTAGE_PAUSE_MS.cast_signed();
-/// A step that lasted longer than this is followed by a smaller one.
-const SLOW_STEP_MS: i64 = 60_000;
 
 struct Plan<F> {
     file: Option<Rc<F>>,
@@ -67,11 +59,11 @@ pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
 fn start_for<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     {
         let mut state = shared.state.borrow_mut();
-        if state.preparing.is_some() || state.has_failed() {
+        if state.tasks.preallocator.is_running() || state.status.has_failed() {
             return;
         }
-        assert!(!state.damaged, "a damaged log takes no appends");
-        state.preparing = Some(base);
+        assert!(!state.status.is_corrupt(), "a damaged log takes no appends");
+        state.tasks.preallocator.start(base);
     }
     shared.env.spawn(run(shared.clone(), base, wanted));
 }
@@ -81,29 +73,30 @@ pub(crate) fn start_ahead<E: Env>(shared: &Rc<Shared<E>>) {
     let now_ms = monotonic_ms(&shared.env);
     let base = {
         let mut state = shared.state.borrow_mut();
-        let waits = now_ms - state.missed_ahead_ms < SHORTAGE_PAUSE;
-        let (step, cap) = (state.prepare_step_bytes, state.settings.segment_bytes);
+        let cap = state.settings.segment_bytes;
         let segment = state.active();
-        let ahead = segment.prepared.saturating_sub(segment.size);
-        let full = segment.prepared >= cap.next_multiple_of(ALIGNMENT);
-        if waits || full || ahead > step / 2 || segment.file.is_none() {
+        let free_bytes = segment.preallocated.saturating_sub(segment.size);
+        let can_grow =
+            segment.preallocated < cap.next_multiple_of(ALIGNMENT) && segment.file.is_some();
+        let base = segment.base;
+        if !can_grow || !state.tasks.preallocator.is_due(free_bytes, now_ms) {
             return;
         }
-        segment.base
+        base
     };
     start_for(shared, base, Wanted::Ahead);
 }
 
 async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     match extend(&shared, base).await {
-        Ok(()) => out_of_space::found(&shared),
+        Ok(()) => out_of_space::end(&shared),
         Err(error) if Error::is_shortage(&error) => match wanted {
-            Wanted::Now => out_of_space::missed(&shared, &error),
-            Wanted::Ahead => out_of_space::missed_ahead(&shared),
+            Wanted::Now => out_of_space::begin(&shared, &error),
+            Wanted::Ahead => out_of_space::postpone_preallocation(&shared),
         },
         Err(error) => shared.fail_io("prepare space", &error),
     }
-    shared.state.borrow_mut().preparing = None;
+    shared.state.borrow_mut().tasks.preallocator.stop();
     shared.changed.notify();
 }
 
@@ -127,7 +120,7 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     let is_reserved = file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
     if !is_reserved {
         let is_awaited =
-            || shared.state.borrow_mut().segment(base).is_some_and(|it| it.size > it.prepared);
+            || shared.state.borrow_mut().segment(base).is_some_and(|it| it.size > it.preallocated);
         let range = plan.from..plan.from + plan.length;
         write_zeros(&shared.env, &*file, range, plan.pause, &shared.changed, is_awaited).await?;
     }
@@ -137,13 +130,13 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     }
     let mut state = shared.state.borrow_mut();
     if let Some(segment) = state.segment(base) {
-        assert!(segment.phase == Phase::Open, "a segment being sealed is not extended");
-        assert!(segment.prepared <= plan.from, "one preparation at a time");
-        segment.prepared = plan.from + plan.length;
+        assert!(segment.is_open(), "a segment being sealed is not extended");
+        assert!(segment.preallocated <= plan.from, "one preparation at a time");
+        segment.preallocated = plan.from + plan.length;
         segment.file = Some(file);
-        let end = segment.origin + segment.prepared;
+        let end = segment.origin + segment.preallocated;
         if is_reserved {
-            state.reserved_end = state.reserved_end.max(end);
+            state.tasks.preallocator.reserve_until(end);
         }
     }
     Ok(())
@@ -175,31 +168,23 @@ async fn write_zeros<E: Env>(
 
 fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     let mut state = shared.state.borrow_mut();
-    if state.has_failed() {
+    if state.status.has_failed() {
         return None;
     }
-    let now_ms = monotonic_ms(&shared.env);
-    let lasted_ms = now_ms - std::mem::replace(&mut state.prepared_at_ms, now_ms);
     let end = state.tail.end();
-    let grown_bytes = end - std::mem::replace(&mut state.prepared_at_end, end);
-    let flushes = std::mem::take(&mut state.flushes_since_prepared).max(1);
-    let may_be_reserved = grown_bytes / flushes >= state.settings.reserve_from_bytes_per_flush;
-    let mut step = next_step_bytes(state.prepare_step_bytes, lasted_ms);
-    if state.shortage.is_none() && flushes > 1 {
-        step = step.max(lasting_step_bytes(grown_bytes / flushes));
-    }
-    if !may_be_reserved && state.segment(base)?.file.is_none() {
-        step = step.min(PREPARE_FIRST_STEP_BYTES);
-    }
-    state.prepare_step_bytes = step;
+    let usage = state.tasks.preallocator.take_usage(end, monotonic_ms(&shared.env));
+    let may_be_reserved = usage.bytes_per_flush >= state.settings.reserve_from_bytes_per_flush;
+    let has_space = !state.tasks.out_of_space.is_active();
+    let fills_new_file = !may_be_reserved && state.segment(base)?.file.is_none();
+    let step = state.tasks.preallocator.next_step(&usage, has_space, fills_new_file);
     let cap = state.settings.segment_bytes;
     let segment = state.segment(base)?;
-    let from = segment.prepared.next_multiple_of(ALIGNMENT);
+    let from = segment.preallocated.next_multiple_of(ALIGNMENT);
     let needed = segment.size.next_multiple_of(ALIGNMENT);
     // A file cut in mid-block reaches to the end of that block only if something follows.
-    let least = if from > segment.prepared { needed.max(from + ALIGNMENT) } else { needed };
+    let least = if from > segment.preallocated { needed.max(from + ALIGNMENT) } else { needed };
     let until = (from.max(needed) + step).min(cap.next_multiple_of(ALIGNMENT)).max(least);
-    let pause = pause(lasted_ms, until.saturating_sub(from));
+    let pause = pause(usage.lasted_ms, until.saturating_sub(from));
     (until > from).then(|| Plan {
         file: segment.file.clone(),
         from,
@@ -209,23 +194,12 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     })
 }
 
-/// The step behind one that lasted so long.
-fn next_step_bytes(step: u64, lasted_ms: i64) -> u64 {
-    match lasted_ms {
-        ..FAST_STEP_MS => (step * 4).min(PREPARE_STEP_MAX_BYTES),
-        FAST_STEP_MS..=SLOW_STEP_MS => step,
-        _ => (step / 4).max(PREPARE_STEP_MIN_BYTES),
-    }
-}
-
-/// The least step for a log that grows by so much at a time, however seldom.
-fn lasting_step_bytes(bytes_per_flush: u64) -> u64 {
-    (bytes_per_flush * PREPARE_STEP_FLUSHES).next_power_of_two().min(PREPARE_FIRST_STEP_BYTES)
-}
-
 /// What of a step is written at once.
 fn piece_bytes(step_bytes: u64) -> u64 {
-    step_bytes.div_ceil(PREPARE_PIECES_MAX).next_multiple_of(ALIGNMENT).max(PREPARE_PIECE_BYTES)
+    step_bytes
+        .div_ceil(PREALLOCATE_PIECES_MAX)
+        .next_multiple_of(ALIGNMENT)
+        .max(PREALLOCATE_PIECE_BYTES)
 }
 
 /// How long to wait between the pieces of a step: done in a quarter of the time that the last one
@@ -233,12 +207,7 @@ fn piece_bytes(step_bytes: u64) -> u64 {
 fn pause(lasted_ms: i64, step_bytes: u64) -> Duration {
     let lasted = Duration::from_millis(u64::try_from(lasted_ms).unwrap_or(0));
     let pieces = u32::try_from(step_bytes / piece_bytes(step_bytes)).unwrap_or(u32::MAX);
-    (lasted / 4 / pieces.max(1)).min(PREPARE_PAUSE_MAX)
-}
-
-/// The monotonic clock in milliseconds.
-pub(crate) fn monotonic_ms<E: Env>(env: &E) -> i64 {
-    i64::try_from(env.monotonic_ns() / 1_000_000).unwrap_or(i64::MAX)
+    (lasted / 4 / pieces.max(1)).min(PREALLOCATE_PAUSE_MAX)
 }
 
 #[cfg(test)]
@@ -262,7 +231,7 @@ mod tests {
         write_zeros(
             &env,
             &file,
-            0..PIECES * PREPARE_PIECE_BYTES,
+            0..PIECES * PREALLOCATE_PIECE_BYTES,
             pause,
             &Event::default(),
             is_awaited,
@@ -282,7 +251,7 @@ mod tests {
             assert!(took >= at_least && took < at_least + PAUSE, "{took:?}");
             let disk = sim.disk();
             let length = sim.block_on(async move { disk.file_length("/d/zeros".as_ref()).await });
-            assert_eq!(length.expect("there"), PIECES * PREPARE_PIECE_BYTES);
+            assert_eq!(length.expect("there"), PIECES * PREALLOCATE_PIECE_BYTES);
             sim.disk().fail(FaultPoint::Zeros, 7, libc::EIO);
             sim.block_on(write_step(sim.env(), sim.disk(), pause)).expect_err("not in fewer");
         }
@@ -310,7 +279,7 @@ mod tests {
             let quarter = Duration::from_millis(u64::try_from(lasted_ms).expect("small")) / 4;
             assert!(all <= quarter, "{all:?} of {lasted_ms} ms");
         }
-        assert_eq!(pause(i64::MAX, 8 << 20), PREPARE_PAUSE_MAX);
+        assert_eq!(pause(i64::MAX, 8 << 20), PREALLOCATE_PAUSE_MAX);
         assert_eq!(pause(i64::MIN, 8 << 20), Duration::ZERO);
     }
 }

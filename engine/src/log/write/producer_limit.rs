@@ -6,10 +6,7 @@
 //! each, those silent longest. So whoever makes up ids has those forgotten that write to the same
 //! partitions, and no others: by the time of their last batch, everybody's would go within seconds.
 
-use std::{
-    cell::Cell,
-    rc::{Rc, Weak},
-};
+use std::rc::{Rc, Weak};
 
 use crate::{
     io::Env,
@@ -18,51 +15,33 @@ use crate::{
 };
 
 /// Room that a count leaves at least, so that counts are rare.
-const LEAST_ROOM: usize = PRODUCERS_PER_VOLUME / 16;
+const ALLOWANCE_MIN: usize = PRODUCERS_PER_VOLUME / 16;
 
-/// How many producers the logs of a volume may still meet before they are counted.
-pub(crate) struct Headcount {
-    room: Cell<usize>,
-    counting: Cell<bool>,
-}
-
-impl Default for Headcount {
-    fn default() -> Self {
-        Self { room: Cell::new(PRODUCERS_PER_VOLUME), counting: Cell::new(false) }
-    }
-}
-
-/// Takes note of `met` producers that a log did not know before.
-pub(crate) fn note<E: Env>(shared: &Shared<E>, met: usize) {
-    let headcount = shared.volume.headcount();
-    let room = headcount.room.get().saturating_sub(met);
-    headcount.room.set(room);
-    if room == 0 && !headcount.counting.replace(true) {
+/// Takes note of `new_producers` producers that a log did not know before.
+pub(crate) fn note<E: Env>(shared: &Shared<E>, new_producers: usize) {
+    if shared.volume.producer_count().admit(new_producers) {
         shared.env.spawn(count(shared.env.clone(), shared.volume.clone()));
     }
 }
 
 /// Counts, and has producers forgotten until there is room.
 async fn count<E: Env>(env: E, volume: Volume<E>) {
-    let headcount = volume.headcount();
-    loop {
+    let allowance = loop {
         let logs = volume.members();
         let counts = || logs.iter().filter_map(Weak::upgrade).map(|log| known(&log));
         let all: usize = counts().sum();
-        let room = PRODUCERS_PER_VOLUME.saturating_sub(all);
-        if room >= LEAST_ROOM {
-            headcount.room.set(room);
-            break;
+        let allowance = PRODUCERS_PER_VOLUME.saturating_sub(all);
+        if allowance >= ALLOWANCE_MIN {
+            break allowance;
         }
         // Logs with half of the mean or more know half of all producers at least.
         let many = all / counts().filter(|count| *count > 0).count().max(1) / 2;
-        if forget(&env, &logs, many).await == 0 {
+        if evict(&env, &logs, many).await == 0 {
             // All are in transactions, which end.
-            headcount.room.set(LEAST_ROOM);
-            break;
+            break ALLOWANCE_MIN;
         }
-    }
-    headcount.counting.set(false);
+    };
+    volume.producer_count().finish_count(allowance);
 }
 
 fn known<E: Env>(log: &Rc<Shared<E>>) -> usize {
@@ -70,16 +49,16 @@ fn known<E: Env>(log: &Rc<Shared<E>>) -> usize {
 }
 
 /// Has each log that knows at least `many` producers forget an eighth; returns how many went.
-async fn forget<E: Env>(env: &E, logs: &[Weak<Shared<E>>], many: usize) -> usize {
-    let (mut forgotten, mut looked_at) = (0, 0);
+async fn evict<E: Env>(env: &E, logs: &[Weak<Shared<E>>], many: usize) -> usize {
+    let (mut evicted, mut looked_at) = (0, 0);
     for log in logs {
         let Some(log) = log.upgrade() else { continue };
         let before = known(&log);
         if before == 0 || before < many {
             continue;
         }
-        log.state.borrow_mut().producers.forget_oldest();
-        forgotten += before - known(&log);
+        log.state.borrow_mut().producers.evict_oldest();
+        evicted += before - known(&log);
         looked_at += before;
         if looked_at >= PRODUCERS_ENCODED_IN_PLACE {
             looked_at = 0;
@@ -87,5 +66,5 @@ async fn forget<E: Env>(env: &E, logs: &[Weak<Shared<E>>], many: usize) -> usize
             env.yield_now().await;
         }
     }
-    forgotten
+    evicted
 }

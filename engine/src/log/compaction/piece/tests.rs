@@ -115,7 +115,7 @@ fn a_transaction_ends_the_pass_if_it_is_open_or_finds_no_room() {
     for (room, end) in [(0, 3), (1, 4), (9, 7)] {
         let (mut map, mut outcomes) =
             (OffsetMap::new(9, 1 << 20, 0.9, [1, 2]), Outcomes::new(room));
-        survey(&mut outcomes, &piece, Offset(0)).expect("good");
+        scan_transactions(&mut outcomes, &piece, Offset(0)).expect("good");
         let learned = learn(&mut map, &outcomes, &piece, Offset(0)).expect("good");
         assert_eq!(learned, Learned { end: Offset(end), stop: Some(Stop::Undecided) });
         assert_eq!(map.get(b"a"), Some(Offset(1)));

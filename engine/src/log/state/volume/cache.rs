@@ -1,7 +1,11 @@
 //! The bounds on what sealed segments keep in memory for readers: indexes and open files, over all
 //! logs of a volume, oldest out first.
 
-use std::{collections::VecDeque, rc::Weak};
+use std::{
+    cell::RefCell,
+    collections::VecDeque,
+    rc::{Rc, Weak},
+};
 
 use crate::{
     io::Env,
@@ -19,21 +23,44 @@ pub(crate) enum Cached {
     File,
 }
 
-/// What was cached when, for the whole volume.
-pub(crate) struct Cache<E: Env> {
+/// What the sealed segments of one volume keep in memory.
+pub(crate) struct Cache<E: Env>(RefCell<Entries<E>>);
+
+impl<E: Env> Cache<E> {
+    /// An empty cache.
+    pub(super) fn new() -> Self {
+        let entries = Entries { indexes: VecDeque::new(), index_bytes: 0, files: VecDeque::new() };
+        Self(RefCell::new(entries))
+    }
+
+    /// Counts something that the segment at `base` has cached, and evicts the oldest entries
+    /// beyond the bounds. Those may belong to any log, so the caller must not borrow its state.
+    pub(crate) fn note(&self, shared: &Rc<Shared<E>>, base: Offset, what: Cached) {
+        self.0.borrow_mut().push(Rc::downgrade(shared), base, what);
+        loop {
+            let surplus = self.0.borrow_mut().pop_surplus();
+            let Some((log, base, what)) = surplus else { return };
+            let Some(log) = log.upgrade() else { continue };
+            let mut state = log.state.borrow_mut();
+            let Some(segment) = state.segment(base) else { continue };
+            match what {
+                Cached::Indexes(_) => segment.evict_indexes(),
+                Cached::File => segment.evict_file(),
+            }
+        }
+    }
+}
+
+/// Oldest first.
+struct Entries<E: Env> {
     indexes: VecDeque<(Weak<Shared<E>>, Offset, usize)>,
     index_bytes: usize,
     files: VecDeque<(Weak<Shared<E>>, Offset)>,
 }
 
-impl<E: Env> Cache<E> {
-    /// Nothing cached.
-    pub(crate) fn new() -> Self {
-        Self { indexes: VecDeque::new(), index_bytes: 0, files: VecDeque::new() }
-    }
-
+impl<E: Env> Entries<E> {
     /// Takes note of a newly cached thing.
-    pub(crate) fn push(&mut self, log: Weak<Shared<E>>, base: Offset, what: Cached) {
+    fn push(&mut self, log: Weak<Shared<E>>, base: Offset, what: Cached) {
         match what {
             Cached::Indexes(bytes) => {
                 self.index_bytes += bytes;
@@ -44,7 +71,7 @@ impl<E: Env> Cache<E> {
     }
 
     /// The oldest thing beyond the bounds.
-    pub(crate) fn pop_surplus(&mut self) -> Option<(Weak<Shared<E>>, Offset, Cached)> {
+    fn pop_surplus(&mut self) -> Option<(Weak<Shared<E>>, Offset, Cached)> {
         if self.index_bytes > INDEX_CACHE_BYTES && self.indexes.len() > 1 {
             let (log, base, bytes) = self.indexes.pop_front()?;
             self.index_bytes -= bytes;

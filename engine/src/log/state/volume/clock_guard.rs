@@ -7,7 +7,7 @@
 
 use std::cell::Cell;
 
-use crate::{io::Env, limits::CLOCK_JUMP_GUARD_MS, log::write::preallocate::monotonic_ms};
+use crate::{io::Env, limits::CLOCK_JUMP_GUARD_MS};
 
 /// Of one volume; shard thread only.
 pub(crate) struct ClockGuard {
@@ -41,4 +41,9 @@ impl ClockGuard {
         }
         wall_ms - ahead_ms
     }
+}
+
+/// The monotonic clock in milliseconds.
+pub(crate) fn monotonic_ms<E: Env>(env: &E) -> i64 {
+    i64::try_from(env.monotonic_ns() / 1_000_000).unwrap_or(i64::MAX)
 }

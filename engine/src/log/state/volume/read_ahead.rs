@@ -12,13 +12,11 @@
 use std::{
     cell::{Cell, RefCell},
     rc::{Rc, Weak},
-    time::Duration,
 };
 
-use super::Volume;
 use crate::{
     io::{
-        DiskFile, Env,
+        Env,
         buf::{Chain, Pool, Slice},
     },
     limits::{
@@ -27,10 +25,8 @@ use crate::{
     },
     log::{
         event::Event,
-        state::{
-            FileOf, Shared,
-            segment::{Segment, in_memory},
-        },
+        format::in_memory,
+        state::{FileOf, Shared, segment::Segment},
     },
     types::Offset,
 };
@@ -66,9 +62,7 @@ struct Stream<E: Env> {
 }
 
 /// Where a read ended and the next one in order goes on.
-pub(crate) struct Place<F> {
-    /// The segment's file.
-    pub(crate) file: Rc<F>,
+pub(crate) struct ReadPosition {
     /// The segment.
     pub(crate) base: Offset,
     /// Which one of that base.
@@ -82,7 +76,7 @@ pub(crate) struct Place<F> {
 }
 
 /// What was read ahead for a reader.
-pub(crate) struct Taken {
+pub(crate) struct Prefetched {
     /// The segment of the bytes.
     pub(crate) base: Offset,
     /// Which one of that base.
@@ -91,79 +85,6 @@ pub(crate) struct Taken {
     pub(crate) position: u64,
     /// None, when the disk was slower than the reader.
     pub(crate) bytes: Chain,
-}
-
-/// What was read ahead from the batch of `from` on, waiting for a piece in flight; `None` when
-/// nobody has read up to there.
-pub(crate) async fn take<E: Env>(shared: &Shared<E>, from: Offset) -> Option<Taken> {
-    let streams = shared.volume.read_ahead();
-    let id = streams.claim(shared, from)?;
-    let stream = streams.arrived.wait_for(|| streams.remove_settled(id)).await?;
-    let Stream { base, generation, position, ahead, .. } = stream;
-    Some(Taken { base, generation, position, bytes: ahead })
-}
-
-/// Remembers where a read of at most `max_bytes` ended. Reads ahead from there if the reader was
-/// `in_order`.
-pub(crate) fn follow<E: Env>(
-    shared: &Rc<Shared<E>>,
-    place: Place<FileOf<E>>,
-    max_bytes: usize,
-    in_order: bool,
-) {
-    let streams = shared.volume.read_ahead();
-    let window_bytes = max_bytes.saturating_add(READ_CHUNK_BYTES).min(READ_AHEAD_WINDOW_BYTES);
-    let keeps = in_order && streams.has_room(&shared.pool, held_bytes(&place.rest));
-    let id = streams.last_id.get() + 1;
-    streams.last_id.set(id);
-    streams.add(Stream {
-        id,
-        log: Rc::downgrade(shared),
-        next: place.next,
-        base: place.base,
-        generation: place.generation,
-        position: place.position,
-        ahead: if keeps { place.rest } else { Chain::new() },
-        window_bytes: if in_order { window_bytes } else { 0 },
-        used_ns: shared.env.monotonic_ns(),
-        reading: false,
-        claimed: false,
-    });
-    if in_order {
-        shared.env.spawn_background(fill(shared.clone(), place.file, id));
-    }
-    if !streams.expiring.replace(true) {
-        shared.env.spawn_background(expire_rounds(shared.env.clone(), shared.volume.clone()));
-    }
-}
-
-/// Reads ahead until the stream's window is full, its reader is back or memory is short.
-async fn fill<E: Env>(shared: Rc<Shared<E>>, file: Rc<FileOf<E>>, id: u64) {
-    let streams = shared.volume.read_ahead();
-    while let Some((at, length)) = streams.next_piece(&shared, id) {
-        let piece = file.read_at(at, length).await;
-        if !streams.put(id, at, piece.ok()) {
-            return;
-        }
-    }
-}
-
-/// Drops the streams whose readers have not come back.
-async fn expire_rounds<E: Env>(env: E, volume: Volume<E>) {
-    let idle = Duration::from_millis(READ_AHEAD_IDLE_MS);
-    let idle_ns = READ_AHEAD_IDLE_MS * 1_000_000;
-    loop {
-        env.sleep(idle).await;
-        let ahead = volume.read_ahead();
-        let since_ns = env.monotonic_ns().saturating_sub(idle_ns);
-        ahead.streams.borrow_mut().retain(|stream| stream.used_ns > since_ns);
-        // Whoever waits for a piece of a stream that is gone reads for itself.
-        ahead.arrived.notify();
-        if ahead.streams.borrow().is_empty() {
-            ahead.expiring.set(false);
-            return;
-        }
-    }
 }
 
 /// File position up to which reading ahead makes sense: what is written and not in memory; `None`
@@ -208,6 +129,59 @@ impl<E: Env> ReadAhead<E> {
         }
     }
 
+    /// Takes what was read ahead from the batch of `from` on, after any read in flight. `None` if
+    /// no earlier read ended there.
+    pub(crate) async fn take(&self, shared: &Shared<E>, from: Offset) -> Option<Prefetched> {
+        let id = self.claim(shared, from)?;
+        let stream = self.arrived.wait_for(|| self.remove_settled(id)).await?;
+        let Stream { base, generation, position, ahead, .. } = stream;
+        Some(Prefetched { base, generation, position, bytes: ahead })
+    }
+
+    /// Adds a stream where a read of at most `max_bytes` ended. Returns its id.
+    pub(crate) fn remember(
+        &self,
+        shared: &Rc<Shared<E>>,
+        read: ReadPosition,
+        max_bytes: usize,
+        is_sequential: bool,
+    ) -> u64 {
+        let window_bytes = max_bytes.saturating_add(READ_CHUNK_BYTES).min(READ_AHEAD_WINDOW_BYTES);
+        let keeps = is_sequential && self.has_memory(&shared.pool, held_bytes(&read.rest));
+        let id = self.last_id.get() + 1;
+        self.last_id.set(id);
+        self.add(Stream {
+            id,
+            log: Rc::downgrade(shared),
+            next: read.next,
+            base: read.base,
+            generation: read.generation,
+            position: read.position,
+            ahead: if keeps { read.rest } else { Chain::new() },
+            window_bytes: if is_sequential { window_bytes } else { 0 },
+            used_ns: shared.env.monotonic_ns(),
+            reading: false,
+            claimed: false,
+        });
+        id
+    }
+
+    /// Returns whether the caller must spawn the task that calls [`ReadAhead::expire`].
+    pub(crate) fn try_start_expiry(&self) -> bool {
+        !self.expiring.replace(true)
+    }
+
+    /// Drops the streams that have been idle for too long. Returns whether any is left. If not, the
+    /// task must end.
+    pub(crate) fn expire(&self, now_ns: u64) -> bool {
+        let since_ns = now_ns.saturating_sub(READ_AHEAD_IDLE_MS * 1_000_000);
+        self.streams.borrow_mut().retain(|stream| stream.used_ns > since_ns);
+        // A reader that waits for a dropped stream reads for itself.
+        self.arrived.notify();
+        self.expiring.set(!self.streams.borrow().is_empty());
+        self.expiring.get()
+    }
+
     /// Pooled memory held, in bytes, at most.
     pub(crate) fn held_bytes(&self) -> usize {
         self.streams.borrow().iter().map(|stream| held_bytes(&stream.ahead)).sum()
@@ -237,7 +211,7 @@ impl<E: Env> ReadAhead<E> {
         self.arrived.notify();
     }
 
-    fn has_room(&self, pool: &Pool, bytes: usize) -> bool {
+    fn has_memory(&self, pool: &Pool, bytes: usize) -> bool {
         pool.leaves_reserve(bytes) && self.held_bytes() + bytes <= self.budget_bytes
     }
 
@@ -279,8 +253,8 @@ impl<E: Env> ReadAhead<E> {
     }
 
     /// File position and length of the next piece to read.
-    fn next_piece(&self, shared: &Shared<E>, id: u64) -> Option<(u64, usize)> {
-        if !self.has_room(&shared.pool, READ_CHUNK_BYTES) {
+    pub(crate) fn next_piece(&self, shared: &Shared<E>, id: u64) -> Option<(u64, usize)> {
+        if !self.has_memory(&shared.pool, READ_CHUNK_BYTES) {
             return None;
         }
         let mut streams = self.streams.borrow_mut();
@@ -298,7 +272,7 @@ impl<E: Env> ReadAhead<E> {
     }
 
     /// Adds a piece that was read at `at`; whether the stream still wants it.
-    fn put(&self, id: u64, at: u64, piece: Option<Slice>) -> bool {
+    pub(crate) fn put(&self, id: u64, at: u64, piece: Option<Slice>) -> bool {
         let mut streams = self.streams.borrow_mut();
         let stream = streams.iter_mut().find(|stream| stream.id == id);
         let wanted = stream.is_some_and(|stream| {

@@ -4,7 +4,7 @@
 //! waits for it. While files wait, the steps keep ahead of what the shard writes to the disk: by
 //! growing, then by not resting, then by not waiting for one another. A volume that is short of
 //! room does not rest either. Knows no logs, and hands the disk's errors on. Invariant: no rest is
-//! longer than [`RECLAIM_REST_MAX_NS`].
+//! longer than [`RECLAIM_PAUSE_MAX_NS`].
 
 use std::{cell::Cell, io, time::Duration};
 
@@ -12,7 +12,7 @@ use super::Volume;
 use crate::{
     io::{DiskFile, Env, oneshot},
     limits::{
-        RECLAIM_BYTES_PER_S, RECLAIM_REST_MAX_NS, RECLAIM_REST_MIN_NS, RECLAIM_REST_TIMES,
+        RECLAIM_BYTES_PER_S, RECLAIM_PAUSE_FACTOR, RECLAIM_PAUSE_MAX_NS, RECLAIM_PAUSE_MIN_NS,
         RECLAIM_STEP_MAX_BYTES, RECLAIM_STEP_MIN_BYTES, RECLAIM_TIMES_WRITTEN,
     },
 };
@@ -21,14 +21,14 @@ use crate::{
 /// take minutes, in which retention must go on making room. Shard thread only.
 #[derive(Default)]
 pub(crate) struct Reclaim {
-    segments: Line,
-    directories: Line,
+    segments: Queue,
+    directories: Queue,
 }
 
 #[derive(Default)]
-struct Line {
+struct Queue {
     /// Turns that wait or are under way.
-    turns: Cell<usize>,
+    permits: Cell<usize>,
     /// Ends with the turn of the last in the line.
     last: Cell<Option<oneshot::Receiver<()>>>,
     /// What the shard had written when that was last looked at.
@@ -36,10 +36,10 @@ struct Line {
     /// What is to be freed to stay ahead of that.
     owed_bytes: Cell<u64>,
     /// When the disk has rested from all steps so far.
-    rested_ns: Cell<u64>,
+    resume_ns: Cell<u64>,
 }
 
-impl Line {
+impl Queue {
     /// The shard has written so many bytes in all. Returns what is owed.
     fn owe(&self, written_bytes: u64) -> u64 {
         let more = written_bytes - self.written_bytes.replace(written_bytes);
@@ -56,48 +56,48 @@ impl Line {
 
     /// Puts the next step off by `more_ns`. Steps that one stall held up together each come here.
     fn put_off(&self, more_ns: u64, now_ns: u64) {
-        self.rested_ns.update(|rested_ns| (rested_ns + more_ns).min(now_ns + RECLAIM_REST_MAX_NS));
+        self.resume_ns.update(|resume_ns| (resume_ns + more_ns).min(now_ns + RECLAIM_PAUSE_MAX_NS));
     }
 }
 
 /// The right to free space, until it is dropped.
-pub(crate) struct Turn<'a, E: Env> {
+pub(crate) struct ReclaimPermit<'a, E: Env> {
     volume: &'a Volume<E>,
-    line: &'a Line,
+    queue: &'a Queue,
     /// Keeps the next in the line waiting.
-    place: Option<oneshot::Sender<()>>,
+    next_in_queue: Option<oneshot::Sender<()>>,
     /// While it says so, the steps are the largest, without a rest.
     is_urgent: &'a dyn Fn() -> bool,
 }
 
-impl<'a, E: Env> Turn<'a, E> {
+impl<'a, E: Env> ReclaimPermit<'a, E> {
     /// Completes when all segments that asked before have had theirs.
     pub(crate) async fn of_segment(volume: &'a Volume<E>) -> Self {
-        Self::new(volume, &volume.reclaim().segments).behind_the_others().await
+        Self::new(volume, &volume.reclaim().segments).wait_in_queue().await
     }
 
     /// Completes when all directories that asked before have had theirs.
     pub(crate) async fn of_directory(volume: &'a Volume<E>) -> Self {
-        Self::new(volume, &volume.reclaim().directories).behind_the_others().await
+        Self::new(volume, &volume.reclaim().directories).wait_in_queue().await
     }
 
     /// One that keeps the pace of the segments, for work that somebody may be waiting for.
-    pub(crate) fn out_of_line(volume: &'a Volume<E>) -> Self {
+    pub(crate) fn without_queueing(volume: &'a Volume<E>) -> Self {
         Self::new(volume, &volume.reclaim().segments)
     }
 
-    fn new(volume: &'a Volume<E>, line: &'a Line) -> Self {
-        if line.turns.replace(line.turns.get() + 1) == 0 {
-            line.written_bytes.set(volume.disk().metering().written_bytes());
-            line.owed_bytes.set(0);
+    fn new(volume: &'a Volume<E>, queue: &'a Queue) -> Self {
+        if queue.permits.replace(queue.permits.get() + 1) == 0 {
+            queue.written_bytes.set(volume.disk().metering().written_bytes());
+            queue.owed_bytes.set(0);
         }
-        Self { volume, line, place: None, is_urgent: &|| false }
+        Self { volume, queue, next_in_queue: None, is_urgent: &|| false }
     }
 
-    async fn behind_the_others(mut self) -> Self {
-        let (place, ended) = oneshot::channel();
-        self.place = Some(place);
-        if let Some(before) = self.line.last.replace(Some(ended)) {
+    async fn wait_in_queue(mut self) -> Self {
+        let (next_in_queue, ended) = oneshot::channel();
+        self.next_in_queue = Some(next_in_queue);
+        if let Some(before) = self.queue.last.replace(Some(ended)) {
             let _nothing_is_sent = before.await;
         }
         self
@@ -110,20 +110,20 @@ impl<'a, E: Env> Turn<'a, E> {
     }
 
     fn is_hurried(&self) -> bool {
-        (self.is_urgent)() || self.volume.is_short()
+        (self.is_urgent)() || self.volume.is_out_of_space()
     }
 
-    /// Shortens `file` for as long as it `goes_on`, until at most a small step lies behind
+    /// Shortens `file` for as long as it `should_continue`, until at most a small step lies behind
     /// `kept_bytes`. Returns how many bytes still do.
     pub(crate) async fn shrink(
         &mut self,
         file: &impl DiskFile,
         kept_bytes: u64,
-        goes_on: impl Fn() -> bool,
+        should_continue: impl Fn() -> bool,
     ) -> io::Result<u64> {
         let mut left = file.length().await?.saturating_sub(kept_bytes);
-        while left > RECLAIM_STEP_MIN_BYTES && goes_on() {
-            let step = self.rest(&goes_on).await.min(left);
+        while left > RECLAIM_STEP_MIN_BYTES && should_continue() {
+            let step = self.pause(&should_continue).await.min(left);
             left -= step;
             self.take(step, file.set_length(kept_bytes + left)).await?;
         }
@@ -132,31 +132,32 @@ impl<'a, E: Env> Turn<'a, E> {
 
     /// Runs `step`, which frees so many bytes, when it is due.
     pub(crate) async fn free<T>(&mut self, bytes: u64, step: impl Future<Output = T>) -> T {
-        self.rest(|| true).await;
+        self.pause(|| true).await;
         self.take(bytes, step).await
     }
 
-    /// Waits until the next step is due, while it `goes_on`. Returns that step's size in bytes.
-    async fn rest(&self, goes_on: impl Fn() -> bool) -> u64 {
-        let (env, line) = (self.volume.env(), self.line);
-        while goes_on() && !self.is_hurried() {
-            let left_ns = line.rested_ns.get().saturating_sub(env.monotonic_ns());
-            if left_ns < RECLAIM_REST_MIN_NS {
+    /// Waits until the next step is due, while it `should_continue`. Returns that step's size in
+    /// bytes.
+    async fn pause(&self, should_continue: impl Fn() -> bool) -> u64 {
+        let (env, queue) = (self.volume.env(), self.queue);
+        while should_continue() && !self.is_hurried() {
+            let left_ns = queue.resume_ns.get().saturating_sub(env.monotonic_ns());
+            if left_ns < RECLAIM_PAUSE_MIN_NS {
                 break;
             }
             env.sleep(Duration::from_nanos(left_ns)).await;
         }
-        let owed = line.owe(self.volume.disk().metering().written_bytes());
+        let owed = queue.owe(self.volume.disk().metering().written_bytes());
         let least = if self.is_hurried() { RECLAIM_STEP_MAX_BYTES } else { RECLAIM_STEP_MIN_BYTES };
         owed.clamp(least, RECLAIM_STEP_MAX_BYTES)
     }
 
     /// Runs `step` now, and notes the rest that it calls for.
     async fn take<T>(&mut self, bytes: u64, step: impl Future<Output = T>) -> T {
-        let (env, line) = (self.volume.env(), self.line);
-        let owed = line.pay(bytes);
+        let (env, queue) = (self.volume.env(), self.queue);
+        let owed = queue.pay(bytes);
         if owed >= RECLAIM_STEP_MAX_BYTES {
-            self.place = None;
+            self.next_in_queue = None;
         }
         if owed > 0 || self.is_hurried() {
             return step.await;
@@ -164,19 +165,19 @@ impl<'a, E: Env> Turn<'a, E> {
         let began_ns = env.monotonic_ns();
         let least_ns = bytes.min(RECLAIM_STEP_MIN_BYTES) * 1_000_000_000 / RECLAIM_BYTES_PER_S;
         // Noted at once, so that turns out of the line do not begin together.
-        line.rested_ns.update(|rested_ns| rested_ns.max(began_ns) + least_ns);
+        queue.resume_ns.update(|resume_ns| resume_ns.max(began_ns) + least_ns);
         let freed = step.await;
         let now_ns = env.monotonic_ns();
-        let with_rest_ns = (now_ns - began_ns) * (1 + RECLAIM_REST_TIMES);
-        line.put_off(with_rest_ns.saturating_sub(least_ns), now_ns);
+        let with_pause_ns = (now_ns - began_ns) * (1 + RECLAIM_PAUSE_FACTOR);
+        queue.put_off(with_pause_ns.saturating_sub(least_ns), now_ns);
         freed
     }
 }
 
-impl<E: Env> Drop for Turn<'_, E> {
+impl<E: Env> Drop for ReclaimPermit<'_, E> {
     fn drop(&mut self) {
-        let turns = &self.line.turns;
-        assert!(turns.get() > 0, "each was counted once");
-        turns.update(|turns| turns - 1);
+        let permits = &self.queue.permits;
+        assert!(permits.get() > 0, "each was counted once");
+        permits.update(|permits| permits - 1);
     }
 }

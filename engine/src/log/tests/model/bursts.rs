@@ -36,7 +36,7 @@ pub(super) fn run(seed: u64) {
         perhaps_fail(&sim, &mut random);
         burst(&sim, &mut partitions, &chores, &mut random);
         let is_answered =
-            |log: &Log<_>| log.marks().ack_end() == log.marks().log_end() || has_failed(log);
+            |log: &Log<_>| log.offsets().ack_end() == log.offsets().log_end() || has_failed(log);
         run_until(&sim, || chores.get() == 0 && partitions.iter().all(|it| is_answered(&it.log)));
         sim.advance(Duration::from_millis(random.below(10_000) as u64));
     }
@@ -49,7 +49,7 @@ pub(super) fn run(seed: u64) {
 
 /// For good: a log that is short of room goes on by itself.
 fn has_failed(log: &Log<FakeEnv>) -> bool {
-    log.shared.state.borrow().has_failed()
+    log.shared.state.borrow().status.has_failed()
 }
 
 fn burst(sim: &Sim, partitions: &mut [Partition], chores: &Rc<Cell<usize>>, random: &mut Random) {
@@ -66,7 +66,7 @@ fn burst(sim: &Sim, partitions: &mut [Partition], chores: &Rc<Cell<usize>>, rand
 
 /// Each fails with its log at worst.
 async fn chore(log: Log<FakeEnv>, which: usize) {
-    let (now_ms, readable_end) = (log.guarded_wall_ms(), log.marks().high_watermark());
+    let (now_ms, readable_end) = (log.guarded_wall_ms(), log.offsets().high_watermark());
     match which {
         0 => drop(recovery_point::write(&log.shared).await),
         1 => drop(log.apply_retention(now_ms).await),
@@ -80,7 +80,7 @@ async fn chore(log: Log<FakeEnv>, which: usize) {
 async fn end(log: Log<FakeEnv>, how: usize) {
     let _may_have_failed = match how {
         0 => log.close().await,
-        1 => log.stand_still().await,
+        1 => log.quiesce().await,
         _ => log.delete().await,
     };
 }

@@ -194,7 +194,7 @@ impl World {
         let (log, now_ms) = (self.log.clone(), self.sim.env().wall_ms());
         let keys_bytes = [100, 1 << 16][random.below(2)];
         let limits = CleanerLimits { keys_bytes, load_factor: 0.9, bytes_per_second: f64::MAX };
-        if log.dirt(now_ms).is_none() {
+        if log.dirty_ratio(now_ms).is_none() {
             return;
         }
         let cleaning = async move {
@@ -214,7 +214,7 @@ impl World {
         self.sim.settle();
         self.clean(random);
         for _ in 0..1_000 {
-            if self.log.shared.state.borrow().cleaner.swapping {
+            if self.log.shared.state.borrow().tasks.cleaner.is_swapping() {
                 break;
             }
             self.sim.run(1);
@@ -224,7 +224,7 @@ impl World {
 
     /// Moves the start of the log to anywhere before its end.
     fn delete_records(&mut self, random: &mut Random) {
-        let marks = self.log.marks();
+        let marks = self.log.offsets();
         let left = marks.high_watermark().distance_from(marks.log_start());
         let count = random.below(usize::try_from(left).expect("not negative") + 1) / 2;
         let to = marks.log_start().plus(i64::try_from(count).expect("small"));
@@ -262,7 +262,7 @@ impl World {
 
     /// One read of the slow reader.
     fn follow(&mut self, random: &mut Random) {
-        let end = self.log.marks().high_watermark();
+        let end = self.log.offsets().high_watermark();
         let mut follower = std::mem::take(&mut self.follower);
         let reaches_end = self.read_on(&mut follower, [1, 400, 4_000][random.below(3)], end);
         if reaches_end && self.settings.delete_retention_ms == FOR_EVER_MS {
@@ -274,7 +274,7 @@ impl World {
 
     /// Reads on from where `follower` is; whether it is at the end now.
     fn read_on(&self, follower: &mut Follower, max_bytes: usize, end: Offset) -> bool {
-        let start = self.log.marks().log_start();
+        let start = self.log.offsets().log_start();
         if follower.at < start {
             // It was too slow, and begins anew.
             *follower = Follower::from(start);
@@ -292,7 +292,7 @@ impl World {
                     Ok(chain) => chain,
                     // An injected fault.
                     Err(error) if matches!(error.kind(), Kind::Fatal | Kind::Full) => return false,
-                    Err(_) if follower.at < self.log.marks().log_start() => return false,
+                    Err(_) if follower.at < self.log.offsets().log_start() => return false,
                     Err(error) => panic!("cold read at {}: {error}", follower.at),
                 }
             }
@@ -330,12 +330,12 @@ impl World {
 
     /// A reader that begins and ends now.
     fn read_all(&self) {
-        let end = self.log.marks().high_watermark();
-        let (mut follower, mut vain) = (Follower::from(self.log.marks().log_start()), 0);
+        let end = self.log.offsets().high_watermark();
+        let (mut follower, mut vain) = (Follower::from(self.log.offsets().log_start()), 0);
         while follower.at < end {
             let before = follower.at;
             self.read_on(&mut follower, 3_000, end);
-            let deleted = before < self.log.marks().log_start();
+            let deleted = before < self.log.offsets().log_start();
             vain += usize::from(follower.at == before && !deleted);
             assert!(
                 vain <= 1,
@@ -347,7 +347,7 @@ impl World {
     }
 
     fn restart(self, random: &mut Random) -> Self {
-        let required = self.log.marks().ack_end();
+        let required = self.log.offsets().ack_end();
         let clean = random.chance(25);
         if clean {
             let log = self.log.clone();
@@ -355,7 +355,7 @@ impl World {
             assert!(closed.is_ok() || self.log.failure().is_some(), "{closed:?}");
         }
         // Retention that was under way may have gone on until now.
-        let before = self.log.marks();
+        let before = self.log.offsets();
         let Self { sim, volume, pool, log, settings, mut history, follower, deleted_to, .. } = self;
         drop((volume, pool, log));
         let killed = !clean && random.chance(30);
@@ -364,7 +364,7 @@ impl World {
         harm_indexes(&sim, Path::new(DIR), random);
         let (log, report) = open(&sim, &volume, &pool, Path::new(DIR), &settings);
         assert_eq!(report.damage, Vec::<String>::new());
-        let marks = log.marks();
+        let marks = log.offsets();
         assert!(marks.log_end() >= required, "acknowledged to {required}, {marks:?} is left");
         // Retention is not acknowledged to anybody.
         let starts = deleted_to..=before.log_start();
@@ -376,7 +376,7 @@ impl World {
             Self { sim, volume, pool, log, settings, history, follower, sequence, deleted_to };
         world.read_all();
         let shared = &world.log.shared;
-        assert!(shared.state.borrow().cleaner.first_dirty <= marks.log_end());
+        assert!(shared.state.borrow().tasks.cleaner.first_dirty() <= marks.log_end());
         seal::start(shared);
         world
     }
@@ -384,7 +384,8 @@ impl World {
 
 /// The sequence number that the log waits for from the one producer.
 fn expected_sequence(log: &Log<FakeEnv>) -> i32 {
-    log.shared.state.borrow().producers.next_sequence_of(ProducerId(5)).unwrap_or(0)
+    let known = log.active_producers().into_iter().find(|producer| producer.id == ProducerId(5));
+    known.map_or(0, |producer| producer.last_sequence + 1)
 }
 
 fn note(table: &mut Table, (key, value, _): &Record) {

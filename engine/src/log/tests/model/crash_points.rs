@@ -68,7 +68,7 @@ fn survive_truncation(seed: u64, fault: StepFault, step: usize) -> bool {
     fault.set(&sim.disk(), step);
     let cut = |partition: &mut Partition| {
         let Some(first_gone) = partition.choose_cut(&mut random) else {
-            return partition.log.marks().log_start();
+            return partition.log.offsets().log_start();
         };
         let outcome = partition.cut_before(&sim, first_gone);
         assert!(outcome.is_ok() || !sim.disk().fault_lies_ahead(), "{outcome:?}");

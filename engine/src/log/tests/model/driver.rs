@@ -50,7 +50,7 @@ pub(super) fn run(seed: u64) {
             // A second cut during or right after recovery, or a truncation.
             sim.run(random.below(30));
             let mut required: Vec<Offset> =
-                partitions.iter().map(|partition| partition.log.marks().ack_end()).collect();
+                partitions.iter().map(|partition| partition.log.offsets().ack_end()).collect();
             if random.chance(40) {
                 required[0] = partitions[0].truncate(&sim, &mut random);
             }
@@ -104,7 +104,7 @@ fn settings(random: &mut Random) -> Settings {
 
 /// What must be there after the restart.
 pub(super) fn required(partition: &Partition, end: End) -> Offset {
-    let marks = partition.log.marks();
+    let marks = partition.log.offsets();
     let relaxed = partition.settings.flush_messages > 1;
     if relaxed && end != End::Kill {
         marks.durable_end()

@@ -138,7 +138,7 @@ impl Partition {
                 assert!(!appended.duplicate, "a new sequence is no duplicate");
                 assert_eq!(
                     appended.base_offset,
-                    self.log.marks().log_end().plus(-i64::from(header.record_count))
+                    self.log.offsets().log_end().plus(-i64::from(header.record_count))
                 );
                 self.remember(header, bytes, appended.base_offset);
                 if let Some(sender) = sender {
@@ -183,7 +183,7 @@ impl Partition {
 
     /// Reads from a random offset and compares every byte.
     pub(super) fn read(&self, sim: &Sim, random: &mut Random) {
-        let marks = self.log.marks();
+        let marks = self.log.offsets();
         let up_to = marks.high_watermark();
         let start = marks.log_start();
         let span = usize::try_from(up_to.distance_from(start)).expect("short logs");
@@ -205,7 +205,7 @@ impl Partition {
                     Ok(chain) => chain,
                     // An injected fault.
                     Err(error) if matches!(error.kind(), Kind::Fatal | Kind::Full) => return,
-                    Err(_) if self.log.marks().log_start() > from => return,
+                    Err(_) if self.log.offsets().log_start() > from => return,
                     Err(error) => panic!("cold read at {from}: {error}"),
                 }
             }
@@ -238,7 +238,7 @@ impl Partition {
     /// Moves the start of the log, by retention or by request; answered deletions must stay.
     pub(super) fn delete(&mut self, sim: &Sim, random: &mut Random) {
         let log = self.log.clone();
-        let marks = log.marks();
+        let marks = log.offsets();
         if random.chance(50) {
             let now_ms = sim.env().wall_ms();
             let applied = sim.block_on(async move { log.apply_retention(now_ms).await });
@@ -266,7 +266,7 @@ impl Partition {
     /// Writes a durable-end record for the next flush to cover, as a busy log does now and then.
     pub(super) fn note_durable_end(&self, sim: &Sim) {
         let shared = self.log.shared.clone();
-        if self.log.failure().is_none() && shared.state.borrow().checkpoint_sequence > 0 {
+        if self.log.failure().is_none() && shared.state.borrow().tasks.checkpointer.sequence() > 0 {
             let env = sim.env();
             env.spawn(async move {
                 let _fails_with_the_log = checkpoint::note(&shared).await;
@@ -276,7 +276,9 @@ impl Partition {
 
     /// Truncates the log anywhere, or begins to. Returns what has to be there after a restart.
     pub(super) fn truncate(&mut self, sim: &Sim, random: &mut Random) -> Offset {
-        let Some(first_gone) = self.choose_cut(random) else { return self.log.marks().log_start() };
+        let Some(first_gone) = self.choose_cut(random) else {
+            return self.log.offsets().log_start();
+        };
         if random.chance(50) {
             self.cut_before(sim, first_gone).expect("truncated");
         } else {
@@ -291,7 +293,7 @@ impl Partition {
 
     /// The first batch that a truncation is to take, if there is any.
     pub(super) fn choose_cut(&mut self, random: &mut Random) -> Option<Header> {
-        let start = self.log.marks().log_start();
+        let start = self.log.offsets().log_start();
         // As in Kafka, producers are known by the snapshots and batches that are left.
         self.history.retain(|batch| batch.header.next_offset() > start);
         let first_gone = self.history.get(random.below(self.history.len()))?.header;
@@ -317,7 +319,7 @@ impl Partition {
 
     /// Looks a random timestamp up and compares with a walk over all records.
     pub(super) fn look_up(&self, sim: &Sim, random: &mut Random) {
-        let marks = self.log.marks();
+        let marks = self.log.offsets();
         let (start, up_to) = (marks.log_start(), marks.high_watermark());
         let Some(batch) = self.history.get(random.below(self.history.len())) else { return };
         let timestamp_ms =
@@ -333,7 +335,7 @@ impl Partition {
         let found =
             sim.block_on(async move { log.offset_for_timestamp(timestamp_ms, up_to).await });
         match found {
-            Ok(found) if self.log.marks().log_start() == start => assert_eq!(found, expected),
+            Ok(found) if self.log.offsets().log_start() == start => assert_eq!(found, expected),
             Ok(_) => {}
             Err(error) => assert!(error.kind() != Kind::Corrupt, "{error}"),
         }
@@ -351,7 +353,7 @@ impl Partition {
         assert!(report.damage.is_empty(), "no damage was done: {:?}", report.damage);
         let dense_from = log.shared.state.borrow().dense_from;
         assert_eq!(dense_from, Offset(0), "no log of ours is taken for Kafka's");
-        let marks = log.marks();
+        let marks = log.offsets();
         assert!(marks.log_end() >= required, "acknowledged to {required}, {marks:?} is left");
         assert!(marks.log_end() <= self.end(), "nothing was invented");
         assert!(marks.log_start() >= self.log_start, "deleted records came back");
@@ -386,7 +388,7 @@ impl Partition {
 
     /// Reads the log from end to end.
     pub(super) fn read_all(&self, sim: &Sim) {
-        let marks = self.log.marks();
+        let marks = self.log.offsets();
         let mut from = marks.log_start();
         while from < marks.high_watermark() {
             let up_to = marks.high_watermark();

@@ -1,0 +1,98 @@
+//! The `durable-end` file: a checkpoint of the log's durable end offset and start offset.
+//!
+//! The file has two slots of one block each. They are written alternately, and the newer valid one
+//! counts, so a torn write never destroys the previous checkpoint. docs/format.md has the bytes.
+
+use super::frame::{Fields, Format};
+use crate::{
+    limits::{DIRECT_ALIGNMENT_BYTES, OFFSETS, SEGMENT_BASES},
+    types::Offset,
+};
+
+const FORMAT: Format = Format { magic: *b"MRDE", version: 1 };
+
+/// The file's name.
+pub(crate) const FILE_NAME: &str = "durable-end";
+
+/// One durable-end record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Checkpoint {
+    /// Counts the records; the slot is its lowest bit.
+    pub(crate) sequence: u64,
+    pub(crate) durable_end: Offset,
+    pub(crate) log_start: Offset,
+    /// Gaps between the offsets of batches are legal below this one.
+    pub(crate) dense_from: Offset,
+}
+
+impl Checkpoint {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut content = Vec::with_capacity(32);
+        content.extend_from_slice(&self.sequence.to_be_bytes());
+        content.extend_from_slice(&self.durable_end.0.to_be_bytes());
+        content.extend_from_slice(&self.log_start.0.to_be_bytes());
+        content.extend_from_slice(&self.dense_from.0.to_be_bytes());
+        FORMAT.encode(&content)
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut fields = Fields(FORMAT.decode(bytes)?);
+        let record = Self {
+            sequence: fields.u64()?,
+            durable_end: Offset(fields.i64()?),
+            log_start: Offset(fields.i64()?),
+            dense_from: Offset(fields.i64()?),
+        };
+        record.is_plausible().then_some(record)
+    }
+
+    /// Whether a log can have written this, and go on from it.
+    fn is_plausible(&self) -> bool {
+        // A log without a file begins its next one at either of these.
+        let bases = [self.durable_end, self.log_start];
+        self.sequence < u64::MAX / 2
+            && bases.iter().all(|offset| SEGMENT_BASES.contains(&offset.0))
+            && OFFSETS.contains(&self.dense_from.0)
+    }
+
+    /// What the file's bytes tell.
+    pub(crate) fn find(bytes: &[u8]) -> CheckpointFile {
+        let slots = || bytes.chunks(DIRECT_ALIGNMENT_BYTES).take(2);
+        let newest = slots().filter_map(Self::decode).max_by_key(|record| record.sequence);
+        let written = slots().filter(|slot| slot.iter().any(|byte| *byte != 0)).count();
+        match newest {
+            Some(record) => CheckpointFile::Good(record),
+            None if written < 2 => CheckpointFile::Unwritten,
+            None => CheckpointFile::Damaged,
+        }
+    }
+}
+
+/// What a durable-end file tells.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CheckpointFile {
+    /// The newest record.
+    Good(Checkpoint),
+    /// The first record was never completed: at most one slot has been written to.
+    Unwritten,
+    /// Both slots were written and neither is good. No crash does that: one of them is always
+    /// durable before the other is written.
+    Damaged,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A log without a file begins one where its record says, and has to find that again.
+    #[test]
+    fn no_record_is_believed_that_no_segment_could_follow() {
+        let last = Offset(*SEGMENT_BASES.end());
+        let found = |log_start, durable_end| {
+            let record = Checkpoint { log_start, durable_end, ..Checkpoint::default() };
+            Checkpoint::decode(&record.encode())
+        };
+        assert!(found(last, last).is_some());
+        assert!(found(last, last.plus(1)).is_none() && found(last.plus(1), last).is_none());
+    }
+}

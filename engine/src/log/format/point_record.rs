@@ -1,0 +1,45 @@
+//! The `.point` file: the recovery point of a segment that is not sealed yet.
+//!
+//! It holds everything that recovery would learn by scanning the segment up to some position: the
+//! seal record, the indexes and the producer state. docs/format.md has the bytes.
+
+use super::{
+    frame::{FRAME_BYTES, Fields, Format},
+    index::Indexes,
+    seal_record::{FileChecksum, RECORD_BYTES, SealRecord},
+    snapshot,
+};
+use crate::log::producers::Producers;
+
+const FORMAT: Format = Format { magic: *b"MRRP", version: 1 };
+
+/// A segment as it was.
+pub(crate) struct RecoveryPoint {
+    /// What its seal would have said.
+    pub(crate) record: SealRecord,
+    pub(crate) indexes: Indexes,
+    pub(crate) producers: Producers,
+}
+
+impl RecoveryPoint {
+    /// The bytes of its file.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let Self { record, indexes, producers } = self;
+        let (offsets, times) = (indexes.encode_offsets(), indexes.encode_times());
+        let (index, time_index) = (FileChecksum::of(&offsets), FileChecksum::of(&times));
+        let marked = SealRecord { index, time_index, ..*record }.encode();
+        FORMAT.encode(&[marked, offsets, times, snapshot::encode(producers, record.end)].concat())
+    }
+
+    /// The point in a file's bytes; `None` for damage.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut fields = Fields(FORMAT.decode(bytes)?);
+        let record = SealRecord::decode(&fields.array::<{ FRAME_BYTES + RECORD_BYTES }>()?)?;
+        let (offsets, rest) = fields.0.split_at_checked(record.index.length as usize)?;
+        let (times, rest) = rest.split_at_checked(record.time_index.length as usize)?;
+        let span = record.end.distance_from(record.base);
+        let indexes = Indexes::decode(offsets, times, record.size, span)?;
+        let (producers, end) = snapshot::decode(rest)?;
+        (end == record.end).then_some(Self { record, indexes, producers })
+    }
+}

@@ -1,0 +1,375 @@
+//! [`Log`], the handle through which a shard uses one partition's log.
+//!
+//! The methods here state the contract and delegate to the folder that implements it.
+
+use std::{cell::RefCell, path::PathBuf, rc::Rc};
+
+use crate::{
+    batch::{Accepted, TimestampedOffset},
+    error::{Error, Result},
+    io::{
+        Disk, Env,
+        buf::{Chain, Pool},
+    },
+    log::{
+        compaction::{self, CleanerLimits, DirtyRatio},
+        event::Event,
+        maintenance::{delete, retention, scrub, truncate},
+        producers::ActiveProducer,
+        read::{self, ColdRead, Read, cold, timestamps},
+        recovery::{self, RecoveryReport, reindex},
+        settings::Settings,
+        state::{Shared, offsets::LogOffsets, volume::Volume},
+        write::{
+            append::{self, AppendError, Appended},
+            checkpoint, close, flush, producer_limit, seal,
+        },
+    },
+    types::{LeaderEpoch, Offset},
+};
+
+/// One partition's log; clones are handles of the same one.
+pub struct Log<E: Env> {
+    pub(super) shared: Rc<Shared<E>>,
+}
+
+impl<E: Env> Clone for Log<E> {
+    fn clone(&self) -> Self {
+        Self { shared: self.shared.clone() }
+    }
+}
+
+impl<E: Env> Log<E> {
+    /// Opens the log in `dir`, made when absent, and recovers it.
+    ///
+    /// # Errors
+    /// `Invalid` for settings no log can obey; an I/O error as [`Error::from_io`] has it.
+    pub async fn open(
+        env: E,
+        volume: Volume<E>,
+        pool: Pool,
+        dir: PathBuf,
+        settings: Settings,
+    ) -> Result<(Self, RecoveryReport)> {
+        settings.check()?;
+        let path = dir.display().to_string();
+        volume.disk().create_dir(&dir).await.map_err(|error| Error::from_io(&path, &error))?;
+        let recovered =
+            recovery::recover::<E>(volume.disk(), &pool, &dir, settings, env.wall_ms()).await;
+        let (state, report) = recovered.map_err(|error| Error::from_io(&path, &error))?;
+        let shared = Rc::new(Shared {
+            env,
+            volume,
+            pool,
+            dir,
+            state: RefCell::new(state),
+            on_advance: RefCell::new(None),
+            changed: Event::default(),
+        });
+        shared.volume.join(&shared);
+        let new_producers = shared.state.borrow_mut().producers.take_new_count();
+        producer_limit::note(&shared, new_producers);
+        if must_record(&shared) {
+            let written = checkpoint::write(&shared).await;
+            written.map_err(|error| Error::from_io(&path, &error))?;
+        }
+        seal::start(&shared);
+        reindex::start(&shared);
+        Ok((Self { shared }, report))
+    }
+
+    /// Appends a batch that passed `batch::check`: assigns its offsets, copies its payload once and
+    /// wakes the writer. Allocates a small constant at most. Acknowledge it when `ack_end` has
+    /// passed its last offset.
+    ///
+    /// # Errors
+    /// See [`AppendError`]; nothing has changed then.
+    pub fn append(
+        &self,
+        batch: &Accepted,
+        epoch: LeaderEpoch,
+        now_ms: i64,
+    ) -> std::result::Result<Appended, AppendError> {
+        append::append(&self.shared, &batch.header, &batch.payload, epoch, now_ms)
+    }
+
+    /// The marks at this moment.
+    #[must_use]
+    pub fn offsets(&self) -> LogOffsets {
+        self.shared.state.borrow().offsets
+    }
+
+    /// Sets what is called after each move of the marks and when the log fails (then with the
+    /// marks as they are). It may call the log, and append.
+    pub fn set_on_advance(&self, callback: Box<dyn Fn(&LogOffsets)>) {
+        *self.shared.on_advance.borrow_mut() = Some(Rc::from(callback));
+    }
+
+    /// Why the log takes no appends: its own failure or its disk's, which last, or, of kind `Full`,
+    /// what it is short of now.
+    #[must_use]
+    pub fn failure(&self) -> Option<Error> {
+        self.shared.failure()
+    }
+
+    /// As [`Log::failure`], with the offset behind what it does not concern: what was written
+    /// before the log became short of room becomes durable all the same.
+    #[must_use]
+    pub fn failure_behind(&self) -> Option<(Offset, Error)> {
+        self.shared.failure_behind()
+    }
+
+    /// Whether there may have been more in the log than can be read of it: it is damaged, or it or
+    /// its disk has failed.
+    #[must_use]
+    pub fn may_have_lost_its_end(&self) -> bool {
+        self.shared.may_have_lost_its_end()
+    }
+
+    /// Whole batches from the one that holds `from` on, ending at or before `up_to`, of at most
+    /// `max_bytes` but at least one. The first batch may begin before `from`.
+    #[must_use]
+    pub fn read(&self, from: Offset, max_bytes: usize, up_to: Offset) -> Read {
+        read::read(&self.shared, from, max_bytes, up_to)
+    }
+
+    /// Reads from disk what [`Log::read`] said is [`Read::Cold`]; empty when a gap in the offsets
+    /// leaves nothing before `up_to`, and when memory is short.
+    ///
+    /// # Errors
+    /// `Corrupt` when the bytes there are no batch, `Invalid` when they were deleted meanwhile,
+    /// else the disk's.
+    pub async fn read_cold(&self, read: ColdRead) -> Result<Chain> {
+        cold::read_cold(&self.shared, read).await
+    }
+
+    /// As [`Log::read_cold`], for who must see every batch: empty only where a gap in the offsets
+    /// leaves nothing before the end that was asked for.
+    ///
+    /// # Errors
+    /// `Retry` when memory is short, else as [`Log::read_cold`].
+    pub async fn read_cold_or_retry(&self, read: ColdRead) -> Result<Chain> {
+        cold::read_or_retry(&self.shared, read).await
+    }
+
+    /// The first record before `up_to` whose timestamp is at least `timestamp_ms`, exact inside the
+    /// batch; `None` when there is none.
+    ///
+    /// # Errors
+    /// `Retry` when memory is short, `Corrupt` when a batch has a wrong checksum, the failure of a
+    /// log that was deleted, else the disk's.
+    pub async fn offset_for_timestamp(
+        &self,
+        timestamp_ms: i64,
+        up_to: Offset,
+    ) -> Result<Option<TimestampedOffset>> {
+        timestamps::offset_for_timestamp(&self.shared, timestamp_ms, up_to).await
+    }
+
+    /// The first record that carries the largest timestamp of the log (`ListOffsets` -3).
+    ///
+    /// # Errors
+    /// As [`Log::offset_for_timestamp`], and the failure of a log that has not written that record.
+    pub async fn max_timestamp_offset(&self) -> Result<Option<TimestampedOffset>> {
+        timestamps::max_timestamp_offset(&self.shared).await
+    }
+
+    /// Raises the start of the log to `to`, at most the high watermark; durable when it completes.
+    /// Returns the start, which was `to` or later.
+    ///
+    /// # Errors
+    /// `Invalid` when `to` lies outside, the failure of the log, or what recording the start was
+    /// short of ([`Error::is_of_shortage`]): then it has moved, and may be back after a restart.
+    pub async fn delete_records(&self, to: Offset) -> Result<Offset> {
+        retention::delete_records(&self.shared, to).await
+    }
+
+    /// The wall time in ms by which to delete and compact: it follows no large jump ahead.
+    #[must_use]
+    pub fn guarded_wall_ms(&self) -> i64 {
+        self.shared.volume.guarded_wall_ms()
+    }
+
+    /// Removes what retention allows at `now_ms` (wall time) and forgets silent producers; to be
+    /// called every few minutes (`log.retention.check.interval.ms`) in the background. Returns the
+    /// number of segments removed.
+    ///
+    /// # Errors
+    /// The failure of the log, or what a removal was short of ([`Error::is_of_shortage`]): those
+    /// before it are removed, and the next call goes on there.
+    pub async fn apply_retention(&self, now_ms: i64) -> Result<usize> {
+        retention::apply_retention(&self.shared, now_ms).await
+    }
+
+    /// Completes once no seal is being written, as that of a segment which retention has ended.
+    pub async fn sealed(&self) {
+        self.shared
+            .changed
+            .wait_for(|| (!self.shared.state.borrow().tasks.sealer.is_busy()).then_some(()))
+            .await;
+    }
+
+    /// How dirty the log is at `now_ms` (wall time), where its settings ask for compaction and it
+    /// is due; to be asked every few seconds (`log.cleaner.backoff.ms`). An active segment that has
+    /// waited for too long is ended.
+    #[must_use]
+    pub fn dirty_ratio(&self, now_ms: i64) -> Option<DirtyRatio> {
+        compaction::dirty_ratio(&self.shared, now_ms)
+    }
+
+    /// Compacts the log once, within `limits`, in the background of all else: of each key that has
+    /// a record in a sealed segment the last one stays, at its offset. Returns whether it came
+    /// further.
+    ///
+    /// # Errors
+    /// `Corrupt` where something is not understood: nothing is removed then, and the log is left
+    /// alone until a restart. What it was short of ([`Error::is_of_shortage`]): the next call tries
+    /// again, and after want of room [`Log::dirty_ratio`] knows of none for some minutes. Else the
+    /// failure of the log.
+    pub async fn compact(&self, limits: &CleanerLimits) -> Result<bool> {
+        compaction::clean(&self.shared, limits).await
+    }
+
+    /// Reads all sealed segments from the disk, at `bytes_per_second` at most, and has damaged
+    /// index files made again. Returns the first damage of each segment, with file and offset.
+    pub async fn scrub(&self, bytes_per_second: f64) -> Vec<Error> {
+        scrub::scrub(&self.shared, bytes_per_second).await
+    }
+
+    /// Deletes the log: appends fail from now on, and when it completes the name of its directory
+    /// is free for another log, durably; then only drop the handle. The files go in the background.
+    ///
+    /// # Errors
+    /// The disk's: the directory has its name still, or may have it again after a power cut.
+    pub async fn delete(&self) -> Result<()> {
+        delete::delete(&self.shared).await
+    }
+
+    /// A clean stop: refuses appends from now on, makes everything durable and seals it.
+    ///
+    /// # Errors
+    /// The failure of the log or of its disk; what was acknowledged before is safe.
+    pub async fn close(&self) -> Result<()> {
+        close::close(&self.shared).await
+    }
+
+    /// Closes the log and durably removes the batch that holds offset `to`, and all behind it. This
+    /// handle is not to be read from meanwhile, nor used afterwards: [`Log::open`] goes on.
+    ///
+    /// # Errors
+    /// `Invalid`, with nothing done, where `to` is not in the log or in what compaction has left
+    /// alone, during a cleaning, and where the log has ended. Else the disk's; the log then ends
+    /// anywhere between the two ends.
+    pub async fn close_and_truncate(&self, to: Offset) -> Result<()> {
+        truncate::close_and_truncate(&self.shared, to).await
+    }
+
+    /// As [`Log::close`], for a log that goes on in another directory: also where it is short of
+    /// room or descriptors. All that was ever acknowledged is durable when it completes, and no
+    /// file changes any more but what is removed with its segment.
+    ///
+    /// # Errors
+    /// The failure of the log or of its disk, which lasts.
+    pub async fn quiesce(&self) -> Result<()> {
+        close::quiesce(&self.shared).await
+    }
+
+    /// Ends appends for good with `error`; reads go on.
+    pub fn fail(&self, error: Error) {
+        self.shared.fail(error);
+    }
+
+    /// Gives the memory of a log back that stands still and that another handle has taken over: it
+    /// names no file any more.
+    pub fn abandon(&self) {
+        delete::abandon(&self.shared);
+    }
+
+    /// Bytes between two offsets, as near as memory tells without I/O; for `fetch.min.bytes`.
+    #[must_use]
+    pub fn bytes_between(&self, from: Offset, up_to: Offset) -> usize {
+        read::bytes_between(&self.shared, from, up_to)
+    }
+
+    /// The largest leader epoch at or below `epoch` and the offset behind its last record.
+    #[must_use]
+    pub fn epoch_end(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        let state = self.shared.state.borrow();
+        state.epochs.entries().end_of(epoch, state.offsets.log_end())
+    }
+
+    /// The leader epoch of the record at `offset`; `None` when no epoch so early is known.
+    #[must_use]
+    pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.shared.state.borrow().epochs.entries().at(offset)
+    }
+
+    /// The leader epoch of the newest record; `None` in a log that never had one.
+    #[must_use]
+    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
+        self.shared.state.borrow().epochs.entries().latest()
+    }
+
+    /// Bytes of batches on disk and in memory, without space prepared ahead (`DescribeLogDirs`).
+    #[must_use]
+    pub fn size_bytes(&self) -> u64 {
+        self.shared.state.borrow().segments.iter().map(|segment| segment.size).sum()
+    }
+
+    /// What is known of idempotent producers, by ascending id (`DescribeProducers`).
+    #[must_use]
+    pub fn active_producers(&self) -> Vec<ActiveProducer> {
+        self.shared.state.borrow().producers.describe()
+    }
+
+    /// Number of segments, the active one included.
+    #[must_use]
+    pub fn segment_count(&self) -> usize {
+        self.shared.state.borrow().segments.len()
+    }
+
+    /// Obeys other settings from now on, also for what is written and not flushed yet; `flush.ms`
+    /// within a second.
+    ///
+    /// # Errors
+    /// `Invalid` for settings no log can obey; the old ones stay.
+    pub fn set_settings(&self, settings: Settings) -> Result<()> {
+        settings.check()?;
+        self.shared.state.borrow_mut().settings = Rc::new(settings);
+        flush::schedule(&self.shared);
+        Ok(())
+    }
+
+    /// The former name of [`Log::offsets`].
+    #[must_use]
+    pub fn marks(&self) -> LogOffsets {
+        self.offsets()
+    }
+
+    /// The former name of [`Log::dirty_ratio`].
+    #[must_use]
+    pub fn dirt(&self, now_ms: i64) -> Option<DirtyRatio> {
+        self.dirty_ratio(now_ms)
+    }
+
+    /// The former name of [`Log::quiesce`].
+    ///
+    /// # Errors
+    /// As [`Log::quiesce`].
+    pub async fn stand_still(&self) -> Result<()> {
+        self.quiesce().await
+    }
+}
+
+/// Whether a durable-end record is due before anybody sees the opened log: it was Kafka's and is
+/// ours from here on, or its start follows from a record that may lie in a cache which a killed
+/// process filled.
+fn must_record<E: Env>(shared: &Shared<E>) -> bool {
+    let mut state = shared.state.borrow_mut();
+    state.tasks.checkpointer.assume_unsynced(shared.volume.flushes());
+    let taken_over = state.tasks.checkpointer.sequence() == 0 && state.tail.end() > 0;
+    let log_start = state.offsets.log_start();
+    let by_segments = state.segments.front().map(|first| (first.base, first.size > 0));
+    let by_record = log_start.0 > 0 && by_segments != Some((log_start, true));
+    state.status.is_open() && (taken_over || by_record)
+}

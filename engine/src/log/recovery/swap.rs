@@ -1,0 +1,68 @@
+//! Finishes a compaction swap that a crash interrupted, before recovery reads any segment.
+
+use std::{io, path::Path};
+
+use crate::{
+    io::{Disk, OpenMode},
+    limits::SMALL_FILE_CAP_BYTES,
+    log::format::{
+        names::{CLEANED_SUFFIX, DELETED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name},
+        scan::{DenseFrom, Scanner},
+        seal_record::SealRecord,
+        swap_record::{self, SwapRecord},
+    },
+    types::Offset,
+};
+
+/// Finishes the swap that the record at `base` names, at a start, before anything is read. The new
+/// segment is read whole: few starts have a swap to finish, and none has more than one of a log.
+///
+/// # Errors
+/// The disk's; `InvalidData`, with nothing changed, for damage of the record or of the batches. No
+/// crash does that, and what was renamed by then only the record tells.
+pub(super) async fn redo<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Result<()> {
+    let path = dir.join(file_name(base, SWAP_SUFFIX));
+    let bytes = disk.read_file(&path, SMALL_FILE_CAP_BYTES).await?;
+    let record = SwapRecord::decode(&bytes).filter(|record| record.seal.base == base);
+    let Some(record) = record else {
+        let path = path.display();
+        let text = format!(
+            "{path} is damaged, so that a swap of segments cannot be finished; nothing was \
+             changed; remove it if no segment is missing, else restore the partition"
+        );
+        return Err(io::Error::new(io::ErrorKind::InvalidData, text));
+    };
+    check(disk, dir, &record).await?;
+    swap_record::promote(disk, dir, &record).await
+}
+
+/// Refuses new batches that are not all there and whole: once they have their name, the old ones
+/// are removed.
+async fn check<D: Disk>(disk: &D, dir: &Path, record: &SwapRecord) -> io::Result<()> {
+    let SealRecord { base, end, size, .. } = record.seal;
+    let named = dir.join(file_name(base, LOG_SUFFIX));
+    let cleaned = dir.join(file_name(base, LOG_SUFFIX) + CLEANED_SUFFIX);
+    let path = if swap_record::is_pending(disk, &cleaned, &named, record).await? {
+        cleaned
+    } else {
+        named
+    };
+    let file = disk.open(&path, OpenMode::Read).await?;
+    let mut scanner = Scanner::new(file, size, base, DenseFrom(end));
+    let mut reached = base;
+    while let Some(header) = scanner.next().await? {
+        reached = header.next_offset();
+    }
+    if (scanner.position(), reached) == (size, end) {
+        return Ok(());
+    }
+    let text = format!(
+        "{} is damaged at file position {}, so that a swap of segments cannot be finished; nothing \
+         was changed; the segments that it replaces are there still: take `{DELETED_SUFFIX}` off \
+         their names where it is, and remove `{}`",
+        path.display(),
+        scanner.position(),
+        file_name(base, SWAP_SUFFIX),
+    );
+    Err(io::Error::new(io::ErrorKind::InvalidData, text))
+}

@@ -1,0 +1,111 @@
+//! Whether a log accepts appends, and whether its directory still belongs to it.
+//!
+//! Every change here is final for this process. A log that is only out of space recovers, so that
+//! state is kept in [`super::tasks::out_of_space`].
+
+use crate::error::Error;
+
+#[derive(Default)]
+enum Mode {
+    #[default]
+    Open,
+    /// Shutdown, a move or a truncation has begun.
+    Closed(Error),
+    /// Recovery found corruption. No file of the log is changed or removed.
+    Corrupt(Error),
+}
+
+/// The lifecycle of one log.
+#[derive(Default)]
+pub(crate) struct Status {
+    mode: Mode,
+    /// The first failure. It can happen in any mode, for example during the last flush.
+    failure: Option<Error>,
+    deleted: bool,
+    /// The number of live [`super::PathGuard`]s.
+    path_users: usize,
+}
+
+impl Status {
+    /// The error with which changes to the log are refused, if they are.
+    pub(crate) fn refusal(&self) -> Option<&Error> {
+        self.failure.as_ref().or(match &self.mode {
+            Mode::Open => None,
+            Mode::Closed(error) | Mode::Corrupt(error) => Some(error),
+        })
+    }
+
+    /// Whether no new work on the log's files may begin: it is closed, corrupt, failed or deleted.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.deleted || !self.is_open() || self.has_failed()
+    }
+
+    /// Whether the log is neither closed nor corrupt. It may have failed.
+    pub(crate) fn is_open(&self) -> bool {
+        matches!(self.mode, Mode::Open)
+    }
+
+    /// Refuses appends with `error` from now on. Returns whether the log was open until now.
+    pub(crate) fn close(&mut self, error: Error) -> bool {
+        let was_open = self.is_open();
+        if was_open {
+            self.mode = Mode::Closed(error);
+        }
+        was_open
+    }
+
+    /// Makes the log read-only because recovery found corruption.
+    pub(crate) fn mark_corrupt(&mut self, error: Error) {
+        assert!(self.is_open(), "recovery runs before the log is used");
+        self.mode = Mode::Corrupt(error);
+    }
+
+    /// Whether recovery found corruption.
+    pub(crate) fn is_corrupt(&self) -> bool {
+        matches!(self.mode, Mode::Corrupt(_))
+    }
+
+    /// Records a failure. Returns whether it is the first, which is the only one kept.
+    pub(crate) fn fail(&mut self, error: Error) -> bool {
+        let is_first = self.failure.is_none();
+        self.failure.get_or_insert(error);
+        is_first
+    }
+
+    /// The first failure.
+    pub(crate) fn failure(&self) -> Option<&Error> {
+        self.failure.as_ref()
+    }
+
+    /// Whether the log's tasks must stop where they are.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failure.is_some()
+    }
+
+    /// Gives up the directory. Its name may belong to another log from now on.
+    pub(crate) fn mark_deleted(&mut self) {
+        self.deleted = true;
+    }
+
+    /// Whether the log was deleted, moved or truncated, and so has no directory any more.
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.deleted
+    }
+
+    /// Counts a task that uses the log's files by path. Refused after deletion.
+    pub(super) fn hold_paths(&mut self) -> bool {
+        self.path_users += usize::from(!self.deleted);
+        !self.deleted
+    }
+
+    /// Ends what [`Status::hold_paths`] began.
+    pub(super) fn release_paths(&mut self) {
+        assert!(self.path_users > 0, "each task that began ends once");
+        self.path_users -= 1;
+    }
+
+    /// Whether a task holds a [`super::PathGuard`].
+    pub(crate) fn are_paths_in_use(&self) -> bool {
+        self.path_users > 0
+    }
+}

@@ -1,0 +1,27 @@
+//! The segment that retention is removing. The task is in `maintenance/retention.rs`.
+
+use crate::types::Offset;
+
+/// The retention state of one log.
+#[derive(Default)]
+pub(crate) struct Retention {
+    removing: Option<Offset>,
+}
+
+impl Retention {
+    /// Notes that the segment at `base` has left the log, while its files still have their names.
+    pub(crate) fn begin_removal(&mut self, base: Offset) {
+        assert!(self.removing.is_none(), "segments are removed in order, so no crash leaves a gap");
+        self.removing = Some(base);
+    }
+
+    /// Notes that the segment's files have been renamed durably.
+    pub(crate) fn finish_removal(&mut self) {
+        self.removing = None;
+    }
+
+    /// The base offset of the segment whose removal is unfinished. The next round retries it.
+    pub(crate) fn removing(&self) -> Option<Offset> {
+        self.removing
+    }
+}

@@ -1,0 +1,86 @@
+//! The bound on the memory that the tails of a volume's logs hold for readers.
+//!
+//! Chunks are evicted oldest first, across all logs. A chunk that has not been written yet stays.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::VecDeque,
+    rc::{Rc, Weak},
+};
+
+use crate::{io::Env, log::state::Shared};
+
+/// A log, and the bytes of the chunks that one of its appends opened.
+type Entry<E> = (Weak<Shared<E>>, usize);
+
+/// The tail chunks of one volume, oldest first.
+pub(crate) struct TailBudget<E: Env> {
+    budget_bytes: usize,
+    chunks: RefCell<VecDeque<Entry<E>>>,
+    noted_bytes: Cell<usize>,
+}
+
+impl<E: Env> TailBudget<E> {
+    /// No chunks, and a bound of `budget_bytes`.
+    pub(super) fn new(budget_bytes: usize) -> Self {
+        Self { budget_bytes, chunks: RefCell::default(), noted_bytes: Cell::new(0) }
+    }
+
+    /// Counts memory that a log's tail has taken, and evicts the oldest chunks beyond the budget.
+    pub(crate) fn note(&self, log: &Rc<Shared<E>>, bytes: usize) {
+        self.push(log, bytes);
+        self.evict_while(|_freed| self.noted_bytes.get() > self.budget_bytes);
+    }
+
+    /// Evicts at least `bytes`, if there are that many written.
+    pub(super) fn evict(&self, bytes: usize) {
+        self.evict_while(|freed| freed < bytes);
+    }
+
+    /// Visits each chunk at most once, while `wanted` holds for the bytes freed so far.
+    fn evict_while(&self, wanted: impl Fn(usize) -> bool) {
+        let mut freed = 0;
+        let candidates = self.chunks.borrow().len();
+        for _ in 0..candidates {
+            if !wanted(freed) {
+                return;
+            }
+            let Some((log, chunk_bytes)) = self.pop() else { return };
+            let Some(log) = log.upgrade() else { continue };
+            let (given_back, held) = give_back(&log, chunk_bytes);
+            freed += given_back;
+            let owed = chunk_bytes.saturating_sub(given_back);
+            if owed > 0 && held >= owed {
+                self.push(&log, owed);
+            }
+        }
+    }
+
+    fn pop(&self) -> Option<Entry<E>> {
+        let chunk = self.chunks.borrow_mut().pop_front()?;
+        self.noted_bytes.update(|noted| noted - chunk.1);
+        Some(chunk)
+    }
+
+    fn push(&self, log: &Rc<Shared<E>>, bytes: usize) {
+        self.chunks.borrow_mut().push_back((Rc::downgrade(log), bytes));
+        self.noted_bytes.update(|noted| noted + bytes);
+    }
+}
+
+/// Gives back `wanted_bytes` of a log's oldest chunks, and of the unused part of its last one;
+/// returns the bytes given back and still held. A log whose bytes are not written yet keeps them.
+fn give_back<E: Env>(log: &Shared<E>, wanted_bytes: usize) -> (usize, usize) {
+    let mut state = log.state.borrow_mut();
+    let written = state.writer.position();
+    let held = state.tail.held_bytes();
+    let mut freed = 0;
+    while freed < wanted_bytes && state.tail.front_is_evictable(written) {
+        freed += state.tail.evict_front();
+    }
+    if freed < wanted_bytes && written == state.tail.end() && state.tail.can_shrink() {
+        state.tail.shrink(&log.pool, log.env.wall_ms());
+    }
+    let left = state.tail.held_bytes();
+    (held - left, left)
+}

@@ -1,0 +1,69 @@
+//! How far the writer of a log has come. The task itself is in `write/writer.rs`.
+//!
+//! Positions count bytes across segments, as in [`super::tail`]. Invariant: the written position
+//! and offset only move forward, except in a truncation.
+
+use crate::types::Offset;
+
+/// The progress of one log's writer.
+pub(crate) struct Writer {
+    is_running: bool,
+    position: u64,
+    end: Offset,
+    submitted_end: Offset,
+}
+
+impl Writer {
+    /// The writer of a log that is on disk up to `position` and offset `end`.
+    pub(super) fn new(position: u64, end: Offset) -> Self {
+        Self { is_running: false, position, end, submitted_end: end }
+    }
+
+    /// Returns whether the caller must spawn the task, because it was not running.
+    pub(crate) fn try_start(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_running, true)
+    }
+
+    /// Notes that the task has ended.
+    pub(crate) fn stop(&mut self) {
+        assert!(self.is_running, "a log has one writer");
+        self.is_running = false;
+    }
+
+    /// Whether the task is running.
+    pub(crate) fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    /// The position up to which writes have completed. They may not be durable yet.
+    pub(crate) fn position(&self) -> u64 {
+        self.position
+    }
+
+    /// The offset up to which writes have completed.
+    pub(crate) fn end(&self) -> Offset {
+        self.end
+    }
+
+    /// The offset up to which writes have been submitted.
+    pub(crate) fn submitted_end(&self) -> Offset {
+        self.submitted_end
+    }
+
+    /// Notes that a write up to offset `end` is in flight.
+    pub(crate) fn submit(&mut self, end: Offset) {
+        self.submitted_end = end;
+    }
+
+    /// Notes that the write up to `position` and offset `end` has completed.
+    pub(crate) fn complete(&mut self, position: u64, end: Offset) {
+        assert!(position > self.position, "each write brings the log forward");
+        assert!(end > self.end, "offsets follow positions");
+        (self.position, self.end) = (position, end);
+    }
+
+    /// Moves the offsets back to `end` for a truncation.
+    pub(super) fn rewind(&mut self, end: Offset) {
+        (self.end, self.submitted_end) = (end, end);
+    }
+}

@@ -1,0 +1,240 @@
+//! Decides when to fsync, and runs the group commit of a volume.
+//!
+//! With `flush.messages=1`, the default, every completed write requests a flush, and its records
+//! are acknowledged after that flush. With a larger value, records are acknowledged after the
+//! write. The log then requests a flush after `flush.messages` records, after `flush.ms`, or when a
+//! segment rolls.
+//!
+//! One task per volume flushes all logs that have requested it, with at most one flush in flight. A
+//! flush covers only writes that had completed before it was submitted. One device flush serves the
+//! whole group. Files are synced one by one if the device flush does not cover all files, or if a
+//! log wrote into space that was reserved but not zero-filled. `pacing` decides which writes wait
+//! for a flush and how long to wait between flushes.
+//!
+//! A failed flush is never retried. It fails every log on the disk, in all shards.
+
+use std::{
+    cell::{Cell, RefCell},
+    io,
+    rc::Rc,
+    time::Duration,
+};
+
+use super::seal;
+use crate::{
+    io::{Disk, DiskFile, Env, FlushScope},
+    limits::FLUSH_TIMER_STEP,
+    log::{
+        event::Event,
+        state::{
+            FileOf, Shared, State,
+            volume::{Volume, flush_queue::Group},
+        },
+    },
+    planted::{Bug, is_planted},
+};
+
+/// Sees to it that what is written becomes durable when the settings, as they are now, want it to.
+pub(crate) fn schedule<E: Env>(shared: &Rc<Shared<E>>) {
+    let (waits, due) = {
+        let state = shared.state.borrow();
+        (wants_flush(&state), is_flush_due(&state))
+    };
+    if waits && due {
+        request(shared);
+    } else if waits {
+        start_flush_timer(shared);
+    }
+}
+
+/// Whether something written waits for its flush; in a log that has failed nothing does.
+fn wants_flush<E: Env>(state: &State<E>) -> bool {
+    state.has_unflushed() && !state.status.has_failed()
+}
+
+/// Whether a log with unflushed records must flush now: `flush.messages` reached, as it always is
+/// where that is 1, or a segment is complete.
+fn is_flush_due<E: Env>(state: &State<E>) -> bool {
+    let unflushed = state.writer.end().distance_from(state.offsets.durable_end());
+    let segment_complete =
+        state.segments.back().is_some_and(|active| active.base > state.offsets.durable_end());
+    unflushed >= state.settings.flush_messages || segment_complete
+}
+
+fn start_flush_timer<E: Env>(shared: &Rc<Shared<E>>) {
+    {
+        let mut state = shared.state.borrow_mut();
+        let never = state.settings.flush_ms == i64::MAX;
+        if never || !state.tasks.flusher.try_start_timer() {
+            return;
+        }
+    }
+    let shared = shared.clone();
+    let env = shared.env.clone();
+    env.spawn(async move {
+        let since_ns = shared.env.monotonic_ns();
+        while let Some(left) = time_to_flush(&shared, since_ns) {
+            if left.is_zero() {
+                request(&shared);
+                break;
+            }
+            // Not all at once: the settings may change meanwhile, and the log may end.
+            shared.env.sleep(left.min(FLUSH_TIMER_STEP)).await;
+        }
+        shared.state.borrow_mut().tasks.flusher.stop_timer();
+    });
+}
+
+/// How long what waits for its flush since `since_ns` may go on waiting; `None` where nothing does.
+fn time_to_flush<E: Env>(shared: &Shared<E>, since_ns: u64) -> Option<Duration> {
+    let waited = Duration::from_nanos(shared.env.monotonic_ns() - since_ns);
+    let state = shared.state.borrow();
+    let allowed = Duration::from_millis(u64::try_from(state.settings.flush_ms).unwrap_or(0));
+    wants_flush(&state).then(|| allowed.saturating_sub(waited))
+}
+
+/// Makes the next flush cover what the log has written.
+pub(crate) fn request<E: Env>(shared: &Rc<Shared<E>>) {
+    if !shared.state.borrow_mut().tasks.flusher.try_enqueue() {
+        return;
+    }
+    if shared.volume.flush_queue().push(shared) {
+        shared.volume.env().spawn(run(shared.volume.clone()));
+    }
+}
+
+/// Runs for as long as the shard lives, so that no request pays for spawning a task.
+async fn run<E: Env>(volume: Volume<E>) {
+    loop {
+        flush_groups(&volume).await;
+        volume.flush_queue().wait_for_work().await;
+    }
+}
+
+async fn flush_groups<E: Env>(volume: &Volume<E>) {
+    let group_commit = volume.group_commit();
+    let clock = || volume.env().monotonic_ns();
+    let mut group = Group::new();
+    let mut opened_ns = clock();
+    loop {
+        // Completions reaped in this turn join the group, and writes that waited for the last flush
+        // start now.
+        volume.env().yield_now().await;
+        group_commit.drain().await;
+        volume.flush_queue().take_group(&mut group);
+        if group.is_empty() {
+            group_commit.open();
+            return;
+        }
+        group_commit.flush();
+        group.iter().for_each(|log| begin(log));
+        let began_ns = clock();
+        volume.disk().metering().begin_flush(began_ns);
+        flush_group(volume, &mut group).await;
+        let now_ns = clock();
+        volume.disk().metering().end_flush(now_ns);
+        let backoff = volume.flush_backoff().after(now_ns - began_ns, now_ns).unwrap_or_default();
+        let delay = group_commit.commit_delay(now_ns - opened_ns, now_ns, backoff);
+        if !delay.is_zero() {
+            volume.env().sleep(delay).await;
+        }
+        opened_ns = clock();
+        group_commit.open();
+    }
+}
+
+/// Flushes what the group's logs have written and tells them, or fails them all.
+async fn flush_group<E: Env>(volume: &Volume<E>, group: &mut Group<E>) {
+    match flush(volume, group).await {
+        Ok(()) => group.drain(..).for_each(|log| end(&log)),
+        Err(error) => volume.fail(&error.to_string()),
+    }
+    group.clear();
+}
+
+async fn flush<E: Env>(volume: &Volume<E>, group: &[Rc<Shared<E>>]) -> io::Result<()> {
+    let covers_all = volume.disk().flush_scope() == FlushScope::Disk;
+    let (mut alone, mut first_covered) = (Vec::new(), None);
+    for log in group {
+        let needs_own_sync = log.state.borrow_mut().tasks.flusher.take_file_sync();
+        if needs_own_sync || !covers_all {
+            alone.push(log);
+        } else {
+            first_covered.get_or_insert(log);
+        }
+    }
+    if !alone.is_empty() {
+        sync_each(volume.env(), alone.iter().flat_map(|log| files_to_sync(log))).await?;
+    }
+    if let Some(first) = first_covered {
+        volume.disk().flush_for(&first.dir).await?;
+        volume.flush_queue().count_device_flush();
+    }
+    // Another shard's failed flush may have taken our writes' only error with it.
+    volume.health().admit()
+}
+
+/// Syncs all files at once and waits for the last; the first failure counts.
+async fn sync_each<E: Env>(env: &E, files: impl Iterator<Item = Rc<FileOf<E>>>) -> io::Result<()> {
+    struct Syncs {
+        left: Cell<usize>,
+        failure: RefCell<Option<io::Error>>,
+        done: Event,
+    }
+    let syncs =
+        Rc::new(Syncs { left: Cell::new(0), failure: RefCell::default(), done: Event::default() });
+    for file in files {
+        syncs.left.set(syncs.left.get() + 1);
+        let syncs = syncs.clone();
+        env.spawn(async move {
+            if let Err(error) = file.sync().await {
+                syncs.failure.borrow_mut().get_or_insert(error);
+            }
+            syncs.left.set(syncs.left.get() - 1);
+            syncs.done.notify();
+        });
+    }
+    syncs.done.wait_for(|| (syncs.left.get() == 0).then_some(())).await;
+    syncs.failure.take().map_or(Ok(()), Err)
+}
+
+/// Files of a log with writes that are not durable; more than one right after a roll.
+fn files_to_sync<E: Env>(log: &Shared<E>) -> Vec<Rc<FileOf<E>>> {
+    let state = log.state.borrow();
+    let durable_end = state.offsets.durable_end();
+    let undurable = state.segments.iter().filter(|segment| segment.end > durable_end);
+    undurable.filter_map(|segment| segment.file.clone()).collect()
+}
+
+/// Notes what the flush about to be submitted will cover.
+fn begin<E: Env>(log: &Shared<E>) {
+    let mut state = log.state.borrow_mut();
+    assert!(state.writer.end() >= state.offsets.durable_end(), "durable bytes were written");
+    state.tasks.preallocator.count_flush();
+    let target = if is_planted(Bug::CoverUnreaped) {
+        state.writer.submitted_end()
+    } else {
+        state.writer.end()
+    };
+    state.tasks.flusher.begin(target);
+}
+
+/// The flush has completed.
+fn end<E: Env>(log: &Rc<Shared<E>>) {
+    let offsets = {
+        let mut state = log.state.borrow_mut();
+        if state.status.has_failed() {
+            return;
+        }
+        let target = state.tasks.flusher.target();
+        assert!(target <= state.writer.end(), "a flush covers what was written, no more");
+        state.offsets.set_durable(target);
+        // Whatever the settings say now: a topic may have been relaxed since the flush was asked
+        // for, and what is durable satisfies every rule.
+        state.offsets.acknowledge(target);
+        state.offsets
+    };
+    log.changed.notify();
+    log.notify_listener(&offsets);
+    seal::start(log);
+}
