@@ -81,7 +81,10 @@ impl Settings {
     /// `Invalid` when a segment could not be addressed by Kafka's 31-bit index positions.
     pub fn check(&self) -> Result<()> {
         if self.segment_bytes == 0 || self.segment_bytes > i32::MAX as u64 {
-            let text = format!("segment.bytes={} is not in 1..=2147483647", self.segment_bytes);
+            let text = format!(
+                "segment.bytes={} is invalid: it must be between 1 and 2147483647",
+                self.segment_bytes
+            );
             return Err(crate::error::Error::new(Kind::Invalid, text));
         }
         Ok(())

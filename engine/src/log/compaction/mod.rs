@@ -156,14 +156,15 @@ pub(super) async fn clean<E: Env>(shared: &Rc<Shared<E>>, limits: &CleanerLimits
             Err(Error::from_io(&path.to_string(), &error))
         }
         Err(Halt::Failed(error)) => {
-            shared.fail_io("compact", &error);
+            shared.fail_io("compact the log", &error);
             Err(Error::from_io(&path.to_string(), &error))
         }
         Err(Halt::Unreadable(text)) => {
             shared.state.borrow_mut().tasks.cleaner.give_up();
             let text = format!(
-                "{path}: {text}; the log is not compacted any more until a restart, nothing was \
-                 removed; restore the segment or delete the records before it"
+                "{path}: {text}; compaction of this partition is off until a restart and has \
+                 removed nothing from that segment; restore the segment from a backup, or delete \
+                 the records up to its end, which loses them"
             );
             Err(Error::new(Kind::Corrupt, text))
         }

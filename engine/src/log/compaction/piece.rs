@@ -68,8 +68,8 @@ fn next_batch<'a>(rest: &mut &'a [u8]) -> Result<Option<(Header, &'a [u8])>, Ref
     if rest.is_empty() {
         return Ok(None);
     }
-    let header = Header::from_prefix(rest).ok_or("a batch is cut")?;
-    let cut = || format!("the batch at offset {} is cut", header.base_offset);
+    let header = Header::from_prefix(rest).ok_or("a batch header is truncated")?;
+    let cut = || format!("the batch at offset {} is truncated", header.base_offset);
     let (batch, behind) = rest.split_at_checked(header.size_bytes()).ok_or_else(cut)?;
     if !is_intact(batch) {
         return Err(format!("the batch at offset {} has a wrong checksum", header.base_offset));
@@ -79,7 +79,7 @@ fn next_batch<'a>(rest: &mut &'a [u8]) -> Result<Option<(Header, &'a [u8])>, Ref
 }
 
 fn unreadable(header: &Header, error: &impl std::fmt::Display) -> Refused {
-    format!("the batch at offset {}: {error}", header.base_offset)
+    format!("cannot decode the batch at offset {}: {error}", header.base_offset)
 }
 
 /// The marker in a batch, if it has one.

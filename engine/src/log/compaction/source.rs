@@ -52,7 +52,7 @@ impl<'a, E: Env> Source<'a, E> {
         }
         let is_last = whole == self.rest.len() && self.at == self.input.size;
         if whole == 0 && !self.rest.is_empty() || is_last && end != self.input.end {
-            return Err(self.refuse("its last batch is cut"));
+            return Err(self.refuse("the last batch is truncated"));
         }
         self.end = end;
         let behind = self.rest.split_off(whole);
@@ -67,7 +67,7 @@ impl<'a, E: Env> Source<'a, E> {
         while let Some(header) = Header::from_prefix(&self.rest[whole..]) {
             let behind = self.rest.len() - whole + in_memory(self.input.size - self.at);
             if !self.continues(&header, end) || header.size_bytes() > behind {
-                let text = format!("no batch at file position {}", self.position(whole));
+                let text = format!("no valid batch at file position {}", self.position(whole));
                 return Err(self.refuse(&text));
             }
             let next = whole + header.size_bytes();
@@ -99,7 +99,9 @@ impl<'a, E: Env> Source<'a, E> {
             self.shared.check_may_compact()?;
             if self.shared.pool.leaves_reserve(READ_CHUNK_BYTES) {
                 match self.file.read_at(self.at, left.min(READ_CHUNK_BYTES)).await {
-                    Ok(bytes) if bytes.is_empty() => return Err(self.refuse("it is cut")),
+                    Ok(bytes) if bytes.is_empty() => {
+                        return Err(self.refuse("the file is truncated"));
+                    }
                     Ok(bytes) => {
                         self.at += bytes.len() as u64;
                         self.rest.extend_from_slice(&bytes);
@@ -128,7 +130,7 @@ fn halt_of<E: Env>(shared: &Shared<E>, input: InputSegment, error: io::Error) ->
 
 fn refuse<E: Env>(shared: &Shared<E>, input: InputSegment, what: &str) -> Halt {
     if input.is_current(&shared.state.borrow()) {
-        Halt::Unreadable(format!("segment {}: {what}", input.base))
+        Halt::Unreadable(format!("cannot read segment {}: {what}", input.base))
     } else {
         Halt::Over
     }

@@ -71,7 +71,7 @@ pub(super) async fn commit<E: Env>(
 fn begin<E: Env>(shared: &Shared<E>, group: &[InputSegment]) -> Result<(), Halt> {
     shared.check_may_compact()?;
     let mut state = shared.state.borrow_mut();
-    assert!(!state.status.is_corrupt(), "a damaged log is not written to");
+    assert!(!state.status.is_corrupt(), "a corrupt log is not written to");
     if !group.iter().all(|input| input.is_current(&state)) {
         return Err(Halt::Over);
     }

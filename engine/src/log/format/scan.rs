@@ -27,8 +27,8 @@ use crate::{
 const CHECKED_FROM: usize = 21;
 
 /// What an operator can do about batches that are damaged.
-pub const REMEDY: &str = "stop the broker and restore the file from a copy, or have consumers seek \
-                          past the damage";
+pub const REMEDY: &str = "stop the broker and restore the file from a backup, or have consumers \
+                          seek past the corrupt records, which loses them";
 
 /// The batch with this header, at a file position, is not what was written.
 pub(crate) fn wrong_checksum(header: &Header, position: u64) -> io::Error {

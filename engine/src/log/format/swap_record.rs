@@ -19,6 +19,9 @@ use crate::{io::Disk, types::Offset};
 
 const FORMAT: Format = Format { magic: *b"MRSR", version: 1 };
 
+const CANNOT_SWAP: &str = "the compaction cannot be completed; no file was changed; restore the \
+                           partition from a backup";
+
 /// Which segments a new one replaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SwapRecord {
@@ -92,7 +95,9 @@ pub(crate) async fn is_pending<D: Disk>(
             Ok(length) if length == size => return Ok(is_pending),
             Ok(length) => {
                 let path = path.display();
-                let text = format!("{path} has {length} bytes where its swap record names {size}");
+                let text = format!(
+                    "{path} has {length} bytes, but its swap file expects {size}; {CANNOT_SWAP}"
+                );
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text));
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -100,6 +105,6 @@ pub(crate) async fn is_pending<D: Disk>(
         }
     }
     let path = cleaned.display();
-    let text = format!("{path} is not there, which its swap record names");
+    let text = format!("{path} is missing, but its swap file refers to it; {CANNOT_SWAP}");
     Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }

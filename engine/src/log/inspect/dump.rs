@@ -68,14 +68,14 @@ pub async fn dump(
         (None, leader_epochs::FILE_NAME) => out.write_all(&read().await?),
         _ => Err(io::Error::new(
             io::ErrorKind::InvalidInput,
-            "name a file of a partition: .log, .index, .timeindex, .seal, .producers, durable-end, \
-             .fence, .point, cleaner-offset or leader-epoch-checkpoint",
+            "not a file of a partition; expected .log, .index, .timeindex, .seal, .producers, \
+             .fence, .point, durable-end, cleaner-offset or leader-epoch-checkpoint",
         )),
     }
 }
 
 fn corrupt() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "it is damaged")
+    io::Error::new(io::ErrorKind::InvalidData, "the file is corrupt")
 }
 
 async fn batches(

@@ -31,7 +31,7 @@ use crate::{
     types::Offset,
 };
 
-const REBUILT: &str = "no record is lost, and the broker does without or makes it again";
+const REBUILT: &str = "no records are lost, and the broker rebuilds or ignores this file";
 
 /// What was found of a log.
 #[derive(Clone, Debug, Default)]
@@ -143,12 +143,12 @@ impl<D: Disk> Pass<'_, D> {
             self.report_corrupt(
                 &path,
                 scan::no_batch(end, size),
-                "start its broker if that has crashed",
+                "if the broker that wrote this log crashed, start it so that it recovers the log",
             );
         } else if torn_bytes > 0 {
             self.seen.remarks.push(format!(
                 "{}: {torn_bytes} bytes from file position {size} and offset {end} on are torn or \
-                 damaged; they are not known to have been durable, and a start cuts them off",
+                 damaged; they are not known to have been durable, and startup truncates them",
                 path.display()
             ));
         }
@@ -194,7 +194,7 @@ impl<D: Disk> Pass<'_, D> {
     async fn side_files(&mut self) -> io::Result<()> {
         let Inventory { names, segments, record_lost, .. } = self.inventory;
         if *record_lost {
-            let remedy = "remove it to take the log as it is";
+            let remedy = "delete this file to accept the log as it is, including any lost records";
             self.report_corrupt(
                 &self.dir.join(durable_end::FILE_NAME),
                 "both copies are damaged",
@@ -215,7 +215,9 @@ impl<D: Disk> Pass<'_, D> {
         }
         if self.is_amid_a_swap() {
             let dir = self.dir.display();
-            self.seen.remarks.push(format!("{dir}: a start finishes a compaction; verify it then"));
+            self.seen.remarks.push(format!(
+                "{dir}: a compaction is unfinished; verify again after the next startup"
+            ));
             return Ok(());
         }
         for record in segments.iter().filter_map(|found| found.seal) {

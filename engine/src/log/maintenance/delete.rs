@@ -186,7 +186,11 @@ pub fn remove_later<E: Env>(volume: &Volume<E>, target: PathBuf) {
                 Ok(()) => return,
                 Err(error) if Error::is_shortage(&error) => volume.env().sleep(PAUSE).await,
                 Err(error) => {
-                    return crate::notice!("millrace: {} stays behind: {error}", target.display());
+                    return crate::notice!(
+                        "millrace: cannot remove {}, the directory of a deleted partition: \
+                         {error}; remove it by hand, or the next startup tries again",
+                        target.display()
+                    );
                 }
             }
         }
@@ -218,7 +222,10 @@ pub(crate) fn abandon<E: Env>(shared: &Rc<Shared<E>>) {
     let mut state = shared.state.borrow_mut();
     state.status.mark_deleted();
     // For late readers. The log's listener is not told: it listens to the next one by now.
-    let text = format!("{}: the partition was moved", shared.dir.display());
+    let text = format!(
+        "{}: the partition was moved or truncated; retry the request",
+        shared.dir.display()
+    );
     state.status.fail(Error::new(Kind::NotOwner, text));
     state.release();
     drop(state);

@@ -31,7 +31,11 @@ pub(crate) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -
             return Err(error.clone());
         }
         if to > state.offsets.high_watermark() || to.0 < 0 {
-            let text = format!("{to} is not in 0..={}", state.offsets.high_watermark());
+            let text = format!(
+                "cannot delete records before offset {to}: the offset must be between 0 and the \
+                 high watermark, {}",
+                state.offsets.high_watermark()
+            );
             return Err(Error::new(Kind::Invalid, text));
         }
         if to > state.offsets.log_start() {
@@ -46,7 +50,7 @@ pub(crate) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -
     shared.notify_listener(&offsets);
     written.map_err(|error| {
         if !Error::is_shortage(&error) {
-            shared.fail_io("record the log start", &error);
+            shared.fail_io("store the new log start offset", &error);
         }
         Error::from_io(&shared.dir.display().to_string(), &error)
     })?;
@@ -91,7 +95,7 @@ async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Resu
         gone.map_err(|error| {
             // The next round goes on there: this is what makes room on a full disk.
             if !Error::is_shortage(&error) {
-                shared.fail_io("remove a segment", &error);
+                shared.fail_io("delete a segment", &error);
             }
             Error::from_io(&shared.dir.display().to_string(), &error)
         })?;
@@ -175,7 +179,7 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
     if state.segments.len() < 2 || state.tasks.cleaner.is_swapping() {
         return None;
     }
-    assert!(!state.status.is_corrupt(), "a damaged log keeps all it has");
+    assert!(!state.status.is_corrupt(), "a corrupt log keeps all it has");
     let total: u64 = state.segments.iter().map(|segment| segment.size).sum();
     let settings = state.settings.clone();
     let oldest = state.segments.front()?;

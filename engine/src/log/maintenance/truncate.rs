@@ -26,8 +26,13 @@ use crate::{
 /// See [`crate::log::Log::close_and_truncate`].
 pub(crate) async fn close_and_truncate<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> Result<()> {
     let dir = shared.dir.display().to_string();
-    let refused =
-        || Error::new(Kind::Invalid, format!("{dir}: cannot be truncated to offset {to}"));
+    let refused = || {
+        let text = format!(
+            "{dir}: cannot truncate to offset {to}: the offset must be in the uncompacted part of \
+             the log, and the log must be open and not being compacted"
+        );
+        Error::new(Kind::Invalid, text)
+    };
     {
         let state = shared.state.borrow();
         let offsets = state.offsets.log_start().max(state.dense_from)..state.offsets.log_end();

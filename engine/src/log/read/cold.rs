@@ -79,7 +79,8 @@ pub(crate) async fn read_or_retry<E: Env>(shared: &Rc<Shared<E>>, read: ColdRead
             {
                 return Err(error);
             }
-            let text = format!("{}: offset {from} has been deleted", shared.dir.display());
+            let text =
+                format!("{}: offset {from} has been deleted from the log", shared.dir.display());
             return Err(Error::new(Kind::Invalid, text));
         };
         let (base, generation) = (source.base, source.generation);
@@ -136,7 +137,7 @@ fn report_corruption<E: Env>(shared: &Shared<E>, base: Offset, error: &Error) {
     let mut state = shared.state.borrow_mut();
     let Some(segment) = state.segment(base) else { return };
     if segment.note_corruption() {
-        crate::notice!(error: "millrace: {error}: what is damaged there is not served; {REMEDY}");
+        crate::notice!(error: "millrace: {error}; these records cannot be served; {REMEDY}");
     }
 }
 

@@ -342,19 +342,20 @@ impl<E: Env> Recovery<'_, E> {
         log_end: Offset,
     ) -> Option<String> {
         let kept =
-            format!("readable up to offset {log_end}, nothing was changed, appends are refused");
+            format!("no file was changed, and the partition is read-only up to offset {log_end}");
         let dir = self.dir.display();
         if log_end < durable || self.broken {
             return Some(format!(
-                "{dir}: bytes before the recorded durable end {durable} are missing or damaged; \
-                 {kept}"
+                "{dir}: data is missing or corrupt from offset {log_end} on, in a log that was \
+                 durable up to offset {durable}; {kept}; `millrace log verify` names the file; \
+                 restore it from a backup, or the records from that offset on are lost"
             ));
         }
         inventory.record_lost.then(|| {
             format!(
-                "{dir}: both copies of the durable-end record are damaged, so that lost records \
-                 would not be noticed; {kept} until its file `{}` is removed, which takes the log \
-                 as it is",
+                "{dir}: both slots of the `{}` file are corrupt, so the broker cannot tell whether \
+                 records were lost; {kept}; to accept the log as it is, including any loss, delete \
+                 that file and restart the broker",
                 durable_end::FILE_NAME
             )
         })

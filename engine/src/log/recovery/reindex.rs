@@ -63,15 +63,15 @@ async fn reindex_log<E: Env>(shared: &Rc<Shared<E>>) {
         match reindex(shared, &target).await {
             Ok(true) => replaced += 1,
             Ok(false) => {}
-            Err(error) => shared.fail_io("replace an index", &error),
+            Err(error) => shared.fail_io("write a rebuilt index", &error),
         }
     }
     shared.state.borrow_mut().tasks.reindexer.dequeue();
     if replaced > 0 {
         let path = shared.dir.display();
         crate::notice!(
-            "millrace: {path}: the indexes of {replaced} of its segments were cut, changed or \
-             missing, and have been made again"
+            "millrace: {path}: rebuilt the missing or corrupt index files of {replaced} \
+             segment(s); no records were lost"
         );
     }
 }

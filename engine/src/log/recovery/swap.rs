@@ -27,8 +27,9 @@ pub(super) async fn redo<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Res
     let Some(record) = record else {
         let path = path.display();
         let text = format!(
-            "{path} is damaged, so that a swap of segments cannot be finished; nothing was \
-             changed; remove it if no segment is missing, else restore the partition"
+            "{path} is corrupt, so an interrupted compaction swap cannot be completed; no file was \
+             changed; if no segment is missing, delete this file; otherwise restore the partition \
+             from a backup"
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
     };
@@ -57,9 +58,9 @@ async fn check<D: Disk>(disk: &D, dir: &Path, record: &SwapRecord) -> io::Result
         return Ok(());
     }
     let text = format!(
-        "{} is damaged at file position {}, so that a swap of segments cannot be finished; nothing \
-         was changed; the segments that it replaces are there still: take `{DELETED_SUFFIX}` off \
-         their names where it is, and remove `{}`",
+        "{} is corrupt at file position {}, so an interrupted compaction cannot be completed; no \
+         file was changed; to go back to the original segments, remove the `{DELETED_SUFFIX}` \
+         suffix from those that this segment replaces, delete `{}` and restart the broker",
         path.display(),
         scanner.position(),
         file_name(base, SWAP_SUFFIX),

@@ -216,14 +216,17 @@ impl<E: Env> Shared<E> {
         self.notify_listener(&offsets);
     }
 
-    /// Fails with what an I/O call on `what` answered; a failed flush ends all logs of the disk.
+    /// Fails because the attempt to do `what` returned `error`. A failed flush fails all logs of the
+    /// disk.
     pub(crate) fn fail_io(&self, what: &str, error: &std::io::Error) {
         if FlushFailed::is(error) {
             return self.volume.fail(&error.to_string());
         }
         let path = self.dir.display();
-        let cause = Error::from_io(what, error);
-        let text = format!("{path}: {cause}; the partition refuses writes until a restart");
+        let cause = Error::from_io(&format!("cannot {what}"), error);
+        let text = format!(
+            "{path}: {cause}; the partition refuses writes until a restart; check the disk first"
+        );
         let kind = if cause.kind() == Kind::Full { Kind::Full } else { Kind::Fatal };
         // Who closes a log hears of its failure, and tells of it.
         if !self.state.borrow().status.has_ended() {

@@ -261,7 +261,10 @@ impl<E: Env> Transfer<E> {
     /// Whether the work is to go on.
     fn admit(&self) -> Result<()> {
         if self.cancelled.get() || self.log.state.borrow().status.is_deleted() {
-            let text = format!("{}: the copy is not wanted any more", self.dir.display());
+            let text = format!(
+                "{}: the move was cancelled, or the partition was deleted",
+                self.dir.display()
+            );
             return Err(Error::new(Kind::Retry, text));
         }
         Ok(())

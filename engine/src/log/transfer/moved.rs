@@ -75,8 +75,9 @@ impl CopyId {
         let id = FORMAT.decode(&bytes).and_then(|content| Fields(content).u64());
         id.map(Self).ok_or_else(|| {
             let text = format!(
-                "{} is damaged: it should name the copy that the partition has moved to; nothing \
-                 was changed; remove it if the partition is nowhere else",
+                "{} is corrupt, so the broker cannot tell which directory the partition was moved \
+                 to; no file was changed; if no other log directory has a copy of this partition, \
+                 delete this file and restart the broker",
                 path.display()
             );
             Error::new(Kind::Corrupt, text)

@@ -93,7 +93,7 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
     let (record, recorded) = {
         let state = shared.state.borrow();
         assert!(state.tasks.checkpointer.is_writing(), "records are written one at a time");
-        assert!(!state.status.is_corrupt(), "a damaged log's record is its evidence");
+        assert!(!state.status.is_corrupt(), "a corrupt log's record is its evidence");
         let record = Checkpoint {
             sequence: state.tasks.checkpointer.sequence() + 1,
             durable_end: state.offsets.durable_end(),

@@ -55,7 +55,7 @@ async fn seal_last<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
 }
 
 fn fail<E: Env>(shared: &Shared<E>, error: &io::Error) -> Error {
-    shared.fail_io("close", error);
+    shared.fail_io("close the log", error);
     Error::from_io(&shared.dir.display().to_string(), error)
 }
 

@@ -21,7 +21,11 @@ const PAUSE: Duration = Duration::from_millis(SHORTAGE_PAUSE_MS);
 
 /// The next write lacks something that comes back.
 pub(crate) fn begin<E: Env>(shared: &Rc<Shared<E>>, error: &io::Error) {
-    let text = format!("{}: {error}; writes are refused until there is room", shared.dir.display());
+    let text = format!(
+        "{}: {error}; writes are refused until this is resolved; free disk space, or raise the \
+         open file limit if that is the cause",
+        shared.dir.display()
+    );
     let (offsets, start) = {
         let mut state = shared.state.borrow_mut();
         if state.status.has_failed() {
@@ -52,7 +56,8 @@ pub(crate) fn postpone_preallocation<E: Env>(shared: &Rc<Shared<E>>) {
 pub(crate) fn end<E: Env>(shared: &Rc<Shared<E>>) {
     if shared.state.borrow_mut().tasks.out_of_space.end() {
         if !shared.volume.is_out_of_space() && !shared.state.borrow().status.has_ended() {
-            crate::notice!(info: "millrace: {}: there is room again", shared.dir.display());
+            let dir = shared.dir.display();
+            crate::notice!(info: "millrace: {dir}: space is available again; writes resume");
         }
         writer::kick(shared);
     }

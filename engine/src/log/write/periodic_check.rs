@@ -82,7 +82,7 @@ async fn check<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
         }
         match run_task(shared, task).await {
             Err(error) if !Error::is_shortage(&error) => {
-                shared.fail_io("record the durable end or recovery point", &error)
+                shared.fail_io("write the durable-end file or a recovery point", &error)
             }
             _done_or_put_off => {}
         }

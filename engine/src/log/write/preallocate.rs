@@ -62,7 +62,7 @@ fn start_for<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) {
         if state.tasks.preallocator.is_running() || state.status.has_failed() {
             return;
         }
-        assert!(!state.status.is_corrupt(), "a damaged log takes no appends");
+        assert!(!state.status.is_corrupt(), "a corrupt log takes no appends");
         state.tasks.preallocator.start(base);
     }
     shared.env.spawn(run(shared.clone(), base, wanted));
@@ -94,7 +94,7 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
             Wanted::Now => out_of_space::begin(&shared, &error),
             Wanted::Ahead => out_of_space::postpone_preallocation(&shared),
         },
-        Err(error) => shared.fail_io("prepare space", &error),
+        Err(error) => shared.fail_io("preallocate segment space", &error),
     }
     shared.state.borrow_mut().tasks.preallocator.stop();
     shared.changed.notify();

@@ -48,7 +48,7 @@ fn begin<E: Env>(state: &mut State<E>, now_ms: i64) -> Option<RecoveryPoint> {
     if !may_begin(state) || state.status.has_ended() || state.active().size == 0 {
         return None;
     }
-    assert!(!state.status.is_corrupt(), "a damaged log is not written to");
+    assert!(!state.status.is_corrupt(), "a corrupt log is not written to");
     state.tasks.sealer.begin_recovery_point();
     let producers = state.producers.clone();
     let active = state.active();

@@ -178,7 +178,7 @@ async fn snapshot_of<E: Env>(env: &E, producers: Producers, end: Offset) -> Vec<
 }
 
 fn begin<E: Env>(state: &mut State<E>, base: Offset) -> Option<Work<FileOf<E>>> {
-    assert!(!state.status.is_corrupt(), "a damaged log is not written to");
+    assert!(!state.status.is_corrupt(), "a corrupt log is not written to");
     let at = state.segments.partition_point(|segment| segment.base < base);
     let older_snapshot = at.checked_sub(1).map(|before| state.segments[before].base);
     let durable_end = state.offsets.durable_end();

@@ -69,7 +69,7 @@ async fn run<E: Env>(shared: Rc<Shared<E>>) {
                 drop(in_flight);
                 match result {
                     Ok(()) => complete(&shared, &write, is_covered),
-                    Err(error) => shared.fail_io("write", &error),
+                    Err(error) => shared.fail_io("write to the active segment", &error),
                 }
             }
         }

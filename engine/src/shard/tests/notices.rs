@@ -48,7 +48,7 @@ fn a_full_disk_is_told_of_once_and_so_is_room_on_it() {
     assert_told_once(["/0/orders-0", "No space left"]);
     node.disk(0).set_room(usize::MAX);
     node.pass(60);
-    assert_told_once(["/0/", "room again"]);
+    assert_told_once(["/0/", "writes resume"]);
 }
 
 #[test]

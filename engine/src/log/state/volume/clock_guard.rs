@@ -34,8 +34,8 @@ impl ClockGuard {
         }
         if !self.is_told.replace(true) {
             crate::notice!(
-                "millrace: the clock has jumped {} s ahead, which retention and compaction do not \
-                 follow; set it right, or restart the broker if it is",
+                "millrace: system clock jumped forward {} s; retention and compaction ignore the \
+                 jump; correct the clock, or restart the broker to accept the new time",
                 ahead_ms / 1_000
             );
         }
