@@ -16,20 +16,20 @@ pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
 /// Unwritten bytes of one log from which on its write does not wait for a flush in flight.
 pub const WRITE_DURING_FLUSH_BYTES: u64 = 256 << 10;
 
-/// Writes a second to one disk by one shard from which on they gather behind its flushes.
+/// The write rate of one shard to one disk, per second, from which on writes are grouped.
 pub const GROUP_COMMIT_FROM_WRITES_PER_S: u64 = 1_500;
 
 /// Time over which that rate is taken, in nanoseconds: several groups of writes with their flush.
 pub const FLUSH_RATE_WINDOW_NS: u64 = 10_000_000;
 
-/// The rest in units of the time that the writes and the flush before it took.
+/// The commit delay, as a multiple of the time that the previous group's writes and flush took.
 pub const COMMIT_DELAY_FACTOR: u64 = 2;
 
-/// Bytes of a group of writes from which on no rest follows its flush: their producers have sent
-/// all that they may have in flight, and would only wait.
+/// The group size in bytes from which on there is no commit delay. Its producers have sent all that
+/// they may have in flight, and would only wait.
 pub const COMMIT_DELAY_BELOW_BYTES: u64 = 256 << 10;
 
-/// The longest rest of a disk together with the writes and the flush before it, in nanoseconds.
+/// The commit delay ends at most this many nanoseconds after the previous group started.
 pub const COMMIT_DELAY_MAX_NS: u64 = 600_000;
 
 /// A flush is held up that takes longer than this, in nanoseconds, and than so many usual ones.
@@ -37,27 +37,26 @@ pub const FLUSH_STALL_NS: u64 = 4_000_000;
 /// See [`FLUSH_STALL_NS`].
 pub const FLUSH_STALL_TIMES: u64 = 8;
 
-/// Flushes that are held up follow one another where they are less than this apart, in nanoseconds:
-/// who rations counts anew each tenth of a second.
+/// Stalls count as successive if they are less than this apart, in nanoseconds. Hosts renew their
+/// I/O quotas every 100 ms.
 pub const FLUSH_STALLS_APART_NS: u64 = 150_000_000;
 
-/// The pause between flushes after the first two that were held up in a row, in nanoseconds. Each
-/// further one doubles it.
+/// The flush backoff after two successive stalls, in nanoseconds. Each further stall doubles it.
 pub const FLUSH_BACKOFF_MIN_NS: u64 = 125_000;
 
-/// The longest such pause, in nanoseconds: a thousand flushes a second cover all writes.
+/// The longest flush backoff, in nanoseconds. A thousand flushes a second still cover all writes.
 pub const FLUSH_BACKOFF_MAX_NS: u64 = 1_000_000;
 
-/// A pause shorter than this is none: timers are no more exact.
+/// A shorter backoff is skipped, because timers are not that precise.
 pub const FLUSH_BACKOFF_LEAST_NS: u64 = 20_000;
 
-/// Without a flush that is held up the pause falls to about a third in this time, in nanoseconds.
+/// Without stalls, the backoff decays to about a third in this many nanoseconds.
 pub const FLUSH_BACKOFF_DECAY_NS: u64 = 4_000_000_000;
 
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
 pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
 
-/// Longest sleep of a relaxed log's timer, after which it looks at `flush.ms` again.
+/// The longest sleep of the `flush.ms` timer, after which it reads the setting again.
 pub const FLUSH_TIMER_STEP: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Smallest and first step of zeroing ahead of the appends, in bytes.
@@ -72,7 +71,7 @@ pub const PREALLOCATE_PIECE_BYTES: u64 = 128 << 10;
 /// Pieces of a step at most: each is a request to the device, among those of the appends.
 pub const PREALLOCATE_PIECES_MAX: u64 = 8;
 
-/// Longest pause between two pieces of a step. A write that runs out of space, a seal or a stop
+/// Longest pause between two pieces of a step. A write that runs out of space, a seal or a shutdown
 /// waits for the rest of a step.
 pub const PREALLOCATE_PAUSE_MAX: Duration = Duration::from_millis(5);
 
@@ -88,7 +87,7 @@ pub const SEGMENT_BASES: std::ops::RangeInclusive<i64> = 0..=i64::MAX / 4;
 /// bits for them.
 pub const SEGMENT_OFFSETS_MAX: i64 = 1 << 31;
 
-/// Longest time from a start to the first round of the scrubber.
+/// Longest time from a startup to the first round of the scrubber.
 pub const SCRUB_FIRST_AFTER: Duration = Duration::from_secs(600);
 
 /// Largest jump ahead of the wall clock that retention and compaction follow, in milliseconds.
@@ -109,7 +108,7 @@ pub const SMALL_FILE_CAP_BYTES: u64 = 64 << 20;
 /// Memory of the indexes of sealed segments that one volume caches, in bytes.
 pub const INDEX_CACHE_BYTES: usize = 32 << 20;
 
-/// Pause before each piece of [`READ_CHUNK_BYTES`] that is read to make a damaged index file again,
+/// Pause before each piece of [`READ_CHUNK_BYTES`] that is read to make a corrupt index file again,
 /// in milliseconds: 64 MB a second at most, which leaves most of any disk to others.
 pub const REINDEX_PAUSE_MS: u64 = 4;
 
@@ -117,7 +116,7 @@ pub const REINDEX_PAUSE_MS: u64 = 4;
 pub const OPEN_SEALED_FILES: usize = 256;
 
 /// Complete segments of one log that may wait for their seal before the next one waits for them.
-/// Each holds a descriptor, is out of retention's reach, and is read by a start after a crash.
+/// Each holds a descriptor, is out of retention's reach, and is read by a startup after a crash.
 pub const UNSEALED_SEGMENTS_MAX: usize = 8;
 
 /// Bytes by which a file that is given up shrinks at a time, where that keeps ahead of the writes.
@@ -134,13 +133,13 @@ pub const RECLAIM_BYTES_PER_S: u64 = 1 << 30;
 /// While files wait to be freed, so many bytes are freed at least for each that is written.
 pub const RECLAIM_TIMES_WRITTEN: u64 = 2;
 
-/// The rest behind a step of freeing, in multiples of what the step took.
+/// The pause after a step of freeing space, as a multiple of the time that the step took.
 pub const RECLAIM_PAUSE_FACTOR: u64 = 2;
 
-/// Rests between steps of freeing add up until they are worth a timer: so many nanoseconds.
+/// Pauses between such steps add up until they reach this many nanoseconds and are worth a timer.
 pub const RECLAIM_PAUSE_MIN_NS: u64 = 500_000;
 
-/// Longest rest behind a step of freeing, in nanoseconds.
+/// The longest pause after a step of freeing space, in nanoseconds.
 pub const RECLAIM_PAUSE_MAX_NS: u64 = 100_000_000;
 
 const _: () = assert!(RECLAIM_STEP_MIN_BYTES <= RECLAIM_STEP_MAX_BYTES);
@@ -169,11 +168,11 @@ pub const READ_AHEAD_IDLE_MS: u64 = 2_000;
 /// Silence after which a log gives its tail back, in milliseconds.
 pub const TAIL_IDLE_MS: i64 = 10_000;
 
-/// Pause between two rounds of a volume's care for quiet logs, in milliseconds.
+/// The interval between two rounds of a volume's periodic check, in milliseconds.
 pub const PERIODIC_CHECK_INTERVAL_MS: u64 = 2_000;
 
-/// Bytes written since the last durable-end record, beyond which the next round of care writes a
-/// new one for the next flush to cover.
+/// Bytes written since the last checkpoint, from which on the periodic check writes a new one for
+/// the next flush to cover.
 pub const DURABLE_RECORD_BYTES: u64 = 1 << 20;
 
 /// Bytes written since the last durable-end record, beyond which the next one is synced by itself.
@@ -183,11 +182,11 @@ pub const DURABLE_RECORD_SYNC_BYTES: u64 = 64 << 20;
 /// deleted records lie behind its end. Only logs that end segments twice as fast recycle files.
 pub const RECYCLED_SEGMENT_MS: i64 = 600_000;
 
-/// Logs that may sync a small file in one round of a volume's care. Each holds the flushes of
-/// appends up; thousands of logs that fall quiet take turns.
+/// The number of logs that may sync a small file in one round of the periodic check. Each sync
+/// delays the flushes of appends, so thousands of idle logs must be spread over many rounds.
 pub const PERIODIC_CHECK_SYNCS_PER_ROUND: usize = 16;
 
-/// Pause behind each of them.
+/// The pause after each of those syncs.
 pub const PERIODIC_CHECK_PAUSE: Duration = Duration::from_millis(20);
 
 /// Largest first step of a segment, in bytes: an append waits for it.

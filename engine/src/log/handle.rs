@@ -93,13 +93,13 @@ impl<E: Env> Log<E> {
         append::append(&self.shared, &batch.header, &batch.payload, epoch, now_ms)
     }
 
-    /// The marks at this moment.
+    /// The offsets at this moment.
     #[must_use]
     pub fn offsets(&self) -> LogOffsets {
         self.shared.state.borrow().offsets
     }
 
-    /// Sets what is called after each move of the marks and when the log fails (then with the
+    /// Sets what is called after each move of the offsets and when the log fails (then with the
     /// marks as they are). It may call the log, and append.
     pub fn set_on_advance(&self, callback: Box<dyn Fn(&LogOffsets)>) {
         *self.shared.on_advance.borrow_mut() = Some(Rc::from(callback));
@@ -113,13 +113,13 @@ impl<E: Env> Log<E> {
     }
 
     /// As [`Log::failure`], with the offset behind what it does not concern: what was written
-    /// before the log became short of room becomes durable all the same.
+    /// before the log became out of space becomes durable all the same.
     #[must_use]
     pub fn failure_behind(&self) -> Option<(Offset, Error)> {
         self.shared.failure_behind()
     }
 
-    /// Whether there may have been more in the log than can be read of it: it is damaged, or it or
+    /// Whether there may have been more in the log than can be read of it: it is corrupt, or it or
     /// its disk has failed.
     #[must_use]
     pub fn may_have_lost_its_end(&self) -> bool {
@@ -143,8 +143,8 @@ impl<E: Env> Log<E> {
         cold::read_cold(&self.shared, read).await
     }
 
-    /// As [`Log::read_cold`], for who must see every batch: empty only where a gap in the offsets
-    /// leaves nothing before the end that was asked for.
+    /// As [`Log::read_cold`], for a caller that must see every batch. The result is empty only if a
+    /// gap in the offsets leaves nothing before the requested end.
     ///
     /// # Errors
     /// `Retry` when memory is short, else as [`Log::read_cold`].
@@ -222,16 +222,16 @@ impl<E: Env> Log<E> {
     /// further.
     ///
     /// # Errors
-    /// `Corrupt` where something is not understood: nothing is removed then, and the log is left
-    /// alone until a restart. What it was short of ([`Error::is_of_shortage`]): the next call tries
-    /// again, and after want of room [`Log::dirty_ratio`] knows of none for some minutes. Else the
-    /// failure of the log.
+    /// `Corrupt` if a batch cannot be decoded: the log is then not compacted until a restart. A
+    /// lack of space or descriptors ([`Error::is_of_shortage`]): the next call retries, and after a
+    /// lack of space [`Log::dirty_ratio`] returns `None` for some minutes. Otherwise the failure of
+    /// the log.
     pub async fn compact(&self, limits: &CleanerLimits) -> Result<bool> {
         compaction::clean(&self.shared, limits).await
     }
 
-    /// Reads all sealed segments from the disk, at `bytes_per_second` at most, and has damaged
-    /// index files made again. Returns the first damage of each segment, with file and offset.
+    /// Reads all sealed segments from the disk, at `bytes_per_second` at most, and has corrupt
+    /// index files made again. Returns the first corruption of each segment, with file and offset.
     pub async fn scrub(&self, bytes_per_second: f64) -> Vec<Error> {
         scrub::scrub(&self.shared, bytes_per_second).await
     }
@@ -264,9 +264,9 @@ impl<E: Env> Log<E> {
         truncate::close_and_truncate(&self.shared, to).await
     }
 
-    /// As [`Log::close`], for a log that goes on in another directory: also where it is short of
-    /// room or descriptors. All that was ever acknowledged is durable when it completes, and no
-    /// file changes any more but what is removed with its segment.
+    /// As [`Log::close`], for a log that moves to another directory. It also succeeds if the log is
+    /// out of space or descriptors. When it completes, every acknowledged record is durable, and no
+    /// file changes any more unless its segment is deleted.
     ///
     /// # Errors
     /// The failure of the log or of its disk, which lasts.
@@ -279,8 +279,8 @@ impl<E: Env> Log<E> {
         self.shared.fail(error);
     }
 
-    /// Gives the memory of a log back that stands still and that another handle has taken over: it
-    /// names no file any more.
+    /// Frees the memory of a quiesced log that another handle has taken over. It opens no file
+    /// after this.
     pub fn abandon(&self) {
         delete::abandon(&self.shared);
     }
@@ -310,7 +310,8 @@ impl<E: Env> Log<E> {
         self.shared.state.borrow().epochs.entries().latest()
     }
 
-    /// Bytes of batches on disk and in memory, without space prepared ahead (`DescribeLogDirs`).
+    /// Bytes of batches on disk and in memory, without space preallocated ahead
+    /// (`DescribeLogDirs`).
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.shared.state.borrow().segments.iter().map(|segment| segment.size).sum()

@@ -1,13 +1,29 @@
-//! One partition's log: segments on disk in Kafka's names and bytes, its end in memory, and the
-//! group flush that makes appends durable.
+//! The log of one partition: segment files in Kafka's format, the newest batches in memory, and the
+//! group commit that makes appends durable.
 //!
-//! Owns the files of a partition's directory. Knows neither replicas, nor connections, nor API
-//! versions. [`Log`] is the handle, [`Volume`] the flush domain that the logs of one disk and shard
-//! share; both live on one shard and are not `Send`.
+//! [`Log`] is the handle of one log. [`Volume`] is what the logs of one disk share on one shard.
+//! Neither is `Send`. The log knows nothing of replicas, connections or API versions.
 //!
-//! Invariant: what `ack_end` has passed survives what `flush.messages` promises. A failed write is
-//! final for its log, a failed flush for its disk: appends are refused, reads go on. Want of room
-//! is neither: appends are refused until there is some.
+//! Invariant: every record before [`LogOffsets::ack_end`] is as durable as `flush.messages`
+//! promises. A failed write is final for its log, and a failed flush is final for its disk: appends
+//! are refused, and reads continue. If the disk is only full, appends resume when there is space.
+//!
+//! Each part imports only from parts above it in this table, which the `tidy` suite checks.
+//!
+//! | part | contents |
+//! |---|---|
+//! | `event`, `settings` | a condition variable for one shard; the topic settings |
+//! | `producers` | sequence numbers of idempotent producers |
+//! | `format` | file names, encodings and the segment scanner |
+//! | `pacing` | group commit, flush backoff and throttling, as policies without I/O |
+//! | `state` | what a log, each of its tasks and a volume keep in memory |
+//! | `recovery` | opening a log after a crash or shutdown; rebuilding indexes |
+//! | `write` | append, write, fsync, preallocation, sealing, checkpoints, closing |
+//! | `read` | reads from memory and disk; look-ups by timestamp |
+//! | `maintenance` | retention, scrubbing, truncation, deletion |
+//! | `compaction` | `cleanup.policy=compact` |
+//! | `handle` | [`Log`] |
+//! | `transfer`, `inspect` | copying a log to another disk; offline tools |
 
 mod compaction;
 mod event;

@@ -1,9 +1,8 @@
-//! Which offset is the last of each key, in memory that is bounded from the start.
+//! The offset map: the last offset of each key, in a fixed amount of memory.
 //!
-//! A key is its 128-bit SipHash with a secret of the pass: among 2^32 keys two have the same one
-//! with a chance of 2^-65, and nobody who sends keys can look for such a pair. An entry takes 24
-//! bytes in a table with open addressing that never grows; its pages are the kernel's until they
-//! are written.
+//! A key is stored as its 128-bit SipHash under a secret of the pass. Among 2^32 keys the chance of
+//! a collision is 2^-65, and a client cannot search for one. An entry takes 24 bytes in an
+//! open-addressing table that never grows. Its pages become resident only when they are written.
 
 use siphasher::sip128::SipHasher13;
 

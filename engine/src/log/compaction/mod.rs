@@ -1,15 +1,15 @@
-//! Log compaction (`cleanup.policy=compact`; KIP-58, KIP-354, KIP-534): of each key the last record
-//! stays, at its offset.
+//! Log compaction (`cleanup.policy=compact`; KIP-58, KIP-354, KIP-534): keeps the last record of
+//! each key, at its original offset.
 //!
-//! Owns which segments are rewritten, with what in them, and how they take the old ones' place.
-//! Knows neither topics nor when to look; the shard's cleaner does. Only sealed segments are
-//! cleaned, so everything here is about bytes that are durable and acknowledged: what is not
-//! understood stays as it is, and ends the cleaning of its log until a restart.
+//! This module decides which segments are rewritten and replaces them. The shard's cleaner decides
+//! when. Only sealed segments are compacted, so all input is durable and acknowledged. A batch that
+//! cannot be decoded is kept, and stops compaction of its log until a restart.
 //!
-//! Invariants: nothing is removed before what replaces it is durable; the last batch of a segment
-//! and those that the producers' state names stay, as headers at least; no open transaction is
-//! touched, and no marker goes before the last batch of its transaction.
-//! Memory: the keys' map, one piece of work, one buffer and one segment's indexes.
+//! Invariants: nothing is removed before its replacement is durable. The last batch of a segment
+//! and the batches in the producer state are kept, at least as headers. Open transactions are left
+//! alone, and a marker outlives the batches of its transaction.
+//!
+//! A pass holds the offset map, one piece of input, one buffer and one segment's indexes in memory.
 
 mod map;
 mod output;
@@ -54,9 +54,10 @@ pub struct DirtyRatio {
 /// Why a pass ended early. Whole groups are done, the rest is as it was.
 #[derive(Debug)]
 pub(super) enum Halt {
-    /// The log ends, is not compacted any more, or its segments have changed: nobody's fault.
+    /// The log has ended, is no longer to be compacted, or its segments have changed. This is no
+    /// error.
     Over,
-    /// Want of room or descriptors; tried again.
+    /// Out of space or descriptors. The pass is retried later.
     Short(io::Error),
     /// A segment cannot be read or understood.
     Unreadable(String),

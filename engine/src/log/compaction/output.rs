@@ -1,5 +1,5 @@
-//! The segment that a cleaning makes: its batches by direct writes into `<base>.log.cleaned`, then
-//! its indexes and its seal beside it, all of it durable before it takes anybody's place.
+//! Writes a compacted segment: the batches to `<base>.log.cleaned` with direct I/O, then its
+//! indexes and its seal record. All of it is durable before the swap.
 
 use std::{io, path::PathBuf, rc::Rc};
 
@@ -46,7 +46,7 @@ pub(super) fn cleaned_path<E: Env>(shared: &Shared<E>, base: Offset, suffix: &st
 }
 
 /// Removes what there is of a segment that was not finished. What cannot be removed the next
-/// cleaning overwrites, or the next start removes.
+/// cleaning overwrites, or the next startup removes.
 pub(super) async fn discard<E: Env>(shared: &Shared<E>, base: Offset) {
     for suffix in SUFFIXES {
         let _may_stay = shared.disk().remove_file(&cleaned_path(shared, base, suffix)).await;
@@ -58,7 +58,7 @@ impl<E: Env> Output<E> {
     pub(super) async fn create(shared: &Rc<Shared<E>>, base: Offset) -> Result<Self, Halt> {
         let path = cleaned_path(shared, base, LOG_SUFFIX);
         let file = shared.disk().open(&path, OpenMode::Write).await.map_err(Halt::of_write)?;
-        // Of an earlier cleaning that was cut short.
+        // Of an earlier cleaning that was interrupted.
         file.set_length(0).await.map_err(Halt::of_write)?;
         let segment = Segment::empty(base, 0, 0);
         let buffer = TailBuf::unpooled(CLEAN_BUFFER_BYTES);

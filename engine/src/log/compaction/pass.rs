@@ -1,9 +1,9 @@
-//! One pass over a log: learn the last offset of each dirty key, then write each group of segments
-//! anew without what that makes superfluous, oldest first.
+//! One compaction pass: builds the offset map from the dirty segments, then rewrites each group of
+//! segments without obsolete records, oldest first.
 //!
-//! The order matters: a tombstone's time counts from when nothing older of its key is left, and it
-//! goes only in the segment behind all that it stands for. So a pass that ends early, in a crash or
-//! on a full disk, leaves whole groups done and the rest as it was; the next one begins again.
+//! The order matters. A tombstone's retention starts when no older record of its key is left, so
+//! earlier segments must be compacted before it. A pass that a crash or a full disk interrupts
+//! leaves each group either done or unchanged, and the next pass starts over.
 
 use std::{rc::Rc, sync::Arc, time::Duration};
 
@@ -69,7 +69,7 @@ async fn allow_gaps<E: Env>(shared: &Rc<Shared<E>>, end: Offset) -> Result<(), H
         assert!(end <= state.offsets.durable_end(), "only durable records are cleaned");
         state.dense_from = state.dense_from.max(end);
     }
-    // By the older record readers would take gaps for damage.
+    // By the older record readers would take gaps for corruption.
     checkpoint::write_both(shared).await.map_err(Halt::of_write)
 }
 

@@ -1,8 +1,8 @@
-//! What a cleaning does to a piece of a segment, some whole batches: learn their keys, or leave out
-//! the records that have had their time. No I/O: it runs on the threads for long work.
+//! The CPU work of compaction on a piece, which is a run of whole batches: adding its keys to the
+//! offset map, or filtering its records. It does no I/O and runs on the thread pool.
 //!
-//! Invariant: what is not understood is never left out nor stepped over, it ends the cleaning; each
-//! batch's CRC is checked first, since a changed batch gets a new one.
+//! Invariant: a batch that cannot be decoded ends the pass and is never dropped or skipped. Each
+//! batch's CRC is verified first, because a filtered batch gets a new one.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
-//! What of a log can be compacted now, how dirty that is, and which of its segments become one.
+//! Computes the cleanable range of a log, its dirty ratio, and the groups of segments to merge.
 //!
-//! Kafka's rules (`LogCleanerManager.cleanableOffsets`, `Cleaner.groupSegmentsBySize`), but for
-//! timestamps that lie ahead: a segment is at most as young as the moment it was complete, or one
-//! wrong clock would keep all behind it from being compacted for ever.
+//! The rules are Kafka's (`LogCleanerManager.cleanableOffsets`, `Cleaner.groupSegmentsBySize`),
+//! except for timestamps in the future. A segment counts as no newer than the time at which it was
+//! rolled. Otherwise one wrong clock would block compaction of all later segments for ever.
 
 use crate::{
     io::Env,

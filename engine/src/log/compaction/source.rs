@@ -1,5 +1,5 @@
-//! Reading a sealed segment from end to end in pieces of whole batches, at the lowest priority: as
-//! long as the shard's buffers are short, it waits.
+//! Reads a sealed segment for compaction, in pieces of whole batches. It waits while the shard is
+//! short of buffers.
 
 use std::{io, rc::Rc, time::Duration};
 

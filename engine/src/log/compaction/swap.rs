@@ -1,13 +1,12 @@
-//! A cleaned segment takes the place of those that it was made of, in one durable step.
+//! Replaces a group of segments with their compacted version, in one durable step.
 //!
-//! The step is the swap record `<base>.swap`: once it is durable the new segment is the log's, here
-//! and for every later start, which finishes what a crash cut short. Only then do names change:
-//! the old files become `.deleted`, the new ones take their names, the directory is synced, the
-//! record goes, and that is synced before anything else can happen to these names.
+//! That step is writing `<base>.swap`. From then on the new segment belongs to the log, and
+//! recovery completes the swap after a crash. The old files are then renamed to `.deleted`, the new
+//! ones get their final names, and the directory is synced. Last, the swap file is removed durably.
 //!
-//! Readers never meet a name that is changing: from the record on the log has the new segment with
-//! its open file and its indexes, until all names are right. Failure: before the record, nothing
-//! has happened; behind it, the log fails, and its open files still are the right ones.
+//! Readers never open a name that is changing, because the new segment's file and indexes are
+//! pinned in memory meanwhile. A failure before the swap file changes nothing. A failure after it
+//! fails the log, whose open files are still the right ones.
 
 use std::{io, rc::Rc, time::Duration};
 
@@ -79,7 +78,7 @@ fn begin<E: Env>(shared: &Shared<E>, group: &[InputSegment]) -> Result<(), Halt>
     Ok(())
 }
 
-/// The record could not be written for `error`. Where that was for want of something, its name may
+/// The record could not be written for `error`. Where that was for lack of something, its name may
 /// be there all the same, and must not be when anything else happens to these files.
 async fn retract<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: io::Error) -> Halt {
     if !Error::is_shortage(&error) {
@@ -128,7 +127,7 @@ async fn finish<E: Env>(shared: &Rc<Shared<E>>, record: &SwapRecord) -> Result<(
         .await
 }
 
-/// Does `work` again and again while it is short of anything, until the log ends; the next start
+/// Does `work` again and again while it is short of anything, until the log ends; the next startup
 /// finishes it then.
 async fn with_retries<E: Env>(
     shared: &Rc<Shared<E>>,

@@ -1,7 +1,7 @@
-//! How the transactions of a log have ended (KIP-98), by their markers. No I/O.
+//! The outcomes of a log's transactions (KIP-98), collected from their markers.
 //!
-//! Compaction has to know before it meets their records: an aborted one makes no older record
-//! superfluous, and nobody knows yet whether an open one does.
+//! Compaction needs them before it reads the records: an aborted record makes no older record
+//! obsolete, and for an open transaction that is not known yet.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! What makes a log of ours out of copies of another cluster's segments.
+//! The extra files that turn copies of another cluster's segments into a Millrace log.
 //!
-//! All of them count as durable, so that a bad copy is damage and no torn tail. Their producers are
-//! forgotten: this cluster gives the same ids to others, whose batches would pass for repeats.
+//! All copied records count as durable, so recovery reports a bad copy as corruption and does not
+//! truncate it as a torn write. The producer state is empty: this cluster assigns the same producer
+//! IDs to other clients, whose batches would otherwise look like duplicates.
 
 use super::{
     durable_end::{self, Checkpoint},

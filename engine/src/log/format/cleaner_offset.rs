@@ -1,4 +1,5 @@
-//! How far a log is clean, in a small file: losing it means cleaning again from the start.
+//! The `cleaner-offset` file: the offset before which the log is compacted. If the file is lost,
+//! compaction starts again from the beginning of the log.
 
 use std::{io, path::Path};
 
@@ -23,13 +24,13 @@ pub(crate) async fn write(disk: &impl Disk, dir: &Path, first_dirty: Offset) -> 
     disk.write_file(&dir.join(FILE_NAME), &bytes).await
 }
 
-/// The first dirty offset by the file, which is there; 0 where it is damaged.
+/// The first dirty offset by the file, which is there; 0 where it is corrupt.
 pub(crate) async fn read(disk: &impl Disk, dir: &Path) -> io::Result<Offset> {
     let bytes = read_rebuildable(disk, &dir.join(FILE_NAME), SMALL_FILE_CAP_BYTES).await?;
     Ok(bytes.as_deref().and_then(decode).unwrap_or_default())
 }
 
-/// The offset in the file's bytes; `None` for damage.
+/// The offset in the file's bytes; `None` if they are corrupt.
 pub(crate) fn decode(bytes: &[u8]) -> Option<Offset> {
     let mut fields = Fields(FORMAT.decode(bytes)?);
     let offset = fields.i64()?;

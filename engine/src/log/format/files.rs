@@ -61,7 +61,7 @@ pub(crate) fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
 }
 
 /// The bytes of a file that can be made again from batches: one that is gone, too long, or that the
-/// device cannot read, is as good as absent. Want of descriptors or memory says nothing about it.
+/// device cannot read, is as good as absent. Lack of descriptors or memory says nothing about it.
 pub(crate) async fn read_rebuildable<D: Disk>(
     disk: &D,
     path: &Path,

@@ -1,7 +1,7 @@
-//! The frame of every small file of ours: magic (4 bytes), version (u16), zero (u16), length of the
-//! content (u32), CRC-32C over everything but itself (u32), content. Big endian, as Kafka's files.
+//! The frame around each of Millrace's own small files: magic (4 bytes), version (u16), zero (u16),
+//! content length (u32), CRC-32C of everything else (u32), content. All fields are big endian.
 //!
-//! Reading is total: whatever is wrong with the bytes is `None`, and the caller rebuilds.
+//! Decoding never panics. It returns `None` for any invalid input.
 
 use crate::crc::{crc32c, crc32c_append};
 

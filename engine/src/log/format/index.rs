@@ -1,10 +1,11 @@
-//! Kafka's two indexes of a segment, byte for byte.
+//! The offset index and the time index of a segment, byte for byte as in Kafka.
 //!
-//! `.index`: entries of 8 bytes, offset relative to the base (i32) and file position (i32), big
-//! endian. An entry names the *last* offset of the batch at that position. `.timeindex`: 12 bytes,
-//! largest timestamp so far (i64) and the relative offset that has it (i32). Both ascend strictly.
+//! An `.index` entry has 8 bytes, big endian: an offset relative to the base offset (i32) and a
+//! file position (i32). The offset is the *last* one of the batch at that position. A `.timeindex`
+//! entry has 12 bytes: the largest timestamp so far (i64) and its relative offset (i32). The
+//! entries of both files ascend strictly.
 //!
-//! Invariant: an index is never trusted beyond its checksum; it can always be rebuilt by a scan.
+//! An index is used only if its checksum matches the seal record. A scan can always rebuild it.
 
 use super::in_memory;
 use crate::types::Offset;

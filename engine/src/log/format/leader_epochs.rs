@@ -1,8 +1,7 @@
-//! The leader epoch cache (KIP-101): at which offset each leader epoch began, in Kafka's own file
-//! `leader-epoch-checkpoint`.
+//! The start offset of each leader epoch (KIP-101), in Kafka's `leader-epoch-checkpoint` format.
 //!
-//! Invariant: epochs and start offsets both ascend strictly. Bad text is `None`; the entries of the
-//! unsealed part are found again by recovery.
+//! Invariant: epochs and start offsets both ascend strictly. Recovery adds the epochs that it finds
+//! in unsealed segments.
 
 use crate::{
     limits::OFFSETS,

@@ -1,4 +1,7 @@
-//! The files of a partition directory: names, encodings and the segment scanner.
+//! The files of a partition directory: their names, their encodings, and the scanner that validates
+//! a segment. docs/format.md describes the bytes.
+//!
+//! Nothing here knows an open log, so recovery and the offline tools share this code.
 
 pub(crate) mod adoption;
 pub(crate) mod cleaner_offset;

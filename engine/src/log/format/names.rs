@@ -18,7 +18,7 @@ pub(crate) const PRODUCERS_SUFFIX: &str = "producers";
 pub(crate) const SWAP_SUFFIX: &str = "swap";
 /// Our record that a segment's file has held another one's batches.
 pub(crate) const RECYCLE_GUARD_SUFFIX: &str = "fence";
-/// Our record of a growing segment, from which a start reads on.
+/// Our record of a growing segment, from which a startup reads on.
 pub(crate) const RECOVERY_POINT_SUFFIX: &str = "point";
 /// Added to the name of a file of a segment that a cleaning makes.
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";

@@ -31,7 +31,7 @@ impl RecoveryPoint {
         FORMAT.encode(&[marked, offsets, times, snapshot::encode(producers, record.end)].concat())
     }
 
-    /// The point in a file's bytes; `None` for damage.
+    /// The point in a file's bytes; `None` if they are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(FORMAT.decode(bytes)?);
         let record = SealRecord::decode(&fields.array::<{ FRAME_BYTES + RECORD_BYTES }>()?)?;

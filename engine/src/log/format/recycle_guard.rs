@@ -1,9 +1,10 @@
-//! What tells the batches of a segment from those that its file held before it was recycled.
+//! The `.fence` file: the guard that tells a segment's batches from the stale ones in a recycled
+//! file. It has nothing to do with epoch fencing.
 //!
-//! Offsets alone do not: no checksum covers them, and a write that tears behind a new base offset
-//! makes the old batch in that place look like the next one. Timestamps are covered. So all batches
-//! of such a segment are newer than all that its file held, and one that is not begins another
-//! segment. Appends and recovery ask the same question. Knows no I/O.
+//! Offsets alone cannot tell them apart. No checksum covers the base offset, so a write that tears
+//! just after it makes the stale batch in that place look like the next one. The checksum does
+//! cover timestamps. Every batch of such a segment must therefore be newer than all stale ones, and
+//! a batch that is not starts a new segment. Appends and recovery apply the same test.
 
 use super::frame::{Fields, Format};
 use crate::{batch::Header, types::LeaderEpoch};
@@ -36,7 +37,7 @@ impl RecycleGuard {
         FORMAT.encode(&[&newest[..], &epoch].concat())
     }
 
-    /// The fence in a file's bytes; `None` for damage.
+    /// The recycle guard in a file's bytes; `None` if they are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(FORMAT.decode(bytes)?);
         Some(Self { newest_stale_ms: fields.i64()?, leader_epoch: LeaderEpoch(fields.i32()?) })

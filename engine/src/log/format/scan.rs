@@ -1,12 +1,11 @@
-//! Reading a segment from its start, batch by batch, checking each: the one way in which bytes on
-//! disk become a log again after an unclean stop.
+//! Scans a segment file batch by batch and validates each batch. Nothing here writes.
 //!
-//! A batch counts when its header is plausible, its checksum fits and its offset continues the
-//! chain; in a recycled file its [`RecycleGuard`] has to admit it too. Nothing here writes.
+//! A batch is valid if its header is plausible, its checksum matches and its offset follows the
+//! previous batch. In a recycled file it must also pass the [`RecycleGuard`].
 //!
-//! The checksum does not cover the offset, and where gaps are legal a flipped bit of it continues
-//! the chain. So no batch counts that reaches the next segment, or further from the base than an
-//! index can say, nor one behind a gap that reaches the offset of the next one.
+//! The checksum does not cover the base offset, and in a log with legal gaps a flipped bit can look
+//! like a gap. So the scanner also rejects a batch that overlaps the next segment, that is too far
+//! from the base offset for an index entry, or that follows a gap and overlaps the next batch.
 
 use std::io;
 
@@ -26,7 +25,7 @@ use crate::{
 /// Header bytes under the checksum start here.
 const CHECKED_FROM: usize = 21;
 
-/// What an operator can do about batches that are damaged.
+/// What an operator can do about batches that are corrupt.
 pub const REMEDY: &str = "stop the broker and restore the file from a backup, or have consumers \
                           seek past the corrupt records, which loses them";
 
@@ -183,7 +182,7 @@ impl<F: DiskFile> Scanner<F> {
     }
 
     /// Whether the header behind this batch has an offset that it reaches, so that one of the two
-    /// is damaged. Asked where a gap lies before it, which its own offset alone tells of.
+    /// is corrupt. Asked where a gap lies before it, which its own offset alone tells of.
     async fn is_contradicted(&mut self, header: &Header) -> io::Result<bool> {
         if header.base_offset == self.expected {
             return Ok(false);
@@ -194,7 +193,7 @@ impl<F: DiskFile> Scanner<F> {
     }
 
     /// Whether a whole batch, checksum included, lies where the walk has ended: its offset, or the
-    /// one before it, is damaged. No torn write leaves that.
+    /// one before it, is corrupt. No torn write leaves that.
     pub(crate) async fn ends_at_misplaced(&mut self) -> io::Result<bool> {
         let Some(mut header) = self.header_at(self.position).await? else { return Ok(false) };
         header.base_offset = self.expected;

@@ -44,7 +44,7 @@ pub(crate) struct FileChecksum {
 }
 
 impl FileChecksum {
-    /// The mark of these bytes.
+    /// The length and checksum of `bytes`.
     pub(crate) fn of(bytes: &[u8]) -> Self {
         let length = u32::try_from(bytes.len()).expect("an index stays far below 4 GiB");
         Self { length, crc: crc32c(bytes) }
@@ -75,7 +75,7 @@ impl SealRecord {
         FORMAT.encode(&content)
     }
 
-    /// The record in a file's bytes; `None` for damage.
+    /// The record in a file's bytes; `None` if they are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(FORMAT.decode(bytes)?);
         let record = Self {

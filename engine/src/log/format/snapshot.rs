@@ -1,6 +1,8 @@
-//! The producers' state at an offset, in a file of our own (`<offset>.producers`): Kafka's snapshot
-//! keeps one batch per producer, and a repeated batch is to be recognised after a restart among all
-//! five. docs/format.md has the bytes.
+//! The `.producers` file: a snapshot of the producer state at an offset. docs/format.md has the
+//! bytes.
+//!
+//! Kafka's snapshot keeps one batch per producer. This one keeps all five, so that a retry of any
+//! of them is still recognised after a restart.
 
 use smallvec::SmallVec;
 
@@ -38,7 +40,7 @@ pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
     FORMAT.encode(&content)
 }
 
-/// The producers in a snapshot's bytes and the offset it was taken at; `None` for damage.
+/// The producers in a snapshot's bytes and the offset it was taken at; `None` if they are corrupt.
 pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
     let mut fields = Fields(FORMAT.decode(bytes)?);
     let end = Offset(fields.i64()?);

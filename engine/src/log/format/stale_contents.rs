@@ -1,4 +1,4 @@
-//! What a segment's file holds behind its batches, and how a torn write shows against that.
+//! What a segment file contains after its last batch, and how to measure a torn write there.
 
 use std::{io, ops::Range, path::Path};
 
@@ -18,7 +18,8 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StaleContents {
     Zeros,
-    /// Those of an earlier segment. Where the fence is damaged, their offsets have to tell them.
+    /// Those of an earlier segment. Where the recycle guard is corrupt, their offsets have to tell
+    /// them.
     OldBatches(Option<RecycleGuard>),
 }
 
@@ -62,7 +63,7 @@ impl StaleContents {
 }
 
 /// Bytes of a file from `from` up to the last one before `to` that is not zero: what is not just
-/// space prepared for writes to come.
+/// space preallocated for writes to come.
 async fn nonzero_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<u64> {
     let (mut at, mut torn) = (from, 0);
     while at < to {

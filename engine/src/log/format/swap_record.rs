@@ -42,7 +42,7 @@ impl SwapRecord {
         FORMAT.encode(&content)
     }
 
-    /// The record in a file's bytes; `None` for damage.
+    /// The record in a file's bytes; `None` if they are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(FORMAT.decode(bytes)?);
         let mut replaced = Vec::new();

@@ -33,7 +33,7 @@ use crate::{
 ///
 /// # Errors
 /// `InvalidInput` for a name that no file of a log has, `InvalidData` for a small file of ours
-/// that is damaged; else those of the disk and of `out`.
+/// that is corrupt; else those of the disk and of `out`.
 pub async fn dump(
     disk: &impl Disk,
     path: &Path,

@@ -39,7 +39,7 @@ pub struct Stats {
     pub segments: usize,
     /// Bytes of batches.
     pub batch_bytes: u64,
-    /// Bytes of those files, with the space that is prepared for appends.
+    /// Bytes of those files, with the space that is preallocated for appends.
     pub file_bytes: u64,
 }
 

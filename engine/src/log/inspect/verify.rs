@@ -42,7 +42,7 @@ pub struct Verified {
     pub records: u64,
     /// What no crash explains, a line each: file, place, and what to do.
     pub damage: Vec<String>,
-    /// What a crash leaves and a start clears up, a line each.
+    /// What a crash leaves and a startup clears up, a line each.
     pub remarks: Vec<String>,
     /// One line for each batch that has a correct checksum but that a consumer cannot read.
     pub invalid_batches: Vec<String>,
@@ -58,7 +58,7 @@ pub struct Verified {
 /// log look wrong for moments, but not twice in the same way.
 ///
 /// # Errors
-/// The disk's, but for those of reading a segment, which are damage.
+/// The disk's, but for those of reading a segment, which are corruption.
 pub async fn verify(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
     let first = pass(disk, dir).await?;
     if first.damage.is_empty() && first.remarks.is_empty() && first.invalid_batches.is_empty() {

@@ -1,5 +1,7 @@
-//! Taking the files of a segment, or of a whole log, away: renamed to `.deleted` and the directory
-//! synced first, so that no crash brings half of it back; then unlinked, at the volume's pace.
+//! Deletes the files of a segment or a whole partition directory.
+//!
+//! The file or directory is renamed durably first, so that no crash brings back a part of it. Its
+//! space is then freed in the background, at the rate that the volume allows.
 
 use std::{
     io,
@@ -32,7 +34,7 @@ const PAUSE: Duration = Duration::from_millis(SHORTAGE_PAUSE_MS);
 const DELETED_DIRECTORY_SUFFIX: &str = "-delete";
 
 /// Unlinks the segment's renamed files after `delay`, in the background; again and again where
-/// anything is short. What is left over at worst the next start removes.
+/// anything is short. What is left over at worst the next startup removes.
 pub(crate) fn unlink_later<E: Env>(shared: &Rc<Shared<E>>, base: Offset, delay: Duration) {
     let shared = shared.clone();
     let env = shared.env.clone();
@@ -57,7 +59,7 @@ async fn unlink_in_steps<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
     let left_bytes =
         shrink(&mut permit, file.as_ref(), || !shared.state.borrow().status.is_deleted()).await;
     if file.is_some_and(|file| file.links().is_ok_and(|links| links == 0)) {
-        // A cleaning has given the name to another file, whose turn is still to come.
+        // Compaction has given the name to another file, which is deleted separately.
         return Ok(());
     }
     let unlink = async {
@@ -79,7 +81,7 @@ pub(crate) async fn make_way<E: Env>(
         .await;
 }
 
-/// Holds the log's names for a moment only, as a deletion and a truncation wait for who does.
+/// Holds the path guard only briefly, because deletion and truncation wait for it.
 async fn open_renamed<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> Option<FileOf<E>> {
     let _paths = PathGuard::begin(shared)?;
     let path = shared.dir.join(file_name(base, LOG_SUFFIX) + DELETED_SUFFIX);
@@ -103,7 +105,7 @@ async fn shrink<E: Env>(
     permit.shrink(file, 0, should_continue).await.unwrap_or(0)
 }
 
-/// A name for the directory `name` under which a start removes it; `id` tells several apart.
+/// A name for the directory `name` under which a startup removes it; `id` tells several apart.
 pub(crate) fn deleted_name(name: &str, id: u64) -> String {
     name_aside(name, &format!(".{id:016x}{DELETED_DIRECTORY_SUFFIX}"))
 }
@@ -157,7 +159,7 @@ pub(crate) fn stray_name(name: &str, topic: TopicId) -> String {
 }
 
 /// Gives a partition's directory up as Kafka does: renamed to `<topic>-<partition>.<id>-delete`,
-/// durably, when it completes; then removed in the background, or by the next start.
+/// durably, when it completes; then removed in the background, or by the next startup.
 ///
 /// # Errors
 /// The disk's: the directory has its name still, or may have it again after a power cut; but for

@@ -1,4 +1,5 @@
-//! Retention, scrubbing, truncation and deletion.
+//! Operations that remove or verify a log's data: retention, scrubbing, truncation and deletion.
+//! The shard decides when they run.
 
 pub(crate) mod delete;
 pub(crate) mod retention;

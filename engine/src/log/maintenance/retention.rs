@@ -1,9 +1,9 @@
-//! The start of the log moves: by retention (time, size) and by `DeleteRecords`.
+//! Advances the log start offset, by retention (time and size) and by `DeleteRecords`.
 //!
-//! Whole segments go from the oldest on; the active one is rolled first when it has aged too. A
-//! segment is renamed and the directory synced before its bytes go, later and in steps, so a power
-//! cut leaves no gap: at worst a segment comes back. What `DeleteRecords` was answered for does
-//! not: its start is in the durable-end record before the answer.
+//! Whole segments are deleted, oldest first. An expired active segment is rolled first. Each
+//! segment is renamed durably before its space is freed, so a power failure leaves no gap: at
+//! worst, a segment comes back. Records deleted by `DeleteRecords` do not come back, because the
+//! new start offset is durable before the response.
 
 use std::{io, rc::Rc, time::Duration};
 
@@ -93,7 +93,7 @@ async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Resu
     while let Some(base) = find_next_to_remove(shared, now_ms).await {
         let gone = remove_oldest(shared, base).await;
         gone.map_err(|error| {
-            // The next round goes on there: this is what makes room on a full disk.
+            // The next round retries. Retention must keep working on a full disk.
             if !Error::is_shortage(&error) {
                 shared.fail_io("delete a segment", &error);
             }

@@ -1,8 +1,9 @@
-//! Reading sealed segments again, slowly, so that rot is found while there still is a copy to
-//! restore them from, and not by the consumer who needs them.
+//! Scrubbing: rereads sealed segments slowly, to find corruption while a backup still exists and
+//! before a consumer needs the records.
 //!
-//! Changes nothing but index files, which are made again. Holds one buffer, and takes none of the
-//! last quarter. Failure: what cannot be read for want of anything is left to the next round.
+//! It changes nothing except corrupt index files, which are rebuilt. It holds one buffer and leaves
+//! the last quarter of the pool to others. A segment that cannot be read for lack of resources is
+//! left to the next round.
 
 use std::{io, rc::Rc, time::Duration};
 
@@ -23,7 +24,7 @@ use crate::{
     },
 };
 
-/// Reads the segments that are sealed now; returns the first damage of each.
+/// Reads the segments that are sealed now; returns the first corruption of each.
 pub(crate) async fn scrub<E: Env>(shared: &Rc<Shared<E>>, bytes_per_second: f64) -> Vec<Error> {
     let sealed: Vec<_> = {
         let state = shared.state.borrow();

@@ -1,8 +1,9 @@
-//! The end of a log is taken back, as a replica's is where it has diverged (KIP-101).
+//! Truncates the end of a log, as a replica must after it has diverged (KIP-101).
 //!
-//! Rare, so it has no state of its own: the log is closed, its files are cut, and who opens it
-//! again finds producers and indexes as after any crash. Order: what vouches for bytes goes before
-//! they do, and segments go from the last one on, so a crash leaves a log between the two ends.
+//! This is rare, so it keeps no state. The log is closed and its files are truncated. Opening it
+//! again rebuilds producers and indexes as after a crash. Checkpoints and seal records change
+//! before the bytes that they cover, and segments are deleted from the last one backwards. A crash
+//! thus leaves a valid log that ends between the old end and the new one.
 
 use std::{io, rc::Rc};
 
@@ -60,7 +61,7 @@ async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Resul
     let (size, end) = last_border(&file, base, to).await?;
     assert!(end <= to, "nothing from there on stays");
     shared.state.borrow_mut().rewind(end);
-    // By the older record the cut would be a loss.
+    // Judged by the older checkpoint, the truncation would look like data loss.
     checkpoint::write_both(shared).await?;
     for base in behind.iter().rev() {
         files::remove_segment_files(disk, dir, *base).await?;

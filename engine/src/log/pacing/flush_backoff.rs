@@ -1,13 +1,12 @@
-//! How soon one flush may follow another where requests to the disk are rationed.
+//! Flush backoff: spaces out flushes on a disk whose host limits its request rate.
 //!
-//! A virtual machine is often allowed so many requests, or so much time of its host for them, in a
-//! tenth of a second. Once that is used up, all stands still until the next tenth: a few flushes
-//! take fifty times as long as the others, which is what a client notices. Fewer of them cover the
-//! same writes. So stalls that follow one another that closely make the pause between two flushes
-//! longer, and calm makes it shorter again, slowly, as the way back leads to the next ones. A disk
-//! that is slow now and then has no pause.
-//! Knows neither logs nor files. Invariant: a pause is at most [`FLUSH_BACKOFF_MAX_NS`], so a disk
-//! that stalls for another reason costs no more than that.
+//! A virtual machine often gets a quota of requests or host time per 100 ms. When the quota is used
+//! up, a few flushes take fifty times as long as usual, and clients see that as tail latency. Fewer
+//! flushes cover the same writes. So stalls in close succession double the backoff between flushes,
+//! and it decays slowly when they stop. An occasional slow flush causes no backoff.
+//!
+//! Invariant: the backoff is at most [`FLUSH_BACKOFF_MAX_NS`], which bounds the cost on a disk that
+//! stalls for another reason.
 
 use std::{cell::Cell, time::Duration};
 

@@ -1,14 +1,15 @@
-//! Which of a volume's writes wait for its flush.
+//! Group commit: decides which writes of a volume wait for the flush in flight.
 //!
-//! Where few come, none does: each log writes as soon as it can, and the next flush covers it. That
-//! is the shortest way for each.
+//! At a low write rate no write waits. Each log writes at once and the next flush covers it, which
+//! gives the lowest latency.
 //!
-//! Where many come, their number and that of the flushes is the cost, for each costs the same up to
-//! some size. So they gather behind a flush and start together when it ends: one submission for all
-//! logs, and one flush that covers them all. Where such groups are small and follow one another
-//! without a gap, the gate stays shut a little longer, by a share of what the disk takes.
-//! Knows neither logs nor files. Invariant: the gate opens after every flush, so no write waits
-//! for longer than the writes in flight, one flush and a rest take.
+//! At a high rate the number of writes and flushes dominates the cost. Writes then wait for the
+//! flush in flight and start together, so one submission and one flush serve all logs. If a group
+//! is small and another write is waiting, a commit delay follows the flush, in proportion to the
+//! group's I/O time.
+//!
+//! Invariant: writes are admitted after every flush. A write waits at most for the writes in
+//! flight, one flush and one commit delay.
 
 use std::{cell::Cell, time::Duration};
 
@@ -27,17 +28,17 @@ enum Phase {
     Open,
     /// A flush waits for the writes in flight; none starts.
     Draining,
-    /// A flush is in flight, or has been and the disk rests; only large writes start, for they
-    /// gain nothing by waiting.
+    /// A flush or its commit delay is in progress. Only large writes start, because they gain
+    /// nothing by waiting.
     Closed,
 }
 
-/// The gate in front of one volume's writes; shard thread only.
+/// The group commit state of one volume.
 #[derive(Default)]
 pub(crate) struct GroupCommit {
     phase: Cell<Phase>,
     writing: Cell<usize>,
-    /// A write has been held up since the gate last opened.
+    /// A write has had to wait since writes were last admitted.
     is_awaited: Cell<bool>,
     /// Of the writes that started since the last flush ended.
     group_bytes: Cell<u64>,
@@ -45,9 +46,9 @@ pub(crate) struct GroupCommit {
     changed: Event,
 }
 
-/// Whether many writes come, by the last whole window of at least [`FLUSH_RATE_WINDOW_NS`]. Between
-/// two flushes any few requests that come together look like a high rate, and a rest makes the next
-/// ones come together.
+/// Whether the write rate is high, measured over the last whole window of at least
+/// [`FLUSH_RATE_WINDOW_NS`]. Over a shorter time any burst would look like a high rate, and the
+/// commit delay would then cause the next burst.
 #[derive(Default)]
 struct Rate {
     /// Those that started in this window.
@@ -86,8 +87,8 @@ impl GroupCommit {
         }
     }
 
-    /// Counts a write of so many new bytes in until the pass is dropped. What direct I/O writes
-    /// again or adds to fill a block does not count.
+    /// Counts a write as in flight until the result is dropped. `new_bytes` excludes padding and
+    /// bytes that direct I/O writes again.
     pub(crate) fn begin_write(&self, new_bytes: u64) -> WriteInFlight<'_> {
         self.writing.update(|writing| writing + 1);
         self.rate.writes.update(|writes| writes + 1);
@@ -95,13 +96,12 @@ impl GroupCommit {
         WriteInFlight(self)
     }
 
-    /// Whether writes wait for one another. Changes in [`GroupCommit::commit_delay`] alone, before
-    /// the gate opens.
+    /// Whether writes wait for flushes. Only [`GroupCommit::commit_delay`] changes this.
     fn is_grouping(&self) -> bool {
         self.rate.was_high.get()
     }
 
-    /// Where writes gather: lets none start and waits until none is in flight.
+    /// If writes are being grouped, admits no more and waits for those in flight.
     pub(crate) async fn drain(&self) {
         if !self.is_grouping() {
             return;
@@ -116,10 +116,10 @@ impl GroupCommit {
         self.changed.notify();
     }
 
-    /// How long the disk had better rest at `now_ns`, after a flush that took `busy_ns` with its
-    /// writes: for `backoff` at least, unless the group was large enough to be worth its flush.
+    /// The delay before the next group, after one whose writes and flush took `busy_ns`. It is at
+    /// least `backoff`, unless the group was large.
     pub(crate) fn commit_delay(&self, busy_ns: u64, now_ns: u64, backoff: Duration) -> Duration {
-        // Who sends one request at a time never waits here, and a rest would gather nothing.
+        // A client with one request in flight never waits here, so a delay would gain nothing.
         let pays = self.rate.is_high(now_ns) && self.is_awaited.get();
         if self.group_bytes.take() >= COMMIT_DELAY_BELOW_BYTES {
             return Duration::ZERO;
@@ -130,7 +130,7 @@ impl GroupCommit {
         if pays { backoff.max(Duration::from_nanos(delay_ns)) } else { backoff }
     }
 
-    /// Whether writes gather, and whether one has been held up since the gate last opened.
+    /// Whether writes are being grouped, and whether one has had to wait for this flush.
     #[cfg(test)]
     pub(crate) fn holds(&self) -> (bool, bool) {
         (self.is_grouping(), self.is_awaited.get())
@@ -173,7 +173,7 @@ mod tests {
         (0..count).for_each(|_| drop(group_commit.begin_write(bytes)));
     }
 
-    /// A gate that has seen many writes.
+    /// A group commit that has seen a high write rate.
     fn busy() -> GroupCommit {
         let group_commit = GroupCommit::default();
         write(&group_commit, MANY, 1);
@@ -181,8 +181,7 @@ mod tests {
         group_commit
     }
 
-    /// The rest behind a flush of `bytes` that took `busy_us`, during which another write came or
-    /// did not.
+    /// The delay after a flush of `bytes` that took `busy_us`, with or without a waiting write.
     fn delay_us(bytes: u64, busy_us: u64, is_awaited: bool, pause_us: u64) -> u128 {
         let group_commit = busy();
         write(&group_commit, 1, bytes);
@@ -251,7 +250,8 @@ mod tests {
         assert_eq!([true, false].map(|awaited| delay_us(1, 40, awaited, 900)), [900; 2], "a pause");
     }
 
-    /// A producer at full rate has all its requests in one group, and waited through each rest.
+    /// A producer at maximum throughput has all its requests in one group, so a delay only slows it
+    /// down.
     #[test]
     fn no_rest_follows_a_large_group_or_one_that_nobody_came_behind() {
         assert_eq!(delay_us(COMMIT_DELAY_BELOW_BYTES, 40, true, 900), 0);

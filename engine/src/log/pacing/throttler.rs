@@ -1,5 +1,5 @@
-//! The bound on what work in the background reads and writes per second, such as cleanings
-//! (`log.cleaner.io.max.bytes.per.second`) and moves to other log directories.
+//! A rate limiter for background I/O: compaction (`log.cleaner.io.max.bytes.per.second`), scrubbing
+//! and moves between log directories.
 
 use std::time::Duration;
 
@@ -15,8 +15,7 @@ pub(crate) struct Throttler {
 }
 
 impl Throttler {
-    /// A pace of so many bytes per second, from `now_ns` of monotonic time on. A rate that is none
-    /// is taken as one byte.
+    /// A limit of `bytes_per_second`, at least 1, from monotonic time `now_ns` on.
     pub(crate) fn new(bytes_per_second: f64, now_ns: u64) -> Self {
         Self { bytes_per_second: bytes_per_second.max(1.0), free_ns: now_ns }
     }
@@ -31,7 +30,7 @@ impl Throttler {
         }
     }
 
-    /// How long to wait at `now_ns`; `None` when the pace is kept.
+    /// How long to wait at `now_ns`, or `None` if the I/O so far is within the limit.
     pub(crate) fn wait(&self, now_ns: u64) -> Option<Duration> {
         let ahead_ns = self.free_ns.checked_sub(now_ns).filter(|ahead_ns| *ahead_ns > 0)?;
         Some(Duration::from_nanos(ahead_ns))

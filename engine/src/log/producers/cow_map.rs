@@ -1,10 +1,9 @@
-//! A map by producer id whose copies cost little: copies have its shares in common until one of
-//! them changes a share.
+//! A copy-on-write map keyed by producer ID. Clones share buckets until one of them changes a
+//! bucket.
 //!
-//! Knows nothing of producers. Invariant: shares hold at most [`SHARE_ENTRIES`] entries on average,
-//! so that a copy costs a pointer for so many, and the first change of a share behind it a copy of
-//! so many. Who chooses all ids so that they fall into one share pays for it with each change. What
-//! goes gives its memory back.
+//! Invariant: a bucket holds at most [`SHARE_ENTRIES`] entries on average. A clone costs one
+//! pointer per bucket, and the first change after it copies one bucket. A client that picks IDs
+//! from a single bucket makes only that bucket expensive. Removing entries frees their memory.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -26,7 +25,7 @@ impl<V> Default for CowMap<V> {
     }
 }
 
-/// Which of `buckets` (a power of two) has the entry of `id`.
+/// The index of the bucket for `id`, out of `buckets`, which is a power of two.
 fn bucket_of(id: ProducerId, buckets: usize) -> usize {
     assert!(buckets.is_power_of_two(), "shares double");
     // Ids are given out in a row; the upper half of the product depends on all of their bits.
@@ -34,7 +33,7 @@ fn bucket_of(id: ProducerId, buckets: usize) -> usize {
     usize::try_from(mixed).expect("32 bits") & (buckets - 1)
 }
 
-/// Gives back what a share has too much of, and not at each change.
+/// Frees a bucket's excess capacity, with slack so that not every change reallocates.
 fn tighten<V>(bucket: &mut Bucket<V>) {
     bucket.shrink_to(bucket.len() + bucket.len() / 2);
 }
@@ -102,8 +101,7 @@ impl<V: Clone> CowMap<V> {
         self.buckets.iter().flat_map(|bucket| bucket.iter()).map(|(id, value)| (*id, value))
     }
 
-    /// Takes fewer shares where a quarter would do: they double again only once there are twice as
-    /// many entries.
+    /// Reduces the number of buckets if a quarter of them would do.
     fn shrink(&mut self) {
         let enough = self.len.div_ceil(SHARE_ENTRIES).next_power_of_two();
         if enough * 4 <= self.buckets.len() {
@@ -111,7 +109,7 @@ impl<V: Clone> CowMap<V> {
         }
     }
 
-    /// Spreads the entries over `count` shares.
+    /// Redistributes the entries over `count` buckets.
     fn spread(&mut self, count: usize) {
         let mut buckets: Vec<Bucket<V>> = (0..count).map(|_| Bucket::new()).collect();
         for bucket in std::mem::take(&mut self.buckets) {

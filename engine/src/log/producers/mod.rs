@@ -1,10 +1,13 @@
-//! What a log remembers of idempotent producers (KIP-98; protocol section 4.1): the last five
-//! batches of each, so that a repeated one is recognised and a gap is refused.
+//! The state of idempotent producers (KIP-98): the last five batches of each.
 //!
-//! Invariant: the state follows from the batch headers in order alone, so recovery rebuilds it. A
-//! producer unknown here may start at any sequence: retention may have removed its past, or too
-//! many others may have been met since. What it sent before it was forgotten is appended again if
-//! it comes again, so those silent longest go first.
+//! A batch with the sequence numbers of one of those five is a duplicate and gets its original
+//! offsets. Any other batch must continue the sequence, a higher producer epoch must start at
+//! sequence 0, and a lower epoch is refused.
+//!
+//! Invariant: the state follows from the batch headers alone, so recovery can rebuild it. An
+//! unknown producer may start at any sequence, because retention or eviction may have removed its
+//! state. A retry from an evicted producer is appended again, so the longest idle ones are evicted
+//! first.
 
 pub(crate) mod cow_map;
 
@@ -176,7 +179,7 @@ impl Producers {
     }
 
     /// Forgets producers silent for `expiration_ms`, but none with an open transaction. Those that
-    /// a start has found count as silent since the first look.
+    /// a startup has found count as silent since the first look.
     pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         let looked_ms = *self.looked_ms.get_or_insert(now_ms);
         self.known.retain(|producer| {
@@ -294,7 +297,7 @@ mod tests {
         const DAY_MS: i64 = 86_400_000;
         let now_ms = 20_000 * DAY_MS;
         let mut producers = Producers::default();
-        // As a start finds it.
+        // As a startup finds it.
         producers.remember(&batch(1, 0, 0));
         producers.at(now_ms).remember(&batch(2, 1, 0));
         producers.remember(&batch(3, 2, i64::MAX));

@@ -1,8 +1,8 @@
-//! Reading from the file: what the tail no longer has. Bytes go from disk into pooled buffers and
-//! out as they lie; headers say where to cut, and checksums whether the disk has kept them.
+//! Cold reads: reads from a segment file of batches that have left the tail.
 //!
-//! Failure: a header that cannot be, or not there, and a wrong checksum are `Corrupt`, told to the
-//! operator and neither served nor stepped over; nothing is repaired here.
+//! The bytes go from disk into pooled buffers and are returned unchanged, after their checksums are
+//! verified. An invalid header or a wrong checksum is a `Corrupt` error and is logged. The batch is
+//! neither served nor skipped, and nothing is repaired here.
 
 use std::{io, rc::Rc};
 
@@ -128,8 +128,8 @@ pub(crate) fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &i
     Error::from_io(&path.display().to_string(), error)
 }
 
-/// Tells the operator of damage, or of a device that does not give the bytes, once for a segment:
-/// its readers come again and again.
+/// Tells the operator of corruption, or of a device that does not give the bytes, once for a
+/// segment: its readers come again and again.
 fn report_corruption<E: Env>(shared: &Shared<E>, base: Offset, error: &Error) {
     if error.kind() != Kind::Corrupt && !error.is_final() {
         return;
@@ -217,7 +217,7 @@ pub(crate) async fn open_file<E: Env>(
     let mut state = shared.state.borrow_mut();
     if let Some(segment) = state.segment(base).filter(|segment| segment.is_sealed()) {
         segment.file.get_or_insert_with(|| file.clone());
-        // What makes room in the cache may be this log's.
+        // The cache may evict from this log.
         drop(state);
         shared.volume.cache().note(shared, base, Cached::File);
     }
@@ -261,7 +261,7 @@ impl IndexSource {
     }
 }
 
-/// The segment's indexes, loaded and checked at first use, rebuilt when damaged; `None` when the
+/// The segment's indexes, loaded and checked at first use, rebuilt when corrupt; `None` when the
 /// segment is gone, or is another one by now.
 pub(crate) async fn indexes<E: Env>(
     shared: &Rc<Shared<E>>,
@@ -359,7 +359,7 @@ struct Walk<'a, F> {
     whole: usize,
     /// Where the answer ends; `None` when memory was short.
     reached: Option<ResponseEnd>,
-    /// The same with the last batch, while the next one may say that its offsets are damaged.
+    /// The same with the last batch, while the next one may say that its offsets are corrupt.
     doubtful: Option<ResponseEnd>,
 }
 
@@ -388,7 +388,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Some((file, ReadPosition { base, generation, position, next, rest }))
     }
 
-    /// Where memory is short or the file is damaged, the whole batches before that are the answer,
+    /// Where memory is short or the file is corrupt, the whole batches before that are the answer,
     /// and who asks for the next one hears of it; only the first batch may go into the last quarter
     /// of the buffers.
     async fn collect(&mut self, max_bytes: usize, up_to: Offset) -> io::Result<Chain> {
@@ -446,7 +446,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             let is_full = end - first > max_bytes && self.at > first;
             if is_full || batch.next > up_to {
                 if self.reached.is_none() && !self.source.order.is_certain() {
-                    // Nothing to answer, by offsets that may be damaged.
+                    // Nothing to answer, by offsets that may be corrupt.
                     self.at = end;
                     self.next(max_bytes).await?;
                 }
@@ -484,7 +484,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         self.source.position += bytes as u64;
     }
 
-    /// Asked where the offset looked for lies in a gap. A damaged length of the batch before it
+    /// Asked where the offset looked for lies in a gap. A corrupt length of the batch before it
     /// takes the next ones along, which then look like one; its checksum tells.
     async fn check_passed(&self) -> io::Result<()> {
         let Some((header, position)) = self.passed else { return Ok(()) };

@@ -1,8 +1,8 @@
-//! Reading: from the tail's memory when the offset lies there, else from the file.
+//! Reads batches from the tail if the offset is there, and from the segment file otherwise.
 //!
-//! Answers whole batches from the one that holds the offset on; at least one if any is readable.
-//! Bytes go out as they lie, never copied, decoded or re-encoded. Invariant: nothing at or behind
-//! `up_to` is returned.
+//! A read returns whole batches, starting with the one that holds the offset, and at least one if
+//! any is readable. Batches are never copied or decoded. Invariant: no offset at or after `up_to`
+//! is returned.
 
 pub(crate) mod cold;
 pub(crate) mod order;

@@ -1,15 +1,14 @@
-//! Which batch may come next where a reader walks over the headers of a segment.
+//! Checks the order of batches during a cold read.
 //!
-//! A batch's checksum covers neither its base offset nor its length. Damaged to other values within
-//! the segment they had readers leave out batches in silence, or get some under offsets of others.
-//! So each batch must begin where the one before it ended, or behind a gap that compaction made;
-//! one that the index names must lie and end where that says; and the last must end where the
-//! segment does.
+//! A batch's checksum covers neither its base offset nor its length. If either is corrupt, a reader
+//! could silently skip batches or get them under wrong offsets. So each batch must start where the
+//! previous one ended, or after a gap that compaction left. An indexed batch must match its index
+//! entry, and the last batch must end where the segment does.
 //!
-//! Behind a gap a damaged offset may look like a good one until the next header contradicts it.
-//! What nobody can see is an offset that has moved within the gaps beside its batch, where the
-//! index does not name that. Nor does a header tell of a length that takes the next batches along:
-//! whoever looks for an offset in a gap has the checksum of the batch before it compared.
+//! After a gap, a corrupt offset looks valid until the next header contradicts it. An unindexed
+//! batch whose offset has moved within the gaps around it cannot be detected. A corrupt length that
+//! swallows the following batches looks like a gap, so a read at an offset in a gap verifies the
+//! checksum of the preceding batch.
 
 use std::{ops::Range, rc::Rc};
 
@@ -81,7 +80,7 @@ impl Order {
         };
         let end = match named {
             Some(batch) if batch.position != position => return None,
-            // Only its length matters, so that damage to it is nothing to who reads behind it.
+            // Only its length matters, so that corruption to it is nothing to who reads behind it.
             Some(batch) if self.is_passed(batch) => batch.last_offset.plus(1),
             Some(batch) if batch.last_offset != header.last_offset() => return None,
             _ if !follows => return None,

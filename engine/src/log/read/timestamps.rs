@@ -1,8 +1,8 @@
-//! Look-ups by timestamp (`ListOffsets`), exact inside the batch.
+//! Look-ups by timestamp (`ListOffsets`), exact to the record.
 //!
-//! Timestamps need not ascend, so the time index holds running maxima: the search is "the first
-//! segment whose largest is late enough, the last index entry before it, then batch by batch".
-//! The search steps over a batch with invalid records, since a consumer could not start there.
+//! Timestamps need not ascend, so the time index holds running maxima. A search finds the first
+//! segment whose largest timestamp is late enough, then the last index entry before the timestamp,
+//! and reads batch by batch from there.
 
 use std::rc::Rc;
 

@@ -1,5 +1,7 @@
-//! What lies in a log's directory at start: names, seal records, snapshots and lengths, before any
-//! batch is read. Knows every file name of a partition's directory; changes nothing.
+//! Lists a partition directory and reads its small files, before any batch is read.
+//!
+//! [`take`] changes nothing, so the offline tools use it too. [`settle`] first completes an
+//! interrupted compaction swap.
 
 use std::{collections::BTreeSet, io, path::Path};
 
@@ -39,7 +41,7 @@ pub(crate) struct Names {
     indexes: BTreeSet<Offset>,
     pub(crate) snapshots: Vec<Offset>,
     pub(crate) deleted: Vec<String>,
-    /// Swaps that a crash may have cut short.
+    /// Swaps that a crash may have interrupted.
     pub(crate) swaps: Vec<Offset>,
     /// What is left of cleanings that did not come to their swap.
     pub(crate) unfinished: Vec<String>,
@@ -84,7 +86,7 @@ impl Names {
         names
     }
 
-    /// Bases of which there is something left but no batches: a removal that a crash cut short.
+    /// Bases of which there is something left but no batches: a removal that a crash interrupted.
     pub(crate) fn orphans(&self) -> impl Iterator<Item = Offset> + '_ {
         let has_batches = |base: &Offset| self.logs.binary_search(base).is_ok();
         self.seals.union(&self.indexes).copied().filter(move |base| !has_batches(base))
@@ -137,7 +139,7 @@ pub(crate) struct Inventory {
     pub(crate) names: Names,
     pub(crate) segments: Vec<FoundSegment>,
     pub(crate) checkpoint: Checkpoint,
-    /// The durable-end record is damaged: what it said is not known.
+    /// The durable-end record is corrupt: what it said is not known.
     pub(crate) record_lost: bool,
     /// We made this log or took it over before.
     pub(crate) is_ours: bool,

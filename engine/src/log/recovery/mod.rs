@@ -1,10 +1,13 @@
-//! Recovery at open (rules R4 and R5): trust sealed segments by their record, read the rest, and
-//! tell a torn tail (cut) from damage (kept, reported, never written to).
+//! Recovery: rebuilds the state of a log from its directory when it is opened.
 //!
-//! The border between the two is the largest offset known to have been durable: the durable-end
-//! record's and the ends of sealed segments. Damage behind it cannot be told from a torn tail
-//! and is cut as one. Nothing is appended before what was cut is gone for good: lengths and names
-//! are synced here. A start reads only what neither a seal nor a recovery point vouches for.
+//! Recovery trusts seal records and recovery points, and scans only the rest. The known durable end
+//! is the largest offset in the `durable-end` file or in a seal record. Two rules apply to an
+//! invalid batch:
+//!
+//! - At or after the known durable end it cannot be told from a torn write, so the log is truncated
+//!   there. The truncation is synced before anything is appended.
+//! - Before the known durable end it is corruption. No file is changed, the corruption is reported,
+//!   and the log is read-only.
 
 pub(crate) mod inventory;
 pub(crate) mod reindex;
@@ -49,11 +52,11 @@ use inventory::{FoundSegment, Inventory};
 pub struct RecoveryReport {
     /// Bytes of batches read and checked.
     pub scanned_bytes: u64,
-    /// Bytes cut off the log's end, from a torn batch on or a damaged one that looks like it. Space
-    /// prepared for writes and never used is not counted.
+    /// Bytes cut off the log's end, from a torn batch on or a corrupt one that looks like it. Space
+    /// preallocated for writes and never used is not counted.
     pub cut_bytes: u64,
-    /// Damage found before the recorded durable end, one line each; those bytes are kept and the
-    /// partition takes no appends.
+    /// Corruption found before the recorded durable end, one line each; those bytes are kept and
+    /// the partition takes no appends.
     pub damage: Vec<String>,
 }
 
@@ -313,8 +316,8 @@ impl<E: Env> Recovery<'_, E> {
         Ok(())
     }
 
-    /// Removes, durably, what would be held against batches to come: the fences of all segments but
-    /// those that wait for their seal, and recovery points that were not used.
+    /// Removes, durably, what would be held against batches to come: the recycle guards of all
+    /// segments but those that wait for their seal, and recovery points that were not used.
     async fn remove_void(
         &self,
         inventory: &Inventory,
@@ -361,8 +364,8 @@ impl<E: Env> Recovery<'_, E> {
         })
     }
 
-    /// Takes the torn tail and all prepared space off the active segment, durably, so that no byte
-    /// behind the end can ever be taken for a batch.
+    /// Takes the torn tail and all preallocated space off the active segment, durably, so that no
+    /// byte behind the end can ever be taken for a batch.
     async fn truncate_torn_tail(
         &mut self,
         active: &mut Segment<FileOf<E>>,

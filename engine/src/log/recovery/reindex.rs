@@ -1,12 +1,11 @@
-//! Index files that are not what their seal says: cut, changed or gone.
+//! Rebuilds index files that are missing or do not match their seal record.
 //!
-//! A start compares their lengths, the first use their checksums. Who needs an index then has one
-//! in memory at once, from a walk over the headers. The files are replaced in the background, one
-//! segment of a volume at a time, by what batches with good checksums say, so that later starts and
-//! Kafka's own tools find them right.
+//! Startup checks their lengths, and the first use checks their checksums. A reader that needs a
+//! bad index gets one in memory at once, from a scan of the batch headers. The files are replaced
+//! in the background, one segment per volume at a time, from a scan that verifies checksums.
 //!
-//! Invariant: while a segment's files are replaced nobody renames them. Failure: want of room,
-//! descriptors or buffers is waited out; a segment that cannot be read to its end keeps its files.
+//! Invariant: no task renames a segment's files while they are being replaced. The task waits out a
+//! lack of space, descriptors or buffers. A segment that cannot be read to its end keeps its files.
 
 use std::{io, rc::Rc, time::Duration};
 
@@ -27,7 +26,7 @@ use crate::{
     types::Offset,
 };
 
-/// Has the index files of the sealed segment at `base` replaced: they were found damaged.
+/// Has the index files of the sealed segment at `base` replaced: they were found corrupt.
 pub(crate) fn note<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
     if let Some(segment) = shared.state.borrow_mut().segment(base) {
         segment.request_reindex();
@@ -192,8 +191,8 @@ async fn replace<E: Env>(
     Ok(true)
 }
 
-/// Held while a segment's index files are replaced. Retention, compaction, a stop and a deletion
-/// wait for it.
+/// Held while a segment's index files are replaced. Retention, compaction, a shutdown and a
+/// deletion wait for it.
 struct Replacing<'a, E: Env>(&'a Shared<E>);
 
 impl<'a, E: Env> Replacing<'a, E> {

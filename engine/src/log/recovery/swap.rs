@@ -14,12 +14,13 @@ use crate::{
     types::Offset,
 };
 
-/// Finishes the swap that the record at `base` names, at a start, before anything is read. The new
-/// segment is read whole: few starts have a swap to finish, and none has more than one of a log.
+/// Finishes the swap that the record at `base` names, at a startup, before anything is read. The
+/// new segment is read whole: few starts have a swap to finish, and none has more than one of a
+/// log.
 ///
 /// # Errors
-/// The disk's; `InvalidData`, with nothing changed, for damage of the record or of the batches. No
-/// crash does that, and what was renamed by then only the record tells.
+/// The disk's; `InvalidData`, with nothing changed, for corruption of the record or of the batches.
+/// No crash does that, and what was renamed by then only the record tells.
 pub(super) async fn redo<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Result<()> {
     let path = dir.join(file_name(base, SWAP_SUFFIX));
     let bytes = disk.read_file(&path, SMALL_FILE_CAP_BYTES).await?;

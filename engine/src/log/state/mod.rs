@@ -1,7 +1,9 @@
-//! What one log keeps in memory, shared between its handle and its tasks on the same shard.
+//! What an open log keeps in memory. Its handle and its tasks share this on one shard.
 //!
-//! Invariant: no borrow of the state lives across an await, and none while a callback of the owner
-//! runs. The first failure stays; appends are refused from then on, reads go on.
+//! [`State`] holds the log's contents, [`tasks`] the state of each background task, and [`volume`]
+//! what all logs of a disk share. Nothing here spawns a task.
+//!
+//! Invariant: no borrow of the state is held across an await or while the owner's callback runs.
 
 pub(crate) mod age;
 pub(crate) mod epoch_cache;
@@ -37,7 +39,7 @@ use writer::Writer;
 /// The file type of an environment's disk.
 pub(crate) type FileOf<E> = StickyFile<<<E as Env>::Disk as Disk>::File>;
 
-/// What is told of each move of the marks.
+/// The owner's callback for each change of the offsets.
 pub(crate) type OnAdvance = Rc<dyn Fn(&LogOffsets)>;
 
 /// One log: what its handle and its tasks share.
@@ -216,8 +218,8 @@ impl<E: Env> Shared<E> {
         self.notify_listener(&offsets);
     }
 
-    /// Fails because the attempt to do `what` returned `error`. A failed flush fails all logs of the
-    /// disk.
+    /// Fails because the attempt to do `what` returned `error`. A failed flush fails all logs of
+    /// the disk.
     pub(crate) fn fail_io(&self, what: &str, error: &std::io::Error) {
         if FlushFailed::is(error) {
             return self.volume.fail(&error.to_string());
@@ -228,7 +230,7 @@ impl<E: Env> Shared<E> {
             "{path}: {cause}; the partition refuses writes until a restart; check the disk first"
         );
         let kind = if cause.kind() == Kind::Full { Kind::Full } else { Kind::Fatal };
-        // Who closes a log hears of its failure, and tells of it.
+        // The caller that closes a log gets the error and reports it.
         if !self.state.borrow().status.has_ended() {
             crate::notice!(error: "millrace: {text}");
         }

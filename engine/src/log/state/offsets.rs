@@ -1,12 +1,12 @@
-//! The six positions that say what of a log exists, is durable, acknowledged and visible.
+//! The six offsets that say which records of a log exist, are durable, acknowledged and visible.
 //!
-//! Invariant, asserted at every move:
-//! `log_start <= last_stable_offset <= high_watermark <= ack_end <= log_end` and
-//! `durable_end <= log_end`. All but a truncation (which none of these methods is) move forward.
+//! Invariant, asserted at every change: `log_start <= last_stable_offset <= high_watermark <=
+//! ack_end <= log_end` and `durable_end <= log_end`. The offsets only move forward. A truncation
+//! replaces them all.
 
 use crate::types::Offset;
 
-/// The marks of one log. A copy is a consistent picture of one moment.
+/// The offsets of one log. A copy is a consistent picture of one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOffsets {
     log_start: Offset,
@@ -18,7 +18,7 @@ pub struct LogOffsets {
 }
 
 impl LogOffsets {
-    /// The marks of a log found on disk: all of it is durable, acknowledged and visible.
+    /// The offsets of a log found on disk: all of it is durable, acknowledged and visible.
     ///
     /// Panics when `log_start` lies behind `log_end`.
     #[must_use]
@@ -84,7 +84,7 @@ impl LogOffsets {
         self.assert_order();
     }
 
-    /// Moves the acknowledged end, never back, and with it the marks of a sole replica.
+    /// Moves the acknowledged end, never back, and with it the offsets of a sole replica.
     pub(in crate::log) fn acknowledge(&mut self, ack_end: Offset) {
         self.ack_end = self.ack_end.max(ack_end);
         self.high_watermark = self.ack_end;

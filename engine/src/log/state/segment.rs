@@ -1,9 +1,10 @@
-//! One segment of a log as it is known in memory, and the names of its files.
+//! One segment of a log in memory. Nothing here does I/O.
 //!
-//! Knows no I/O. A segment is open while it may grow (the last one), closing while its bytes reach
-//! the disk and its indexes are written, and sealed when its record says so.
+//! A segment is open while it takes appends and until its bytes are durable. It is then sealed: its
+//! indexes and its seal record are written.
 //!
-//! Invariant: `preallocated` and `size` only grow while open; a sealed segment never changes.
+//! Invariant: `size` and `preallocated` only grow while the segment is open. The batches of a
+//! sealed segment never change.
 
 use std::rc::Rc;
 

@@ -1,13 +1,11 @@
-//! The end of the log in memory: the buffers that appends are copied into once, from which the
-//! device is written and tail readers are served.
+//! The tail: the newest batches of a log in memory. An append copies its batch here once. Direct
+//! writes and reads near the log end both use these buffers.
 //!
-//! Positions here are virtual: they run on over segments, so position 0 of a segment's file is that
-//! segment's `origin`. A chunk starts at a position whose file position is a multiple of the direct
-//! alignment, so that memory and file agree modulo it and a direct write needs no copy.
+//! Positions here count bytes across segments: file position 0 of a segment is its `origin`. Each
+//! chunk starts at an aligned file position, so a direct write needs no copy.
 //!
-//! Invariant: the chunks cover `[start, end)` without a gap; every chunk in which a batch starts
-//! has a point for the first of them. When no memory is left, `reserve` says so and changes
-//! nothing.
+//! Invariant: the chunks are contiguous up to `end`, and the first batch that starts in each chunk
+//! is indexed. If the pool has too little memory, [`Tail::reserve`] fails and changes nothing.
 
 use std::collections::VecDeque;
 
@@ -150,7 +148,7 @@ impl Tail {
         }
     }
 
-    /// Notes that a batch with `offset` starts with the next byte. Room was made before.
+    /// Notes that a batch with `offset` starts with the next byte. Memory was reserved before.
     pub(crate) fn begin_batch(&mut self, offset: Offset, now_ms: i64) {
         if self.chunks.back().is_none_or(Chunk::is_full) {
             self.open_chunk(now_ms);
@@ -168,7 +166,7 @@ impl Tail {
         }
     }
 
-    /// Copies bytes of the batch begun last. Room was made before.
+    /// Copies bytes of the batch begun last. Memory was reserved before.
     pub(crate) fn append(&mut self, mut bytes: &[u8], now_ms: i64) {
         self.end += bytes.len() as u64;
         loop {

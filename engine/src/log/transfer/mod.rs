@@ -162,7 +162,7 @@ impl<E: Env> Transfer<E> {
         self.copy_segments().await?;
         let names = self.log.disk().list(&self.log.dir).await.map_err(failed(&self.log.dir))?;
         for name in names.iter().filter(|name| self.is_wanted(name)) {
-            // Of a segment without a batch there is only space prepared for some.
+            // Of a segment without a batch there is only space preallocated for some.
             let length = parse_name(name, LOG_SUFFIX).map(|_| 0);
             self.extend(name, 0, length, |_| {}).await?;
         }

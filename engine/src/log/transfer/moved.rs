@@ -67,7 +67,7 @@ impl CopyId {
     /// The copy that the record in `dir`, which is there, names.
     ///
     /// # Errors
-    /// `Corrupt` for a damaged one, which no crash leaves, else the disk's.
+    /// `Corrupt` for a corrupt one, which no crash leaves, else the disk's.
     pub(crate) async fn recorded<D: Disk>(disk: &D, dir: &Path) -> Result<Self> {
         let path = dir.join(FILE_NAME);
         let bytes = disk.read_file(&path, SMALL_FILE_CAP_BYTES).await;

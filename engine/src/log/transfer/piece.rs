@@ -18,14 +18,14 @@ use crate::{
 
 const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;
 
-/// Who gives way to whom.
+/// The priority of the copy relative to other I/O.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Priority {
-    /// The copy: the disks rest between its pieces.
+    /// The copy pauses between its pieces.
     Low,
-    /// Nobody: it would never reach a log that grows.
+    /// The copy does not pause, or it would never catch up with a growing log.
     High,
-    /// Everybody: appends wait for it.
+    /// Appends wait for the copy, so it ignores the rate limit and the buffer reserve.
     Exclusive,
 }
 

@@ -1,7 +1,8 @@
-//! Appending: judge the producer's sequence, assign offsets, copy the payload once.
+//! Appends a batch: checks the producer's sequence number, assigns offsets, rolls the segment if
+//! that is due, and copies the payload into the tail.
 //!
-//! Synchronous and without I/O: it ends with the batch in memory and the writer awake. Invariant:
-//! a refused append changes nothing; an accepted one is next in order for every reader of the file.
+//! This is synchronous and does no I/O. It ends by waking the writer. Invariant: a refused append
+//! changes nothing.
 
 use std::rc::Rc;
 
@@ -52,8 +53,8 @@ pub enum AppendError {
     },
     /// Transactional batches are not taken yet.
     TransactionalRefused,
-    /// The log takes no appends: failed, read-only, closing or deleted; or, of kind `Full`, none
-    /// until it has room or descriptors again.
+    /// The log is failed, read-only, closing or deleted. If the kind is `Full`, it is out of space
+    /// or descriptors and will resume.
     Failed(Error),
 }
 
@@ -85,7 +86,7 @@ pub(crate) fn append<E: Env>(
     Ok(appended)
 }
 
-/// Tells everybody who has work with a grown tail; no borrow of the state is held.
+/// Starts the tasks that an append gives work to. The caller must not borrow the state.
 fn wake<E: Env>(shared: &Rc<Shared<E>>) {
     let (opened, new_producers, needs_check) = {
         let mut state = shared.state.borrow_mut();

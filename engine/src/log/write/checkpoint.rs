@@ -1,9 +1,9 @@
-//! The durable-end record: what the log had made durable some time ago, and where it starts. Kept
-//! in `durable-end`, twice: two blocks written in turn, the newer good one counts.
+//! Writes checkpoints to the `durable-end` file.
 //!
-//! It is written lazily (at a seal, at a clean stop, once quiet or every so many bytes), so it is a
-//! lower bound: a log that ends before it has lost bytes, one that ends behind it may be torn
-//! there. Only a new log start is written and synced at once. docs/format.md has the bytes.
+//! Checkpoints are lazy: they are written after a seal, at shutdown, when the log becomes idle, and
+//! every so many bytes. The stored durable end is therefore a lower bound. A log that ends before
+//! it has lost data, and a log that ends after it may have a torn write. Only a new log start
+//! offset is written and synced at once.
 
 use std::{io, rc::Rc};
 

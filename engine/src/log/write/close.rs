@@ -1,5 +1,5 @@
-//! A clean stop: everything appended becomes durable and every segment sealed, so that the next
-//! start reads no batch at all.
+//! Closes a log cleanly: flushes all appends and seals every segment, so that the next startup
+//! scans no batch.
 
 use std::{io, rc::Rc};
 
@@ -20,8 +20,8 @@ pub(crate) async fn close<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     seal_last(shared).await.map_err(|error| fail(shared, &error))
 }
 
-/// As [`close`], where want of room or descriptors is no failure: what was refused for it was
-/// acknowledged to nobody, and what has no seal is read by whoever opens the log next.
+/// As [`close`], but a lack of space or descriptors is no failure. The unwritten batches were not
+/// acknowledged, and recovery scans the segments that could not be sealed.
 pub(crate) async fn quiesce<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     if refuse_appends(shared) {
         match drain(shared).await {
@@ -69,14 +69,14 @@ async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
             (!state.writer.is_running() || state.status.has_failed()).then_some(())
         })
         .await;
-    // A relaxed log may have written records that no flush was asked for.
+    // With `flush.messages` above 1, written records may have no flush requested yet.
     flush::request(shared);
     shared
         .changed
         .wait_for(|| {
             let state = shared.state.borrow();
             let busy = state.is_writing_segments() || state.tasks.cleaner.is_running();
-            // What finds no room was acknowledged to nobody.
+            // Batches that found no space were not acknowledged.
             let writable_end = if state.tasks.out_of_space.is_active() {
                 state.writer.end()
             } else {

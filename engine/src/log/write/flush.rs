@@ -34,7 +34,7 @@ use crate::{
     planted::{Bug, is_planted},
 };
 
-/// Sees to it that what is written becomes durable when the settings, as they are now, want it to.
+/// Requests a flush now, or starts the `flush.ms` timer, as the current settings require.
 pub(crate) fn schedule<E: Env>(shared: &Rc<Shared<E>>) {
     let (waits, due) = {
         let state = shared.state.borrow();
@@ -229,8 +229,8 @@ fn end<E: Env>(log: &Rc<Shared<E>>) {
         let target = state.tasks.flusher.target();
         assert!(target <= state.writer.end(), "a flush covers what was written, no more");
         state.offsets.set_durable(target);
-        // Whatever the settings say now: a topic may have been relaxed since the flush was asked
-        // for, and what is durable satisfies every rule.
+        // Acknowledge regardless of the current settings: `flush.messages` may have changed since
+        // the request, and durable records satisfy any value.
         state.offsets.acknowledge(target);
         state.offsets
     };

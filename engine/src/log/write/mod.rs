@@ -1,4 +1,10 @@
-//! The write path.
+//! The write path, from an append to a sealed segment.
+//!
+//! [`append`] copies a batch into the tail. [`writer`] writes the tail into space that
+//! [`preallocate`] or [`recycle`] provides. [`flush`] decides when to fsync and moves the durable
+//! end. [`seal`], [`checkpoint`] and [`recovery_point`] then record what is durable, so that
+//! recovery has little to scan. These tasks start and wait for one another, so they import one
+//! another.
 
 pub(crate) mod append;
 pub(crate) mod checkpoint;

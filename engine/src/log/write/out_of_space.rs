@@ -1,10 +1,10 @@
-//! A log that is short of room or descriptors: refuses appends, looks again now and then, and goes
-//! on once it has what it needs.
+//! Handles a log that is out of disk space or file descriptors: it refuses appends, retries
+//! periodically, and resumes when preallocation succeeds.
 //!
-//! What waits in memory stays and is written then; nobody was told that it is safe. Retention and
-//! deletions go on meanwhile, so that a disk which the log itself has filled becomes free again.
-//! Only what touched no acknowledged byte may come here; a failed flush never does. The operator
-//! hears of the first log of a volume that is short and of the last that goes on, not of thousands.
+//! Batches that wait in memory stay there and are written later. None of them was acknowledged.
+//! Retention and deletion continue meanwhile, so they can free the disk. Only errors that affect no
+//! acknowledged data are handled here, so a failed flush never is. The broker logs the first
+//! partition of a volume that runs out and the last one that resumes.
 
 use std::{io, rc::Rc, time::Duration};
 
@@ -19,7 +19,8 @@ use crate::{
 
 const PAUSE: Duration = Duration::from_millis(SHORTAGE_PAUSE_MS);
 
-/// The next write lacks something that comes back.
+/// Refuses appends because preallocation for the next write failed with `error`, and starts
+/// retrying.
 pub(crate) fn begin<E: Env>(shared: &Rc<Shared<E>>, error: &io::Error) {
     let text = format!(
         "{}: {error}; writes are refused until this is resolved; free disk space, or raise the \
@@ -45,14 +46,14 @@ pub(crate) fn begin<E: Env>(shared: &Rc<Shared<E>>, error: &io::Error) {
     shared.notify_listener(&offsets);
 }
 
-/// Space ahead of the writer lacks something that comes back. Nothing waits for it yet, so nobody
-/// is told; it is not tried with every write.
+/// Preallocation ahead of the writer ran out of space. No write waits for it yet, so appends
+/// continue.
 pub(crate) fn postpone_preallocation<E: Env>(shared: &Rc<Shared<E>>) {
     let now_ms = monotonic_ms(&shared.env);
     shared.state.borrow_mut().tasks.preallocator.postpone(now_ms);
 }
 
-/// There is room for the next write.
+/// Resumes appends, if they were refused: preallocation has succeeded.
 pub(crate) fn end<E: Env>(shared: &Rc<Shared<E>>) {
     if shared.state.borrow_mut().tasks.out_of_space.end() {
         if !shared.volume.is_out_of_space() && !shared.state.borrow().status.has_ended() {
@@ -72,7 +73,7 @@ async fn retry<E: Env>(shared: Rc<Shared<E>>) {
     shared.state.borrow_mut().tasks.out_of_space.stop_retrying();
 }
 
-/// The segment that is to be written next, if it waits for room.
+/// The segment that is to be written next, if the log is out of space.
 fn waiting_segment<E: Env>(shared: &Shared<E>) -> Option<Offset> {
     let state = shared.state.borrow();
     if state.status.has_failed() || !state.status.is_open() || !state.tasks.out_of_space.is_active()

@@ -1,5 +1,5 @@
-//! What a log does now and then, and once it is quiet: give its tail's memory back, note its
-//! durable end and its recovery point on disk.
+//! The periodic check of logs that were appended to recently. It writes checkpoints and recovery
+//! points when they are due. It also flushes an idle log and frees its tail.
 
 use std::{
     io,
@@ -27,13 +27,13 @@ enum Task {
     RecoveryPoint,
 }
 
-/// When a log wants the next look.
+/// When a log is checked next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Next {
     /// After its next append.
     Never,
     KeepPlace,
-    /// It has had its turn to sync.
+    /// It has used one of this round's syncs.
     MoveToBack,
 }
 
@@ -93,7 +93,8 @@ async fn check<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
     next
 }
 
-/// Has a silent log flushed, and its memory given back. Returns whether it is quiet.
+/// Flushes an idle log, or frees its tail if it is flushed. Returns whether it is idle and durable,
+/// or has ended.
 fn flush_if_idle<E: Env>(shared: &Rc<Shared<E>>) -> bool {
     let now_ms = shared.env.wall_ms();
     let mut state = shared.state.borrow_mut();
@@ -105,7 +106,7 @@ fn flush_if_idle<E: Env>(shared: &Rc<Shared<E>>) -> bool {
         state.tail.shrink(&shared.pool, now_ms);
     } else if state.has_unflushed() {
         drop(state);
-        // The settings of a relaxed log may never ask for its last records.
+        // With `flush.messages` above 1, the settings may never flush the last records.
         flush::request(shared);
     }
     is_settled

@@ -1,12 +1,13 @@
-//! Space for the appends: files are made and zeros are written and synced ahead, in growing steps,
-//! so that an append overwrites initialised extents and a device flush alone makes it durable.
-//! For a log that grows much between two flushes, writing everything twice costs more than a sync
-//! of its own file at each: its space is only reserved.
+//! Preallocates segment files ahead of the writer, in steps.
 //!
-//! Invariant: `preallocated` of a segment covers only what is there *and* synced, its name
-//! included. Zeros never touch bytes below `preallocated`. A failure here is a failed write: final
-//! for the log. Want of room or descriptors is not: nothing was acknowledged of what was to go
-//! there.
+//! A step is normally zero-filled and synced. Appends then overwrite initialised extents, so a
+//! device flush alone makes them durable. If a log grows a lot between two flushes, writing
+//! everything twice costs more than an fsync of its file, so its space is only reserved with
+//! `fallocate`.
+//!
+//! Invariant: `preallocated` of a segment covers only synced space in a file whose name is synced.
+//! Zeros never overwrite bytes below it. An error here fails the log, except a lack of space or
+//! descriptors.
 
 use std::{io, ops::Range, rc::Rc, time::Duration};
 
@@ -37,7 +38,7 @@ struct Plan<F> {
     may_be_reserved: bool,
 }
 
-/// Who wants the space.
+/// Which write needs the space.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wanted {
     /// The next write, which has none.
@@ -46,8 +47,7 @@ enum Wanted {
     Ahead,
 }
 
-/// Starts preparing the segment at `base` for a write that waits for it, unless something is being
-/// prepared already.
+/// Starts a step in the segment at `base` for a write that waits for it, unless a step is running.
 pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
     start_for(shared, base, Wanted::Now);
     // A step that is under way pauses no longer.
@@ -68,7 +68,8 @@ fn start_for<E: Env>(shared: &Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     shared.env.spawn(run(shared.clone(), base, wanted));
 }
 
-/// Prepares more of the active segment when the appends come near the end of what is prepared.
+/// Preallocates more of the active segment when the appends come near the end of what is
+/// preallocated.
 pub(crate) fn start_ahead<E: Env>(shared: &Rc<Shared<E>>) {
     let now_ms = monotonic_ms(&shared.env);
     let base = {
@@ -142,9 +143,9 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     Ok(())
 }
 
-/// In small pieces, with pauses: the flush that comes next takes along what is written by then, and
-/// who waits for it would wait for a whole step of zeros. Once appends have caught up and the step
-/// `is_awaited`, the rest goes at once.
+/// Writes zeros in small pieces with pauses. The next flush also flushes the zeros written so far,
+/// and would otherwise wait for a whole step. Once the step `is_awaited` by appends, the remainder
+/// is written at once.
 async fn write_zeros<E: Env>(
     env: &E,
     file: &impl DiskFile,

@@ -1,10 +1,10 @@
-//! The bound on what the logs of one volume remember of producers together: clients choose their
-//! ids, so nothing else bounds them.
+//! Limits the producer state of all logs of a volume. Clients choose producer IDs, so nothing else
+//! bounds it.
 //!
-//! The logs are counted again once as many new producers were met as there was room for; a producer
-//! that is known costs nothing here. Beyond the bound the logs that know most forget an eighth
-//! each, those silent longest. So whoever makes up ids has those forgotten that write to the same
-//! partitions, and no others: by the time of their last batch, everybody's would go within seconds.
+//! The producers are recounted after enough new ones have appeared to reach the limit. Over the
+//! limit, each of the logs with the most producers evicts its longest idle eighth. Eviction is per
+//! log: with a global LRU, a client that invents IDs could evict all other producers within
+//! seconds.
 
 use std::rc::{Rc, Weak};
 
@@ -14,7 +14,7 @@ use crate::{
     log::state::{Shared, volume::Volume},
 };
 
-/// Room that a count leaves at least, so that counts are rare.
+/// The smallest allowance after a count, so that counts are rare.
 const ALLOWANCE_MIN: usize = PRODUCERS_PER_VOLUME / 16;
 
 /// Takes note of `new_producers` producers that a log did not know before.
@@ -24,7 +24,7 @@ pub(crate) fn note<E: Env>(shared: &Shared<E>, new_producers: usize) {
     }
 }
 
-/// Counts, and has producers forgotten until there is room.
+/// Counts the producers, and evicts some until the allowance is large enough.
 async fn count<E: Env>(env: E, volume: Volume<E>) {
     let allowance = loop {
         let logs = volume.members();
@@ -48,7 +48,7 @@ fn known<E: Env>(log: &Rc<Shared<E>>) -> usize {
     log.state.borrow().producers.len()
 }
 
-/// Has each log that knows at least `many` producers forget an eighth; returns how many went.
+/// Evicts an eighth from each log that has at least `many` producers. Returns the number evicted.
 async fn evict<E: Env>(env: &E, logs: &[Weak<Shared<E>>], many: usize) -> usize {
     let (mut evicted, mut looked_at) = (0, 0);
     for log in logs {

@@ -1,8 +1,8 @@
-//! The recovery point of a growing segment: all that a start would learn by reading it up to some
-//! place, so that it reads only what came since. docs/format.md has the bytes.
+//! Writes recovery points of the active segment, so that recovery scans only what came after the
+//! last one.
 //!
-//! Invariant: a point vouches for durable bytes only. It goes with the seal, and at a start that
-//! does not use it. Failure: without a point, or with a damaged one, the whole segment is read.
+//! Invariant: a recovery point covers only durable bytes. Sealing removes it, and so does a startup
+//! that does not use it. If it is missing or corrupt, recovery scans the whole segment.
 
 use std::{io, rc::Rc};
 
@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-/// Whether a start would have enough to read for a new point to pay.
+/// Whether recovery would have enough to scan for a new recovery point to be worth writing.
 pub(crate) fn is_due<E: Env>(state: &State<E>, is_idle: bool) -> bool {
     let active = state.segments.back().expect("a log has a segment");
     let last_append_ms = state.tasks.periodic_check.last_append_ms();
@@ -58,8 +58,9 @@ fn begin<E: Env>(state: &mut State<E>, now_ms: i64) -> Option<RecoveryPoint> {
     Some(RecoveryPoint { record, indexes: active.indexes().clone(), producers })
 }
 
-/// Whether a point may begin. Behind all seals: it waits for its bytes, and those may wait for
-/// seals ([`seal::caught_up`]), which would wait for the point.
+/// Whether a recovery point may begin: only after all rolled segments are sealed. It waits for its
+/// bytes to be written, the writer may wait for seals ([`seal::caught_up`]), and those would wait
+/// for the recovery point.
 pub(crate) fn may_begin<E: Env>(state: &State<E>) -> bool {
     let mut complete = state.segments.iter().rev().skip(1);
     !state.tasks.sealer.is_busy() && complete.all(|segment| segment.is_sealed())
@@ -84,7 +85,7 @@ async fn write_when_durable<E: Env>(
     shared.disk().write_file(&shared.dir.join(file_name(base, RECOVERY_POINT_SUFFIX)), &bytes).await
 }
 
-/// Waits until the log is `there`; `false` where it fails or runs out of room before.
+/// Waits until the log is `there`; `false` where it fails or runs out of space before.
 async fn reaches<E: Env>(shared: &Shared<E>, there: impl Fn(&State<E>) -> bool) -> bool {
     let outcome = || match shared.failure() {
         Some(_) => Some(false),

@@ -1,8 +1,9 @@
-//! The file of a removed segment serves a new one of the same log, which then needs no zeros.
+//! Reuses the file of a deleted segment for a new segment of the same log, which saves
+//! zero-filling.
 //!
-//! A file is spare for the `file.delete.delay.ms` that it would wait anyway, and no longer.
-//! Invariant: a [`RecycleGuard`] is durable before the file has its new name, and goes only once
-//! the old bytes are cut off durably, by the seal or by a start.
+//! A file is available only during `file.delete.delay.ms`, for which it would be kept anyway.
+//! Invariant: the [`RecycleGuard`] is durable before the file gets its new name. It is removed only
+//! after sealing or recovery has durably truncated the stale bytes.
 
 use std::{io, rc::Rc};
 
@@ -40,7 +41,7 @@ pub(crate) async fn withdraw<E: Env>(shared: &Shared<E>, base: Offset) {
         .await;
 }
 
-/// The fence of the segment that `first` is about to begin, if there is a file for it.
+/// The recycle guard of the segment that `first` is about to begin, if there is a file for it.
 pub(crate) fn guard_for<E: Env>(
     shared: &Shared<E>,
     state: &mut State<E>,
@@ -92,7 +93,8 @@ async fn rename<E: Env>(
 ) -> io::Result<Option<FileOf<E>>> {
     let (disk, dir) = (shared.disk(), &shared.dir);
     let old = dir.join(file_name(spare.base, LOG_SUFFIX) + DELETED_SUFFIX);
-    // An operator may have removed or emptied it, to make room, or may keep a backup in its blocks.
+    // An operator may have removed or emptied the file to free space, or a backup may share its
+    // blocks.
     let Ok(file) = disk.open(&old, OpenMode::WriteExisting).await else { return Ok(None) };
     if file.length().await? < spare.bytes || !file.is_overwritable().await {
         return Ok(None);

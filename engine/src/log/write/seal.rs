@@ -1,9 +1,11 @@
-//! Sealing: a complete segment is cut to its size, indexed, and recorded as such, so that a start
-//! need not read it. A clean stop seals the last segment too; it is resumed when it grows again.
+//! Seals a rolled segment: trims its file, writes its indexes and writes the seal record, so that
+//! recovery need not scan it. A clean shutdown also seals the active segment, which is reopened at
+//! startup.
 //!
-//! Order: bytes durable, length synced, leader epochs, producers, indexes, then the record, which
-//! thus vouches for all of them. A record counts while the segment has exactly the length it names:
-//! space prepared for more appends is longer and synced before them.
+//! The order is: batches durable, file length synced, leader epochs, producer snapshot, indexes,
+//! seal record. The record thus vouches for all the others. It is valid only while the file has
+//! exactly the recorded length, and preallocation changes that length durably before any further
+//! append.
 
 use std::{io, rc::Rc};
 
@@ -63,7 +65,7 @@ fn retry_later<E: Env>(shared: &Rc<Shared<E>>) {
     let env = shared.env.clone();
     env.spawn_background(async move {
         shared.env.sleep(pause).await;
-        // A stop that has begun seals the last segment itself, and waits for no other.
+        // A shutdown that has begun seals the last segment itself, and waits for no other.
         if shared.state.borrow().status.is_open() {
             shared.state.borrow_mut().tasks.sealer.resume();
             start(&shared);
@@ -152,7 +154,8 @@ pub(crate) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
     Ok(())
 }
 
-/// Frees what lies behind a segment's `size_bytes`: space that was prepared, or a recycled file's.
+/// Frees what lies behind a segment's `size_bytes`: space that was preallocated, or a recycled
+/// file's.
 async fn trim<E: Env>(shared: &Shared<E>, file: &FileOf<E>, size_bytes: u64) -> io::Result<()> {
     // Whoever has ended the log waits for this.
     let has_ended = || shared.state.borrow().status.has_ended();

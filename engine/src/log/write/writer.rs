@@ -1,10 +1,10 @@
-//! The writer of one log: one direct write in flight, arrivals coalesce behind it.
+//! The writer task of one log. It keeps one direct write in flight, and appends that arrive
+//! meanwhile go into the next write. The task ends when nothing is unwritten.
 //!
-//! Runs while bytes are unwritten and ends when there are none. A write covers the aligned span
-//! from the last block that is not complete on the device to the end of the segment; the zeros that
-//! fill the last block may turn into records while the device reads them, which is harmless: those
-//! bytes are written again, and a disk on which a checksum would make harm of it is not written
-//! directly (`io/file/steady.rs`). Writes go into prepared space only. A failed write is final.
+//! A write covers the aligned range from the last incomplete block to the end of the segment, in
+//! preallocated space only. An append may replace the zero padding of the last block while the
+//! device reads it. That is harmless, because the next write covers those bytes again. Disks that
+//! need stable writes are not written directly. A failed write is final for the log.
 
 use std::rc::Rc;
 
@@ -21,7 +21,7 @@ const ALIGNMENT: u64 = DIRECT_ALIGNMENT_BYTES as u64;
 
 enum Step<F> {
     Nothing,
-    /// The space of this segment up to this file position is to be prepared first.
+    /// The space of this segment up to this file position is to be preallocated first.
     Preallocate(Offset, u64),
     Write(Write<F>),
 }
@@ -46,7 +46,7 @@ pub(crate) fn kick<E: Env>(shared: &Rc<Shared<E>>) {
 }
 
 async fn run<E: Env>(shared: Rc<Shared<E>>) {
-    // Asked before the gate, which takes whoever waits there for a write.
+    // Checked first, because group commit counts every waiter as a pending write.
     while shared.state.borrow().unwritten_bytes() > 0 {
         let joins_group = shared.state.borrow().settings.flushes_every_message();
         if joins_group {

@@ -1,5 +1,5 @@
-//! The bounds on what sealed segments keep in memory for readers: indexes and open files, over all
-//! logs of a volume, oldest out first.
+//! Bounds the cached indexes and open files of sealed segments across all logs of a volume. The
+//! oldest entry is evicted first.
 
 use std::{
     cell::RefCell,

@@ -1,9 +1,10 @@
-//! The wall time by which records are deleted: the clock's, unless that has jumped ahead.
+//! The wall time that retention and compaction use. It ignores large forward jumps of the system
+//! clock.
 //!
-//! A clock that is set to next year would have retention take everything. So where it runs ahead of
-//! monotonic time by more than [`CLOCK_JUMP_GUARD_MS`], time goes on from where it was, until the
-//! clock comes back or a restart says that it was right. A clock that is behind deletes nothing
-//! early, and is followed. Knows no log.
+//! A clock set to next year would make retention delete everything. If the clock gets ahead of
+//! monotonic time by more than [`CLOCK_JUMP_GUARD_MS`], time continues from before the jump until
+//! the clock is corrected or the broker restarts. A backward jump deletes nothing early, so it is
+//! followed.
 
 use std::cell::Cell;
 

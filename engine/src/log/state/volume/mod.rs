@@ -1,14 +1,9 @@
-//! One disk as one shard sees it: the flush that all its logs share, its failure, and the care for
-//! quiet logs.
+//! A volume: one disk as one shard sees it. Its logs share one flush queue, several memory budgets
+//! and the disk's health.
 //!
-//! At most one flush is in flight. It covers what each log had *written and seen completed* before
-//! the flush was submitted, nothing else: a write still in flight belongs to the next group. Where
-//! the disk's flush does not cover all files, or a log's space was reserved and not zeroed, each
-//! file is synced by itself.
-//!
-//! Failure: a failed flush, also one of a single file or directory, is final for every log of the
-//! volume and, through [`DiskHealth`], of the other shards' volumes on the disk. Nothing is flushed
-//! twice: the logs reach their files by a [`StickyDisk`] only.
+//! A failed flush, even of a single file or directory, fails every log of the volume and, through
+//! [`DiskHealth`], the other shards' volumes on that disk. No flush is retried: logs reach their
+//! files only through a [`StickyDisk`].
 
 pub(crate) mod cache;
 pub(crate) mod clock_guard;
@@ -148,17 +143,17 @@ impl<E: Env> Volume<E> {
         &self.inner.memory.cache
     }
 
-    /// The world of its shard.
+    /// The clocks and the executor of its shard.
     pub(in crate::log) fn env(&self) -> &E {
         &self.inner.env
     }
 
-    /// The pace at which space is freed.
+    /// The queues for freeing space.
     pub(in crate::log) fn reclaim(&self) -> &Reclaim {
         &self.inner.reclaim
     }
 
-    /// What is read from the disk ahead of its readers.
+    /// The read-ahead streams.
     pub(in crate::log) fn read_ahead(&self) -> &ReadAhead<E> {
         &self.inner.memory.read_ahead
     }
@@ -178,12 +173,12 @@ impl<E: Env> Volume<E> {
         &self.inner.producer_count
     }
 
-    /// How many logs of the volume refuse appends for want of room or descriptors.
+    /// How many logs of the volume refuse appends for lack of space or descriptors.
     pub(in crate::log) fn out_of_space_logs(&self) -> &Rc<Cell<usize>> {
         &self.inner.out_of_space_logs
     }
 
-    /// Whether a log of the volume refuses appends for want of room or descriptors.
+    /// Whether a log of the volume refuses appends for lack of space or descriptors.
     #[must_use]
     pub fn is_out_of_space(&self) -> bool {
         self.inner.out_of_space_logs.get() > 0

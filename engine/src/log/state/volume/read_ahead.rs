@@ -1,13 +1,11 @@
-//! Reading ahead for those who read a log from disk in order.
+//! The read-ahead streams of a volume: where each sequential reader will read next, and the bytes
+//! prefetched from there. The tasks are in `read/prefetch.rs`.
 //!
-//! Owns the streams of one volume: where each such reader will ask next, and the bytes from there
-//! on that a background task reads meanwhile. A reader is in order when it asks for the offset
-//! behind its last answer; the first time costs nothing but a note. A read takes the stream's bytes
-//! and leaves a new stream behind, so a seek, a failure or a reader that is gone leave nothing.
+//! A reader is sequential if it asks for the offset after its last response. Each read takes its
+//! stream and leaves a new one, so a seek or a failure needs no cleanup.
 //!
-//! Invariant: a stream holds bytes of a segment that is in the log, from the batch of `next` on, in
-//! bounded memory that goes back before an append or a read is short of it. Failure: a failed read
-//! ahead is forgotten, and the reader meets the disk's answer itself.
+//! Invariant: a stream holds bytes of a segment that is still in the log, starting at the batch of
+//! `next`. Its memory is bounded, and is freed when an append or a read needs it.
 
 use std::{
     cell::{Cell, RefCell},

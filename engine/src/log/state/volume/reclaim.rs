@@ -1,10 +1,11 @@
-//! Space goes back to the file system one file at a time, in small steps, with rests between them.
+//! Frees disk space gradually: one file at a time, in small steps, with pauses between them.
 //!
-//! A device that is told to discard what is freed does nothing else meanwhile, and every flush
-//! waits for it. While files wait, the steps keep ahead of what the shard writes to the disk: by
-//! growing, then by not resting, then by not waiting for one another. A volume that is short of
-//! room does not rest either. Knows no logs, and hands the disk's errors on. Invariant: no rest is
-//! longer than [`RECLAIM_PAUSE_MAX_NS`].
+//! A device that discards freed blocks does nothing else meanwhile, so every flush waits for it.
+//! While files are queued, freeing must still keep ahead of the shard's writes. To do so it first
+//! takes larger steps, then drops the pauses, then frees several files at once. A volume that is
+//! out of space does not pause either.
+//!
+//! Invariant: no pause is longer than [`RECLAIM_PAUSE_MAX_NS`].
 
 use std::{cell::Cell, io, time::Duration};
 
@@ -17,8 +18,8 @@ use crate::{
     },
 };
 
-/// The lines of one volume, each with a pace of its own: the many small files of a deleted topic
-/// take minutes, in which retention must go on making room. Shard thread only.
+/// The two queues of one volume, each with its own rate. The many small files of a deleted topic
+/// take minutes, and retention must keep freeing space meanwhile.
 #[derive(Default)]
 pub(crate) struct Reclaim {
     segments: Queue,
@@ -27,15 +28,15 @@ pub(crate) struct Reclaim {
 
 #[derive(Default)]
 struct Queue {
-    /// Turns that wait or are under way.
+    /// The number of permits that are held or awaited.
     permits: Cell<usize>,
-    /// Ends with the turn of the last in the line.
+    /// Completes when the last permit in the queue is released.
     last: Cell<Option<oneshot::Receiver<()>>>,
     /// What the shard had written when that was last looked at.
     written_bytes: Cell<u64>,
     /// What is to be freed to stay ahead of that.
     owed_bytes: Cell<u64>,
-    /// When the disk has rested from all steps so far.
+    /// The monotonic time at which the next step may begin.
     resume_ns: Cell<u64>,
 }
 
@@ -64,9 +65,9 @@ impl Queue {
 pub(crate) struct ReclaimPermit<'a, E: Env> {
     volume: &'a Volume<E>,
     queue: &'a Queue,
-    /// Keeps the next in the line waiting.
+    /// Dropping it lets the next permit in the queue proceed.
     next_in_queue: Option<oneshot::Sender<()>>,
-    /// While it says so, the steps are the largest, without a rest.
+    /// While this returns true, steps have the largest size and no pauses.
     is_urgent: &'a dyn Fn() -> bool,
 }
 
@@ -81,7 +82,8 @@ impl<'a, E: Env> ReclaimPermit<'a, E> {
         Self::new(volume, &volume.reclaim().directories).wait_in_queue().await
     }
 
-    /// One that keeps the pace of the segments, for work that somebody may be waiting for.
+    /// A permit at the rate of the segment queue that does not wait in it, for work that others may
+    /// wait for.
     pub(crate) fn without_queueing(volume: &'a Volume<E>) -> Self {
         Self::new(volume, &volume.reclaim().segments)
     }
@@ -103,7 +105,7 @@ impl<'a, E: Env> ReclaimPermit<'a, E> {
         self
     }
 
-    /// The same, which takes the largest steps without a rest once it `is_urgent`.
+    /// Takes the largest steps without pauses while `is_urgent` returns true.
     pub(crate) fn hurried_when(mut self, is_urgent: &'a dyn Fn() -> bool) -> Self {
         self.is_urgent = is_urgent;
         self
@@ -152,7 +154,7 @@ impl<'a, E: Env> ReclaimPermit<'a, E> {
         owed.clamp(least, RECLAIM_STEP_MAX_BYTES)
     }
 
-    /// Runs `step` now, and notes the rest that it calls for.
+    /// Runs `step` now, and schedules the pause after it.
     async fn take<T>(&mut self, bytes: u64, step: impl Future<Output = T>) -> T {
         let (env, queue) = (self.volume.env(), self.queue);
         let owed = queue.pay(bytes);
@@ -164,7 +166,7 @@ impl<'a, E: Env> ReclaimPermit<'a, E> {
         }
         let began_ns = env.monotonic_ns();
         let least_ns = bytes.min(RECLAIM_STEP_MIN_BYTES) * 1_000_000_000 / RECLAIM_BYTES_PER_S;
-        // Noted at once, so that turns out of the line do not begin together.
+        // Scheduled before the step, so that permits outside the queue do not start together.
         queue.resume_ns.update(|resume_ns| resume_ns.max(began_ns) + least_ns);
         let freed = step.await;
         let now_ns = env.monotonic_ns();
