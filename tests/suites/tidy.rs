@@ -192,12 +192,80 @@ fn an_import_against_the_stream_is_reported() {
     }
     for (path, text) in [
         ("engine/src/log/read.rs", "use crate::{batch::{Codec, Header}, io::buf::Chain};\n"),
-        ("engine/src/log/read.rs", "use crate::log::Marks;\n"),
+        ("engine/src/log/read.rs", "use crate::log::state::Shared;\n"),
         ("net/src/handler/fetch.rs", "use crate::wire::{ErrorCode, fetch};\n"),
         ("net/src/client/producer.rs", "use millrace_engine::{batch::Codec, types::Offset};\n"),
     ] {
         assert_eq!(broken(path, text), Vec::<&str>::new(), "{path}: {text}");
     }
+}
+
+#[test]
+fn an_import_against_the_order_of_the_logs_parts_is_reported() {
+    for (file, text) in [
+        ("state/mod.rs", "use crate::log::write::seal;\n"),
+        ("state/mod.rs", "use super::write::seal;\n"),
+        ("state/tail.rs", "use super::super::{format, write::{flush, seal}};\n"),
+        ("state/tail.rs", "use self::super::super::write;\n"),
+        (
+            "format/scan.rs",
+            "use crate::{\n    io::Env as E,\n    log::{\n        state::State,\n    },\n};\n",
+        ),
+        ("write/seal.rs", "fn f() { crate::log::read::read() }\n"),
+        ("event.rs", "use super::settings::Settings;\n"),
+        // Through the re-exports of mod.rs.
+        ("state/tail.rs", "use crate::log::Log;\n"),
+        ("inspect/mod.rs", "use super::*;\n"),
+        ("state/tail.rs", "use crate::log::{self as all};\n"),
+        // A part without a place in the order.
+        ("drawer/mod.rs", "fn f() {}\n"),
+    ] {
+        assert_eq!(
+            broken(&format!("engine/src/log/{file}"), text),
+            ["log-import"],
+            "{file}: {text}"
+        );
+    }
+    for (file, text) in [
+        ("write/seal.rs", "use super::{flush, writer};\nuse crate::{io, log::state::Shared};\n"),
+        ("state/volume/mod.rs", "use super::Shared;\npub(in crate::log) fn f() {}\n"),
+        ("event.rs", "pub(super) fn f() {}\n"),
+        ("state/tail.rs", "#[cfg(test)]\nmod tests {\n    use crate::log::Log;\n}\n"),
+        ("tests/tail.rs", "use crate::log::Log;\n"),
+        ("mod.rs", "pub use self::handle::Log;\n"),
+    ] {
+        assert_eq!(broken(&format!("engine/src/log/{file}"), text), Vec::<&str>::new(), "{file}");
+    }
+}
+
+#[test]
+fn a_struct_of_the_log_that_exposes_many_fields_is_reported() {
+    let with = |field: &str, count| format!("struct A<E> {{\n{}}}\n", field.repeat(count));
+    let (public, private) = ("    pub(super) a: io::Error,\n", "    a: io::Error,\n");
+    for (file, text, is_reported) in [
+        ("state/tail.rs", with(public, 13), true),
+        ("state/tail.rs", with(public, 12).repeat(2), false),
+        ("state/tail.rs", with(private, 13), false),
+        ("state/mod.rs", with(private, 13), true),
+        ("settings.rs", with(public, 13), true),
+    ] {
+        let expected: &[&str] = if is_reported { &["log-fields"] } else { &[] };
+        assert_eq!(broken(&format!("engine/src/log/{file}"), &text), expected, "{file}: {text}");
+    }
+}
+
+#[test]
+fn a_module_that_only_tests_compile_adds_no_assertions() {
+    let assertion = "fn f() { assert!(g()); }\n";
+    let sources = [
+        ("engine/src/log/mod.rs", "#[cfg(test)]\nmod model;\nmod models;\n"),
+        ("engine/src/log/model/mod.rs", assertion),
+        ("engine/src/log/model/driver.rs", assertion),
+        ("engine/src/log/models.rs", assertion),
+    ];
+    let densities = tidy::densities(&sources.map(|(path, text)| Source::new(path, text)));
+    let counted: Vec<_> = densities.iter().map(|it| (it.lines, it.assertions)).collect();
+    assert_eq!(counted, [(2, 1)]);
 }
 
 #[test]
@@ -219,23 +287,23 @@ fn a_package_outside_its_home_is_reported() {
         ("engine/src/shard/run.rs", "use glommio::LocalExecutor;\n"),
         ("net/src/conn/receive.rs", "fn f() { io_uring::opcode::Nop::new(); }\n"),
         ("net/src/handler/topics.rs", "use kafka_wire::Message;\n"),
-        ("engine/src/log/append.rs", "use rkyv::Archive;\n"),
+        ("engine/src/log/write/append.rs", "use rkyv::Archive;\n"),
         ("net/src/route/hop.rs", "use crossbeam;\n"),
-        ("engine/src/log/append.rs", "use clap::Parser;\n"),
-        ("engine/src/log/append.rs", "fn f(code: i32) -> bool { code == libc::EIO }\n"),
+        ("engine/src/log/write/append.rs", "use clap::Parser;\n"),
+        ("engine/src/log/write/append.rs", "fn f(code: i32) -> bool { code == libc::EIO }\n"),
         ("net/src/conn/frames.rs", "use smallvec::SmallVec;\n"),
         ("net/src/handler/topics.rs", "use futures_util::stream;\n"),
     ] {
         assert_eq!(broken(path, text), ["package"], "{path}: {text}");
     }
     let local = "fn f(snap: u8) { g(snap); crate::batch::zstd::h(); }\n";
-    assert_eq!(broken("engine/src/log/append.rs", local), Vec::<&str>::new());
+    assert_eq!(broken("engine/src/log/write/append.rs", local), Vec::<&str>::new());
 }
 
 #[test]
 fn a_kafka_error_code_below_the_wire_is_reported() {
     let text = "fn f(code: ErrorCode) {}\n";
-    assert_eq!(broken("engine/src/log/append.rs", text), ["error-code"]);
+    assert_eq!(broken("engine/src/log/write/append.rs", text), ["error-code"]);
     assert_eq!(broken("net/src/handler/fetch.rs", text), Vec::<&str>::new());
     let second = "enum ErrorCode {}\n";
     assert_eq!(broken("net/src/handler/fetch.rs", second), ["error-code"]);

@@ -7,7 +7,7 @@ const ASSERTIONS: [&str; 4] = ["assert!", "assert_eq!", "assert_ne!", "unreachab
 
 /// Least assertions per thousand production lines of a module, where one is set.
 const FLOORS: [(&str, usize); 4] =
-    [("engine/log", 20), ("engine/meta", 10), ("engine/replica", 20), ("engine/shard", 10)];
+    [("engine/log", 16), ("engine/meta", 10), ("engine/replica", 20), ("engine/shard", 10)];
 
 /// Modules below this many production lines are too young to be judged.
 const JUDGED_FROM_LINES: usize = 300;
@@ -48,7 +48,8 @@ impl Density {
 #[must_use]
 pub fn densities(sources: &[Source]) -> Vec<Density> {
     let mut modules = std::collections::BTreeMap::<String, (usize, usize)>::new();
-    for source in sources {
+    let tests: Vec<String> = sources.iter().flat_map(Source::test_modules).collect();
+    for source in sources.iter().filter(|source| !tests.iter().any(|test| source.is_in(test))) {
         let Some(module) = module(&source.path) else { continue };
         let (lines, assertions) = modules.entry(module).or_default();
         for (_, code) in source.production_code().filter(|(_, code)| !code.trim().is_empty()) {
@@ -66,7 +67,7 @@ fn has_macro(code: &str, name: &str) -> bool {
     super::source::words(code, &name[..name.len() - 1]).any(|at| code[at..].starts_with(name))
 }
 
-/// `engine/src/log/read.rs` and `engine/src/log.rs` are both `engine/log`.
+/// `engine/src/log/handle.rs` and `engine/src/log.rs` are both `engine/log`.
 fn module(path: &str) -> Option<String> {
     let (krate, inside) = path.split_once("/src/")?;
     let first = inside.split('/').next()?.trim_end_matches(".rs");

@@ -8,6 +8,7 @@
 mod density;
 mod homes;
 mod imports;
+mod log_parts;
 mod references;
 mod sizes;
 mod source;
@@ -45,7 +46,7 @@ impl fmt::Display for Finding {
 type Rule = fn(&Source, &mut Vec<Finding>);
 
 /// Every rule over a Rust file, with its short name.
-pub const RULES: [(&str, Rule); 11] = [
+pub const RULES: [(&str, Rule); 13] = [
     ("file-size", sizes::file),
     ("function-size", sizes::function),
     ("line-width", sizes::line),
@@ -55,6 +56,8 @@ pub const RULES: [(&str, Rule); 11] = [
     ("leftover", words::leftover),
     ("unsafe", unsafety::unsafety),
     ("import", imports::modules),
+    ("log-import", log_parts::imports),
+    ("log-fields", log_parts::fields),
     ("package", homes::packages),
     ("error-code", homes::error_codes),
 ];
