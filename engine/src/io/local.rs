@@ -29,8 +29,8 @@ pub(super) struct Local {
     pub(super) pool: Pool,
     pub(super) blocking: Blocking,
     pub(super) acceptors: Acceptors,
-    /// Tasks to wake when the bell rings: receivers of the mesh, and senders that wait for room.
-    pub(super) bell_waiters: RefCell<Vec<Waker>>,
+    /// Tasks to wake on a notification: receivers of the mesh, and senders to a full queue.
+    pub(super) port_waiters: RefCell<Vec<Waker>>,
     /// Tasks that wait for a [`super::oneshot`].
     pub(super) waits: RefCell<Wakers>,
     /// All tasks, so that they can be told to stop.
@@ -52,7 +52,7 @@ impl Local {
             pool,
             blocking,
             acceptors: Acceptors::default(),
-            bell_waiters: RefCell::default(),
+            port_waiters: RefCell::default(),
             waits: RefCell::default(),
             tasks: RefCell::default(),
             live_tasks: Cell::new(0),
@@ -88,20 +88,20 @@ impl Local {
         drop(old);
     }
 
-    /// Wakes `waker` when the bell rings next.
-    pub(super) fn wait_for_bell(&self, waker: &Waker) {
-        let mut waiters = self.bell_waiters.borrow_mut();
+    /// Wakes `waker` at the port's next notification.
+    pub(super) fn wait_for_notification(&self, waker: &Waker) {
+        let mut waiters = self.port_waiters.borrow_mut();
         if !waiters.iter().any(|known| known.will_wake(waker)) {
             waiters.push(waker.clone());
         }
     }
 
-    /// Wakes the tasks that wait for the bell.
-    pub(super) fn wake_bell_waiters(&self) {
+    /// Wakes the tasks that wait for a notification.
+    pub(super) fn wake_port_waiters(&self) {
         // Wakers only schedule, so none can come back here; the vector keeps its memory.
-        let mut waiters = self.bell_waiters.take();
+        let mut waiters = self.port_waiters.take();
         waiters.drain(..).for_each(Waker::wake);
-        let mut place = self.bell_waiters.borrow_mut();
+        let mut place = self.port_waiters.borrow_mut();
         if place.is_empty() {
             *place = waiters;
         }

@@ -54,7 +54,7 @@ impl<M> Fabric<M> {
             return Err(message);
         }
         self.lane(from, to).queue.push(message)?;
-        self.ports[to].ring();
+        self.ports[to].notify();
         if self.ports[to].is_closed() {
             // The shard ended meanwhile: nobody else would drop what waits in the lane.
             while self.lane(from, to).queue.pop().is_some() {}
@@ -73,7 +73,7 @@ impl<M> Fabric<M> {
             if lane.wanted.swap(false, Ordering::AcqRel)
                 && let Some(port) = self.ports.get(from)
             {
-                port.ring();
+                port.notify();
             }
         }
     }
@@ -123,7 +123,7 @@ impl<M: Send> Mesh<M> {
             return self.end.fabric.try_send(self.end.me, to, message);
         }
         self.end.fabric.lane(to, to).queue.push(message)?;
-        Local::current().wake_bell_waiters();
+        Local::current().wake_port_waiters();
         Ok(())
     }
 
@@ -150,7 +150,7 @@ impl<M: Send> Mesh<M> {
             return Poll::Ready(Err(unsent));
         }
         // Pairs with the fence in `take_from`: either the room made there is seen by the attempt
-        // below, or the receiver sees that it is wanted and rings.
+        // below, or the receiver sees that it is wanted and notifies.
         fabric.lane(me, target).wanted.store(true, Ordering::Relaxed);
         fence(Ordering::SeqCst);
         match self.try_send(to, unsent) {
@@ -159,7 +159,7 @@ impl<M: Send> Mesh<M> {
             Err(back) if fabric.ports[target].is_closed() => Poll::Ready(Err(back)),
             Err(back) => {
                 *message = Some(back);
-                Local::current().wait_for_bell(cx.waker());
+                Local::current().wait_for_notification(cx.waker());
                 Poll::Pending
             }
         }
@@ -171,7 +171,7 @@ impl<M: Send> Mesh<M> {
             if let Some(message) = self.try_recv() {
                 return Poll::Ready(message);
             }
-            Local::current().wait_for_bell(cx.waker());
+            Local::current().wait_for_notification(cx.waker());
             Poll::Pending
         })
         .await
@@ -209,8 +209,8 @@ impl<M: Send> Mesh<M> {
         fence(Ordering::SeqCst);
         if lane.wanted.load(Ordering::Relaxed) && lane.wanted.swap(false, Ordering::AcqRel) {
             match self.end.fabric.ports.get(from) {
-                Some(_) if from == self.end.me => Local::current().wake_bell_waiters(),
-                Some(port) => port.ring(),
+                Some(_) if from == self.end.me => Local::current().wake_port_waiters(),
+                Some(port) => port.notify(),
                 None => {}
             }
         }

@@ -55,7 +55,7 @@ impl Waiter {
             Some(shard) if Arc::ptr_eq(&shard.port, &port) => shard.waits.borrow().wake(key),
             _ => {
                 port.fulfilled.push(key);
-                port.ring();
+                port.notify();
             }
         }
     }

@@ -1,9 +1,11 @@
-//! The part of a shard that other threads reach: its doorbell and its list of fulfilled waits.
+//! The part of a shard that other threads can reach: its wake-up signal and its completed waits.
 //!
-//! A sender puts its message where the shard will look, then rings. A shard that is awake finds
-//! the bell rung on its next turn; one that sleeps is woken through its eventfd, by one writer.
-//! Invariant: whatever was published before [`Port::ring`] is found by the shard after it answers
-//! the bell, or after it refused to fall asleep; no wake-up is ever lost.
+//! A sender publishes its message and then calls [`Port::notify`]. A running shard sees the
+//! notification the next time it polls. A sleeping shard is woken through its eventfd, by one
+//! sender only.
+//!
+//! No wake-up is lost: the shard sees everything published before a notification after it takes
+//! that notification, or after the notification has kept it from falling asleep.
 
 use std::{
     fs::File,
@@ -23,9 +25,9 @@ pub(super) struct Port {
     /// Number of the shard.
     pub(super) shard: usize,
     /// Read by the shard's ring while the shard sleeps.
-    pub(super) bell: File,
+    pub(super) eventfd: File,
     sleeping: AtomicBool,
-    rung: AtomicBool,
+    notified: AtomicBool,
     closed: AtomicBool,
     /// Keys of the shard's waits that another thread fulfilled; as long as waits are outstanding.
     pub(super) fulfilled: SegQueue<usize>,
@@ -38,9 +40,9 @@ impl Port {
     pub(super) fn new(shard: usize) -> io::Result<Self> {
         Ok(Self {
             shard,
-            bell: sys::eventfd()?,
+            eventfd: sys::eventfd()?,
             sleeping: AtomicBool::new(false),
-            rung: AtomicBool::new(false),
+            notified: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             fulfilled: SegQueue::new(),
             woken: SegQueue::new(),
@@ -48,16 +50,16 @@ impl Port {
     }
 
     /// Tells the shard that something was published for it.
-    pub(super) fn ring(&self) {
-        // Pairs with the fence in `answer`: either the load below sees the bell cleared, or the
-        // shard, which clears it later, then sees what was published.
+    pub(super) fn notify(&self) {
+        // Pairs with the fence in `take_notification`: either the load below sees the flag cleared,
+        // or the shard, which clears it later, then sees what was published.
         fence(Ordering::SeqCst);
-        if self.rung.load(Ordering::Relaxed) {
+        if self.notified.load(Ordering::Relaxed) {
             return;
         }
-        self.rung.store(true, Ordering::Release);
+        self.notified.store(true, Ordering::Release);
         // Pairs with the fence in `fall_asleep`: either this thread sees the shard asleep, or the
-        // shard sees the bell rung.
+        // shard sees the notification.
         fence(Ordering::SeqCst);
         if self.sleeping.load(Ordering::Relaxed) && self.sleeping.swap(false, Ordering::AcqRel) {
             self.wake();
@@ -66,30 +68,30 @@ impl Port {
 
     /// Signals the eventfd. The count cannot overflow, so the write neither blocks nor fails.
     pub(super) fn wake(&self) {
-        let written = (&self.bell).write(&1u64.to_ne_bytes());
+        let written = (&self.eventfd).write(&1u64.to_ne_bytes());
         assert!(matches!(written, Ok(8)), "an eventfd takes a count of one");
     }
 
-    /// Shard only: whether the bell rang, without answering it.
-    pub(super) fn has_rung(&self) -> bool {
-        self.rung.load(Ordering::Relaxed)
+    /// Shard only: whether a notification is pending; it stays pending.
+    pub(super) fn is_notified(&self) -> bool {
+        self.notified.load(Ordering::Relaxed)
     }
 
-    /// Shard only: clears the bell; true if it had rung, and then everything published is visible.
-    pub(super) fn answer(&self) -> bool {
-        if !self.has_rung() {
+    /// Shard only: clears the notification. If there was one, everything published is visible.
+    pub(super) fn take_notification(&self) -> bool {
+        if !self.is_notified() {
             return false;
         }
-        self.rung.store(false, Ordering::Relaxed);
+        self.notified.store(false, Ordering::Relaxed);
         fence(Ordering::SeqCst);
         true
     }
 
-    /// Shard only: announces sleep. False if the bell rang, and then the shard stays awake.
+    /// Shard only: announces sleep. False if it was notified, and then the shard stays awake.
     pub(super) fn fall_asleep(&self) -> bool {
         self.sleeping.store(true, Ordering::Relaxed);
         fence(Ordering::SeqCst);
-        if self.has_rung() {
+        if self.is_notified() {
             self.stay_awake();
             return false;
         }

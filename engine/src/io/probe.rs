@@ -45,12 +45,12 @@ pub struct Machine {
 pub fn machine(options: &RuntimeOptions) -> Result<Machine> {
     options.check()?;
     let cpus = sys::allowed_cpus()
-        .map_err(|error| failed(format!("the CPUs of this process are unknown: {error}")))?;
+        .map_err(|error| failed(format!("cannot read the CPU affinity mask: {error}")))?;
     let shards = u64::try_from(options.shards).unwrap_or(u64::MAX);
     // How much a ring takes of it depends on the kernel: each shard finds out when it makes its
     // own.
     sys::raise_limit(libc::RLIMIT_MEMLOCK)
-        .map_err(|error| failed(format!("the limit of locked memory is unknown: {error}")))?;
+        .map_err(|error| failed(format!("cannot raise the locked memory limit: {error}")))?;
     let descriptors = descriptors(DESCRIPTORS_MIN + shards * DESCRIPTORS_PER_SHARD)?;
     ring()?;
     Ok(Machine { cpus: cpus.len(), descriptors })
@@ -60,13 +60,13 @@ pub fn machine(options: &RuntimeOptions) -> Result<Machine> {
 /// where these are fewer than `needed`.
 pub fn descriptors(needed: u64) -> Result<u64> {
     let limit = sys::raise_limit(libc::RLIMIT_NOFILE)
-        .map_err(|error| failed(format!("the limit of open files is unknown: {error}")))?;
+        .map_err(|error| failed(format!("cannot raise the open file limit: {error}")))?;
     if limit >= needed {
         return Ok(limit);
     }
     Err(failed(format!(
-        "open files: {limit} allowed, at least {needed} needed; raise it with `ulimit -n` or \
-         LimitNOFILE= of systemd"
+        "the open file limit is {limit}, but at least {needed} are needed; raise it with \
+         `ulimit -n` or systemd's LimitNOFILE="
     )))
 }
 
@@ -81,7 +81,7 @@ fn ring() -> Result<()> {
         return Ok(());
     }
     Err(failed(format!(
-        "io_uring of kernel {} is too old: Linux 6.0 or newer is needed",
+        "kernel {} lacks required io_uring features; upgrade to Linux 6.0 or newer",
         kernel_release()
     )))
 }
@@ -101,19 +101,21 @@ pub(super) fn no_ring(error: &io::Error) -> Error {
 fn ring_advice(error: &io::Error, setting: &str) -> &'static str {
     match (error.raw_os_error(), setting) {
         (Some(libc::EPERM), "1" | "2") => {
-            "switched off; run `sysctl kernel.io_uring_disabled=0` on the host"
+            "disabled; run `sysctl kernel.io_uring_disabled=0` on the host"
         }
         (Some(libc::EPERM), _) => {
             "forbidden, most likely by seccomp; run the container with a profile that allows \
              io_uring_setup, io_uring_enter and io_uring_register"
         }
-        (Some(libc::ENOSYS), _) => "missing in this kernel or hidden; Linux 6.0 or newer is needed",
+        (Some(libc::ENOSYS), _) => {
+            "missing or blocked; use Linux 6.0 or newer, with io_uring enabled"
+        }
         (Some(libc::ENOMEM), _) => {
             "out of locked memory; run fewer shards with --shards, or raise the limit with \
-             `ulimit -l`, LimitMEMLOCK= of systemd or `--ulimit memlock=-1` of docker"
+             `ulimit -l`, systemd's LimitMEMLOCK= or Docker's `--ulimit memlock=-1`"
         }
-        (Some(libc::EMFILE | libc::ENFILE), _) => "out of descriptors; raise `ulimit -n`",
-        _ => "refused",
+        (Some(libc::EMFILE | libc::ENFILE), _) => "out of file descriptors; raise `ulimit -n`",
+        _ => "refused by the kernel; check the kernel log",
     }
 }
 
@@ -161,7 +163,7 @@ pub fn data_dir(path: &Path) -> Result<DataDir> {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
             return Err(failed(format!(
-                "{}: in use by another process; stop that one or choose another directory",
+                "{}: in use by another process; stop that process or choose another directory",
                 path.display()
             )));
         }
@@ -170,7 +172,7 @@ pub fn data_dir(path: &Path) -> Result<DataDir> {
     let free_bytes = sys::free_bytes(&lock).map_err(|error| explain(&error))?;
     if free_bytes < FREE_DISK_MIN_BYTES && !holds_data(path) {
         return Err(failed(format!(
-            "{}: {} MiB free, at least {} MiB needed; make room or choose another directory",
+            "{}: {} MiB free, at least {} MiB needed; free some space or choose another directory",
             path.display(),
             free_bytes >> 20,
             FREE_DISK_MIN_BYTES >> 20
@@ -208,7 +210,7 @@ pub fn distinct(dirs: &[PathBuf]) -> Result<()> {
         let place = (found.dev(), found.ino());
         if let Some((_, earlier)) = places.iter().find(|(known, _)| *known == place) {
             return Err(failed(format!(
-                "log.dirs: {} and {} are the same directory; name it once",
+                "log.dirs: {} and {} are the same directory; list it only once",
                 earlier.display(),
                 dir.display()
             )));
@@ -222,20 +224,22 @@ fn explain_dir(path: &Path, error: &io::Error) -> Error {
     let advice = match error.raw_os_error() {
         Some(libc::EACCES | libc::EPERM) => match fs::metadata(path) {
             Ok(found) => format!(
-                "it belongs to user {} and user {} runs this; `chown` it or run as its owner",
+                "user {} owns it but this process runs as user {}; `chown` it or run as the owner",
                 found.uid(),
                 sys::user_id()
             ),
-            Err(_) => "this user may not look into its parents; `chmod` or `chown` them".to_owned(),
+            Err(_) => {
+                "this user cannot access a parent directory; `chmod` or `chown` it".to_owned()
+            }
         },
         Some(libc::EROFS) => "the file system is mounted read-only; remount it writable".to_owned(),
         Some(libc::ENOSPC | libc::EDQUOT) => {
-            "no space is left; make room or choose another directory".to_owned()
+            "the disk is full; free some space or choose another directory".to_owned()
         }
         Some(libc::ENOTDIR | libc::EEXIST) => {
             "a file is in the way; move it or choose another directory".to_owned()
         }
-        _ => "check the disk and the kernel's log".to_owned(),
+        _ => "check the disk and the kernel log".to_owned(),
     };
     failed(format!("{}: {error}: {advice}", path.display()))
 }

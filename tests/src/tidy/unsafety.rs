@@ -8,7 +8,7 @@ const ALLOWED: [(&str, &str); 8] = [
     ("engine/src/io/buf.rs", "aligned memory that the kernel writes into"),
     ("engine/src/io/sys.rs", "system calls that the standard library lacks"),
     ("engine/src/io/uring/", "the ring and the buffers that the kernel is lent"),
-    ("engine/src/io/runtime/bell.rs", "a descriptor that changes hands"),
+    ("engine/src/io/runtime/eventfd.rs", "a descriptor that changes hands"),
     ("tests/src/kernel.rs", "limits, users and filters of a child process"),
     ("tests/src/ready.rs", "a wait for many sockets at once"),
     ("engine/tests/memory/counting.rs", "an allocator that counts"),

@@ -90,7 +90,7 @@ impl DiskState {
     }
 
     /// Refuses a file, `None` for a new one, the growth to `length` bytes that it has no room for.
-    pub(super) fn take_room(&self, file: Option<u64>, length: usize) -> io::Result<()> {
+    pub(super) fn check_space(&self, file: Option<u64>, length: usize) -> io::Result<()> {
         let before =
             file.and_then(|id| self.inodes.get(&id)).map_or(0, |inode| inode.current.len());
         let grown = length.saturating_sub(before);
@@ -583,7 +583,7 @@ impl Disk for FakeDisk {
         self.operation(move |state| {
             state.replacing.remove(&path);
             state.inject(&[FaultPoint::Other, FaultPoint::Descriptor])?;
-            state.take_room(None, bytes.len())?;
+            state.check_space(None, bytes.len())?;
             state.write_file(&path, &bytes)
         })
         .await

@@ -65,7 +65,7 @@ impl FakeFile {
                 if let (Err(_), Change::Write(_, bytes)) = (&outcome, &mut change) {
                     bytes.truncate(Random::new(state.fresh_id()).below(bytes.len()));
                 }
-                state.take_room(Some(id), change.end())?;
+                state.check_space(Some(id), change.end())?;
                 let change_id = state.fresh_id();
                 if let Some(inode) = state.inodes.get_mut(&id) {
                     inode.apply(change_id, change);

@@ -1,10 +1,11 @@
-//! Threads for work that may block or takes long.
+//! Thread pools for work that blocks or runs long.
 //!
-//! Two crews for all shards: one for the file system's metadata calls, one for what computes long,
-//! so that no file waits behind a batch. Few threads each, started when first needed, on any CPU
-//! that the process had before its shards were pinned. Work is begun in the order it came. A call
-//! to the file system is finished even if nobody waits for it any more; long work that nobody
-//! waits for is not begun. A panic in it ends the process.
+//! All shards share two small pools, one for file system metadata calls and one for CPU-heavy work,
+//! so that a file operation never waits behind a batch. Threads start on demand and may run on any
+//! CPU that the process had before its shards were pinned.
+//!
+//! Jobs start in order of arrival. A file system call runs even if its caller has gone, whereas
+//! CPU-heavy work is then skipped. A panic in a job aborts the process.
 
 use std::{
     mem,
@@ -28,13 +29,13 @@ type Work = Box<dyn FnOnce() + Send>;
 /// A handle on the threads; clones share them. They end with [`Blocking::finish`].
 #[derive(Clone)]
 pub(in crate::io) struct Blocking {
-    files: Crew,
-    long: Crew,
+    files: ThreadPool,
+    long: ThreadPool,
 }
 
 /// Some threads and the work that waits for them.
 #[derive(Clone)]
-struct Crew {
+struct ThreadPool {
     name: &'static str,
     threads_max: usize,
     /// A thread would else inherit the only CPU of the shard that starts it; empty if unknown.
@@ -57,8 +58,8 @@ impl Blocking {
     pub(super) fn new() -> Self {
         let cpus: Arc<[usize]> = sys::allowed_cpus().unwrap_or_default().into();
         Self {
-            files: Crew::new("blocking", BLOCKING_THREADS, cpus.clone()),
-            long: Crew::new("long-work", LONG_WORK_THREADS, cpus),
+            files: ThreadPool::new("blocking", BLOCKING_THREADS, cpus.clone()),
+            long: ThreadPool::new("long-work", LONG_WORK_THREADS, cpus),
         }
     }
 
@@ -100,7 +101,7 @@ impl Blocking {
     }
 }
 
-impl Crew {
+impl ThreadPool {
     fn new(name: &'static str, threads_max: usize, cpus: Arc<[usize]>) -> Self {
         let (sender, receiver) = channel::unbounded();
         Self { name, threads_max, cpus, sender, receiver, shared: Arc::default() }

@@ -7,7 +7,7 @@ use std::{cell::Cell, future::Future, pin::pin, rc::Rc, task::Context, time::Dur
 
 use glommio::{Latency, LocalExecutor, LocalExecutorBuilder, Placement, Shares, TaskQueueHandle};
 
-use super::{RealEnv, Remote, ShardContext, bell::Bell, queues::Class, shard};
+use super::{RealEnv, Remote, ShardContext, eventfd::EventfdReader, queues::Class, shard};
 use crate::io::{
     local::Local,
     oneshot,
@@ -28,7 +28,7 @@ const EXECUTOR_MEMORY_BYTES: usize = 64 << 10;
 /// The shard from the start of its main task to the end of its last operation.
 pub(super) async fn live<M, F, T>(
     local: &Rc<Local>,
-    bell: Bell,
+    eventfd: EventfdReader,
     spin_us: u32,
     remote: &Remote<M>,
     main: &F,
@@ -47,7 +47,7 @@ pub(super) async fn live<M, F, T>(
     let spin_ns = u64::from(spin_us) * 1000;
     let drive = bridge::drive(local.clone(), Executor { stop: stop.clone() }, spin_ns);
     let driver = glommio::spawn_local_into(drive, hot).expect("the queue was just made");
-    let listen = bell.listen(local.clone(), stop.clone());
+    let listen = eventfd.listen(local.clone(), stop.clone());
     let listener = glommio::spawn_local_into(listen, hot).expect("the queue was just made");
 
     let env = RealEnv::new(local.clone(), Some(Borrowed { hot, background }));

@@ -5,7 +5,7 @@
 //! it (measured: one in a hundred starts of a broker on a busy machine hung). It also waits on a
 //! ring that is not ours, which cost about 45 us of CPU per idle wake-up.
 //! Invariant: the shard blocks only while no task is runnable, and whoever makes one runnable from
-//! another thread rings the port afterwards.
+//! another thread notifies the port afterwards.
 
 use std::{cell::Cell, future::Future, rc::Rc};
 
@@ -25,7 +25,7 @@ pub(super) fn spawn(local: &Rc<Local>, class: Class, task: impl Future<Output = 
         if Local::with_own(&port, queue).is_none() {
             // Without a shard there is no task left to be woken, so this is for a running one.
             port.woken.push((class, task.take().expect("queued once")));
-            port.ring();
+            port.notify();
         }
     };
     let (runnable, handle) = async_task::spawn_local(task, schedule);
@@ -54,7 +54,7 @@ where
     while !ended.get() {
         local.queues.run_round(sys::monotonic_ns);
         if !driver.work(local.queues.is_empty()) && local.queues.is_empty() && !ended.get() {
-            driver.rest();
+            driver.sleep();
         }
     }
     remote.close(local.port.shard);
@@ -65,7 +65,7 @@ where
             break;
         }
         if !busy {
-            driver.rest();
+            driver.sleep();
         }
     }
 }

@@ -4,10 +4,10 @@
 //! Owns the life of the shards: all start or none does, and each ends by dropping its tasks,
 //! cancelling and draining its ring, and only then its executor. Knows nothing of what they do.
 
-mod bell;
 pub(super) mod blocking;
 mod bridged;
 mod env;
+mod eventfd;
 mod executor;
 pub(super) mod queues;
 mod scale;
@@ -201,7 +201,9 @@ where
         let thread = thread::Builder::new()
             .name(format!("shard-{}", setup.port.shard))
             .spawn(move || shard::run(setup, &remote, &*main))
-            .map_err(|error| failed(format!("a shard's thread cannot be started: {error}")))?;
+            .map_err(|error| {
+                failed(format!("cannot start a shard's thread: {error}; raise `ulimit -u`"))
+            })?;
         threads.push(thread);
         starts.push(start_sender);
     }
@@ -220,7 +222,7 @@ fn ports(count: usize) -> Result<Vec<Arc<Port>>> {
     (0..count)
         .map(|shard| Port::new(shard).map(Arc::new))
         .collect::<std::io::Result<_>>()
-        .map_err(|error| failed(format!("no eventfd for a shard: {error}; raise `ulimit -n`")))
+        .map_err(|error| failed(format!("cannot create an eventfd: {error}; raise `ulimit -n`")))
 }
 
 /// The CPU of each shard, or none for a shard that is not pinned.
@@ -230,7 +232,7 @@ fn placement(options: &RuntimeOptions) -> Result<Vec<Option<usize>>> {
         return Err(failed(format!("{count} shards: choose between 1 and {SHARDS_MAX}")));
     }
     let cpus = sys::allowed_cpus()
-        .map_err(|error| failed(format!("the CPUs of this process are unknown: {error}")))?;
+        .map_err(|error| failed(format!("cannot read the CPU affinity mask: {error}")))?;
     if count > cpus.len() && !options.allow_shared_cpus {
         let have = cpus.len();
         return Err(failed(format!(

@@ -7,7 +7,8 @@ use std::{
 };
 
 use super::{
-    Blocking, Executor, RealEnv, Remote, ShardContext, bell::Bell, bridged, executor, failed,
+    Blocking, Executor, RealEnv, Remote, ShardContext, bridged, eventfd::EventfdReader, executor,
+    failed,
 };
 use crate::{
     error::Result,
@@ -45,7 +46,8 @@ where
     let full_bytes = setup.buffer_budget_bytes;
     let pool = Pool::reduced(setup.reduced_buffer_bytes.unwrap_or(full_bytes), full_bytes);
     if let Some(cpu) = setup.cpu {
-        sys::pin_to(cpu).map_err(|error| explain(&format!("no use of CPU {cpu}"), &error))?;
+        sys::pin_to(cpu)
+            .map_err(|error| explain(&format!("cannot pin its thread to CPU {cpu}"), &error))?;
     }
     // The ring first: where io_uring is forbidden it says so, while the executor would panic.
     let ring = Ring::new(pool.clone()).map_err(|error| probe::no_ring(&error))?;
@@ -54,12 +56,15 @@ where
         Executor::Own => None,
         Executor::Glommio => {
             let made = bridged::executor(setup.cpu);
-            let bell =
-                setup.port.bell.try_clone().map_err(|error| explain("no eventfd", &error))?;
-            Some((made.map_err(|error| explain("no executor", &error))?, bell))
+            let eventfd = setup
+                .port
+                .eventfd
+                .try_clone()
+                .map_err(|error| explain("cannot copy its eventfd", &error))?;
+            Some((made.map_err(|error| explain("cannot create its executor", &error))?, eventfd))
         }
     };
-    setup.ready.send(()).map_err(|error| explain("the start was given up", &error))?;
+    setup.ready.send(()).map_err(|error| explain("startup was aborted", &error))?;
     drop(setup.ready);
     if setup.start.recv().is_err() {
         // Another shard could not be set up and says why.
@@ -69,8 +74,8 @@ where
     Local::set_current(Some(local.clone()));
     match borrowed {
         None => executor::live(&local, setup.spin_us, remote, main),
-        Some((borrowed, bell)) => borrowed.run(async {
-            bridged::live(&local, Bell::new(bell), setup.spin_us, remote, main).await;
+        Some((borrowed, eventfd)) => borrowed.run(async {
+            bridged::live(&local, EventfdReader::new(eventfd), setup.spin_us, remote, main).await;
         }),
     }
     Local::set_current(None);

@@ -20,7 +20,7 @@ impl Drop for AbortOnPanic {
         if thread::panicking() {
             let name = thread::current().name().unwrap_or("a thread").to_owned();
             crate::notice!(
-                "{name}: {} panicked; the process ends, as its state is unknown",
+                "{name}: {} panicked; the process aborts because its state is unknown",
                 self.0
             );
             process::abort();

@@ -44,7 +44,7 @@ struct Bridge<H> {
 
 /// Runs the shard's ring until the host stops and every operation has ended.
 pub(in crate::io) async fn drive(local: Rc<Local>, host: impl Host, spin_ns: u64) {
-    local.ring.register_bell(&local.port.bell).expect("a new ring takes an eventfd");
+    local.ring.register_eventfd(&local.port.eventfd).expect("a new ring takes an eventfd");
     local.ring.completion_signal(false);
     let mut bridge = Bridge {
         driver: Driver::new(local.clone(), spin_ns),

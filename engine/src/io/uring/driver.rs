@@ -38,7 +38,7 @@ pub(in crate::io) struct Driver {
     spin: Spin,
     retry: Option<Op>,
     /// The read of the eventfd; in flight whenever the driver blocks, unless it is stopping.
-    bell: Option<Op>,
+    eventfd: Option<Op>,
     stopping: bool,
     cancelled: bool,
 }
@@ -47,7 +47,7 @@ impl Driver {
     /// A driver that spins at most `spin_ns` before it sleeps.
     pub(in crate::io) fn new(local: Rc<Local>, spin_ns: u64) -> Self {
         let spin = Spin { limit_ns: spin_ns, credits: 0 };
-        Self { local, spin, retry: None, bell: None, stopping: false, cancelled: false }
+        Self { local, spin, retry: None, eventfd: None, stopping: false, cancelled: false }
     }
 
     /// One round of submitting and completing; whether anything happened. `idle` says that no task
@@ -58,9 +58,9 @@ impl Driver {
             ring.enter().expect("a ring in use can be entered");
         }
         let reaped = ring.reap();
-        let rang = self.local.port.answer();
-        if rang {
-            self.local.wake_bell_waiters();
+        let was_notified = self.local.port.take_notification();
+        if was_notified {
+            self.local.wake_port_waiters();
             self.local.wake_fulfilled();
             self.local.take_foreign();
         }
@@ -68,7 +68,7 @@ impl Driver {
         if starved && self.retry.is_none() {
             self.retry = Some(ring.timeout(RECEIVE_RETRY));
         }
-        reaped > 0 || rang
+        reaped > 0 || was_notified
     }
 
     /// Whether the wait for pooled blocks is over, so that it is time to look again.
@@ -85,7 +85,7 @@ impl Driver {
     pub(in crate::io) fn is_over(&mut self) -> bool {
         self.stopping = true;
         self.retry = None;
-        self.bell = None;
+        self.eventfd = None;
         self.local.ring.starved.borrow_mut().clear();
         if self.local.ring.in_flight() == 0 {
             return true;
@@ -107,13 +107,13 @@ impl Driver {
         self.spin.slept(slept_ns);
     }
 
-    /// With nothing to do: blocks until a completion comes or another thread rings.
-    pub(in crate::io) fn rest(&mut self) {
+    /// With nothing to do: blocks until a completion comes or another thread notifies the port.
+    pub(in crate::io) fn sleep(&mut self) {
         // The completion that a waker would tell of ends the block anyway.
         if self.should_stay(&mut Context::from_waker(Waker::noop())) {
             return;
         }
-        self.arm_bell();
+        self.arm_eventfd();
         if !self.local.port.fall_asleep() {
             return;
         }
@@ -126,17 +126,17 @@ impl Driver {
     }
 
     /// Lets the ring read the eventfd, if it does not do so already.
-    fn arm_bell(&mut self) {
+    fn arm_eventfd(&mut self) {
         if self.stopping {
             return;
         }
-        if let Some(bell) = &mut self.bell {
+        if let Some(eventfd) = &mut self.eventfd {
             let mut cx = Context::from_waker(Waker::noop());
-            if Pin::new(bell).poll(&mut cx).is_pending() {
+            if Pin::new(eventfd).poll(&mut cx).is_pending() {
                 return;
             }
         }
-        self.bell = Some(self.local.ring.read_count(&self.local.port.bell));
+        self.eventfd = Some(self.local.ring.read_count(&self.local.port.eventfd));
     }
 }
 
@@ -159,7 +159,7 @@ impl Spin {
         }
         let end = sys::monotonic_ns() + self.limit_ns;
         loop {
-            if local.ring.has_work() || local.port.has_rung() {
+            if local.ring.has_work() || local.port.is_notified() {
                 self.credits = (self.credits + 1).min(CREDITS_MAX);
                 return true;
             }

@@ -87,9 +87,9 @@ impl Ring {
         let _unknown = self.uring.borrow().submitter().register_iowq_aff(&sys::only(cpu));
     }
 
-    /// Lets completions signal `bell` while the driver sleeps.
-    fn register_bell(&self, bell: &impl AsRawFd) -> io::Result<()> {
-        self.uring.borrow().submitter().register_eventfd(bell.as_raw_fd())
+    /// Lets completions signal `eventfd` while the driver sleeps.
+    fn register_eventfd(&self, eventfd: &impl AsRawFd) -> io::Result<()> {
+        self.uring.borrow().submitter().register_eventfd(eventfd.as_raw_fd())
     }
 
     /// Queues a submission for the driver's next turn.

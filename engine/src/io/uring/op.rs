@@ -127,10 +127,10 @@ impl Ring {
     }
 
     /// Takes the count of an eventfd, which outlives the ring's operations, once it is not 0.
-    pub(super) fn read_count(self: &Rc<Self>, bell: &impl AsRawFd) -> Op {
+    pub(super) fn read_count(self: &Rc<Self>, eventfd: &impl AsRawFd) -> Op {
         self.start(|hold| {
             let target = (&raw mut hold.count).cast();
-            opcode::Read::new(Fd(bell.as_raw_fd()), target, 8).build()
+            opcode::Read::new(Fd(eventfd.as_raw_fd()), target, 8).build()
         })
     }
 

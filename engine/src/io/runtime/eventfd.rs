@@ -1,7 +1,8 @@
-//! The executor's wait for a shard's eventfd.
+//! Lets glommio's executor wait for a shard's eventfd.
 //!
-//! The executor cannot wait for a foreign ring, but it can read a file: a ring read of a blocking
-//! eventfd completes when somebody signals it. That read is the only I/O on the executor's ring.
+//! That executor cannot wait for another io_uring, but it can read a file. A read of a blocking
+//! eventfd completes when another thread signals it. This read is the only I/O on the executor's
+//! own ring.
 
 use std::{
     cell::Cell,
@@ -15,15 +16,15 @@ use glommio::io::BufferedFile;
 use crate::io::local::Local;
 
 /// A shard's eventfd as a file of the executor.
-pub(super) struct Bell {
+pub(super) struct EventfdReader {
     file: BufferedFile,
 }
 
-impl Bell {
-    /// Takes over `bell`, a duplicate of the port's eventfd; on an executor's thread.
-    pub(super) fn new(bell: File) -> Self {
+impl EventfdReader {
+    /// Takes over `eventfd`, a duplicate of the port's eventfd; on an executor's thread.
+    pub(super) fn new(eventfd: File) -> Self {
         // SAFETY: the descriptor is open, and nobody else owns this duplicate.
-        let file = unsafe { BufferedFile::from_raw_fd(bell.into_raw_fd()) };
+        let file = unsafe { BufferedFile::from_raw_fd(eventfd.into_raw_fd()) };
         Self { file }
     }
 
