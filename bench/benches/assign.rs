@@ -13,7 +13,7 @@ use millrace_engine::{
     group::{
         Actions, Coordinator, GroupTimes, KnownTopic, Memory, Now, Settings, Ticket, Topics, Work,
         assignor::Assignment,
-        call::{Call, consumer::Beat},
+        call::{Call, consumer::HeartbeatRequest},
     },
     types::TopicId,
 };
@@ -95,13 +95,13 @@ fn coordinator(case: Case) -> Coordinator {
 /// Another member joins.
 fn join(coordinator: &mut Coordinator, case: Case, number: usize) -> Actions {
     let topics = (0..case.reads).map(|topic| name_of((number + topic) % case.topics));
-    let beat = Beat {
+    let beat = HeartbeatRequest {
         group: "readers".to_owned(),
         member_id: format!("member-{number}"),
         rebalance_timeout_ms: Some(60_000),
         topics: Some(topics.collect()),
         owned: Some(Assignment::new()),
-        ..Beat::default()
+        ..HeartbeatRequest::default()
     };
     let ticket = Ticket(u64::try_from(number).expect("few"));
     coordinator.call(Now::default(), ticket, [0; 16], Call::Beat(Box::new(beat)))

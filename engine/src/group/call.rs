@@ -7,7 +7,7 @@ pub mod consumer;
 
 use std::sync::Arc;
 
-use self::consumer::{Beat, Beaten, DescribedConsumers};
+use self::consumer::{DescribedConsumers, HeartbeatRequest, HeartbeatResponse};
 pub use super::state::State;
 
 /// Bytes that only the members of a group understand, shared between answers.
@@ -23,7 +23,7 @@ pub enum Call {
     /// Heartbeat.
     Heartbeat(Caller),
     /// ConsumerGroupHeartbeat.
-    Beat(Box<Beat>),
+    Beat(Box<HeartbeatRequest>),
     /// LeaveGroup.
     Leave(Leave),
     /// OffsetCommit.
@@ -50,7 +50,7 @@ impl Call {
             Self::Join(join) => &join.group,
             Self::Sync(sync) => &sync.caller.group,
             Self::Heartbeat(caller) => &caller.group,
-            Self::Beat(beat) => &beat.group,
+            Self::Beat(request) => &request.group,
             Self::Leave(leave) => &leave.group,
             Self::CommitOffsets(commit) => &commit.caller.group,
             Self::FetchOffsets(fetch) => &fetch.group,
@@ -195,7 +195,7 @@ pub enum Answer {
     /// The member is known, and nothing happens.
     Alive,
     /// The member of the consumer protocol is known, and told what it may read.
-    Beaten(Box<Beaten>),
+    Beaten(Box<HeartbeatResponse>),
     /// Of each that was to leave, in order.
     Left(Vec<Result<(), Refusal>>),
     /// Of each offset, in order.

@@ -9,9 +9,9 @@ use super::{
     Done, Memory, Settings, Topics, Work,
     call::{
         Answer, Call, CommitOffsets, DeleteOffsets, FetchOffsets, Join, Leave, Outcome, Refusal,
-        consumer::{Beat, Beaten, epoch},
+        consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
     },
-    classic::Turn,
+    context::Context,
     entry::{Entry, Group},
     record::{self, Record, RecordError, Stored},
     topics::View,
@@ -56,7 +56,7 @@ pub struct Coordinator {
     /// When each group wants to be woken, at the latest then.
     deadlines: BTreeSet<(u64, String)>,
     /// When expired offsets are looked for.
-    next_look_ms: u64,
+    next_expiry_check_ms: u64,
 }
 
 impl Coordinator {
@@ -101,13 +101,14 @@ impl Coordinator {
     /// Begins to serve what was replayed: members that the log holds have their session timeouts
     /// from now on to be heard of, so that nobody needs to join again after a restart.
     pub fn begin(&mut self, now: Now) {
-        self.next_look_ms = now.monotonic_ms + self.settings.offsets_retention_check_interval_ms;
+        self.next_expiry_check_ms =
+            now.monotonic_ms + self.settings.offsets_retention_check_interval_ms;
         let ids: Vec<String> = self.groups.keys().cloned().collect();
         for id in ids {
             if let Some(entry) = self.groups.get_mut(&id) {
                 let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
                 let out = &mut Actions::default();
-                entry.begin_sessions(&Turn { settings, memory, now, view, out });
+                entry.begin_sessions(&Context { settings, memory, now, view, out });
             }
             self.settle(&id);
         }
@@ -137,17 +138,19 @@ impl Coordinator {
             Call::Join(join) => return self.join(now, ticket, fresh_id, &join, out).map(|()| None),
             Call::Sync(sync) => {
                 let id = named(&sync.caller.group)?.to_owned();
-                self.with(&id, now, out, |entry, turn| entry.sync(*sync, ticket, turn))
+                self.with(&id, now, out, |entry, context| entry.sync(*sync, ticket, context))
                     .ok_or(Refusal::UnknownMember)??;
                 return Ok(None);
             }
             Call::Heartbeat(caller) => {
                 let id = named(&caller.group)?;
-                self.with(id, now, out, |entry, turn| entry.heartbeat(&caller, turn))
+                self.with(id, now, out, |entry, context| entry.heartbeat(&caller, context))
                     .ok_or(Refusal::UnknownMember)??;
                 Answer::Alive
             }
-            Call::Beat(beat) => Answer::Beaten(Box::new(self.beat(now, fresh_id, *beat, out)?)),
+            Call::Beat(request) => {
+                Answer::Beaten(Box::new(self.consumer_heartbeat(now, fresh_id, *request, out)?))
+            }
             Call::Leave(leave) => self.leave(now, &leave, out)?,
             Call::CommitOffsets(commit) => self.commit(now, commit, out)?,
             Call::FetchOffsets(fetch) => self.fetch(&fetch)?,
@@ -181,13 +184,13 @@ impl Coordinator {
         id: &str,
         now: Now,
         out: &mut Actions,
-        work: impl FnOnce(&mut Entry, &mut Turn<'_>) -> T,
+        work: impl FnOnce(&mut Entry, &mut Context<'_>) -> T,
     ) -> Option<T> {
         let entry = self.groups.get_mut(id)?;
         let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
-        let mut turn = Turn { settings, memory, now, view, out };
-        let result = work(entry, &mut turn);
-        entry.advance(&mut turn);
+        let mut context = Context { settings, memory, now, view, out };
+        let result = work(entry, &mut context);
+        entry.advance(&mut context);
         self.settle(id);
         Some(result)
     }
@@ -235,45 +238,45 @@ impl Coordinator {
             }
             self.groups.insert(id.to_owned(), Entry::new(id));
         }
-        self.with(id, now, out, |entry, turn| entry.join(join, ticket, fresh_id, turn))
+        self.with(id, now, out, |entry, context| entry.join(join, ticket, fresh_id, context))
             .ok_or(Refusal::UnknownMember)?
     }
 
     fn leave(&mut self, now: Now, leave: &Leave, out: &mut Actions) -> Result<Answer, Refusal> {
         let id = named(&leave.group)?;
-        let left = self.with(id, now, out, |entry, turn| entry.leave(&leave.members, turn));
+        let left = self.with(id, now, out, |entry, context| entry.leave(&leave.members, context));
         let unknown = || leave.members.iter().map(|_| Err(Refusal::UnknownMember)).collect();
         Ok(Answer::Left(left.unwrap_or_else(unknown)))
     }
 
     /// A heartbeat of the consumer protocol, by which members also come and go.
-    fn beat(
+    fn consumer_heartbeat(
         &mut self,
         now: Now,
         fresh_id: [u8; 16],
-        mut beat: Beat,
+        mut request: HeartbeatRequest,
         out: &mut Actions,
-    ) -> Result<Beaten, Refusal> {
-        let id = named(&beat.group)?.to_owned();
+    ) -> Result<HeartbeatResponse, Refusal> {
+        let id = named(&request.group)?.to_owned();
         if !self.groups.contains_key(&id) {
-            if beat.epoch != epoch::JOIN {
+            if request.epoch != epoch::JOIN {
                 return Err(Refusal::NoSuchGroup);
             }
             self.groups.insert(id.clone(), Entry::new(&id));
         }
-        if beat.member_id.is_empty() {
-            beat.member_id = uuid_text(&fresh_id);
+        if request.member_id.is_empty() {
+            request.member_id = uuid_text(&fresh_id);
         }
-        self.with(&id, now, out, |entry, turn| entry.beat(beat, turn))
+        self.with(&id, now, out, |entry, context| entry.consumer_heartbeat(request, context))
             .ok_or(Refusal::NoSuchGroup)?
     }
 
     /// Takes what came of some [`Work`], whatever has happened since it was asked for.
     pub fn done(&mut self, now: Now, done: Done) -> Actions {
         let (mut out, id) = (Actions::default(), done.group().to_owned());
-        self.with(&id, now, &mut out, |entry, turn| {
+        self.with(&id, now, &mut out, |entry, context| {
             if let Group::Consumer(consumer) = &mut entry.group {
-                consumer.take(done, turn);
+                consumer.take(done, context);
             }
         });
         out
@@ -292,7 +295,7 @@ impl Coordinator {
             }
             self.groups.insert(id.clone(), Entry::new(&id));
         }
-        let outcome = self.with(&id, now, out, |entry, turn| entry.commit(commit, turn));
+        let outcome = self.with(&id, now, out, |entry, context| entry.commit(commit, context));
         outcome.ok_or(Refusal::NoSuchGroup)?.map(Answer::Committed)
     }
 
@@ -315,8 +318,8 @@ impl Coordinator {
         delete: &DeleteOffsets,
         out: &mut Actions,
     ) -> Result<Answer, Refusal> {
-        let outcome = self.with(named(&delete.group)?, now, out, |entry, turn| {
-            entry.delete_offsets(delete, &mut turn.out.records)
+        let outcome = self.with(named(&delete.group)?, now, out, |entry, context| {
+            entry.delete_offsets(delete, &mut context.out.records)
         });
         outcome.ok_or(Refusal::NoSuchGroup)?.map(Answer::OffsetsDeleted)
     }
@@ -343,7 +346,7 @@ impl Coordinator {
     #[must_use]
     pub fn wake_at_ms(&self) -> Option<u64> {
         let deadline = self.deadlines.first().map(|(at_ms, _)| *at_ms);
-        let look = (!self.groups.is_empty()).then_some(self.next_look_ms);
+        let look = (!self.groups.is_empty()).then_some(self.next_expiry_check_ms);
         deadline.into_iter().chain(look).min()
     }
 
@@ -355,24 +358,25 @@ impl Coordinator {
             if let Some(entry) = self.groups.get_mut(&id) {
                 entry.noted_ms = None;
             }
-            self.with(&id, now, &mut out, |entry, turn| entry.expire(turn));
+            self.with(&id, now, &mut out, |entry, context| entry.expire(context));
         }
-        if self.next_look_ms <= now.monotonic_ms {
+        if self.next_expiry_check_ms <= now.monotonic_ms {
             self.expire_offsets(now, &mut out);
         }
         out
     }
 
     fn expire_offsets(&mut self, now: Now, out: &mut Actions) {
-        self.next_look_ms = now.monotonic_ms + self.settings.offsets_retention_check_interval_ms;
+        self.next_expiry_check_ms =
+            now.monotonic_ms + self.settings.offsets_retention_check_interval_ms;
         let mut over = Vec::new();
         for (id, entry) in &mut self.groups {
             if out.records.len() >= GROUP_EXPIRED_PER_LOOK {
-                self.next_look_ms = now.monotonic_ms;
+                self.next_expiry_check_ms = now.monotonic_ms;
                 break;
             }
             let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
-            entry.expire_offsets(&mut Turn { settings, memory, now, view, out });
+            entry.expire_offsets(&mut Context { settings, memory, now, view, out });
             if entry.is_over() {
                 entry.erase_members(&mut out.records);
                 over.push(id.clone());

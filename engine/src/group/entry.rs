@@ -10,8 +10,8 @@ use std::sync::Arc;
 use super::{
     State,
     call::{CommitOffsets, DeleteOffsets, FetchOffsets, GroupType, Listed, Refusal},
-    classic::{self, Turn},
-    consumer,
+    classic, consumer,
+    context::Context,
     memory::{Held, Memory},
     offsets::{Offsets, Use, offset_bytes},
     record::{self, Record, Stored, StoredGroup, StoredOffset, consumer::Part},
@@ -155,28 +155,30 @@ impl Entry {
 // Time.
 impl Entry {
     /// Members that the log held are there until their sessions end.
-    pub(super) fn begin_sessions(&mut self, turn: &Turn<'_>) {
+    pub(super) fn begin_sessions(&mut self, context: &Context<'_>) {
         match &mut self.group {
-            Group::Classic(classic) => classic.begin_sessions(turn.now.monotonic_ms, turn.memory),
-            Group::Consumer(consumer) => consumer.begin(turn),
+            Group::Classic(classic) => {
+                classic.begin_sessions(context.now.monotonic_ms, context.memory)
+            }
+            Group::Consumer(consumer) => consumer.begin(context),
         }
     }
 
     /// Removes the members whose time is up.
-    pub(super) fn expire(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn expire(&mut self, context: &mut Context<'_>) {
         match &mut self.group {
-            Group::Classic(classic) => classic.expire(turn),
+            Group::Classic(classic) => classic.expire(context),
             Group::Consumer(consumer) => {
-                let overdue = consumer.overdue(turn.now.monotonic_ms);
-                self.fence(&overdue, turn);
+                let overdue = consumer.overdue(context.now.monotonic_ms);
+                self.fence(&overdue, context);
             }
         }
     }
 
     /// Makes the next generation if it can be made.
-    pub(super) fn advance(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn advance(&mut self, context: &mut Context<'_>) {
         if let Group::Classic(classic) = &mut self.group {
-            classic.advance(turn);
+            classic.advance(context);
         }
     }
 
@@ -195,25 +197,25 @@ impl Entry {
     pub(super) fn commit(
         &mut self,
         commit: CommitOffsets,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
         match &mut self.group {
-            Group::Classic(classic) => classic.check_commit(&commit.caller, turn)?,
+            Group::Classic(classic) => classic.check_commit(&commit.caller, context)?,
             Group::Consumer(consumer) => consumer.check_commit(&commit)?,
         }
-        self.check_room(&commit, turn)?;
-        let commit_timestamp_ms = turn.now.wall_ms;
+        self.check_capacity(&commit, context)?;
+        let commit_timestamp_ms = context.now.wall_ms;
         let expires = |kept_ms: i64| commit_timestamp_ms.saturating_add(kept_ms.max(0));
         let expire_timestamp_ms = commit.retention_ms.map_or(-1, expires);
         let outcomes = commit.offsets.into_iter().map(|offset| {
             // Kafka counts the units of Java's strings here, whatever the setting is called.
             let length = offset.metadata.encode_utf16().count();
-            if length > turn.settings.offset_metadata_max_bytes {
+            if length > context.settings.offset_metadata_max_bytes {
                 return Err(Refusal::MetadataTooLarge);
             }
             let record =
                 record::offset(&self.id, &offset, commit_timestamp_ms, expire_timestamp_ms);
-            turn.out.records.push(record);
+            context.out.records.push(record);
             let stored = StoredOffset {
                 offset: offset.offset,
                 leader_epoch: offset.leader_epoch,
@@ -228,15 +230,20 @@ impl Entry {
     }
 
     /// Asked before any record is made: each repeats the group's id, which a request has once.
-    fn check_room(&self, commit: &CommitOffsets, turn: &Turn<'_>) -> Result<(), Refusal> {
+    fn check_capacity(&self, commit: &CommitOffsets, context: &Context<'_>) -> Result<(), Refusal> {
         let records =
             commit.offsets.iter().map(|it| offset_bytes(&self.id, &it.topic, &it.metadata));
-        if records.sum::<usize>() > turn.settings.record_bytes_max {
+        if records.sum::<usize>() > context.settings.record_bytes_max {
             return Err(Refusal::CommitTooLarge);
         }
         let more_bytes =
             commit.offsets.iter().map(|it| self.offsets.growth_bytes(&self.id, it)).sum();
-        turn.memory.of_offsets().has_room(0, more_bytes).then_some(()).ok_or(Refusal::NoMemory)
+        context
+            .memory
+            .of_offsets()
+            .has_capacity(0, more_bytes)
+            .then_some(())
+            .ok_or(Refusal::NoMemory)
     }
 
     /// Has `memory` know what its offsets take now.
@@ -288,14 +295,14 @@ impl Entry {
     }
 
     /// Forgets the offsets that were kept for long enough.
-    pub(super) fn expire_offsets(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn expire_offsets(&mut self, context: &mut Context<'_>) {
         let in_use = self.use_of_offsets();
-        let wall_ms = turn.now.wall_ms - turn.now.jumped_ms;
-        let retention_ms = turn.settings.offsets_retention_ms;
+        let wall_ms = context.now.wall_ms - context.now.jumped_ms;
+        let retention_ms = context.settings.offsets_retention_ms;
         let is_over = |topic: &str, stored: &StoredOffset| {
             in_use.is_over(topic, stored, wall_ms, retention_ms)
         };
-        self.offsets.remove_where(&self.id, is_over, &mut turn.out.records);
-        self.count_offsets(turn.memory);
+        self.offsets.remove_where(&self.id, is_over, &mut context.out.records);
+        self.count_offsets(context.memory);
     }
 }

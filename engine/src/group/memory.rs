@@ -1,8 +1,8 @@
 //! What the members and offsets of groups take in memory, all coordinators of a shard together.
 //!
 //! Clients choose what they say of themselves, and it is kept until their sessions end, for long
-//! after their connections. Invariant: what is counted for somebody is given back when he is
-//! dropped.
+//! after their connections. Invariant: the memory counted for a member is released when the
+//! member is dropped.
 
 use std::{cell::Cell, rc::Rc};
 
@@ -52,7 +52,7 @@ impl Memory {
 
     /// Whether `wanted_bytes` may take the place of `had_bytes`. What does not grow always may: who
     /// is there goes on when there is no room for others.
-    pub(super) fn has_room(&self, had_bytes: usize, wanted_bytes: usize) -> bool {
+    pub(super) fn has_capacity(&self, had_bytes: usize, wanted_bytes: usize) -> bool {
         let more_bytes = wanted_bytes.saturating_sub(had_bytes);
         more_bytes == 0 || self.held_bytes().saturating_add(more_bytes) <= self.bound_bytes
     }

@@ -10,6 +10,7 @@ pub mod assignor;
 pub mod call;
 mod classic;
 mod consumer;
+mod context;
 mod coordinator;
 mod entry;
 mod member;

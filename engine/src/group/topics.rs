@@ -89,21 +89,21 @@ impl View {
         self.topics.as_ref()?.times_of(group)
     }
 
-    /// What the topics of these names, in ascending order, come to.
-    pub(super) fn survey<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Survey {
+    /// Summarizes the topics with these names, which are in ascending order.
+    pub(super) fn summarize<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> TopicSummary {
         let (mut hashes, mut partitions) = (Vec::new(), 0);
         for topic in names.into_iter().filter_map(|name| self.by_name(name)) {
             hashes.extend_from_slice(&hash_of(&topic).to_le_bytes());
             partitions += usize::try_from(topic.partitions).unwrap_or(0);
         }
         let hash = if hashes.is_empty() { 0 } else { XxHash3_64::oneshot(&hashes).cast_signed() };
-        Survey { hash, partitions }
+        TopicSummary { hash, partitions }
     }
 }
 
-/// What some topics come to, as far as they exist.
+/// A summary of the existing topics among those that a group subscribes to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Survey {
+pub(super) struct TopicSummary {
     /// Kafka's hash of them; 0 of none.
     pub(super) hash: i64,
     /// Their partitions together.
@@ -170,10 +170,10 @@ mod tests {
         assert_eq!(hash("orders"), -7_240_866_991_083_736_570);
         assert_eq!(hash("offers"), -1_680_697_232_389_951_730);
         let mut view = View::default();
-        assert_eq!(view.survey(["offers", "orders"]), Survey::default());
+        assert_eq!(view.summarize(["offers", "orders"]), TopicSummary::default());
         view.update(Arc::new(Two), true);
-        let survey = view.survey(["nowhere", "offers", "orders"]);
-        assert_eq!(survey, Survey { hash: -8_958_659_279_996_484_347, partitions: 304 });
-        assert_eq!(view.survey(["nowhere"]), Survey::default());
+        let summary = view.summarize(["nowhere", "offers", "orders"]);
+        assert_eq!(summary, TopicSummary { hash: -8_958_659_279_996_484_347, partitions: 304 });
+        assert_eq!(view.summarize(["nowhere"]), TopicSummary::default());
     }
 }

@@ -45,7 +45,7 @@ pub(super) struct Readers<'a> {
 pub(super) struct Reader<'a> {
     pub(super) member_id: &'a str,
     pub(super) instance_id: Option<&'a str>,
-    /// What it reads, by its place among the subscriptions.
+    /// The index of its subscription.
     pub(super) subscription: usize,
     /// What it was to have before.
     pub(super) before: &'a Assignment,
@@ -56,9 +56,9 @@ impl Readers<'_> {
     fn subscriptions_by_topic(&self) -> BTreeMap<TopicId, Vec<usize>> {
         let mut by_topic: BTreeMap<TopicId, Vec<usize>> =
             self.topics.keys().map(|topic| (*topic, Vec::new())).collect();
-        for (place, topics) in self.subscriptions.iter().enumerate() {
+        for (index, topics) in self.subscriptions.iter().enumerate() {
             for topic in topics {
-                by_topic.entry(*topic).or_default().push(place);
+                by_topic.entry(*topic).or_default().push(index);
             }
         }
         by_topic
@@ -68,8 +68,8 @@ impl Readers<'_> {
     /// by their places.
     fn ranks_by_subscription(&self, order: impl IntoIterator<Item = usize>) -> Vec<Vec<usize>> {
         let mut ranks = vec![Vec::new(); self.subscriptions.len()];
-        for (rank, place) in order.into_iter().enumerate() {
-            ranks[self.all[place].subscription].push(rank);
+        for (rank, index) in order.into_iter().enumerate() {
+            ranks[self.all[index].subscription].push(rank);
         }
         ranks
     }

@@ -8,15 +8,15 @@ use super::{Assignment, Reader, Readers};
 pub(super) fn assign(readers: &Readers<'_>) -> Vec<Assignment> {
     let mut assignments = vec![Assignment::new(); readers.all.len()];
     let mut order: Vec<usize> = (0..readers.all.len()).collect();
-    order.sort_by_key(|place| {
-        let Reader { instance_id, member_id, .. } = readers.all[*place];
+    order.sort_by_key(|index| {
+        let Reader { instance_id, member_id, .. } = readers.all[*index];
         (instance_id.is_none(), instance_id, member_id)
     });
     let by_subscription = readers.ranks_by_subscription(order.iter().copied());
     let (mut last, mut ranks) = (Vec::<usize>::new(), Vec::<usize>::new());
     for (topic, subscriptions) in readers.subscriptions_by_topic() {
         if subscriptions != last {
-            let all = subscriptions.iter().flat_map(|place| &by_subscription[*place]);
+            let all = subscriptions.iter().flat_map(|index| &by_subscription[*index]);
             ranks = all.copied().collect();
             ranks.sort_unstable();
             last = subscriptions;

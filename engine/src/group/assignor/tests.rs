@@ -119,7 +119,7 @@ fn whoever_reads_whatever_all_is_shared_out_evenly() {
             check_whole(&readers, &assigned);
             // Nobody has two more than another who could take one of them.
             for (giver, from) in assigned.iter().enumerate() {
-                for (taker, to) in assigned.iter().enumerate().filter(|(place, _)| *place != giver)
+                for (taker, to) in assigned.iter().enumerate().filter(|(index, _)| *index != giver)
                 {
                     let reads = &readers.subscriptions[readers.all[taker].subscription];
                     let could = from.keys().any(|topic| reads.contains(topic));

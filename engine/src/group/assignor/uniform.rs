@@ -23,18 +23,18 @@ struct Scale {
 
 impl Scale {
     /// That of who has one of `subscriptions`. Topics that the same members read share it.
-    fn turn_to(&mut self, subscriptions: &[usize], members: &[Vec<usize>], loads: &[usize]) {
+    fn select(&mut self, subscriptions: &[usize], members: &[Vec<usize>], loads: &[usize]) {
         if *subscriptions != *self.subscriptions {
-            let places = subscriptions.iter().flat_map(|subscription| &members[*subscription]);
-            self.by_load = places.map(|place| (loads[*place], *place)).collect();
+            let indexes = subscriptions.iter().flat_map(|subscription| &members[*subscription]);
+            self.by_load = indexes.map(|index| (loads[*index], *index)).collect();
             self.subscriptions = subscriptions.to_vec();
         }
     }
 
-    fn change(&mut self, place: usize, loads: &mut [usize], load: usize) {
-        self.by_load.remove(&(loads[place], place));
-        loads[place] = load;
-        self.by_load.insert((load, place));
+    fn change(&mut self, index: usize, loads: &mut [usize], load: usize) {
+        self.by_load.remove(&(loads[index], index));
+        loads[index] = load;
+        self.by_load.insert((load, index));
     }
 
     fn lightest(&self) -> Option<(usize, usize)> {
@@ -63,11 +63,11 @@ pub(super) fn assign(readers: &Readers<'_>) -> Vec<Assignment> {
     let (mut rows, mut loads) = keep(readers);
     let mut scale = Scale::default();
     for row in &mut rows {
-        scale.turn_to(&row.subscriptions, &members, &loads);
+        scale.select(&row.subscriptions, &members, &loads);
         for owner in row.owners.iter_mut().filter(|owner| owner.is_none()) {
-            let Some((load, place)) = scale.lightest() else { break };
-            scale.change(place, &mut loads, load + 1);
-            *owner = Some(place);
+            let Some((load, index)) = scale.lightest() else { break };
+            scale.change(index, &mut loads, load + 1);
+            *owner = Some(index);
         }
     }
     for _ in 0..LOOKS_MAX {
@@ -76,7 +76,7 @@ pub(super) fn assign(readers: &Readers<'_>) -> Vec<Assignment> {
         }
         let mut moves = 0;
         for row in &mut rows {
-            scale.turn_to(&row.subscriptions, &members, &loads);
+            scale.select(&row.subscriptions, &members, &loads);
             moves += even_out(&mut row.owners, &mut scale, &mut loads);
         }
         if moves == 0 {
@@ -86,8 +86,8 @@ pub(super) fn assign(readers: &Readers<'_>) -> Vec<Assignment> {
     let mut assignments = vec![Assignment::new(); readers.all.len()];
     for Row { topic, owners, .. } in rows {
         for (partition, owner) in (0..).zip(owners) {
-            if let Some(place) = owner {
-                give(&mut assignments[place], topic, partition);
+            if let Some(index) = owner {
+                give(&mut assignments[index], topic, partition);
             }
         }
     }
@@ -108,17 +108,17 @@ fn keep(readers: &Readers<'_>) -> (Vec<Row>, Vec<usize>) {
     };
     let mut rows: Vec<Row> = readers.subscriptions_by_topic().into_iter().map(row).collect();
     let mut loads = vec![0; readers.all.len()];
-    for (place, reader) in readers.all.iter().enumerate() {
+    for (index, reader) in readers.all.iter().enumerate() {
         let reads = &readers.subscriptions[reader.subscription];
         for (topic, had) in reader.before {
             let at = rows.binary_search_by_key(topic, |row| row.topic);
             let Some(at) = at.ok().filter(|_| reads.contains(topic)) else { continue };
             let owners = &mut rows[at].owners;
             for partition in had {
-                let index = usize::try_from(*partition).ok();
-                if let Some(owner @ None) = index.and_then(|index| owners.get_mut(index)) {
-                    *owner = Some(place);
-                    loads[place] += 1;
+                let slot = usize::try_from(*partition).ok();
+                if let Some(owner @ None) = slot.and_then(|slot| owners.get_mut(slot)) {
+                    *owner = Some(index);
+                    loads[index] += 1;
                 }
             }
         }
@@ -133,12 +133,12 @@ fn even_out(owners: &mut [Option<usize>], scale: &mut Scale, loads: &mut [usize]
     }
     let mut held: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     for (partition, owner) in owners.iter().enumerate() {
-        if let Some(place) = owner {
-            held.entry(*place).or_default().push(partition);
+        if let Some(index) = owner {
+            held.entry(*index).or_default().push(partition);
         }
     }
     let mut givers: BTreeSet<(usize, usize)> =
-        held.keys().map(|place| (loads[*place], *place)).collect();
+        held.keys().map(|index| (loads[*index], *index)).collect();
     let mut moves = 0;
     while let (Some((most, from)), Some((least, to))) = (givers.pop_last(), scale.lightest()) {
         if most < least + 2 {

@@ -12,9 +12,9 @@ pub mod epoch {
     pub const LEAVE_FOR_NOW: i32 = -2;
 }
 
-/// ConsumerGroupHeartbeat: a sign of life, with what has changed since the last one.
+/// A ConsumerGroupHeartbeat request. Optional fields are `None` if they have not changed.
 #[derive(Clone, Debug, Default)]
-pub struct Beat {
+pub struct HeartbeatRequest {
     /// The group's id.
     pub group: String,
     /// The member's id; empty where it leaves that to the coordinator (version 0).
@@ -42,9 +42,9 @@ pub struct Beat {
     pub owned: Option<Assignment>,
 }
 
-/// The answer to a [`Beat`].
+/// The response to a [`HeartbeatRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Beaten {
+pub struct HeartbeatResponse {
     /// The member's id.
     pub member_id: String,
     /// Its epoch from now on.
@@ -54,6 +54,14 @@ pub struct Beaten {
     /// All that it may read; `None` where that has not changed.
     pub assignment: Option<Assignment>,
 }
+
+/// The former name of [`HeartbeatRequest`].
+#[deprecated(note = "renamed to `HeartbeatRequest`")]
+pub type Beat = HeartbeatRequest;
+
+/// The former name of [`HeartbeatResponse`].
+#[deprecated(note = "renamed to `HeartbeatResponse`")]
+pub type Beaten = HeartbeatResponse;
 
 /// A group of the consumer protocol as tools show it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use super::{
         call::Refusal,
         member::{Member, Waits},
     },
-    Group, Turn,
+    Context, Group,
 };
 
 impl Group {
@@ -25,12 +25,12 @@ impl Group {
     }
 
     /// Answers all who wait for others, who are to join the group anew.
-    pub(in super::super) fn refuse_all(&mut self, turn: &mut Turn<'_>) {
+    pub(in super::super) fn refuse_all(&mut self, context: &mut Context<'_>) {
         for member in self.members.values_mut() {
             if let Waits::Join(ticket) | Waits::Sync(ticket) =
                 std::mem::replace(&mut member.waits, Waits::Nothing)
             {
-                turn.refuse(ticket, Refusal::RebalanceInProgress);
+                context.refuse(ticket, Refusal::RebalanceInProgress);
             }
         }
     }
@@ -40,7 +40,7 @@ impl Group {
         id: &str,
         generation: i32,
         members: Vec<Member>,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Self {
         let mut group = Self::new(id);
         group.generation = generation;
@@ -48,8 +48,8 @@ impl Group {
         group.members = members.into_iter().map(|member| (member.id.clone(), member)).collect();
         group.leader = group.members.keys().next().cloned();
         group.protocol = group.choose_protocol();
-        group.enter(State::Stable, turn);
-        group.begin_sessions(turn.now.monotonic_ms, turn.memory);
+        group.enter(State::Stable, context);
+        group.begin_sessions(context.now.monotonic_ms, context.memory);
         group
     }
 }

@@ -8,7 +8,7 @@ use super::{
         call::{Answer, Joined, JoinedMember, Refusal},
         member::{Member, Waits},
     },
-    Gathering, Group, Turn,
+    Context, Gathering, Group,
 };
 use crate::limits::GROUP_LOOK_AGAIN_MIN_MS;
 
@@ -19,54 +19,54 @@ impl Group {
         u64::from(timeouts.max().unwrap_or(0).unsigned_abs())
     }
 
-    pub(super) fn enter(&mut self, state: State, turn: &Turn<'_>) {
+    pub(super) fn enter(&mut self, state: State, context: &Context<'_>) {
         self.state = state;
-        self.state_timestamp_ms = turn.now.wall_ms;
+        self.state_timestamp_ms = context.now.wall_ms;
     }
 
     /// Has all members join anew, unless they do so already.
-    pub(in super::super) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>) {
+    pub(in super::super) fn prepare_rebalance(&mut self, context: &mut Context<'_>) {
         if self.state == State::PreparingRebalance {
             return;
         }
-        self.refuse_syncs(turn);
-        let (now_ms, timeout_ms) = (turn.now.monotonic_ms, self.rebalance_timeout_ms());
+        self.refuse_syncs(context);
+        let (now_ms, timeout_ms) = (context.now.monotonic_ms, self.rebalance_timeout_ms());
         self.gathering = Some(if self.state == State::Empty {
-            let delay_ms = turn.settings.initial_rebalance_delay_ms.min(timeout_ms);
+            let delay_ms = context.settings.initial_rebalance_delay_ms.min(timeout_ms);
             let (until_ms, rest_ms) = (now_ms + delay_ms, timeout_ms - delay_ms);
             Gathering::First { until_ms, rest_ms, has_newcomer: false }
         } else {
             Gathering::Known { until_ms: now_ms + timeout_ms }
         });
         self.sync_until_ms = None;
-        self.enter(State::PreparingRebalance, turn);
+        self.enter(State::PreparingRebalance, context);
     }
 
     /// Whoever is not told yet of its part is not to begin with it: it would hear of the rebalance
     /// by its next heartbeat only, which is seconds away, and the others wait for it.
-    fn refuse_syncs(&mut self, turn: &mut Turn<'_>) {
+    fn refuse_syncs(&mut self, context: &mut Context<'_>) {
         for member in self.members.values_mut() {
             member.owes_sync = false;
-            turn.withdraw(member.answered.take(), Refusal::RebalanceInProgress);
+            context.withdraw(member.answered.take(), Refusal::RebalanceInProgress);
             if let Waits::Sync(ticket) = member.waits {
                 member.waits = Waits::Nothing;
-                member.heard_of(turn.now.monotonic_ms);
-                turn.refuse(ticket, Refusal::RebalanceInProgress);
+                member.heard_of(context.now.monotonic_ms);
+                context.refuse(ticket, Refusal::RebalanceInProgress);
             }
         }
     }
 
     /// Makes the next generation if all are there that are waited for, or the time is up.
-    pub(in super::super) fn advance(&mut self, turn: &mut Turn<'_>) {
+    pub(in super::super) fn advance(&mut self, context: &mut Context<'_>) {
         let all_wait = self.members.values().all(Member::waits_to_join);
         let are_all_there = all_wait && self.given_ids.is_empty();
-        let now_ms = turn.now.monotonic_ms;
+        let now_ms = context.now.monotonic_ms;
         let is_over = match &mut self.gathering {
             None => false,
             Some(Gathering::Known { until_ms }) => are_all_there || now_ms >= *until_ms,
             Some(Gathering::First { until_ms, .. }) if now_ms < *until_ms => false,
             Some(Gathering::First { until_ms, rest_ms, has_newcomer }) => {
-                let delay_ms = turn.settings.initial_rebalance_delay_ms;
+                let delay_ms = context.settings.initial_rebalance_delay_ms;
                 let longer_ms = if *has_newcomer { delay_ms.min(*rest_ms) } else { 0 };
                 *has_newcomer = false;
                 *rest_ms -= longer_ms;
@@ -75,47 +75,47 @@ impl Group {
             }
         };
         if is_over {
-            self.begin_generation(turn);
+            self.begin_generation(context);
         }
     }
 
-    fn begin_generation(&mut self, turn: &mut Turn<'_>) {
+    fn begin_generation(&mut self, context: &mut Context<'_>) {
         // A static member that is away keeps its place until its session ends.
         self.members.retain(|_, member| member.waits_to_join() || member.instance_id.is_some());
         if self.members.is_empty() {
-            return self.become_empty(turn);
+            return self.become_empty(context);
         }
         let timeout_ms = self.rebalance_timeout_ms();
         if !self.elect_leader() {
-            let until_ms = turn.now.monotonic_ms + timeout_ms.max(GROUP_LOOK_AGAIN_MIN_MS);
+            let until_ms = context.now.monotonic_ms + timeout_ms.max(GROUP_LOOK_AGAIN_MIN_MS);
             self.gathering = Some(Gathering::Known { until_ms });
             return;
         }
         self.gathering = None;
         self.generation += 1;
         self.protocol = self.choose_protocol();
-        self.sync_until_ms = Some(turn.now.monotonic_ms + timeout_ms);
-        self.enter(State::CompletingRebalance, turn);
+        self.sync_until_ms = Some(context.now.monotonic_ms + timeout_ms);
+        self.enter(State::CompletingRebalance, context);
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             let member = self.member_mut(&id);
             let waits = std::mem::replace(&mut member.waits, Waits::Nothing);
             member.is_new = false;
             member.owes_sync = true;
-            member.heard_of(turn.now.monotonic_ms);
+            member.heard_of(context.now.monotonic_ms);
             if let Waits::Join(ticket) = waits {
-                turn.answer(ticket, Answer::Joined(Box::new(self.joined(&id))));
+                context.answer(ticket, Answer::Joined(Box::new(self.joined(&id))));
             }
         }
     }
 
-    fn become_empty(&mut self, turn: &mut Turn<'_>) {
+    fn become_empty(&mut self, context: &mut Context<'_>) {
         self.gathering = None;
         self.generation += 1;
         self.protocol = None;
         self.leader = None;
-        self.enter(State::Empty, turn);
-        turn.out.records.push(self.record());
+        self.enter(State::Empty, context);
+        context.out.records.push(self.record());
     }
 
     /// Sees to it that the leader is one that came; false if nobody did.

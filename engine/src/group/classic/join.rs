@@ -7,7 +7,7 @@ use super::{
         member::{Member, Waits},
         memory::Held,
     },
-    Gathering, GivenId, Group, Turn,
+    Context, Gathering, GivenId, Group,
 };
 use crate::{limits::GROUP_MEMBER_ID_PREFIX_BYTES, types::hyphenated_uuid};
 
@@ -19,13 +19,13 @@ impl Group {
         join: &Join,
         ticket: Ticket,
         fresh_id: [u8; 16],
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
-        if !self.has_room_for(join, turn.settings.max_size) {
+        if !self.has_capacity_for(join, context.settings.max_size) {
             self.given_ids.remove(&join.member_id);
             if self.members.contains_key(&join.member_id) {
                 // The others need not wait for it.
-                self.remove(&join.member_id, turn);
+                self.remove(&join.member_id, context);
             }
             return Err(Refusal::GroupIsFull);
         }
@@ -33,7 +33,7 @@ impl Group {
             return Err(Refusal::InconsistentProtocol);
         }
         let had_bytes = self.find_joining(join).map_or(0, Member::said_bytes);
-        if !turn.memory.has_room(had_bytes, join.said_bytes()) {
+        if !context.memory.has_capacity(had_bytes, join.said_bytes()) {
             return Err(Refusal::NoMemory);
         }
         let new_id = |prefix: &str| {
@@ -45,27 +45,27 @@ impl Group {
                 let id = new_id(&join.client_id);
                 if join.must_know_its_id {
                     let session_ms = u64::from(join.session_timeout_ms.unsigned_abs());
-                    let until_ms = turn.now.monotonic_ms + session_ms;
+                    let until_ms = context.now.monotonic_ms + session_ms;
                     let given =
-                        GivenId { until_ms, _held: Held::new(turn.memory, &self.id, id.len()) };
+                        GivenId { until_ms, _held: Held::new(context.memory, &self.id, id.len()) };
                     self.given_ids.insert(id.clone(), given);
                     return Err(Refusal::MemberIdRequired(id));
                 }
-                self.admit(id, join, ticket, turn);
+                self.admit(id, join, ticket, context);
             }
             Some(instance_id) if join.member_id.is_empty() => {
                 let id = new_id(instance_id);
                 match self.find_instance(instance_id).map(|member| member.id.clone()) {
-                    Some(old_id) => self.take_back(&old_id, id, join, ticket, turn),
-                    None => self.admit(id, join, ticket, turn),
+                    Some(old_id) => self.take_back(&old_id, id, join, ticket, context),
+                    None => self.admit(id, join, ticket, context),
                 }
             }
             None if self.given_ids.remove(&join.member_id).is_some() => {
-                self.admit(join.member_id.clone(), join, ticket, turn);
+                self.admit(join.member_id.clone(), join, ticket, context);
             }
             instance_id => {
                 self.check_member(&join.member_id, instance_id.as_deref())?;
-                self.join_again(join, ticket, turn);
+                self.join_again(join, ticket, context);
             }
         }
         Ok(())
@@ -77,7 +77,7 @@ impl Group {
         self.members.get(&join.member_id).or_else(by_instance)
     }
 
-    fn has_room_for(&self, join: &Join, max_size: usize) -> bool {
+    fn has_capacity_for(&self, join: &Join, max_size: usize) -> bool {
         let known = self.find_joining(join);
         match self.state {
             State::Empty | State::Dead => true,
@@ -100,7 +100,7 @@ impl Group {
             && join.protocols.iter().any(|(name, _)| is_common(name))
     }
 
-    fn admit(&mut self, id: String, join: &Join, ticket: Ticket, turn: &mut Turn<'_>) {
+    fn admit(&mut self, id: String, join: &Join, ticket: Ticket, context: &mut Context<'_>) {
         if self.members.is_empty() {
             self.protocol_type = Some(join.protocol_type.clone());
         }
@@ -108,13 +108,13 @@ impl Group {
             *has_newcomer = true;
         }
         self.leader.get_or_insert_with(|| id.clone());
-        let mut member = Member::joining(id.clone(), join, ticket, turn.now.monotonic_ms);
-        member.count(turn.memory, &self.id);
+        let mut member = Member::joining(id.clone(), join, ticket, context.now.monotonic_ms);
+        member.count(context.memory, &self.id);
         self.members.insert(id, member);
-        self.prepare_rebalance(turn);
+        self.prepare_rebalance(context);
     }
 
-    fn join_again(&mut self, join: &Join, ticket: Ticket, turn: &mut Turn<'_>) {
+    fn join_again(&mut self, join: &Join, ticket: Ticket, context: &mut Context<'_>) {
         let (state, leads) = (self.state, self.leads(&join.member_id));
         let member = self.members.get_mut(&join.member_id).expect("was checked to be a member");
         // It may have missed the answer. A leader that joins a stable group wants a new assignment.
@@ -124,19 +124,19 @@ impl Group {
             _ => false,
         };
         if keeps {
-            member.heard_of(turn.now.monotonic_ms);
-            turn.answer(ticket, Answer::Joined(Box::new(self.joined(&join.member_id))));
+            member.heard_of(context.now.monotonic_ms);
+            context.answer(ticket, Answer::Joined(Box::new(self.joined(&join.member_id))));
             return;
         }
         member.update(join);
-        member.count(turn.memory, &self.id);
+        member.count(context.memory, &self.id);
         // Only one of its clients is still there, and that is the later one.
         if let Waits::Join(older) | Waits::Sync(older) =
             std::mem::replace(&mut member.waits, Waits::Join(ticket))
         {
-            turn.refuse(older, Refusal::RebalanceInProgress);
+            context.refuse(older, Refusal::RebalanceInProgress);
         }
-        self.prepare_rebalance(turn);
+        self.prepare_rebalance(context);
     }
 
     /// A static member comes back, under a new id. In a stable group it takes up its part again,
@@ -147,35 +147,35 @@ impl Group {
         id: String,
         join: &Join,
         ticket: Ticket,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) {
         let led = self.leads(old_id);
         let mut member = self.members.remove(old_id).expect("was found");
         if let Waits::Join(older) | Waits::Sync(older) =
             std::mem::replace(&mut member.waits, Waits::Join(ticket))
         {
-            turn.refuse(older, Refusal::FencedInstance);
+            context.refuse(older, Refusal::FencedInstance);
         }
-        turn.withdraw(member.answered.take(), Refusal::FencedInstance);
+        context.withdraw(member.answered.take(), Refusal::FencedInstance);
         member.id.clone_from(&id);
         member.update(join);
-        member.count(turn.memory, &self.id);
+        member.count(context.memory, &self.id);
         if led {
             self.leader = Some(id.clone());
         }
         self.members.insert(id.clone(), member);
         if self.state != State::Stable || self.choose_protocol() != self.protocol {
-            return self.prepare_rebalance(turn);
+            return self.prepare_rebalance(context);
         }
         let record = self.record();
-        if record.bytes() > turn.settings.record_bytes_max {
+        if record.bytes() > context.settings.record_bytes_max {
             // It says more of itself than before, and the assignment is to be made anew.
-            return self.prepare_rebalance(turn);
+            return self.prepare_rebalance(context);
         }
         let member = self.member_mut(&id);
         member.waits = Waits::Nothing;
-        member.heard_of(turn.now.monotonic_ms);
-        turn.out.records.push(record);
+        member.heard_of(context.now.monotonic_ms);
+        context.out.records.push(record);
         let mut joined = self.joined(&id);
         joined.skip_assignment = led && join.can_skip_assignment;
         if led && !join.can_skip_assignment {
@@ -184,6 +184,6 @@ impl Group {
             old_id.clone_into(&mut joined.leader);
             joined.members.clear();
         }
-        turn.answer(ticket, Answer::Joined(Box::new(joined)));
+        context.answer(ticket, Answer::Joined(Box::new(joined)));
     }
 }

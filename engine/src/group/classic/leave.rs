@@ -6,7 +6,7 @@ use super::{
         call::{Leaver, Refusal},
         member::Waits,
     },
-    Gathering, Group, Turn,
+    Context, Gathering, Group,
 };
 
 impl Group {
@@ -14,7 +14,7 @@ impl Group {
     pub(in super::super) fn leave(
         &mut self,
         leaver: &Leaver,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         let id = match &leaver.instance_id {
             Some(instance_id) if leaver.member_id.is_empty() => {
@@ -26,28 +26,28 @@ impl Group {
                 leaver.member_id.clone()
             }
         };
-        self.remove(&id, turn);
+        self.remove(&id, context);
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, id: &str, turn: &mut Turn<'_>) {
+    pub(super) fn remove(&mut self, id: &str, context: &mut Context<'_>) {
         let member = self.members.remove(id).expect("was found");
         if let Waits::Join(ticket) | Waits::Sync(ticket) = member.waits {
             // Whoever is still there comes again, as a new member.
-            turn.refuse(ticket, Refusal::UnknownMember);
+            context.refuse(ticket, Refusal::UnknownMember);
         }
-        turn.withdraw(member.answered, Refusal::UnknownMember);
+        context.withdraw(member.answered, Refusal::UnknownMember);
         if self.leads(id) {
             self.leader = self.members.keys().next().cloned();
         }
         if matches!(self.state, State::CompletingRebalance | State::Stable) {
-            self.prepare_rebalance(turn);
+            self.prepare_rebalance(context);
         }
     }
 
     /// Removes whose time is up.
-    pub(in super::super) fn expire(&mut self, turn: &mut Turn<'_>) {
-        let now_ms = turn.now.monotonic_ms;
+    pub(in super::super) fn expire(&mut self, context: &mut Context<'_>) {
+        let now_ms = context.now.monotonic_ms;
         self.given_ids.retain(|_, given| given.until_ms > now_ms);
         let is_sync_over = self.sync_until_ms.is_some_and(|until_ms| until_ms <= now_ms);
         if is_sync_over {
@@ -59,7 +59,7 @@ impl Group {
         });
         let gone: Vec<String> = members.map(|member| member.id.clone()).collect();
         for id in gone {
-            self.remove(&id, turn);
+            self.remove(&id, context);
         }
     }
 

@@ -1,8 +1,12 @@
-//! A group of the classic protocol: its members and how one generation follows the other.
+//! A group of the classic protocol: its members, and the rebalance from one generation to the next.
 //!
-//! The rules are those of Apache Kafka's group coordinator (protocol.md 5.1). Invariant: whoever
-//! waits is answered once, be it that he is no member any more. What others must learn after a
-//! restart is a record by then.
+//! The state machine is that of Apache Kafka's group coordinator. A member that joins, leaves or
+//! times out starts a rebalance (`PreparingRebalance`). After all members have rejoined, or the
+//! rebalance timeout has passed, a new generation begins (`CompletingRebalance`). The leader's
+//! SyncGroup request delivers the assignment (`Stable`). A group without members is `Empty`.
+//!
+//! Invariant: every waiting request gets exactly one response, even if its member has been removed.
+//! State that must survive a restart is written as a record before that response.
 
 mod convert;
 mod generation;
@@ -15,47 +19,13 @@ mod view;
 use std::collections::BTreeMap;
 
 use super::{
-    Memory, Now, Settings, State, Ticket,
-    call::{Answer, Caller, Refusal},
-    coordinator::Actions,
+    State,
+    call::{Caller, Refusal},
+    context::Context,
     member::Member,
     memory::Held,
     record::StoredGroup,
-    topics::{GroupTimes, View},
 };
-
-/// What a group works with while it is called.
-pub(super) struct Turn<'a> {
-    pub(super) settings: &'a Settings,
-    pub(super) memory: &'a Memory,
-    pub(super) now: Now,
-    pub(super) view: &'a View,
-    pub(super) out: &'a mut Actions,
-}
-
-impl Turn<'_> {
-    /// The times of the members of a group of the consumer protocol: its own, else those of all.
-    pub(super) fn times_of(&self, group: &str) -> GroupTimes {
-        let of_all = || GroupTimes {
-            session_timeout_ms: self.settings.consumer.session_timeout_ms,
-            heartbeat_interval_ms: self.settings.consumer.heartbeat_interval_ms,
-        };
-        self.view.times_of(group).unwrap_or_else(of_all)
-    }
-
-    pub(super) fn answer(&mut self, ticket: Ticket, answer: Answer) {
-        self.out.answers.push((ticket, Ok(answer)));
-    }
-
-    fn refuse(&mut self, ticket: Ticket, refusal: Refusal) {
-        self.out.answers.push((ticket, Err(refusal)));
-    }
-
-    /// Refuses what a member was answered, unless it has been told.
-    fn withdraw(&mut self, answered: Option<Ticket>, refusal: Refusal) {
-        self.out.withdrawn.extend(answered.map(|ticket| (ticket, refusal)));
-    }
-}
 
 /// An id that was given to a client which has not joined with it yet.
 #[derive(Debug)]
@@ -122,7 +92,7 @@ impl Group {
         self.state == State::Empty && self.given_ids.is_empty()
     }
 
-    /// Checks that somebody is the member that he says he is.
+    /// Checks that the caller is the member that it claims to be.
     fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), Refusal> {
         match instance_id {
             None if self.members.contains_key(member_id) => Ok(()),

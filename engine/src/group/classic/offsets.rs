@@ -9,7 +9,7 @@ use super::{
         offsets::Use,
         subscription::Subscription,
     },
-    Group, Turn,
+    Context, Group,
 };
 
 /// Type of the groups whose metadata names topics.
@@ -20,7 +20,7 @@ impl Group {
     pub(in super::super) fn check_commit(
         &mut self,
         caller: &Caller,
-        turn: &Turn<'_>,
+        context: &Context<'_>,
     ) -> Result<(), Refusal> {
         // Tools, and consumers that assign themselves, are no members: they may while there are
         // none.
@@ -31,7 +31,7 @@ impl Group {
         if self.state == State::CompletingRebalance {
             return Err(Refusal::RebalanceInProgress);
         }
-        self.member_mut(&caller.member_id).heard_of(turn.now.monotonic_ms);
+        self.member_mut(&caller.member_id).heard_of(context.now.monotonic_ms);
         Ok(())
     }
 

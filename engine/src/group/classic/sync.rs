@@ -8,7 +8,7 @@ use super::{
         call::{Answer, Caller, Opaque, Refusal, Sync, Synced},
         member::Waits,
     },
-    Group, Turn,
+    Context, Group,
 };
 
 impl Group {
@@ -17,7 +17,7 @@ impl Group {
         &mut self,
         sync: Sync,
         ticket: Ticket,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         self.check_caller(&sync.caller)?;
         let differs = |asked: &Option<String>, ours| asked.is_some() && asked != ours;
@@ -31,20 +31,20 @@ impl Group {
         }
         let id = sync.caller.member_id;
         let assigns = self.state == State::CompletingRebalance && self.leads(&id);
-        if assigns && !self.has_memory_for(&sync.assignments, turn) {
+        if assigns && !self.has_memory_for(&sync.assignments, context) {
             return Err(Refusal::NoMemory);
         }
         let member = self.member_mut(&id);
         member.owes_sync = false;
-        member.heard_of(turn.now.monotonic_ms);
+        member.heard_of(context.now.monotonic_ms);
         if let Waits::Sync(older) = std::mem::replace(&mut member.waits, Waits::Sync(ticket)) {
-            turn.refuse(older, Refusal::RebalanceInProgress);
+            context.refuse(older, Refusal::RebalanceInProgress);
         }
         if assigns {
-            self.assign(sync.assignments, turn);
+            self.assign(sync.assignments, context);
         }
         if self.state == State::Stable {
-            self.answer_syncs(turn);
+            self.answer_syncs(context);
         }
         if !self.members.values().any(|member| member.owes_sync) {
             self.sync_until_ms = None;
@@ -52,57 +52,57 @@ impl Group {
         Ok(())
     }
 
-    fn has_memory_for(&self, assignments: &[(String, Opaque)], turn: &Turn<'_>) -> bool {
+    fn has_memory_for(&self, assignments: &[(String, Opaque)], context: &Context<'_>) -> bool {
         let had_bytes = self.members.values().map(|member| member.assignment.len()).sum();
         let wanted_bytes = assignments.iter().map(|(_, part)| part.len()).sum();
-        turn.memory.has_room(had_bytes, wanted_bytes)
+        context.memory.has_capacity(had_bytes, wanted_bytes)
     }
 
-    fn assign(&mut self, assignments: Vec<(String, Opaque)>, turn: &mut Turn<'_>) {
+    fn assign(&mut self, assignments: Vec<(String, Opaque)>, context: &mut Context<'_>) {
         let parts: BTreeMap<String, Opaque> = assignments.into_iter().collect();
-        self.set_parts(parts, turn);
-        self.enter(State::Stable, turn);
+        self.set_parts(parts, context);
+        self.enter(State::Stable, context);
         let record = self.record();
-        if record.bytes() <= turn.settings.record_bytes_max {
-            turn.out.records.push(record);
+        if record.bytes() <= context.settings.record_bytes_max {
+            context.out.records.push(record);
         } else {
-            self.take_back_assignment(turn);
+            self.take_back_assignment(context);
         }
     }
 
-    fn set_parts(&mut self, mut parts: BTreeMap<String, Opaque>, turn: &Turn<'_>) {
+    fn set_parts(&mut self, mut parts: BTreeMap<String, Opaque>, context: &Context<'_>) {
         for (id, member) in &mut self.members {
             member.assignment = parts.remove(id).unwrap_or_default();
-            member.count(turn.memory, &self.id);
+            member.count(context.memory, &self.id);
         }
     }
 
     /// No record can hold the assignment, so nobody may have a part of it. Who asked for one is
     /// told what ends it, as in Kafka; the others join anew.
-    fn take_back_assignment(&mut self, turn: &mut Turn<'_>) {
-        self.set_parts(BTreeMap::new(), turn);
+    fn take_back_assignment(&mut self, context: &mut Context<'_>) {
+        self.set_parts(BTreeMap::new(), context);
         for member in self.members.values_mut() {
             if let Waits::Sync(ticket) = member.waits {
                 member.waits = Waits::Nothing;
-                member.heard_of(turn.now.monotonic_ms);
-                turn.refuse(ticket, Refusal::GroupTooLarge);
+                member.heard_of(context.now.monotonic_ms);
+                context.refuse(ticket, Refusal::GroupTooLarge);
             }
         }
-        self.prepare_rebalance(turn);
+        self.prepare_rebalance(context);
     }
 
-    fn answer_syncs(&mut self, turn: &mut Turn<'_>) {
+    fn answer_syncs(&mut self, context: &mut Context<'_>) {
         for member in self.members.values_mut() {
             let Waits::Sync(ticket) = member.waits else { continue };
             member.waits = Waits::Nothing;
             member.answered = Some(ticket);
-            member.heard_of(turn.now.monotonic_ms);
+            member.heard_of(context.now.monotonic_ms);
             let synced = Synced {
                 protocol_type: self.protocol_type.clone(),
                 protocol: self.protocol.clone(),
                 assignment: member.assignment.clone(),
             };
-            turn.answer(ticket, Answer::Synced(synced));
+            context.answer(ticket, Answer::Synced(synced));
         }
     }
 
@@ -110,10 +110,10 @@ impl Group {
     pub(in super::super) fn heartbeat(
         &mut self,
         caller: &Caller,
-        turn: &Turn<'_>,
+        context: &Context<'_>,
     ) -> Result<(), Refusal> {
         self.check_caller(caller)?;
-        self.member_mut(&caller.member_id).heard_of(turn.now.monotonic_ms);
+        self.member_mut(&caller.member_id).heard_of(context.now.monotonic_ms);
         let rebalances = self.state == State::PreparingRebalance;
         if rebalances { Err(Refusal::RebalanceInProgress) } else { Ok(()) }
     }

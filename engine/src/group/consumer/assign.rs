@@ -20,7 +20,7 @@ use crate::types::TopicId;
 pub struct Assign {
     pub(super) group: String,
     /// The group keeps the same one for as long as it wants the answer.
-    pub(super) mark: Arc<()>,
+    pub(super) token: Arc<()>,
     pub(super) epoch: i32,
     pub(super) assignor: Assignor,
     pub(super) members: Vec<Candidate>,
@@ -42,7 +42,7 @@ pub(super) struct Candidate {
 #[derive(Clone, Debug)]
 pub struct Assigned {
     pub(super) group: String,
-    pub(super) mark: Arc<()>,
+    pub(super) token: Arc<()>,
     pub(super) epoch: i32,
     /// Of those members alone for whom it is something else than before.
     pub(super) targets: Vec<Target>,
@@ -76,17 +76,17 @@ impl Assign {
             }
         };
         let targets = changed.map(target).collect();
-        Assigned { group: self.group, mark: self.mark, epoch: self.epoch, targets }
+        Assigned { group: self.group, token: self.token, epoch: self.epoch, targets }
     }
 
     /// The members as assignors see them. Those who say the same are looked at once.
     fn readers<'a>(&'a self, nothing: &'a Assignment) -> Readers<'a> {
         let mut readers = Readers::default();
-        let mut places = BTreeMap::<(&BTreeSet<String>, &str), usize>::new();
+        let mut indexes = BTreeMap::<(&BTreeSet<String>, &str), usize>::new();
         for member in &self.members {
             let profile = &*member.profile;
-            let place = places.entry((&profile.topics, profile.expression.as_str()));
-            let subscription = *place.or_insert_with(|| {
+            let index = indexes.entry((&profile.topics, profile.expression.as_str()));
+            let subscription = *index.or_insert_with(|| {
                 readers.subscriptions.push(self.topics_of(member, &mut readers.topics));
                 readers.subscriptions.len() - 1
             });

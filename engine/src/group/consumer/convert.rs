@@ -11,7 +11,8 @@ use super::{
         Settings,
         assignor::Assignment,
         call::Refusal,
-        classic::{self, Turn},
+        classic,
+        context::Context,
         member::Member as ClassicMember,
         record::{
             StoredMember,
@@ -32,12 +33,12 @@ impl Group {
     pub(in super::super) fn of_classic(
         id: &str,
         classic: &classic::Group,
-        turn: &Turn<'_>,
+        context: &Context<'_>,
     ) -> Result<Self, Refusal> {
         let (generation, protocol) = (classic.generation(), classic.protocol_in_use());
-        let (mut group, now_ms) = (Self::new(id), turn.now.monotonic_ms);
+        let (mut group, now_ms) = (Self::new(id), context.now.monotonic_ms);
         for older in classic.members() {
-            let member = member_of(older, generation, &protocol, turn.view);
+            let member = member_of(older, generation, &protocol, context.view);
             let member = member.ok_or(Refusal::NoSuchGroup)?;
             let id: Arc<str> = older.id.as_str().into();
             group.targets.insert(id.clone(), Arc::new(member.standing.assigned.clone()));
@@ -48,7 +49,7 @@ impl Group {
             group.members.insert(id.clone(), member);
             group.time(&id, |member| member.heard_of(now_ms, older.session_timeout_ms));
         }
-        let metadata_hash = group.survey(turn.view).hash;
+        let metadata_hash = group.summarize(context.view).hash;
         group.epoch = Epoch { epoch: generation, metadata_hash };
         group.target_epoch = generation;
         Ok(group)
@@ -81,7 +82,7 @@ impl Group {
     pub(in super::super) fn to_classic(
         &self,
         gone: &[Arc<str>],
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> classic::Group {
         let gone: BTreeSet<&Arc<str>> = gone.iter().collect();
         let stay = self.members.iter().filter(|(id, _)| !gone.contains(id));
@@ -89,7 +90,7 @@ impl Group {
             let classic = member.profile.classic.as_ref()?;
             let (_, metadata) = classic.protocols.first()?;
             let version = Subscription::parse(metadata).map_or(0, |parsed| parsed.version);
-            let named = self.targets.get(id).map(|target| named_partitions(target, turn.view));
+            let named = self.targets.get(id).map(|target| named_partitions(target, context.view));
             let assignment = subscription::write_assignment(version, &named.unwrap_or_default());
             let profile = &member.profile;
             let stored = StoredMember {
@@ -107,7 +108,7 @@ impl Group {
             Some(older)
         });
         let members = members.collect();
-        classic::Group::taken_over(&self.id, self.epoch.epoch, members, turn)
+        classic::Group::taken_over(&self.id, self.epoch.epoch, members, context)
     }
 }
 

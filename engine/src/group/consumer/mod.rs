@@ -8,8 +8,8 @@
 //! that a restart goes on where the group was.
 
 mod assign;
-mod beat;
 mod convert;
+mod heartbeat;
 mod older;
 mod reconcile;
 mod search;
@@ -35,13 +35,13 @@ use super::{
     Now,
     assignor::Assignment,
     call::{CommitOffsets, Refusal, consumer::epoch},
-    classic::Turn,
+    context::Context,
     memory::Held,
     record::{
         Record,
         consumer::{Epoch, Matches, Part, Phase, Profile, Standing, record},
     },
-    topics::Survey,
+    topics::TopicSummary,
 };
 use crate::types::TopicId;
 
@@ -81,9 +81,9 @@ pub(super) struct Group {
     target_epoch: i32,
     /// What each member is to have; those who are to have nothing may be missing.
     targets: BTreeMap<Arc<str>, Arc<Assignment>>,
-    /// Marks the targets that are being computed elsewhere, if any are.
+    /// Identifies the target assignment that the thread pool is computing, if any.
     awaited: Option<Arc<()>>,
-    /// Whose each partition is, be it that he is to give it up.
+    /// The owner of each partition, including partitions that the owner must revoke.
     owners: BTreeMap<(TopicId, i32), Arc<str>>,
     /// What the members' regular expressions stand for, as far as that is known.
     matches: BTreeMap<String, Matched>,
@@ -95,7 +95,7 @@ pub(super) struct Group {
     /// The version of the topics that the epoch has seen.
     seen_version: Option<u64>,
     /// What the group's topics come to, by the versions of the topics and of the tally.
-    surveyed: Option<((u64, u64), Survey)>,
+    cached_summary: Option<((u64, u64), TopicSummary)>,
     /// The log has a record that Kafka wrote up to 4.0 and takes back since.
     has_old_partitions: bool,
 }
@@ -162,7 +162,7 @@ impl Group {
     }
 
     /// Begins to serve what the log holds: all members are there until their sessions end.
-    pub(super) fn begin(&mut self, turn: &Turn<'_>) {
+    pub(super) fn begin(&mut self, context: &Context<'_>) {
         // Of a partition that two have in the log, which none that was written here says, the one
         // who came later is believed.
         let mut members: Vec<_> = self.members.iter().collect();
@@ -172,8 +172,8 @@ impl Group {
         });
         self.owners = owned.collect();
         self.tally = Tally::of(self.members.iter().map(|(id, member)| (id, &*member.profile)));
-        self.begin_times(turn.now.monotonic_ms, turn.times_of(&self.id).session_timeout_ms);
-        self.count_all(turn.memory);
+        self.begin_times(context.now.monotonic_ms, context.times_of(&self.id).session_timeout_ms);
+        self.count_all(context.memory);
     }
 
     fn member(&self, id: &str) -> &Member {
@@ -228,16 +228,16 @@ impl Group {
     }
 
     /// Members go for good, and what they had is shared out anew.
-    pub(super) fn fence(&mut self, ids: &[Arc<str>], turn: &mut Turn<'_>) {
+    pub(super) fn fence(&mut self, ids: &[Arc<str>], context: &mut Context<'_>) {
         let mut gone = 0;
         for id in ids {
-            if let Some(member) = self.remove(id, &mut turn.out.records) {
-                self.forget_expression(&member.profile.expression, &mut turn.out.records);
+            if let Some(member) = self.remove(id, &mut context.out.records) {
+                self.forget_expression(&member.profile.expression, &mut context.out.records);
                 gone += 1;
             }
         }
         if gone > 0 {
-            self.next_epoch(turn);
+            self.next_epoch(context);
         }
     }
 

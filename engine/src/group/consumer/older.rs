@@ -11,13 +11,13 @@ use super::{
     super::{
         assignor::Assignment,
         call::{Caller, Join, Joined, Leaver, Opaque, Refusal, Sync, Synced},
-        classic::Turn,
+        context::Context,
         record::consumer::{Classic, Phase, Profile},
         subscription::{self, Named, Subscription},
         topics::View,
     },
     Group, Member,
-    beat::Place,
+    heartbeat::Membership,
 };
 
 /// Protocol type of those who can be members.
@@ -36,22 +36,22 @@ impl Group {
         &mut self,
         join: &Join,
         fresh_id: &str,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<Joined, Refusal> {
         let is_unknown = join.member_id.is_empty();
         let id = if is_unknown { fresh_id } else { &join.member_id };
-        self.check_room(id, turn.settings.consumer.max_size)?;
+        self.check_capacity(id, context.settings.consumer.max_size)?;
         if !self.speaks_with_all(join) {
             return Err(Refusal::InconsistentProtocol);
         }
         if is_unknown && join.must_know_its_id {
             return Err(Refusal::MemberIdRequired(id.to_owned()));
         }
-        let place = self.place_of_older(join, id)?;
+        let membership = self.classic_membership_of(join, id)?;
         let (_, metadata) = join.protocols.first().ok_or(Refusal::InconsistentProtocol)?;
         let subscription = Subscription::parse(metadata).ok_or(Refusal::InconsistentProtocol)?;
-        let owned = known_partitions(subscription.owned, turn.view);
-        let before = self.profile_at(&place, id);
+        let owned = known_partitions(subscription.owned, context.view);
+        let before = self.profile_at(&membership, id);
         let profile = Arc::new(Profile {
             instance_id: join.instance_id.clone(),
             rack_id: subscription.rack_id.or_else(|| before?.rack_id.clone()),
@@ -66,11 +66,11 @@ impl Group {
                 protocols: join.protocols.clone(),
             }),
         });
-        self.check_profile(id, before, &profile, turn)?;
+        self.check_profile(id, before, &profile, context)?;
         // Nothing fails from here on.
-        self.take_place(id, &place, turn);
-        self.settle(id, profile, Some(&owned), turn);
-        let now_ms = turn.now.monotonic_ms;
+        self.apply_membership(id, &membership, context);
+        self.settle(id, profile, Some(&owned), context);
+        let now_ms = context.now.monotonic_ms;
         self.time(id, |member| {
             member.heard_of(now_ms, join.session_timeout_ms);
             member.join_by_ms = None;
@@ -97,18 +97,20 @@ impl Group {
         join.protocol_type == CONSUMER && join.protocols.iter().any(|(name, _)| is_common(name))
     }
 
-    fn place_of_older(&self, join: &Join, id: &str) -> Result<Place, Refusal> {
+    fn classic_membership_of(&self, join: &Join, id: &str) -> Result<Membership, Refusal> {
         let Some(instance_id) = &join.instance_id else {
             let is_known = self.members.contains_key(id);
-            return Ok(if is_known { Place::Known } else { Place::Vacant });
+            return Ok(if is_known { Membership::Existing } else { Membership::New });
         };
         match self.find_instance(instance_id) {
-            None if join.member_id.is_empty() => Ok(Place::Vacant),
+            None if join.member_id.is_empty() => Ok(Membership::New),
             None => Err(Refusal::UnknownMember),
             // The next process of a static member takes the place whether the last one has left or
             // not, as classic members never say that they do.
-            Some((old_id, _)) if join.member_id.is_empty() => Ok(Place::After(old_id.clone())),
-            Some((old_id, _)) if **old_id == *id => Ok(Place::Known),
+            Some((old_id, _)) if join.member_id.is_empty() => {
+                Ok(Membership::Replaces(old_id.clone()))
+            }
+            Some((old_id, _)) if **old_id == *id => Ok(Membership::Existing),
             Some(_) => Err(Refusal::FencedInstance),
         }
     }
@@ -129,7 +131,7 @@ impl Group {
     pub(in super::super) fn sync(
         &mut self,
         sync: Sync,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<Synced, Refusal> {
         let member = self.check_older(&sync.caller)?;
         let (name, metadata) = member.first_protocol().ok_or(Refusal::UnknownMember)?;
@@ -142,15 +144,15 @@ impl Group {
         // Who is giving up partitions has joined already, and will be called again afterwards.
         let is_behind = self.open_epoch() > standing.epoch && standing.phase != Phase::Unrevoked;
         let version = Subscription::parse(metadata).map_or(0, |subscription| subscription.version);
-        let named = named_partitions(&standing.assigned, turn.view);
-        let now_ms = turn.now.monotonic_ms;
+        let named = named_partitions(&standing.assigned, context.view);
+        let now_ms = context.now.monotonic_ms;
         if is_behind {
             self.time(&sync.caller.member_id, |member| member.call_to_join(now_ms));
             return Err(Refusal::RebalanceInProgress);
         }
         self.time(&sync.caller.member_id, |member| {
             member.sync_by_ms = None;
-            member.heard_of(now_ms, turn.settings.consumer.session_timeout_ms);
+            member.heard_of(now_ms, context.settings.consumer.session_timeout_ms);
         });
         Ok(Synced {
             protocol_type: sync.protocol_type,
@@ -164,7 +166,7 @@ impl Group {
     pub(in super::super) fn heartbeat(
         &mut self,
         caller: &Caller,
-        turn: &Turn<'_>,
+        context: &Context<'_>,
     ) -> Result<(), Refusal> {
         let standing = &self.check_older(caller)?.standing;
         let is_called = standing.epoch < self.open_epoch()
@@ -173,9 +175,9 @@ impl Group {
                 Phase::Unrevoked => true,
                 Phase::Unreleased => !self.waits_for_others(&caller.member_id),
             };
-        let now_ms = turn.now.monotonic_ms;
+        let now_ms = context.now.monotonic_ms;
         self.time(&caller.member_id, |member| {
-            member.heard_of(now_ms, turn.settings.consumer.session_timeout_ms);
+            member.heard_of(now_ms, context.settings.consumer.session_timeout_ms);
             if is_called {
                 member.call_to_join(now_ms);
             }

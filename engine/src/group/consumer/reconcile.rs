@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::{
     super::{
         assignor::Assignment,
-        classic::Turn,
+        context::Context,
         record::consumer::{Phase, Standing},
     },
     Group,
@@ -113,7 +113,7 @@ impl Group {
         id: &str,
         owned: Option<&Assignment>,
         has_resubscribed: bool,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> bool {
         let member = self.member(id);
         let standing = &member.standing;
@@ -125,7 +125,7 @@ impl Group {
         let next = Way {
             epoch: self.target_epoch,
             target: self.targets.get(id).map_or(&nothing, |target| target),
-            reads: &|topic| self.is_read(&member.profile, topic, turn.view),
+            reads: &|topic| self.is_read(&member.profile, topic, context.view),
             has_resubscribed,
             owned,
             is_taken: &|topic, partition| {
@@ -137,8 +137,8 @@ impl Group {
             return false;
         }
         let has_others = next.assigned != standing.assigned;
-        self.set_standing(id, next, turn.now, &mut turn.out.records);
-        self.count(id, turn.memory);
+        self.set_standing(id, next, context.now, &mut context.out.records);
+        self.count(id, context.memory);
         has_others
     }
 }

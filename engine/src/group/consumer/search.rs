@@ -11,7 +11,7 @@ use regex::bytes::{Regex, RegexBuilder};
 use super::{
     super::{
         call::Refusal,
-        classic::Turn,
+        context::Context,
         record::{
             Record,
             consumer::{Matches, Part, record},
@@ -94,7 +94,9 @@ pub fn check_expression(text: &str) -> Result<(), Refusal> {
 fn compile(text: &str) -> Result<Regex, Refusal> {
     let invalid = |reason: String| Refusal::InvalidExpression(reason);
     if text.len() > GROUP_EXPRESSION_BYTES_MAX {
-        return Err(invalid(format!("it is longer than {GROUP_EXPRESSION_BYTES_MAX} bytes")));
+        return Err(invalid(format!(
+            "the expression is longer than {GROUP_EXPRESSION_BYTES_MAX} bytes"
+        )));
     }
     let build = |text: &str, knows_unicode| {
         let mut builder = RegexBuilder::new(text);
@@ -114,16 +116,16 @@ fn compile(text: &str) -> Result<Regex, Refusal> {
 
 impl Group {
     /// Has the members' expressions looked up if there is a reason to.
-    pub(super) fn search(&mut self, turn: &mut Turn<'_>) {
-        let now_ms = turn.now.monotonic_ms;
+    pub(super) fn search(&mut self, context: &mut Context<'_>) {
+        let now_ms = context.now.monotonic_ms;
         let passed_ms = self.searched_at_ms.map_or(u64::MAX, |at_ms| now_ms.saturating_sub(at_ms));
-        let Some(topics) = turn.view.topics() else { return };
-        let versions = (turn.view.newest_version(), self.tally.version());
+        let Some(topics) = context.view.topics() else { return };
+        let versions = (context.view.newest_version(), self.tally.version());
         let is_same = self.sought == Some(versions) && passed_ms <= REFRESH_MS;
         if self.is_searching || passed_ms <= PAUSE_MS || is_same {
             return;
         }
-        let newest = i64::try_from(turn.view.newest_version()).unwrap_or(i64::MAX);
+        let newest = i64::try_from(context.view.newest_version()).unwrap_or(i64::MAX);
         let is_due = |text: &&str| {
             let matched = self.matches.get(*text);
             passed_ms > REFRESH_MS || matched.is_none_or(|known| known.matches.version < newest)
@@ -135,29 +137,29 @@ impl Group {
             return;
         }
         let (group, topics) = (self.id.clone(), topics.clone());
-        let search = Search { group, expressions, topics, timestamp_ms: turn.now.wall_ms };
-        turn.out.work.push(Work::Search(search));
+        let search = Search { group, expressions, topics, timestamp_ms: context.now.wall_ms };
+        context.out.work.push(Work::Search(search));
         (self.is_searching, self.searched_at_ms) = (true, Some(now_ms));
     }
 
     /// Takes what was found.
-    pub(super) fn take_found(&mut self, found: Found, turn: &mut Turn<'_>) {
+    pub(super) fn take_found(&mut self, found: Found, context: &mut Context<'_>) {
         self.is_searching = false;
         let mut is_news = false;
         for Match { text, matches, record } in found.matched {
-            let is_too_long = record.bytes() > turn.settings.record_bytes_max;
+            let is_too_long = record.bytes() > context.settings.record_bytes_max;
             let is_wanted = self.tally.has_expression(&text);
-            if !is_wanted || is_too_long || !self.has_room_for(&text, &matches, turn) {
+            if !is_wanted || is_too_long || !self.has_capacity_for(&text, &matches, context) {
                 // The group goes on with what it knows.
                 continue;
             }
             let had = self.matches.get(&text).map(|matched| &matched.matches.topics);
             is_news |= had.map_or(!matches.topics.is_empty(), |had| *had != matches.topics);
-            turn.out.records.push(record);
-            let matched = Matched::new(turn.memory, &self.id, &text, matches);
+            context.out.records.push(record);
+            let matched = Matched::new(context.memory, &self.id, &text, matches);
             self.matches.insert(text, matched);
-            self.surveyed = None;
+            self.cached_summary = None;
         }
-        self.follow_topics(is_news, turn);
+        self.follow_topics(is_news, context);
     }
 }

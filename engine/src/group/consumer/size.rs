@@ -10,7 +10,7 @@ use super::{
     super::{
         Memory,
         call::Refusal,
-        classic::Turn,
+        context::Context,
         memory::{Held, protocols_bytes},
         record::consumer::{Matches, Part, Profile, record},
     },
@@ -71,26 +71,31 @@ impl Group {
         id: &str,
         before: Option<&Arc<Profile>>,
         profile: &Arc<Profile>,
-        turn: &Turn<'_>,
+        context: &Context<'_>,
     ) -> Result<(), Refusal> {
         if before == Some(profile) {
             return Ok(());
         }
         let had_bytes = before.map_or(0, |before| before.said_bytes());
-        if !turn.memory.has_room(had_bytes, profile.said_bytes()) {
+        if !context.memory.has_capacity(had_bytes, profile.said_bytes()) {
             return Err(Refusal::NoMemory);
         }
         let part = Part::Member(id.to_owned(), Some((**profile).clone()));
         let written = record(&self.id, &part);
-        let is_too_large = written.bytes() > turn.settings.record_bytes_max;
+        let is_too_large = written.bytes() > context.settings.record_bytes_max;
         if is_too_large { Err(Refusal::GroupTooLarge) } else { Ok(()) }
     }
 
     /// Whether there is room for what an expression stands for by now.
-    pub(super) fn has_room_for(&self, text: &str, matches: &Matches, turn: &Turn<'_>) -> bool {
+    pub(super) fn has_capacity_for(
+        &self,
+        text: &str,
+        matches: &Matches,
+        context: &Context<'_>,
+    ) -> bool {
         let had = self.matches.get(text);
         let had_bytes = had.map_or(0, |had| names_bytes(&had.matches.topics));
-        turn.memory.has_room(had_bytes, names_bytes(&matches.topics))
+        context.memory.has_capacity(had_bytes, names_bytes(&matches.topics))
     }
 
     /// Counts a member anew.

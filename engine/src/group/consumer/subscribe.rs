@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::{
     super::{
-        classic::Turn,
+        context::Context,
         record::consumer::{Part, Profile},
-        topics::{Survey, View},
+        topics::{TopicSummary, View},
     },
     Group, Names,
 };
@@ -51,7 +51,7 @@ impl Group {
         &mut self,
         id: &str,
         profile: Arc<Profile>,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Change {
         let (id, member) = self.members.get_key_value(id).expect("was checked to be a member");
         let (id, before) = (id.clone(), member.profile.clone());
@@ -60,51 +60,51 @@ impl Group {
         }
         self.tally.replace(&id, &before, &profile);
         let part = Part::Member(id.to_string(), Some((*profile).clone()));
-        self.write(&mut turn.out.records, &part);
+        self.write(&mut context.out.records, &part);
         self.member_mut(&id).profile = profile.clone();
-        self.count(&id, turn.memory);
+        self.count(&id, context.memory);
         let has_other_topics = profile.topics != before.topics;
         let new = &profile.expression;
         if *new == before.expression {
             let (is_news, has_resubscribed) = (has_other_topics, has_other_topics);
             return Change { has_resubscribed, is_news };
         }
-        self.forget_expression(&before.expression, &mut turn.out.records);
+        self.forget_expression(&before.expression, &mut context.out.records);
         let is_known = new.is_empty() || self.matches.contains_key(new);
         Change { has_resubscribed: true, is_news: has_other_topics || is_known }
     }
 
     /// What the topics of the group come to, looked up once for each of their versions.
-    pub(super) fn survey(&mut self, view: &View) -> Survey {
+    pub(super) fn summarize(&mut self, view: &View) -> TopicSummary {
         let versions = (view.version(), self.tally.version());
-        if let Some((known, survey)) = self.surveyed
+        if let Some((known, summary)) = self.cached_summary
             && known == versions
         {
-            return survey;
+            return summary;
         }
-        let survey = view.survey(self.names());
-        self.surveyed = Some((versions, survey));
-        survey
+        let summary = view.summarize(self.names());
+        self.cached_summary = Some((versions, summary));
+        summary
     }
 
     /// Begins the next epoch if there is news, or the topics are not as the last one saw them.
-    pub(super) fn follow_topics(&mut self, is_news: bool, turn: &mut Turn<'_>) {
-        let version = Some(turn.view.version());
+    pub(super) fn follow_topics(&mut self, is_news: bool, context: &mut Context<'_>) {
+        let version = Some(context.view.version());
         if !is_news && self.seen_version == version {
             return;
         }
         self.seen_version = version;
-        if is_news || self.survey(turn.view).hash != self.epoch.metadata_hash {
-            self.next_epoch(turn);
+        if is_news || self.summarize(context.view).hash != self.epoch.metadata_hash {
+            self.next_epoch(context);
         }
         if std::mem::take(&mut self.has_old_partitions) {
-            self.write(&mut turn.out.records, &Part::Partitions(None));
+            self.write(&mut context.out.records, &Part::Partitions(None));
         }
     }
 
-    pub(super) fn next_epoch(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn next_epoch(&mut self, context: &mut Context<'_>) {
         self.epoch.epoch += 1;
-        self.epoch.metadata_hash = self.survey(turn.view).hash;
-        self.write(&mut turn.out.records, &Part::Epoch(Some(self.epoch)));
+        self.epoch.metadata_hash = self.summarize(context.view).hash;
+        self.write(&mut context.out.records, &Part::Epoch(Some(self.epoch)));
     }
 }

@@ -5,7 +5,7 @@
 //! the group's to say.
 
 use super::{
-    super::classic::Turn,
+    super::context::Context,
     Group,
     assign::{Assign, Assigned},
     search::{Found, Search},
@@ -53,10 +53,10 @@ impl Done {
 
 impl Group {
     /// Takes an answer. Members hear of it with their next heartbeats.
-    pub(in super::super) fn take(&mut self, done: Done, turn: &mut Turn<'_>) {
+    pub(in super::super) fn take(&mut self, done: Done, context: &mut Context<'_>) {
         match done {
-            Done::Assigned(assigned) => self.take_assigned(assigned, turn),
-            Done::Found(found) => self.take_found(found, turn),
+            Done::Assigned(assigned) => self.take_assigned(assigned, context),
+            Done::Found(found) => self.take_found(found, context),
         }
     }
 }

@@ -7,9 +7,10 @@ use super::{
         State, Ticket,
         call::{
             Answer, Caller, Join, Leaver, Refusal, Sync,
-            consumer::{Beat, Beaten, epoch},
+            consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
         },
-        classic::{self, Turn},
+        classic,
+        context::Context,
     },
     Entry, Group,
 };
@@ -22,7 +23,7 @@ impl Entry {
         join: &Join,
         ticket: Ticket,
         fresh_id: [u8; 16],
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         if let Group::Consumer(consumer) = &self.group
             && consumer.is_empty()
@@ -30,23 +31,23 @@ impl Entry {
             if !join.member_id.is_empty() {
                 return Err(Refusal::UnknownMember);
             }
-            consumer.erase(&mut turn.out.records);
+            consumer.erase(&mut context.out.records);
             self.group = Group::Classic(classic::Group::new(&self.id));
         }
         let consumer = match &mut self.group {
-            Group::Classic(classic) => return classic.join(join, ticket, fresh_id, turn),
+            Group::Classic(classic) => return classic.join(join, ticket, fresh_id, context),
             Group::Consumer(consumer) => consumer,
         };
         let before = consumer.epoch();
-        let mut joined = consumer.join(join, &uuid_text(&fresh_id), turn)?;
-        if consumer.can_be_classic(&[], turn.settings) {
+        let mut joined = consumer.join(join, &uuid_text(&fresh_id), context)?;
+        if consumer.can_be_classic(&[], context.settings) {
             // It took the place of the last member that spoke the other protocol. Whoever still
             // waits for partitions would never hear of them without a rebalance.
             joined.generation = consumer.epoch();
             let rebalances = joined.generation != before || consumer.state() != State::Stable;
-            self.downgrade(&[], rebalances, turn);
+            self.downgrade(&[], rebalances, context);
         }
-        turn.answer(ticket, Answer::Joined(Box::new(joined)));
+        context.answer(ticket, Answer::Joined(Box::new(joined)));
         Ok(())
     }
 
@@ -55,13 +56,13 @@ impl Entry {
         &mut self,
         sync: Sync,
         ticket: Ticket,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         match &mut self.group {
-            Group::Classic(classic) => classic.sync(sync, ticket, turn),
+            Group::Classic(classic) => classic.sync(sync, ticket, context),
             Group::Consumer(consumer) => {
-                let synced = consumer.sync(sync, turn)?;
-                turn.answer(ticket, Answer::Synced(synced));
+                let synced = consumer.sync(sync, context)?;
+                context.answer(ticket, Answer::Synced(synced));
                 Ok(())
             }
         }
@@ -71,11 +72,11 @@ impl Entry {
     pub(in super::super) fn heartbeat(
         &mut self,
         caller: &Caller,
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         match &mut self.group {
-            Group::Classic(classic) => classic.heartbeat(caller, turn),
-            Group::Consumer(consumer) => consumer.heartbeat(caller, turn),
+            Group::Classic(classic) => classic.heartbeat(caller, context),
+            Group::Consumer(consumer) => consumer.heartbeat(caller, context),
         }
     }
 
@@ -83,38 +84,44 @@ impl Entry {
     pub(in super::super) fn leave(
         &mut self,
         leavers: &[Leaver],
-        turn: &mut Turn<'_>,
+        context: &mut Context<'_>,
     ) -> Vec<Result<(), Refusal>> {
         match &mut self.group {
             Group::Classic(classic) => {
-                leavers.iter().map(|leaver| classic.leave(leaver, turn)).collect()
+                leavers.iter().map(|leaver| classic.leave(leaver, context)).collect()
             }
             Group::Consumer(consumer) => {
                 let found: Vec<_> = leavers.iter().map(|leaver| consumer.find(leaver)).collect();
                 let ids: Vec<_> = found.iter().flatten().cloned().collect();
-                self.fence(&ids, turn);
+                self.fence(&ids, context);
                 found.into_iter().map(|found| found.map(drop)).collect()
             }
         }
     }
 
     /// A heartbeat of the consumer protocol, by which members also come and go.
-    pub(in super::super) fn beat(
+    pub(in super::super) fn consumer_heartbeat(
         &mut self,
-        beat: Beat,
-        turn: &mut Turn<'_>,
-    ) -> Result<Beaten, Refusal> {
+        request: HeartbeatRequest,
+        context: &mut Context<'_>,
+    ) -> Result<HeartbeatResponse, Refusal> {
         let consumer = match &mut self.group {
             Group::Consumer(consumer) => consumer,
-            Group::Classic(_) if beat.epoch == epoch::JOIN => return self.upgrade(beat, turn),
+            Group::Classic(_) if request.epoch == epoch::JOIN => {
+                return self.upgrade(request, context);
+            }
             Group::Classic(_) => return Err(Refusal::NoSuchGroup),
         };
-        if beat.epoch >= epoch::JOIN {
-            return consumer.beat(beat, turn);
+        if request.epoch >= epoch::JOIN {
+            return consumer.consumer_heartbeat(request, context);
         }
-        if let Some(id) = consumer.leave(&beat, turn)? {
-            self.fence(&[id], turn);
+        if let Some(id) = consumer.leave(&request, context)? {
+            self.fence(&[id], context);
         }
-        Ok(Beaten { member_id: beat.member_id, epoch: beat.epoch, ..Beaten::default() })
+        Ok(HeartbeatResponse {
+            member_id: request.member_id,
+            epoch: request.epoch,
+            ..HeartbeatResponse::default()
+        })
     }
 }

@@ -49,7 +49,7 @@ pub struct RecordError;
 
 impl std::fmt::Display for RecordError {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.write_str("a record of a group that cannot be read")
+        out.write_str("malformed consumer group record")
     }
 }
 

@@ -5,7 +5,7 @@ use super::{
         assignor::Assignment,
         call::{
             CommitOffsets, Committed, FetchOffsets, GroupType, State,
-            consumer::{Beat, Beaten, DescribedConsumers, epoch},
+            consumer::{DescribedConsumers, HeartbeatRequest, HeartbeatResponse, epoch},
         },
         check_expression,
     },
@@ -15,8 +15,8 @@ use super::{
 const SESSION_MS: u64 = 45_000;
 
 /// A consumer of the topic "t" that has yet to join.
-pub(super) fn joining(member_id: &str) -> Beat {
-    Beat {
+pub(super) fn joining(member_id: &str) -> HeartbeatRequest {
+    HeartbeatRequest {
         group: "g".to_owned(),
         member_id: member_id.to_owned(),
         client_id: "app".to_owned(),
@@ -24,15 +24,22 @@ pub(super) fn joining(member_id: &str) -> Beat {
         rebalance_timeout_ms: Some(60_000),
         topics: Some(vec!["t".to_owned()]),
         owned: Some(Assignment::new()),
-        ..Beat::default()
+        ..HeartbeatRequest::default()
     }
 }
 
 /// A sign of life without news.
-pub(super) fn alive(member_id: &str, epoch: i32) -> Beat {
+pub(super) fn alive(member_id: &str, epoch: i32) -> HeartbeatRequest {
     let (group, member_id) = ("g".to_owned(), member_id.to_owned());
     let (client_id, client_host) = ("app".to_owned(), "/127.0.0.1".to_owned());
-    Beat { group, member_id, epoch, client_id, client_host, ..Beat::default() }
+    HeartbeatRequest {
+        group,
+        member_id,
+        epoch,
+        client_id,
+        client_host,
+        ..HeartbeatRequest::default()
+    }
 }
 
 pub(super) fn of_t(partitions: impl IntoIterator<Item = i32>) -> Assignment {
@@ -48,7 +55,7 @@ impl Rig {
     }
 
     /// As a shard passes on a heartbeat.
-    pub(super) fn beat(&mut self, beat: Beat) -> Result<Beaten, Refusal> {
+    pub(super) fn beat(&mut self, beat: HeartbeatRequest) -> Result<HeartbeatResponse, Refusal> {
         if let Some(text) = &beat.expression {
             check_expression(text)?;
         }
@@ -59,7 +66,7 @@ impl Rig {
     }
 
     /// The epoch and what the member is told to have, if anything.
-    pub(super) fn told(&mut self, beat: Beat) -> (i32, Option<Assignment>) {
+    pub(super) fn told(&mut self, beat: HeartbeatRequest) -> (i32, Option<Assignment>) {
         let beaten = self.beat(beat).expect("accepted");
         (beaten.epoch, beaten.assignment)
     }
@@ -78,7 +85,7 @@ impl Rig {
         let (epoch, kept) = self.told(alive("a", 1));
         let kept = kept.expect("it is to give up two");
         assert_eq!((epoch, kept[&id_of("t")].len()), (1, 2));
-        let gave_up = Beat { owned: Some(kept.clone()), ..alive("a", 1) };
+        let gave_up = HeartbeatRequest { owned: Some(kept.clone()), ..alive("a", 1) };
         assert_eq!(self.told(gave_up), (2, None));
         let (epoch, rest) = self.told(alive("b", 2));
         let rest = rest.expect("they are free");
@@ -100,12 +107,12 @@ fn a_partition_is_given_up_before_another_has_it() {
     let kept = kept.expect("it is to give up two");
     for _ in 0..3 {
         // It still has all in its hands, or does not say.
-        let holds = Beat { owned: Some(of_t(0..4)), ..alive("a", 1) };
+        let holds = HeartbeatRequest { owned: Some(of_t(0..4)), ..alive("a", 1) };
         assert_eq!(rig.told(holds), (1, None));
         assert_eq!(rig.told(alive("a", 1)), (1, None));
         assert_eq!(rig.told(alive("b", 2)), (2, None));
     }
-    assert_eq!(rig.told(Beat { owned: Some(kept), ..alive("a", 1) }), (2, None));
+    assert_eq!(rig.told(HeartbeatRequest { owned: Some(kept), ..alive("a", 1) }), (2, None));
     assert!(rig.told(alive("b", 2)).1.is_some());
 }
 
@@ -136,7 +143,7 @@ fn who_has_another_epoch_is_fenced_unless_it_missed_an_answer() {
     assert_eq!(rig.beat(alive("c", 2)), Err(Refusal::UnknownMember));
     assert_eq!(rig.beat(alive("a", 3)), Err(Refusal::FencedEpoch));
     assert_eq!(rig.beat(alive("a", 1)), Err(Refusal::FencedEpoch), "it may hold anything");
-    let again = |owned| Beat { owned: Some(owned), ..alive("a", 1) };
+    let again = |owned| HeartbeatRequest { owned: Some(owned), ..alive("a", 1) };
     assert_eq!(rig.beat(again(of_t(0..4))), Err(Refusal::FencedEpoch));
     assert_eq!(rig.told(again(kept.clone())), (2, None));
     // Who was fenced joins again with its old id and has what it had.
@@ -161,7 +168,7 @@ fn who_does_not_give_up_in_time_is_removed() {
 #[test]
 fn a_static_member_that_says_it_will_be_back_keeps_its_part() {
     let mut rig = Rig::with_t();
-    let named = |beat| Beat { instance_id: Some("one".to_owned()), ..beat };
+    let named = |beat| HeartbeatRequest { instance_id: Some("one".to_owned()), ..beat };
     rig.told(named(joining("a")));
     assert_eq!(rig.beat(named(joining("a2"))), Err(Refusal::UnreleasedInstance));
     assert_eq!(rig.beat(named(alive("a2", 1))), Err(Refusal::FencedInstance));
@@ -187,7 +194,10 @@ fn members_follow_topics_that_appear_grow_and_vanish() {
     assert_eq!(rig.told(alive("a", 2)), (3, Some(of_t(0..5))));
     rig.set_topic("t", 0);
     assert_eq!(rig.told(alive("a", 3)), (3, Some(Assignment::new())));
-    assert_eq!(rig.told(Beat { owned: Some(Assignment::new()), ..alive("a", 3) }), (4, None));
+    assert_eq!(
+        rig.told(HeartbeatRequest { owned: Some(Assignment::new()), ..alive("a", 3) }),
+        (4, None)
+    );
 }
 
 #[test]
@@ -196,8 +206,11 @@ fn a_regular_expression_stands_for_whole_names() {
     for topic in ["t", "t1", "at", "T"] {
         rig.set_topic(topic, 1);
     }
-    let matching =
-        |text: &str| Beat { topics: None, expression: Some(text.to_owned()), ..joining("a") };
+    let matching = |text: &str| HeartbeatRequest {
+        topics: None,
+        expression: Some(text.to_owned()),
+        ..joining("a")
+    };
     let Err(Refusal::InvalidExpression(_)) = rig.beat(matching("t(")) else { panic!("accepted") };
     let Err(Refusal::InvalidExpression(_)) = rig.beat(matching(r"(\w{900}){900}")) else {
         panic!("it takes gigabytes")
@@ -226,7 +239,7 @@ fn a_regular_expression_stands_for_whole_names() {
 #[test]
 fn members_choose_among_the_assignors_that_are_allowed() {
     let mut rig = Rig::with_t();
-    let asks = |name: &str| Beat { assignor: Some(name.to_owned()), ..joining("a") };
+    let asks = |name: &str| HeartbeatRequest { assignor: Some(name.to_owned()), ..joining("a") };
     assert_eq!(rig.beat(asks("sticky")), Err(Refusal::UnsupportedAssignor));
     rig.told(joining("b"));
     assert_eq!(rig.described().assignor, "uniform");
@@ -324,7 +337,7 @@ fn a_group_may_have_times_of_its_own() {
     rig.cluster.times.insert("g".to_owned(), times);
     rig.set_topic("other", 1);
     assert_eq!(rig.beat(joining("a")).map(|beaten| beaten.heartbeat_interval_ms), Ok(7_000));
-    let elsewhere = Beat { group: "h".to_owned(), ..joining("a") };
+    let elsewhere = HeartbeatRequest { group: "h".to_owned(), ..joining("a") };
     assert_eq!(rig.beat(elsewhere).map(|beaten| beaten.heartbeat_interval_ms), Ok(5_000));
     for restarts in [false, true] {
         if restarts {

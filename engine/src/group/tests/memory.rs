@@ -1,7 +1,7 @@
 //! What members take is bounded, whatever they say and however many groups they make.
 
 use super::{
-    super::{Memory, call::consumer::Beat},
+    super::{Memory, call::consumer::HeartbeatRequest},
     consumer::joining,
     *,
 };
@@ -23,9 +23,9 @@ fn talkative(group: &str, bytes: usize) -> Join {
 }
 
 /// A member of the consumer protocol that names so many topics, in a group of its own.
-fn well_read(group: &str, topics: usize) -> Beat {
+fn well_read(group: &str, topics: usize) -> HeartbeatRequest {
     let topics = (0..topics).map(|number| format!("{number:0>200}")).collect();
-    Beat { group: group.to_owned(), topics: Some(topics), ..joining("a") }
+    HeartbeatRequest { group: group.to_owned(), topics: Some(topics), ..joining("a") }
 }
 
 fn ask(rig: &mut Rig, join: Join) -> Outcome {
@@ -119,7 +119,7 @@ fn what_no_record_can_hold_is_refused_or_not_remembered() {
     assert_eq!(rig.beat(well_read("g", 100)), Err(Refusal::GroupTooLarge));
     assert!(rig.log.is_empty());
     (0..100).for_each(|number| rig.set_topic(&format!("{number:0>200}"), 1));
-    let all = Beat { topics: None, expression: Some("0.*".to_owned()), ..joining("a") };
+    let all = HeartbeatRequest { topics: None, expression: Some("0.*".to_owned()), ..joining("a") };
     assert!(rig.beat(all).is_ok());
     rig.work_off();
     let longest = rig.log.iter().map(Record::bytes).max();

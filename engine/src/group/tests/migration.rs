@@ -5,7 +5,7 @@ use super::{
         assignor::Assignment,
         call::{
             CommitOffsets, Committed, GroupType,
-            consumer::{Beat, epoch},
+            consumer::{HeartbeatRequest, epoch},
         },
         subscription::{Named, parse_assignment, write_assignment},
     },
@@ -56,9 +56,9 @@ impl Rig {
 }
 
 /// A sign of life of the member "new".
-fn alive(epoch: i32) -> Beat {
+fn alive(epoch: i32) -> HeartbeatRequest {
     let (owned, topics, rebalance_timeout_ms) = (None, None, None);
-    Beat { epoch, owned, topics, rebalance_timeout_ms, ..joining("new") }
+    HeartbeatRequest { epoch, owned, topics, rebalance_timeout_ms, ..joining("new") }
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn an_older_process_takes_the_place_of_the_last_newer_one() {
     let mut rig = Rig::quick();
     rig.set_topic("t", 4);
     let instance_id = Some("one".to_owned());
-    let beat = Beat { instance_id: instance_id.clone(), ..joining("new") };
+    let beat = HeartbeatRequest { instance_id: instance_id.clone(), ..joining("new") };
     let beaten = rig.beat(beat).expect("a new group");
     assert_eq!(beaten.assignment, Some(of_t(0..4)));
     let join = Join { instance_id, must_know_its_id: false, ..consumer() };

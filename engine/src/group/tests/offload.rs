@@ -5,7 +5,7 @@ use super::{
     super::{
         State,
         assignor::Assignment,
-        call::consumer::{Beat, epoch},
+        call::consumer::{HeartbeatRequest, epoch},
     },
     consumer::{alive, joining, of_t},
     *,
@@ -69,7 +69,7 @@ fn an_answer_to_a_group_that_is_gone_is_not_taken_by_the_next_one() {
 #[test]
 fn the_next_process_of_a_static_member_has_what_was_meant_for_the_last_one() {
     let mut rig = Rig::elsewhere();
-    let named = |beat| Beat { instance_id: Some("one".to_owned()), ..beat };
+    let named = |beat| HeartbeatRequest { instance_id: Some("one".to_owned()), ..beat };
     rig.told(named(joining("a")));
     rig.beat(named(alive("a", epoch::LEAVE_FOR_NOW))).expect("a member");
     rig.told(named(joining("a2")));

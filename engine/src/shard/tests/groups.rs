@@ -13,7 +13,7 @@ use crate::{
         assignor::Assignment,
         call::{
             Answer, Call, Caller, CommitOffsets, Committed, FetchOffsets, Join as JoinGroup,
-            Joined, Opaque, Outcome, Refusal, Sync, consumer::Beat,
+            Joined, Opaque, Outcome, Refusal, Sync, consumer::HeartbeatRequest,
         },
         record,
     },
@@ -325,7 +325,7 @@ fn who_joins_before_an_assignment_is_on_the_disk_has_nobody_begin_with_it() {
 
 /// A member of the consumer protocol that says all of itself, but for an expression it had before.
 fn beat(epoch: i32, expression: Option<&str>) -> Call {
-    Call::Beat(Box::new(Beat {
+    Call::Beat(Box::new(HeartbeatRequest {
         group: READERS.to_owned(),
         member_id: "m".to_owned(),
         epoch,
@@ -333,7 +333,7 @@ fn beat(epoch: i32, expression: Option<&str>) -> Call {
         topics: Some(Vec::new()),
         expression: expression.map(str::to_owned),
         owned: Some(Assignment::new()),
-        ..Beat::default()
+        ..HeartbeatRequest::default()
     }))
 }
 

@@ -6,7 +6,7 @@ use millrace_engine::{
         assignor::Assignment,
         call::{
             Answer, Call, Outcome, Refusal,
-            consumer::{Beat, Beaten, DescribedConsumer, epoch},
+            consumer::{DescribedConsumer, HeartbeatRequest, HeartbeatResponse, epoch},
         },
     },
     meta::{Feature, Image},
@@ -51,7 +51,7 @@ type Invalid = &'static str;
 pub(in crate::handler) fn beating(
     call: &table::Call<'_>,
     request: ConsumerGroupHeartbeatRequest,
-) -> Result<Beat, Invalid> {
+) -> Result<HeartbeatRequest, Invalid> {
     check(call.header.version, &request)?;
     let owned = request.topic_partitions.map(|topics| {
         let mut owned = Assignment::new();
@@ -61,7 +61,7 @@ pub(in crate::handler) fn beating(
         owned
     });
     let names = request.subscribed_topic_names.as_ref();
-    Ok(Beat {
+    Ok(HeartbeatRequest {
         group: request.group_id.to_string(),
         member_id: request.member_id.to_string(),
         epoch: request.member_epoch,
@@ -117,7 +117,7 @@ fn is_served(broker: &Broker) -> bool {
 
 pub(in crate::handler) async fn consumer_group_heartbeat(
     broker: &Broker,
-    beating: Result<Beat, Invalid>,
+    beating: Result<HeartbeatRequest, Invalid>,
 ) -> ConsumerGroupHeartbeatResponse {
     if !is_served(broker) {
         return refused(ErrorCode::UnsupportedVersion, "");
@@ -154,7 +154,7 @@ fn reason(group: &str, refusal: &Refusal) -> String {
     }
 }
 
-fn accepted(beaten: Beaten) -> ConsumerGroupHeartbeatResponse {
+fn accepted(beaten: HeartbeatResponse) -> ConsumerGroupHeartbeatResponse {
     let assignment = beaten.assignment.map(|assignment| {
         let topics = assignment.into_iter().map(|(topic, partitions)| {
             filled!(AssignedTopic {

@@ -15,7 +15,7 @@ use super::{
     super::{
         super::{
             assignor::Assignment,
-            call::consumer::{Beat, Beaten, epoch},
+            call::consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
         },
         consumer::{joining, of_t},
     },
@@ -128,7 +128,7 @@ impl World {
                 }
                 if self.random.chance(50) && gone.epoch > epoch::JOIN {
                     let is_static = gone.instance_id.is_some();
-                    let beat = Beat {
+                    let beat = HeartbeatRequest {
                         epoch: if is_static { epoch::LEAVE_FOR_NOW } else { epoch::LEAVE },
                         ..self.beat(&gone)
                     };
@@ -156,20 +156,24 @@ impl World {
         }
     }
 
-    fn beat(&self, client: &Client) -> Beat {
+    fn beat(&self, client: &Client) -> HeartbeatRequest {
         let all = joining(&client.member_id);
         let held = match self.flaw {
             Flaw::Hasty => client.told.clone(),
             _ => client.held.clone(),
         };
         let owned = if held.is_empty() { Assignment::new() } else { of_t(held) };
-        let beat = Beat { epoch: client.epoch, instance_id: client.instance_id.clone(), ..all };
+        let beat = HeartbeatRequest {
+            epoch: client.epoch,
+            instance_id: client.instance_id.clone(),
+            ..all
+        };
         if client.says_all {
-            return Beat { owned: Some(owned), ..beat };
+            return HeartbeatRequest { owned: Some(owned), ..beat };
         }
         let is_done = client.revokes == 0 || self.flaw == Flaw::Hasty;
         let owned = is_done.then_some(owned);
-        Beat { owned, rebalance_timeout_ms: None, topics: None, ..beat }
+        HeartbeatRequest { owned, rebalance_timeout_ms: None, topics: None, ..beat }
     }
 
     fn step(&mut self, may_lose: bool) {
@@ -237,7 +241,7 @@ impl World {
         self.clients[at].held = told;
     }
 
-    fn hear(&mut self, at: usize, answer: Result<Beaten, Refusal>, now_ms: u64) {
+    fn hear(&mut self, at: usize, answer: Result<HeartbeatResponse, Refusal>, now_ms: u64) {
         let client = &mut self.clients[at];
         match answer {
             Ok(beaten) => {

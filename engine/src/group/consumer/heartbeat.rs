@@ -1,0 +1,253 @@
+//! ConsumerGroupHeartbeat (KIP-848): a member joins, stays or leaves, and receives its assignment.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::{
+    super::{
+        assignor::{Assignment, Assignor},
+        call::{
+            Leaver, Refusal,
+            consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
+        },
+        context::Context,
+        record::consumer::{Part, Profile, Standing},
+    },
+    Group, Member,
+};
+use crate::types::TopicId;
+
+/// How the sender of a heartbeat or a join relates to the group's members.
+pub(super) enum Membership {
+    /// The sender is a member.
+    Existing,
+    /// The sender is not a member yet.
+    New,
+    /// The sender is a restarted static member, and replaces the member with this id.
+    Replaces(Arc<str>),
+}
+
+impl Group {
+    /// Handles the heartbeat of a member that joins or stays.
+    pub(in super::super) fn consumer_heartbeat(
+        &mut self,
+        mut request: HeartbeatRequest,
+        context: &mut Context<'_>,
+    ) -> Result<HeartbeatResponse, Refusal> {
+        let member_id = std::mem::take(&mut request.member_id);
+        let id = member_id.as_str();
+        let membership = self.membership_of(&request, id, context)?;
+        let before = self.profile_at(&membership, id).cloned();
+        let is_whole = request.rebalance_timeout_ms.is_some()
+            && (request.topics.is_some() || request.expression.is_some())
+            && request.owned.is_some();
+        let (asks, owned) = (request.epoch == epoch::JOIN || is_whole, request.owned.take());
+        let first = || Member::new().profile;
+        let profile = profile_of(request, before.clone().unwrap_or_else(first));
+        self.check_profile(id, before.as_ref(), &profile, context)?;
+        // Nothing fails from here on.
+        self.apply_membership(id, &membership, context);
+        let has_others = self.settle(id, profile, owned.as_ref(), context);
+        let (now_ms, times) = (context.now.monotonic_ms, context.times_of(&self.id));
+        self.time(id, |member| {
+            member.heard_of(now_ms, times.session_timeout_ms);
+            (member.join_by_ms, member.sync_by_ms) = (None, None);
+        });
+        let Standing { epoch, assigned, .. } = &self.member(id).standing;
+        let (epoch, assignment) = (*epoch, (asks || has_others).then(|| assigned.clone()));
+        let heartbeat_interval_ms = times.heartbeat_interval_ms;
+        Ok(HeartbeatResponse { member_id, epoch, heartbeat_interval_ms, assignment })
+    }
+
+    /// Takes over what a member says of itself, with all that follows for the group, and leads the
+    /// member on. Returns whether it may read other partitions now.
+    pub(super) fn settle(
+        &mut self,
+        id: &str,
+        profile: Arc<Profile>,
+        owned: Option<&Assignment>,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let change = self.set_profile(id, profile, context);
+        self.search(context);
+        self.follow_topics(change.is_news || self.epoch.epoch == 0, context);
+        self.assign(context);
+        self.reconcile(id, owned, change.has_resubscribed, context)
+    }
+
+    /// The current profile of the sender, or of the member that it replaces.
+    pub(super) fn profile_at(&self, membership: &Membership, id: &str) -> Option<&Arc<Profile>> {
+        let member = match membership {
+            Membership::Existing => self.members.get(id),
+            Membership::New => None,
+            Membership::Replaces(old_id) => self.members.get(old_id),
+        };
+        member.map(|member| &member.profile)
+    }
+
+    fn membership_of(
+        &self,
+        request: &HeartbeatRequest,
+        id: &str,
+        context: &Context<'_>,
+    ) -> Result<Membership, Refusal> {
+        let settings = &context.settings.consumer;
+        if let Some(name) = &request.assignor {
+            let asked = Assignor::of_name(name);
+            if asked.is_none() || !settings.assignors.contains(&asked) {
+                return Err(Refusal::UnsupportedAssignor);
+            }
+        }
+        self.check_capacity(id, settings.max_size)?;
+        let joins = request.epoch == epoch::JOIN;
+        let found = match &request.instance_id {
+            None => self.members.get_key_value(id),
+            Some(instance_id) => self.find_instance(instance_id),
+        };
+        match (found, &request.instance_id) {
+            (None, _) if joins && self.members.contains_key(id) => Ok(Membership::Existing),
+            (None, _) if joins => Ok(Membership::New),
+            (None, _) => Err(Refusal::UnknownMember),
+            (Some((old_id, member)), Some(_)) if joins => {
+                let is_free = member.is_away() || member.profile.classic.is_some();
+                is_free
+                    .then(|| Membership::Replaces(old_id.clone()))
+                    .ok_or(Refusal::UnreleasedInstance)
+            }
+            (Some((old_id, _)), Some(_)) if &**old_id != id => Err(Refusal::FencedInstance),
+            (Some((_, member)), _) => {
+                check_epoch(&member.standing, request)?;
+                Ok(Membership::Existing)
+            }
+        }
+    }
+
+    pub(super) fn check_capacity(&self, id: &str, max_size: usize) -> Result<(), Refusal> {
+        let is_full = self.members.len() >= max_size && !self.members.contains_key(id);
+        if is_full { Err(Refusal::GroupIsFull) } else { Ok(()) }
+    }
+
+    /// Makes `id` a member, if it is none yet.
+    pub(super) fn apply_membership(
+        &mut self,
+        id: &str,
+        membership: &Membership,
+        context: &mut Context<'_>,
+    ) {
+        match membership {
+            Membership::Existing => {}
+            Membership::New => {
+                self.members.insert(id.into(), Member::new());
+            }
+            Membership::Replaces(old_id) => self.take_over(old_id, id, context),
+        }
+    }
+
+    /// The next process of a static member takes its place, with all that it had.
+    fn take_over(&mut self, old_id: &str, id: &str, context: &mut Context<'_>) {
+        if old_id != id && self.members.contains_key(id) {
+            // One id is one member: what it had as another is shared out.
+            self.fence(&[id.into()], context);
+        }
+        let records = &mut context.out.records;
+        let target = self.targets.get(old_id).cloned().unwrap_or_default();
+        let mut member = self.remove(old_id, records).expect("was found");
+        let standing = Standing { epoch: 0, previous_epoch: 0, ..member.standing };
+        member.standing = Standing::default();
+        self.write(records, &Part::Member(id.to_owned(), Some((*member.profile).clone())));
+        self.write(records, &Part::Target(id.to_owned(), Some((*target).clone())));
+        let id: Arc<str> = id.into();
+        self.tally.add(&id, &member.profile);
+        self.members.insert(id.clone(), member);
+        self.targets.insert(id.clone(), target);
+        self.set_standing(&id, standing, context.now, records);
+    }
+
+    /// The member that is to leave by itself or by a tool's wish, as the classic protocol has it.
+    pub(in super::super) fn find(&self, leaver: &Leaver) -> Result<Arc<str>, Refusal> {
+        let found = match &leaver.instance_id {
+            None => self.members.get_key_value(&*leaver.member_id),
+            Some(instance_id) => self.find_instance(instance_id),
+        };
+        let (id, _) = found.ok_or(Refusal::UnknownMember)?;
+        let is_it = leaver.member_id.is_empty() || **id == *leaver.member_id;
+        if is_it { Ok(id.clone()) } else { Err(Refusal::FencedInstance) }
+    }
+
+    /// A member leaves, for good or, a static one, for a while. Returns whom to fence.
+    pub(in super::super) fn leave(
+        &mut self,
+        request: &HeartbeatRequest,
+        context: &mut Context<'_>,
+    ) -> Result<Option<Arc<str>>, Refusal> {
+        let found = match &request.instance_id {
+            None => self.members.get_key_value(&*request.member_id),
+            Some(instance_id) => self.find_instance(instance_id),
+        };
+        let (id, member) = found.ok_or(Refusal::UnknownMember)?;
+        if **id != *request.member_id {
+            return Err(Refusal::FencedInstance);
+        }
+        if request.instance_id.is_none() || request.epoch != epoch::LEAVE_FOR_NOW {
+            return Ok(Some(id.clone()));
+        }
+        // It keeps what it has, but not what it was to give up: it has nothing in its hands.
+        let standing = Standing {
+            epoch: epoch::LEAVE_FOR_NOW,
+            revoking: Assignment::new(),
+            ..member.standing.clone()
+        };
+        let id = id.clone();
+        self.set_standing(&id, standing, context.now, &mut context.out.records);
+        self.time(&id, |member| member.revoke_by_ms = None);
+        Ok(None)
+    }
+}
+
+/// Whether a member may have the epoch that it names. It may be one behind, where it missed the
+/// answer that told of the next, unless it holds partitions that it cannot have from there.
+fn check_epoch(standing: &Standing, request: &HeartbeatRequest) -> Result<(), Refusal> {
+    let has_missed_one = || {
+        let is_mine = |(topic, partitions): (&TopicId, &BTreeSet<i32>)| {
+            let assigned = standing.assigned.get(topic);
+            assigned.is_some_and(|assigned| partitions.is_subset(assigned))
+        };
+        request.epoch < standing.epoch
+            && request.epoch == standing.previous_epoch
+            && request.owned.as_ref().is_some_and(|owned| owned.iter().all(is_mine))
+    };
+    let is_right = [epoch::JOIN, standing.epoch].contains(&request.epoch) || has_missed_one();
+    if is_right { Ok(()) } else { Err(Refusal::FencedEpoch) }
+}
+
+/// Whether a heartbeat says nothing of its member but what is known: nearly all of them.
+fn is_no_news(request: &HeartbeatRequest, known: &Profile) -> bool {
+    let is_known = |said: &Option<String>, known: &Option<String>| said.is_none() || said == known;
+    request.topics.is_none()
+        && request.expression.is_none()
+        && request.rebalance_timeout_ms.is_none()
+        && is_known(&request.instance_id, &known.instance_id)
+        && is_known(&request.rack_id, &known.rack_id)
+        && is_known(&request.assignor, &known.assignor)
+        && request.client_id == known.client_id
+        && request.client_host == known.client_host
+        && known.classic.is_none()
+}
+
+/// What a member is like that was like `before` and says what has changed.
+fn profile_of(request: HeartbeatRequest, before: Arc<Profile>) -> Arc<Profile> {
+    if is_no_news(&request, &before) {
+        return before;
+    }
+    let before = Arc::unwrap_or_clone(before);
+    Arc::new(Profile {
+        instance_id: request.instance_id.or(before.instance_id),
+        rack_id: request.rack_id.or(before.rack_id),
+        client_id: request.client_id,
+        client_host: request.client_host,
+        topics: request.topics.map_or(before.topics, |topics| topics.into_iter().collect()),
+        expression: request.expression.unwrap_or(before.expression),
+        rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(before.rebalance_timeout_ms),
+        assignor: request.assignor.or(before.assignor),
+        classic: None,
+    })
+}

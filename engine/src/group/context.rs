@@ -1,0 +1,41 @@
+//! The context of one call into a group, shared by both group protocols.
+
+use super::{
+    Memory, Now, Settings, Ticket,
+    call::{Answer, Refusal},
+    coordinator::Actions,
+    topics::{GroupTimes, View},
+};
+
+/// The inputs that a group reads during a call, and the actions that it produces.
+pub(super) struct Context<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) memory: &'a Memory,
+    pub(super) now: Now,
+    pub(super) view: &'a View,
+    pub(super) out: &'a mut Actions,
+}
+
+impl Context<'_> {
+    /// The timeouts of a group of the consumer protocol: its own if set, else the broker's.
+    pub(super) fn times_of(&self, group: &str) -> GroupTimes {
+        let of_all = || GroupTimes {
+            session_timeout_ms: self.settings.consumer.session_timeout_ms,
+            heartbeat_interval_ms: self.settings.consumer.heartbeat_interval_ms,
+        };
+        self.view.times_of(group).unwrap_or_else(of_all)
+    }
+
+    pub(super) fn answer(&mut self, ticket: Ticket, answer: Answer) {
+        self.out.answers.push((ticket, Ok(answer)));
+    }
+
+    pub(super) fn refuse(&mut self, ticket: Ticket, refusal: Refusal) {
+        self.out.answers.push((ticket, Err(refusal)));
+    }
+
+    /// Replaces a response with a refusal, unless the member has already received it.
+    pub(super) fn withdraw(&mut self, answered: Option<Ticket>, refusal: Refusal) {
+        self.out.withdrawn.extend(answered.map(|ticket| (ticket, refusal)));
+    }
+}
