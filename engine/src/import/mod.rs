@@ -26,7 +26,7 @@ use crate::{
         health::DiskHealth,
     },
     log::{adoption, deleted_name, inspect::Verified, stray_name},
-    meta::{NewTopic, Stopped, mark},
+    meta::{NewTopic, Stopped, partition_metadata},
     planted::{Bug, is_planted},
     types::{LeaderEpoch, TopicId},
 };
@@ -36,7 +36,7 @@ const KEEP_ALL: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
 
 /// What is said of a topic whose record could not be written.
-const IN_DOUBT: &str = "is there whole or not at all, as the next start will show";
+const IN_DOUBT: &str = "is either imported completely or not at all; start the broker to see which";
 
 /// An import under way; holds the locks of the node's directories.
 pub struct Import {
@@ -66,7 +66,9 @@ impl Import {
     pub fn begin(sources: &[PathBuf], broker: BrokerConfig) -> Result<Self> {
         let (found, log_dirs) = (source::topics(sources)?, broker.log_dirs.clone());
         if found.is_empty() {
-            return Err(invalid("no partition is there; name Kafka's log.dirs".to_owned()));
+            return Err(invalid(
+                "no partitions found; pass the directories of Kafka's log.dirs".to_owned(),
+            ));
         }
         let is_source = |dir: &&PathBuf| {
             let same = |one: &PathBuf| one.canonicalize().ok() == dir.canonicalize().ok();
@@ -74,7 +76,7 @@ impl Import {
         };
         if let Some(dir) = log_dirs.iter().find(is_source) {
             return Err(invalid(format!(
-                "{} is a source; choose another --data-dir",
+                "{} is both a source and the destination; choose another --data-dir",
                 dir.display()
             )));
         }
@@ -105,8 +107,9 @@ impl Import {
             ..NewTopic::with_defaults(name)
         };
         let id = self.node.admit(&topic)?;
-        let transfers =
-            partitions.iter().map(|(index, it)| self.place(&format!("{name}-{index}"), id, it));
+        let transfers = partitions
+            .iter()
+            .map(|(index, it)| self.plan_transfer(&format!("{name}-{index}"), id, it));
         let transfers = transfers.collect::<Result<Vec<_>>>()?;
         let copied = transfers.iter().try_for_each(|it| it.copy(id).map_err(at(&it.target)));
         copied
@@ -114,16 +117,19 @@ impl Import {
             .inspect_err(|_| transfers.iter().for_each(Transfer::give_up))?;
         let epochs: Vec<_> = transfers.iter().map(|it| LeaderEpoch(it.seen.leader_epoch)).collect();
         // Its record may be on the disk whatever the error is, so the copies stay.
-        self.node
-            .create(&topic, id, &epochs)
-            .map_err(|error| Error::new(error.kind(), format!("{error}; {name} {IN_DOUBT}")))?;
+        self.node.create(&topic, id, &epochs).map_err(|error| {
+            Error::new(error.kind(), format!("{error}; topic {name} {IN_DOUBT}"))
+        })?;
         if let Err(error) = transfers.iter().try_for_each(|it| it.rename(&it.stray, &it.target)) {
-            crate::notice!("millrace: {error}; the next start gives the copies their names");
+            crate::notice!(
+                "millrace: {error}; topic {name} is imported, and the broker renames its partition \
+                 directories at the next startup"
+            );
         }
         Ok((transfers.len(), transfers.iter().map(|it| it.seen.records).sum()))
     }
 
-    fn place(
+    fn plan_transfer(
         &mut self,
         name: &str,
         id: TopicId,
@@ -132,7 +138,9 @@ impl Import {
         for other in self.log_dirs.iter().map(|dir| dir.join(name)) {
             if files().exists(&other).map_err(at(&other))? {
                 let other = other.display();
-                return Err(invalid(format!("{other} is in the way; move it elsewhere")));
+                return Err(invalid(format!(
+                    "{other} already exists; move it out of the log directory"
+                )));
             }
         }
         let dir = &self.log_dirs[self.placed % self.log_dirs.len()];
@@ -156,12 +164,17 @@ impl Transfer {
         for (path, bytes) in &self.seen.files {
             let name = path.file_name().expect("it was found by its name");
             if self.write(name.as_ref(), |file| file.copy_from(path, *bytes))? != *bytes {
-                return Err(io::Error::other("its source has changed; stop that broker"));
+                return Err(io::Error::other(
+                    "a source file changed during the import; stop the Kafka broker",
+                ));
             }
         }
-        let mark = (mark::FILE_NAME.to_owned(), mark::text_of(id).into_bytes());
+        let metadata = (
+            partition_metadata::FILE_NAME.to_owned(),
+            partition_metadata::text_of(id).into_bytes(),
+        );
         let ours = adoption(self.seen.stats.log_start, self.seen.stats.log_end);
-        for (name, bytes) in ours.into_iter().chain([mark]) {
+        for (name, bytes) in ours.into_iter().chain([metadata]) {
             self.write(name.as_ref(), |file| file.write_all_at(&bytes, 0))?;
         }
         self.sync_dir(&self.unfinished)

@@ -13,7 +13,7 @@ use crate::{
     error::{Error, Kind, Result},
     io::{Disk, file::ReadOnlyDisk, probe},
     log::inspect::{self, Verified},
-    meta::mark,
+    meta::partition_metadata,
     types::Offset,
 };
 
@@ -39,7 +39,10 @@ pub(super) fn topics(dirs: &[PathBuf]) -> Result<BTreeMap<String, Partitions>> {
     let mut topics = BTreeMap::<String, Partitions>::new();
     for data_dir in dirs {
         if probe::is_in_use(data_dir) {
-            return Err(invalid(format!("a broker runs on {}; stop it", data_dir.display())));
+            return Err(invalid(format!(
+                "{} is in use by a running broker; stop it first",
+                data_dir.display()
+            )));
         }
         let names = list(data_dir)?;
         let noted =
@@ -55,7 +58,9 @@ pub(super) fn topics(dirs: &[PathBuf]) -> Result<BTreeMap<String, Partitions>> {
                 topics.entry(topic.to_owned()).or_default().insert(index, partition)
             {
                 let (one, other) = (other.dir.display(), data_dir.display());
-                return Err(invalid(format!("{one} is in {other} too; leave only its leader's")));
+                return Err(invalid(format!(
+                    "partition {one} also exists in {other}; import only the leader's replica"
+                )));
             }
         }
     }
@@ -66,11 +71,18 @@ pub(super) fn topics(dirs: &[PathBuf]) -> Result<BTreeMap<String, Partitions>> {
 pub(super) fn count(name: &str, partitions: &Partitions) -> Result<i32> {
     let count = (0..i32::MAX).find(|index| !partitions.contains_key(index)).unwrap_or(0);
     if partitions.keys().last().is_none_or(|last| *last > count) {
-        return Err(invalid(format!("{name}-{count} is missing; name the directory that has it")));
+        return Err(invalid(format!(
+            "partition {name}-{count} is missing; add the directory that contains it"
+        )));
     }
-    let id = |it: &Partition| mark::parse(&fs::read(it.dir.join(mark::FILE_NAME)).ok()?);
+    let id = |it: &Partition| {
+        partition_metadata::parse(&fs::read(it.dir.join(partition_metadata::FILE_NAME)).ok()?)
+    };
     if partitions.values().filter_map(id).collect::<BTreeSet<_>>().len() > 1 {
-        return Err(invalid(format!("several topics are called {name}; leave those of one")));
+        return Err(invalid(format!(
+            "the partitions of {name} have different topic IDs; move away those of deleted topics \
+             with the same name"
+        )));
     }
     Ok(count)
 }
@@ -92,7 +104,10 @@ fn offsets(path: &Path) -> Result<BTreeMap<String, Offset>> {
     let count = text.lines().nth(1).map_or(Ok(0), str::parse);
     let entries: Option<BTreeMap<_, _>> = text.lines().skip(2).map(entry).collect();
     entries.filter(|entries| count == Ok(entries.len())).ok_or_else(|| {
-        invalid(format!("{} is damaged; start its broker and stop it", path.display()))
+        invalid(format!(
+            "{} is corrupt; start the Kafka broker and shut it down cleanly, then import again",
+            path.display()
+        ))
     })
 }
 
@@ -106,13 +121,22 @@ impl Partition {
             return Err(Error::new(Kind::Corrupt, damage));
         }
         if !seen.remarks.is_empty() || list(dir)?.iter().any(|name| name.ends_with(".swap")) {
-            return refuse("its end is damaged or it was not closed; start its broker and stop it");
+            return refuse(
+                "the end of the log is corrupt, or the log was not closed cleanly; start the Kafka \
+                 broker and shut it down cleanly, then import again",
+            );
         }
         if seen.has_transactions {
-            return refuse("it has transactions, and aborted ones would be read; leave it out");
+            return refuse(
+                "the log contains transactions, and consumers would see aborted records after an \
+                 import; leave this topic out",
+            );
         }
         if self.log_start.max(self.recovery_point) > seen.stats.log_end {
-            return refuse("it ends before what its broker has noted; a segment is missing");
+            return refuse(
+                "the log ends before the offset in Kafka's checkpoint files, so a segment is \
+                 missing; restore it or import another replica",
+            );
         }
         // Kafka serves these batches too, so they do not prevent the import.
         seen.invalid_batches.iter().for_each(|line| crate::notice!("millrace: {line}"));

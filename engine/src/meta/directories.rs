@@ -1,8 +1,9 @@
-//! The data directories of a node: marked, of this node alone, and named in the metadata log.
+//! The log directories of a node. Each has an identity file (`millrace.meta`), belongs to this node
+//! only, and is recorded in the metadata log.
 //!
-//! The log names every directory that the node has had, as KIP-858 has brokers do, so that one that
-//! is gone is seen: its partitions do not begin anew, empty, until the operator says so.
-//! Failure behaviour: what cannot be right is one line for the operator and ends the start.
+//! As in KIP-858, the log records every directory that the node has had, so a missing directory is
+//! noticed. Its partitions are not recreated empty until the operator says so. Any inconsistency
+//! fails the startup with one line for the operator.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +11,7 @@ use super::{
     identity::Identity,
     image::{Directory, Image},
     record::Record,
-    store::{self, Holding},
+    store::{self, Presence},
 };
 use crate::{
     config::BrokerConfig,
@@ -28,21 +29,22 @@ pub(super) struct Directories {
     pub absent: Vec<Directory>,
 }
 
-/// A directory is marked once the metadata log holds the node's identity, so a mark without a log
-/// means that the log is lost or elsewhere; a new one would give the data's topics other ids.
+/// The identity file is written after the metadata log holds the node's identity. An identity file
+/// without a log therefore means that the log is lost or elsewhere. A new log would give the
+/// existing topics new IDs.
 pub(super) fn refuse_lost_log(dirs: &[PathBuf], found: &[Option<Identity>]) -> Result<()> {
     let Some(at) = found.iter().position(Option::is_some) else { return Ok(()) };
     let message = format!(
-        "{} belongs to a node, but there is no metadata log in {}; name the directory that has it \
-         first in log.dirs, or restore it from a copy",
+        "{} belongs to a node, but there is no metadata log in {}; list the directory with the \
+         metadata log first in log.dirs, or restore it from a backup",
         dirs[at].display(),
         dirs[0].display()
     );
     Err(Error::new(Kind::Invalid, message))
 }
 
-/// Checks and marks the directories of `log.dirs`. Those that the node had and that are not among
-/// them are absent as long as not every partition is known to be in one that is.
+/// Checks the directories of `log.dirs` and gives new ones an identity file. A former directory
+/// that is not among them counts as absent until every partition is known to be in a present one.
 pub(super) fn find(
     image: &Image,
     broker: &BrokerConfig,
@@ -54,11 +56,11 @@ pub(super) fn find(
     let new = found.iter().position(Option::is_none);
     // A metadata log that names no directory is of a time when none did.
     let suspect = !absent.is_empty() || image.directories().is_empty();
-    let survey = if suspect { Survey::of(image, dirs) } else { Survey::default() };
-    match (&survey.lost, new) {
+    let scan = if suspect { PartitionScan::of(image, dirs) } else { PartitionScan::default() };
+    match (&scan.lost, new) {
         (Some(lost), Some(at)) => return Err(lost.refuse(&dirs[at], absent.first())),
         (Some(_), None) => {}
-        (None, _) if survey.in_doubt => {}
+        (None, _) if scan.in_doubt => {}
         (None, _) => absent.clear(),
     }
     let present = identify(image, broker.node_id, dirs, found, health)?;
@@ -84,12 +86,12 @@ fn absent(image: &Image, broker: &BrokerConfig, found: &[Option<Identity>]) -> V
     image.directories().iter().filter(is_absent).cloned().collect()
 }
 
-/// Where the partitions are, by the marks of their directories.
+/// The result of searching the log directories for each partition's `partition.metadata`.
 #[derive(Default)]
-struct Survey {
+struct PartitionScan {
     lost: Option<Lost>,
-    /// Some mark is damaged or cannot be read: its partition may be there, or in a directory that
-    /// is gone.
+    /// A `partition.metadata` is corrupt or unreadable. Its partition may be in that directory or
+    /// in a missing one.
     in_doubt: bool,
 }
 
@@ -99,23 +101,23 @@ struct Lost {
     count: usize,
 }
 
-impl Survey {
+impl PartitionScan {
     fn of(image: &Image, dirs: &[PathBuf]) -> Self {
-        let mut survey = Self::default();
+        let mut scan = Self::default();
         for topic in image.topics() {
             for index in 0..topic.partitions.len() {
-                survey.look_for(&format!("{}-{index}", topic.name), topic.id, dirs);
+                scan.look_for(&format!("{}-{index}", topic.name), topic.id, dirs);
             }
         }
-        survey
+        scan
     }
 
     fn look_for(&mut self, name: &str, topic: TopicId, dirs: &[PathBuf]) {
         let found: Vec<_> = dirs.iter().map(|dir| store::holds(dir, name, topic)).collect();
-        if found.contains(&Holding::Yes) {
+        if found.contains(&Presence::Yes) {
             return;
         }
-        if found.contains(&Holding::Perhaps) {
+        if found.contains(&Presence::Perhaps) {
             self.in_doubt = true;
             return;
         }
@@ -125,25 +127,25 @@ impl Survey {
 }
 
 impl Lost {
-    /// A directory without a mark is a new one, or stands where one was lost: a disk that is not
-    /// mounted leaves an empty mount point. What was acknowledged would be gone.
+    /// A directory without an identity file is either new or stands in for a lost one: an unmounted
+    /// disk leaves an empty mount point. Starting on it would lose acknowledged records.
     fn refuse(&self, new: &Path, absent: Option<&Directory>) -> Error {
         let Self { first, count } = self;
         let gone = absent.map_or_else(
-            || "take it out of log.dirs for one start".to_owned(),
+            || "start once without the new directory in log.dirs".to_owned(),
             |gone| format!("set millrace.forgotten.directory.ids={}", gone.id),
         );
         let message = format!(
-            "{} is new to this node, and {count} partitions, {first} among them, are in no \
-             directory of log.dirs; mount or restore what was there, or {gone}, which begins them \
-             anew, empty",
+            "log directory {} is new to this node, and {count} partition(s), including {first}, \
+             were not found in log.dirs; mount or restore the missing directory, or {gone} to \
+             recreate these partitions empty (their records are lost)",
             new.display(),
         );
         Error::new(Kind::Invalid, message)
     }
 }
 
-/// Checks that all directories are of this node, and marks those that are new.
+/// Checks that all directories belong to this node, and gives new ones an identity file.
 fn identify(
     image: &Image,
     wanted: Option<NodeId>,
@@ -176,8 +178,8 @@ fn identify(
         };
         if identity.cluster_id != cluster_id || identity.node_id != node_id {
             return refuse(format!(
-                "{} belongs to node {} of cluster {}, but the metadata log to node {} of cluster \
-                 {cluster_id}; take it out of log.dirs",
+                "{} belongs to node {} of cluster {}, but the metadata log belongs to node {} of \
+                 cluster {cluster_id}; remove the directory from log.dirs",
                 path.display(),
                 identity.node_id.0,
                 identity.cluster_id,
@@ -187,7 +189,8 @@ fn identify(
         let id = identity.directory_id;
         if let Some(other) = directories.iter().find(|other| other.id == id) {
             return refuse(format!(
-                "{} is a copy of {}; take one of them out of log.dirs",
+                "{} is a copy of {} (both have the same directory ID); remove one of them from \
+                 log.dirs",
                 path.display(),
                 other.path.display()
             ));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{
     command::{FeatureUpdate, Refusal, UpgradeType},
-    record::{self, Record, Rest},
+    record::{self, Decoder, Record},
     state::State,
 };
 use crate::limits;
@@ -91,12 +91,12 @@ pub(super) fn put(out: &mut Vec<u8>, feature: Feature, level: i16) {
 }
 
 /// Takes a feature and its level from the front.
-pub(super) fn take(rest: &mut Rest<'_>) -> Result<Record, String> {
+pub(super) fn take(rest: &mut Decoder<'_>) -> Result<Record, String> {
     let name = rest.text(limits::METADATA_ID_BYTES_MAX)?;
     let level = rest.take().map(i16::from_le_bytes)?;
-    let feature = Feature::of_name(&name).ok_or_else(|| format!("feature {name} is not known"))?;
+    let feature = Feature::of_name(&name).ok_or_else(|| format!("unknown feature {name}"))?;
     if !feature.can_have(level) {
-        return Err(format!("feature {name} has no level {level}"));
+        return Err(format!("unsupported level {level} of feature {name}"));
     }
     Ok(Record::FeatureLevelChanged { feature, level })
 }

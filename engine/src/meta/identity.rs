@@ -37,15 +37,17 @@ impl Identity {
 
     /// What `bytes` say; the error is what is wrong with them.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let text = str::from_utf8(bytes).map_err(|_| "not text")?;
-        let (first, body) = text.split_once('\n').ok_or("no first line")?;
+        let text = str::from_utf8(bytes).map_err(|_| "the file is not UTF-8 text")?;
+        let (first, body) = text.split_once('\n').ok_or("the header line is missing")?;
         let mut words = first.split(' ');
         if words.next() != Some(MAGIC) {
-            return Err("wrong magic".to_owned());
+            return Err("not a Millrace identity file (wrong magic)".to_owned());
         }
         let version = words.next().unwrap_or_default();
         if version != VERSION {
-            return Err(format!("version {version}, this program knows {VERSION}"));
+            return Err(format!(
+                "unsupported file version {version} (this release supports {VERSION})"
+            ));
         }
         let crc = format!("{:08x}", crc32c(body.as_bytes()));
         if words.next() != Some(crc.as_str()) || words.next().is_some() {
@@ -54,7 +56,7 @@ impl Identity {
         let mut lines = body.lines();
         let mut field = |name: &str| {
             let value = lines.next().and_then(|line| line.strip_prefix(name));
-            value.map(str::to_owned).ok_or_else(|| format!("no {name}"))
+            value.map(str::to_owned).ok_or_else(|| format!("the line {name} is missing"))
         };
         let cluster_id = field("cluster.id=")?;
         let node = field("node.id=")?.parse().map_err(|_| "node.id is not a number")?;

@@ -1,20 +1,21 @@
-//! Settings that are kept and have no effect: whoever makes one is to hear of it, once.
+//! Warnings about settings that Millrace stores but ignores. Each setting is reported once per
+//! process.
 
 use std::collections::BTreeSet;
 
 use super::record::Record;
 use crate::config::{ACCEPTED_DEFINITIONS, GROUP_DEFINITIONS, TOPIC_DEFINITIONS, Usage};
 
-/// Those that this process has told of.
+/// The ignored settings that this process has reported.
 #[derive(Default)]
-pub(super) struct Unheeded {
-    told: BTreeSet<&'static str>,
+pub(super) struct IgnoredSettings {
+    reported: BTreeSet<&'static str>,
 }
 
-impl Unheeded {
-    /// Tells the operator of those in `record` that are new.
-    pub(super) fn tell(&mut self, record: &Record) {
-        let (whose, overrides, known) = match record {
+impl IgnoredSettings {
+    /// Logs a warning for each ignored setting in `record` that has not been reported yet.
+    pub(super) fn warn(&mut self, record: &Record) {
+        let (resource, overrides, known) = match record {
             Record::TopicCreated { overrides, .. } | Record::ConfigChanged { overrides, .. } => {
                 ("topic", overrides, TOPIC_DEFINITIONS)
             }
@@ -25,8 +26,11 @@ impl Unheeded {
             _ => return,
         };
         for name in known.iter().filter(|it| it.usage == Usage::Accepted).map(|it| it.name) {
-            if overrides.contains_key(name) && self.told.insert(name) {
-                crate::notice!("millrace: set for a {whose}: {name} has no effect in Millrace");
+            if overrides.contains_key(name) && self.reported.insert(name) {
+                crate::notice!(
+                    "millrace: the {resource} setting {name} is stored but has no effect in \
+                     Millrace"
+                );
             }
         }
     }
@@ -45,8 +49,8 @@ mod tests {
             Record::ConfigChanged { id: TopicId::NONE, overrides: set("preallocate") },
             Record::BrokerConfigChanged { node: None, overrides: set("num.io.threads") },
         ];
-        let mut unheeded = Unheeded::default();
-        records.iter().chain(&records).for_each(|record| unheeded.tell(record));
+        let mut ignored_settings = IgnoredSettings::default();
+        records.iter().chain(&records).for_each(|record| ignored_settings.warn(record));
         let [topic, broker] = &TOLD.take()[..] else { panic!("not two lines") };
         assert!(topic.contains("preallocate") && broker.contains("num.io.threads"));
     }

@@ -93,28 +93,29 @@ impl Header {
     fn parse(bytes: &[u8]) -> Result<Self, String> {
         let wrong = |what: &str| Err(format!("{what} at byte 0"));
         let Some(bytes) = bytes.first_chunk::<HEADER_BYTES>() else {
-            return wrong("no whole header");
+            return wrong("incomplete header");
         };
         if bytes[..8] != MAGIC {
-            return wrong("not a metadata file of Millrace: wrong magic");
+            return wrong("not a Millrace metadata file: wrong magic");
         }
         if crc32c(&bytes[..32]) != u32_at(bytes, 32) {
-            return wrong("the header's checksum is wrong");
+            return wrong("wrong header checksum");
         }
         let version = u32_at(bytes, 8);
         if version != VERSION {
             return Err(format!(
-                "file version {version}, this program knows {VERSION}; start the newer one"
+                "file version {version} is not supported (this release supports {VERSION}); run \
+                 the newer release that wrote it"
             ));
         }
         let kind = match u32_at(bytes, 12) {
             0 => FileKind::Log,
             1 => FileKind::Snapshot,
-            _ => return wrong("unknown kind of file"),
+            _ => return wrong("unknown file type"),
         };
         let index = u64_at(bytes, 16);
         if index > limits::METADATA_INDEX_MAX {
-            return wrong("an index that no log reaches");
+            return wrong("record index out of range");
         }
         Ok(Self { kind, index, salt: u64_at(bytes, 24) })
     }
@@ -154,21 +155,24 @@ pub(super) fn put_seal(out: &mut Vec<u8>, salt: u64, position: u64, next_index: 
 /// Reads a whole file. The error is one line about what contradicts the format and where.
 pub(super) fn recover(bytes: &[u8]) -> Result<Recovered, String> {
     let header = Header::parse(bytes)?;
-    let last_seal = last_seal(bytes, header.salt).ok_or("no seal checks out")?;
+    let last_seal = last_seal(bytes, header.salt).ok_or("no valid seal (commit marker) found")?;
     let mut records = Vec::new();
     let mut next_index = header.first_index();
     let mut position = HEADER_BYTES;
     loop {
         if seal_at(bytes, position, header.salt) != Some(next_index) {
-            return Err(format!("no seal at byte {position}, where one was flushed"));
+            return Err(format!(
+                "missing seal (commit marker) at byte {position}, inside the fsynced part"
+            ));
         }
         let sealed_at = position;
         position += SEAL_BYTES;
         if sealed_at == last_seal {
             break;
         }
-        let frame = Frame::at(bytes, position, next_index)
-            .ok_or_else(|| format!("a flushed group of records is damaged at byte {position}"))?;
+        let frame = Frame::at(bytes, position, next_index).ok_or_else(|| {
+            format!("corrupt records at byte {position}, inside the fsynced part")
+        })?;
         frame.decode(position, &mut records)?;
         next_index += u64::from(frame.count);
         position += frame.bytes();
@@ -233,18 +237,18 @@ impl<'a> Frame<'a> {
     }
 
     fn decode(&self, position: usize, out: &mut Vec<Record>) -> Result<(), String> {
-        let place = |reason: &str| format!("{reason} in the group at byte {position}");
+        let located = |reason: &str| format!("{reason} in the record group at byte {position}");
         let mut rest = self.records;
         for _ in 0..self.count {
             let (length, tail) =
-                rest.split_first_chunk::<4>().ok_or_else(|| place("a record is missing"))?;
+                rest.split_first_chunk::<4>().ok_or_else(|| located("a record is missing"))?;
             let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
             let (record, tail) =
-                tail.split_at_checked(length).ok_or_else(|| place("a record ends early"))?;
-            out.push(Record::decode(record).map_err(|reason| place(&reason))?);
+                tail.split_at_checked(length).ok_or_else(|| located("a record is truncated"))?;
+            out.push(Record::decode(record).map_err(|reason| located(&reason))?);
             rest = tail;
         }
-        if rest.is_empty() { Ok(()) } else { Err(place("more bytes than records")) }
+        if rest.is_empty() { Ok(()) } else { Err(located("extra bytes after the last record")) }
     }
 }
 

@@ -1,4 +1,5 @@
-//! Which names a topic may have (protocol section 4.7).
+//! Topic name validation, with Kafka's rules: 1 to 249 characters from ASCII letters, digits, `.`,
+//! `_` and `-`, and neither `.` nor `..`.
 
 use crate::limits::TOPIC_NAME_BYTES_MAX;
 

@@ -1,9 +1,9 @@
-//! The mark of a partition's directory: its `partition.metadata`, in Kafka's form, which names the
-//! topic that the partition is of.
+//! The `partition.metadata` file, in Kafka's format. It names the topic that a partition directory
+//! belongs to.
 //!
-//! Knows the text alone; a start and each shard read the file. Only an id of its own makes a
-//! directory another topic's: were a flipped bit taken for one, its partition would begin anew,
-//! empty.
+//! This module handles only the text. Startup and the shards read the file. A directory counts as
+//! another topic's only if its topic ID is clearly different: if a flipped bit were taken for
+//! another ID, the partition would be recreated empty.
 
 use crate::{
     limits::TOPIC_ID_NEAR_BITS,
@@ -13,24 +13,24 @@ use crate::{
 /// Name of the file in a partition's directory.
 pub(crate) const FILE_NAME: &str = "partition.metadata";
 
-/// What the topic in a mark is to the topic that is looked for.
+/// How the topic ID in the file compares with the expected one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Likeness {
+pub(crate) enum IdMatch {
     /// It is that topic.
     Same,
-    /// The ids differ in so few bits that one must be the other, damaged.
-    Damaged,
+    /// The ids differ in so few bits that one must be a corrupt copy of the other.
+    Corrupt,
     /// It is another topic.
     Other,
 }
 
-/// What the file says of a partition of `topic`.
+/// The contents of the file for a partition of `topic`.
 pub(crate) fn text_of(topic: TopicId) -> String {
     format!("version: 0\ntopic_id: {}\n", uuid_text(&topic.0))
 }
 
-/// The topic in the bytes of the file, with or without a line end behind it, as Kafka has it;
-/// `None` where they name none.
+/// The topic ID in the file, or `None` if the file is malformed. The final line feed is optional,
+/// because Kafka does not write one.
 pub(crate) fn parse(bytes: &[u8]) -> Option<TopicId> {
     let mut lines = std::str::from_utf8(bytes).ok()?.trim_end().lines();
     let version = lines.next()?.strip_prefix("version:")?.trim();
@@ -39,14 +39,14 @@ pub(crate) fn parse(bytes: &[u8]) -> Option<TopicId> {
     (version == "0" && lines.next().is_none()).then_some(topic)
 }
 
-/// What `found` in a mark is to the topic `wanted`.
-pub(crate) fn compare(found: TopicId, wanted: TopicId) -> Likeness {
+/// Compares the ID `found` in the file with the ID `wanted`.
+pub(crate) fn compare(found: TopicId, wanted: TopicId) -> IdMatch {
     let pairs = found.0.iter().zip(&wanted.0);
     let differing: u32 = pairs.map(|(found, wanted)| (found ^ wanted).count_ones()).sum();
     match differing {
-        0 => Likeness::Same,
-        1..TOPIC_ID_NEAR_BITS => Likeness::Damaged,
-        _ => Likeness::Other,
+        0 => IdMatch::Same,
+        1..TOPIC_ID_NEAR_BITS => IdMatch::Corrupt,
+        _ => IdMatch::Other,
     }
 }
 
@@ -75,10 +75,10 @@ mod tests {
                 bytes[at] ^= flips;
                 let Some(found) = parse(&bytes) else { continue };
                 let likeness = compare(found, TOPIC);
-                assert_ne!(likeness, Likeness::Other, "byte {at} with bits {flips:x}: {found}");
+                assert_ne!(likeness, IdMatch::Other, "byte {at} with bits {flips:x}: {found}");
             }
         }
         let other = TopicId(TOPIC.0.map(|byte| byte ^ 0x55));
-        assert_eq!(compare(other, TOPIC), Likeness::Other);
+        assert_eq!(compare(other, TOPIC), IdMatch::Other);
     }
 }

@@ -195,7 +195,8 @@ impl State {
     fn check_room(&self, count: usize) -> Result<(), Refusal> {
         if count > limits::TOPIC_PARTITIONS_MAX {
             let most = limits::TOPIC_PARTITIONS_MAX;
-            let message = format!("A topic has at most {most} partitions here, not {count}.");
+            let message =
+                format!("A topic can have at most {most} partitions, but {count} were requested.");
             return Err(Refusal::TooMany(message));
         }
         Ok(())
@@ -204,7 +205,7 @@ impl State {
     fn check_total(&self, added: usize) -> Result<(), Refusal> {
         if self.image().partition_count() + added > limits::PARTITIONS_MAX {
             let most = limits::PARTITIONS_MAX;
-            let message = format!("This node keeps at most {most} partitions in all.");
+            let message = format!("This broker supports at most {most} partitions in total.");
             return Err(Refusal::TooMany(message));
         }
         Ok(())
@@ -288,7 +289,7 @@ impl State {
         let first = self.image().next_producer_id();
         let next = first
             .checked_add(i64::from(limits::PRODUCER_ID_BLOCK))
-            .ok_or_else(|| Refusal::Failed("All producer ids have been handed out.".to_owned()))?;
+            .ok_or_else(|| Refusal::Failed("All producer IDs have been allocated.".to_owned()))?;
         Ok(Plan::new(Record::ProducerIdsReserved(next), false, Answer::ProducerIds(first)))
     }
 

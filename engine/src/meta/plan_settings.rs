@@ -64,7 +64,7 @@ impl State {
         validate_only: bool,
     ) -> Result<Plan, Refusal> {
         if let Some(other) = node.filter(|node| *node != self.image().node_id()) {
-            return Err(Refusal::InvalidRequest(format!("There is no broker {}.", other.0)));
+            return Err(Refusal::InvalidRequest(format!("Broker {} does not exist.", other.0)));
         }
         check_lengths(&overrides)?;
         let checked = self.broker().check_dynamic(&overrides, node.is_some());
@@ -91,7 +91,7 @@ impl State {
         }
         let most = limits::METADATA_GROUP_ID_BYTES_MAX;
         if group.len() > most {
-            let message = format!("The group's id is longer than {most} bytes.");
+            let message = format!("The group ID is longer than {most} bytes.");
             return Err(Refusal::InvalidRequest(message));
         }
         check_lengths(&overrides)?;
@@ -99,7 +99,7 @@ impl State {
         let most = limits::GROUPS_WITH_SETTINGS_MAX;
         let before = self.image().group_overrides(group);
         if before.is_none() && !overrides.is_empty() && self.image().group_count() >= most {
-            let message = format!("At most {most} groups have settings of their own here.");
+            let message = format!("At most {most} groups can have their own configuration.");
             return Err(Refusal::InvalidRequest(message));
         }
         let is_same = before.map_or(overrides.is_empty(), |before| **before == overrides);

@@ -2,7 +2,7 @@
 
 use super::{
     command::Refusal,
-    record::{Record, Rest},
+    record::{Decoder, Record},
     state::State,
 };
 use crate::{
@@ -35,7 +35,7 @@ pub(super) fn put(out: &mut Vec<u8>, entity: &Entity, values: &Values) {
 }
 
 /// Takes an entity and its quotas from the front.
-pub(super) fn take(rest: &mut Rest<'_>) -> Result<Record, String> {
+pub(super) fn take(rest: &mut Decoder<'_>) -> Result<Record, String> {
     let [user, client_id, ip] = [part(rest)?, part(rest)?, part(rest)?];
     let entity = Entity { user, client_id, ip };
     entity.check()?;
@@ -45,9 +45,9 @@ pub(super) fn take(rest: &mut Rest<'_>) -> Result<Record, String> {
     for _ in 0..count {
         let [number] = rest.take()?;
         let key = Key::ALL.into_iter().find(|key| key.number() == number);
-        let key = key.ok_or_else(|| format!("quota key {number} is not known"))?;
+        let key = key.ok_or_else(|| format!("unknown quota key {number}"))?;
         if last.replace(key) >= Some(key) {
-            return Err("quotas are not in order".to_owned());
+            return Err("quotas are not sorted".to_owned());
         }
         let value = f64::from_bits(u64::from_le_bytes(rest.take()?));
         key.check(value)?;
@@ -56,12 +56,12 @@ pub(super) fn take(rest: &mut Rest<'_>) -> Result<Record, String> {
     Ok(Record::QuotasChanged { entity, values })
 }
 
-fn part(rest: &mut Rest<'_>) -> Result<Option<Name>, String> {
+fn part(rest: &mut Decoder<'_>) -> Result<Option<Name>, String> {
     match rest.take()? {
         [ABSENT] => Ok(None),
         [DEFAULT] => Ok(Some(Name::Default)),
         [NAMED] => Ok(Some(Name::Of(rest.text(limits::QUOTA_NAME_BYTES_MAX)?))),
-        [other] => Err(format!("a part of an entity begins with {other}")),
+        [other] => Err(format!("unknown tag {other} in a quota entity")),
     }
 }
 
@@ -85,7 +85,8 @@ impl State {
         }
         if after.len() > limits::QUOTA_ENTITIES_MAX.max(self.image().quotas().len()) {
             let most = limits::QUOTA_ENTITIES_MAX;
-            let message = format!("At most {most} users, client ids and addresses have quotas.");
+            let message =
+                format!("Quotas can be set for at most {most} users, client IDs and IP addresses.");
             return Err(Refusal::InvalidRequest(message));
         }
         Ok(records)

@@ -191,11 +191,14 @@ impl Record {
 
     /// The record that `bytes` are, all of them. The error says what is wrong.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let mut rest = Rest(bytes);
+        let mut rest = Decoder(bytes);
         let kind = rest.u16()?;
         let version = rest.u16()?;
         if version != VERSION {
-            return Err(format!("record type {kind} has version {version}, known is {VERSION}"));
+            return Err(format!(
+                "record type {kind} has version {version}, but this release supports version \
+                 {VERSION}"
+            ));
         }
         let record = match kind {
             FORMAT_LEVEL => Self::FormatLevel(rest.u16()?),
@@ -232,10 +235,10 @@ impl Record {
             },
             QUOTAS_CHANGED => quotas::take(&mut rest)?,
             FEATURE_LEVEL_CHANGED => features::take(&mut rest)?,
-            other => return Err(format!("record type {other} is not known")),
+            other => return Err(format!("unknown record type {other}")),
         };
         if !rest.0.is_empty() {
-            return Err(format!("{} bytes behind a record of type {kind}", rest.0.len()));
+            return Err(format!("{} extra bytes after a record of type {kind}", rest.0.len()));
         }
         Ok(record)
     }
@@ -273,12 +276,12 @@ fn put_overrides(out: &mut Vec<u8>, overrides: &Overrides) {
 }
 
 /// The bytes not yet decoded.
-pub(super) struct Rest<'a>(&'a [u8]);
+pub(super) struct Decoder<'a>(&'a [u8]);
 
-impl Rest<'_> {
+impl Decoder<'_> {
     pub(super) fn take<const N: usize>(&mut self) -> Result<[u8; N], String> {
         let (head, tail) =
-            self.0.split_first_chunk::<N>().ok_or_else(|| "record ends early".to_owned())?;
+            self.0.split_first_chunk::<N>().ok_or_else(|| "a record is truncated".to_owned())?;
         self.0 = tail;
         Ok(*head)
     }
@@ -307,7 +310,7 @@ impl Rest<'_> {
     fn count(&mut self, item_bytes: usize, most: usize) -> Result<usize, String> {
         let count = usize::from(self.u16()?);
         if count > most || count * item_bytes > self.0.len() {
-            return Err(format!("count {count} does not fit"));
+            return Err(format!("the count {count} exceeds the size of the record"));
         }
         Ok(count)
     }
@@ -356,7 +359,7 @@ impl Rest<'_> {
             let name = self.text(limits::METADATA_SETTING_NAME_BYTES_MAX)?;
             let value = self.text(limits::METADATA_VALUE_BYTES_MAX)?;
             if overrides.last_key_value().is_some_and(|(last, _)| *last >= name) {
-                return Err("settings are not in order".to_owned());
+                return Err("settings are not sorted".to_owned());
             }
             overrides.insert(name, value);
         }

@@ -157,7 +157,7 @@ impl State {
             }
             Record::TopicCreated { name, id, partitions, overrides } => {
                 if self.image.topic(name).is_some() || self.image.topic_by_id(*id).is_some() {
-                    return Err(corrupt(format!("topic {name} is made twice")));
+                    return Err(corrupt(format!("the metadata log creates topic {name} twice")));
                 }
                 self.put(Topic {
                     name: Arc::from(name.as_str()),
@@ -169,7 +169,7 @@ impl State {
             }
             Record::TopicRemoved(id) => match self.image.remove(*id) {
                 true => Ok(()),
-                false => Err(corrupt(format!("topic {id} is removed but not there"))),
+                false => Err(corrupt(format!("the metadata log deletes the unknown topic {id}"))),
             },
             Record::PartitionsAdded { id, partitions } => {
                 let mut topic = self.topic(*id)?;
@@ -189,7 +189,9 @@ impl State {
             }
             Record::DirectoryRemoved(id) => match self.image.remove_directory(id) {
                 true => Ok(()),
-                false => Err(corrupt(format!("directory {id} is removed but not there"))),
+                false => {
+                    Err(corrupt(format!("the metadata log removes the unknown directory {id}")))
+                }
             },
             Record::QuotasChanged { entity, values } => self.set_quotas(entity, *values),
             Record::FeatureLevelChanged { feature, level } => {
@@ -247,7 +249,7 @@ impl State {
 
     fn reserve_producer_ids(&mut self, next: i64) -> Result<()> {
         if next < self.image.next_producer_id() {
-            return Err(corrupt(format!("producer ids go back to {next}")));
+            return Err(corrupt(format!("the metadata log lowers the next producer ID to {next}")));
         }
         self.image.set_next_producer_id(next);
         Ok(())
@@ -268,8 +270,16 @@ impl State {
         let slot = usize::try_from(partition).ok();
         match slot.and_then(|at| topic.partitions.get_mut(at)) {
             Some(old) if old.leader_epoch <= state.leader_epoch => old.clone_from(state),
-            Some(_) => return Err(corrupt(format!("the epoch of {id}-{partition} goes back"))),
-            None => return Err(corrupt(format!("{id}-{partition} is not there"))),
+            Some(_) => {
+                return Err(corrupt(format!(
+                    "the metadata log lowers the leader epoch of {id}-{partition}"
+                )));
+            }
+            None => {
+                return Err(corrupt(format!(
+                    "the metadata log changes the unknown partition {id}-{partition}"
+                )));
+            }
         }
         self.put(topic)
     }
@@ -277,14 +287,16 @@ impl State {
     fn format(&mut self, level: u16) -> Result<()> {
         if level > FORMAT_LEVEL {
             let message = format!(
-                "the metadata is of format level {level}, this program knows {FORMAT_LEVEL}; \
-                 start the newer one"
+                "the metadata has format level {level}, but this release supports only up to \
+                 {FORMAT_LEVEL}; run the newer release that wrote it"
             );
             return Err(Error::new(Kind::Invalid, message));
         }
         let before = self.image.format_level();
         if level < before {
-            return Err(corrupt(format!("the format level goes back from {before} to {level}")));
+            return Err(corrupt(format!(
+                "the metadata log lowers the format level from {before} to {level}"
+            )));
         }
         self.image.set_format_level(level);
         Ok(())
@@ -294,13 +306,16 @@ impl State {
         let topic = self.image.topic_by_id(id);
         topic
             .map(|topic| (**topic).clone())
-            .ok_or_else(|| corrupt(format!("topic {id} is changed but not there")))
+            .ok_or_else(|| corrupt(format!("the metadata log changes the unknown topic {id}")))
     }
 
     fn put(&mut self, topic: Topic) -> Result<()> {
         let count = topic.partitions.len();
         if count == 0 || count > limits::TOPIC_PARTITIONS_MAX {
-            return Err(corrupt(format!("topic {} has {count} partitions", topic.name)));
+            return Err(corrupt(format!(
+                "topic {} has an invalid partition count of {count}",
+                topic.name
+            )));
         }
         self.image.put(topic);
         Ok(())
@@ -312,7 +327,7 @@ impl State {
             return Ok(self.broker().topic_defaults.clone());
         }
         TopicConfig::resolve(self.broker(), overrides).map(Arc::new).map_err(|error| {
-            Error::new(Kind::Invalid, format!("settings of topic {topic}: {error}"))
+            Error::new(Kind::Invalid, format!("invalid settings for topic {topic}: {error}"))
         })
     }
 }

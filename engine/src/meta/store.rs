@@ -20,7 +20,7 @@ use std::{
 use super::{
     identity::{self, Identity},
     journal::{self, FileKind, Header, Recovered},
-    mark::{self, Likeness},
+    partition_metadata::{self, IdMatch},
     record::Record,
     state::State,
 };
@@ -113,7 +113,10 @@ impl Store {
             let index = logs.next().expect("there is a log, as was just found");
             let path = dir.join(file_name(FileKind::Log, index));
             if index != next_index {
-                return Err(corrupt(&path, &format!("starts at {index}, not {next_index}")));
+                return Err(corrupt(
+                    &path,
+                    &format!("the log starts at record {index} instead of record {next_index}"),
+                ));
             }
             let (recovered, length) = read(&path, FileKind::Log, index)?;
             for record in &recovered.records {
@@ -306,10 +309,10 @@ fn snapshot_bytes(state: &State, salt: u64) -> Vec<u8> {
 
 fn read(path: &Path, kind: FileKind, index: u64) -> Result<(Recovered, usize)> {
     let bytes = read_whole(path, limits::METADATA_FILE_BYTES_MAX)?
-        .ok_or_else(|| corrupt(path, "is missing"))?;
+        .ok_or_else(|| corrupt(path, "the file is missing"))?;
     let recovered = journal::recover(&bytes).map_err(|reason| corrupt(path, &reason))?;
     if recovered.header.kind != kind || recovered.header.index != index {
-        return Err(corrupt(path, "the header does not agree with the file's name"));
+        return Err(corrupt(path, "the header does not match the file name"));
     }
     Ok((recovered, bytes.len()))
 }
@@ -319,7 +322,10 @@ fn refuse_torn(path: &Path, recovered: &Recovered, length: usize) -> Result<()> 
     if recovered.sealed && recovered.kept_bytes == length {
         return Ok(());
     }
-    let reason = format!("damaged at byte {}, though it was complete", recovered.kept_bytes);
+    let reason = format!(
+        "corrupt at byte {}, although the file had been written completely",
+        recovered.kept_bytes
+    );
     Err(corrupt(path, &reason))
 }
 
@@ -359,28 +365,29 @@ fn list(dir: &Path) -> Result<(Vec<u64>, Vec<u64>)> {
 
 /// What a data directory says of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Holding {
+pub(super) enum Presence {
     /// It has it.
     Yes,
-    /// What marks the partition's directory is damaged, or cannot be read.
+    /// The partition's `partition.metadata` is corrupt or unreadable.
     Perhaps,
     /// It does not have it.
     No,
 }
 
-/// Whether `dir` has the partition `name` of `topic`. A directory of that name proves nothing: one
-/// without a mark may be a copy that was cut short, and one of another topic is older.
-pub(super) fn holds(dir: &Path, name: &str, topic: TopicId) -> Holding {
-    let path = dir.join(name).join(mark::FILE_NAME);
+/// Whether `dir` holds the partition `name` of `topic`. The directory's name proves nothing:
+/// without `partition.metadata` it may be an incomplete copy, and with another topic ID it belongs
+/// to an older topic.
+pub(super) fn holds(dir: &Path, name: &str, topic: TopicId) -> Presence {
+    let path = dir.join(name).join(partition_metadata::FILE_NAME);
     let bytes = match read_whole(&path, limits::PARTITION_METADATA_CAP_BYTES) {
         Ok(Some(bytes)) => bytes,
-        Ok(None) => return Holding::No,
-        Err(_) => return Holding::Perhaps,
+        Ok(None) => return Presence::No,
+        Err(_) => return Presence::Perhaps,
     };
-    match mark::parse(&bytes).map(|found| mark::compare(found, topic)) {
-        Some(Likeness::Same) => Holding::Yes,
-        Some(Likeness::Other) => Holding::No,
-        Some(Likeness::Damaged) | None => Holding::Perhaps,
+    match partition_metadata::parse(&bytes).map(|found| partition_metadata::compare(found, topic)) {
+        Some(IdMatch::Same) => Presence::Yes,
+        Some(IdMatch::Other) => Presence::No,
+        Some(IdMatch::Corrupt) | None => Presence::Perhaps,
     }
 }
 
@@ -468,7 +475,7 @@ fn read_whole(path: &Path, cap_bytes: u64) -> Result<Option<Vec<u8>>> {
         other => other.map_err(|error| failed(path, &error))?,
     };
     if bytes.len() as u64 > cap_bytes {
-        return Err(corrupt(path, &format!("longer than {cap_bytes} bytes")));
+        return Err(corrupt(path, &format!("the file is longer than {cap_bytes} bytes")));
     }
     Ok(Some(bytes))
 }
@@ -534,7 +541,7 @@ fn failed(path: &Path, error: &io::Error) -> Error {
 
 fn corrupt(path: &Path, reason: &str) -> Error {
     let message = format!(
-        "{}: {reason}; the metadata is left as it is: restore the directory from a copy",
+        "{}: {reason}; the metadata was not changed; restore the directory from a backup",
         path.display()
     );
     Error::new(Kind::Corrupt, message)

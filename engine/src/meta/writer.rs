@@ -22,12 +22,12 @@ use crossbeam::channel::{self, Receiver, Sender, TrySendError};
 use super::{
     command::{Command, Outcome, Refusal},
     directories::Directories,
+    ignored_settings::IgnoredSettings,
     image::{Directory, Image},
     opening::{self, Opened},
     record::Record,
     state::State,
     store,
-    unheeded::Unheeded,
 };
 use crate::{
     config::BrokerConfig,
@@ -153,7 +153,7 @@ impl Drop for Held {
 impl Drop for Submission {
     fn drop(&mut self) {
         if let Some(done) = self.done.take() {
-            done(Err(Refusal::Stopping("This broker is stopping.".to_owned())));
+            done(Err(Refusal::Stopping("The broker is shutting down.".to_owned())));
         }
     }
 }
@@ -167,7 +167,7 @@ impl MetaHandle {
         let held = Held::take(&self.held_bytes, command.held_bytes());
         let submission = Submission { command, deadline_ns, done: Some(done), held };
         let refuse = |submission: Submission| {
-            let message = "Too many changes of metadata wait; try again.";
+            let message = "Too many metadata changes are queued. Try again later.";
             submission.answer(Err(Refusal::Busy(message.to_owned())));
         };
         if submission.held.is_none() {
@@ -243,8 +243,9 @@ pub(super) fn run<J: Journal + Send + 'static, H: Send + 'static>(
     held: H,
 ) -> Result<MetaHandle> {
     let (sender, receiver) = channel::bounded(limits::METADATA_COMMANDS_QUEUED);
-    let unheeded = Unheeded::default();
-    let writer = Writer { state, journal, publish, now, unheeded, failure: None, is_short: false };
+    let ignored_settings = IgnoredSettings::default();
+    let writer =
+        Writer { state, journal, publish, now, ignored_settings, failure: None, is_short: false };
     let queue = Arc::new(Queue { receiver, ended: AtomicBool::new(false) });
     let end = End(queue.clone());
     #[expect(clippy::disallowed_methods, reason = "the one thread of the metadata log")]
@@ -253,7 +254,8 @@ pub(super) fn run<J: Journal + Send + 'static, H: Send + 'static>(
         drop(held);
         drop(end);
     });
-    let thread = thread.map_err(|error| Error::from_io("starting the metadata thread", &error))?;
+    let thread =
+        thread.map_err(|error| Error::from_io("cannot start the metadata thread", &error))?;
     Ok(MetaHandle {
         sender,
         queue,
@@ -268,7 +270,7 @@ struct Writer<J> {
     journal: J,
     publish: Publish,
     now: Now,
-    unheeded: Unheeded,
+    ignored_settings: IgnoredSettings,
     failure: Option<Refusal>,
     /// The last append found no room, and the operator knows.
     is_short: bool,
@@ -312,9 +314,9 @@ impl<J: Journal> Writer<J> {
         assert!(!group.is_full(), "a full group is committed first");
         let answer = match &self.failure {
             Some(failure) => Err(failure.clone()),
-            None if self.is_late(&submission) => {
-                Err(Refusal::Busy("Its time was up before its turn came.".to_owned()))
-            }
+            None if self.is_late(&submission) => Err(Refusal::Busy(
+                "The request timed out in the metadata queue and was not applied.".to_owned(),
+            )),
             None => group.execute(&submission.command),
         };
         group.answers.push((submission, answer));
@@ -329,7 +331,7 @@ impl<J: Journal> Writer<J> {
         if !records.is_empty() {
             if let Err(error) = self.journal.append(&records) {
                 let failure = match error.kind() {
-                    Kind::Full => self.miss_room(&error),
+                    Kind::Full => self.report_no_space(&error),
                     _ => self.fail(&error),
                 };
                 for (submission, _) in answers {
@@ -342,7 +344,7 @@ impl<J: Journal> Writer<J> {
             assert_eq!(new, old + records.len() as u64, "each record counts once");
             self.state = after;
             self.is_short = false;
-            records.iter().for_each(|record| self.unheeded.tell(record));
+            records.iter().for_each(|record| self.ignored_settings.warn(record));
             (self.publish)(Arc::new(self.state.image().clone()));
         }
         for (submission, answer) in answers {
@@ -353,16 +355,20 @@ impl<J: Journal> Writer<J> {
         }
     }
 
-    fn miss_room(&mut self, error: &Error) -> Refusal {
+    fn report_no_space(&mut self, error: &Error) -> Refusal {
         if !std::mem::replace(&mut self.is_short, true) {
-            crate::notice!(error: "millrace: the metadata log has no room for a change: {error}");
+            crate::notice!(error: "millrace: the metadata log is out of disk space or file \
+                                   descriptors, so changes to topics and settings are refused \
+                                   until that is fixed: {error}");
         }
         refusal_of(error)
     }
 
     fn fail(&mut self, error: &Error) -> Refusal {
         if self.failure.is_none() {
-            crate::notice!(error: "millrace: no metadata changes until a restart: {error}");
+            crate::notice!(error: "millrace: cannot write the metadata log: {error}; changes to \
+                                   topics and settings are refused; check the disk and restart the \
+                                   broker");
         }
         let refusal = refusal_of(error);
         self.failure = Some(refusal.clone());

@@ -13,7 +13,7 @@ use crate::{
     io::{Disk, TEMPORARY_SUFFIX},
     limits::PARTITION_METADATA_CAP_BYTES,
     log::transfer::moved::{self, CopyId},
-    meta::mark::{self, Likeness},
+    meta::partition_metadata::{self, IdMatch},
     types::{TopicId, uuid_text},
 };
 
@@ -42,12 +42,12 @@ impl Found {
 
 /// The file that names the topic of the partition in `dir`.
 pub(super) fn path_in(dir: &Path) -> PathBuf {
-    dir.join(mark::FILE_NAME)
+    dir.join(partition_metadata::FILE_NAME)
 }
 
 /// Where that file's bytes are before they have its name.
 pub(super) fn temporary_in(dir: &Path) -> PathBuf {
-    dir.join(format!("{}{TEMPORARY_SUFFIX}", mark::FILE_NAME))
+    dir.join(format!("{}{TEMPORARY_SUFFIX}", partition_metadata::FILE_NAME))
 }
 
 /// Whether `dir`, which has no mark, is one that was begun and no more: the mark is durable before
@@ -89,7 +89,7 @@ pub(super) async fn find<D: Disk>(disk: &D, dir: &Path) -> Result<Found> {
         Err(error) if error.kind() == ErrorKind::InvalidData => Vec::new(),
         Err(error) => return Err(failed(error)),
     };
-    let topic = mark::parse(&bytes).ok_or_else(|| damaged(dir, "names no topic"))?;
+    let topic = partition_metadata::parse(&bytes).ok_or_else(|| damaged(dir, "names no topic"))?;
     match moved {
         Ok(_) => Ok(Found::Moved(topic, CopyId::recorded(disk, dir).await?)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Found::Marked(topic)),
@@ -102,13 +102,13 @@ pub(super) async fn find<D: Disk>(disk: &D, dir: &Path) -> Result<Found> {
 /// # Errors
 /// `Corrupt` when the ids differ in so few bits that one must be the other, damaged.
 pub(super) fn is_same(dir: &Path, found: TopicId, wanted: TopicId) -> Result<bool> {
-    match mark::compare(found, wanted) {
-        Likeness::Same => Ok(true),
-        Likeness::Damaged => {
+    match partition_metadata::compare(found, wanted) {
+        IdMatch::Same => Ok(true),
+        IdMatch::Corrupt => {
             let text = format!("should say `topic_id: {}`", uuid_text(&wanted.0));
             Err(damaged(dir, &text))
         }
-        Likeness::Other => Ok(false),
+        IdMatch::Other => Ok(false),
     }
 }
 

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env},
-    meta::{Directory, Image, mark},
+    meta::{Directory, Image, partition_metadata},
     types::{TopicId, TopicPartition, uuid_text},
 };
 
@@ -145,7 +145,7 @@ impl<E: Env> Shard<E> {
              all of this partition, write the lines `version: 0` and `topic_id: {}` to that file; \
              nothing was changed",
             path.display(),
-            mark::FILE_NAME,
+            partition_metadata::FILE_NAME,
             uuid_text(&partition.topic.0)
         );
         Err(Error::new(Kind::Corrupt, text))
@@ -193,7 +193,7 @@ impl<E: Env> Shard<E> {
             "no directory of log.dirs has {name} with its {}, and {}, which this node had, is not \
              among them; name it there, or set millrace.forgotten.directory.ids={}, which begins \
              what is nowhere anew, empty",
-            mark::FILE_NAME,
+            partition_metadata::FILE_NAME,
             gone.path.display(),
             gone.id
         );
@@ -230,7 +230,7 @@ impl<E: Env> Shard<E> {
         let path = directory.path.join(name);
         let failed = |error| Error::from_io(&path.display().to_string(), &error);
         directory.disk.create_dir(&path).await.map_err(failed)?;
-        let (file, text) = (identity::path_in(&path), mark::text_of(partition.topic));
+        let (file, text) = (identity::path_in(&path), partition_metadata::text_of(partition.topic));
         directory.disk.write_file(&file, text.as_bytes()).await.map_err(failed)?;
         Ok(at)
     }

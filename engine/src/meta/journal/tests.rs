@@ -213,7 +213,7 @@ fn declared_sizes_are_not_believed() {
     record.extend([1; 16]);
     record.extend(u16::MAX.to_le_bytes());
     let error = Record::decode(&record).expect_err("no partition is there");
-    assert_eq!(error, "count 65535 does not fit");
-    assert!(Record::decode(&[99, 0, 1, 0]).expect_err("type").contains("not known"));
+    assert_eq!(error, "the count 65535 exceeds the size of the record");
+    assert!(Record::decode(&[99, 0, 1, 0]).expect_err("type").contains("unknown record type"));
     assert!(Record::decode(&[1, 0, 2, 0, 0, 0]).expect_err("version").contains("version 2"));
 }

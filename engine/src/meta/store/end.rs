@@ -45,7 +45,7 @@ impl Store {
         if !(recovered.is_clear_behind && recovered.sealed) {
             self.flush()?;
         }
-        self.see_to_room()
+        self.preallocate()
     }
 
     /// Appends a group of records; durable when it returns. Once it is flushed it counts, so want
@@ -64,7 +64,7 @@ impl Store {
             Kind::Full => Ok(()),
             _ => Err(error),
         })?;
-        self.see_to_room()
+        self.preallocate()
     }
 
     /// Writes the seal that the last frame still wants.
@@ -93,7 +93,12 @@ impl Store {
             let error = failed(&self.path, &error);
             if error.kind() == Kind::Full {
                 let cleared = self.clear_ahead();
-                cleared.map_err(|e| Error::new(Kind::Fatal, format!("{error}; clearing: {e}")))?;
+                cleared.map_err(|e| {
+                    Error::new(
+                        Kind::Fatal,
+                        format!("{error}; removing the partial write failed too: {e}"),
+                    )
+                })?;
             }
             return Err(error);
         }
@@ -123,7 +128,7 @@ impl Store {
     }
 
     /// Writes zeros ahead where less than half of them are left. Want of room is nothing yet.
-    fn see_to_room(&mut self) -> Result<()> {
+    fn preallocate(&mut self) -> Result<()> {
         let left = self.ahead_end.saturating_sub(self.length);
         if left >= METADATA_AHEAD_BYTES as u64 / 2 {
             return Ok(());

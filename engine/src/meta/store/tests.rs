@@ -189,7 +189,7 @@ fn a_missing_or_misplaced_file_stops_the_start() {
     fs::remove_file(log_path(temp.path(), 4)).expect("removed");
     fs::copy(log_path(temp.path(), 0), log_path(temp.path(), 3)).expect("copied");
     let error = reopen(temp.path()).expect_err("another log").to_string();
-    assert!(error.contains("does not agree with the file's name"), "{error}");
+    assert!(error.contains("does not match the file name"), "{error}");
 }
 
 /// `+` and 19 digits were taken for an index, and the start was refused for a log that was there
@@ -215,7 +215,7 @@ fn what_cannot_be_understood_stops_the_start() {
     store.append(&[Record::FormatLevel(99)]).expect("appended");
     drop(store);
     let error = reopen(temp.path()).expect_err("newer").to_string();
-    assert!(error.contains("format level 99, this program knows 3"), "{error}");
+    assert!(error.contains("level 99, but this release supports only up to 3"), "{error}");
 }
 
 #[test]

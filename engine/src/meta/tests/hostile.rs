@@ -3,19 +3,22 @@
 use crate::{
     crc::crc32c,
     fuzz::{damage, reaching_runs},
-    meta::{identity::Identity, mark},
+    meta::{identity::Identity, partition_metadata},
     types::{NodeId, TopicId, uuid_text},
 };
 
 #[test]
 fn marks_name_a_topic_or_none() {
-    let text = mark::text_of(TopicId([0xA5; 16])).into_bytes();
+    let text = partition_metadata::text_of(TopicId([0xA5; 16])).into_bytes();
     reaching_runs(|random| {
         let mut bytes = text.clone();
         damage(random, &mut bytes, &text);
-        let Some(topic) = mark::parse(&bytes) else { return false };
+        let Some(topic) = partition_metadata::parse(&bytes) else { return false };
         assert_ne!(topic, TopicId::NONE);
-        assert_eq!(mark::parse(mark::text_of(topic).as_bytes()), Some(topic));
+        assert_eq!(
+            partition_metadata::parse(partition_metadata::text_of(topic).as_bytes()),
+            Some(topic)
+        );
         true
     });
 }

@@ -13,7 +13,7 @@ use std::{
 use super::*;
 use crate::{
     config::{Flag, Sources},
-    meta::{NewTopic, TopicRef, mark},
+    meta::{NewTopic, TopicRef, partition_metadata},
     types::NodeId,
 };
 
@@ -285,7 +285,7 @@ fn directories_of_another_node_are_refused_in_one_line() {
 
     start(on(&[&path("other")]), &DiskHealth::new(), silent()).expect("another cluster").0.stop();
     fs::copy(path("other").join("millrace.meta"), b.join("millrace.meta")).expect("copied");
-    assert!(refused(on(&[&a, &b])).contains("take it out of log.dirs"));
+    assert!(refused(on(&[&a, &b])).contains("remove the directory from log.dirs"));
     fs::copy(a.join("millrace.meta"), b.join("millrace.meta")).expect("copied");
     assert!(refused(on(&[&a, &b])).contains("is a copy of"));
     fs::write(b.join("millrace.meta"), "millrace-meta 1 12345678\n").expect("written");
@@ -312,13 +312,13 @@ fn assert_directories_are_told_by_their_marks(a: &Path, topic: TopicId, gone: &s
         assert_eq!((absent.as_slice(), named.len()), (&[gone.to_owned()][..], 2), "{why}");
     };
     still_absent("a copy that was cut short names no topic");
-    let file = a.join("topic-0").join(mark::FILE_NAME);
+    let file = a.join("topic-0").join(partition_metadata::FILE_NAME);
     let other = TopicId(topic.0.map(|byte| byte ^ 0x55));
-    fs::write(&file, mark::text_of(other)).expect("written");
+    fs::write(&file, partition_metadata::text_of(other)).expect("written");
     still_absent("it is another topic's");
-    fs::write(&file, &mark::text_of(topic).as_bytes()[..30]).expect("written");
+    fs::write(&file, &partition_metadata::text_of(topic).as_bytes()[..30]).expect("written");
     still_absent("it may be the one, or not");
-    fs::write(&file, mark::text_of(topic)).expect("written");
+    fs::write(&file, partition_metadata::text_of(topic)).expect("written");
     assert_eq!(known(&[a], ""), (Vec::new(), vec![a.to_owned()]), "nothing can be in it");
 }
 

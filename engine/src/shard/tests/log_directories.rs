@@ -12,7 +12,7 @@ use crate::{
         Disk,
         fake::{FakeDisk, FakeEnv, FaultPoint, Sim, lone_mesh},
     },
-    meta::{Command, NewTopic, Record, State, TopicRef, mark},
+    meta::{Command, NewTopic, Record, State, TopicRef, partition_metadata},
     types::NodeId,
 };
 
@@ -87,8 +87,8 @@ impl Node {
     /// A partition's directory in the log directory `at`, marked as this topic's.
     pub(super) fn make_partition(&self, at: usize, name: &str, topic: TopicId) {
         self.make_dir(at, name);
-        let file = root(at).join(name).join(mark::FILE_NAME);
-        let text = mark::text_of(topic);
+        let file = root(at).join(name).join(partition_metadata::FILE_NAME);
+        let text = partition_metadata::text_of(topic);
         self.disk(at).edit(&file, |bytes| *bytes = text.into_bytes());
     }
 
@@ -308,7 +308,7 @@ fn a_partition_finds_the_disk_that_has_room() {
 
 /// The marks of a partition over all log directories.
 fn marks(node: &Node, name: &str) -> Vec<usize> {
-    let file = |at: usize| root(at).join(name).join(mark::FILE_NAME);
+    let file = |at: usize| root(at).join(name).join(partition_metadata::FILE_NAME);
     (0..node.disks.len()).filter(|at| node.disk(*at).content(&file(*at)).is_some()).collect()
 }
 

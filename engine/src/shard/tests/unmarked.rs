@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     io::{Disk, fake::FakeEnv},
-    meta::mark,
+    meta::partition_metadata,
 };
 
 const SEGMENT: &str = "orders-0/00000000000000000000.log";
@@ -21,7 +21,7 @@ fn make_stub(node: &Node, at: usize) {
 
 /// Leaves a directory as a process does that is killed while it writes the mark.
 fn make_begun(node: &Node, at: usize) {
-    let name = format!("orders-0/{}.tmp", mark::FILE_NAME);
+    let name = format!("orders-0/{}.tmp", partition_metadata::FILE_NAME);
     node.make_dir(at, "orders-0");
     node.disk(at).edit(&root(at).join(name), |bytes| bytes.push(b'v'));
 }
@@ -98,13 +98,14 @@ fn a_directory_is_its_partitions_once_it_has_the_mark_again() {
     node.make_partition(0, "orders-0", ORDERS);
     node.create("orders", ORDERS);
     drop(node.start());
-    let (disk, file) = (node.disk(0).clone(), root(0).join("orders-0").join(mark::FILE_NAME));
+    let (disk, file) =
+        (node.disk(0).clone(), root(0).join("orders-0").join(partition_metadata::FILE_NAME));
     node.disk(0).edit(&root(0).join("orders-0/other"), |bytes| bytes.push(1));
     let removed = file.clone();
     node.sim.block_on(async move { disk.remove_file(&removed).await }).expect("removed");
     let shard = node.start();
     assert!(is_refused(&shard, ORDERS));
-    node.disk(0).edit(&file, |bytes| *bytes = mark::text_of(ORDERS).into_bytes());
+    node.disk(0).edit(&file, |bytes| *bytes = partition_metadata::text_of(ORDERS).into_bytes());
     node.pass(60);
     assert_eq!(place(&shard, ORDERS), Some(0));
 }

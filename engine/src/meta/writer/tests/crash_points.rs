@@ -62,7 +62,7 @@ impl Node {
             journal: store,
             publish: Box::new(|_| {}),
             now: Box::new(|| 0),
-            unheeded: Unheeded::default(),
+            ignored_settings: IgnoredSettings::default(),
             failure: None,
             is_short: false,
         })
