@@ -12,6 +12,7 @@ use crate::{
         meter::{Meter, Reading},
     },
     limits::FLUSH_BUDGET,
+    notice,
     types::ShardId,
 };
 
@@ -32,6 +33,8 @@ impl DiskMetrics {
         Self { dir: dir.replace('\n', r"\n"), shard, meter, health }
     }
 }
+
+const DROPPED_LINES: &str = "millrace_logging_dropped_lines_total";
 
 /// Name, type, help, and the value.
 type Family = (&'static str, &'static str, &'static str, fn(&Reading) -> f64);
@@ -67,7 +70,12 @@ pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
     let head = |name: &str, kind: &str, help: &str| {
         format!("# HELP millrace_disk_{name} {help}\n# TYPE millrace_disk_{name} {kind}\n")
     };
-    let mut page = head("flush_budget_seconds", "gauge", "Longest flush that is not a slow one.");
+    let mut page = format!(
+        "# HELP {DROPPED_LINES} Log lines that standard error did not accept.\n\
+         # TYPE {DROPPED_LINES} counter\n{DROPPED_LINES} {}\n",
+        notice::dropped_lines()
+    );
+    page += &head("flush_budget_seconds", "gauge", "Longest flush that is not a slow one.");
     page += &format!("millrace_disk_flush_budget_seconds {}\n", FLUSH_BUDGET.as_secs_f64());
     let readings: Vec<_> = disks.iter().map(|disk| disk.meter.read(now_ns)).collect();
     for (name, kind, help, value) in BY_SHARD {
@@ -90,6 +98,14 @@ pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
 mod tests {
     use super::*;
     use crate::io::{fake::Sim, meter::Metering};
+
+    #[test]
+    fn dropped_log_lines_are_counted_on_the_page() {
+        let line = |count| format!("\nmillrace_logging_dropped_lines_total {count}\n");
+        assert!(page(&[]).contains(&line(0)));
+        notice::count_dropped_line();
+        assert!(page(&[]).contains(&line(1)));
+    }
 
     #[test]
     fn no_name_of_a_directory_breaks_out_of_its_label() {

@@ -1,31 +1,38 @@
-//! Lines for the operator, on standard error, down to a level that can be set at run time.
+//! Log lines for the operator, filtered by a level that can change at run time.
 //!
-//! Nobody may read it any more: a log collector restarts, a pipe closes, the disk behind it is
-//! full. What cannot be written is lost, and the broker goes on; the standard macro would end it.
+//! Lines go to the logger that the process has installed for the `log` crate, under [`TARGET`].
+//! `millrace serve` installs one that adds a timestamp and a level and never blocks. In a process
+//! without a logger, such as a command-line tool, lines go unchanged to standard error.
 //!
-//! The level is the process's, and no file keeps it, as that of Kafka's root logger.
+//! A failed write loses the line and nothing else, whereas `eprintln!` would panic. Standard error
+//! does fail in practice: a log collector restarts, or the disk behind it is full.
+//!
+//! Like the level of Kafka's root logger, the level is per process and is not persisted.
 
 use std::{
     fmt,
     io::{self, Write},
-    sync::atomic::{AtomicU8, Ordering},
+    sync::atomic::{AtomicU8, AtomicU64, Ordering},
 };
 
-/// How much a line matters, under log4j's names, which Kafka's tools know.
+/// The target of Millrace's records in the `log` crate.
+pub const TARGET: &str = "millrace";
+
+/// The severity of a line, under the log4j names that Kafka's tools use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Level {
-    /// Nothing is of this level; setting it shows all there is.
+    /// No line has this level. Setting it shows all lines.
     Trace,
-    /// As [`Level::Trace`].
+    /// The same as [`Level::Trace`].
     Debug,
-    /// What goes as it should: a start, a stop, what is well again.
+    /// Normal operation: startup, shutdown, the end of a problem.
     Info,
-    /// What somebody may have to look at.
+    /// A problem that an operator may have to look at.
     Warn,
-    /// What is not served, or lost.
+    /// Data is unavailable or lost.
     Error,
-    /// Nothing is of this level; setting it keeps the broker silent.
+    /// No line has this level. Setting it silences the broker.
     Fatal,
 }
 
@@ -46,24 +53,53 @@ impl Level {
             Self::Fatal => "FATAL",
         }
     }
+
+    /// The closest level of the `log` crate, which has no `FATAL`.
+    const fn in_facade(self) -> log_facade::Level {
+        match self {
+            Self::Trace => log_facade::Level::Trace,
+            Self::Debug => log_facade::Level::Debug,
+            Self::Info => log_facade::Level::Info,
+            Self::Warn => log_facade::Level::Warn,
+            Self::Error | Self::Fatal => log_facade::Level::Error,
+        }
+    }
 }
 
 static LEAST: AtomicU8 = AtomicU8::new(Level::Info as u8);
+static DROPPED: AtomicU64 = AtomicU64::new(0);
 
-/// The least level whose lines are written.
+/// The lowest level whose lines are written.
 #[must_use]
 pub fn level() -> Level {
     let least = usize::from(LEAST.load(Ordering::Relaxed));
     Level::ALL.get(least).copied().unwrap_or(Level::Info)
 }
 
-/// From here on lines below `least` are not written.
+/// Stops lines below `least` from being written.
 pub fn set_level(least: Level) {
     LEAST.store(least as u8, Ordering::Relaxed);
 }
 
-/// Writes one line to standard error, formatted as by [`format!`]; lost where that fails. It is a
-/// warning unless `info:` or `error:` comes first.
+/// Waits until the logger has written the lines that it has queued. Call it before the process
+/// exits. The logger of `millrace serve` gives up after a few seconds.
+pub fn flush() {
+    log_facade::logger().flush();
+}
+
+/// Records that the logger has dropped one line, for [`dropped_lines`].
+pub fn count_dropped_line() {
+    DROPPED.fetch_add(1, Ordering::Relaxed);
+}
+
+/// The number of lines that the logger has dropped since the process started.
+#[must_use]
+pub fn dropped_lines() -> u64 {
+    DROPPED.load(Ordering::Relaxed)
+}
+
+/// Logs one line, formatted as by [`format!`]. It is a warning unless `info:` or `error:` comes
+/// first.
 #[macro_export]
 macro_rules! notice {
     (info: $($argument:tt)*) => {
@@ -85,7 +121,12 @@ pub fn write(level: Level, line: fmt::Arguments<'_>) {
     if HUSHED.get() {
         return;
     }
-    write_to(&mut io::stderr().lock(), level, line);
+    // The facade stays switched off until a logger is installed.
+    if log_facade::max_level() == log_facade::LevelFilter::Off {
+        write_to(&mut io::stderr().lock(), level, line);
+    } else if level >= self::level() {
+        log_facade::log!(target: TARGET, level.in_facade(), "{line}");
+    }
 }
 
 #[cfg(test)]

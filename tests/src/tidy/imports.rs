@@ -37,7 +37,7 @@ const ENGINE: [(&str, &[&str]); 20] = [
     ("group", &["log", "batch", "config", "types", "limits", "error"]),
     ("txn", &["log", "batch", "config", "types", "limits", "error"]),
     ("import", &["log", "meta", "io", "config", "types", "error", "notice", "planted"]),
-    ("metrics", &["io", "types", "limits"]),
+    ("metrics", &["io", "types", "limits", "notice"]),
     ("shard", &["*"]),
     ("lib", &["*"]),
 ];

@@ -1,0 +1,73 @@
+//! The two formats of a log line. In both, a message is exactly one line whatever it contains, so
+//! a name that a client chose cannot forge a line or send commands to a terminal.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use log_facade::Level;
+
+/// The value of `millrace.logging.format`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// `2026-01-31T09:30:00.123Z WARN  message`
+    Text,
+    /// `{"timestamp":"2026-01-31T09:30:00.123Z","level":"WARN","message":"message"}`
+    Json,
+}
+
+impl Format {
+    /// One line, including its line feed.
+    pub(super) fn line(self, time: SystemTime, level: Level, message: &str) -> String {
+        // humantime panics on a time before 1970.
+        let time = humantime::format_rfc3339_millis(time.max(UNIX_EPOCH));
+        match self {
+            Self::Text => {
+                let message = escape(message, |it| it.escape_default().to_string());
+                format!("{time} {level:<5} {message}\n")
+            }
+            Self::Json => {
+                // JSON itself requires escapes only below U+0020.
+                let quoted = serde_json::Value::from(message).to_string();
+                let message = escape(&quoted, |it| format!("\\u{:04x}", u32::from(it)));
+                format!(
+                    "{{\"timestamp\":\"{time}\",\"level\":\"{level}\",\"message\":{message}}}\n"
+                )
+            }
+        }
+    }
+}
+
+/// Replaces control characters and Unicode's line and paragraph separators.
+fn escape(text: &str, replacement: impl Fn(char) -> String) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character.is_control() || matches!(character, '\u{2028}' | '\u{2029}') {
+            escaped += &replacement(character);
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_line_has_a_timestamp_and_a_level() {
+        let time = UNIX_EPOCH + Duration::from_millis(1_769_851_800_123);
+        let line = |format: Format| format.line(time, Level::Warn, "größe \"1\"");
+        assert_eq!(line(Format::Text), "2026-01-31T09:30:00.123Z WARN  größe \"1\"\n");
+        let json =
+            r#"{"timestamp":"2026-01-31T09:30:00.123Z","level":"WARN","message":"größe \"1\""}"#;
+        assert_eq!(line(Format::Json), format!("{json}\n"));
+    }
+
+    #[test]
+    fn a_clock_before_1970_shows_as_1970() {
+        let line = Format::Text.line(UNIX_EPOCH - Duration::from_secs(1), Level::Error, "a");
+        assert_eq!(line, "1970-01-01T00:00:00.000Z ERROR a\n");
+    }
+}

@@ -1,0 +1,145 @@
+//! The logger of `millrace serve`: a backend for the `log` crate that never blocks its callers.
+//!
+//! The calling thread formats a line (`format`) and puts it into a bounded queue (`queue`). One
+//! thread writes the queue to standard error. If standard error is stuck, lines are dropped and
+//! counted, and the broker keeps serving.
+//!
+//! The queue must be flushed before the process ends: `main` and the signal handler call
+//! [`notice::flush`], and a panic flushes before it aborts.
+
+mod format;
+mod queue;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    backtrace::{Backtrace, BacktraceStatus},
+    io,
+    panic::{self, PanicHookInfo},
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
+    time::{Duration, SystemTime},
+};
+
+use log_facade::{Level, LevelFilter, Log, Metadata, Record};
+use millrace_engine::notice;
+
+pub use format::Format;
+use queue::Queue;
+
+/// The most memory that queued lines may take: several thousand lines.
+const QUEUE_BYTES: usize = 1 << 20;
+
+/// How long an exit or a panic waits for a stuck standard error.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+static LOGGER: OnceLock<Logger> = OnceLock::new();
+
+struct Logger {
+    format: Format,
+    queue: Queue,
+    has_startup_failed: AtomicBool,
+}
+
+/// The logger of this process.
+#[derive(Clone, Copy)]
+pub struct Logging(&'static Logger);
+
+impl Logging {
+    /// Starts the writer thread, and sends all log lines and panic messages through it.
+    ///
+    /// # Errors
+    /// The thread cannot be started, or the process already has a logger.
+    pub fn start(format: Format) -> io::Result<Self> {
+        let logger = LOGGER.get_or_init(|| Logger {
+            format,
+            queue: Queue::new(QUEUE_BYTES),
+            has_startup_failed: AtomicBool::new(false),
+        });
+        log_facade::set_logger(logger).map_err(|error| io::Error::other(error.to_string()))?;
+        thread::Builder::new().name("log-writer".into()).spawn(|| logger.write_forever())?;
+        // `notice` filters by the run-time level. It writes directly until this call.
+        log_facade::set_max_level(LevelFilter::Trace);
+        panic::set_hook(Box::new(|panic| logger.log_panic(panic)));
+        Ok(Self(logger))
+    }
+
+    /// Writes a line that scripts may wait for. It is never filtered or dropped. In the text format
+    /// it has no timestamp and no level.
+    pub fn announce(self, line: &str) {
+        self.0.queue.push_always(match self.0.format {
+            Format::Text => format!("{line}\n"),
+            Format::Json => self.0.line(Level::Info, line),
+        });
+    }
+
+    /// Writes all further lines unchanged, so that the reason for a failed startup looks like the
+    /// error of any other command.
+    pub fn startup_failed(self) {
+        self.0.has_startup_failed.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Logger {
+    fn line(&self, level: Level, message: &str) -> String {
+        self.format.line(SystemTime::now(), level, message)
+    }
+
+    fn write_forever(&self) -> ! {
+        let report = |count| {
+            let text = format!("dropped {count} log line(s) that standard error did not accept");
+            self.line(Level::Warn, &text)
+        };
+        loop {
+            self.queue.write_next(&mut io::stderr(), report);
+        }
+    }
+
+    /// Replaces the standard hook, which would overtake queued lines and would block forever on a
+    /// stuck standard error. A release build aborts as soon as this returns.
+    fn log_panic(&self, panic: &PanicHookInfo<'_>) {
+        let thread = thread::current();
+        let name = thread.name().unwrap_or("unnamed");
+        let place = panic.location().map(|at| format!(" at {at}")).unwrap_or_default();
+        let reason = panic.payload_as_str().unwrap_or("no message");
+        let mut lines =
+            self.line(Level::Error, &format!("thread '{name}' panicked{place}: {reason}"));
+        let backtrace = Backtrace::capture();
+        if backtrace.status() == BacktraceStatus::Captured {
+            lines.extend(backtrace.to_string().lines().map(|it| self.line(Level::Error, it)));
+        }
+        self.queue.push_always(lines);
+        self.flush();
+    }
+}
+
+impl Log for Logger {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        metadata.target() == notice::TARGET
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if !self.enabled(record.metadata()) {
+            return;
+        }
+        let message = record.args().to_string();
+        if self.has_startup_failed.load(Ordering::Relaxed) {
+            self.queue.push_always(message + "\n");
+        } else {
+            // The prefix names the program in a tool's output. A log line does not need it.
+            let message = message.strip_prefix("millrace: ").unwrap_or(&message);
+            self.queue.push(self.line(record.level(), message));
+        }
+        // A destructor that logs during unwinding may abort next.
+        if thread::panicking() {
+            self.flush();
+        }
+    }
+
+    fn flush(&self) {
+        self.queue.flush(FLUSH_TIMEOUT);
+    }
+}
