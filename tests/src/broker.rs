@@ -33,6 +33,9 @@ const STOP_BOUND: Duration = Duration::from_secs(20);
 /// Between two looks at a process that is about to start or stop.
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
+/// The longest wait for queued log lines, after which the log is read as it is.
+const LOG_WAIT: Duration = Duration::from_secs(10);
+
 /// The setting that allows more shards than cores, which a test on a small machine needs.
 pub const SHARE_CPUS: (&str, &str) = ("millrace.shards.share.cpus", "true");
 
@@ -176,6 +179,11 @@ impl Broker {
     /// All that it wrote to standard output and error, over all its starts.
     #[must_use]
     pub fn log(&self) -> String {
+        // A line that was logged before a response may still be in the broker's queue.
+        let asked = Instant::now();
+        while is_writing_log(self.pid()) && asked.elapsed() < LOG_WAIT {
+            std::thread::sleep(LOOK_AGAIN);
+        }
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 
@@ -287,6 +295,14 @@ pub fn millrace(program: &Path) -> Command {
         }
     }
     command
+}
+
+/// Whether the broker's log writer is running or waits for the disk. It sleeps once its queue is
+/// empty.
+fn is_writing_log(pid: u32) -> bool {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let mut stats = threads.filter_map(|it| fs::read_to_string(it.path().join("stat")).ok());
+    stats.any(|stat| stat.contains(" (log-writer) R ") || stat.contains(" (log-writer) D "))
 }
 
 /// The log lies beside the data directory, which may be read-only or full.

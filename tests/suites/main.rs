@@ -16,6 +16,7 @@ mod kafka_tools_read_segments;
 mod kill_under_load;
 mod large_batches;
 mod log_tools;
+mod logging;
 mod memory_and_idle;
 mod native_client;
 mod native_groups;

@@ -15,6 +15,7 @@ mod failure;
 mod groups;
 mod json;
 mod log;
+mod logging;
 mod manual;
 mod offsets;
 mod output;
@@ -108,6 +109,12 @@ impl Command {
 }
 
 fn main() -> ExitCode {
+    let code = run();
+    millrace_engine::notice::flush();
+    code
+}
+
+fn run() -> ExitCode {
     let arguments = match shims::translated(std::env::args_os().collect()) {
         Ok(Some(arguments)) => arguments,
         Ok(None) => return ExitCode::SUCCESS,

@@ -8,6 +8,7 @@ use millrace_net::broker::{self, Resources};
 
 use crate::{
     failure::{Failure, Outcome},
+    logging::{Format, Logging},
     output::Output,
     settings,
     signal::Watch,
@@ -96,16 +97,15 @@ impl Serve {
     /// Runs a broker until SIGTERM or SIGINT.
     pub fn run(self) -> Outcome {
         let config = self.settings.load()?;
-        for line in config.warnings() {
-            millrace_engine::notice!("millrace: {line}");
-        }
+        // Before the log's writer thread starts, so that it runs on the chosen CPUs too.
         let resources = Resources::claim(&config)?;
-        let watch = Watch::begin()
-            .map_err(|error| Failure::line(format!("cannot wait for signals: {error}")))?;
-        let running = broker::start(config, resources.options())?;
-        watch.running(running.stopper());
+        let format = if config.logging_json { Format::Json } else { Format::Text };
+        let logging = Logging::start(format)
+            .map_err(|error| Failure::line(format!("cannot start logging: {error}")))?;
+        let (running, watch) =
+            start(config, &resources).inspect_err(|_| logging.startup_failed())?;
         let (version, summary) = (env!("CARGO_PKG_VERSION"), running.summary());
-        millrace_engine::notice!(info: "millrace {version} {summary}");
+        logging.announce(&format!("millrace {version} {summary}"));
         for line in resources.adjustments() {
             millrace_engine::notice!(info: "millrace: {line}");
         }
@@ -113,7 +113,7 @@ impl Serve {
             millrace_engine::notice!("millrace: {line}");
         }
         if std::io::stderr().is_terminal() {
-            millrace_engine::notice!(info: "Stop it with Ctrl-C.");
+            logging.announce("Stop it with Ctrl-C.");
         }
         let outcome = running.wait();
         watch.end();
@@ -122,6 +122,18 @@ impl Serve {
         millrace_engine::notice!(info: "millrace: {text}");
         Ok(())
     }
+}
+
+/// Starts the broker, and returns when it serves clients.
+fn start(config: BrokerConfig, resources: &Resources) -> Outcome<(broker::Running, Watch)> {
+    for line in config.warnings() {
+        millrace_engine::notice!("millrace: {line}");
+    }
+    let watch = Watch::begin()
+        .map_err(|error| Failure::line(format!("cannot wait for signals: {error}")))?;
+    let running = broker::start(config, resources.options())?;
+    watch.running(running.stopper());
+    Ok((running, watch))
 }
 
 impl Config {

@@ -80,6 +80,7 @@ pub fn flag() -> io::Result<Arc<AtomicBool>> {
 /// Ends the process as `signal` does where nobody takes it over.
 fn end_by(signal: i32) -> ! {
     millrace_engine::notice!("millrace: stopped before it was ready");
+    millrace_engine::notice::flush();
     // The kernel keeps the first process of a container from such an end.
     if process::id() != 1 {
         let _ = low_level::emulate_default_handler(signal);

@@ -80,6 +80,8 @@ pub struct BrokerConfig {
     pub cpu_list: Option<CpuList>,
     /// `millrace.forgotten.directory.ids`.
     pub forgotten_directories: Vec<String>,
+    /// `millrace.logging.format`: whether log lines are JSON.
+    pub logging_json: bool,
     /// `millrace.metrics.listener`: host, empty for every address, and port; `None` is no page.
     pub metrics_listener: Option<(String, u16)>,
     /// `millrace.scrub.bytes.per.second`, of all shards together; 0 is never.
@@ -154,6 +156,7 @@ impl BrokerConfig {
             listeners: listeners(&reader)?,
             listeners_per_core: reader.text("millrace.listeners.mode").as_deref()
                 == Some("per-core"),
+            logging_json: reader.text("millrace.logging.format").as_deref() == Some("json"),
             log_dirs: log_dirs(&reader)?,
             num_partitions: reader.number("num.partitions"),
             default_replication_factor: reader.number("default.replication.factor"),

@@ -466,6 +466,13 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          third and so on, its id `node.id` plus 1000000, 2000000 and so on.",
     ),
     row(
+        "millrace.logging.format",
+        Rule::OneOf(&["text", "json"]),
+        Some("text"),
+        "The format of the log on standard error. `text` writes a timestamp, a level and the \
+         message. `json` writes one object per line, with `timestamp`, `level` and `message`.",
+    ),
+    row(
         "millrace.metrics.listener",
         Rule::Text,
         None,
