@@ -3,10 +3,11 @@
 //! A queue, cache, buffer or wait without a limit from here does not pass review.
 
 mod log;
+mod renamed;
 
 use std::time::Duration;
 
-pub use self::log::*;
+pub use self::{log::*, renamed::*};
 
 /// Alignment of direct I/O in memory, file offset and length, in bytes.
 pub const DIRECT_ALIGNMENT_BYTES: usize = 4096;
@@ -17,17 +18,17 @@ pub const BUFFER_CLASS_BYTES: [usize; 5] = [4 << 10, 16 << 10, 64 << 10, 256 << 
 /// Buffers in use from which on a shard takes its tail chunks out of huge pages, in bytes.
 pub const HUGE_PAGES_FROM_BYTES: usize = 16 << 20;
 
-/// Free buffers of each class that a shard keeps after its regular upkeep.
+/// Free buffers of each class that a shard keeps after each maintenance pass.
 pub const BUFFERS_KEPT_PER_CLASS: usize = 64;
 
-/// Size of one receive buffer, in bytes (research: 16 KiB and 256 KiB are both slower).
+/// Size of one receive buffer, in bytes. Both 16 KiB and 256 KiB are slower.
 pub const RECEIVE_BUFFER_BYTES: usize = 64 << 10;
 
 /// Receive buffers that one shard lends to the kernel.
 pub const RECEIVE_BUFFERS_PER_SHARD: usize = 64;
 
 /// Receive buffers that an idle shard lends; each is 64 KiB of resident memory.
-pub const RECEIVE_BUFFERS_AT_REST: usize = 4;
+pub const RECEIVE_BUFFERS_IDLE: usize = 4;
 
 /// How long a receive that found no buffer waits for some to come back to the pool.
 pub const RECEIVE_RETRY: Duration = Duration::from_millis(2);
@@ -198,7 +199,7 @@ const _: () = assert!(SCALED_BUDGET_MIN_BYTES <= BUFFER_BUDGET_PER_SHARD_BYTES);
 // A memory limit does not lower the size of the largest group record.
 const _: () = assert!(GROUP_RECORD_BYTES_MAX * BATCH_SHARE <= SCALED_BUDGET_MIN_BYTES);
 // What is lent at rest is a part of what may be lent.
-const _: () = assert!(RECEIVE_BUFFERS_AT_REST <= RECEIVE_BUFFERS_PER_SHARD);
+const _: () = assert!(RECEIVE_BUFFERS_IDLE <= RECEIVE_BUFFERS_PER_SHARD);
 // One connection can never hold all receive buffers of its shard.
 const _: () = assert!(RECEIVE_BUFFERS_PER_CONNECTION * 2 <= RECEIVE_BUFFERS_PER_SHARD);
 
@@ -235,9 +236,9 @@ pub const CLEAN_PIECE_BYTES: usize = 256 << 10;
 /// Buffer of the segment that a cleaning writes, in bytes, outside the shard's pool.
 pub const CLEAN_BUFFER_BYTES: usize = 256 << 10;
 
-/// Most bytes that are copied while appends wait, where a log moves to another directory: some
-/// 10 ms on any disk that keeps up with its producers.
-pub const MOVE_STANDSTILL_BYTES: u64 = 4 << 20;
+/// The most bytes that are copied while appends are paused at the end of a move to another log
+/// directory: about 10 ms on a disk that keeps up with its producers.
+pub const MOVE_PAUSE_BYTES: u64 = 4 << 20;
 
 /// How long the readers of a log that has moved may still read in its old directory, in
 /// milliseconds, before that is removed.
@@ -328,12 +329,12 @@ pub const GROUP_MEMBER_ID_PREFIX_BYTES: usize = 16 << 10;
 /// given up, and then comes again under another id.
 pub const GROUP_NEW_MEMBER_WAIT_MS: u64 = 5 * 60 * 1000;
 
-/// How soon static members that are all away are looked for again, whatever timeout they named, in
-/// milliseconds.
-pub const GROUP_LOOK_AGAIN_MIN_MS: u64 = 1_000;
+/// The shortest interval between checks of a group whose static members are all away, whatever
+/// their session timeouts, in milliseconds.
+pub const GROUP_RECHECK_MIN_MS: u64 = 1_000;
 
-/// Records of one look for expired offsets, after which the rest waits for the next.
-pub const GROUP_EXPIRED_PER_LOOK: usize = 10_000;
+/// The most records that one check for expired offsets writes. The rest waits for the next check.
+pub const GROUP_EXPIRED_PER_CHECK: usize = 10_000;
 
 /// Longest assignment of a group that its shard makes itself, in steps: each is a partition, a
 /// member or a name, and takes some 200 ns, so that all take a round of the shard.
@@ -413,9 +414,9 @@ pub const METADATA_FRAME_BYTES_MAX: usize = 4 << 20;
 /// Metadata log length beyond which a snapshot replaces it, unless the snapshot is as long.
 pub const METADATA_LOG_BYTES: u64 = 4 << 20;
 
-/// Zeros ahead of the metadata log, of which at least half are there while the disk has room: a
-/// few hundred changes on a disk that has run full. Refilled piece by piece, in bytes.
-pub const METADATA_AHEAD_BYTES: usize = 64 << 10;
+/// Space that is preallocated at the end of the metadata log, in bytes. At least half of it is
+/// there while the disk has free space, so a few hundred changes succeed on a full disk.
+pub const METADATA_PREALLOCATE_BYTES: usize = 64 << 10;
 
 /// Longest metadata log or snapshot that is read at start.
 pub const METADATA_FILE_BYTES_MAX: u64 = 1 << 30;
@@ -445,8 +446,8 @@ pub const QUOTA_DEBT_MAX_S: f64 = 60.0;
 /// Clients with quotas whose rates one shard knows.
 pub const QUOTA_CLIENTS_PER_SHARD: usize = 10_000;
 
-/// How often a shard tells the others what clients with quotas have used.
-pub const QUOTA_TELL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a shard sends its quota usage to the other shards.
+pub const QUOTA_BROADCAST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Producer ids reserved at a time (KIP-730).
 pub const PRODUCER_ID_BLOCK: i32 = 1000;

@@ -41,20 +41,20 @@ type Family = (&'static str, &'static str, &'static str, fn(&Reading) -> f64);
 
 /// What there is for each log directory and shard.
 const BY_SHARD: [Family; 5] = [
-    ("flushes_total", "counter", "Flushes of appended records that have ended.", |it| {
-        it.flushes as f64
+    ("flushes_total", "counter", "Completed fsyncs of appended records.", |it| it.flushes as f64),
+    ("flush_seconds_total", "counter", "Total duration of these fsyncs.", |it| {
+        it.in_flushes.as_secs_f64()
     }),
-    ("flush_seconds_total", "counter", "Time that they took.", |it| it.in_flushes.as_secs_f64()),
-    ("flushes_over_budget_total", "counter", "Those that took longer than the budget.", |it| {
+    ("flushes_over_budget_total", "counter", "Fsyncs that exceeded the flush budget.", |it| {
         it.over_budget as f64
     }),
-    ("flush_in_flight_seconds", "gauge", "Age of the flush in flight, 0 without one.", |it| {
+    ("flush_in_flight_seconds", "gauge", "Age of the fsync in progress, or 0.", |it| {
         it.flush_age.as_secs_f64()
     }),
     (
         "unanswered_seconds",
         "gauge",
-        "Time with writes or flushes under way and none ending.",
+        "Time without a completion while writes or fsyncs are pending.",
         |it| it.unanswered.as_secs_f64(),
     ),
 ];
@@ -75,7 +75,7 @@ pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
          # TYPE {DROPPED_LINES} counter\n{DROPPED_LINES} {}\n",
         notice::dropped_lines()
     );
-    page += &head("flush_budget_seconds", "gauge", "Longest flush that is not a slow one.");
+    page += &head("flush_budget_seconds", "gauge", "Duration above which an fsync counts as slow.");
     page += &format!("millrace_disk_flush_budget_seconds {}\n", FLUSH_BUDGET.as_secs_f64());
     let readings: Vec<_> = disks.iter().map(|disk| disk.meter.read(now_ns)).collect();
     for (name, kind, help, value) in BY_SHARD {
@@ -85,7 +85,11 @@ pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
             page += &format!("millrace_disk_{name}{{{labels}}} {}\n", value(reading));
         }
     }
-    page += &head("failed", "gauge", "1 once a flush has failed: no writes until a restart.");
+    page += &head(
+        "failed",
+        "gauge",
+        "1 if an fsync has failed and writes are refused until a restart.",
+    );
     // All shards share the answer.
     for DiskMetrics { dir, health, .. } in disks.iter().filter(|it| it.shard == ShardId(0)) {
         let failed = u8::from(health.is_failed());

@@ -174,7 +174,7 @@ fn a_full_disk_takes_the_changes_that_make_room() {
     create.kill().expect("it has not ended");
     create.wait().expect("ended");
     assert!(line.contains("trying again: The metadata log cannot be written"), "{line}");
-    assert_eq!(lines_about(&broker, "the metadata log has no room").len(), 1, "{}", broker.log());
+    assert_eq!(lines_about(&broker, "the metadata log is out of").len(), 1, "{}", broker.log());
     broker.kill();
     broker.restart();
     let mut link = link_to(&broker);

@@ -197,7 +197,7 @@ fn a_partition_written_by_apache_kafka_opens_here() {
     link.create_topic_with(TOPIC, 1, &[SEGMENT]).expect("made");
     produce(&kafka.address().to_string());
     let too_early = command::failed(&["log", "import", &kafka.data_dir().to_string_lossy()], "");
-    assert!(too_early.contains("a broker runs"), "{too_early}");
+    assert!(too_early.contains("a running broker"), "{too_early}");
     kafka.stop();
     let theirs = partition_folder(&kafka.data_dir());
     let sealed = &files(&theirs, "log")[0];

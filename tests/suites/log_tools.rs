@@ -163,11 +163,11 @@ fn what_cannot_be_imported_whole_is_refused_and_leaves_nothing() {
     let ((mut old, _), data) = (filled(Options::default()), fresh_folder("new"));
     let [from, to] = [old.data_dir(), data.path()].map(|it| it.display().to_string());
     let refusal = |to: &str, flag| failed(&["log", "import", &from, "--data-dir", to, flag], "");
-    assert!(refusal(&to, "--topic=t").contains("a broker runs"));
+    assert!(refusal(&to, "--topic=t").contains("a running broker"));
     old.stop(Signal::Terminate);
     for name in ["log-start", "recovery-point"] {
         let path = old.data_dir().join(format!("{name}-offset-checkpoint"));
-        for (text, why) in [("0\n1\nt 0 26\n", "segment is missing"), ("0\n2\n", "is damaged")] {
+        for (text, why) in [("0\n1\nt 0 26\n", "segment is missing"), ("0\n2\n", "is corrupt")] {
             fs::write(&path, text).expect("written");
             assert!(refusal(&to, "--topic=t").contains(why), "{name}: {text}");
         }
@@ -175,7 +175,7 @@ fn what_cannot_be_imported_whole_is_refused_and_leaves_nothing() {
     }
     old.restart();
     rot(&mut old);
-    assert!(refusal(&from, "--topic=t").contains("is a source"));
+    assert!(refusal(&from, "--topic=t").contains("is both a source"));
     assert!(refusal(&to, "--topic=t").contains("offsets 4 to 4"));
     assert!(refusal(&to, "--topic-config=retention.mss=1").contains("retention.mss"));
     fs::create_dir(old.data_dir().join("t-2")).expect("made");

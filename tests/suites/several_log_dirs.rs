@@ -194,7 +194,7 @@ fn what_cannot_be_right_stops_the_start_with_one_line() {
     // The second start finds the empty directory that stands in its place.
     for _ in 0..2 {
         let line = node.refused(&["a", "b", "c"], &[]);
-        assert!(line.contains("4 partitions") && line.contains("/c is new"), "{line}");
+        assert!(line.contains("4 partition(s)") && line.contains("/c is new"), "{line}");
     }
     fs::remove_dir_all(node.dir("c")).expect("what the refused start made");
     fs::rename(node.dir("away"), node.dir("c")).expect("moved back");
@@ -219,7 +219,7 @@ fn partitions_of_a_directory_that_is_gone_wait_for_it_or_for_leave_to_begin_anew
         assert_eq!(unserved(&broker), gone);
         let log = broker.log();
         let line = log.lines().find(|line| line.contains("millrace.forgotten.directory.ids="));
-        assert!(line.is_some_and(|line| line.contains("/c, which this node had")), "{log}");
+        assert!(line.is_some_and(|line| line.contains("/c is missing from log.dirs")), "{log}");
         assert!(broker.stop(Signal::Terminate).0.success(), "{log}");
         let left = [listed(&node.dir("a")), listed(&node.dir("b"))].concat();
         assert!(left.len() == 8 && !gone.iter().any(|lost| left.contains(lost)), "{left:?}");
@@ -257,7 +257,7 @@ fn partitions_of_a_directory_that_is_gone_wait_for_it_or_for_leave_to_begin_anew
     // With two of some partitions, nobody can say which is the right one.
     let broker = node.start(&["a", "b", "c"], 1);
     assert_eq!(unserved(&broker), gone);
-    assert!(broker.log().contains("move the older one away"), "{}", broker.log());
+    assert!(broker.log().contains("move the older copy"), "{}", broker.log());
 }
 
 /// Each writer goes on until more records than this have been acknowledged.

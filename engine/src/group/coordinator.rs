@@ -16,7 +16,7 @@ use super::{
     record::{self, Record, RecordError, Stored},
     topics::View,
 };
-use crate::{limits::GROUP_EXPIRED_PER_LOOK, types::uuid_text};
+use crate::{limits::GROUP_EXPIRED_PER_CHECK, types::uuid_text};
 
 /// The time of a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -371,7 +371,7 @@ impl Coordinator {
             now.monotonic_ms + self.settings.offsets_retention_check_interval_ms;
         let mut over = Vec::new();
         for (id, entry) in &mut self.groups {
-            if out.records.len() >= GROUP_EXPIRED_PER_LOOK {
+            if out.records.len() >= GROUP_EXPIRED_PER_CHECK {
                 self.next_expiry_check_ms = now.monotonic_ms;
                 break;
             }

@@ -10,9 +10,9 @@ pub enum Failure {
     NotOwner = 1,
     /// The offset lies outside the log.
     OffsetOutOfRange,
-    /// The asker's leader epoch is older than ours (KIP-320).
+    /// The requester's leader epoch is older than ours (KIP-320).
     FencedLeaderEpoch,
-    /// The asker's leader epoch is newer than ours (KIP-320).
+    /// The requester's leader epoch is newer than ours (KIP-320).
     UnknownLeaderEpoch,
     /// A producer's sequence leaves a gap or goes back (KIP-98).
     OutOfOrderSequence,

@@ -1,41 +1,30 @@
-//! A shard: one pinned core, its partitions, and the mailbox through which other cores reach them.
+//! A shard: one pinned core, the partitions that it owns, and its mailbox.
 //!
-//! Owns the partition table, the order of appends, who waits for what, and the hop to the owning
-//! core. Knows neither Kafka API versions nor error codes nor files. Invariant: a partition is
-//! touched by its owning shard alone; no borrow is held across an await. Failure behaviour: a
-//! message that does not check out ends the process, since it can only come from this process.
+//! - `api`: the operations that request handlers call, such as produce and fetch.
+//! - `groups`: the group coordinators of this shard, and the routing of group requests to them.
+//! - `partition`: one open partition, with the requests that wait for it.
+//! - `lifecycle`: startup, shutdown, and opening and deleting partitions as the metadata changes.
+//! - `directories`: finding, placing and moving partition directories.
+//! - `background`: retention, compaction, scrubbing and retries.
+//! - `messaging`: requests and responses between shards.
+//! - `sync`: synchronization between the tasks of one shard.
+//!
+//! This file holds the state that they share. A shard knows no Kafka API versions or error codes.
+//!
+//! Invariants: only the owning shard touches a partition, and no borrow is held across an await. An
+//! invalid message ends the process, because only this process can have sent it.
 
-pub mod calls;
-mod cleaner;
-mod close;
-mod deletion;
+mod api;
+mod background;
+mod directories;
 pub mod failure;
-pub mod frame;
 mod groups;
-mod identity;
-mod images;
-pub mod join;
-mod mailbox;
-pub mod message;
-mod moving;
-mod offline;
+mod lifecycle;
+mod messaging;
 mod partition;
-mod pending;
-mod placing;
-mod quotas;
-pub mod reads;
-mod recovered;
-mod reopen;
-mod scrubber;
-mod settings;
-pub mod signal;
-mod stalled;
-mod standstill;
-mod strays;
-pub mod survey;
+mod sync;
 #[cfg(test)]
 mod tests;
-mod upkeep;
 
 use std::{
     cell::{Cell, RefCell},
@@ -46,36 +35,41 @@ use std::{
     sync::Arc,
 };
 
+pub use self::{
+    api::{calls, query, reads},
+    lifecycle::{offline::OfflinePartitions, recovered::Recovered},
+    messaging::{frame, message},
+    partition::Produced,
+    sync::{join, signal},
+};
 pub use crate::log::ActiveProducer;
-pub use offline::OfflinePartitions;
-pub use partition::Produced;
-pub use recovered::Recovered;
-
-use partition::{Partition, ProduceReply};
 
 use self::{
-    frame::{Frame, Header, PartitionKey, ProducedCode},
+    api::quotas,
+    directories::{moving, placement::AtStart},
+    frame::PartitionKey,
     join::Slot,
+    lifecycle::{deletion, images, reopen},
     message::Message,
-    pending::Pending,
+    messaging::pending::Pending,
+    partition::{Partition, stalled::StalledMemory},
     signal::Signal,
 };
 use crate::{
-    batch::Accepted,
     group::{self, call::Outcome},
-    io::{
-        Env,
-        buf::{Chain, Pool},
-        health::DiskHealth,
-        mesh::Mesh,
-        sticky::StickyDisk,
-    },
+    io::{Env, buf::Pool, health::DiskHealth, mesh::Mesh, sticky::StickyDisk},
     limits,
     log::Volume,
     meta::{Directory, Image},
     quota,
     types::{PartitionIndex, ShardId, TopicId, TopicPartition},
 };
+
+/// The former name of [`query`].
+#[deprecated(note = "renamed to `query`")]
+pub mod survey {
+    pub use super::query::{OpenLog, Query as Question, QueryResponse as Answer};
+}
 
 /// A handle to the shard of the calling thread; clones are the same shard.
 pub struct Shard<E: Env> {
@@ -149,13 +143,13 @@ pub struct Counters {
     pub recovered: Recovered,
 }
 
-/// A question to another shard, kept until its answer comes.
-enum Asked {
+/// A request to another shard, kept until its response arrives.
+enum PendingRequest {
     Produce(Slot<Produced>),
     Read(Slot<reads::Fetched>),
     Call(Slot<Result<calls::CallAnswer, failure::Failure>>),
     Group(Slot<Outcome>),
-    Survey(Slot<survey::Answer>),
+    Query(Slot<query::QueryResponse>),
 }
 
 struct Inner<E: Env> {
@@ -165,13 +159,13 @@ struct Inner<E: Env> {
     pool: Pool,
     mesh: Mesh<Message>,
     directories: Vec<LogDirectory<E>>,
-    at_start: placing::AtStart,
+    at_start: AtStart,
     image: RefCell<Arc<Image>>,
     partitions: RefCell<HashMap<TopicPartition, Rc<Partition<E>>>>,
-    asked: RefCell<Pending<Asked>>,
+    pending_requests: RefCell<Pending<PendingRequest>>,
     watches: RefCell<HashMap<u64, Rc<Signal>>>,
     last_watch: Cell<u64>,
-    /// Answers that found a full queue, per target shard; bounded by the questions outstanding.
+    /// Responses that found a full queue, by target shard. The outstanding requests bound it.
     outbox: RefCell<Vec<VecDeque<Message>>>,
     connections: RefCell<VecDeque<message::Arrival>>,
     connection_came: Signal,
@@ -186,11 +180,11 @@ struct Inner<E: Env> {
     uncleared: RefCell<BTreeSet<usize>>,
     stopping: Cell<bool>,
     stop: Signal,
-    /// Fired when a batch found no room.
+    /// Fired when a log cannot take a batch yet.
     stalled: Signal,
-    /// What those batches hold.
-    stalled_memory: stalled::StalledMemory,
-    /// The partitions whose batches found none; sorted, so that a simulation repeats itself.
+    /// The memory of the stalled batches.
+    stalled_memory: StalledMemory,
+    /// The partitions with stalled batches, sorted so that a simulation is repeatable.
     stalled_partitions: RefCell<BTreeSet<TopicPartition>>,
     /// Which shards ask nothing any more.
     drained: RefCell<Vec<bool>>,
@@ -240,7 +234,7 @@ impl<E: Env> Shard<E> {
     /// shards, so that one busy topic uses every core; topics start at different ones.
     #[must_use]
     pub fn owner(&self, partition: TopicPartition) -> ShardId {
-        placement(partition, self.inner.count)
+        owner_of(partition, self.inner.count)
     }
 
     /// Counts partitions that open in the log directory `at`, or close.
@@ -280,111 +274,9 @@ impl<E: Env> Shard<E> {
         let known = self.inner.unopened.failure(partition);
         known.unwrap_or(failure::Failure::NotOwner)
     }
-
-    /// Appends a checked batch on the owning shard. Completes when the batch has its place in the
-    /// partition's order (appended here, or queued to its owner); the slot is fulfilled when the
-    /// acks rule holds: for acks 0 at the append, else when the batch is below `ack_end`.
-    pub async fn produce(
-        &self,
-        partition: TopicPartition,
-        batch: Accepted,
-        acks: i8,
-        now_ms: i64,
-        slot: Slot<Produced>,
-    ) {
-        let owner = self.owner(partition);
-        if owner == self.id() {
-            match self.find(partition) {
-                Some(found) => found.produce(batch, acks, now_ms, ProduceReply::Local(slot)),
-                None => slot.fulfil(Err(self.absence(partition))),
-            }
-            return;
-        }
-        let token = self.inner.asked.borrow_mut().insert(Asked::Produce(slot));
-        let partition = key_of(partition);
-        let header =
-            Header::Produce { token, partition, acks, now_ms, batch: batch.header.encode() };
-        self.ask(owner, token, &header, batch.payload).await;
-    }
-
-    /// Sends the question of `token`, waiting for room in the queue. One that does not leave, as
-    /// the asker went away or the other shard has ended, is forgotten: its slot counts as dropped.
-    async fn ask(&self, to: ShardId, token: u64, header: &Header, payload: Chain) {
-        self.ask_by(to, token, self.data(header, payload)).await;
-    }
-
-    /// As [`Shard::ask`], with the message that it takes.
-    async fn ask_by(&self, to: ShardId, token: u64, message: Message) {
-        let mut unsent = Unsent { shard: self, token: Some(token) };
-        match self.inner.mesh.send(to, message).await {
-            Ok(()) => unsent.token = None,
-            // The process is stopping, and this shard ends as well.
-            Err(_) => self.begin_stop(),
-        }
-    }
-
-    /// Sends an answer without waiting: what finds no room goes out as soon as there is some.
-    fn post(&self, to: ShardId, header: &Header, payload: Chain) {
-        let message = self.data(header, payload);
-        self.post_message(to, message);
-    }
-
-    fn count_hop(&self) {
-        self.inner.hops.set(self.inner.hops.get() + 1);
-    }
-
-    fn data(&self, header: &Header, payload: Chain) -> Message {
-        self.count_hop();
-        Message::Data { from: self.id(), frame: Frame::encode(header), payload }
-    }
-
-    fn post_produced(&self, to: ShardId, token: u64, produced: &Produced) {
-        let mut result =
-            ProducedCode { failure: failure::Failure::code_of(produced), ..Default::default() };
-        if let Ok(appended) = produced {
-            result.base_offset = appended.base_offset.0;
-            result.last_offset = appended.last_offset.0;
-            result.log_append_time_ms = appended.log_append_time_ms;
-            result.log_start = appended.log_start.0;
-            result.duplicate = appended.duplicate;
-        }
-        self.post(to, &Header::Produced { token, result }, Chain::new());
-    }
-
-    fn post_moved(&self, to: ShardId, watch: u64) {
-        self.post(to, &Header::Moved { watch }, Chain::new());
-    }
-
-    /// `partition` has batches that wait for room.
-    fn call_for_room(&self, partition: TopicPartition) {
-        self.inner.stalled_partitions.borrow_mut().insert(partition);
-        self.inner.stalled.fire();
-    }
-
-    fn next_watch(&self) -> u64 {
-        let watch = self.inner.last_watch.get() + 1;
-        self.inner.last_watch.set(watch);
-        assert_ne!(watch, 0, "zero stands for no watch");
-        watch
-    }
 }
 
-/// A question on its way into the queue, forgotten when it goes with its token.
-struct Unsent<'a, E: Env> {
-    shard: &'a Shard<E>,
-    token: Option<u64>,
-}
-
-impl<E: Env> Drop for Unsent<'_, E> {
-    fn drop(&mut self) {
-        if let Some(token) = self.token {
-            let forgotten = self.shard.inner.asked.borrow_mut().take(token);
-            drop(forgotten);
-        }
-    }
-}
-
-fn placement(partition: TopicPartition, count: u16) -> ShardId {
+fn owner_of(partition: TopicPartition, count: u16) -> ShardId {
     let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(partition.topic.0);
     let index = u64::from(partition.partition.0.unsigned_abs());
     assert!(count > 0, "there is a shard");

@@ -26,10 +26,11 @@ use std::{
 
 use super::{calls::Call, join::Join, *};
 use crate::{
-    batch::{HEADER_BYTES, Header},
+    batch::{Accepted, HEADER_BYTES, Header},
     config::BrokerConfig,
     io::{
         Clock,
+        buf::Chain,
         file::RealDisk,
         runtime::{RealEnv, RuntimeOptions, ShardContext, run_shards},
     },
@@ -145,10 +146,10 @@ fn poll_once(future: impl Future) -> bool {
 /// Asks until no more questions find room; each of those asked counts until it is answered.
 fn fill_the_queue(shard: &Shard<RealEnv>) -> usize {
     loop {
-        let before = shard.inner.asked.borrow().len();
+        let before = shard.inner.pending_requests.borrow().len();
         let asked = shard.call(theirs(shard), Call::Latest, 0);
         assert!(!poll_once(asked), "nobody answers");
-        let after = shard.inner.asked.borrow().len();
+        let after = shard.inner.pending_requests.borrow().len();
         if after == before {
             return after;
         }
@@ -167,7 +168,11 @@ fn a_question_that_never_left_is_forgotten() {
             let slot = Join::new(1).slot(0);
             assert!(!poll_once(shard.produce(theirs(&shard), batch, 1, 0, slot)), "no room");
         }
-        assert_eq!(shard.inner.asked.borrow().len(), full, "those given up are forgotten");
+        assert_eq!(
+            shard.inner.pending_requests.borrow().len(),
+            full,
+            "those given up are forgotten"
+        );
     });
 }
 
@@ -181,6 +186,6 @@ fn a_shard_that_asks_one_that_has_ended_stops_and_has_its_answer() {
         assert!(shard.is_stopping(), "the process is stopping");
         shard.stopped().await;
         assert!(shard.next_connection().await.is_none(), "no connection is taken");
-        assert_eq!(shard.inner.asked.borrow().len(), full, "the last one is forgotten");
+        assert_eq!(shard.inner.pending_requests.borrow().len(), full, "the last one is forgotten");
     });
 }

@@ -65,7 +65,7 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
 fn look_after_logs(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: MemoryScale) {
     let (env, shards) = (shard.env(), shard.count());
     let interval = Duration::from_millis(config.log_retention_check_interval_ms);
-    env.spawn_background(shard.clone().run_upkeep(interval));
+    env.spawn_background(shard.clone().run_maintenance(interval));
     if config.log_cleaner_enable {
         env.spawn_background(shard.clone().run_cleaner(move |config| {
             let backoff = Duration::from_millis(config.log_cleaner_backoff_ms);

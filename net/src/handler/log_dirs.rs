@@ -9,7 +9,7 @@ use std::{
     path::{self, Path},
 };
 
-use millrace_engine::{meta::Image, shard::survey::OpenLog};
+use millrace_engine::{meta::Image, shard::query::OpenLog};
 
 use super::{Broker, Peer, errors::code_of_failure, filled};
 use crate::wire::typed::describe_log_dirs::{

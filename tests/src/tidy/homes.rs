@@ -8,7 +8,7 @@ const HOMES: [(&str, &[&str]); 34] = [
     ("glommio", &["engine/src/io/runtime/"]),
     ("io_uring", &["engine/src/io/uring/", "engine/src/io/probe.rs"]),
     ("crossbeam", &["engine/src/io/", "engine/src/meta/writer", "bench/benches/hop.rs"]),
-    ("rkyv", &["engine/src/shard/frame.rs"]),
+    ("rkyv", &["engine/src/shard/messaging/frame.rs"]),
     ("crc_fast", &["engine/src/crc.rs"]),
     ("crc32c", &["tests/"]),
     ("siphasher", &["engine/src/log/compaction/map.rs", "engine/src/quota/clients.rs"]),
@@ -78,10 +78,11 @@ const LIBC: &[&str] = &[
     "engine/src/log/format/files.rs",
     "engine/src/log/write/preallocate.rs",
     "engine/src/log/tests/",
-    "engine/src/shard/strays.rs",
+    "engine/src/shard/directories/strays.rs",
     "engine/src/shard/tests/",
     "tests/src/kernel.rs",
     "tests/src/ready.rs",
+    "tests/suites/logging.rs",
     "tests/suites/start_and_stop.rs",
 ];
 

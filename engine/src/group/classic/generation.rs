@@ -10,7 +10,7 @@ use super::{
     },
     Context, Gathering, Group,
 };
-use crate::limits::GROUP_LOOK_AGAIN_MIN_MS;
+use crate::limits::GROUP_RECHECK_MIN_MS;
 
 impl Group {
     /// The longest time that a member asks for to join again.
@@ -87,7 +87,7 @@ impl Group {
         }
         let timeout_ms = self.rebalance_timeout_ms();
         if !self.elect_leader() {
-            let until_ms = context.now.monotonic_ms + timeout_ms.max(GROUP_LOOK_AGAIN_MIN_MS);
+            let until_ms = context.now.monotonic_ms + timeout_ms.max(GROUP_RECHECK_MIN_MS);
             self.gathering = Some(Gathering::Known { until_ms });
             return;
         }

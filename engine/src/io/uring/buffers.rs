@@ -16,7 +16,7 @@ use io_uring::{Submitter, types::BufRingEntry};
 
 use crate::{
     io::buf::{Pool, Slice, TailBuf},
-    limits::{RECEIVE_BUFFER_BYTES, RECEIVE_BUFFERS_AT_REST, RECEIVE_BUFFERS_PER_SHARD},
+    limits::{RECEIVE_BUFFER_BYTES, RECEIVE_BUFFERS_IDLE, RECEIVE_BUFFERS_PER_SHARD},
 };
 
 /// The only buffer group of a ring.
@@ -67,7 +67,7 @@ impl ReceiveBuffers {
             tail: 0,
             lent: (0..ENTRIES).map(|_| None).collect(),
             free: (0..ENTRIES).rev().collect(),
-            target: RECEIVE_BUFFERS_AT_REST,
+            target: RECEIVE_BUFFERS_IDLE,
             incremental: true,
             pool,
             refused: false,

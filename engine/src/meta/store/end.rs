@@ -17,14 +17,14 @@ use super::{
 };
 use crate::{
     error::{Error, Kind, Result},
-    limits::METADATA_AHEAD_BYTES,
+    limits::METADATA_PREALLOCATE_BYTES,
     planted::{Bug, is_planted},
 };
 
 /// `start`, the first bytes of a new log, with the room ahead of them.
 pub(super) fn with_room(start: &[u8]) -> Vec<u8> {
     let mut bytes = start.to_vec();
-    bytes.resize(start.len() + METADATA_AHEAD_BYTES, 0);
+    bytes.resize(start.len() + METADATA_PREALLOCATE_BYTES, 0);
     bytes
 }
 
@@ -111,10 +111,10 @@ impl Store {
     /// wanted, since a disk without room would not give it back. What is written next is flushed
     /// with them, before its seal says that it counts.
     pub(super) fn clear_ahead(&mut self) -> io::Result<()> {
-        let end = self.file.length()?.min(self.length + METADATA_AHEAD_BYTES as u64);
+        let end = self.file.length()?.min(self.length + METADATA_PREALLOCATE_BYTES as u64);
         let Some(bytes) = end.checked_sub(self.length) else { return Ok(()) };
         self.file.set_length(end)?;
-        let zeros = [0; METADATA_AHEAD_BYTES];
+        let zeros = [0; METADATA_PREALLOCATE_BYTES];
         let count = usize::try_from(bytes).unwrap_or(zeros.len());
         self.ahead_end = end;
         self.file.write_all_at(&zeros[..count], self.length).or_else(|error| {
@@ -130,10 +130,10 @@ impl Store {
     /// Writes zeros ahead where less than half of them are left. Want of room is nothing yet.
     fn preallocate(&mut self) -> Result<()> {
         let left = self.ahead_end.saturating_sub(self.length);
-        if left >= METADATA_AHEAD_BYTES as u64 / 2 {
+        if left >= METADATA_PREALLOCATE_BYTES as u64 / 2 {
             return Ok(());
         }
-        let zeros = [0; METADATA_AHEAD_BYTES];
+        let zeros = [0; METADATA_PREALLOCATE_BYTES];
         let missing = zeros.len() - usize::try_from(left).unwrap_or(zeros.len());
         match self.file.write_all_at(&zeros[..missing], self.ahead_end) {
             Ok(()) => self.ahead_end += missing as u64,

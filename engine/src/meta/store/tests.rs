@@ -7,7 +7,7 @@ use std::{fs, sync::Arc};
 use super::*;
 use crate::{
     config::BrokerConfig,
-    limits::METADATA_AHEAD_BYTES,
+    limits::METADATA_PREALLOCATE_BYTES,
     meta::{image::PartitionState, writer::Journal},
     types::{NodeId, TopicId},
 };
@@ -70,7 +70,7 @@ fn a_log_cut_anywhere_in_its_last_group_opens_and_goes_on() {
     let path = log_path(temp.path(), 0);
     let whole = content(&store);
     drop(store);
-    let zeros = [0; METADATA_AHEAD_BYTES];
+    let zeros = [0; METADATA_PREALLOCATE_BYTES];
     // With and without what was written ahead.
     let cuts = (before..=whole.len()).flat_map(|length| [(length, 0), (length, zeros.len())]);
     for (length, zeros_len) in cuts {

@@ -1,7 +1,7 @@
 //! Clients with a byte-rate quota on two shards, on a simulated clock.
 
 use crate::{
-    limits::QUOTA_TELL_INTERVAL,
+    limits::QUOTA_BROADCAST_INTERVAL,
     quota::{Account, Clients, Key, Limit, Settings},
 };
 
@@ -25,7 +25,7 @@ fn simulate(key: Key, connections: usize, bytes: f64, seconds: usize) -> Vec<f64
     let mut ready_ms = vec![START_MS; connections];
     let mut passed = vec![0.0; seconds];
     for (tick, now_ms) in (START_MS..).take(seconds * 1_000).enumerate() {
-        if u128::from(now_ms).is_multiple_of(QUOTA_TELL_INTERVAL.as_millis()) {
+        if u128::from(now_ms).is_multiple_of(QUOTA_BROADCAST_INTERVAL.as_millis()) {
             let [first, second] = shards.each_mut().map(Clients::take_untold);
             shards[0].learn(&second, now_ms);
             shards[1].learn(&first, now_ms);

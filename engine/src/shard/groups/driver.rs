@@ -13,7 +13,7 @@ use std::{
 };
 
 use super::{
-    Asker,
+    Requester,
     alarm::Alarm,
     batches::Batches,
     load::{Loaded, load},
@@ -75,7 +75,7 @@ enum Phase {
 /// A call that waits for the log to be read.
 struct Waiting {
     call: Call,
-    asker: Asker,
+    requester: Requester,
     /// When it has waited for too long.
     until_ms: u64,
 }
@@ -99,15 +99,15 @@ impl<E: Env> Driver<E> {
     }
 
     /// Asks the coordinator, once it is read.
-    pub(super) fn call(self: &Rc<Self>, call: Call, asker: Asker) {
+    pub(super) fn call(self: &Rc<Self>, call: Call, requester: Requester) {
         let now = self.now();
         self.read_if_due(now);
         if matches!(*self.phase.borrow(), Phase::Serving(_)) {
             let env = self.shard.env();
             let fresh_id = u128::from(env.next_u64()) << 64 | u128::from(env.next_u64());
-            self.act(now, |serving| serving.call(now, fresh_id.to_be_bytes(), call, asker));
+            self.act(now, |serving| serving.call(now, fresh_id.to_be_bytes(), call, requester));
         } else {
-            self.wait(now, call, asker);
+            self.wait(now, call, requester);
         }
         if self.shard.is_stopping() {
             self.dismiss();
@@ -136,11 +136,11 @@ impl<E: Env> Driver<E> {
     }
 
     /// Answers all whom the coordinator has not answered: the shard is stopping. Who waits for the
-    /// log alone has his answer soon.
+    /// log alone has its answer soon.
     pub(super) fn dismiss(&self) {
         let askers: Vec<_> = match &mut *self.phase.borrow_mut() {
             Phase::Unread { .. } | Phase::Ended => Vec::new(),
-            Phase::Reading(waiting) => waiting.drain(..).map(|waiting| waiting.asker).collect(),
+            Phase::Reading(waiting) => waiting.drain(..).map(|waiting| waiting.requester).collect(),
             Phase::Serving(serving) => serving.dismiss().collect(),
         };
         self.refuse(askers, &Refusal::NotCoordinator);
@@ -160,9 +160,9 @@ impl<E: Env> Driver<E> {
         Now { monotonic_ms: env.monotonic_ns() / 1_000_000, wall_ms, jumped_ms }
     }
 
-    fn refuse(&self, askers: impl IntoIterator<Item = Asker>, refusal: &Refusal) {
-        for asker in askers {
-            self.shard.answer_group(asker, Err(refusal.clone()));
+    fn refuse(&self, askers: impl IntoIterator<Item = Requester>, refusal: &Refusal) {
+        for requester in askers {
+            self.shard.answer_group(requester, Err(refusal.clone()));
         }
     }
 
@@ -172,7 +172,7 @@ impl<E: Env> Driver<E> {
         match self.phase.replace(next) {
             Phase::Unread { .. } | Phase::Ended => {}
             Phase::Reading(waiting) => {
-                self.refuse(waiting.into_iter().map(|waiting| waiting.asker), refusal);
+                self.refuse(waiting.into_iter().map(|waiting| waiting.requester), refusal);
             }
             Phase::Serving(serving) => self.refuse(serving.into_askers(), refusal),
         }
@@ -207,12 +207,12 @@ impl<E: Env> Driver<E> {
     }
 
     /// Has a call wait for the log to be read, or refuses it.
-    fn wait(self: &Rc<Self>, now: Now, call: Call, asker: Asker) {
+    fn wait(self: &Rc<Self>, now: Now, call: Call, requester: Requester) {
         let mut phase = self.phase.borrow_mut();
         let refusal = match &mut *phase {
             Phase::Reading(waiting) if waiting.len() < GROUP_CALLS_WAITING => {
                 let until_ms = now.monotonic_ms + GROUP_LOAD_WAIT_MS;
-                waiting.push_back(Waiting { call, asker, until_ms });
+                waiting.push_back(Waiting { call, requester, until_ms });
                 drop(phase);
                 return self.set_alarm();
             }
@@ -220,7 +220,7 @@ impl<E: Env> Driver<E> {
             _ => self.refusal_unread(),
         };
         drop(phase);
-        self.shard.answer_group(asker, Err(refusal));
+        self.shard.answer_group(requester, Err(refusal));
     }
 
     /// What is answered without a coordinator: that its log is still being read, or is read again
@@ -238,7 +238,10 @@ impl<E: Env> Driver<E> {
             Err(error) => {
                 self.give_up_for_now(&Refusal::Unreadable);
                 if !self.shard.is_stopping() && !self.is_unreadable.replace(true) {
-                    self.report(&format!("not served, and tried again: {error}"));
+                    self.report(&format!(
+                        "cannot load the groups, so they are unavailable until a retry succeeds: \
+                         {error}"
+                    ));
                 }
             }
         }
@@ -259,15 +262,15 @@ impl<E: Env> Driver<E> {
         };
         self.forget_topics(loaded.topics.iter().filter(|topic| !is_there(topic)));
         self.set_alarm();
-        for Waiting { call, asker, .. } in waiting {
-            self.call(call, asker);
+        for Waiting { call, requester, .. } in waiting {
+            self.call(call, requester);
         }
     }
 
     /// Tells the operator about the groups of this partition.
     fn report(&self, what: &str) {
         let name = self.shard.name_of(self.partition);
-        crate::notice!("millrace: groups of {name}: {what}");
+        crate::notice!("millrace: group coordinator of {name}: {what}");
     }
 }
 
@@ -284,7 +287,10 @@ impl<E: Env> Driver<E> {
             let longest_bytes = self.shard.inner.coordinators.batch_bytes_max;
             let batches = Batches::of(&records, now.wall_ms, longest_bytes);
             if answers.iter().any(|(_, outcome)| *outcome == Err(Refusal::GroupTooLarge)) {
-                self.report("one is too large for a record, and its members were told so");
+                self.report(
+                    "a group's metadata exceeds the maximum record size, so its members were \
+                     refused; use fewer members or smaller subscriptions",
+                );
             }
             let is_whole = !batches.is_short;
             let replies = is_whole.then(|| {
@@ -351,9 +357,9 @@ impl<E: Env> Driver<E> {
         self.answer(replies);
     }
 
-    fn answer(&self, replies: Vec<(Asker, Outcome)>) {
-        for (asker, outcome) in replies {
-            self.shard.answer_group(asker, outcome);
+    fn answer(&self, replies: Vec<(Requester, Outcome)>) {
+        for (requester, outcome) in replies {
+            self.shard.answer_group(requester, outcome);
         }
     }
 }
@@ -390,10 +396,10 @@ impl<E: Env> Driver<E> {
     }
 
     /// Those who have waited for too long for the log to be read.
-    fn overdue(&self, now: Now) -> Vec<Asker> {
+    fn overdue(&self, now: Now) -> Vec<Requester> {
         let mut phase = self.phase.borrow_mut();
         let Phase::Reading(waiting) = &mut *phase else { return Vec::new() };
         let count = waiting.partition_point(|waiting| waiting.until_ms <= now.monotonic_ms);
-        waiting.drain(..count).map(|waiting| waiting.asker).collect()
+        waiting.drain(..count).map(|waiting| waiting.requester).collect()
     }
 }

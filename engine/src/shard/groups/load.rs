@@ -58,7 +58,9 @@ pub(super) async fn load<E: Env>(shard: &Shard<E>, partition: TopicPartition) ->
     let (mut loaded, mut next) = (Loaded::new(coordinator), Offset(0));
     loop {
         let found = shard.find(partition).filter(|_| !shard.is_stopping());
-        let found = found.ok_or_else(|| Error::new(Kind::NotOwner, "it is served here no more"))?;
+        let found = found.ok_or_else(|| {
+            Error::new(Kind::NotOwner, "the partition is no longer open on this shard")
+        })?;
         check(&found.log())?;
         let marks = found.log().marks();
         next = next.max(marks.log_start());
@@ -83,7 +85,10 @@ fn check<E: Env>(log: &Log<E>) -> Result<()> {
         return Err(error);
     }
     if log.may_have_lost_its_end() {
-        return Err(Error::new(Kind::Corrupt, "their log is damaged"));
+        return Err(Error::new(
+            Kind::Corrupt,
+            "the log is corrupt, and committed offsets may be missing",
+        ));
     }
     Ok(())
 }
@@ -126,7 +131,7 @@ impl Loaded {
     async fn take_batch<E: Env>(&mut self, env: &E, header: &Header, stored: &Chain) -> Result<()> {
         let parts = stored.slices().iter().map(|slice| &**slice);
         if checksum(&header.encode(), parts) != header.crc {
-            return Err(damage(header, &"its checksum is wrong"));
+            return Err(damage(header, &"wrong checksum"));
         }
         let bytes = readable(env, header, stored).await;
         let bytes = bytes.map_err(|error| damage(header, &error))?;
@@ -204,7 +209,7 @@ async fn readable<'a, E: Env>(
 }
 
 fn damage(header: &Header, what: &dyn Display) -> Error {
-    Error::new(Kind::Corrupt, format!("the batch at offset {}: {what}", header.base_offset))
+    Error::new(Kind::Corrupt, format!("corrupt batch at offset {}: {what}", header.base_offset))
 }
 
 #[cfg(test)]

@@ -22,10 +22,10 @@ use std::{
 
 use self::driver::Driver;
 use super::{
-    Asked, Shard,
+    PendingRequest, Shard,
     failure::Failure,
-    join::{Join, Slot},
-    message::Message,
+    messaging::message::Message,
+    sync::join::{Join, Slot},
 };
 use crate::{
     group::{
@@ -100,7 +100,7 @@ fn expression_of(call: &Call) -> Option<String> {
 }
 
 /// Where the answer to a call goes.
-pub(super) enum Asker {
+pub(super) enum Requester {
     /// To a task of this shard.
     Here(Slot<Outcome>),
     /// To another shard, by its token.
@@ -133,35 +133,44 @@ impl<E: Env> Shard<E> {
         let owner = self.owner(coordinator);
         let join = Join::new(1);
         if owner == self.id() {
-            self.take_group_call(coordinator, call, Asker::Here(join.slot(0)));
+            self.take_group_call(coordinator, call, Requester::Here(join.slot(0)));
         } else {
-            let token = self.inner.asked.borrow_mut().insert(Asked::Group(join.slot(0)));
+            let token = self
+                .inner
+                .pending_requests
+                .borrow_mut()
+                .insert(PendingRequest::Group(join.slot(0)));
             let (from, call) = (self.id(), Box::new(call));
             let message = Message::GroupCall { from, token, partition: coordinator, call };
             self.count_hop();
-            self.ask_by(owner, token, message).await;
+            self.send_request_message(owner, token, message).await;
         }
         join.wait().await.pop().flatten().unwrap_or(Err(Refusal::NotCoordinator))
     }
 
     /// Hands a call to the coordinator of `partition`, which this shard owns.
-    pub(super) fn take_group_call(&self, partition: TopicPartition, call: Call, asker: Asker) {
+    pub(super) fn take_group_call(
+        &self,
+        partition: TopicPartition,
+        call: Call,
+        requester: Requester,
+    ) {
         assert_eq!(self.owner(partition), self.id(), "a call comes to the coordinator's shard");
         if let Some(driver) = self.inner.coordinators.find(partition) {
-            return driver.call(call, asker);
+            return driver.call(call, requester);
         }
         let refusal = match self.absence(partition) {
             Failure::NotOwner => Refusal::NotCoordinator,
             // It is here, and its log could not be opened.
             _ => Refusal::Unreadable,
         };
-        self.answer_group(asker, Err(refusal));
+        self.answer_group(requester, Err(refusal));
     }
 
-    fn answer_group(&self, asker: Asker, outcome: Outcome) {
-        match asker {
-            Asker::Here(slot) => slot.fulfil(outcome),
-            Asker::There(to, token) => {
+    fn answer_group(&self, requester: Requester, outcome: Outcome) {
+        match requester {
+            Requester::Here(slot) => slot.fulfil(outcome),
+            Requester::There(to, token) => {
                 let outcome = Box::new(outcome);
                 self.count_hop();
                 self.post_message(to, Message::GroupAnswer { token, outcome });
@@ -169,9 +178,11 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    /// The answer to a call that went to another shard.
+    /// The response to a call that went to another shard.
     pub(super) fn group_answered(&self, token: u64, outcome: Outcome) {
-        if let Some(Asked::Group(slot)) = self.inner.asked.borrow_mut().take(token) {
+        if let Some(PendingRequest::Group(slot)) =
+            self.inner.pending_requests.borrow_mut().take(token)
+        {
             slot.fulfil(outcome);
         }
     }

@@ -6,20 +6,20 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::Asker;
+use super::Requester;
 use crate::group::{
     Actions, Coordinator, Now, Ticket,
     call::{Call, Outcome, Refusal},
 };
 
 /// An answer and who it is for.
-pub(super) type Reply = (Asker, Outcome);
+pub(super) type Reply = (Requester, Outcome);
 
 /// See the module.
 pub(super) struct Serving {
     coordinator: Coordinator,
     /// Those whom it has not answered yet, in the order of their calls.
-    askers: BTreeMap<Ticket, Asker>,
+    askers: BTreeMap<Ticket, Requester>,
     last_ticket: u64,
     /// For each batch that is not acknowledged yet, the oldest first, whose answers follow it.
     held: VecDeque<Vec<Ticket>>,
@@ -44,11 +44,11 @@ impl Serving {
         now: Now,
         fresh_id: [u8; 16],
         call: Call,
-        asker: Asker,
+        requester: Requester,
     ) -> Actions {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
-        self.askers.insert(ticket, asker);
+        self.askers.insert(ticket, requester);
         self.coordinator.call(now, ticket, fresh_id, call)
     }
 
@@ -68,14 +68,14 @@ impl Serving {
         let mut at_once = Vec::new();
         for (ticket, outcome) in answers {
             // Who was dismissed has an answer already.
-            let Some(asker) = self.askers.remove(&ticket) else { continue };
+            let Some(requester) = self.askers.remove(&ticket) else { continue };
             let is_to_join = outcome.as_ref().is_err_and(Refusal::is_to_join);
             match self.held.back_mut() {
                 Some(last) if !is_to_join => {
                     last.push(ticket);
-                    self.decided.insert(ticket, (asker, outcome));
+                    self.decided.insert(ticket, (requester, outcome));
                 }
-                _ => at_once.push((asker, outcome)),
+                _ => at_once.push((requester, outcome)),
             }
         }
         at_once
@@ -84,8 +84,8 @@ impl Serving {
     /// Refuses instead what is still held; returns these answers.
     pub(super) fn withdraw(&mut self, withdrawn: Vec<(Ticket, Refusal)>) -> Vec<Reply> {
         let refuse = |(ticket, refusal)| {
-            let (asker, _) = self.decided.remove(&ticket)?;
-            Some((asker, Err(refusal)))
+            let (requester, _) = self.decided.remove(&ticket)?;
+            Some((requester, Err(refusal)))
         };
         withdrawn.into_iter().filter_map(refuse).collect()
     }
@@ -97,13 +97,13 @@ impl Serving {
     }
 
     /// Those whom the coordinator has not answered yet; what it answers them later is nobody's.
-    pub(super) fn dismiss(&mut self) -> impl Iterator<Item = Asker> + use<> {
+    pub(super) fn dismiss(&mut self) -> impl Iterator<Item = Requester> + use<> {
         std::mem::take(&mut self.askers).into_values()
     }
 
     /// All who have no answer, those first whom the coordinator has answered.
-    pub(super) fn into_askers(mut self) -> impl Iterator<Item = Asker> {
+    pub(super) fn into_askers(mut self) -> impl Iterator<Item = Requester> {
         let decided = std::mem::take(&mut self.decided);
-        decided.into_values().map(|(asker, _)| asker).chain(self.dismiss())
+        decided.into_values().map(|(requester, _)| requester).chain(self.dismiss())
     }
 }

@@ -105,7 +105,7 @@ fn no_jump_of_the_clock_takes_a_record_before_its_time_or_keeps_it_beyond() {
         (0..20).for_each(|_| append(&partition, world.sim.env().wall_ms(), 0));
         let before = log.size_bytes();
         run_cleaner(&world, f64::MAX);
-        world.sim.env().spawn(world.shard.clone().run_upkeep(BACKOFF));
+        world.sim.env().spawn(world.shard.clone().run_maintenance(BACKOFF));
         for ahead_ms in jumps_ms {
             world.sim.set_clock_ahead(ahead_ms);
             world.sim.advance(Duration::from_secs(25 * 60));

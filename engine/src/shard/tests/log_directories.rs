@@ -225,7 +225,7 @@ fn a_partition_in_two_directories_is_told_by_their_names() {
             .await
             .map_err(|error| error.to_string())
     });
-    let text = "orders-0 is in /0 and in /2; move the older one away";
+    let text = "partition orders-0 exists in both /0 and /2; move the older copy out of log.dirs";
     assert_eq!(found, Err(text.to_owned()));
 }
 

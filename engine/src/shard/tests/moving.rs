@@ -340,7 +340,7 @@ fn a_move_that_waits_for_retention_holds_nobody_up() {
     let shard = filled(&mut node);
     let (env, found) = (node.sim.env(), shard.find(partition_of(ORDERS)).expect("open"));
     node.sim.env().spawn(async move {
-        let _as_retention_does = found.standstill.change().await;
+        let _as_retention_does = found.append_pause.change().await;
         env.sleep(Duration::from_secs(60)).await;
     });
     assert_eq!(move_to(&node, &shard, 1), Ok(()));
@@ -366,7 +366,7 @@ fn a_partition_leaves_a_disk_that_runs_full_at_any_moment() {
         let written = write_on(&node, &shard, 60);
         node.sim.run_through(steps);
         node.disk(0).set_room(node.disk(0).used_bytes() + steps % 5 * 1_000);
-        node.sim.env().spawn(shard.clone().run_upkeep(Duration::from_millis(5)));
+        node.sim.env().spawn(shard.clone().run_maintenance(Duration::from_millis(5)));
         node.pass(3);
         node.disk(0).set_room(usize::MAX);
         node.pass(6);

@@ -82,7 +82,7 @@ fn a_segment_that_the_disk_does_not_give_is_told_of_once() {
 #[test]
 fn a_topic_that_is_deleted_during_a_look_of_retention_is_not_told_of() {
     let (mut node, shard) = started();
-    node.sim.env().spawn(shard.clone().run_upkeep(Duration::from_secs(1)));
+    node.sim.env().spawn(shard.clone().run_maintenance(Duration::from_secs(1)));
     for topic in [ORDERS, OTHER] {
         // As when the deletion has come to the log while the look was at another.
         let log = shard.find(partition_of(topic)).expect("open").log();
@@ -91,4 +91,19 @@ fn a_topic_that_is_deleted_during_a_look_of_retention_is_not_told_of() {
     }
     node.pass(2);
     assert_eq!(TOLD.take(), Vec::<String>::new());
+}
+
+#[test]
+fn a_truncation_by_recovery_names_the_partition_and_the_offset() {
+    let (node, shard) = started();
+    drop(shard);
+    let node = node.ended(|sim| sim.kill(8));
+    node.disk(0).edit(Path::new("/0/orders-0/00000000000000000000.log"), |bytes| {
+        let length = u32::from_be_bytes(bytes[8..12].try_into().expect("the batch length"));
+        bytes.truncate(12 + length as usize);
+        bytes.extend([0xab; 30]);
+    });
+    node.start();
+    let truncated = "partition orders-0: recovery truncated the log at offset 1 and removed 30 ";
+    assert_told_once([truncated, "acknowledged records may be lost"]);
 }

@@ -1,7 +1,7 @@
 //! A start with many partitions.
 
 use super::{
-    super::images::Work,
+    super::lifecycle::images::Work,
     shortage::{World, partition_of, produce},
     *,
 };

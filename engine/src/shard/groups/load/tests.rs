@@ -104,7 +104,7 @@ fn damage_is_told_with_its_place_and_nothing_is_made_of_the_rest() {
     log.bytes[first + 70] ^= 1;
     let error = log.load().expect_err("one bit is wrong");
     assert_eq!(error.kind(), Kind::Corrupt);
-    assert_eq!(error.to_string(), "the batch at offset 1: its checksum is wrong");
+    assert_eq!(error.to_string(), "corrupt batch at offset 1: wrong checksum");
     let mut log = Batches::default();
     log.push(BatchOptions::default(), &[0, 1, 9], None);
     assert_eq!(log.load().expect_err("no key of Kafka's").kind(), Kind::Corrupt);

@@ -1,0 +1,173 @@
+//! Partition requests with a fixed-size response, off the hot path: offset lookups by position or
+//! time, leader epoch ends, DeleteRecords, and moves between log directories.
+
+pub use crate::shard::messaging::frame::CallCode as Call;
+use crate::{
+    io::{Env, buf::Chain},
+    shard::{
+        PendingRequest, Shard,
+        failure::Failure,
+        key_of,
+        messaging::frame::{CallResultCode, Header},
+        partition::Partition,
+        sync::join::Join,
+    },
+    types::{LeaderEpoch, Offset, ShardId, TopicPartition},
+};
+
+/// An answer: where, when, and under which leader; -1 for what does not apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CallAnswer {
+    /// Offset, or -1 when there is none.
+    pub offset: i64,
+    /// Timestamp of the record in milliseconds, or -1.
+    pub timestamp_ms: i64,
+    /// Leader epoch of the record or the log, or -1.
+    pub leader_epoch: i32,
+}
+
+impl CallAnswer {
+    const NONE: Self = Self { offset: -1, timestamp_ms: -1, leader_epoch: -1 };
+}
+
+impl<E: Env> Shard<E> {
+    /// Asks the owner of `partition`; what `argument` means is the call's to say.
+    pub async fn call(
+        &self,
+        partition: TopicPartition,
+        call: Call,
+        argument: i64,
+    ) -> Result<CallAnswer, Failure> {
+        let owner = self.owner(partition);
+        if owner == self.id() {
+            return self.answer(partition, call, argument).await;
+        }
+        let join = Join::new(1);
+        let token =
+            self.inner.pending_requests.borrow_mut().insert(PendingRequest::Call(join.slot(0)));
+        let partition = key_of(partition);
+        self.send_request(
+            owner,
+            token,
+            &Header::Call { token, partition, call, argument },
+            Chain::new(),
+        )
+        .await;
+        join.wait().await.pop().flatten().unwrap_or(Err(Failure::NotOwner))
+    }
+
+    async fn answer(
+        &self,
+        partition: TopicPartition,
+        call: Call,
+        argument: i64,
+    ) -> Result<CallAnswer, Failure> {
+        if call == Call::MoveTo {
+            let to = usize::try_from(argument).map_err(|_| Failure::Invalid)?;
+            return self.move_to(partition, to).await.map(|()| CallAnswer::NONE);
+        }
+        let found = self.find(partition).ok_or_else(|| self.absence(partition))?;
+        found.answer_call(call, argument).await
+    }
+
+    pub(in crate::shard) fn answer_call(
+        &self,
+        to: ShardId,
+        token: u64,
+        partition: TopicPartition,
+        call: Call,
+        argument: i64,
+    ) {
+        let shard = self.clone();
+        self.inner.env.spawn(async move {
+            let answer = shard.answer(partition, call, argument).await;
+            let failure = Failure::code_of(&answer);
+            let answer = answer.unwrap_or(CallAnswer::NONE);
+            let result = CallResultCode {
+                failure,
+                offset: answer.offset,
+                timestamp_ms: answer.timestamp_ms,
+                leader_epoch: answer.leader_epoch,
+            };
+            shard.post(to, &Header::CallDone { token, result }, Chain::new());
+        });
+    }
+
+    pub(in crate::shard) fn call_done(&self, token: u64, result: CallResultCode) {
+        if let Some(PendingRequest::Call(slot)) =
+            self.inner.pending_requests.borrow_mut().take(token)
+        {
+            slot.fulfil(match Failure::from_code(result.failure) {
+                Some(failure) => Err(failure),
+                None => Ok(CallAnswer {
+                    offset: result.offset,
+                    timestamp_ms: result.timestamp_ms,
+                    leader_epoch: result.leader_epoch,
+                }),
+            });
+        }
+    }
+}
+
+impl<E: Env> Partition<E> {
+    async fn answer_call(&self, call: Call, argument: i64) -> Result<CallAnswer, Failure> {
+        let marks = self.log().marks();
+        let at = |offset: Offset| CallAnswer {
+            offset: offset.0,
+            timestamp_ms: -1,
+            leader_epoch: self.epoch().0,
+        };
+        match call {
+            Call::Earliest => Ok(CallAnswer {
+                leader_epoch: self.log().epoch_at(marks.log_start()).unwrap_or(self.epoch()).0,
+                ..at(marks.log_start())
+            }),
+            Call::Latest => Ok(at(marks.high_watermark())),
+            Call::LatestStable => Ok(at(marks.last_stable_offset())),
+            Call::AtTimestamp => {
+                self.found(self.log().offset_for_timestamp(argument, marks.high_watermark()).await)
+            }
+            Call::MaxTimestamp => self.found(self.log().max_timestamp_offset().await),
+            // The shard's to do.
+            Call::MoveTo => Err(Failure::Invalid),
+            Call::DeleteRecords => self.delete_records(argument).await,
+            Call::EpochEnd => {
+                let asked = LeaderEpoch(i32::try_from(argument).unwrap_or(i32::MAX));
+                let end = self.epoch_end(asked);
+                Ok(end.map_or(CallAnswer::NONE, |(epoch, end)| CallAnswer {
+                    offset: end.0,
+                    timestamp_ms: -1,
+                    leader_epoch: epoch.0,
+                }))
+            }
+        }
+    }
+
+    fn found(
+        &self,
+        found: crate::error::Result<Option<crate::batch::TimestampedOffset>>,
+    ) -> Result<CallAnswer, Failure> {
+        let Some(found) = found.map_err(|error| Failure::from(error.kind()))? else {
+            return Ok(CallAnswer::NONE);
+        };
+        if found.offset >= self.log().marks().high_watermark() {
+            return Ok(CallAnswer::NONE);
+        }
+        Ok(CallAnswer {
+            offset: found.offset.0,
+            timestamp_ms: found.timestamp_ms,
+            leader_epoch: self.log().epoch_at(found.offset).unwrap_or(self.epoch()).0,
+        })
+    }
+
+    async fn delete_records(&self, argument: i64) -> Result<CallAnswer, Failure> {
+        let high_watermark = self.log().marks().high_watermark();
+        let to = if argument == -1 { high_watermark } else { Offset(argument) };
+        if to < Offset(0) || to > high_watermark {
+            return Err(Failure::OffsetOutOfRange);
+        }
+        let _change = self.append_pause.change().await;
+        let start = self.log().delete_records(to).await.map_err(|e| Failure::from(e.kind()))?;
+        Ok(CallAnswer { offset: start.0, ..CallAnswer::NONE })
+    }
+}

@@ -1,0 +1,12 @@
+//! The operations that request handlers call on a shard, one file for each kind of request.
+//!
+//! An operation on a partition can be called on any shard. It runs locally if that shard owns the
+//! partition, and otherwise sends one request to the owner. Each file holds both ends of that
+//! exchange.
+
+pub mod calls;
+mod connections;
+mod produce;
+pub mod query;
+pub(super) mod quotas;
+pub mod reads;

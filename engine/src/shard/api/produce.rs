@@ -1,0 +1,77 @@
+//! Produce: appends a validated batch on the shard that owns its partition, and returns the result.
+
+use crate::{
+    batch::Accepted,
+    io::{Env, buf::Chain},
+    log::Appended,
+    shard::{
+        PendingRequest, Shard,
+        failure::Failure,
+        key_of,
+        messaging::frame::{Header, ProducedCode},
+        partition::{ProduceReply, Produced},
+        sync::join::Slot,
+    },
+    types::{Offset, ShardId, TopicPartition},
+};
+
+impl<E: Env> Shard<E> {
+    /// Appends a checked batch on the owning shard. Completes when the batch has its place in the
+    /// partition's order (appended here, or queued to its owner); the slot is fulfilled when the
+    /// acks rule holds: for acks 0 at the append, else when the batch is below `ack_end`.
+    pub async fn produce(
+        &self,
+        partition: TopicPartition,
+        batch: Accepted,
+        acks: i8,
+        now_ms: i64,
+        slot: Slot<Produced>,
+    ) {
+        let owner = self.owner(partition);
+        if owner == self.id() {
+            match self.find(partition) {
+                Some(found) => found.produce(batch, acks, now_ms, ProduceReply::Local(slot)),
+                None => slot.fulfil(Err(self.absence(partition))),
+            }
+            return;
+        }
+        let token = self.inner.pending_requests.borrow_mut().insert(PendingRequest::Produce(slot));
+        let partition = key_of(partition);
+        let header =
+            Header::Produce { token, partition, acks, now_ms, batch: batch.header.encode() };
+        self.send_request(owner, token, &header, batch.payload).await;
+    }
+
+    pub(in crate::shard) fn post_produced(&self, to: ShardId, token: u64, produced: &Produced) {
+        let mut result = ProducedCode { failure: Failure::code_of(produced), ..Default::default() };
+        if let Ok(appended) = produced {
+            result.base_offset = appended.base_offset.0;
+            result.last_offset = appended.last_offset.0;
+            result.log_append_time_ms = appended.log_append_time_ms;
+            result.log_start = appended.log_start.0;
+            result.duplicate = appended.duplicate;
+        }
+        self.post(to, &Header::Produced { token, result }, Chain::new());
+    }
+
+    pub(in crate::shard) fn produced(&self, token: u64, result: ProducedCode) {
+        if let Some(PendingRequest::Produce(slot)) =
+            self.inner.pending_requests.borrow_mut().take(token)
+        {
+            slot.fulfil(produced_of(result));
+        }
+    }
+}
+
+fn produced_of(result: ProducedCode) -> Produced {
+    match Failure::from_code(result.failure) {
+        Some(failure) => Err(failure),
+        None => Ok(Appended {
+            base_offset: Offset(result.base_offset),
+            last_offset: Offset(result.last_offset),
+            log_append_time_ms: result.log_append_time_ms,
+            log_start: Offset(result.log_start),
+            duplicate: result.duplicate,
+        }),
+    }
+}

@@ -1,0 +1,98 @@
+//! Schedules log compaction: one log at a time, the highest dirty ratio first.
+//!
+//! Logs past `max.compaction.lag.ms` go first. Every due log is compacted once before any is
+//! compacted again, so a log that is always due starves no other. A log that cannot be compacted is
+//! reported once. It is retried at the next check if file descriptors ran out, and after some
+//! minutes if disk space did.
+
+use std::{collections::BTreeSet, rc::Rc, time::Duration};
+
+use crate::{
+    config::BrokerConfig,
+    io::{Env, race},
+    limits::{CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE},
+    log::{CleanerLimits, Dirt},
+    shard::{Shard, partition::Partition},
+    types::TopicPartition,
+};
+
+impl<E: Env> Shard<E> {
+    /// Compacts the logs that are due, one after the other, and looks again after a while where
+    /// there is none, until the shard stops. `rules` says from the broker's settings, which can
+    /// change at any time, how long that is and what a cleaning may use.
+    pub async fn run_cleaner(self, rules: impl Fn(&BrokerConfig) -> (Duration, CleanerLimits)) {
+        let mut reported = BTreeSet::new();
+        while !self.is_stopping() {
+            let (_, limits) = rules(self.image().config());
+            if self.clean_due(&limits, &mut reported).await {
+                self.inner.env.yield_now().await;
+            } else if race(self.stopped(), self.back_off(&rules)).await.is_some() {
+                return;
+            }
+        }
+    }
+
+    /// Sleeps for as long as the settings say, also where they say something else meanwhile.
+    async fn back_off(&self, rules: &impl Fn(&BrokerConfig) -> (Duration, CleanerLimits)) {
+        let mut slept = Duration::ZERO;
+        loop {
+            let backoff = rules(self.image().config()).0;
+            let backoff = backoff.max(Duration::from_millis(CLEAN_BACKOFF_MIN_MS));
+            let Some(left) = backoff.checked_sub(slept).filter(|left| !left.is_zero()) else {
+                return;
+            };
+            let piece = left.min(CLEAN_BACKOFF_PIECE);
+            self.inner.env.sleep(piece).await;
+            slept += piece;
+        }
+    }
+
+    /// Cleans each of the logs that are due once. Returns whether one came further by it.
+    async fn clean_due(
+        &self,
+        limits: &CleanerLimits,
+        reported: &mut BTreeSet<TopicPartition>,
+    ) -> bool {
+        let mut further = false;
+        for (partition, _) in self.dirty() {
+            if self.is_stopping() {
+                return false;
+            }
+            // Those before it took their time.
+            if partition.log().dirt(partition.log().guarded_wall_ms()).is_none() {
+                continue;
+            }
+            match partition.log().compact(limits).await {
+                Ok(false) => {}
+                Ok(true) => {
+                    reported.remove(&partition.id);
+                    further = true;
+                }
+                Err(error) if reported.insert(partition.id) => {
+                    crate::notice!(
+                        "millrace: compaction of {} failed and will be retried: {error}",
+                        self.name_of(partition.id)
+                    );
+                }
+                Err(_) => {}
+            }
+        }
+        further
+    }
+
+    /// The partitions that are due, the most urgent first.
+    fn dirty(&self) -> Vec<(Rc<Partition<E>>, Dirt)> {
+        let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
+        let with_dirt = |partition: Rc<Partition<E>>| {
+            let dirt = partition.log().dirt(partition.log().guarded_wall_ms())?;
+            Some((partition, dirt))
+        };
+        let mut dirty: Vec<_> = partitions.into_iter().filter_map(with_dirt).collect();
+        dirty.sort_by(|(left, one), (right, other)| {
+            let urgency = other.overdue.cmp(&one.overdue);
+            let filth = urgency.then(other.ratio.total_cmp(&one.ratio));
+            filth.then(left.id.cmp(&right.id))
+        });
+        dirty
+    }
+}

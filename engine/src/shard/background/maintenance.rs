@@ -1,0 +1,60 @@
+//! Periodic maintenance: retention, rolling idle segments, producer expiry, trimming the buffer
+//! pool and reporting slow disks.
+
+use std::time::Duration;
+
+use crate::{
+    error::Kind,
+    io::{Env, race},
+    limits,
+    shard::Shard,
+};
+
+impl<E: Env> Shard<E> {
+    /// Retention, idle rolls and expiry, every `interval`, one partition at a time.
+    pub async fn run_maintenance(self, interval: Duration) {
+        while race(self.stopped(), self.inner.env.sleep(interval)).await.is_none() {
+            let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
+            for partition in partitions {
+                if self.is_stopping() {
+                    return;
+                }
+                let _change = partition.append_pause.change().await;
+                let now_ms = partition.log().guarded_wall_ms();
+                let applied = partition.log().apply_retention(now_ms).await;
+                // Its topic may have been deleted since the round began.
+                if let Some(error) = applied.err().filter(|error| error.kind() != Kind::NotOwner) {
+                    let name = self.name_of(partition.id);
+                    crate::notice!(
+                        "millrace: retention of {name} failed and will be retried at the next \
+                         check: {error}"
+                    );
+                }
+                // Appends that need a file would wait behind thousands of seals. Not for ever: a
+                // log may end segments as fast as it seals them.
+                race(partition.log().sealed(), self.inner.env.sleep(limits::SEAL_WAIT)).await;
+                self.inner.env.yield_now().await;
+            }
+            self.inner.pool.trim(limits::BUFFERS_KEPT_PER_CLASS);
+            self.report_slow_disks();
+        }
+    }
+
+    /// The former name of [`Shard::run_maintenance`].
+    #[deprecated(note = "renamed to `run_maintenance`")]
+    pub async fn run_upkeep(self, interval: Duration) {
+        self.run_maintenance(interval).await;
+    }
+
+    fn report_slow_disks(&self) {
+        for directory in &self.inner.directories {
+            if let Some(slow) = directory.disk.metering().take_slow_flushes() {
+                let path = directory.path.display();
+                crate::notice!(
+                    "millrace: log directory {path} is slow: {slow}; check the disk and other \
+                     processes that use it"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! The long-running tasks of a shard, beside the request path.
+
+mod cleaner;
+mod maintenance;
+mod scrubber;
+mod stalled_retry;

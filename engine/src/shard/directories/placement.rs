@@ -1,0 +1,262 @@
+//! Finds the log directory that holds a partition, or chooses one for a new partition.
+//!
+//! A partition is found by its directory name and its `partition.metadata`. Invariants: a partition
+//! that may be in a missing or unreadable log directory is not recreated, and no partition is
+//! created over another's files. As in Kafka, a new partition goes to the log directory with the
+//! fewest partitions. Failed and full disks are avoided.
+
+use std::{collections::HashMap, io::ErrorKind};
+
+use crate::{
+    error::{Error, Kind, Result},
+    io::{Disk, Env},
+    meta::{Directory, Image, partition_metadata},
+    shard::{
+        Shard,
+        directories::{
+            identity::{self, Found},
+            moving::Moved,
+        },
+    },
+    types::{TopicId, TopicPartition, uuid_text},
+};
+
+/// What there was at the start: only that can be in a data directory that is gone.
+pub(in crate::shard) struct AtStart {
+    /// Data directories that the node had and that are gone.
+    absent: Vec<Directory>,
+    /// Topics and how many partitions each had.
+    partitions: HashMap<TopicId, usize>,
+}
+
+impl AtStart {
+    pub(in crate::shard) fn new(absent: Vec<Directory>, image: &Image) -> Self {
+        let partitions = image.topics().map(|topic| (topic.id, topic.partitions.len()));
+        Self { absent, partitions: partitions.collect() }
+    }
+
+    /// A data directory that the node had and that is gone, if there is one.
+    pub(in crate::shard) fn absent(&self) -> Option<&Directory> {
+        self.absent.first()
+    }
+
+    fn had(&self, partition: TopicPartition) -> bool {
+        let count = self.partitions.get(&partition.topic);
+        let index = usize::try_from(partition.partition.0).ok();
+        count.zip(index).is_some_and(|(count, index)| index < *count)
+    }
+}
+
+/// In which log directories the name of a partition is, but for other topics' directories.
+#[derive(Default)]
+struct Locations {
+    /// Its own directory.
+    own: Option<usize>,
+    /// Directories without `partition.metadata`.
+    unidentified: Vec<usize>,
+    /// Those that it has moved from.
+    moved: Vec<Moved>,
+}
+
+impl<E: Env> Shard<E> {
+    /// The log directory that holds the partition `name` already, or one in which it is made.
+    pub(in crate::shard) async fn directory_of(
+        &self,
+        name: &str,
+        partition: TopicPartition,
+    ) -> Result<usize> {
+        let mut locations = self.search_directories(name, partition).await?;
+        if locations.own.is_none() && self.take_back(name, partition).await? {
+            locations = self.search_directories(name, partition).await?;
+        }
+        if let Some(at) = locations.own {
+            self.leave_moved(&locations.moved).await;
+            return Ok(at);
+        }
+        if let Some(at) = self.finish_move(name, partition, &locations.moved).await? {
+            return Ok(at);
+        }
+        self.refuse_lost(name, partition)?;
+        for at in &locations.unidentified {
+            self.refuse_files(*at, name, partition).await?;
+        }
+        match locations.unidentified.first() {
+            Some(at) => {
+                self.sync_names(*at, name).await?;
+                self.begin(*at, name, partition).await
+            }
+            None => self.begin(self.emptiest_directory(partition), name, partition).await,
+        }
+    }
+
+    /// Looks into all log directories where the partition can be. What is another topic's is set
+    /// aside.
+    async fn search_directories(&self, name: &str, partition: TopicPartition) -> Result<Locations> {
+        let mut locations = Locations::default();
+        for (at, directory) in self.inner.directories.iter().enumerate() {
+            if !self.may_lie_in(at, partition) {
+                continue;
+            }
+            let path = directory.path.join(name);
+            match identity::find(&directory.disk, &path).await? {
+                Found::Nothing => {}
+                Found::Unidentified => locations.unidentified.push(at),
+                Found::Identified(found) if identity::is_same(&path, found, partition.topic)? => {
+                    if let Some(other) = locations.own.replace(at) {
+                        return Err(self.is_in_both(name, [other, at]));
+                    }
+                }
+                Found::Moved(found, to) if identity::is_same(&path, found, partition.topic)? => {
+                    locations.moved.push(Moved { at, path, to });
+                }
+                // It is in nobody's way there, and set aside by the next start.
+                Found::Identified(_) | Found::Moved(..) if directory.has_failed() => {}
+                Found::Identified(found) | Found::Moved(found, _) => {
+                    self.set_aside(at, name, found).await?;
+                }
+            }
+        }
+        Ok(locations)
+    }
+
+    /// Whether a partition can be in the log directory `at`. One that there was not at the start
+    /// can only be where it was tried: nobody need look for it on a disk that has failed, which may
+    /// not even say that nothing is there.
+    pub(in crate::shard) fn may_lie_in(&self, at: usize, partition: TopicPartition) -> bool {
+        !self.inner.directories[at].has_failed()
+            || self.inner.at_start.had(partition)
+            || self.inner.unopened.tries_in(at, partition) > 0
+    }
+
+    /// One of the two is a copy, and whichever were served, records could be missing.
+    fn is_in_both(&self, name: &str, locations: [usize; 2]) -> Error {
+        let [one, other] =
+            locations.map(|at| self.inner.directories[at].path.display().to_string());
+        let text = format!(
+            "partition {name} exists in both {one} and {other}; move the older copy out of \
+             log.dirs"
+        );
+        Error::new(Kind::Corrupt, text)
+    }
+
+    /// Refuses a directory that has files but no `partition.metadata`. The files may be an
+    /// incomplete copy or a deleted topic's, and must not be served as this partition.
+    async fn refuse_files(&self, at: usize, name: &str, partition: TopicPartition) -> Result<()> {
+        let directory = &self.inner.directories[at];
+        let path = directory.path.join(name);
+        if identity::is_begun(&directory.disk, &path).await? {
+            return Ok(());
+        }
+        let text = format!(
+            "{} contains files but no {}, so its topic is unknown; move the directory out of \
+             log.dirs, or, if it is a complete copy of this partition, create that file with the \
+             lines `version: 0` and `topic_id: {}`; nothing was changed",
+            path.display(),
+            partition_metadata::FILE_NAME,
+            uuid_text(&partition.topic.0)
+        );
+        Err(Error::new(Kind::Corrupt, text))
+    }
+
+    /// Frees the place of the directory `name` in the log directory `at` for a partition that is
+    /// moved there: one that was begun, and is empty, goes with the move, and so does one that the
+    /// partition itself has moved from before. Any other is in the way.
+    pub(in crate::shard) async fn clear_destination(
+        &self,
+        at: usize,
+        name: &str,
+        partition: TopicPartition,
+    ) -> Result<()> {
+        let directory = &self.inner.directories[at];
+        let path = directory.path.join(name);
+        match identity::find(&directory.disk, &path).await? {
+            Found::Nothing => return Ok(()),
+            Found::Unidentified => self.refuse_files(at, name, partition).await?,
+            Found::Moved(topic, to) if topic == partition.topic => {
+                return self.remove_moved(&Moved { at, path, to }).await;
+            }
+            Found::Identified(_) | Found::Moved(..) => {
+                let text = format!("{} already exists; move it out of log.dirs", path.display());
+                return Err(Error::new(Kind::Corrupt, text));
+            }
+        }
+        let file = identity::temporary_in(&path);
+        match directory.disk.remove_file(&file).await {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(Error::from_io(&file.display().to_string(), &error))
+            }
+            _gone => Ok(()),
+        }
+    }
+
+    /// With a data directory gone since before the start, a partition that there was then and that
+    /// is nowhere may be in it, whenever it is looked for.
+    fn refuse_lost(&self, name: &str, partition: TopicPartition) -> Result<()> {
+        let start = &self.inner.at_start;
+        let Some(gone) = start.absent.first().filter(|_| start.had(partition)) else {
+            return Ok(());
+        };
+        let text = format!(
+            "partition {name} with its {} was not found, and log directory {} is missing from \
+             log.dirs; add it back, or set millrace.forgotten.directory.ids={} to recreate missing \
+             partitions empty (their records are lost)",
+            partition_metadata::FILE_NAME,
+            gone.path.display(),
+            gone.id
+        );
+        Err(Error::until_restart(text))
+    }
+
+    /// An earlier try or process may have left names that no directory sync covered; they would be
+    /// taken for durable now that they are found.
+    pub(in crate::shard) async fn sync_names(&self, at: usize, name: &str) -> Result<()> {
+        let directory = &self.inner.directories[at];
+        for path in [&directory.path, &directory.path.join(name)] {
+            let synced = directory.disk.sync_dir(path).await;
+            synced.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
+        }
+        Ok(())
+    }
+
+    /// Makes the directory of a partition that is nowhere, in the log directory `at`.
+    async fn begin(&self, at: usize, name: &str, partition: TopicPartition) -> Result<usize> {
+        // Whatever fails from here on, its directory may be there: it is looked for in this place,
+        // also on a disk that has failed by then, until the partition is open.
+        self.inner.unopened.note_try(at, partition);
+        let begun = self.identify(at, name, partition).await;
+        if begun.as_ref().is_err_and(Error::is_of_shortage) {
+            // Lets the next attempt choose another disk. A non-empty directory stays.
+            let directory = &self.inner.directories[at];
+            let _may_stay = directory.disk.remove_dir(&directory.path.join(name)).await;
+        }
+        begun
+    }
+
+    async fn identify(&self, at: usize, name: &str, partition: TopicPartition) -> Result<usize> {
+        let directory = &self.inner.directories[at];
+        let path = directory.path.join(name);
+        let failed = |error| Error::from_io(&path.display().to_string(), &error);
+        directory.disk.create_dir(&path).await.map_err(failed)?;
+        let (file, text) = (identity::path_in(&path), partition_metadata::text_of(partition.topic));
+        directory.disk.write_file(&file, text.as_bytes()).await.map_err(failed)?;
+        Ok(at)
+    }
+
+    /// Chooses the log directory for a new partition. It avoids failed disks, then disks on which a
+    /// log of this shard is out of space, then disks on which this partition has failed more often.
+    /// Among the rest it takes the one with the fewest partitions. Creating the directory is no
+    /// test for free space, because it succeeds on a disk that is too full for an append.
+    fn emptiest_directory(&self, partition: TopicPartition) -> usize {
+        let unopened = &self.inner.unopened;
+        let open = self.inner.directories.iter().map(|directory| directory.partitions.get());
+        let mut counts: Vec<_> = open.collect();
+        unopened.count_by_directory(&mut counts);
+        let locations = self.inner.directories.iter().enumerate();
+        let healthy = locations.filter(|(_, directory)| !directory.has_failed());
+        let best = healthy.min_by_key(|(at, directory)| {
+            let tries = unopened.tries_in(*at, partition);
+            (directory.volume.is_short(), tries, counts[*at])
+        });
+        best.map_or(0, |(at, _)| at)
+    }
+}

@@ -1,0 +1,337 @@
+//! Applies metadata images: opens, reconfigures and deletes the partitions of this shard.
+//!
+//! Images are applied one at a time, in order. Each shard reports its progress to the others, so
+//! CreateTopics is answered only after every owner serves the topic. All shards apply the deletions
+//! of an image before any applies its creations, because a new topic may reuse the directory name
+//! of a deleted one.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::VecDeque,
+    rc::Rc,
+    sync::Arc,
+};
+
+use crate::{
+    error::{Kind, Result},
+    io::{Env, buf::Chain},
+    limits::{OPENED_AT_ONCE, OPENING_BUFFER_BYTES},
+    log::{Log, Settings},
+    meta::{Image, Topic},
+    shard::{
+        Recovered, Shard,
+        directories::moving::Move,
+        lifecycle::recovered::truncation,
+        messaging::frame::Header,
+        partition::{Partition, settings},
+        sync::{join::Join, signal::Signal},
+    },
+    types::{PartitionIndex, ShardId, TopicPartition},
+};
+
+/// Image versions by shard, and who waits for the lowest of them to rise.
+struct Progress {
+    versions: RefCell<Vec<u64>>,
+    waiting: RefCell<Vec<Rc<Signal>>>,
+}
+
+/// What changes the partition table; one at a time.
+pub(in crate::shard) enum Work<E: Env> {
+    /// The metadata changed.
+    Image(Arc<Image>),
+    /// Partitions that could not be opened or deleted are to be tried again.
+    Reopen,
+    /// A partition goes on in another log directory, where its copy is nearly complete.
+    Switch(Rc<Move<E>>),
+}
+
+/// How far each shard has come, and the images that wait.
+pub(in crate::shard) struct Applied<E: Env> {
+    /// Deletions carried out.
+    retired: Progress,
+    /// All carried out.
+    served: Progress,
+    queue: RefCell<VecDeque<Work<E>>>,
+    running: Cell<bool>,
+}
+
+impl<E: Env> Applied<E> {
+    pub(in crate::shard) fn new(shards: u16) -> Self {
+        Self {
+            retired: Progress::new(shards),
+            served: Progress::new(shards),
+            queue: RefCell::default(),
+            running: Cell::new(false),
+        }
+    }
+}
+
+impl Progress {
+    fn new(shards: u16) -> Self {
+        let versions = RefCell::new(vec![0; usize::from(shards)]);
+        Self { versions, waiting: RefCell::default() }
+    }
+
+    fn set(&self, shard: ShardId, version: u64) {
+        let mut versions = self.versions.borrow_mut();
+        let known = &mut versions[usize::from(shard.0)];
+        *known = version.max(*known);
+        drop(versions);
+        for signal in self.waiting.take() {
+            signal.fire();
+        }
+    }
+
+    fn of(&self, shard: ShardId) -> u64 {
+        self.versions.borrow()[usize::from(shard.0)]
+    }
+
+    /// Completes when no shard is behind `version`.
+    async fn everywhere(&self, version: u64) {
+        while self.versions.borrow().iter().any(|reached| *reached < version) {
+            let signal = Rc::<Signal>::default();
+            self.waiting.borrow_mut().push(signal.clone());
+            signal.wait().await;
+        }
+    }
+}
+
+impl<E: Env> Shard<E> {
+    /// Completes when every shard has applied the image of `version` or a newer one.
+    pub async fn applied_everywhere(&self, version: u64) {
+        self.inner.applied.served.everywhere(version).await;
+    }
+
+    pub(in crate::shard) fn other_retired(&self, shard: ShardId, version: u64) {
+        self.inner.applied.retired.set(shard, version);
+    }
+
+    pub(in crate::shard) fn other_applied(&self, shard: ShardId, version: u64) {
+        self.inner.applied.served.set(shard, version);
+    }
+
+    pub(in crate::shard) fn queue_work(&self, work: Work<E>) {
+        self.inner.applied.queue.borrow_mut().push_back(work);
+        if self.inner.applied.running.replace(true) {
+            return;
+        }
+        let shard = self.clone();
+        self.inner.env.spawn(async move { shard.apply_queued().await });
+    }
+
+    async fn apply_queued(&self) {
+        loop {
+            let next = self.inner.applied.queue.borrow_mut().pop_front();
+            match next {
+                None => break,
+                Some(Work::Reopen) => self.reopen().await,
+                Some(Work::Switch(moving)) => self.switch(&moving).await,
+                Some(Work::Image(image)) => {
+                    if let Err(error) = self.apply(image).await {
+                        self.report_unopened(&error);
+                    }
+                }
+            }
+            self.reopen_later();
+        }
+        self.inner.applied.running.set(false);
+    }
+
+    /// Brings the partition table in line with `image`. The first partition that could not be
+    /// opened is the error, unless it is damaged; all are noted, and the others are served.
+    pub(in crate::shard) async fn apply(&self, image: Arc<Image>) -> Result<()> {
+        let before = self.inner.image.replace(image.clone());
+        assert!(image.version() >= before.version(), "images are applied in their order");
+        self.inner.coordinators.see(&image);
+        self.forget_usage(&image);
+        self.tell_groups_of_topics(&before, &image);
+        let mut outcome = Ok(());
+        let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
+        let gone: Vec<_> = gone.cloned().collect();
+        // Whatever a coordinator decides from now on, it has heard of all of them.
+        self.forget_committed(&gone);
+        for topic in &gone {
+            self.retire(topic).await;
+        }
+        let version = image.version();
+        self.inner.applied.retired.set(self.id(), version);
+        self.broadcast(&Header::Retired { shard: self.id().0, version });
+        // Logs obey this setting of the broker beside those of their topic.
+        let expiration_ms = |image: &Image| image.config().producer_id_expiration_ms;
+        let all =
+            before.version() == image.version() || expiration_ms(&before) != expiration_ms(&image);
+        let is_new = |topic: &&Arc<Topic>| {
+            let known = before.topic_by_id(topic.id);
+            all || !known.is_some_and(|known| Arc::ptr_eq(known, topic))
+        };
+        let changed: Vec<_> = image.topics().filter(is_new).collect();
+        if !changed.is_empty() {
+            self.wait_for_retirement().await;
+        }
+        if self.is_starting() {
+            outcome = self.open_together(&changed).await;
+        } else {
+            for topic in changed {
+                outcome = outcome.and(self.serve(topic).await);
+            }
+        }
+        self.inner.applied.served.set(self.id(), version);
+        self.broadcast(&Header::Applied { shard: self.id().0, version });
+        outcome
+    }
+
+    /// Tells all other shards.
+    fn broadcast(&self, header: &Header) {
+        for other in (0..self.count()).map(ShardId).filter(|other| *other != self.id()) {
+            self.post(other, header, Chain::new());
+        }
+    }
+
+    fn owned<'a>(&'a self, topic: &'a Topic) -> impl Iterator<Item = TopicPartition> + 'a {
+        let indexes = 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+        indexes
+            .map(|index| TopicPartition { topic: topic.id, partition: PartitionIndex(index) })
+            .filter(|partition| self.owner(*partition) == self.id())
+    }
+
+    async fn retire(&self, topic: &Topic) {
+        for partition in self.owned(topic) {
+            self.give_up(topic, partition).await;
+        }
+    }
+
+    /// Opens the partitions of a start, several at a time: after a kill each log waits for syncs of
+    /// its own, which a file system commits together. They are looked for, and begun, one after the
+    /// other; from there on no log touches what is another's.
+    async fn open_together(&self, topics: &[&Arc<Topic>]) -> Result<()> {
+        let owned = topics.iter().flat_map(|topic| self.owned(topic).map(move |it| (*topic, it)));
+        let at_once = self.inner.pool.budget_bytes() / OPENING_BUFFER_BYTES;
+        let mut outcome = Ok(());
+        for round in owned.collect::<Vec<_>>().chunks(at_once.clamp(1, OPENED_AT_ONCE)) {
+            let join = Join::new(round.len());
+            for (index, &(topic, partition)) in round.iter().enumerate() {
+                let directory = self.locate(topic, partition).await;
+                let (shard, topic, slot) = (self.clone(), topic.clone(), join.slot(index));
+                self.inner.env.spawn(async move {
+                    slot.fulfil(shard.open_in_or_note(&topic, partition, directory).await);
+                });
+            }
+            let opened = join.wait().await.into_iter().flatten();
+            outcome = opened.map(excuse_damage).fold(outcome, Result::and);
+        }
+        outcome
+    }
+
+    /// Opens what is not open yet and passes on the settings in force.
+    async fn serve(&self, topic: &Topic) -> Result<()> {
+        let mut outcome = Ok(());
+        let owned: Vec<_> = self.owned(topic).collect();
+        for partition in owned {
+            if let Some(found) = self.find(partition) {
+                if let Err(error) = found.log().set_settings(self.settings_of(topic)) {
+                    crate::notice!(
+                        "millrace: cannot apply the new settings to partition {}-{}, which keeps \
+                         its previous ones: {error}",
+                        topic.name,
+                        partition.partition.0
+                    );
+                }
+                continue;
+            }
+            if self.inner.unopened.is_given_up(partition) {
+                continue;
+            }
+            outcome = outcome.and(excuse_damage(self.open_or_note(topic, partition).await));
+        }
+        outcome
+    }
+
+    fn settings_of(&self, topic: &Topic) -> Settings {
+        let expiration_ms = self.image().config().producer_id_expiration_ms;
+        settings::of_topic(&topic.config, i64::try_from(expiration_ms).unwrap_or(i64::MAX))
+    }
+
+    /// The log directory of a partition that is not open; it is begun in one if it is nowhere.
+    pub(in crate::shard) async fn locate(
+        &self,
+        topic: &Topic,
+        partition: TopicPartition,
+    ) -> Result<usize> {
+        let name = format!("{}-{}", topic.name, partition.partition.0);
+        let at = self.directory_of(&name, partition).await?;
+        if self.inner.unopened.holds(partition) {
+            self.sync_names(at, &name).await?;
+        }
+        Ok(at)
+    }
+
+    /// Opens a partition's log in the log directory `at`, and serves it from then on.
+    pub(in crate::shard) async fn open(
+        &self,
+        topic: &Topic,
+        partition: TopicPartition,
+        at: usize,
+    ) -> Result<()> {
+        let name = format!("{}-{}", topic.name, partition.partition.0);
+        assert_eq!(self.owner(partition), self.id(), "only its owner opens a partition");
+        let log = self.open_log(topic, &name, at).await?;
+        let index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
+        let epoch = topic.partitions.get(index).map(|state| state.leader_epoch).unwrap_or_default();
+        let opened = Partition::new(partition, log, epoch, at, self.clone());
+        let other = self.inner.partitions.borrow_mut().insert(partition, opened);
+        assert!(other.is_none(), "a partition is opened once");
+        self.begin_groups(topic, partition);
+        Ok(())
+    }
+
+    /// Opens the log of one of the topic's partitions, whose directory is `name` in the log
+    /// directory `at`.
+    pub(in crate::shard) async fn open_log(
+        &self,
+        topic: &Topic,
+        name: &str,
+        at: usize,
+    ) -> Result<Log<E>> {
+        let directory = &self.inner.directories[at];
+        let (log, report) = Log::open(
+            self.inner.env.clone(),
+            directory.volume.clone(),
+            self.inner.pool.clone(),
+            directory.path.join(name),
+            self.settings_of(topic),
+        )
+        .await?;
+        let mut recovered = self.inner.recovered.get();
+        recovered += Recovered::of(&report);
+        self.inner.recovered.set(recovered);
+        if report.cut_bytes > 0 {
+            let line = truncation(name, log.marks().log_end(), report.cut_bytes);
+            crate::notice!("millrace: {line}");
+        }
+        for line in &report.damage {
+            crate::notice!(error: "millrace: {name} is corrupt and refuses writes: {line}");
+        }
+        Ok(log)
+    }
+
+    /// Whether the first image is still being applied.
+    fn is_starting(&self) -> bool {
+        self.inner.applied.served.of(self.id()) == 0
+    }
+
+    /// Completes when all shards have carried out the deletions of the image being applied, and all
+    /// of the images before it. The owner of a deleted topic's directory finds it by its name: were
+    /// a new topic's in that place by then, it would go instead.
+    async fn wait_for_retirement(&self) {
+        let applied = &self.inner.applied;
+        // At a start no log is open that could be deleted, and nobody takes messages yet.
+        if !self.is_starting() {
+            applied.retired.everywhere(applied.retired.of(self.id())).await;
+        }
+    }
+}
+
+/// Damage is reported, and no fault of the disk: the other partitions are served.
+fn excuse_damage(opened: Result<()>) -> Result<()> {
+    opened.or_else(|error| if error.kind() == Kind::Corrupt { Ok(()) } else { Err(error) })
+}

@@ -1,0 +1,120 @@
+//! Shutdown of a shard: it stops taking connections, waits until no shard sends requests any more,
+//! and closes its logs a few at a time within a deadline.
+//!
+//! A log that cannot be closed cleanly is recovered at the next startup. No acknowledged record
+//! depends on a clean close.
+
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+    time::Duration,
+};
+
+use crate::{
+    error::{Error, Kind, Result},
+    io::{Env, buf::Chain, race},
+    limits::{CLOSE_DEADLINE_MS, LOGS_CLOSED_AT_ONCE},
+    shard::{Shard, messaging::frame::Header, partition::Partition, sync::signal::Signal},
+    types::ShardId,
+};
+
+/// What the closing tasks of a shard share.
+struct Closing<E: Env> {
+    waiting: RefCell<Vec<Rc<Partition<E>>>>,
+    /// Logs not closed yet.
+    left: Cell<usize>,
+    outcome: RefCell<Result<()>>,
+    ended: Signal,
+}
+
+impl<E: Env> Shard<E> {
+    /// Stops taking connections and tells all who wait for the end.
+    pub(in crate::shard) fn begin_stop(&self) {
+        self.inner.stopping.set(true);
+        self.inner.stop.fire();
+        self.inner.connection_came.fire();
+        self.dismiss_groups();
+    }
+
+    /// Completes when the shard is told to stop.
+    pub async fn stopped(&self) {
+        self.inner.stop.wait().await;
+    }
+
+    /// Whether the shard was told to stop.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.inner.stopping.get()
+    }
+
+    /// Tells the other shards that this one asks nothing any more, and completes when all have
+    /// said so.
+    pub async fn drained_everywhere(&self) {
+        self.other_drained(self.id());
+        for other in (0..self.count()).map(ShardId).filter(|other| *other != self.id()) {
+            self.post(other, &Header::Drained { shard: self.id().0 }, Chain::new());
+        }
+        self.inner.all_drained.wait().await;
+    }
+
+    pub(in crate::shard) fn other_drained(&self, shard: ShardId) {
+        let mut drained = self.inner.drained.borrow_mut();
+        drained[usize::from(shard.0)] = true;
+        if drained.iter().all(|drained| *drained) {
+            self.inner.all_drained.fire();
+        }
+    }
+
+    /// Flushes and closes every log, so that the next start reads no batch of it. Returns the first
+    /// failure; the others are closed all the same.
+    pub async fn close(&self) -> Result<()> {
+        self.begin_stop();
+        self.end_all_groups();
+        let waiting: Vec<_> = self.inner.partitions.take().into_values().collect();
+        let count = waiting.len();
+        if count == 0 {
+            return Ok(());
+        }
+        let closing = Rc::new(Closing {
+            waiting: RefCell::new(waiting),
+            left: Cell::new(count),
+            outcome: RefCell::new(Ok(())),
+            ended: Signal::default(),
+        });
+        for _ in 0..count.min(LOGS_CLOSED_AT_ONCE) {
+            self.inner.env.spawn(close_remaining(closing.clone()));
+        }
+        let deadline = Duration::from_millis(CLOSE_DEADLINE_MS);
+        race(closing.ended.wait(), self.inner.env.sleep(deadline)).await;
+        let left = closing.left.get();
+        let outcome = closing.outcome.replace(Ok(()));
+        if left > 0 {
+            let seconds = deadline.as_secs();
+            let text = format!(
+                "{left} of {count} logs were not closed within {seconds} s because the disk is \
+                 slow; the next startup recovers them"
+            );
+            return outcome.and(Err(Error::new(Kind::Fatal, text)));
+        }
+        outcome
+    }
+}
+
+async fn close_remaining<E: Env>(closing: Rc<Closing<E>>) {
+    loop {
+        let Some(partition) = closing.waiting.borrow_mut().pop() else { return };
+        if let Err(error) = partition.log().close().await {
+            let mut first = closing.outcome.borrow_mut();
+            if first.is_ok() {
+                *first = Err(error);
+            }
+        }
+        partition.retire();
+        let left = closing.left.get();
+        assert!(left > 0, "each log is closed once");
+        closing.left.set(left - 1);
+        if left == 1 {
+            closing.ended.fire();
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Startup of a shard: builds its state, opens its partitions and starts its mailbox.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::VecDeque,
+    rc::Rc,
+};
+
+use crate::{
+    io::Env,
+    limits,
+    shard::{
+        Inner, Parts, Shard,
+        api::quotas::Accounts,
+        directories::{moving::Moves, placement::AtStart},
+        groups::Coordinators,
+        lifecycle::{images::Applied, reopen::Unopened},
+        partition::stalled::StalledMemory,
+        sync::signal::Signal,
+    },
+    types::ShardId,
+};
+
+impl<E: Env> Shard<E> {
+    /// Opens every partition that this shard owns and starts to take messages. Those that cannot
+    /// be opened are reported in one line and tried again, as they are later on.
+    pub async fn start(parts: Parts<E>) -> Self {
+        let shard = Self::without_partitions(parts);
+        shard.open_partitions().await;
+        shard.inner.env.spawn(shard.clone().run_mailbox());
+        shard.inner.env.spawn(shard.clone().run_unstall());
+        shard
+    }
+
+    /// As [`Shard::start`] in a world without other shards, which has no messages to take.
+    #[cfg(test)]
+    pub(crate) async fn start_alone(parts: Parts<E>) -> Self {
+        let shard = Self::without_partitions(parts);
+        shard.end_with_its_tasks();
+        shard.open_partitions().await;
+        shard
+    }
+
+    /// Has it let go of what holds it in turn, when a simulation kills its tasks.
+    #[cfg(test)]
+    pub(in crate::shard) fn end_with_its_tasks(&self) {
+        struct Life<E: Env>(Shard<E>);
+        impl<E: Env> Drop for Life<E> {
+            fn drop(&mut self) {
+                self.0.inner.partitions.take();
+                self.0.inner.coordinators.forget();
+            }
+        }
+        let life = Life(self.clone());
+        self.inner.env.spawn(async move {
+            let _life = life;
+            std::future::pending::<()>().await;
+        });
+    }
+
+    /// Opens what there is at the start, and has tried again later what could not be opened.
+    pub(in crate::shard) async fn open_partitions(&self) {
+        let image = self.image();
+        if let Err(error) = self.apply(image).await {
+            self.report_unopened(&error);
+        }
+        if self.id() == ShardId(0) {
+            self.clear_directories().await;
+        }
+        self.reopen_later();
+    }
+
+    /// A shard that serves nothing yet and does nothing by itself.
+    pub(in crate::shard) fn without_partitions(parts: Parts<E>) -> Self {
+        let count = parts.count;
+        assert!(parts.id.0 < count, "a shard is one of those there are");
+        assert!(!parts.directories.is_empty(), "there is a disk");
+        let coordinators = Coordinators::new(parts.groups, parts.pool.budget_bytes());
+        let stalled_bytes = parts.pool.budget_bytes() / limits::STALLED_SHARE;
+        let inner = Inner {
+            id: parts.id,
+            count,
+            env: parts.env,
+            pool: parts.pool,
+            mesh: parts.mesh,
+            directories: parts.directories,
+            at_start: AtStart::new(parts.absent, &parts.image),
+            image: RefCell::new(parts.image),
+            partitions: RefCell::default(),
+            pending_requests: RefCell::default(),
+            watches: RefCell::default(),
+            last_watch: Cell::new(0),
+            outbox: RefCell::new((0..count).map(|_| VecDeque::new()).collect()),
+            connections: RefCell::default(),
+            connection_came: Signal::default(),
+            applied: Applied::new(count),
+            coordinators,
+            accounts: Accounts::new(parts.quotas),
+            unopened: Unopened::new(parts.offline),
+            moves: Moves::default(),
+            leftovers: RefCell::default(),
+            uncleared: RefCell::default(),
+            stopping: Cell::new(false),
+            stop: Signal::default(),
+            stalled: Signal::default(),
+            stalled_memory: StalledMemory::new(stalled_bytes),
+            stalled_partitions: RefCell::default(),
+            drained: RefCell::new(vec![false; usize::from(count)]),
+            all_drained: Signal::default(),
+            hops: Cell::new(0),
+            recovered: Cell::default(),
+        };
+        Self { inner: Rc::new(inner) }
+    }
+}

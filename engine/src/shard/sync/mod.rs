@@ -1,0 +1,4 @@
+//! Synchronization between the tasks of one shard. These types use no locks and no atomics.
+
+pub mod join;
+pub mod signal;
