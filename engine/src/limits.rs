@@ -124,9 +124,9 @@ pub const DECOMPRESSED_BATCH_CAP_BYTES: usize = 64 << 20;
 /// as the way to another thread and back. More goes to the threads for long work.
 pub const QUICK_RECORDS_BYTES: usize = 64 << 10;
 
-/// Threads of a process for work that computes long: checks and recompression of large batches.
-/// Each holds one batch, as sent and decompressed. They are not those for files, which nobody
-/// should wait for behind a batch.
+/// Threads that validate and recompress large batches; a process with more shards has one for each
+/// shard. Each thread holds one batch, as sent and decompressed. File operations have their own
+/// thread pool, so that they never wait for a batch.
 pub const LONG_WORK_THREADS: usize = 2;
 
 /// Faulty records named in the answer to one batch; the rest only count.

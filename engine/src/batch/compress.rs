@@ -111,7 +111,14 @@ pub fn decompress(
         Codec::None => out.extend_from_slice(input),
         Codec::Gzip => read_capped(MultiGzDecoder::new(input), codec, cap_bytes, out)?,
         Codec::Snappy => snappy::decompress(input, cap_bytes, out)?,
-        Codec::Lz4 => read_capped(FrameDecoder::new(input), codec, cap_bytes, out)?,
+        Codec::Lz4 => match lz4::decompress(input, cap_bytes, out) {
+            // A stored batch may have a frame that validation refuses, such as linked blocks.
+            Err(CodecError::Malformed(_) | CodecError::NotPortable(_)) => {
+                out.clear();
+                read_capped(FrameDecoder::new(input), codec, cap_bytes, out)?;
+            }
+            result => result?,
+        },
         Codec::Zstd => decompress_zstd(input, cap_bytes, out)?,
     }
     Ok(())

@@ -104,8 +104,7 @@ fn batches() {
     });
 }
 
-/// The consumer's decoder, which shares neither the LZ4 nor the record parser with validation,
-/// finds what the header promises.
+/// The consumer's decoder, which has a record parser of its own, finds what the header promises.
 fn reads_back(Accepted { header, payload }: &Accepted) {
     let bytes = record_bytes(header, payload, 1 << 20).expect("validated");
     let records: Vec<_> = Records::new(header, &bytes).map(|it| it.expect("validated")).collect();

@@ -78,6 +78,8 @@ pub(super) fn decompress(
     let frame = Descriptor::take(&mut rest)?;
     // The Java consumer takes an empty block for the end of the frame.
     let mut has_ended = false;
+    // `out` never shrinks between blocks, so that many tiny blocks zero-fill each byte only once.
+    let mut filled: usize = 0;
     while let word @ 1.. = u32::from_le_bytes(take(&mut rest)?) {
         let length = (word & !UNCOMPRESSED_BLOCK) as usize;
         let block = rest.split_off(..length).ok_or(MALFORMED)?;
@@ -85,40 +87,38 @@ pub(super) fn decompress(
             return Err(MALFORMED);
         }
         frame.check(BLOCK_CHECKSUMS, block, &mut rest)?;
-        let before = out.len();
-        if word & UNCOMPRESSED_BLOCK == 0 {
-            decompress_block(block, frame.block_max_bytes, cap_bytes, out)?;
-        } else if length <= cap_bytes.saturating_sub(before) {
-            out.extend_from_slice(block);
+        let made = if word & UNCOMPRESSED_BLOCK == 0 {
+            decompress_block(block, frame.block_max_bytes, cap_bytes, out, filled)?
+        } else if length <= cap_bytes.saturating_sub(filled) {
+            window(out, filled, length).copy_from_slice(block);
+            length
         } else {
             return Err(CodecError::OverCap);
-        }
-        has_ended = out.len() == before;
+        };
+        filled = filled.saturating_add(made);
+        has_ended = made == 0;
     }
+    out.truncate(filled);
     frame.check(CONTENT_CHECKSUM, out, &mut rest)?;
     let has_declared_size = [0, out.len() as u64].contains(&frame.content_bytes);
     if has_declared_size && rest.is_empty() { Ok(()) } else { Err(MALFORMED) }
 }
 
-/// Appends one block to `out`. A block does not declare its size, so a guess that is too small is
-/// repeated at four times the size, which costs at most a third more in all.
+/// Decompresses one block into `out` at `start`, and returns its size. A block does not declare its
+/// size, so a guess that is too small is repeated at four times the size.
 fn decompress_block(
     block: &[u8],
     block_max_bytes: usize,
     cap_bytes: usize,
     out: &mut Vec<u8>,
-) -> Result<(), CodecError> {
-    let start = out.len();
+    start: usize,
+) -> Result<usize, CodecError> {
     let limit = block_max_bytes.min(cap_bytes.saturating_sub(start));
     // Every block but the last is usually full.
     let mut guess = block.len().saturating_mul(4).max(FIRST_GUESS_BYTES).max(start).min(limit);
     loop {
-        out.resize(start.saturating_add(guess), 0);
-        match decompress_into(block, out.get_mut(start..).unwrap_or_default()) {
-            Ok(made) => {
-                out.truncate(start.saturating_add(made));
-                return Ok(());
-            }
+        match decompress_into(block, window(out, start, guess)) {
+            Ok(made) => return Ok(made),
             Err(DecompressError::OutputTooSmall { .. }) if guess < limit => {
                 guess = guess.saturating_mul(4).min(limit);
             }
@@ -128,6 +128,13 @@ fn decompress_block(
             Err(_) => return Err(MALFORMED),
         }
     }
+}
+
+/// The `length` bytes of `out` from `start` on. `out` grows if it ends before them.
+fn window(out: &mut Vec<u8>, start: usize, length: usize) -> &mut [u8] {
+    let end = start.saturating_add(length);
+    out.resize(out.len().max(end), 0);
+    out.get_mut(start..end).unwrap_or_default()
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], CodecError> {

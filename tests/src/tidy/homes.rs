@@ -13,7 +13,7 @@ const HOMES: [(&str, &[&str]); 34] = [
     ("crc32c", &["tests/"]),
     ("siphasher", &["engine/src/log/compaction/map.rs", "engine/src/quota/clients.rs"]),
     ("regex", &["engine/src/group/consumer/search.rs", "tools/src/pattern.rs"]),
-    ("twox_hash", &["engine/src/group/topics.rs", "engine/src/batch/lz4.rs"]),
+    ("twox_hash", &["engine/src/group/topics.rs", "engine/src/batch/"]),
     ("flate2", &["engine/src/batch/compress.rs"]),
     ("snap", &["engine/src/batch/snappy.rs"]),
     ("lz4_flex", &["engine/src/batch/"]),

@@ -55,11 +55,11 @@ struct Shared {
 
 impl Blocking {
     /// To be called by a thread that is not pinned.
-    pub(super) fn new() -> Self {
+    pub(super) fn new(shards: usize) -> Self {
         let cpus: Arc<[usize]> = sys::allowed_cpus().unwrap_or_default().into();
         Self {
             files: ThreadPool::new("blocking", BLOCKING_THREADS, cpus.clone()),
-            long: ThreadPool::new("long-work", LONG_WORK_THREADS, cpus),
+            long: ThreadPool::new("long-work", LONG_WORK_THREADS.max(shards), cpus),
         }
     }
 

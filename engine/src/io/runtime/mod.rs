@@ -173,7 +173,7 @@ where
     T: Future<Output = ()> + 'static,
 {
     let placement = placement(options)?;
-    let blocking = Blocking::new();
+    let blocking = Blocking::new(options.shards);
     let ports = ports(options.shards)?;
     let remote = mesh::weave(&ports);
     let main = Arc::new(main);

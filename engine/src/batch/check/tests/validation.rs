@@ -6,7 +6,7 @@ use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
 use super::*;
 use crate::{
-    batch::{compress, mend},
+    batch::{compress, decompress, mend},
     counting::counted,
 };
 
@@ -84,6 +84,9 @@ fn lz4_frames_need_independent_blocks_and_correct_checksums() {
     let records = &plain[HEADER_BYTES..];
     let linked = lz4(FrameInfo::new().block_mode(BlockMode::Linked), records);
     assert!(is_refused(&plain, Codec::Lz4, &linked));
+    let mut stored_earlier = Vec::new();
+    decompress(Codec::Lz4, &linked, 1 << 20, &mut stored_earlier).expect("still readable here");
+    assert!(stored_earlier == records);
     for size in [BlockSize::Max64KB, BlockSize::Max256KB, BlockSize::Max1MB, BlockSize::Max4MB] {
         let info = || FrameInfo::new().block_size(size).content_size(Some(records.len() as u64));
         assert!(!is_refused(&plain, Codec::Lz4, &lz4(info(), records)), "{size:?}");
@@ -112,6 +115,44 @@ fn an_lz4_block_costs_what_it_holds_and_not_what_it_declares() {
         let begun = begun.expect("valid");
         assert_eq!(matches!(begun, Begun::Long(_)), is_long);
         assert!(begun.finish().is_ok());
+    }
+}
+
+/// The start of an LZ4 frame with independent blocks of 4 MiB and this content size.
+fn lz4_header(content_bytes: u64) -> Vec<u8> {
+    let descriptor = [&[0x68, 0x70][..], &content_bytes.to_le_bytes()].concat();
+    let hash = twox_hash::XxHash32::oneshot(0, &descriptor).to_le_bytes()[1];
+    [&[0x04, 0x22, 0x4D, 0x18][..], &descriptor, &[hash]].concat()
+}
+
+fn lz4_block(bytes: &[u8]) -> Vec<u8> {
+    let block = lz4_flex::block::compress(bytes);
+    [&u32::try_from(block.len()).expect("small").to_le_bytes()[..], &block].concat()
+}
+
+/// Zero-filling 4 MiB for each of these blocks would take minutes.
+#[test]
+fn tiny_lz4_blocks_after_a_full_one_are_decompressed_in_linear_time() {
+    const TINY: usize = 2_000_000;
+    let full = vec![7; 4 << 20];
+    let tiny = lz4_block(&[9]).repeat(TINY);
+    let frame = [lz4_header(0), lz4_block(&full), tiny, vec![0; 4]].concat();
+    let mut out = Vec::new();
+    decompress(Codec::Lz4, &frame, 64 << 20, &mut out).expect("valid");
+    assert!(out == [full, vec![9; TINY]].concat());
+}
+
+/// The LZ4 library of librdkafka takes a content size of 0 for "unknown".
+#[test]
+fn a_declared_lz4_content_size_must_be_right_or_zero() {
+    let plain = two_records();
+    let records = &plain[HEADER_BYTES..];
+    let length = records.len() as u64;
+    for (declared, is_valid) in [(0, true), (length, true), (length + 1, false)] {
+        let frame = [lz4_header(declared), lz4_block(records), vec![0; 4]].concat();
+        assert_eq!(!is_refused(&plain, Codec::Lz4, &frame), is_valid, "{declared}");
+        let is_readable = decompress(Codec::Lz4, &frame, 1 << 20, &mut Vec::new()).is_ok();
+        assert_eq!(is_readable, is_valid, "{declared}");
     }
 }
 
