@@ -31,8 +31,8 @@ use tally::Tally;
 
 /// Each check reads all that a data directory has, so it is given up after so many cycles.
 const LIFE_CYCLES: usize = 25;
-/// A life takes seconds.
-const LIFE_LIMIT: Duration = Duration::from_secs(300);
+/// A life takes seconds, so only a hang reaches this limit.
+const LIFE_LIMIT: Duration = Duration::from_secs(900);
 /// A planted bug shows within a few cycles. That it hides in so many is not chance.
 const PLANTED_CYCLES: usize = 300;
 

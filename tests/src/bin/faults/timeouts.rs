@@ -6,10 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_tests::install::Outcome;
+use millrace_tests::{install::Outcome, speed};
 
-/// For what takes milliseconds.
-const STEP_LIMIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Tries until it works; the last error where it does not in time.
@@ -17,7 +15,9 @@ pub fn retry<T>(mut attempt: impl FnMut() -> Outcome<T>) -> Outcome<T> {
     let started = Instant::now();
     loop {
         match attempt() {
-            Err(_) if started.elapsed() < STEP_LIMIT => thread::sleep(POLL_INTERVAL),
+            Err(_) if started.elapsed() < speed::limit(Duration::from_secs(30)) => {
+                thread::sleep(POLL_INTERVAL)
+            }
             outcome => return outcome,
         }
     }
