@@ -22,16 +22,16 @@ pub const LATE_SHARE_MAX: f64 = 0.01;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Pattern {
-    /// At even distances
+    /// Evenly spaced
     #[default]
     Constant,
-    /// At random, each independent of the others, as from many users
+    /// Random and independent, as from many users
     Poisson,
-    /// All records of a period at its beginning
+    /// One burst at the start of each period
     Bursts,
-    /// At a rate that changes evenly from the start to the end
+    /// A rate that changes linearly from start to end
     Ramp,
-    /// As in a file
+    /// At the times listed in a trace file
     Trace,
 }
 
@@ -143,8 +143,9 @@ fn ramp(count: f64, from: f64, to: f64, length_s: f64) -> Option<f64> {
 /// # Errors
 /// With the line that is no such instant.
 pub fn read_trace(path: &str) -> Result<Vec<Duration>> {
-    let text = fs::read_to_string(path)
-        .map_err(|error| ClientError::invalid(format!("cannot read the trace {path}: {error}")))?;
+    let text = fs::read_to_string(path).map_err(|error| {
+        ClientError::invalid(format!("cannot read the trace file {path}: {error}"))
+    })?;
     let mut instants: Vec<Duration> = Vec::new();
     for (line, text) in (1..).zip(text.lines().map(str::trim)) {
         if text.is_empty() || text.starts_with('#') {
@@ -154,7 +155,7 @@ pub fn read_trace(path: &str) -> Result<Vec<Duration>> {
         let Some(instant) = instant.filter(|at| instants.last().is_none_or(|last| last <= at))
         else {
             return Err(ClientError::invalid(format!(
-                "{path}:{line}: give seconds since the start, none below the line before"
+                "{path}:{line}: expected seconds since the start, in ascending order"
             )));
         };
         instants.push(instant);

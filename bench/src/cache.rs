@@ -37,6 +37,8 @@ fn run(command: &mut Command, log: &Path) -> io::Result<()> {
     match command.stdin(Stdio::null()).stdout(said.try_clone()?).stderr(said).status() {
         Ok(status) if status.success() => Ok(()),
         Ok(_) => Err(io::Error::other(format!("{program} failed; see {}", log.display()))),
-        Err(error) => Err(io::Error::other(format!("{program}: {error}; install it"))),
+        Err(error) => Err(io::Error::other(format!(
+            "cannot run {program}: {error}; check that it is installed"
+        ))),
     }
 }

@@ -5,7 +5,7 @@ use millrace_net::client::error::{ClientError, Result};
 /// Splits `name=value`, given to `flag`.
 pub(crate) fn setting<'t>(flag: &str, text: &'t str) -> Result<(&'t str, &'t str)> {
     text.split_once('=')
-        .ok_or_else(|| ClientError::invalid(format!("{flag} {text}: give name=value")))
+        .ok_or_else(|| ClientError::invalid(format!("{flag} {text}: expected name=value")))
 }
 
 /// Fails with the text of the first rule that does not hold.

@@ -63,7 +63,7 @@ pub struct Target {
     started: Option<Started>,
 }
 
-/// How to start brokers.
+/// Starts the brokers of a run.
 #[derive(Clone, Debug)]
 pub struct Workshop {
     /// The program `millrace`.
@@ -160,7 +160,7 @@ fn endpoint(url: &str, names: &[String]) -> Result<Endpoint> {
     let endpoint = Endpoint { url: url.to_owned(), names: names.to_vec() };
     let found = endpoint.scrape().map_err(|error| failed(error.to_string()))?;
     let missing = names.iter().find(|name| !found.contains_key(*name));
-    missing.map_or(Ok(endpoint), |name| Err(failed(format!("there is no metric {name}"))))
+    missing.map_or(Ok(endpoint), |name| Err(failed(format!("the endpoint has no metric {name}"))))
 }
 
 /// A name with a dot is a setting, any other a flag of `serve`.
@@ -212,7 +212,7 @@ fn free_port() -> io::Result<u16> {
     let mut firsts =
         firsts.clone().cycle().skip(new_run() as usize % firsts.len()).take(firsts.len());
     let found = firsts.find(|first| (*first..first + PORTS_IN_A_ROW).all(is_free));
-    found.ok_or_else(|| io::Error::other("no port of loopback is free"))
+    found.ok_or_else(|| io::Error::other("no free port on the loopback interface"))
 }
 
 impl Started {
@@ -226,7 +226,9 @@ impl Started {
             if process.try_wait()?.is_some() || Instant::now() >= deadline {
                 let log = fs::read_to_string(self.folder.join("log"))?;
                 let said = log.lines().rfind(|line| line.starts_with(char::is_alphanumeric));
-                return Err(io::Error::other(said.unwrap_or("it said nothing")));
+                return Err(io::Error::other(
+                    said.unwrap_or("the process printed no error message"),
+                ));
             }
             thread::sleep(LOOK);
         }

@@ -77,8 +77,10 @@ fn partitions(admin: &mut Admin, name: &str) -> Result<Vec<i32>> {
             return Ok(partitions.iter().map(|it| it.partition).collect());
         }
         if Instant::now() >= deadline {
-            let text =
-                format!("topic {name} has partitions without a leader; is a broker missing?");
+            let text = format!(
+                "timed out waiting for the partitions of topic {name} to get leaders; \
+                    check that all brokers are running"
+            );
             return Err(ClientError::new(Kind::TimedOut, text));
         }
         thread::sleep(Duration::from_millis(50));

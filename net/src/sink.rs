@@ -1,9 +1,8 @@
-//! The least that producers take for a broker: it acknowledges everything and checks nothing, so
-//! that what is measured against it is the client.
+//! A null sink: a minimal broker that acknowledges everything, for measuring a client alone.
 //!
-//! Owns a thread for each connection, on loopback alone. Every topic exists, and all are one.
-//! Records are dropped, or kept in memory where a short test wants to read them back. Failure
-//! behaviour: a request that it does not know ends its connection.
+//! It listens on loopback and runs one thread per connection. Every topic name refers to the same
+//! partitions. Records are discarded, or kept in memory for short tests. An unsupported request
+//! closes its connection.
 
 use std::{
     io::{self, BufReader, Read, Write},
@@ -51,13 +50,13 @@ const fn offer(key: ApiKey, min_version: i16, max_version: i16) -> ApiVersion {
     ApiVersion { api_key: key.code(), min_version, max_version }
 }
 
-/// What a sink does besides answering.
+/// The options of a sink.
 pub struct Conduct {
     /// Partitions of every topic, at least 1.
     pub partitions: i32,
     /// Whether records can be fetched; they stay in memory without a bound.
     pub keeps_records: bool,
-    /// Gets the number of records in each Produce, whose answer leaves when this returns.
+    /// Called with the record count of each Produce request. The response is sent after it returns.
     pub before_answer: Box<dyn Fn(u64) + Send + Sync>,
 }
 
@@ -82,7 +81,8 @@ struct Log {
     batches: Vec<(i64, Vec<u8>)>,
 }
 
-/// Starts a sink on `port` of loopback, any if 0, for as long as the process lives; returns where.
+/// Starts a sink on the loopback `port`, or on any port if it is 0, and returns its address. The
+/// sink runs until the process exits.
 ///
 /// # Errors
 /// When the port is taken.

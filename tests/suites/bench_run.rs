@@ -127,7 +127,7 @@ fn a_broker_that_holds_up_the_schedule_makes_the_run_invalid() {
     let (result, output) = measure_with_stall(&[small]);
     let complaint = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(INVALID), "{complaint}");
-    assert!(complaint.contains("the schedule was not held"), "{complaint}");
+    assert!(complaint.contains("the requested rate was not sustained"), "{complaint}");
     assert!(!result.valid && result.invalid_reason.is_some());
 }
 

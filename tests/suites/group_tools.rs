@@ -93,7 +93,7 @@ fn offsets_and_lags_are_shown_and_moved() {
     ];
     let reset = ["groups", "reset-offsets", "--group", "g", "--all-topics"];
     let (_, said) = done_saying(&broker, &[&reset[..], &["--to-earliest"]].concat(), "");
-    assert!(said.contains("nothing is changed without --execute"), "{said}");
+    assert!(said.contains("this is a dry run; add --execute"), "{said}");
     for (target, expected) in cases {
         let printed = done(&broker, &[&reset[..], &["--dry-run"], target].concat(), "");
         let offsets: Vec<&str> = table(&printed).iter().map(|row| row[3]).collect();
@@ -109,7 +109,7 @@ fn offsets_and_lags_are_shown_and_moved() {
 fn a_time_before_1970_is_refused_in_words() {
     let reset = ["groups", "reset-offsets", "--group", "g", "--all-topics", "--to-datetime"];
     let complaint = failed(&[&reset[..], &["1960-01-01T00:00:00.000"]].concat(), "");
-    assert!(complaint.contains("older than 1970"), "{complaint}");
+    assert!(complaint.contains("before 1970"), "{complaint}");
 }
 
 #[test]

@@ -79,9 +79,9 @@ fn all_files_of_a_dead_broker_are_read_and_none_is_changed() {
         assert!(all.contains(part), "{part}");
     }
     assert!(contents(&dir) == before, "a file has changed");
-    assert!(failed(&["log", "verify", "/proc/sys"], "").contains("no log is there"));
+    assert!(failed(&["log", "verify", "/proc/sys"], "").contains("no partition found"));
     let file = data.join(FIRST);
-    assert!(failed(&["log", "verify", &file.to_string_lossy()], "").contains("name a data dir"));
+    assert!(failed(&["log", "verify", &file.to_string_lossy()], "").contains("pass a log dir"));
 }
 
 #[test]

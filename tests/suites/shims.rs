@@ -225,9 +225,12 @@ fn readers_and_formatters_are_set_up_as_in_kafka() {
 #[test]
 fn what_cannot_be_obeyed_is_one_line_with_advice() {
     let complaint = failed(&["kafka-consumer-perf-test.sh", "--include", "a.*"], "");
-    assert!(complaint.contains("--include: give --topic"), "{complaint}");
+    assert!(complaint.contains("--include is not supported: use --topic"), "{complaint}");
     let complaint = failed(&["kafka-server-start", "-daemon", "server.properties"], "");
-    assert!(complaint.contains("-daemon: ") && complaint.contains("nohup"), "{complaint}");
+    assert!(
+        complaint.contains("-daemon is not supported: ") && complaint.contains("nohup"),
+        "{complaint}"
+    );
     let version = run(&["kafka-topics", "--version"], "").stdout;
     assert!(version.starts_with(b"4.2"), "scripts ask for Kafka's");
 }
@@ -243,7 +246,10 @@ fn scripts_of_others_are_left_alone_unless_told_otherwise() {
     let refused = install(&scripts, &[]);
     let said = String::from_utf8_lossy(&refused.stderr);
     assert_eq!(refused.status.code(), Some(1));
-    assert!(said.contains("kafka-topics.sh is not ours") && said.contains("--force"), "{said}");
+    assert!(
+        said.contains("kafka-topics.sh exists and was not written by") && said.contains("--force"),
+        "{said}"
+    );
     assert_eq!(fs::read_dir(&scripts).expect("there").count(), 1, "all or none");
 
     assert!(install(&scripts, &["--force"]).status.success());

@@ -158,7 +158,7 @@ fn what_is_not_there_is_named_in_one_line() {
     done(&broker, &["topics", "create", "--topic", "here", "--partitions", "1"], "");
     let other = ["consume", "--topic", "here", "--partition", "1"];
     let complaint = failed(&[&other[..], &bootstrap].concat(), "");
-    assert!(complaint.contains("none with number 1"), "{complaint}");
+    assert!(complaint.contains("partition 1 does not exist"), "{complaint}");
     let again = ["topics", "create", "--topic", "here"];
     let complaint = failed(&[&again[..], &bootstrap].concat(), "");
     assert!(complaint.contains("here"), "{complaint}");
@@ -257,7 +257,7 @@ fn a_file_of_settings_that_is_no_text_is_refused_with_its_line() {
     let file = path.to_str().expect("our own name");
     fs::write(&path, b"node.id=1\n# caf\xe9\n").expect("written");
     let complaint = failed(&["serve", "--config", file], "");
-    assert!(complaint.contains(&format!("{file}:2: not UTF-8")), "{complaint}");
+    assert!(complaint.contains(&format!("{file}:2: invalid UTF-8")), "{complaint}");
     fs::write(&path, "\u{feff}nodeid=1\n").expect("written");
     let complaint = failed(&["serve", "--config", file], "");
     assert!(complaint.contains("node.id"), "the nearest name, without the mark: {complaint}");
@@ -431,7 +431,7 @@ fn a_consumer_says_once_what_it_waits_for_and_goes_on_when_it_is_served() {
         let mut said = BufReader::new(consumer.stderr.take().expect("piped above"));
         let mut line = String::new();
         said.read_line(&mut line).expect("text");
-        assert!(line.starts_with("millrace: trying again: ") && line.contains("t-1"), "{line}");
+        assert!(line.starts_with("millrace: retrying: ") && line.contains("t-1"), "{line}");
         (consumer, said)
     });
     fs::remove_dir(&mark).expect("made above");

@@ -16,10 +16,10 @@ pub const DEFAULT_SERVERS: &str = "localhost:9092";
 /// Which cluster.
 #[derive(Clone, Debug, Args)]
 pub struct Bootstrap {
-    /// Brokers to ask first, HOST:PORT, separated by commas
+    /// Comma-separated bootstrap brokers [default: localhost:9092]
     #[arg(long, visible_alias = "broker-list", value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
-    /// Retired with Kafka 4, still in many tutorials: its host is taken as the bootstrap server.
+    /// Removed in Kafka 4 but still common in tutorials. Its host is used as the bootstrap server.
     #[arg(long, hide = true, value_name = "HOST[:PORT]", conflicts_with = "bootstrap_server")]
     zookeeper: Option<String>,
 }
@@ -31,7 +31,7 @@ impl Bootstrap {
         if let Some(zookeeper) = &self.zookeeper {
             config.bootstrap_servers = from_zookeeper(zookeeper);
             millrace_engine::notice!(
-                "millrace: there is no ZooKeeper here; using --bootstrap-server {}",
+                "millrace: Millrace does not use ZooKeeper; using --bootstrap-server {} instead",
                 config.bootstrap_servers
             );
         } else if let Some(servers) = &self.bootstrap_server {
@@ -42,7 +42,7 @@ impl Bootstrap {
 
 /// Says why something is not done yet that is tried again.
 pub fn tell_of_retry(error: &ClientError) {
-    millrace_engine::notice!("millrace: trying again: {error}");
+    millrace_engine::notice!("millrace: retrying: {error}");
 }
 
 /// Which cluster, for a command that only administers it.
@@ -50,10 +50,10 @@ pub fn tell_of_retry(error: &ClientError) {
 pub struct Administration {
     #[command(flatten)]
     bootstrap: Bootstrap,
-    /// File of client settings under Kafka's names
+    /// Client properties file, with Kafka's setting names
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// How long an answer may take, retries included, in ms; a minute if not given
+    /// Timeout for each request in ms, including retries [default: 60000]
     #[arg(long, value_name = "MS")]
     timeout_ms: Option<u64>,
 }

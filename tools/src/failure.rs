@@ -29,7 +29,7 @@ impl Failure {
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self::ReaderGone;
         }
-        Self::Line(format!("cannot write the output: {error}"))
+        Self::Line(format!("cannot write to standard output: {error}"))
     }
 }
 

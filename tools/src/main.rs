@@ -36,7 +36,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use failure::Outcome;
 
-/// A Kafka-compatible streaming log that keeps what it acknowledges.
+/// A Kafka-compatible message broker that fsyncs records before it acknowledges them.
 #[derive(Debug, Parser)]
 #[command(name = "millrace", version, propagate_version = true)]
 struct Millrace {
@@ -49,38 +49,38 @@ enum Command {
     Serve(serve::Serve),
     #[command(subcommand)]
     Config(serve::Config),
-    /// Prepare data directories, which a start does by itself too
+    /// Format log directories (optional: the broker formats them at startup)
     #[command(subcommand)]
     Storage(storage::Storage),
-    /// Look into the files of partitions, and import Apache Kafka's
+    /// Inspect and verify log files, and import topics from Apache Kafka
     #[command(subcommand)]
     Log(log::Log),
     /// Create, list, describe, alter and delete topics
     #[command(subcommand)]
     Topics(topics::Topics),
-    /// List, describe and delete groups of consumers, and move their offsets
+    /// List, describe and delete consumer groups, and reset their offsets
     #[command(subcommand)]
     Groups(Box<groups::Groups>),
-    /// Look at offsets of logs
+    /// Look up partition offsets
     #[command(subcommand)]
     Offsets(offsets::Offsets),
-    /// Print and change settings of topics, brokers and groups
+    /// Describe and alter topic, broker and group settings and client quotas
     #[command(subcommand)]
     Configs(Box<configs::Configs>),
-    /// Tell about the cluster and its brokers
+    /// Describe the cluster and its brokers
     #[command(subcommand)]
     Cluster(cluster::Cluster),
-    /// Send lines of standard input as records
+    /// Send each line of standard input as a record
     Produce(Box<produce::Produce>),
-    /// Print records of a topic
+    /// Read records from a topic and print them
     Consume(Box<consume::Consume>),
-    /// Measure a broker under load
+    /// Benchmark a broker
     #[command(subcommand)]
     Bench(bench::Bench),
-    /// Have Kafka's scripts answered by Millrace
+    /// Install drop-in replacements for Kafka's scripts
     #[command(subcommand)]
     Shims(shims::Shims),
-    /// Print what a shell needs to complete our commands
+    /// Print a shell completion script
     Completions(manual::Completions),
     /// Write a man page for each command
     Man(manual::Man),

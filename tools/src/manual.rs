@@ -12,10 +12,10 @@ use crate::{
     output::Output,
 };
 
-/// Print what a shell needs to complete our commands
+/// Print a shell completion script
 #[derive(Debug, Args)]
 pub struct Completions {
-    /// The shell
+    /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Shell,
 }
@@ -23,13 +23,13 @@ pub struct Completions {
 /// Write a man page for each command
 #[derive(Debug, Args)]
 pub struct Man {
-    /// Folder for the pages, such as /usr/local/share/man/man1; made if it is not there
+    /// Directory for the pages, such as /usr/local/share/man/man1; created if missing
     #[arg(value_name = "DIR")]
     dir: PathBuf,
 }
 
 impl Completions {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut Millrace::command(), "millrace", &mut script);
@@ -40,7 +40,7 @@ impl Completions {
 }
 
 impl Man {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         let failure = |error: io::Error| {
             Failure::line(format!("cannot write man pages to {}: {error}", self.dir.display()))

@@ -13,32 +13,33 @@ use crate::{
     pattern::Pattern,
 };
 
-/// Look at offsets of logs
+/// Look up partition offsets
 #[derive(Debug, Subcommand)]
 pub enum Offsets {
-    /// Print an offset of each partition: the end, the start, or that of a time
+    /// Print each partition's latest offset, earliest offset or offset at a timestamp
     Get(Get),
 }
 
-/// Print an offset of each partition: the end, the start, or that of a time
+/// Print each partition's latest offset, earliest offset or offset at a timestamp
 #[derive(Debug, Args)]
 pub struct Get {
     #[command(flatten)]
     administration: Administration,
-    /// Names of topics, or regular expressions, separated by commas; all if not given
+    /// Comma-separated topic names or regular expressions [default: all topics]
     #[arg(long, value_delimiter = ',', conflicts_with = "topic_partitions")]
     topic: Vec<Pattern>,
-    /// Only these partitions, separated by commas
+    /// Only these partitions, comma-separated
     #[arg(long, value_delimiter = ',', conflicts_with = "topic_partitions")]
     partitions: Vec<i32>,
-    /// Topics and partitions, separated by commas: orders, orders:1, orders:0-3 (without the 3),
-    /// orders:5-, :0
+    /// Comma-separated topics and partitions: orders, orders:1, orders:0-3 (excludes 3), orders:5-
+    /// or :0
     #[arg(long, value_delimiter = ',', value_name = "TOPIC:PARTITIONS")]
     topic_partitions: Vec<Range>,
-    /// latest (-1), earliest (-2), max-timestamp (-3), or a time in ms: the first record from then
+    /// latest (-1), earliest (-2), max-timestamp (-3), or a timestamp in ms to find the first
+    /// record at or after it
     #[arg(long, default_value = "latest", allow_hyphen_values = true, value_parser = spec)]
     time: OffsetSpec,
-    /// Leave out the topics that the broker keeps for itself
+    /// Exclude internal topics
     #[arg(long)]
     exclude_internal_topics: bool,
     /// Print JSON
@@ -63,7 +64,9 @@ impl FromStr for Range {
         let (topic, partitions) = text.split_once(':').unwrap_or((text, "-"));
         let number = |text: &str, otherwise: i32| match text {
             "" => Ok(otherwise),
-            text => text.parse().map_err(|_| "give partitions as in orders:0-3".to_owned()),
+            text => text
+                .parse()
+                .map_err(|_| "expected a partition or a range, such as orders:0-3".to_owned()),
         };
         let (from, to) = match partitions.split_once('-') {
             Some((from, to)) => (number(from, 0)?, number(to, i32::MAX)?),
@@ -94,12 +97,14 @@ fn spec(text: &str) -> Result<OffsetSpec, String> {
             .ok()
             .filter(|time_ms: &i64| *time_ms >= 0)
             .map(OffsetSpec::Timestamp)
-            .ok_or_else(|| "give latest, earliest, max-timestamp or a time in ms".to_owned()),
+            .ok_or_else(|| {
+                "expected latest, earliest, max-timestamp or a timestamp in ms".to_owned()
+            }),
     }
 }
 
 impl Offsets {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         let Self::Get(action) = self;
         action.run()
@@ -112,7 +117,7 @@ impl Get {
         let cluster = admin.metadata(None)?;
         let wanted = self.wanted(&cluster);
         if wanted.is_empty() {
-            return Err(Failure::line("no topic and partition is as the flags say"));
+            return Err(Failure::line("no partition matches the given topics and partitions"));
         }
         let (mut output, mut objects) = (Output::new(), Vec::new());
         for ((topic, partition), found) in admin.list_offsets_of(&wanted, self.time)? {
@@ -121,7 +126,7 @@ impl Get {
                 // No record is of such a time.
                 Ok(_) => continue,
                 Err(error) => {
-                    millrace_engine::notice!("millrace: left out {topic}-{partition}: {error}");
+                    millrace_engine::notice!("millrace: skipping {topic}-{partition}: {error}");
                     continue;
                 }
             };

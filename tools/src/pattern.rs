@@ -30,7 +30,9 @@ impl FromStr for Pattern {
         Regex::new(text)
             .and_then(|_| Regex::new(&format!(r"\A(?:{text})\z")))
             .map(|expression| Self::Expression(text.to_owned(), expression))
-            .map_err(|_| "give a name, or a regular expression such as orders.*".to_owned())
+            .map_err(|_| {
+                "expected a topic name or a regular expression such as orders.*".to_owned()
+            })
     }
 }
 
@@ -66,7 +68,7 @@ pub fn resolve(
         let all = known.iter().flat_map(|topics| topics.keys());
         let matching: Vec<&String> = all.filter(|name| pattern.takes(name)).collect();
         if matching.is_empty() && !may_be_none {
-            return Err(Failure::line(format!("--topic {text}: no topic has such a name")));
+            return Err(Failure::line(format!("--topic {text} matches no topic")));
         }
         names.extend(matching.into_iter().cloned());
     }

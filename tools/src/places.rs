@@ -37,7 +37,9 @@ pub fn partitions(admin: &mut Admin, topics: &[String]) -> Outcome<Partitions> {
 fn indexes(topic: &str, list: &str) -> Outcome<Vec<i32>> {
     let index = |text: &str| {
         text.trim().parse().map_err(|_| {
-            Failure::line(format!("--topic {topic}: give partitions as numbers, as in orders:0,1"))
+            Failure::line(format!(
+                "--topic {topic}: expected partition numbers, such as orders:0,1"
+            ))
         })
     };
     list.split(',').map(index).collect()
@@ -53,10 +55,10 @@ pub fn read_file(flag: &str, path: &Path) -> Outcome<Offsets> {
 fn parse(text: &str) -> Result<Offsets, String> {
     let json: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     if json.get("version").is_some_and(|version| version.as_i64() != Some(1)) {
-        return Err("\"version\" is to be 1".to_owned());
+        return Err("\"version\" must be 1".to_owned());
     }
     let wrong = || {
-        "give {\"partitions\": [{\"topic\": \"orders\", \"partition\": 0, \"offset\": 5}], \
+        "expected {\"partitions\": [{\"topic\": \"orders\", \"partition\": 0, \"offset\": 5}], \
          \"version\": 1}"
             .to_owned()
     };
@@ -71,7 +73,7 @@ fn parse(text: &str) -> Result<Offsets, String> {
             Some(offset) => Some(offset.as_i64().ok_or_else(wrong)?),
         };
         if places.insert((topic.into(), partition), offset).is_some() {
-            return Err(format!("it has {topic}-{partition} twice"));
+            return Err(format!("{topic}-{partition} is listed twice"));
         }
     }
     Ok(places)

@@ -11,18 +11,17 @@ use crate::failure::{Failure, Outcome};
 pub fn parse(flag: &str, setting: &str) -> Outcome<(String, String)> {
     match setting.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(Failure::line(format!("{flag} {setting}: give name=value"))),
+        _ => Err(Failure::line(format!("{flag} {setting}: expected name=value"))),
     }
 }
 
 /// Name and text of the file of settings at `path`, which `flag` was given.
 pub fn read(flag: &str, path: &Path) -> Outcome<(String, String)> {
     let name = path.display().to_string();
-    let bytes = fs::read(path).map_err(|error| {
-        Failure::line(format!("cannot read the settings in {name}: {error}; see {flag}"))
-    })?;
+    let bytes = fs::read(path)
+        .map_err(|error| Failure::line(format!("cannot read the {flag} file {name}: {error}")))?;
     let text = text_of(bytes).map_err(|line| {
-        Failure::line(format!("{name}:{line}: not UTF-8; save the file in that encoding"))
+        Failure::line(format!("{name}:{line}: invalid UTF-8; save the file as UTF-8"))
     })?;
     Ok((name, text))
 }
@@ -64,7 +63,9 @@ pub fn apply_file(
     }
     if !unknown.is_empty() {
         let names = unknown.join(", ");
-        millrace_engine::notice!("millrace: {file}: not settings of this client: {names}");
+        millrace_engine::notice!(
+            "millrace: {file}: ignoring settings that this client does not support: {names}"
+        );
     }
     Ok(())
 }

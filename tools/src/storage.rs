@@ -13,27 +13,27 @@ use crate::{
 /// The actions on data directories.
 #[derive(Debug, Subcommand)]
 pub enum Storage {
-    /// Print a new id for a cluster
+    /// Print a new random cluster ID
     RandomUuid,
-    /// Begin a node's data directories, for a cluster of a chosen id
+    /// Format the log directories with a cluster ID
     Format(Box<Format>),
 }
 
-/// Begin a node's data directories, for a cluster of a chosen id
+/// Format the log directories with a cluster ID
 #[derive(Debug, Args)]
 pub struct Format {
     #[command(flatten)]
     settings: Settings,
-    /// Id of the cluster, as `storage random-uuid` prints them; a new one if not given
+    /// Cluster ID, as printed by `storage random-uuid` [default: a new random ID]
     #[arg(long, value_name = "ID", value_parser = cluster_id)]
     cluster_id: Option<String>,
-    /// Leave directories alone that have been begun before, and succeed
+    /// Succeed without changes if the directories are already formatted
     #[arg(long)]
     ignore_formatted: bool,
 }
 
 impl Storage {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         let line = match self {
             Self::RandomUuid => meta::new_cluster_id()?,
@@ -62,7 +62,8 @@ impl Format {
                 Ok(format!("{dirs} is already formatted for cluster {old}."))
             }
             Some(old) => Err(Failure::line(format!(
-                "{dirs} is already formatted for cluster {old}; --ignore-formatted leaves it so"
+                "{dirs} is already formatted for cluster {old}; pass --ignore-formatted to keep \
+                 it and continue"
             ))),
         }
     }
@@ -71,6 +72,9 @@ impl Format {
 fn cluster_id(text: &str) -> Result<String, String> {
     match parse_uuid(text) {
         Some(_) => Ok(text.to_owned()),
-        None => Err("give 22 characters as `millrace storage random-uuid` prints them".to_owned()),
+        None => {
+            Err("expected a 22-character ID, as printed by `millrace storage random-uuid`"
+                .to_owned())
+        }
     }
 }

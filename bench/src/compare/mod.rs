@@ -42,7 +42,10 @@ impl Comparison {
             return Err(format!("the scenarios differ: {one} and {other}"));
         }
         if !earlier.knees.is_empty() || !later.knees.is_empty() {
-            return Err("searches try other rates each time; compare runs at one".to_owned());
+            return Err(
+                "knee searches use different rates each time; compare fixed-rate runs instead"
+                    .to_owned(),
+            );
         }
         let pairs = pairs(earlier, later)?;
         let mut notes = other_settings(earlier, later);
@@ -50,17 +53,20 @@ impl Comparison {
         for (one, other) in pairs {
             let (before, after) = (&one.durability, &other.durability);
             if before != after {
-                notes.push(format!("{}: acknowledged meant {before}, now {after}", other.name));
+                notes.push(format!(
+                    "{}: the durability changed from {before} to {after}",
+                    other.name
+                ));
             }
             changes.extend(figure::changes(one, other, threshold));
         }
         if changes.is_empty() {
-            return Err("the two have no figure in common".to_owned());
+            return Err("the runs have no metric in common".to_owned());
         }
         if changes.iter().any(|it| it.interval.is_none()) {
             notes.push(
-                "figures without a range come from fewer than 3 repetitions: any of their changes \
-                 may be noise"
+                "metrics without a range have fewer than 3 repetitions, so their changes may be \
+                 noise"
                     .to_owned(),
             );
         }
@@ -84,15 +90,15 @@ fn pairs<'r>(earlier: &'r RunResult, later: &'r RunResult) -> Result<Vec<Pair<'r
         for (which, entrant) in [("first", one), ("second", other)] {
             if let Some(reason) = entrant.invalid() {
                 let name = &entrant.name;
-                return Err(format!("{name} of the {which} run does not count: {reason}"));
+                return Err(format!("{name} in the {which} run is invalid: {reason}"));
             }
         }
         pairs.push((one.target, other.target));
     }
-    if pairs.is_empty() { Err("the two have no target in common".to_owned()) } else { Ok(pairs) }
+    if pairs.is_empty() { Err("the runs have no target in common".to_owned()) } else { Ok(pairs) }
 }
 
-/// Lines of the scenario that only one of the two has.
+/// The scenario settings that differ between the runs. The description is not a setting.
 fn other_settings(earlier: &RunResult, later: &RunResult) -> Vec<String> {
     let lines = |run: &RunResult| -> Vec<String> {
         let lines = run.manifest.scenario_toml.lines().map(str::trim);
@@ -101,7 +107,7 @@ fn other_settings(earlier: &RunResult, later: &RunResult) -> Vec<String> {
     let (before, after) = (lines(earlier), lines(later));
     let only = |own: &[String], others: &[String], which: &str| -> Vec<String> {
         let own = own.iter().filter(|line| !others.contains(line));
-        own.map(|line| format!("only the {which} run: {line}")).collect()
+        own.map(|line| format!("only in the {which} run: {line}")).collect()
     };
     let mut notes = only(&before, &after, "first");
     notes.extend(only(&after, &before, "second"));

@@ -65,17 +65,26 @@ fn what_says_nothing_about_the_other_is_refused() {
     other_scenario.scenario = "large".to_owned();
     let mut invalid = good.clone();
     invalid.targets[0].valid = false;
-    invalid.targets[0].invalid_reason = Some("the schedule was not held".to_owned());
+    invalid.targets[0].invalid_reason = Some("the requested rate was not sustained".to_owned());
     let mut others = good.clone();
     others.targets[0].name = "kafka".to_owned();
     others.targets.push(TargetResult { name: "other".to_owned(), ..others.targets[0].clone() });
     for (later, reason) in [
         (&other_scenario, "the scenarios differ: small and large"),
-        (&invalid, "millrace of the second run does not count: the schedule was not held"),
-        (&others, "the two have no target in common"),
+        (&invalid, "millrace in the second run is invalid: the requested rate was not sustained"),
+        (&others, "the runs have no target in common"),
     ] {
         assert_eq!(Comparison::of(&good, later, 0.1).expect_err("no comparison"), reason);
     }
+}
+
+#[test]
+fn a_reworded_description_is_not_reported_as_a_changed_setting() {
+    let (mut earlier, mut later) = (run(&[100.0; 3]), run(&[100.0; 3]));
+    earlier.manifest.scenario_toml += "description = \"Old words.\"\n";
+    later.manifest.scenario_toml += "description = \"New words.\"\n";
+    let comparison = Comparison::of(&earlier, &later, 0.1).expect("of one scenario");
+    assert_eq!(other_settings(&earlier, &later), Vec::<String>::new(), "{comparison}");
 }
 
 #[test]
@@ -87,9 +96,9 @@ fn other_settings_and_another_durability_are_told() {
     assert_eq!(
         comparison.notes[..3],
         [
-            "only the first run: rate = 1000",
-            "only the second run: rate = 2000",
-            "millrace: acknowledged meant flushed, now in memory",
+            "only in the first run: rate = 1000",
+            "only in the second run: rate = 2000",
+            "millrace: the durability changed from flushed to in memory",
         ]
     );
 }

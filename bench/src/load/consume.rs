@@ -100,7 +100,7 @@ impl Tail {
         }
         self.shared.over.store(true, Ordering::Relaxed);
         if self.thread.join().is_err() {
-            return Err(ClientError::new(Kind::Closed, "the reading thread panicked"));
+            return Err(ClientError::new(Kind::Closed, "the consumer thread panicked"));
         }
         let failure = self.shared.failure.lock().unwrap_or_else(PoisonError::into_inner).take();
         failure.map_or(Ok(()), Err)?;

@@ -32,85 +32,87 @@ const DEFAULT_SERVERS: &str = "localhost:9092";
 /// What is done to the topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Mode {
-    /// Send records and time their acknowledgement
+    /// Send records and measure acknowledgement latency
     Produce,
-    /// Read what the topic holds, as fast as it comes
+    /// Read the topic's existing records as fast as possible
     Consume,
-    /// Send records, read them back, and time both
+    /// Send and read records, and measure both latencies
     Both,
 }
 
-/// Put load on one topic and print rate, latency and cost
+/// Load one topic and print throughput, latency and CPU cost
 #[derive(Clone, Debug, Args)]
 pub struct Load {
-    /// Brokers to ask first, HOST:PORT, separated by commas; localhost:9092 if not given
+    /// Comma-separated bootstrap brokers [default: localhost:9092]
     #[arg(long, value_name = "HOST:PORT")]
     pub bootstrap_server: Option<String>,
-    /// What is done to the topic
+    /// Whether to produce, consume or both
     #[arg(long, value_enum, default_value = "produce")]
     pub mode: Mode,
-    /// Name of the topic; created if it does not exist
+    /// Topic name; the topic is created if it does not exist
     #[arg(long, default_value = "millrace-bench")]
     pub topic: String,
-    /// Partitions of a topic that is created; -1 for the broker's num.partitions
+    /// Partition count if the topic is created; -1 uses the broker's num.partitions
     #[arg(long, default_value_t = 12)]
     pub partitions: i32,
-    /// A setting of a topic that is created; may be given several times
+    /// A topic setting, applied if the topic is created; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub topic_config: Vec<String>,
-    /// Records after the warm-up; without this and --duration, 30 s
+    /// Number of records after the warm-up; without this or --duration, the run lasts 30 s
     #[arg(long, conflicts_with = "duration")]
     pub records: Option<u64>,
-    /// Length of the run after the warm-up, in seconds
+    /// Length of the measurement after the warm-up, in seconds
     #[arg(long, value_name = "SECONDS")]
     pub duration: Option<u64>,
-    /// Seconds at the start that are not measured
+    /// Length of the unmeasured warm-up, in seconds
     #[arg(long, default_value_t = 0, value_name = "SECONDS")]
     pub warmup: u64,
-    /// Records per second, on a schedule fixed beforehand (open loop); as fast as possible if not
-    /// given (closed loop)
+    /// Records per second, sent on a fixed schedule (open loop) [default: as fast as possible
+    /// (closed loop)]
     #[arg(long, value_name = "RECORDS/S")]
     pub rate: Option<f64>,
-    /// Bytes of a record's value
+    /// Size of each record's value, in bytes
     #[arg(long, default_value_t = 1024, value_name = "BYTES")]
     pub record_size: usize,
-    /// Take each value at random from those in this file
+    /// Pick each value at random from this file
     #[arg(long, value_name = "FILE", conflicts_with = "record_size")]
     pub payload_file: Option<PathBuf>,
-    /// Between the values of that file: text with \n, \r and \t, not a regular expression
+    /// Separator between the values in the payload file: plain text with \n, \r or \t, not a
+    /// regular expression
     #[arg(long, default_value = r"\n", value_name = "TEXT", requires = "payload_file")]
     pub payload_delimiter: String,
-    /// Values are 0, 1, 2 and so on, as text
+    /// Use 0, 1, 2 and so on as text values
     #[arg(long, conflicts_with_all = ["record_size", "payload_file"])]
     pub payload_monotonic: bool,
-    /// 0, 1 or all
+    /// Required acknowledgements: 0, 1 or all
     #[arg(long, default_value = "all")]
     pub acks: String,
-    /// linger.ms
+    /// How long a batch waits for more records, in ms (linger.ms)
     #[arg(long, default_value_t = 5)]
     pub linger_ms: u64,
-    /// batch.size
+    /// Maximum batch size in bytes (batch.size)
     #[arg(long, default_value_t = 16_384, value_name = "BYTES")]
     pub batch_size: usize,
-    /// none, gzip, snappy, lz4 or zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(long, default_value = "none")]
     pub compression_type: String,
-    /// Any other setting of the producer, under Kafka's name; may be given several times
+    /// Any other producer setting, with Kafka's name; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub producer_property: Vec<String>,
-    /// Any setting of the consumer, under Kafka's name; may be given several times
+    /// A consumer setting, with Kafka's name; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub consumer_property: Vec<String>,
-    /// When only reading, wait so long for records beyond those that are there, in ms
+    /// With --mode consume, wait this many ms for new records
     #[arg(long, value_name = "MS")]
     pub wait_ms: Option<u64>,
-    /// When only reading, do so as a member of this group, from where it has read to
+    /// With --mode consume, join this consumer group and resume from its committed offsets
     #[arg(long, value_name = "ID")]
     pub group: Option<String>,
-    /// When only reading, start at the end; of a group, where it has read nothing yet
+    /// With --mode consume, start at the latest offset; with a group, only in partitions without a
+    /// committed offset
     #[arg(long, requires = "wait_ms")]
     pub from_latest: bool,
-    /// The broker's process on this host, for its CPU time and memory
+    /// Process ID of a local broker, to measure its CPU time and memory
     #[arg(long, value_name = "PID")]
     pub broker_pid: Option<u32>,
 }
@@ -134,22 +136,23 @@ impl Load {
     fn validate(&self) -> Result<()> {
         if self.record_size < payload::MIN_BYTES {
             return Err(ClientError::invalid(format!(
-                "--record-size {}: give at least {} bytes, which hold the record's due time",
+                "--record-size {} is too small; a record needs {} bytes to hold its scheduled \
+                 send time",
                 self.record_size,
                 payload::MIN_BYTES
             )));
         }
         if self.mode != Mode::Produce && (self.payload_file.is_some() || self.payload_monotonic) {
             return Err(ClientError::invalid(
-                "--payload-file, --payload-monotonic: give --mode produce; such records hold no \
-                 due time",
+                "--payload-file and --payload-monotonic need --mode produce, because their \
+                 records hold no send time",
             ));
         }
         if self.mode != Mode::Consume && (self.group.is_some() || self.from_latest) {
-            return Err(ClientError::invalid("--group, --from-latest: give --mode consume"));
+            return Err(ClientError::invalid("--group and --from-latest need --mode consume"));
         }
         if self.rate.is_some_and(|rate| !rate.is_finite() || rate <= 0.0) {
-            return Err(ClientError::invalid("--rate: give a number above 0"));
+            return Err(ClientError::invalid("--rate must be above 0"));
         }
         Ok(())
     }

@@ -76,7 +76,7 @@ pub fn run(load: &Load, config: ProducerConfig, topic: Topic) -> Result<Report> 
     if let Some(pid) = load.broker_pid
         && Usage::of(pid).is_none()
     {
-        return Err(ClientError::invalid(format!("--broker-pid {pid}: there is no such process")));
+        return Err(ClientError::invalid(format!("--broker-pid {pid}: no such process")));
     }
     let run = new_run();
     let values = Values::of(load, run)?;

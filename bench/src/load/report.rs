@@ -60,8 +60,8 @@ impl Report {
     pub fn unpunctual(&self) -> Option<String> {
         let punctuality = self.punctuality.filter(|it| !it.is_held())?;
         Some(format!(
-            "the schedule was not held: {:.2} % of records were handed over more than {} ms late; \
-             lower --rate",
+            "the requested rate was not sustained: {:.2} % of records were sent more than {} ms \
+             late; lower --rate",
             punctuality.late_share * 100.0,
             LATE_AFTER.as_millis(),
         ))
@@ -75,7 +75,10 @@ impl Report {
             return Some(format!("{} records failed: {reason}", self.failed));
         }
         if self.missing > 0 {
-            return Some(format!("{} acknowledged records were not read back", self.missing));
+            return Some(format!(
+                "{} acknowledged records never reached the consumer and may be lost",
+                self.missing
+            ));
         }
         (self.records == 0).then(|| "no record was measured".to_owned())
     }

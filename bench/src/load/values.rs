@@ -35,11 +35,11 @@ impl Values {
         };
         let text = fs::read_to_string(path).map_err(|error| wrong(&error.to_string()))?;
         let delimiter = unescaped(&load.payload_delimiter).ok_or_else(|| {
-            ClientError::invalid("--payload-delimiter: give text, not a regular expression")
+            ClientError::invalid("--payload-delimiter must be plain text, not a regular expression")
         })?;
         let values: Vec<String> = text.split_terminator(&delimiter).map(str::to_owned).collect();
         if values.is_empty() {
-            return Err(wrong("it is empty"));
+            return Err(wrong("the file is empty"));
         }
         Ok(Self::Drawn(values, Random::new(run.into())))
     }

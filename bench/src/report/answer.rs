@@ -36,8 +36,7 @@ fn claim(entrants: &[Entrant<'_>]) -> Option<Element> {
     let counted: Vec<_> = counted
         .filter_map(|it| Some((it, it.target.ack_latency_us.p99.filter(|p99| p99.is_finite())?)))
         .collect();
-    let mut claim =
-        element("p").with("class", "claim").text("99 of 100 records were acknowledged ");
+    let mut claim = element("p").with("class", "claim").text("99 % of records were acknowledged ");
     for (at, (entrant, p99)) in counted.iter().enumerate() {
         let before = match at {
             0 => "within ",
@@ -72,9 +71,9 @@ pub fn card(entrant: &Entrant<'_>) -> Element {
         .with("class", format!("card {}{class}", entrant.tint))
         .child(element("h2").text(&entrant.name))
         .child(element("p").with("class", "soft").text(&target.durability))
-        .children(invalid.map(|reason| warning("Does not count:", reason)))
+        .children(invalid.map(|reason| warning("Invalid result:", reason)))
         .child(element("p").with("class", "large").text(p99))
-        .child(element("p").with("class", "soft").text("p99 to acknowledgement"))
+        .child(element("p").with("class", "soft").text("p99 ack latency"))
         .child(element("dl").children(facts(target).into_iter().map(fact)))
         .children(note)
 }
@@ -88,7 +87,7 @@ fn facts(target: &TargetResult) -> Vec<(&'static str, String)> {
         ("max", duration(latency.max)),
     ];
     if let Some(end_to_end) = &target.end_to_end_latency_us {
-        facts.push(("p99 end to end", duration(end_to_end.p99)));
+        facts.push(("p99 end-to-end", duration(end_to_end.p99)));
     }
     facts.push(("records/s", units::whole(target.throughput_records_per_s)));
     facts.push(("CPU per record", duration(target.broker_cpu_us_per_record)));

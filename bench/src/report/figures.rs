@@ -41,7 +41,7 @@ const DELIVERY: [Figure; 7] = [
 const COST: [Figure; 3] = [
     ("broker CPU per record", |it| units::or_missing(it.broker_cpu_us_per_record, units::duration)),
     ("client CPU per record", |it| units::or_missing(it.client_cpu_us_per_record, units::duration)),
-    ("broker memory, most", |it| {
+    ("peak broker memory", |it| {
         units::or_missing(it.broker_resident_bytes.map(|it| it as f64), units::bytes)
     }),
 ];
@@ -61,7 +61,7 @@ fn estimate(target: &TargetResult, key: &str, format: fn(f64) -> String) -> Stri
 
 /// Medians of repetitions with their intervals, where there were enough of them.
 pub fn estimates(entrants: &[Entrant<'_>]) -> Option<Element> {
-    let table = group("Median (bootstrap interval, 95 %)", &ESTIMATES, entrants);
+    let table = group("Median (95 % bootstrap confidence interval)", &ESTIMATES, entrants);
     let are_known = entrants.iter().any(|it| !it.target.estimates.is_empty());
     are_known.then(|| element("div").with("class", "scroll estimates").child(table))
 }
@@ -69,17 +69,17 @@ pub fn estimates(entrants: &[Entrant<'_>]) -> Option<Element> {
 /// A table for each kind of figure; they stand in two columns as long as the targets fit in half a
 /// page.
 pub fn tables(entrants: &[Entrant<'_>]) -> Element {
-    let ack = latency("To acknowledgement", entrants, |it| Some(&it.ack_latency_us));
+    let ack = latency("Ack latency", entrants, |it| Some(&it.ack_latency_us));
     let has_consumer = entrants.iter().any(|it| it.target.end_to_end_latency_us.is_some());
     let end_to_end = has_consumer
-        .then(|| latency("End to end", entrants, |it| it.end_to_end_latency_us.as_ref()));
-    let service = latency("Counted from sending", entrants, |it| Some(&it.service_latency_us));
+        .then(|| latency("End-to-end latency", entrants, |it| it.end_to_end_latency_us.as_ref()));
+    let service = latency("Service time", entrants, |it| Some(&it.service_latency_us));
     element("div")
         .with("class", if entrants.len() <= 2 { "pair" } else { "scroll" })
         .child(ack)
         .children(end_to_end)
         .child(service)
-        .child(group("Delivery, in records", &DELIVERY, entrants))
+        .child(group("Delivery (records)", &DELIVERY, entrants))
         .child(group("Throughput", &THROUGHPUT, entrants))
         .child(group("Cost", &COST, entrants))
 }

@@ -19,7 +19,7 @@ const LEVELS: [(&str, f64, &str); 5] = [
     ("h1", 0.001, "0.1 %"),
     ("h2", 0.01, "1 %"),
     ("h3", 0.03, "3 %"),
-    ("h4", 0.1, "10 % and more"),
+    ("h4", 0.1, "10 % or more"),
 ];
 
 /// Narrowest column that can still be seen.
@@ -36,7 +36,7 @@ pub fn map(entrant: &Entrant<'_>, all: &[Entrant<'_>], size: Size) -> Element {
     let longest = all.iter().map(|it| it.target.ack_heat_map.columns.len()).max().unwrap_or(0);
     let across = Axis::time(longest as f64, frame.across(), 52.0);
     frame
-        .drawing(&format!("Latency over time of {}", entrant.name))
+        .drawing(&format!("Latency over time for {}", entrant.name))
         .child(frame.rows(&up, units::duration))
         .child(frame.moments(&across))
         .children(cells(map, &across, &up))
@@ -45,7 +45,7 @@ pub fn map(entrant: &Entrant<'_>, all: &[Entrant<'_>], size: Size) -> Element {
 
 /// What the colours say.
 pub fn key() -> Element {
-    let intro = element("li").text("share of a second\u{2019}s records");
+    let intro = element("li").text("share of the records in each second");
     let entry = |(class, _, said): (&'static str, f64, &str)| {
         element("li").child(element("i").with("class", class)).text(said)
     };

@@ -31,10 +31,10 @@ pub fn of(run: &RunResult, number: Option<usize>, entrants: &[Entrant<'_>]) -> E
         .child(element("pre").child(element("code").text(command.join(" "))))
         .child(list(facts.into_iter()))
         .child(folded(
-            "The scenario in full",
+            "Full scenario",
             element("pre").child(element("code").text(manifest.scenario_toml.trim())),
         ))
-        .children(client.map(|it| folded("The client and its settings", list(pairs(it)))))
+        .children(client.map(|it| folded("Client version and settings", list(pairs(it)))))
         .children(settings)
 }
 

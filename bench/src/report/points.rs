@@ -93,7 +93,7 @@ fn plot(series: &[Series<'_>], size: Size) -> Element {
         .drawing("99th percentile against throughput")
         .child(frame.rows(&up, units::duration))
         .children(across.ticks.iter().flat_map(mark))
-        .child(label(0.0, 12.0, "start", "p99 to acknowledgement"))
+        .child(label(0.0, 12.0, "start", "p99 ack latency"))
         .child(label(frame.across().1, bottom + 42.0, "end", "records per second"))
         .children(series.iter().map(|it| draw(it, place, &mut numbered)))
 }
@@ -137,7 +137,7 @@ const COLUMNS: [Column; 6] = [
     ("p50", |it| it.ack_latency_us.p50, units::duration),
     ("p99", |it| it.ack_latency_us.p99, units::duration),
     ("p99.9", |it| it.ack_latency_us.p99_9, units::duration),
-    ("p99 end to end", |it| it.end_to_end_latency_us.as_ref()?.p99, units::duration),
+    ("p99 end-to-end", |it| it.end_to_end_latency_us.as_ref()?.p99, units::duration),
     ("CPU per record", |it| it.broker_cpu_us_per_record, units::duration),
 ];
 
@@ -149,7 +149,7 @@ pub fn table(series: &Series<'_>) -> Element {
     let row = |(number, point): (usize, &&TargetResult)| {
         let settings = point.point.as_ref().map(|it| it.settings.join(" ")).unwrap_or_default();
         let (class, note) = match &point.invalid_reason {
-            Some(reason) => ("void", format!("Does not count: {reason}")),
+            Some(reason) => ("void", format!("Invalid result: {reason}")),
             None if front.iter().any(|dot| dot.0 == number) => ("front", point.note.clone()),
             None => ("", point.note.clone()),
         };

@@ -20,8 +20,8 @@ const STAGES: [Stage; 5] = [
     ("accepted", "full buffer, slow sender", |it| it.accepted_us.as_ref()),
     ("batch closed", "linger.ms, batch.size", |it| it.sealed_us.as_ref()),
     ("sent", "requests in flight", |it| it.sent_us.as_ref()),
-    ("acknowledged", "network, broker, flush", |it| it.acknowledged_us.as_ref()),
-    ("delivered", "fetch by the consumer", |it| it.delivered_us.as_ref()),
+    ("acknowledged", "network, broker, fsync", |it| it.acknowledged_us.as_ref()),
+    ("delivered", "consumer fetch", |it| it.delivered_us.as_ref()),
 ];
 
 /// A drawing for each target that tells of its stages, all to one scale.
@@ -45,7 +45,7 @@ fn draw(entrant: &Entrant<'_>, longest_us: f64) -> Element {
     let frame = Frame { width, height, left: 148.0, right: 90.0, top: 2.0, bottom: 2.0 };
     let (left, right) = frame.across();
     let px_per_us = (right - left) / longest_us.max(1e-9);
-    let mut drawing = frame.drawing(&format!("Where the time of {} went", entrant.name));
+    let mut drawing = frame.drawing(&format!("Latency breakdown for {}", entrant.name));
     let (mut x, mut y) = (left, frame.top);
     for ((stage, cause, _), latency, mean) in found {
         let length = mean * px_per_us;

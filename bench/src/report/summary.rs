@@ -26,11 +26,11 @@ pub fn knees(run: &RunResult) -> Vec<String> {
         let spread =
             knee.spread_percent.map(|it| format!(" ({} searches, {it:.0} % apart)", goal.searches));
         format!(
-            "{} keeps p{} under {} {}{}. Where it failed: {}.",
+            "{} keeps p{} under {} {}{}. Limiting factor: {}.",
             knee.name,
             goal.percentile,
             units::duration(goal.max_latency_ms * 1e3),
-            rate.as_deref().unwrap_or("at no rate that has enough records for it"),
+            rate.as_deref().unwrap_or("at no rate that yields enough records for this percentile"),
             spread.unwrap_or_default(),
             knee.limit,
         )

@@ -51,37 +51,37 @@ const PANELS: [Panel<'static>; 10] = [
     },
     Panel {
         title: "Disk writes",
-        note: "of the whole host, per second",
+        note: "whole host, per second",
         value: &|it| it.disk_written_bytes.map(|it| it as f64),
         format: units::bytes,
     },
     Panel {
         title: "Disk flushes",
-        note: "of the whole host, per second",
+        note: "whole host, per second",
         value: &|it| it.disk_flushes.map(|it| it as f64),
         format: units::short,
     },
     Panel {
         title: "Load generator CPU",
-        note: "cores in use; one that has none left measures itself",
+        note: "cores in use; a saturated generator limits the result",
         value: &|it| it.client_cpu_cores,
         format: units::number,
     },
     Panel {
         title: "Network",
-        note: "sent by the whole host, per second",
+        note: "bytes sent by the whole host, per second",
         value: &|it| it.network_sent_bytes.map(|it| it as f64),
         format: units::bytes,
     },
     Panel {
         title: "Busiest core",
-        note: "percent of its time",
+        note: "utilization in percent",
         value: &|it| it.core_loads.iter().map(|load| load * 100.0).reduce(f64::max),
         format: units::number,
     },
     Panel {
         title: "Steal",
-        note: "cores that the host of this virtual machine took away",
+        note: "cores that the hypervisor withheld from this virtual machine",
         value: &|it| it.steal_cores,
         format: units::number,
     },
@@ -97,7 +97,7 @@ pub fn panels(entrants: &[Entrant<'_>]) -> Vec<Element> {
     let scraped = metrics.into_iter().map(|title| {
         let value = &|it: &Second| it.metrics.get(title).copied();
         let format = |it| if it < 100.0 { units::number(it) } else { units::short(it) };
-        draw(&Panel { title, note: "as scraped", value, format }, entrants)
+        draw(&Panel { title, note: "scraped from Prometheus", value, format }, entrants)
     });
     PANELS.iter().filter(has).map(|panel| draw(panel, entrants)).chain(scraped).collect()
 }

@@ -4,33 +4,35 @@ use clap::{Args, value_parser};
 use serde::{Deserialize, Serialize};
 
 /// How a knee is searched, for whoever reads of one.
-pub const KNEE_RULE: &str = "The rate is doubled or halved until one holds and one fails, then \
-    bisected until the two are within 5 %. A rate holds if one of two loads keeps its schedule and \
-    the bound.";
+pub const KNEE_RULE: &str = "The search doubles or halves the rate until one rate passes and one fails, then bisects \
+     until they are within 5 %. A rate passes if one of two attempts sustains it within the \
+     latency limit.";
 
 /// Who is measured, and by whom.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, Args)]
 #[serde(default)]
 pub struct Lineup {
-    /// Brokers to measure, several of one cluster separated by commas; localhost:9092 if not given
+    /// Comma-separated bootstrap brokers of the cluster to measure [default: localhost:9092]
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "targets")]
     pub bootstrap_server: Option<String>,
-    /// What to measure in turn, separated by commas: HOST:PORT, or `millrace` or `kafka` to start
-    /// one for the run, with settings as in `millrace+shards=1` or `kafka+num.io.threads=2`
+    /// Comma-separated targets to measure one after another: HOST:PORT, or `millrace` or `kafka` to
+    /// start a broker for the run; add settings as in `millrace+shards=1` or
+    /// `kafka+num.io.threads=2`
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
     pub targets: Vec<String>,
-    /// Loads of so many seconds on each target before all others; if not given, 60 on a `kafka`
-    /// that was just started and none on the rest
+    /// Seconds of unmeasured load on each target before the run [default: 60 for a `kafka` started
+    /// for the run, otherwise 0]
     #[arg(long = "preheat", value_name = "SECONDS")]
     #[arg(value_parser = value_parser!(u64).range(..86_400))]
     pub preheat_s: Option<u64>,
-    /// Processes of `millrace bench worker` that share producers and consumers, separated by commas
+    /// Comma-separated addresses of `millrace bench worker` processes that run the producers and
+    /// consumers
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub workers: Vec<String>,
-    /// A page in Prometheus's text format to read each second, by plain HTTP
+    /// Prometheus endpoint to scrape every second, over plain HTTP
     #[arg(long, value_name = "URL", requires = "metrics", conflicts_with = "targets")]
     pub prometheus: Option<String>,
-    /// A metric of that page to keep and draw; may be given several times
+    /// A metric from that endpoint to record and plot; may be repeated
     #[arg(long = "metric", value_name = "NAME", requires = "prometheus")]
     pub metrics: Vec<String>,
 }
@@ -54,13 +56,13 @@ impl Lineup {
 /// What a rate must achieve to be below the knee.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, Args)]
 pub struct Goal {
-    /// Bound of the time to acknowledgement, in ms
+    /// Limit on acknowledgement latency, in ms
     #[arg(long, value_name = "MS")]
     pub max_latency_ms: f64,
-    /// The percentile that is to stay under it
+    /// Percentile that must stay under the limit
     #[arg(long, value_name = "P", default_value_t = 99.0)]
     pub percentile: f64,
-    /// Whole searches on each target, in rotated order
+    /// Number of searches per target, run in rotating order
     #[arg(long, value_name = "N", default_value_t = 3)]
     pub searches: u32,
 }

@@ -26,12 +26,12 @@ impl RunResult {
     /// # Errors
     /// One line for people, where it is none or was written by a newer program.
     pub fn from_json(text: &str) -> Result<Self, String> {
-        let described = |error| format!("not a result of millrace bench run: {error}");
+        let described = |error| format!("not a result file of millrace bench: {error}");
         let Versioned { version } = serde_json::from_str(text).map_err(described)?;
         if version > VERSION {
             return Err(format!(
-                "written by a newer millrace: its version is {version}, this program knows \
-                 {VERSION}"
+                "the result has format version {version}, but this millrace reads only up to \
+                 {VERSION}; upgrade millrace"
             ));
         }
         serde_json::from_str(text).map_err(described)
@@ -50,7 +50,7 @@ mod tests {
         result.version += 1;
         let newer = serde_json::json!({ "version": result.version, "figures": "elsewhere" });
         let refusal = RunResult::from_json(&newer.to_string()).expect_err("it is newer");
-        assert!(refusal.starts_with("written by a newer millrace"), "{refusal}");
+        assert!(refusal.starts_with("the result has format version"), "{refusal}");
         assert!(RunResult::from_json("{}").is_err());
     }
 }

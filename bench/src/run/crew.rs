@@ -1,8 +1,7 @@
-//! The producers and consumers of one process, a thread each.
+//! A client set: the producers and consumers of one process, with one thread each.
 //!
-//! Owns their lives: all connect, all start on one clock, and none outlives its load. Knows neither
-//! other crews nor whether its orders come over a network. Failure behaviour: who cannot connect
-//! fails the preparation; what goes wrong later is in the [`Harvest`].
+//! All clients connect first, start on one clock and stop when the load ends. A client that cannot
+//! connect fails the preparation. Later failures are reported in the [`ClientResults`].
 
 use std::{
     sync::{
@@ -32,7 +31,7 @@ use crate::{accounting::process::Usage, recording::Acknowledgements, result::Wor
 /// that run at once, few enough for thousands of producers.
 const RECORDERS: u32 = 8;
 
-/// Who takes part in loads, one after the other; the calls are in the order of one.
+/// The clients of one process, local or remote. Each load calls these methods in order.
 pub trait Crew {
     /// Connects its clients of `job`; returns what client its producers are, if it has any.
     fn prepare(&mut self, job: &Job, place: Place) -> Result<Option<String>>;
@@ -65,7 +64,7 @@ pub struct Status {
     pub usage: Usage,
 }
 
-/// What was seen of a load.
+/// What a client set recorded during one load.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Harvest {
     /// What was handed over.
@@ -76,7 +75,7 @@ pub struct Harvest {
     pub read: Vec<(usize, Read)>,
 }
 
-/// The crew of this process.
+/// The client set of this process.
 #[derive(Default)]
 pub struct Local {
     processes: Processes,
@@ -197,7 +196,11 @@ fn unprepared() -> ClientError {
 
 /// A thread that panicked has said why on standard error.
 fn joined<T>(thread: JoinHandle<Option<T>>) -> Result<T> {
-    thread.join().ok().flatten().ok_or_else(|| ClientError::invalid("a client never finished"))
+    thread
+        .join()
+        .ok()
+        .flatten()
+        .ok_or_else(|| ClientError::invalid("a client thread ended without a result"))
 }
 
 impl Load {
@@ -209,7 +212,9 @@ impl Load {
         let (shared, (ready, connected)) = (self.shared.clone(), mpsc::sync_channel(1));
         let thread =
             thread::Builder::new().spawn(move || body(&shared, ready)).map_err(|error| {
-                ClientError::invalid(format!("no thread for a client: {error}; ask for fewer"))
+                ClientError::invalid(format!(
+                    "cannot start a client thread: {error}; use fewer producers or consumers"
+                ))
             })?;
         Ok((thread, connected.recv().map_err(|_| unprepared())??))
     }

@@ -1,37 +1,37 @@
-//! Instants as numbers that another process can be told.
+//! Converts between monotonic instants and timestamps that can be sent to another process.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Looks at both clocks, of which the least disturbed counts.
+/// How often both clocks are sampled. The fastest sample is used.
 const LOOKS: usize = 16;
 
-/// The monotonic clock, labelled once with the time of day: it never jumps, whatever that does.
+/// A monotonic instant paired with its wall-clock time. Later clock changes do not affect it.
 #[derive(Clone, Copy, Debug)]
 pub struct Dial {
     /// An instant.
     pub at: Instant,
-    /// What it is called: nanoseconds since 1970.
+    /// The wall-clock time of that instant, in nanoseconds since the Unix epoch.
     pub ns: i64,
 }
 
 impl Dial {
-    /// Labelled with the time of day as it is now.
+    /// Anchors the monotonic clock to the current wall-clock time.
     pub fn wall() -> Self {
         let look = |_| {
             let at = Instant::now();
             let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             (at.elapsed(), Self { at, ns: signed_ns(wall) })
         };
-        (0..LOOKS).map(look).min_by_key(|(took, _)| *took).expect("there are looks").1
+        (0..LOOKS).map(look).min_by_key(|(took, _)| *took).expect("there is at least one sample").1
     }
 
-    /// What `instant` is called.
+    /// Converts `instant` to a timestamp.
     pub fn ns_at(&self, instant: Instant) -> i64 {
         // One of the two is 0.
         self.ns.saturating_add(signed_ns(instant - self.at) - signed_ns(self.at - instant))
     }
 
-    /// The instant that is called `ns`.
+    /// Converts the timestamp `ns` to an instant.
     pub fn instant(&self, ns: i64) -> Instant {
         let apart = Duration::from_nanos(ns.abs_diff(self.ns));
         if ns >= self.ns { self.at + apart } else { self.at - apart }

@@ -27,12 +27,12 @@ pub struct Job {
     pub run: u32,
 }
 
-/// Which of the crews one is. Producers, and then consumers, are dealt out to them in turn.
+/// The position of one client set among all. Producers, then consumers, are assigned round-robin.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Place {
     /// From 0.
     pub number: usize,
-    /// Crews in all.
+    /// The number of client sets.
     pub count: usize,
 }
 

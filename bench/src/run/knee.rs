@@ -94,17 +94,23 @@ pub fn check_knee(scenario: &Scenario, goal: Goal) -> Result<()> {
     scenario.validate()?;
     let has_rate = scenario.mode == Mode::Paced && scenario.arrivals != Pattern::Trace;
     let rules = [
-        (has_rate, "a knee is searched by rate: give --mode paced, and no trace"),
-        (scenario.vary.is_empty(), "a knee is that of one load: take a scenario that is no sweep"),
-        (goal.percentile > 0.0 && goal.percentile < 100.0, "--percentile: give one such as 99.9"),
+        (has_rate, "a knee search varies the rate; use --mode paced without a trace"),
+        (
+            scenario.vary.is_empty(),
+            "a knee search needs a single load; choose a scenario that is not a sweep",
+        ),
+        (
+            goal.percentile > 0.0 && goal.percentile < 100.0,
+            "--percentile must be between 0 and 100, such as 99.9",
+        ),
         (
             goal.max_latency_ms.is_finite() && goal.max_latency_ms > 0.0,
-            "--max-latency-ms: give a number above 0",
+            "--max-latency-ms must be above 0",
         ),
-        (goal.searches > 0, "--searches 0 finds nothing"),
+        (goal.searches > 0, "--searches must be at least 1"),
         (
             scenario.rate >= least_rate(scenario, goal),
-            "too few records for this --percentile: raise --rate or --duration",
+            "too few records for this --percentile; raise --rate or --duration",
         ),
     ];
     first_broken(&rules)

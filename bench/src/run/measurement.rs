@@ -29,13 +29,13 @@ use crate::{
     topic::Topic,
 };
 
-/// From the last preparation to the start of the load, for each crew that is to hear of it.
+/// The delay before the load starts, per client set that must be notified.
 const LEAD: Duration = Duration::from_millis(100);
 
-/// How often the end of a load is looked for, once it is near.
+/// The polling interval near the end of a load.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// How long no record may come before the rest counts as lost.
+/// If no record arrives for this long, the remaining records count as lost.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// What was seen of one load, before any figure is made of it.

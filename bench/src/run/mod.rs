@@ -68,12 +68,12 @@ impl fmt::Display for Progress<'_> {
         let left_s = (self.end.saturating_sub(self.at) + self.later.unwrap_or_default()).as_secs();
         let rate = units::whole(self.records_per_s as f64);
         write!(out, "{:.18} [{bar}] {rate} records/s, ", self.target)?;
-        let of = if self.later.is_some() { "" } else { " of this load" };
+        let of = if self.later.is_some() { "" } else { " in this step" };
         write!(out, "{}:{:02} left{of}", left_s / 60, left_s % 60)
     }
 }
 
-/// Who is told of progress, once a second, and says whether to go on.
+/// A callback that receives the progress once a second and returns whether to continue.
 pub type Audience<'a> = &'a dyn Fn(&Progress<'_>) -> bool;
 
 /// Puts loads on targets, from this process or by workers.
@@ -128,7 +128,7 @@ impl<'r> Runner<'r> {
                 Err(error) => {
                     found.result.valid = false;
                     found.result.invalid_reason =
-                        Some(format!("it ended at {}: {error}", settings.join(" ")));
+                        Some(format!("the sweep stopped at {}: {error}", settings.join(" ")));
                     break;
                 }
             }

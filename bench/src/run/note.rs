@@ -26,13 +26,15 @@ pub fn was_blocked(load: &Measurement, scenario: &Scenario) -> bool {
 /// The note on `result`, of which `load` is one.
 pub fn note(result: &TargetResult, load: &Measurement, scenario: &Scenario) -> String {
     let broker = match scenario.acks.as_str() {
-        "0" => "the socket, as nobody answers".to_owned(),
+        "0" => "the socket (acks=0 gets no response)".to_owned(),
         _ => broker(result, load),
     };
     match scenario.mode {
-        Mode::Saturate if was_blocked(load, scenario) => return format!("the limit was {broker}"),
+        Mode::Saturate if was_blocked(load, scenario) => {
+            return format!("the bottleneck was {broker}");
+        }
         Mode::Saturate => {
-            return format!("the limit was {DRIVER_BOUND}: add producers or workers");
+            return format!("the bottleneck was {DRIVER_BOUND}; add producers or workers");
         }
         Mode::Paced => {}
     }
@@ -57,7 +59,7 @@ pub fn note(result: &TargetResult, load: &Measurement, scenario: &Scenario) -> S
     ];
     let most = parts.into_iter().max_by(|left, right| left.0.total_cmp(&right.0));
     let (us, what) = most.expect("there are parts");
-    format!("{:.0} % of the mean latency went to {what}", us / all_us * 100.0)
+    format!("{:.0} % of the mean latency came from {what}", us / all_us * 100.0)
 }
 
 fn mean_us(stage: &Option<Latency>) -> f64 {
@@ -65,11 +67,11 @@ fn mean_us(stage: &Option<Latency>) -> f64 {
 }
 
 fn batching(result: &TargetResult, scenario: &Scenario) -> String {
-    let Some(records) = result.records_per_batch else { return "linger, at a guess".to_owned() };
+    let Some(records) = result.records_per_batch else { return "linger.ms (estimated)".to_owned() };
     let open_us = result.stages.sealed_us.as_ref().and_then(|it| it.p90).unwrap_or(f64::MAX);
     // The oldest records of a batch that lingers have waited for nearly all of the time.
     let fills = open_us < scenario.linger_ms as f64 * 1e3 * NEARLY_ALL;
-    format!("{} ({records:.0} records a batch)", if fills { "batch fill" } else { "linger" })
+    format!("{} ({records:.0} records per batch)", if fills { "filling batches" } else { "linger" })
 }
 
 fn broker(result: &TargetResult, load: &Measurement) -> String {
@@ -77,11 +79,11 @@ fn broker(result: &TargetResult, load: &Measurement) -> String {
     let busy = cores().sum::<f64>() / cores().count().max(1) as f64;
     let round_trip_us = load.round_trip.map_or(0.0, microseconds);
     if busy >= NEARLY_ALL {
-        format!("CPU: this host was {:.0} % busy", busy * 100.0)
+        format!("CPU load (this host was {:.0} % busy)", busy * 100.0)
     } else if round_trip_us * 2.0 > mean_us(&result.stages.acknowledged_us) {
-        format!("the network ({round_trip_us:.0} \u{b5}s there and back)")
+        format!("the network ({round_trip_us:.0} \u{b5}s round trip)")
     } else if load.topic.flush_messages == "1" {
-        "the broker and its flush".to_owned()
+        "the broker and its fsync".to_owned()
     } else {
         "the broker".to_owned()
     }

@@ -65,7 +65,7 @@ impl Share<'_> {
     /// Fails when the producer is to stop.
     pub fn go_on(&self) -> Result<()> {
         if self.handed.refused.is_some() || self.over.get().is_some() {
-            return Err(ClientError::new(Kind::Closed, "the load was given up"));
+            return Err(ClientError::new(Kind::Closed, "the load was cancelled"));
         }
         Ok(())
     }

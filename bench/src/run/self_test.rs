@@ -130,7 +130,7 @@ fn small() -> Scenario {
 
 /// Gives `work` a CPU that the threads which it starts keep off, unless there is only one.
 fn with_an_idle_core<T>(work: impl FnOnce(Option<usize>) -> Result<T>) -> Result<T> {
-    let failed = |error: io::Error| ClientError::from_io("this host", &error);
+    let failed = |error: io::Error| ClientError::from_io("local host", &error);
     let cpus = allowed_cpus().map_err(failed)?;
     let Some((idle, others @ [_, ..])) = cpus.split_last() else { return work(None) };
     keep_on(others).map_err(failed)?;

@@ -40,20 +40,25 @@ pub fn fate(load: &Measurement) -> Fate {
 pub fn invalid(load: &Measurement, fate: &Fate, scenario: &Scenario) -> Option<String> {
     let (handed, acks) = (&load.handed, &load.acks);
     if let Some(error) = &acks.first_error {
-        return Some(format!("records failed, and their producer sent no more: {error}"));
+        return Some(format!("a producer stopped because records failed: {error}"));
     }
     if let Some(error) = &handed.refused {
-        return Some(format!("a producer took no more records: {error}"));
+        return Some(format!("a producer stopped accepting records: {error}"));
     }
     if let Some(error) = load.read.iter().find_map(|read| read.failure.as_ref()) {
         return Some(format!("a consumer failed: {error}"));
     }
     if fate.delivery.lost > 0 {
-        return Some(format!("{} acknowledged records were not delivered", fate.delivery.lost));
+        return Some(format!(
+            "{} acknowledged records never reached a consumer and count as lost",
+            fate.delivery.lost
+        ));
     }
     if fate.lost_in_warmup > 0 {
         let count = fate.lost_in_warmup;
-        return Some(format!("{count} acknowledged records of the warm-up were not delivered"));
+        return Some(format!(
+            "{count} acknowledged warm-up records never reached a consumer and count as lost"
+        ));
     }
     if fate.delivery.acknowledged == 0 {
         return Some("no record was measured".to_owned());
@@ -71,15 +76,15 @@ fn unpunctual(load: &Measurement, scenario: &Scenario) -> Option<String> {
     let blocked = handed.blocked.as_secs_f64();
     let cause = if was_blocked(load, scenario) {
         format!(
-            "the driver held records up for {blocked:.1} s, as it does when buffer.memory is full: \
-             the broker does not take this rate"
+            "the producer blocked for {blocked:.1} s, probably on a full buffer.memory, so \
+            the broker cannot keep up with this rate"
         )
     } else {
-        "the load generator did not get the CPU it needs, or waited to connect".to_owned()
+        "the load generator was short of CPU or was waiting to connect".to_owned()
     };
     Some(format!(
-        "the schedule was not held: {:.1} % of records were handed over more than {} ms late, the \
-         latest by {:.0} ms; {cause}",
+        "the requested rate was not sustained: {:.1} % of records were sent more than {} ms late, \
+         by up to {:.0} ms; {cause}",
         share * 100.0,
         LATE_AFTER.as_millis(),
         handed.latest.as_secs_f64() * 1e3,

@@ -1,9 +1,9 @@
-//! A crew in another process, on this host or another: both ends of the connection to it.
+//! Both ends of the connection to a worker, which is a client set in another process.
 //!
-//! Orders and answers are lines of JSON, behind a greeting with a secret. Nothing is encrypted.
-//! Owns how two clocks are brought together: the worker's is read many times, and the quickest
-//! exchange places it within half of its length (Cristian, 1989). Failure behaviour: a load ends
-//! with its runner's connection; a worker that fails ends the run.
+//! Requests and responses are lines of JSON, after a handshake with a shared secret. Nothing is
+//! encrypted. The runner reads the worker's clock many times, and the fastest exchange bounds the
+//! offset to half its round trip (Cristian, 1989). A load ends when its runner disconnects, and a
+//! failed worker ends the run.
 
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
@@ -29,7 +29,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const GREETING_BYTES: u64 = 4 << 10;
 const LINE_BYTES: u64 = 4 << 30;
 
-/// How long an answer may take, and one for which a driver may have to be built.
+/// The request timeout, and the timeout of requests that may have to build a driver.
 const PATIENCE: Duration = Duration::from_secs(30);
 const LONG_PATIENCE: Duration = Duration::from_secs(1_800);
 
@@ -63,10 +63,14 @@ fn work_for(socket: TcpStream, secret: &str, dial: Dial) -> io::Result<()> {
     let mut line = Line::new(socket)?;
     let (version, said): (String, String) = line.receive(GREETING_BYTES, PATIENCE)?;
     if said != secret {
-        return line.send(&Err::<(), _>("its secret is another; give both the same --secret-file"));
+        return line.send(&Err::<(), _>(
+            "the secret does not match; use the same --secret-file on both sides",
+        ));
     }
     if version != VERSION {
-        return line.send(&Err::<(), _>(format!("it is millrace {VERSION}; use the same here")));
+        return line.send(&Err::<(), _>(format!(
+            "the worker runs millrace {VERSION}; use the same version on both sides"
+        )));
     }
     line.answer(Ok(()))?;
     let mut crew = Local::default();
@@ -126,7 +130,7 @@ impl Remote {
     pub fn connect(address: &str, secret: &str) -> Result<Self> {
         let line = TcpStream::connect(address).and_then(Line::new).map_err(|error| {
             ClientError::invalid(format!(
-                "worker {address}: {error}; start `millrace bench worker`"
+                "cannot connect to worker {address}: {error}; start `millrace bench worker` there"
             ))
         })?;
         let clock = WorkerClock { worker: address.to_owned(), ..WorkerClock::default() };

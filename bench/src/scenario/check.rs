@@ -24,27 +24,33 @@ impl Scenario {
     /// With the flag to change.
     pub fn validate(&self) -> Result<()> {
         let rules = [
-            (self.duration_s > 0, "--duration 0 measures nothing; give seconds"),
-            (self.end() < payload::DUE_MAX, "--duration, --warmup: a run lasts 78 hours at most"),
-            ((1..=10_000).contains(&self.repetitions), "--repetitions: give 1 to 10000"),
-            (i64::try_from(self.seed | self.keys).is_ok(), "--seed, --keys: give less than 2^63"),
+            (self.duration_s > 0, "--duration must be at least 1 second"),
+            (
+                self.end() < payload::DUE_MAX,
+                "--duration and --warmup together must be under 78 hours",
+            ),
+            ((1..=10_000).contains(&self.repetitions), "--repetitions must be 1 to 10000"),
+            (i64::try_from(self.seed | self.keys).is_ok(), "--seed and --keys must be below 2^63"),
             (
                 self.record_size_bytes.max(self.batch_size_bytes) <= 1 << 30,
-                "--record-size, --batch-size: give 1 GiB at most",
+                "--record-size and --batch-size must be at most 1 GiB",
             ),
             (
                 self.record_size_bytes >= payload::MIN_BYTES,
-                "--record-size: give at least 16 bytes, which say when a record was due",
+                "--record-size must be at least 16 bytes, to hold the scheduled send time",
             ),
-            ((1..=payload::PRODUCERS_MAX).contains(&self.producers), "--producers: give 1 to 4096"),
+            (
+                (1..=payload::PRODUCERS_MAX).contains(&self.producers),
+                "--producers must be 1 to 4096",
+            ),
             (
                 (1..=4_096).contains(&self.subscriptions),
-                "--subscriptions: give 1 to 4096, or --consumers 0",
+                "--subscriptions must be 1 to 4096; use --consumers 0 to run without consumers",
             ),
-            (self.partitions > 0, "--partitions: give at least 1"),
+            (self.partitions > 0, "--partitions must be at least 1"),
             (
                 self.consumer_delay_s < self.end().as_secs(),
-                "--consumer-delay: the run is over by then",
+                "--consumer-delay must be shorter than the run",
             ),
         ];
         first_broken(&rules)?;
@@ -61,18 +67,18 @@ impl Scenario {
         let rules = [
             (
                 is_rate(self.rate) || self.arrivals == Pattern::Ramp && self.rate == 0.0,
-                "--rate: give a number above 0, or --mode saturate",
+                "--rate must be above 0, unless you use --mode saturate",
             ),
             (
                 self.arrivals != Pattern::Ramp
                     || self.ramp_from.is_finite()
                         && self.ramp_from >= 0.0
                         && self.ramp_from + self.rate > 0.0,
-                "--ramp-from: give the rate at the start",
+                "--ramp-from must be 0 or more, and above 0 if --rate is 0",
             ),
             (
                 self.arrivals != Pattern::Bursts || self.burst_period_ms > 0,
-                "--burst-period-ms: give a number above 0",
+                "--burst-period-ms must be above 0",
             ),
             (
                 self.arrivals != Pattern::Trace || !self.trace.is_empty(),

@@ -25,10 +25,11 @@ use crate::arrivals::{Arrivals, Pattern, Shape, read_trace};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mode {
-    /// At the instants of a schedule, whatever the broker does (open loop)
+    /// On a fixed schedule, however the broker responds (open loop)
     #[default]
     Paced,
-    /// As fast as the broker takes records (closed loop): for the highest rate, not for latency
+    /// As fast as the broker accepts records (closed loop); measures maximum throughput, not
+    /// latency
     Saturate,
 }
 
@@ -36,12 +37,12 @@ pub enum Mode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Durability {
-    /// What the broker has it mean without being told
+    /// The broker's default
     #[default]
     Broker,
-    /// The record is on the disk (flush.messages=1)
+    /// Acknowledged after fsync (flush.messages=1)
     Flushed,
-    /// The record is written, and flushed when the system likes
+    /// Acknowledged before fsync
     Written,
 }
 
@@ -49,12 +50,12 @@ pub enum Durability {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Driver {
-    /// The one of this program
+    /// Millrace's built-in client
     #[default]
     Native,
     /// librdkafka, built on first use with cargo, make and a C compiler
     Librdkafka,
-    /// Apache Kafka's Java client, fetched on first use with Maven; wants a JDK 17
+    /// Apache Kafka's Java client, downloaded on first use with Maven; needs JDK 17
     Java,
 }
 
@@ -68,10 +69,10 @@ impl fmt::Display for Driver {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Pacer {
-    /// Asleep, which costs some microseconds of delay and no CPU
+    /// Sleep, which adds a few microseconds of delay and uses no CPU
     #[default]
     Sleep,
-    /// Awake for the last 100 microseconds, which wants a core for each producer
+    /// Busy-wait for the last 100 microseconds; needs one core per producer
     Spin,
 }
 
@@ -93,102 +94,102 @@ pub struct Scenario {
     /// What it is for, in a sentence.
     #[arg(skip)]
     pub description: String,
-    /// How the load is put on
+    /// How to generate the load
     #[arg(long, value_enum)]
     pub mode: Mode,
-    /// Records per second of all producers together
+    /// Total records per second across all producers
     #[arg(long, value_name = "RECORDS/S")]
     pub rate: f64,
-    /// How records are spread over time
+    /// How send times are distributed
     #[arg(long, value_enum)]
     pub arrivals: Pattern,
-    /// From one burst to the next, in ms, where records come in bursts
+    /// Interval between bursts in ms, for --arrivals bursts
     #[arg(long, value_name = "MS")]
     pub burst_period_ms: u64,
-    /// Records per second at the start of a ramp; it ends at --rate
+    /// Initial records per second for --arrivals ramp; the ramp ends at --rate
     #[arg(long, value_name = "RECORDS/S")]
     pub ramp_from: f64,
-    /// File with one instant a line, in seconds since the start, for arrivals as in a trace
+    /// File with one send time per line, in seconds since the start, for --arrivals trace
     #[arg(long, value_name = "FILE")]
     pub trace: String,
-    /// Length of the measurement, in seconds
+    /// Length of the measurement after the warm-up, in seconds
     #[arg(long = "duration", value_name = "SECONDS")]
     pub duration_s: u64,
-    /// Load before it that no figure includes, in seconds
+    /// Length of the unmeasured warm-up, in seconds
     #[arg(long = "warmup", value_name = "SECONDS")]
     pub warmup_s: u64,
-    /// How often each target is measured; with several targets in rotated order
+    /// Number of measurements per target; several targets run in rotating order
     #[arg(long, value_name = "N")]
     pub repetitions: u32,
-    /// Bytes of a record's value
+    /// Size of each record's value, in bytes
     #[arg(long = "record-size", value_name = "BYTES")]
     pub record_size_bytes: usize,
-    /// Different keys of records; 0 for records without a key
+    /// Number of distinct keys; 0 sends records without a key
     #[arg(long, value_name = "N")]
     pub keys: u64,
-    /// Topic to use and keep; if empty, one is made for each run and deleted after it
+    /// Topic to use and keep; if empty, each run creates and deletes a temporary topic
     #[arg(long, value_name = "NAME")]
     pub topic: String,
-    /// Partitions of a topic that is made
+    /// Partition count if the topic is created
     #[arg(long, value_name = "N")]
     pub partitions: i32,
-    /// Replicas of each; -1 for the broker's default
+    /// Replication factor if the topic is created; -1 uses the broker's default
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub replication_factor: i16,
-    /// What an acknowledgement is to mean on a topic that is made
+    /// What an acknowledgement guarantees, if the topic is created
     #[arg(long, value_enum)]
     pub durability: Durability,
-    /// A setting of a topic that is made; may be given several times
+    /// A topic setting, applied if the topic is created; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub topic_config: Vec<String>,
-    /// Producers, each with connections and a thread of its own
+    /// Number of producers, each with its own thread and connections
     #[arg(long, value_name = "N")]
     pub producers: u32,
-    /// Groups of consumers that each read every record
+    /// Number of independent consumer sets that each read every record
     #[arg(long, value_name = "N")]
     pub subscriptions: u32,
-    /// Consumers of each subscription, which share its partitions; 0 to read only after the run,
-    /// for the delivery check
+    /// Consumers per subscription, which share its partitions; 0 reads only after the run, to check
+    /// delivery
     #[arg(long, value_name = "N")]
     pub consumers: u32,
-    /// Consumers begin so many seconds after the load, and catch up
+    /// Start the consumers this many seconds late, so that they must catch up
     #[arg(long = "consumer-delay", value_name = "SECONDS")]
     pub consumer_delay_s: u64,
-    /// 0, 1 or all
+    /// Required acknowledgements: 0, 1 or all
     #[arg(long)]
     pub acks: String,
-    /// linger.ms
+    /// How long a batch waits for more records, in ms (linger.ms)
     #[arg(long, value_name = "MS")]
     pub linger_ms: u64,
-    /// batch.size
+    /// Maximum batch size in bytes (batch.size)
     #[arg(long = "batch-size", value_name = "BYTES")]
     pub batch_size_bytes: usize,
-    /// max.in.flight.requests.per.connection
+    /// Maximum unacknowledged requests per connection (max.in.flight.requests.per.connection)
     #[arg(long, value_name = "N")]
     pub max_in_flight: usize,
-    /// none, gzip, snappy, lz4 or zstd; what records hold does not compress
+    /// Compression codec: none, gzip, snappy, lz4 or zstd; the payloads are incompressible
     #[arg(long, value_name = "CODEC")]
     pub compression_type: String,
-    /// Any other setting of the producers, under Kafka's name; may be given several times
+    /// Any other producer setting, with Kafka's name; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub producer_property: Vec<String>,
-    /// Any setting of the consumers, under Kafka's name; may be given several times
+    /// A consumer setting, with Kafka's name; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub consumer_property: Vec<String>,
-    /// The client that puts the load on
+    /// Client library that generates the load
     #[arg(long, value_enum)]
     pub driver: Driver,
     /// How the load generator waits for the next record
     #[arg(long, value_enum)]
     pub pacer: Pacer,
-    /// Seed of all chance in the run
+    /// Random seed
     #[arg(long, value_name = "N")]
     pub seed: u64,
-    /// A field to sweep over, by the name of its flag or of Kafka's setting, as in
-    /// linger.ms=0,5,20; may be given several times
+    /// A parameter to sweep, named like its flag or Kafka setting, such as linger.ms=0,5,20; may be
+    /// repeated
     #[arg(long, value_name = "NAME=VALUE,...")]
     pub vary: Vec<String>,
-    /// Which combinations of those values are measured
+    /// Which combinations of the --vary values to measure
     #[arg(long, value_enum)]
     pub design: Design,
 }
@@ -247,7 +248,7 @@ impl Scenario {
         let text = std::fs::read_to_string(word).map_err(|error| {
             let names = names().collect::<Vec<_>>().join(", ");
             ClientError::invalid(format!(
-                "{word} is no scenario ({names}) and no file that can be read: {error}"
+                "{word} is neither a built-in scenario ({names}) nor a readable file: {error}"
             ))
         })?;
         let is_yaml = [".yaml", ".yml"].iter().any(|end| word.ends_with(end));
@@ -312,7 +313,7 @@ impl fmt::Display for Scenario {
         }
         write!(out, " of {} B", self.record_size_bytes)?;
         if self.mode == Mode::Saturate {
-            write!(out, " as fast as they are taken")?;
+            write!(out, " at maximum throughput")?;
         } else if self.arrivals != Pattern::Constant {
             let pattern = self.arrivals.to_possible_value();
             write!(out, " ({})", pattern.as_ref().map_or("", |it| it.get_name()))?;
@@ -334,7 +335,7 @@ impl fmt::Display for Scenario {
             if self.pacer == Pacer::Spin { ", spinning pacer" } else { "" },
         )?;
         if !self.vary.is_empty() {
-            write!(out, "; but with {}", self.vary.join(" and "))?;
+            write!(out, "; varying {}", self.vary.join(" and "))?;
         }
         Ok(())
     }

@@ -26,7 +26,7 @@ pub(super) fn parse(origin: &str, text: &str) -> Result<Scenario> {
         let taken = pair.and_then(|(name, value)| take(&mut scenario, name, value));
         if taken.is_none() {
             return Err(ClientError::invalid(format!(
-                "{origin}:{number}: {line}: not a workload that this bench can put on"
+                "{origin}:{number}: unsupported workload setting `{line}`"
             )));
         }
     }

@@ -21,10 +21,10 @@ const OF_TOPICS: [&str; 3] = ["partitions", "replication_factor", "durability"];
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Design {
-    /// All of them
+    /// Every combination
     #[default]
     Grid,
-    /// Few, in which each value of each field meets each value of each other field
+    /// A small set of combinations that covers every pair of values
     Pairwise,
 }
 
@@ -43,7 +43,11 @@ impl Scenario {
         let rows = match self.design {
             Design::Grid if count <= POINTS_MAX => grid(&sizes),
             Design::Pairwise if count <= CANDIDATES_MAX => pairwise(grid(&sizes)),
-            _ => return Err(ClientError::invalid(format!("--vary: {count} points; give fewer"))),
+            _ => {
+                return Err(ClientError::invalid(format!(
+                    "--vary yields {count} combinations, which is too many; use fewer values"
+                )));
+            }
         };
         rows.iter().map(|row| point(base.clone(), &factors, row)).collect()
     }
@@ -57,7 +61,7 @@ impl Scenario {
                 Factor { name, field: field(name, fields)?, values: values.split(',').collect() };
             if !self.topic.is_empty() && OF_TOPICS.contains(&&*factor.field) {
                 return Err(ClientError::invalid(format!(
-                    "--vary {name} makes topics: drop --topic"
+                    "--vary {name} needs a new topic for each value; remove --topic"
                 )));
             }
             factors.retain(|it| it.field != factor.field);
@@ -85,7 +89,9 @@ fn field(name: &str, fields: &Table) -> Result<String> {
     let plain = name.trim_end_matches(".requests.per.connection").replace(['.', '-'], "_");
     let mut keys = ["", "_bytes", "_s", "_type"].into_iter().map(|unit| format!("{plain}{unit}"));
     keys.find(|key| fields.get(key).is_some_and(|it| !it.is_array())).ok_or_else(|| {
-        ClientError::invalid(format!("--vary {name}: give a flag's name, such as linger-ms=0,5"))
+        ClientError::invalid(format!(
+            "--vary {name}: expected the name of a scenario flag, such as linger-ms=0,5"
+        ))
     })
 }
 

@@ -71,8 +71,8 @@ fn an_invalid_target_is_named_and_makes_no_claim() {
     let page = keep("invalid", std::slice::from_ref(&run));
     let claim = between(&page, "class=\"claim\"", "</p>");
     assert!(claim.contains("by steady") && !claim.contains("spiky"), "{claim}");
-    assert!(page.contains("Does not count:"));
-    assert!(report::summary(&run).contains("(INVALID: the schedule was not held"));
+    assert!(page.contains("Invalid result:"));
+    assert!(report::summary(&run).contains("(INVALID: the requested rate was not sustained"));
 }
 
 #[test]

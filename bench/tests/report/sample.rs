@@ -75,7 +75,7 @@ pub fn run(seed: u64, habits: &[Habits]) -> RunResult {
 /// The same run after its schedule was not held.
 pub fn invalid(mut run: RunResult) -> RunResult {
     let reason =
-        "the schedule was not held: 4.2 % of records were handed over more than 10 ms late";
+        "the requested rate was not sustained: 4.2 % of records were sent more than 10 ms late";
     run.valid = false;
     run.invalid_reason = Some(reason.to_owned());
     let last = run.targets.last_mut().expect("a run has a target");

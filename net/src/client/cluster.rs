@@ -1,6 +1,6 @@
-//! What a client knows of the cluster: brokers, topics, partitions and who leads them.
+//! Cluster metadata: brokers, topics, partitions and leaders.
 //!
-//! A value made from one Metadata answer and replaced as a whole. Knows no socket.
+//! The types here are built from Metadata responses and do no I/O.
 
 use std::{collections::BTreeMap, time::Instant};
 
@@ -18,7 +18,7 @@ use crate::wire::{
     },
 };
 
-/// One broker as it advertises itself to the listener we came through.
+/// A broker, with the address that it advertises on the client's listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
     /// `node.id`.
@@ -49,13 +49,13 @@ pub struct PartitionInfo {
     pub partition: i32,
     /// Node id of the leader, or -1.
     pub leader: i32,
-    /// Leader epoch, or -1 from a broker that does not tell.
+    /// The leader epoch, or -1 if the broker does not report it.
     pub leader_epoch: i32,
     /// Node ids of all replicas, the preferred leader first.
     pub replicas: Vec<i32>,
     /// Node ids of the replicas in sync.
     pub isr: Vec<i32>,
-    /// Node ids of replicas whose broker or disk is gone.
+    /// The node IDs of offline replicas.
     pub offline: Vec<i32>,
 }
 
@@ -66,9 +66,9 @@ pub struct TopicInfo {
     pub name: String,
     /// Its id; zero from a broker older than 2.8.
     pub topic_id: TopicId,
-    /// Whether the broker keeps it for itself.
+    /// Whether this is an internal topic.
     pub internal: bool,
-    /// Kafka's code when the broker cannot describe it.
+    /// The topic's error code in the Metadata response.
     pub error_code: ErrorCode,
     /// Partitions by index, ascending.
     pub partitions: Vec<PartitionInfo>,
@@ -82,7 +82,7 @@ impl TopicInfo {
         self.partitions.get(at)
     }
 
-    /// The broker's refusal to describe this topic, if it did.
+    /// Returns the topic's error code as an error, if it has one.
     #[must_use]
     pub fn failure(&self) -> Option<ClientError> {
         (!self.error_code.is_none()).then(|| {
@@ -91,7 +91,7 @@ impl TopicInfo {
     }
 }
 
-/// The cluster at one moment.
+/// A snapshot of the cluster metadata.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     /// `cluster.id`.
@@ -100,14 +100,14 @@ pub struct Cluster {
     pub controller_id: i32,
     /// Brokers by node id.
     pub brokers: BTreeMap<i32, Broker>,
-    /// Topics by name: those asked for.
+    /// The requested topics, by name.
     pub topics: BTreeMap<String, TopicInfo>,
-    /// When it was asked for.
+    /// When the metadata was fetched.
     pub as_of: Instant,
 }
 
 impl Cluster {
-    /// A cluster of which nothing is known.
+    /// Returns empty metadata.
     #[must_use]
     pub fn unknown(now: Instant) -> Self {
         Self {
@@ -119,7 +119,7 @@ impl Cluster {
         }
     }
 
-    /// The cluster as `response` of `now` shows it.
+    /// Builds the metadata from a `response` that was received at `now`.
     #[must_use]
     pub fn of(response: MetadataResponse, now: Instant) -> Self {
         let brokers = response.brokers.iter().map(broker).map(|it| (it.node_id, it)).collect();
@@ -141,8 +141,8 @@ impl Cluster {
         self.brokers.get(&info.leader)
     }
 
-    /// Takes a newer answer about some topics, keeping the others. A leader epoch never goes back
-    /// (KIP-320): an older answer about a partition is dropped.
+    /// Merges newer metadata for some topics and keeps the other topics. Partition metadata with an
+    /// older leader epoch is ignored (KIP-320).
     pub fn merge(&mut self, newer: Self) {
         for (name, mut topic) in newer.topics {
             if let Some(known) = self.topics.get(&name)

@@ -1,4 +1,4 @@
-//! What the error codes of an answer mean for a client: retry, look for the leader, or give up.
+//! Explains Kafka error codes and classifies them as retriable or not.
 
 use super::error::{ClientError, Kind};
 use crate::wire::ErrorCode;
@@ -6,49 +6,67 @@ use crate::wire::ErrorCode;
 /// What to do about a code, where its name alone does not say it.
 fn advice(code: ErrorCode) -> &'static str {
     match code {
-        ErrorCode::OffsetOutOfRange => "the offset is outside of the log",
-        ErrorCode::CorruptMessage => "the batch's checksum does not match its bytes",
-        ErrorCode::UnknownTopicOrPartition => "the broker has no such topic or partition",
-        ErrorCode::LeaderNotAvailable => "the partition has no leader at the moment",
-        ErrorCode::NotLeaderOrFollower => "the partition is led by another broker",
-        ErrorCode::RequestTimedOut => "the broker ran out of time",
-        ErrorCode::ReplicaNotAvailable => "the replica is not ready",
-        ErrorCode::MessageTooLarge => "raise max.message.bytes of the topic or send less at once",
-        ErrorCode::NetworkException => "the broker lost its connection to another",
-        ErrorCode::CoordinatorLoadInProgress => "the coordinator is loading",
-        ErrorCode::CoordinatorNotAvailable => "there is no coordinator at the moment",
-        ErrorCode::NotCoordinator => "another broker coordinates",
-        ErrorCode::InvalidTopicException => "a name has 1 to 249 of letters, digits, '.', '_', '-'",
-        ErrorCode::RecordListTooLarge => "the batch exceeds segment.bytes of the topic",
-        ErrorCode::NotEnoughReplicas => "fewer replicas in sync than min.insync.replicas",
-        ErrorCode::NotEnoughReplicasAfterAppend => "appended, but replicas fell out of sync",
-        ErrorCode::InvalidRequiredAcks => "acks is 0, 1 or all",
-        ErrorCode::TopicAuthorizationFailed => "not allowed on this topic",
-        ErrorCode::ClusterAuthorizationFailed => "not allowed on this cluster",
-        ErrorCode::InvalidTimestamp => "the timestamp is outside of the topic's bounds",
-        ErrorCode::UnsupportedVersion => "the broker does not know this request version",
-        ErrorCode::TopicAlreadyExists => "the topic exists already",
-        ErrorCode::InvalidPartitions => "the number of partitions must be above the present one",
-        ErrorCode::InvalidReplicationFactor => "there are not that many brokers",
-        ErrorCode::InvalidReplicaAssignment => "the replica assignment is not consistent",
-        ErrorCode::InvalidConfig => "a topic setting is unknown or out of range",
-        ErrorCode::NotController => "another broker is the controller",
-        ErrorCode::InvalidRequest => "the broker does not accept this request",
-        ErrorCode::UnsupportedForMessageFormat => "the log's format is too old",
-        ErrorCode::PolicyViolation => "a policy of the cluster forbids it",
-        ErrorCode::OutOfOrderSequenceNumber => "batches before this one did not arrive",
-        ErrorCode::DuplicateSequenceNumber => "the batch is in the log already",
-        ErrorCode::InvalidProducerEpoch => "another producer took over this id",
-        ErrorCode::KafkaStorageError => "the broker's disk failed; see the broker's log",
-        ErrorCode::UnknownProducerId => "the broker has forgotten this producer",
-        ErrorCode::FencedLeaderEpoch => "the leader changed",
-        ErrorCode::UnknownLeaderEpoch => "the broker has not heard of the new leader yet",
-        ErrorCode::UnsupportedCompressionType => "choose another compression.type",
-        ErrorCode::OffsetNotAvailable => "the new leader does not know its end yet",
-        ErrorCode::InvalidRecord => "the broker refuses a record of the batch",
-        ErrorCode::ThrottlingQuotaExceeded => "a quota is used up",
-        ErrorCode::UnknownTopicId => "the topic was deleted or made anew",
-        ErrorCode::InconsistentTopicId => "the topic was made anew",
+        ErrorCode::OffsetOutOfRange => "the offset is outside the log's range",
+        ErrorCode::CorruptMessage => "the record batch is corrupt",
+        ErrorCode::UnknownTopicOrPartition => "the topic or partition does not exist",
+        ErrorCode::LeaderNotAvailable => "the partition currently has no leader",
+        ErrorCode::NotLeaderOrFollower => "this broker is not the partition's leader",
+        ErrorCode::RequestTimedOut => "the request timed out on the broker",
+        ErrorCode::ReplicaNotAvailable => "the replica is not available",
+        ErrorCode::MessageTooLarge => {
+            "the batch is too large; raise the topic's max.message.bytes or send smaller batches"
+        }
+        ErrorCode::NetworkException => "the broker lost its connection to another broker",
+        ErrorCode::CoordinatorLoadInProgress => "the coordinator is still loading",
+        ErrorCode::CoordinatorNotAvailable => "the coordinator is not available",
+        ErrorCode::NotCoordinator => "this broker is not the coordinator",
+        ErrorCode::InvalidTopicException => {
+            "a topic name must be 1 to 249 letters, digits, '.', '_' or '-'"
+        }
+        ErrorCode::RecordListTooLarge => "the batch is larger than the topic's segment.bytes",
+        ErrorCode::NotEnoughReplicas => "there are fewer in-sync replicas than min.insync.replicas",
+        ErrorCode::NotEnoughReplicasAfterAppend => {
+            "the batch was appended, but to fewer in-sync replicas than min.insync.replicas"
+        }
+        ErrorCode::InvalidRequiredAcks => "acks must be 0, 1 or all",
+        ErrorCode::TopicAuthorizationFailed => "not authorized to access this topic",
+        ErrorCode::ClusterAuthorizationFailed => "not authorized for this cluster operation",
+        ErrorCode::InvalidTimestamp => "the timestamp is outside the range that the topic allows",
+        ErrorCode::UnsupportedVersion => "the broker does not support this API version",
+        ErrorCode::TopicAlreadyExists => "the topic already exists",
+        ErrorCode::InvalidPartitions => {
+            "the partition count must be positive and can only increase"
+        }
+        ErrorCode::InvalidReplicationFactor => {
+            "the replication factor must be between 1 and the number of brokers"
+        }
+        ErrorCode::InvalidReplicaAssignment => "the replica assignment is invalid",
+        ErrorCode::InvalidConfig => "a setting is unknown or has an invalid value",
+        ErrorCode::NotController => "this broker is not the controller",
+        ErrorCode::InvalidRequest => "the broker rejected the request as invalid",
+        ErrorCode::UnsupportedForMessageFormat => {
+            "the log's message format is too old for this request"
+        }
+        ErrorCode::PolicyViolation => "the request violates a cluster policy",
+        ErrorCode::OutOfOrderSequenceNumber => {
+            "the sequence number is out of order; earlier batches are missing"
+        }
+        ErrorCode::DuplicateSequenceNumber => "the batch is a duplicate and is already in the log",
+        ErrorCode::InvalidProducerEpoch => {
+            "this producer was fenced by a newer epoch of its producer ID"
+        }
+        ErrorCode::KafkaStorageError => "the broker has a disk error; see the broker's log",
+        ErrorCode::UnknownProducerId => "the broker has no state for this producer ID",
+        ErrorCode::FencedLeaderEpoch => "the leader epoch is outdated because the leader changed",
+        ErrorCode::UnknownLeaderEpoch => "the broker does not know the new leader epoch yet",
+        ErrorCode::UnsupportedCompressionType => {
+            "the codec is not supported; choose another compression.type"
+        }
+        ErrorCode::OffsetNotAvailable => "the new leader's high watermark has not caught up yet",
+        ErrorCode::InvalidRecord => "the broker rejected a record in the batch",
+        ErrorCode::ThrottlingQuotaExceeded => "a quota was exceeded; retry later",
+        ErrorCode::UnknownTopicId => "the topic ID is unknown; the topic was deleted or recreated",
+        ErrorCode::InconsistentTopicId => "the topic ID has changed; the topic was recreated",
         _ => advice_on_groups(code),
     }
 }
@@ -56,32 +74,38 @@ fn advice(code: ErrorCode) -> &'static str {
 /// The same for what coordinators of groups answer.
 fn advice_on_groups(code: ErrorCode) -> &'static str {
     match code {
-        ErrorCode::OffsetMetadataTooLarge => "what is noted with an offset is too long",
-        ErrorCode::IllegalGeneration => "the group has gone on without this member",
+        ErrorCode::OffsetMetadataTooLarge => "the offset's metadata string is too long",
+        ErrorCode::IllegalGeneration => {
+            "the group has rebalanced, and this member's generation is outdated"
+        }
         ErrorCode::InconsistentGroupProtocol => {
-            "the members have no way to assign partitions in common; see \
-             partition.assignment.strategy"
+            "the members have no assignor in common; check partition.assignment.strategy"
         }
         ErrorCode::InvalidGroupId => "group.id must not be empty",
-        ErrorCode::UnknownMemberId => "the group has no such member",
+        ErrorCode::UnknownMemberId => "the member is not in the group",
         ErrorCode::InvalidSessionTimeout => {
-            "session.timeout.ms is outside of what the broker allows; see \
-             group.min.session.timeout.ms and group.max.session.timeout.ms there"
+            "session.timeout.ms must be between the broker's group.min.session.timeout.ms and \
+             group.max.session.timeout.ms"
         }
-        ErrorCode::RebalanceInProgress => "the group is assigning its partitions anew",
-        ErrorCode::GroupAuthorizationFailed => "not allowed on this group",
-        ErrorCode::NonEmptyGroup => "the group has members; stop them first",
-        ErrorCode::GroupIdNotFound => "there is no such group",
-        ErrorCode::GroupMaxSizeReached => "the group has as many members as the broker allows",
-        ErrorCode::FencedInstanceId => "another member has taken over this group.instance.id",
-        ErrorCode::GroupSubscribedToTopic => "members of the group read this topic",
-        ErrorCode::UnstableOffsetCommit => "a transaction is about to change the offset",
-        _ => "the broker refused; see its log",
+        ErrorCode::RebalanceInProgress => "the group is rebalancing",
+        ErrorCode::GroupAuthorizationFailed => "not authorized to access this group",
+        ErrorCode::NonEmptyGroup => "the group has active members; stop them first",
+        ErrorCode::GroupIdNotFound => "the group does not exist",
+        ErrorCode::GroupMaxSizeReached => "the group has reached its maximum size",
+        ErrorCode::FencedInstanceId => {
+            "this member was fenced by another with the same group.instance.id"
+        }
+        ErrorCode::GroupSubscribedToTopic => "the group is still subscribed to this topic",
+        ErrorCode::UnstableOffsetCommit => {
+            "an open transaction has a pending commit for this offset"
+        }
+        _ => "the broker rejected the request; see the broker's log",
     }
 }
 
 impl ClientError {
-    /// The broker refused with `code`; `message` is its own text, if it sent one.
+    /// Creates the error for a response with `code`. `message` is the broker's error message, if
+    /// any.
     #[must_use]
     pub fn refused(code: ErrorCode, message: Option<&str>) -> Self {
         let text = message.filter(|message| !message.is_empty()).unwrap_or(advice(code));
@@ -101,7 +125,7 @@ impl ClientError {
         self.code() == ErrorCode::UnknownTopicOrPartition
     }
 
-    /// Whether the broker says that the right leader was there already.
+    /// Whether the broker says that no leader election was needed.
     #[must_use]
     pub fn is_election_not_needed(&self) -> bool {
         self.code() == ErrorCode::ElectionNotNeeded
@@ -113,7 +137,8 @@ impl ClientError {
         self.code() == ErrorCode::GroupIdNotFound
     }
 
-    /// Whether trying again may help: a retriable answer, or no answer at all.
+    /// Whether a retry may succeed. This is true for retriable error codes, timeouts and connection
+    /// failures.
     #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self.kind() {

@@ -1,7 +1,7 @@
-//! Settings of the client, under Kafka's own names and with the defaults of its Java client 4.x.
+//! Client settings, with the names and defaults of Kafka's Java client 4.x.
 //!
-//! Owns names, defaults, parsing and the relations between settings. A setting that is unknown,
-//! ill-typed or contradicts another is one line of error before anything is sent.
+//! This module parses and validates the settings. An unknown setting, an invalid value or a
+//! conflict between settings is reported before anything is sent.
 
 use millrace_engine::batch::Codec;
 
@@ -11,27 +11,27 @@ use super::{
     partitioner::Strategy,
 };
 
-/// What every kind of client needs to reach a cluster.
+/// The settings that producers, consumers and admin clients share.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
     /// `bootstrap.servers`: `host:port`, several separated by commas.
     pub bootstrap_servers: String,
     /// `client.id`: shown in the broker's logs and metrics.
     pub client_id: String,
-    /// `request.timeout.ms`: how long an answer may take.
+    /// `request.timeout.ms`: the timeout of one request.
     pub request_timeout_ms: u64,
     /// `retry.backoff.ms`: the first wait before a retry; it doubles up to one second.
     pub retry_backoff_ms: u64,
-    /// `metadata.max.age.ms`: leaders and partitions are asked for again after this time.
+    /// `metadata.max.age.ms`: the interval between metadata refreshes.
     pub metadata_max_age_ms: u64,
-    /// `socket.connection.setup.timeout.ms`: how long a connection may take.
+    /// `socket.connection.setup.timeout.ms`: the timeout for opening a connection.
     pub connection_setup_timeout_ms: u64,
     /// `default.api.timeout.ms`: how long an admin or metadata call may take, retries included.
     pub default_api_timeout_ms: u64,
 }
 
 impl ClientConfig {
-    /// Defaults for the cluster behind `bootstrap_servers`.
+    /// Returns the default settings with the given `bootstrap_servers`.
     #[must_use]
     pub fn new(bootstrap_servers: impl Into<String>) -> Self {
         Self {
@@ -45,10 +45,10 @@ impl ClientConfig {
         }
     }
 
-    /// Sets one setting by Kafka's name. `Ok(false)` when the name is not one of these.
+    /// Sets a setting by its Kafka name. Returns `Ok(false)` if the name is unknown.
     ///
     /// # Errors
-    /// `Invalid` when the value is not of the setting's type, or asks for security.
+    /// `Invalid` if the value has the wrong type, or if `security.protocol` is not `PLAINTEXT`.
     pub fn set_if_known(&mut self, name: &str, value: &str) -> Result<bool> {
         match name {
             "bootstrap.servers" => value.clone_into(&mut self.bootstrap_servers),
@@ -70,9 +70,9 @@ impl ClientConfig {
 /// Kafka's `acks`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Acks {
-    /// `0`: no answer is awaited; a record may be lost unnoticed.
+    /// `0`: does not wait for a response, so a record may be lost unnoticed.
     None,
-    /// `1`: the leader alone.
+    /// `1`: waits for the leader only.
     Leader,
     /// `all` (`-1`): every in-sync replica.
     #[default]
@@ -99,7 +99,7 @@ impl Acks {
             "0" => Ok(Self::None),
             "1" => Ok(Self::Leader),
             "all" | "-1" => Ok(Self::All),
-            _ => Err(ClientError::invalid(format!("acks={value}: give 0, 1 or all"))),
+            _ => Err(ClientError::invalid(format!("acks={value}: expected 0, 1 or all"))),
         }
     }
 }
@@ -121,12 +121,12 @@ pub struct ProducerConfig {
     pub acks: Acks,
     /// `retries`: attempts after the first, within `delivery.timeout.ms`.
     pub retries: u32,
-    /// `delivery.timeout.ms`: from `send` to success or failure.
+    /// `delivery.timeout.ms`: the longest time from `send` until success or failure.
     pub delivery_timeout_ms: u64,
     /// `max.in.flight.requests.per.connection`.
     pub max_in_flight: usize,
-    /// `enable.idempotence`: no duplicate and no reordering through retries. `None` means: on
-    /// unless another setting rules it out, as in Kafka.
+    /// `enable.idempotence`: retries cause no duplicates and no reordering. `None` enables it
+    /// unless another setting conflicts, as in Kafka.
     pub enable_idempotence: Option<bool>,
     /// `compression.type`.
     pub compression_type: Codec,
@@ -136,11 +136,12 @@ pub struct ProducerConfig {
     pub max_request_size: usize,
 }
 
-/// In-flight requests beyond which idempotence cannot hold: brokers remember five batches (KIP-98).
+/// The most in-flight requests that idempotence allows, because brokers keep five batches per
+/// producer (KIP-98).
 pub const IDEMPOTENT_IN_FLIGHT_MAX: usize = millrace_engine::limits::PRODUCER_BATCHES_KEPT;
 
 impl ProducerConfig {
-    /// Defaults for the cluster behind `bootstrap_servers`.
+    /// Returns the default settings with the given `bootstrap_servers`.
     #[must_use]
     pub fn new(bootstrap_servers: impl Into<String>) -> Self {
         Self {
@@ -193,8 +194,8 @@ impl ProducerConfig {
         Ok(true)
     }
 
-    /// Whether this producer is idempotent: as asked, else on when `acks`, `retries` and the
-    /// in-flight bound allow it.
+    /// Whether idempotence is enabled. If it was not set explicitly, it is enabled when `acks`,
+    /// `retries` and the in-flight limit allow it.
     #[must_use]
     pub fn idempotent(&self) -> bool {
         self.enable_idempotence.unwrap_or_else(|| self.idempotence_obstacle().is_none())
@@ -211,21 +212,22 @@ impl ProducerConfig {
             .then_some("max.in.flight.requests.per.connection of at most 5")
     }
 
-    /// Checks how the settings relate.
+    /// Checks that the settings are consistent with each other.
     ///
     /// # Errors
-    /// `Invalid` with the setting to change.
+    /// `Invalid`, with a message that names the setting to change.
     pub fn validate(&self) -> Result<()> {
         if self.enable_idempotence == Some(true)
             && let Some(needed) = self.idempotence_obstacle()
         {
             return Err(ClientError::invalid(format!(
-                "enable.idempotence=true needs {needed}; change that or turn idempotence off"
+                "enable.idempotence=true requires {needed}; change that setting or disable \
+                 idempotence"
             )));
         }
         if self.max_in_flight == 0 {
             return Err(ClientError::invalid(
-                "max.in.flight.requests.per.connection=0 sends nothing; give at least 1",
+                "max.in.flight.requests.per.connection must be at least 1",
             ));
         }
         if self.delivery_timeout_ms < self.linger_ms + self.client.request_timeout_ms {
@@ -235,19 +237,19 @@ impl ProducerConfig {
         }
         if self.buffer_memory < self.batch_size {
             return Err(ClientError::invalid(
-                "buffer.memory holds no batch of batch.size; raise it or lower batch.size",
+                "buffer.memory must be at least batch.size; raise it or lower batch.size",
             ));
         }
         Ok(())
     }
 }
 
-/// Kafka's `auto.offset.reset`: where to go on when the position is not in the log.
+/// Kafka's `auto.offset.reset`: where to start if there is no valid position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OffsetReset {
-    /// The first record still there.
+    /// The log start offset.
     Earliest,
-    /// The end: only records that come from now on.
+    /// The end of the log, so that only new records are read.
     #[default]
     Latest,
     /// Fail the poll.
@@ -280,15 +282,15 @@ impl IsolationLevel {
 pub struct ConsumerConfig {
     /// How to reach the cluster.
     pub client: ClientConfig,
-    /// `fetch.min.bytes`: a broker answers early once this much is there.
+    /// `fetch.min.bytes`: the broker responds as soon as this much data is available.
     pub fetch_min_bytes: i32,
     /// `fetch.max.wait.ms`: how long a broker waits for `fetch.min.bytes`.
     pub fetch_max_wait_ms: i32,
-    /// `fetch.max.bytes`: most of one answer; a larger first batch still comes whole.
+    /// `fetch.max.bytes`: the size limit of a response. A larger first batch is still returned.
     pub fetch_max_bytes: i32,
-    /// `max.partition.fetch.bytes`: most of one partition in an answer, with the same exception.
+    /// `max.partition.fetch.bytes`: the size limit per partition, with the same exception.
     pub max_partition_fetch_bytes: i32,
-    /// `max.poll.records`: most records of one poll.
+    /// `max.poll.records`: the most records that one poll returns.
     pub max_poll_records: usize,
     /// `auto.offset.reset`.
     pub auto_offset_reset: OffsetReset,
@@ -296,14 +298,14 @@ pub struct ConsumerConfig {
     pub isolation_level: IsolationLevel,
     /// `check.crcs`: verify each batch before its records are returned.
     pub check_crcs: bool,
-    /// `allow.auto.create.topics`: whether reading a topic may make it.
+    /// `allow.auto.create.topics`: whether reading an unknown topic may create it.
     pub allow_auto_create_topics: bool,
-    /// The group it belongs to, if any.
+    /// The consumer group settings.
     pub group: GroupConfig,
 }
 
 impl ConsumerConfig {
-    /// Defaults for the cluster behind `bootstrap_servers`.
+    /// Returns the default settings with the given `bootstrap_servers`.
     #[must_use]
     pub fn new(bootstrap_servers: impl Into<String>) -> Self {
         Self {
@@ -357,15 +359,19 @@ fn known(found: bool, name: &str) -> Result<()> {
     if found {
         return Ok(());
     }
-    Err(ClientError::invalid(format!("{name} is not a setting of this client; check its spelling")))
+    Err(ClientError::invalid(format!(
+        "{name} is not a setting that this client supports; check its spelling"
+    )))
 }
 
 pub(super) fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<T> {
-    value.parse().map_err(|_| ClientError::invalid(format!("{name}={value}: give a whole number")))
+    value.parse().map_err(|_| ClientError::invalid(format!("{name}={value}: expected an integer")))
 }
 
 pub(super) fn boolean(name: &str, value: &str) -> Result<bool> {
-    value.parse().map_err(|_| ClientError::invalid(format!("{name}={value}: give true or false")))
+    value
+        .parse()
+        .map_err(|_| ClientError::invalid(format!("{name}={value}: expected true or false")))
 }
 
 /// Records that were to go encrypted must not go in the clear instead.
@@ -374,13 +380,13 @@ fn plaintext(value: &str) -> Result<()> {
         return Ok(());
     }
     Err(ClientError::invalid(format!(
-        "security.protocol={value}: this client speaks PLAINTEXT only; use a listener of that kind"
+        "security.protocol={value} is not supported; connect to a PLAINTEXT listener"
     )))
 }
 
 fn codec(value: &str) -> Result<Codec> {
     Codec::from_name(value).ok_or_else(|| {
-        let message = format!("compression.type={value}: give none, gzip, snappy, lz4 or zstd");
+        let message = format!("compression.type={value}: expected none, gzip, snappy, lz4 or zstd");
         ClientError::invalid(message)
     })
 }
@@ -391,7 +397,7 @@ fn strategy(value: &str) -> Result<Strategy> {
         "RoundRobinPartitioner" => Ok(Strategy::RoundRobin),
         "DefaultPartitioner" | "UniformStickyPartitioner" => Ok(Strategy::Sticky),
         _ => Err(ClientError::invalid(format!(
-            "partitioner.class={value}: give DefaultPartitioner or RoundRobinPartitioner"
+            "partitioner.class={value}: expected DefaultPartitioner or RoundRobinPartitioner"
         ))),
     }
 }
@@ -402,7 +408,7 @@ fn reset(value: &str) -> Result<OffsetReset> {
         "latest" => Ok(OffsetReset::Latest),
         "none" => Ok(OffsetReset::None),
         _ => Err(ClientError::invalid(format!(
-            "auto.offset.reset={value}: give earliest, latest or none"
+            "auto.offset.reset={value}: expected earliest, latest or none"
         ))),
     }
 }
@@ -412,7 +418,7 @@ fn isolation(value: &str) -> Result<IsolationLevel> {
         "read_uncommitted" => Ok(IsolationLevel::ReadUncommitted),
         "read_committed" => Ok(IsolationLevel::ReadCommitted),
         _ => Err(ClientError::invalid(format!(
-            "isolation.level={value}: give read_uncommitted or read_committed"
+            "isolation.level={value}: expected read_uncommitted or read_committed"
         ))),
     }
 }
@@ -438,7 +444,7 @@ mod tests {
         let mut config = ConsumerConfig::new("a:1");
         config.set("security.protocol", "PLAINTEXT").expect("what we speak");
         let error = config.set("security.protocol", "SASL_SSL").expect_err("not spoken");
-        assert!(error.to_string().contains("PLAINTEXT only"), "{error}");
+        assert!(error.to_string().contains("a PLAINTEXT listener"), "{error}");
     }
 
     #[test]

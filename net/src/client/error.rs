@@ -1,21 +1,21 @@
-//! What can go wrong for a client, each with one line that says what to do.
+//! Client errors. Each has a kind and a one-line message.
 
 use std::{fmt, io, sync::Arc};
 
 use crate::wire::ErrorCode;
 
-/// What the caller can do about a failure.
+/// The category of an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A setting, a topic name or a record breaks a rule; repeating it cannot help.
+    /// A setting, topic name or record is invalid. A retry cannot succeed.
     Invalid,
     /// No broker could be reached; check the address, or try later.
     Unreachable,
-    /// The time for it ran out; the outcome on the broker may be unknown.
+    /// The operation timed out. The broker may or may not have applied it.
     TimedOut,
     /// The broker answered with an error code.
     Refused,
-    /// The broker's bytes make no sense, or it does not speak a version we do.
+    /// The response is malformed, or there is no common API version.
     Protocol,
     /// This client was closed.
     Closed,
@@ -52,7 +52,7 @@ impl ClientError {
     pub fn from_io(address: &str, error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => {
-                Self::new(Kind::TimedOut, format!("{address} did not answer in time"))
+                Self::new(Kind::TimedOut, format!("timed out waiting for {address}"))
             }
             io::ErrorKind::UnexpectedEof => {
                 Self::new(Kind::Unreachable, format!("{address} closed the connection"))
@@ -61,20 +61,21 @@ impl ClientError {
         }
     }
 
-    /// The same failure with `context` (what was tried) in front.
+    /// Returns the same error with `context` as a prefix of its message.
     #[must_use]
     pub fn during(&self, context: &str) -> Self {
         let message = format!("{context}: {}", self.message).into();
         Self { kind: self.kind, code: self.code, message }
     }
 
-    /// What the caller can do.
+    /// Returns the category of the error.
     #[must_use]
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// Kafka's error code in the broker's answer; `None` when it was not an answer that failed.
+    /// Returns the broker's error code, or `ErrorCode::None` if the error did not come from a
+    /// response.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         self.code
@@ -83,7 +84,7 @@ impl ClientError {
 
 /// Nobody leads the partition, so nobody can be asked about it; that may pass.
 pub(super) fn no_leader(topic: &str, partition: i32) -> ClientError {
-    let message = format!("partition {topic}-{partition} has no leader at the moment");
+    let message = format!("partition {topic}-{partition} currently has no leader");
     ClientError::new(Kind::Unreachable, message)
 }
 

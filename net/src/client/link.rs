@@ -1,7 +1,7 @@
-//! One connection to one broker, blocking: open with a deadline, send frames, receive frames.
+//! A blocking connection to one broker.
 //!
-//! Owns the socket, the correlation ids and the versions the broker offers. Knows neither retries
-//! nor which broker leads what. Any error leaves the link unusable: drop it and open another.
+//! It owns the socket, the correlation IDs and the broker's API versions. It does not retry and
+//! knows no leaders. After any error the link is unusable: drop it and open another.
 
 use std::{
     borrow::Cow,
@@ -44,7 +44,7 @@ pub struct Link {
 #[derive(Debug)]
 pub struct Writer {
     stream: TcpStream,
-    /// Longest time that a request may take to leave: `request.timeout.ms`.
+    /// The timeout for writing one request: `request.timeout.ms`.
     patience: Duration,
     address: String,
     client_id: String,
@@ -62,10 +62,10 @@ pub struct Reader {
 }
 
 impl Link {
-    /// Connects to `address` (`host:port`) and learns the versions it offers.
+    /// Connects to `address` (`host:port`) and fetches the broker's API versions.
     ///
     /// # Errors
-    /// `Unreachable` or `TimedOut` when there is no broker; `Protocol` when it is none.
+    /// `Unreachable` or `TimedOut` if nothing responds, and `Protocol` if the peer is not a broker.
     pub fn open(address: &str, config: &ClientConfig) -> Result<Self> {
         let stream = connect(address, Duration::from_millis(config.connection_setup_timeout_ms))?;
         Self::over(stream, address, config)
@@ -113,7 +113,10 @@ impl Link {
             self.writer.versions = Versions::of(&response);
             return Ok(());
         }
-        let message = format!("{} does not answer as Kafka does", self.writer.address);
+        let message = format!(
+            "{} did not return a valid ApiVersions response; check that it is a Kafka listener",
+            self.writer.address
+        );
         Err(ClientError::new(Kind::Protocol, message))
     }
 
@@ -130,7 +133,8 @@ impl Link {
         self.writer.read::<R>(&frame, version).map(|(_, answer)| answer)
     }
 
-    /// As [`Link::call`] in a version of at most `cap`; the answer's frame, to be read in place.
+    /// Like [`Link::call`], with a version of at most `cap`. Returns the undecoded response frame
+    /// and the version.
     ///
     /// # Errors
     /// As [`Link::call`].
@@ -161,25 +165,28 @@ impl Link {
         self.reader.wait_readable(deadline)
     }
 
-    /// The body of an answer in `frame`, read in place.
+    /// Decodes the response in `frame` without copying.
     ///
     /// # Errors
-    /// `Protocol` when the bytes are not such an answer.
+    /// `Protocol` if the response is malformed.
     pub fn read<'f, R: Request>(&self, frame: &'f Chain, version: i16) -> Result<R::Response<'f>> {
         self.writer.read::<R>(frame, version).map(|(_, answer)| answer)
     }
 
-    /// Waits for the answer to the request `id`, the oldest not answered.
+    /// Waits for the response to the request `id`, which must be the oldest request in flight.
     ///
     /// # Errors
-    /// As [`Reader::receive`], and `Protocol` for an answer to another request.
+    /// As [`Reader::receive`], and `Protocol` if the correlation ID does not match.
     pub fn receive(&mut self, id: i32, deadline: Instant) -> Result<Chain> {
         let frame = self.reader.receive(Some(deadline))?;
         if correlation_id(&frame) == id {
             return Ok(frame);
         }
         let address = &self.reader.address;
-        Err(ClientError::new(Kind::Protocol, format!("{address} answered another request")))
+        Err(ClientError::new(
+            Kind::Protocol,
+            format!("{address} sent a response with an unexpected correlation ID"),
+        ))
     }
 
     /// The versions this broker offers.
@@ -188,14 +195,14 @@ impl Link {
         &self.writer.versions
     }
 
-    /// Both halves, for a thread each.
+    /// Splits the link into halves that two threads can use.
     #[must_use]
     pub fn split(self) -> (Writer, Reader) {
         (self.writer, self.reader)
     }
 }
 
-/// For one who waits for the answers of many links at a time.
+/// Lets a caller poll many links at once.
 impl AsFd for Link {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.reader.stream.as_fd()
@@ -214,8 +221,8 @@ impl Writer {
         Ok((id, version))
     }
 
-    /// The correlation id of the next request, and the highest common version of `key` that is at
-    /// most `cap`; for a caller that has to know them before the answer can come.
+    /// Reserves the next correlation ID and picks the highest common version of `key` up to `cap`.
+    /// This lets a caller register a request before sending it.
     ///
     /// # Errors
     /// `Protocol` without a common version.
@@ -230,11 +237,11 @@ impl Writer {
         id
     }
 
-    /// Sends `request` under the id and version of [`Writer::next`].
+    /// Sends `request` with the ID and version from [`Writer::next`].
     ///
     /// # Errors
-    /// `Invalid` when it cannot be said so, `TimedOut` when the broker does not take it within
-    /// `request.timeout.ms`, else the socket's.
+    /// `Invalid` if it cannot be encoded, `TimedOut` if the write exceeds `request.timeout.ms`, or
+    /// the socket's error.
     pub fn send_as<R: Request>(&mut self, id: i32, version: i16, request: &R) -> Result<()> {
         let frame = self.encode(id, version, request)?;
         write_chain(&mut self.stream, &frame, self.patience)
@@ -259,10 +266,10 @@ impl Writer {
             .map_err(|error| ClientError::invalid(format!("{:?}: {error}", R::KEY)))
     }
 
-    /// The answer to a request `R` of `version` in `frame`, with its correlation id.
+    /// Decodes the response in `frame` and returns it with its correlation ID.
     ///
     /// # Errors
-    /// `Protocol` when the bytes are not such an answer.
+    /// `Protocol` if the response is malformed.
     pub fn read<'f, R: Request>(
         &self,
         frame: &'f Chain,
@@ -363,7 +370,7 @@ pub fn correlation_id(frame: &Chain) -> i32 {
 }
 
 fn nonsense(address: &str, error: &DecodeError) -> ClientError {
-    let message = format!("{address} does not speak Kafka's protocol ({error}); check the port");
+    let message = format!("{address} does not speak the Kafka protocol ({error}); check the port");
     ClientError::new(Kind::Protocol, message)
 }
 
@@ -395,7 +402,7 @@ fn connect(address: &str, timeout: Duration) -> Result<TcpStream> {
     let resolved = address.to_socket_addrs().map_err(|error| {
         ClientError::new(
             Kind::Unreachable,
-            format!("{address} cannot be resolved ({error}); give HOST:PORT"),
+            format!("cannot resolve {address} ({error}); check the host name and port"),
         )
     })?;
     let mut last = None;
@@ -409,14 +416,15 @@ fn connect(address: &str, timeout: Duration) -> Result<TcpStream> {
         }
     }
     let reason = last.map_or_else(|| "no address".to_owned(), |error| short(&error));
-    let message = format!("cannot reach a broker at {address} ({reason}); is it running there?");
+    let message =
+        format!("cannot reach a broker at {address} ({reason}); check that it is running");
     Err(ClientError::new(Kind::Unreachable, message))
 }
 
 fn short(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
-        io::ErrorKind::TimedOut => "no answer in time".to_owned(),
+        io::ErrorKind::TimedOut => "connection timed out".to_owned(),
         _ => error.to_string(),
     }
 }

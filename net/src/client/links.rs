@@ -1,7 +1,7 @@
-//! The connections of one client: by node id, opened when needed, and any broker to ask first.
+//! A client's connection pool, which opens one connection per broker on demand.
 //!
-//! Owns what is known of the cluster and the retry rule of calls: the same call again after a
-//! doubling wait, until it succeeds, fails for good or its deadline passes.
+//! It also caches the cluster metadata and retries calls with exponential backoff until they
+//! succeed, fail with a non-retriable error or reach their deadline.
 
 use std::{
     collections::HashMap,
@@ -26,7 +26,7 @@ use crate::wire::{
 /// Kafka's `retry.backoff.max.ms`.
 pub const BACKOFF_MAX_MS: u64 = 1_000;
 
-/// A wait that doubles with each failure, up to a second.
+/// Exponential backoff, capped at one second.
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
     next_ms: u64,
@@ -39,7 +39,7 @@ impl Backoff {
         Self { next_ms: first_ms.min(BACKOFF_MAX_MS) }
     }
 
-    /// Whether the wait grows no more.
+    /// Whether the backoff has reached its cap.
     #[must_use]
     pub fn is_longest(&self) -> bool {
         self.next_ms == BACKOFF_MAX_MS
@@ -80,8 +80,8 @@ impl Links {
         links
     }
 
-    /// Lets `told` know, once per call, why a call is not done yet that has been tried again for
-    /// more than a second.
+    /// Sets a callback that receives the latest error, once per call, if a call has been retrying
+    /// for more than a second.
     pub fn on_long_retry(&mut self, told: fn(&ClientError)) {
         self.on_long_retry = Some(told);
     }
@@ -92,22 +92,22 @@ impl Links {
         &self.config
     }
 
-    /// What is known of the cluster.
+    /// Returns the cached cluster metadata.
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// When a call that starts now has to be done: `default.api.timeout.ms` from here.
+    /// Returns the deadline of a call that starts now, by `default.api.timeout.ms`.
     #[must_use]
     pub fn deadline(&self) -> Instant {
         Instant::now() + Duration::from_millis(self.config.default_api_timeout_ms)
     }
 
-    /// One attempt on the broker with `node_id`. A failed link is closed.
+    /// Sends `request` to the broker `node_id` without retrying. A failed link is closed.
     ///
     /// # Errors
-    /// Those of [`Link::open`] and [`Link::call`]; `Unreachable` for a node nobody knows.
+    /// Those of [`Link::open`] and [`Link::call`], and `Unreachable` for an unknown node.
     pub fn call_node<R, A>(&mut self, node_id: i32, request: &R, deadline: Instant) -> Result<A>
     where
         R: for<'r> Request<Response<'r> = A>,
@@ -115,7 +115,7 @@ impl Links {
         self.with_link(node_id, |link| link.call(request, deadline))
     }
 
-    /// One attempt on any broker, the controller first where it is known.
+    /// Sends `request` to any broker without retrying, preferring the controller.
     ///
     /// # Errors
     /// As [`Links::call_node`].
@@ -126,8 +126,8 @@ impl Links {
         self.on_any(deadline, |links, node_id| links.call_node(node_id, request, deadline))
     }
 
-    /// As [`Links::call_node`], of a request that is made for the version it goes out in: the
-    /// highest common one that is at most `cap`.
+    /// Like [`Links::call_node`], but `make` builds the request for the highest common version up
+    /// to `cap`.
     ///
     /// # Errors
     /// As [`Links::call_node`].
@@ -149,7 +149,7 @@ impl Links {
         })
     }
 
-    /// One attempt at something over the link to the broker with `node_id`. A failed one is closed.
+    /// Runs `attempt` once on the link to the broker `node_id`. A failed link is closed.
     ///
     /// # Errors
     /// As [`Links::call_node`].
@@ -195,7 +195,7 @@ impl Links {
         result
     }
 
-    /// Takes a broker that an answer names into the cluster, where it is not known yet.
+    /// Adds a broker to the cached metadata, unless it is already known.
     pub fn learn(&mut self, broker: Broker) {
         self.cluster.brokers.entry(broker.node_id).or_insert(broker);
     }
@@ -213,12 +213,14 @@ impl Links {
             return Ok(controller);
         }
         self.cluster.brokers.keys().next().copied().ok_or_else(|| {
-            ClientError::new(Kind::Unreachable, "the cluster names no broker; is it starting?")
+            ClientError::new(
+                Kind::Unreachable,
+                "the cluster metadata lists no brokers; the cluster may still be starting",
+            )
         })
     }
 
-    /// The version in which [`Links::call_any`] would say `R`, for a request whose fields depend
-    /// on it.
+    /// Returns the version that [`Links::call_any`] would use for `R`.
     ///
     /// # Errors
     /// When no broker is reached, or there is no common version.
@@ -257,10 +259,10 @@ impl Links {
         }
     }
 
-    /// Asks for the cluster and the topics named (`None`: all), and remembers the answer.
+    /// Refreshes the cached metadata for `topics`, or for all topics with `None`.
     ///
     /// # Errors
-    /// When no broker answers. A topic's own failure is in its entry.
+    /// If no broker responds. A topic's error is stored in its entry.
     pub fn refresh(
         &mut self,
         topics: Option<&[&str]>,
@@ -307,15 +309,18 @@ impl Links {
     fn link(&mut self, node_id: i32) -> Result<&mut Link> {
         if !self.open.contains_key(&node_id) {
             let Some(broker) = self.cluster.brokers.get(&node_id) else {
-                let message = format!("the cluster has no broker with node id {node_id}");
+                let message = format!("the cluster has no broker with node ID {node_id}");
                 return Err(ClientError::new(Kind::Unreachable, message));
             };
             let address = broker.address();
-            let link = Link::open(&address, &self.config)
-                .map_err(|error| error.during(&format!("advertised by broker {node_id}")))?;
+            let link = Link::open(&address, &self.config).map_err(|error| {
+                error.during(&format!("cannot use the advertised address of broker {node_id}"))
+            })?;
             self.open.insert(node_id, link);
         }
-        self.open.get_mut(&node_id).ok_or_else(|| ClientError::new(Kind::Closed, "link is gone"))
+        self.open
+            .get_mut(&node_id)
+            .ok_or_else(|| ClientError::new(Kind::Closed, "the connection is closed"))
     }
 }
 
@@ -330,12 +335,12 @@ pub fn bootstrap(servers: &str) -> Result<Vec<&str>> {
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         if port.is_none() {
             let message =
-                format!("bootstrap server {address}: give HOST:PORT, as in {address}:9092");
+                format!("bootstrap server {address}: expected HOST:PORT, such as {address}:9092");
             return Err(ClientError::invalid(message));
         }
     }
     if addresses.is_empty() {
-        return Err(ClientError::invalid("no bootstrap server given; give HOST:PORT"));
+        return Err(ClientError::invalid("no bootstrap server is set; expected HOST:PORT"));
     }
     Ok(addresses)
 }

@@ -1,11 +1,11 @@
-//! A Kafka client on blocking threads: producer, consumer and admin, for tools, bench and tests.
+//! A blocking Kafka client library with a producer, a consumer and an admin client.
 //!
-//! Owns connections to brokers, batching, retries and positions. Knows nothing of the engine but
-//! the record batch codec, and nothing of the broker in this workspace: it speaks to any Kafka.
+//! It works with any Kafka-compatible broker. Start with [`producer::Producer`],
+//! [`consumer::Consumer`] or [`admin::Admin`]; their settings are in [`config`].
 //!
-//! What decides (accumulator, partitioner, sequences) does no I/O and takes time as an argument;
-//! threads around it move bytes. Failure behaviour: retried as Kafka's client does until
-//! `delivery.timeout.ms` or `default.api.timeout.ms`, then an error of one line.
+//! The accumulator, the partitioner and the sequence numbers do no I/O and take the time as an
+//! argument. Like Kafka's Java client, the library retries until `delivery.timeout.ms` or
+//! `default.api.timeout.ms` expires and then returns a one-line error.
 
 pub mod admin;
 pub mod cluster;
@@ -23,5 +23,5 @@ pub mod protocol;
 #[cfg(test)]
 mod tests;
 
-/// The choice of CPUs, for who gives a client's thread a core of its own.
+/// CPU affinity functions, for callers that pin a client thread to a core.
 pub use millrace_engine::io::{allowed_cpus, keep_on};

@@ -1,6 +1,6 @@
-//! Which version of a request to speak to a broker.
+//! API version negotiation.
 //!
-//! Knows no socket. The bytes are [`crate::wire`]'s business.
+//! This module does no I/O, and [`crate::wire`] encodes the messages.
 
 use std::collections::HashMap;
 
@@ -37,7 +37,7 @@ impl Versions {
         let Some((min, max)) = self.ranges.get(&key.code()).copied() else {
             return Err(ClientError::new(
                 Kind::Protocol,
-                format!("the broker does not offer {key:?}; it needs another release"),
+                format!("the broker does not support the {key:?} API; upgrade the broker"),
             ));
         };
         let version = max.min(api.max).min(cap);
@@ -45,7 +45,8 @@ impl Versions {
             return Err(ClientError::new(
                 Kind::Protocol,
                 format!(
-                    "the broker speaks {key:?} {min} to {max}, this client {} to {}",
+                    "no common version of {key:?}: the broker supports {min} to {max}, and this \
+                     client supports {} to {}",
                     api.min,
                     api.max.min(cap),
                 ),
@@ -55,7 +56,8 @@ impl Versions {
     }
 }
 
-/// The greeting of a connection: version 3 names the client software (KIP-511).
+/// Builds the ApiVersions request that opens a connection. Version 3 names the client software
+/// (KIP-511).
 #[must_use]
 pub fn greeting() -> ApiVersionsRequest<'static> {
     ApiVersionsRequest {
@@ -88,7 +90,7 @@ mod tests {
         let error = future.pick(ApiKey::Metadata, 12).expect_err("no overlap");
         assert!(error.to_string().contains("100 to 200"), "{error}");
         let error = Versions::default().pick(ApiKey::Metadata, 12).expect_err("absent");
-        assert!(error.to_string().contains("does not offer"), "{error}");
+        assert!(error.to_string().contains("does not support"), "{error}");
         // Produce below 3 is advertised by brokers and spoken by nobody.
         assert!(offering(ApiKey::Produce, 0, 2).pick(ApiKey::Produce, 12).is_err());
     }

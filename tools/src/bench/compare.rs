@@ -14,22 +14,22 @@ use crate::{
 /// Exit code where the two runs say nothing about each other.
 const NOT_COMPARABLE: u8 = 2;
 
-/// Compare two runs of one scenario, and fail where the later one is worse
+/// Compare two runs of a scenario, and fail if the later run regressed
 ///
-/// Exit code 0 says that nothing got worse, 1 that something did, 2 that the runs say nothing about
-/// each other.
+/// Exit code 0 means no regression, 1 means a regression, and 2 means that the runs cannot be
+/// compared.
 ///
-/// A change counts when it is larger than the threshold and larger than what repetitions of one run
-/// differ by; at least 3 on either side can tell.
+/// A change counts only if it exceeds both the threshold and the variation between repetitions.
+/// Measuring that variation needs at least 3 repetitions in each run.
 #[derive(Debug, Args)]
 pub struct Compare {
-    /// result.json of the earlier run, or the folder it is in
+    /// result.json of the earlier run, or its directory
     #[arg(value_name = "EARLIER")]
     earlier: PathBuf,
-    /// The same of the later one
+    /// result.json of the later run, or its directory
     #[arg(value_name = "LATER")]
     later: PathBuf,
-    /// Change that is let pass, in percent
+    /// Largest change to tolerate, in percent
     #[arg(long, default_value_t = 10.0, value_name = "PERCENT")]
     threshold: f64,
 }
@@ -37,7 +37,7 @@ pub struct Compare {
 impl Compare {
     pub fn run(&self) -> Outcome {
         let comparison = self.compare().map_err(|reason| {
-            Failure::Coded(format!("cannot compare: {reason}"), NOT_COMPARABLE)
+            Failure::Coded(format!("cannot compare the runs: {reason}"), NOT_COMPARABLE)
         })?;
         let mut output = Output::new();
         output.bytes(comparison.to_string().as_bytes())?;
@@ -49,17 +49,17 @@ impl Compare {
         if worse.is_empty() {
             return Ok(());
         }
-        Err(Failure::line(format!("worse than before: {}", worse.join(", "))))
+        Err(Failure::line(format!("the later run regressed: {}", worse.join(", "))))
     }
 
     fn compare(&self) -> Result<Comparison, String> {
         if !(self.threshold >= 0.0 && self.threshold.is_finite()) {
-            return Err("--threshold: give a percentage from 0 up".to_owned());
+            return Err("--threshold must be a percentage of 0 or more".to_owned());
         }
         let read = |path: &Path| {
             read(path).map_err(|failure| match failure {
                 Failure::Line(reason) | Failure::Coded(reason, _) => reason,
-                Failure::ReaderGone => "the reader has gone".to_owned(),
+                Failure::ReaderGone => "standard output was closed".to_owned(),
             })
         };
         Comparison::of(&read(&self.earlier)?, &read(&self.later)?, self.threshold / 100.0)

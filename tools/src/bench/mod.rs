@@ -23,23 +23,23 @@ const INVALID_RUN: u8 = 3;
 
 /// What to measure.
 #[derive(Debug, Subcommand)]
-#[command(after_help = "A first report on your own cluster, in 35 s:\n  \
-                        millrace bench run small-latency --bootstrap-server HOST:9092")]
+#[command(after_help = "To get a first report on your own cluster in 35 s:\n  millrace bench run \
+        small-latency --bootstrap-server HOST:9092")]
 pub enum Bench {
-    /// Measure brokers with a scenario, and write what was found to files
+    /// Run a benchmark scenario and write a report
     Run(Box<run::Run>),
-    /// Measure a scenario at several values of its fields, and draw throughput against latency
+    /// Run a scenario with several parameter values and plot throughput against latency
     Sweep(Box<run::Run>),
-    /// Find the highest rate at which latency stays under a bound
+    /// Find the highest throughput that keeps latency under a limit
     Knee(Box<run::Knee>),
-    /// Measure again as the manifest of a result says; flags override it
+    /// Repeat a stored run from its manifest; flags override the manifest
     Replay(Box<run::Replay>),
     Report(report::Report),
     Compare(compare::Compare),
     SelfTest(self_test::SelfTest),
     Sink(self_test::Sink),
     Worker(worker::Worker),
-    /// Put load on one topic and print rate, latency and cost, as Kafka's perf tools do
+    /// Load one topic and print throughput, latency and CPU cost, like Kafka's perf tools
     Load(Box<Single>),
 }
 
@@ -48,24 +48,24 @@ pub enum Bench {
 pub struct Single {
     #[command(flatten)]
     load: Load,
-    /// File of client settings under Kafka's names; --producer-property, --consumer-property and
-    /// --bootstrap-server go before it
+    /// Client properties file; --producer-property, --consumer-property and --bootstrap-server
+    /// override it
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// Print the line of kafka-producer-perf-test, or of kafka-consumer-perf-test where the mode is
-    /// consume
+    /// Print results in the format of kafka-producer-perf-test, or of kafka-consumer-perf-test with
+    /// --mode consume
     #[arg(long)]
     as_kafka: bool,
-    /// Leave out the names of the fields that kafka-consumer-perf-test prints
+    /// Omit the header line of the kafka-consumer-perf-test format
     #[arg(long, requires = "as_kafka")]
     hide_header: bool,
-    /// Print totals and rates at the end, under the names that Java's client has for them
+    /// Print totals and rates at the end, under the Java client's metric names
     #[arg(long)]
     print_metrics: bool,
 }
 
 impl Bench {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         // Each producer holds a ring and three sockets; who runs out is told so then.
         let _as_before = millrace_engine::io::probe::descriptors(0);

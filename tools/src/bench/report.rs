@@ -13,27 +13,27 @@ use crate::{
     output::Output,
 };
 
-/// Draw the results of one or several runs
+/// Render the stored results of one or more runs
 #[derive(Debug, Args)]
 pub struct Report {
-    /// result.json of a run, or the folder it is in; runs of one scenario are laid side by side
+    /// result.json of a run, or its directory; runs of the same scenario appear side by side
     #[arg(required = true, value_name = "FILE")]
     results: Vec<PathBuf>,
-    /// What to make of them
+    /// Output format
     #[arg(long, value_enum, default_value = "html")]
     format: Format,
-    /// Where it goes; standard output if not given
+    /// File to write [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// A page that needs nothing else, neither network nor scripts
+    /// A self-contained page that needs no network and no scripts
     Html,
-    /// A line for each target, for spreadsheets
+    /// One row per target, for spreadsheets
     Csv,
-    /// A line for each run
+    /// One line per run
     Summary,
 }
 
@@ -51,7 +51,7 @@ impl Report {
         }
         let mut output = Output::new();
         if self.format == Format::Html && output.is_watched() {
-            return Err(Failure::line("a page is not for a terminal: give --out FILE"));
+            return Err(Failure::line("refusing to print HTML to a terminal; pass --out FILE"));
         }
         output.bytes(text.as_bytes())?;
         output.flush()

@@ -28,8 +28,8 @@ use crate::{
 #[derive(Debug, Args)]
 #[command(after_help = after_help())]
 pub struct Run {
-    /// Name of a scenario (see below), or a file with one: TOML, or YAML of the OpenMessaging
-    /// Benchmark
+    /// Name of a built-in scenario (see below), a TOML scenario file, or an OpenMessaging Benchmark
+    /// YAML workload
     scenario: String,
     #[command(flatten)]
     setup: Setup,
@@ -47,7 +47,7 @@ pub struct Knee {
 /// An earlier result.
 #[derive(Debug, Args)]
 pub struct Replay {
-    /// result.json of a run, a sweep or a search, or the folder it is in
+    /// result.json of a run, sweep or knee search, or its directory
     #[arg(value_name = "FILE")]
     result: PathBuf,
     #[command(flatten)]
@@ -60,15 +60,15 @@ struct Setup {
     lineup: Lineup,
     #[command(flatten)]
     secret: Secret,
-    /// The broker's process on this host, for its CPU time and memory; found by its port if not
-    /// given
+    /// Process ID of a local broker, to measure its CPU time and memory [default: the process that
+    /// listens on the broker's port]
     #[arg(long, value_name = "PID", conflicts_with = "targets")]
     broker_pid: Option<u32>,
-    /// Directory for report.html, result.json and the other files; brokers that are started keep
-    /// their data there meanwhile
+    /// Directory for report.html, result.json and the other output files; brokers started for the
+    /// run keep their temporary data here
     #[arg(long, value_name = "DIR", default_value = "bench-result")]
     out: PathBuf,
-    #[command(flatten, next_help_heading = "Fields of the scenario")]
+    #[command(flatten, next_help_heading = "Scenario overrides")]
     overrides: Overrides,
 }
 
@@ -76,8 +76,8 @@ fn after_help() -> String {
     let known = scenario::names().filter_map(|name| Scenario::find(name).ok());
     let lines: String = known.map(|it| format!("  {:18}{}\n", it.name, it.description)).collect();
     format!(
-        "Scenarios:\n{lines}\nExit code 3 says that a run is invalid: its schedule was not held, \
-         or a record was lost."
+        "Scenarios:\n{lines}\nExit code 3 means that the run is invalid: the requested rate \
+        was not sustained, or a record was lost."
     )
 }
 
@@ -91,7 +91,9 @@ impl Run {
     pub fn sweep(self) -> Outcome {
         let scenario = self.scenario()?;
         if scenario.vary.is_empty() {
-            return Err(Failure::line("nothing to sweep over: give, say, --vary linger.ms=0,5,20"));
+            return Err(Failure::line(
+                "the scenario varies no parameter; add --vary, for example --vary linger.ms=0,5,20",
+            ));
         }
         self.setup.measure(&scenario, None)
     }
@@ -114,10 +116,12 @@ impl Replay {
         let Manifest { scenario_toml, lineup, goal, .. } = read(&self.result)?.manifest;
         let (earlier, out) = (self.result.canonicalize().ok(), self.setup.out.canonicalize().ok());
         if out.is_some_and(|out| [Some(out.join("result.json")), Some(out)].contains(&earlier)) {
-            return Err(Failure::line("this would replace the result: give another --out"));
+            return Err(Failure::line(
+                "the replay would overwrite the stored result; choose a different --out directory",
+            ));
         }
         self.setup.lineup = self.setup.lineup.or(lineup);
-        let scenario = Scenario::parse("the scenario of the manifest", &scenario_toml)?;
+        let scenario = Scenario::parse("the scenario in the manifest", &scenario_toml)?;
         self.setup.measure(&self.setup.changed(scenario)?, goal)
     }
 }
@@ -154,7 +158,7 @@ impl Setup {
         let is_stopped = signal::flag().map_err(|error| Failure::line(error.to_string()))?;
         show(match scenario.driver {
             Driver::Native => "preparing",
-            _ => "preparing; the first use of a driver builds it, which takes minutes",
+            _ => "preparing; a driver is built on first use, which takes a few minutes",
         });
         let mut targets = Target::all(&self.lineup, &workshop(self.out.join("brokers"))?)?;
         targets[0].broker_pid = self.broker_pid.or(targets[0].broker_pid);
@@ -172,8 +176,9 @@ impl Setup {
 
 /// Where this program starts brokers.
 pub fn workshop(folder: PathBuf) -> Outcome<Workshop> {
-    let millrace = std::env::current_exe()
-        .map_err(|error| Failure::line(format!("cannot find this program: {error}")))?;
+    let millrace = std::env::current_exe().map_err(|error| {
+        Failure::line(format!("cannot find the path of the millrace binary: {error}"))
+    })?;
     Ok(Workshop { millrace, folder })
 }
 

@@ -17,15 +17,15 @@ use crate::{
     output::Output,
 };
 
-/// Check the bench against a server of known delays, and measure what its drivers cost
+/// Check the benchmark against a server with known delays, and measure driver overhead
 ///
-/// Wants an idle host. Exit code 3 says that a bound was missed.
+/// Run this on an idle host. Exit code 3 means that a check failed.
 #[derive(Debug, Args)]
 pub struct SelfTest {
-    /// Drivers to measure against a null sink, separated by commas
+    /// Comma-separated drivers to measure against a null sink
     #[arg(long, value_enum, value_delimiter = ',', default_value = "native")]
     drivers: Vec<Driver>,
-    /// Loads of each at either record size, 3 s each
+    /// Number of 3 s runs per driver and record size
     #[arg(long, value_name = "N", default_value_t = 5)]
     #[arg(value_parser = value_parser!(u32).range(1..1000))]
     repetitions: u32,
@@ -37,16 +37,17 @@ impl SelfTest {
         let mut missed = print(&self_test::virtual_time())?;
         missed += print(&self_test::wall_time()?)?;
         missed += print(&self_test::overhead()?)?;
-        show("measuring drivers; the first use of one builds it, which takes minutes");
+        show("measuring drivers; a driver is built on first use, which takes a few minutes");
         let folder = std::env::temp_dir().join(format!("millrace-sink-{}", std::process::id()));
         let sink = Target::sink(&workshop(folder)?)?;
         let costs = self_test::cost(&sink, &self.drivers, self.repetitions);
         show("");
         match missed + print(&costs?)? {
             0 => Ok(()),
-            missed => {
-                Err(Failure::Coded(format!("{missed} missed; is this host idle?"), INVALID_RUN))
-            }
+            missed => Err(Failure::Coded(
+                format!("failed checks: {missed}; make sure that this host is idle and try again"),
+                INVALID_RUN,
+            )),
         }
     }
 }
@@ -59,10 +60,10 @@ fn print(checks: &[Check]) -> Outcome<usize> {
     Ok(checks.iter().filter(|check| check.holds == Some(false)).count())
 }
 
-/// Acknowledge and drop whatever producers send, to measure any client by itself
+/// Run a null sink that acknowledges and discards all records, to measure a client alone
 #[derive(Debug, Args)]
 pub struct Sink {
-    /// Its port on loopback
+    /// Port to listen on, on the loopback interface
     #[arg(long, default_value_t = 9092)]
     port: u16,
 }
@@ -72,7 +73,7 @@ impl Sink {
     pub fn run(&self) -> Outcome {
         let address = sink::start(self.port, Conduct::default())
             .map_err(|error| Failure::line(format!("--port {}: {error}", self.port)))?;
-        millrace_engine::notice!("a null sink listens on {address}");
+        millrace_engine::notice!("the null sink is listening on {address}");
         loop {
             std::thread::park();
         }

@@ -10,13 +10,14 @@ use crate::{
     output::Output,
 };
 
-/// Put load on brokers for runs that name this process in --workers
+/// Generate load for runs that list this process in --workers
 ///
-/// Whoever may talk to a worker can have it send load anywhere and, by the settings of a client,
-/// run code as its user. Nothing is encrypted: keep it to a host or a network that you trust.
+/// Anyone who can reach a worker and knows its secret can make it send load to any address and,
+/// through client settings, run code as its user. Traffic is not encrypted, so use workers only on
+/// a trusted host or network.
 #[derive(Debug, Args)]
 pub struct Worker {
-    /// Where runners reach it
+    /// Address to listen on
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9190")]
     listen: String,
     #[command(flatten)]
@@ -26,7 +27,7 @@ pub struct Worker {
 /// What a runner and its workers know each other by.
 #[derive(Debug, Args)]
 pub struct Secret {
-    /// File with a line of text that runner and workers share
+    /// File with the shared secret of the benchmark and its workers, as one line of text
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
 }
@@ -45,7 +46,9 @@ impl Worker {
     pub fn run(&self) -> Outcome {
         let secret = self.secret.read()?;
         if secret.is_empty() {
-            return Err(Failure::line("anybody could use this worker: give --secret-file"));
+            return Err(Failure::line(
+                "a worker needs a secret, or anyone could use it; pass a non-empty --secret-file",
+            ));
         }
         let failed = |error| Failure::line(format!("--listen {}: {error}", self.listen));
         let listener = TcpListener::bind(&self.listen).map_err(failed)?;

@@ -11,24 +11,24 @@ use crate::{
     table::{Table, cell},
 };
 
-/// Print what lies on the disks of the brokers, and how much room there is
+/// Print each broker's log directories, with their size and free space
 #[derive(Debug, Args)]
 pub struct LogDirs {
     #[command(flatten)]
     administration: Administration,
-    /// Only these brokers: node ids, separated by commas
+    /// Only these brokers, as comma-separated node IDs
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     broker: Vec<i32>,
-    /// Only logs of these topics, separated by commas
+    /// Only these topics, comma-separated
     #[arg(long, value_delimiter = ',')]
     topic: Vec<String>,
-    /// Print each log, and not the directories
+    /// Print one row per partition instead of one per directory
     #[arg(long)]
     logs: bool,
-    /// Print JSON, with the fields of Kafka's tool
+    /// Print JSON with the same fields as kafka-log-dirs
     #[arg(long)]
     json: bool,
-    /// Print two lines in front, as Kafka's tool does: scripts count them.
+    /// Print the same two leading lines as Kafka's tool, because scripts skip them by count.
     #[arg(long, hide = true, requires = "json")]
     preamble: bool,
 }
@@ -37,7 +37,7 @@ pub struct LogDirs {
 type OfBroker = (i32, Vec<LogDir>);
 
 impl LogDirs {
-    /// Does it.
+    /// Runs the command.
     pub fn run(mut self) -> Outcome {
         // Scripts give an empty list for all.
         self.topic.retain(|topic| !topic.is_empty());
@@ -46,7 +46,9 @@ impl LogDirs {
             admin.describe_cluster()?.brokers.iter().map(|broker| broker.node_id).collect();
         if let Some(id) = self.broker.iter().find(|id| !known.contains(id)) {
             let known = list(&known);
-            return Err(Failure::line(format!("there is no broker {id}; there are {known}")));
+            return Err(Failure::line(format!(
+                "broker {id} does not exist; the broker IDs are {known}"
+            )));
         }
         let asked = if self.broker.is_empty() { known } else { self.broker };
         let mut brokers: Vec<OfBroker> = Vec::new();

@@ -15,23 +15,23 @@ use crate::{
 /// What to tell of the cluster.
 #[derive(Debug, Subcommand)]
 pub enum Cluster {
-    /// Print the cluster's id
+    /// Print the cluster ID
     #[command(visible_alias = "cluster-id")]
     Id(Question),
-    /// Print the brokers
+    /// List the brokers
     #[command(visible_alias = "list-endpoints")]
     Nodes(Question),
-    /// Print the features of the cluster, and their levels
+    /// Print the cluster's feature levels
     Features(Question),
-    /// Print the requests that each broker answers, and in which versions
+    /// Print the APIs and versions that each broker supports
     ApiVersions(Question),
-    /// Print what lies on the disks of the brokers, and how much room there is
+    /// Print each broker's log directories, with their size and free space
     LogDirs(log_dirs::LogDirs),
-    /// Print who keeps the metadata of the cluster, and how far
+    /// Print the status of the metadata quorum
     Quorum(quorum::Quorum),
 }
 
-/// Of whom, and for whom.
+/// The flags of the subcommands that only connect and print.
 #[derive(Debug, Args)]
 pub struct Question {
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub struct Question {
 }
 
 impl Cluster {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         match self {
             Self::Id(question) => question.id(),

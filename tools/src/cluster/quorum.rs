@@ -11,21 +11,21 @@ use crate::{
 /// The id of a directory that has none.
 const NO_DIRECTORY: [u8; 16] = [0; 16];
 
-/// Print who keeps the metadata of the cluster, and how far
+/// Print the status of the metadata quorum
 #[derive(Debug, Args)]
 pub struct Quorum {
     #[command(flatten)]
     administration: Administration,
-    /// Print each node and how far it has the log, and not the state of the whole
+    /// Print each node's replication progress instead of the summary
     #[arg(long)]
     replication: bool,
-    /// Print JSON: all there is to know
+    /// Print all fields as JSON
     #[arg(long)]
     json: bool,
 }
 
 impl Quorum {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
         let quorum = admin.describe_quorum()?;

@@ -17,7 +17,7 @@ use crate::{
     settings,
 };
 
-/// Change settings, or take them back to their defaults
+/// Change settings or reset them to their defaults
 #[derive(Debug, Args)]
 pub struct Alter {
     #[command(flatten)]
@@ -32,13 +32,13 @@ pub struct Alter {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 struct Changes {
-    /// Settings separated by commas; a value with commas stands in square brackets
+    /// Comma-separated settings to set; put a value that contains commas in square brackets
     #[arg(long, value_name = "NAME=VALUE,NAME=[A,B]")]
     add_config: Option<String>,
-    /// File of settings, one on a line
+    /// Properties file of settings to set
     #[arg(long, value_name = "FILE", conflicts_with = "add_config")]
     add_config_file: Option<PathBuf>,
-    /// Names of settings, separated by commas
+    /// Comma-separated names of settings to reset
     #[arg(long, value_name = "NAME,NAME", value_delimiter = ',')]
     delete_config: Vec<String>,
 }
@@ -59,7 +59,9 @@ impl Alter {
                 }
             }
             Subject::Quotas(wanted) => quotas::alter(&mut admin, &wanted, &changes)?,
-            Subject::All(_) => return Err(Failure::line("--entity-type: give --entity-name too")),
+            Subject::All(_) => {
+                return Err(Failure::line("--entity-type needs --entity-name or --entity-default"));
+            }
         };
         let mut output = Output::new();
         output.line(&format!("Completed updating {done}."))?;
@@ -97,7 +99,8 @@ fn refuse_unknown(admin: &mut Admin, resource: &Resource, names: &[String]) -> O
     match names.iter().find(|name| !is_set(name)) {
         None => Ok(()),
         Some(name) => Err(Failure::line(format!(
-            "--delete-config: `{name}` is not set on {}; `millrace configs describe` shows what is",
+            "--delete-config: `{name}` is not set on {}; run `millrace configs describe` to see \
+             what is set",
             shown(resource)
         ))),
     }
@@ -105,7 +108,7 @@ fn refuse_unknown(admin: &mut Admin, resource: &Resource, names: &[String]) -> O
 
 /// Reads `a=1,b=[x,y],c=`.
 fn additions(list: &str) -> Outcome<Vec<AlterOp>> {
-    let wrong = || Failure::line(format!("--add-config {list}: give name=value,name=[a,b]"));
+    let wrong = || Failure::line(format!("--add-config {list}: expected name=value,name=[a,b]"));
     let (mut changes, mut rest) = (Vec::new(), list);
     while !rest.is_empty() {
         let (name, behind) = rest.split_once('=').ok_or_else(wrong)?;

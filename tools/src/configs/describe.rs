@@ -9,14 +9,14 @@ use super::{
 };
 use crate::{bootstrap::Administration, failure::Outcome, json::Json, output::Output};
 
-/// Print settings that were changed, or all
+/// Print dynamic settings, or all settings with --all
 #[derive(Debug, Args)]
 pub struct Describe {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]
     entity: Entity,
-    /// All settings, also those at their defaults
+    /// Include settings that have their default value
     #[arg(long)]
     all: bool,
     /// Print JSON

@@ -8,19 +8,19 @@ use crate::failure::{Failure, Outcome};
 /// A kind of what has settings or quotas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
-    /// Settings of a topic
+    /// Topic settings
     Topics,
-    /// Settings of a broker
+    /// Broker settings
     Brokers,
-    /// What a broker writes to its log
+    /// Broker log levels
     BrokerLoggers,
-    /// Settings of a group of consumers
+    /// Consumer group settings
     Groups,
-    /// Quotas of a user
+    /// User quotas
     Users,
-    /// Quotas of clients with a client.id
+    /// Client quotas, by client.id
     Clients,
-    /// Quotas of an address
+    /// IP address quotas
     Ips,
 }
 
@@ -36,46 +36,46 @@ enum Which {
 /// Whose settings or quotas.
 #[derive(Debug, Args)]
 pub struct Entity {
-    /// What --entity-name names; all of them if there is no name
+    /// Type of the entity; without --entity-name, selects all entities of this type
     #[arg(long, value_enum)]
     entity_type: Option<Kind>,
-    /// Name of the topic, user or client, id of the broker or group, or the address
+    /// Topic name, user name, client ID, broker ID, group ID or IP address
     #[arg(long, value_name = "NAME", requires = "entity_type")]
     entity_name: Option<String>,
-    /// What holds for all of the type that have nothing of their own
+    /// Select the default for all entities of the type
     #[arg(long, requires = "entity_type", conflicts_with = "entity_name")]
     entity_default: bool,
-    /// The topic of this name
+    /// Select this topic
     #[arg(long)]
     topic: Option<String>,
-    /// The broker with this node id
+    /// Select the broker with this node ID
     #[arg(long, value_name = "ID")]
     broker: Option<String>,
-    /// All brokers that have no setting of their own
+    /// Select the cluster-wide broker defaults
     #[arg(long)]
     broker_defaults: bool,
-    /// What the broker with this node id writes to its log
+    /// Select the log levels of the broker with this node ID
     #[arg(long, value_name = "ID")]
     broker_logger: Option<String>,
-    /// The group with this id
+    /// Select this consumer group
     #[arg(long, value_name = "ID")]
     group: Option<String>,
-    /// Quotas of this user; with --client, of clients of the user
+    /// Select this user's quotas; with --client, the quotas of that user and client pair
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Quotas of all users that have none of their own
+    /// Select the default user quotas
     #[arg(long)]
     user_defaults: bool,
-    /// Quotas of clients with this client.id
+    /// Select the quotas of this client.id
     #[arg(long, value_name = "ID")]
     client: Option<String>,
-    /// Quotas of all clients that have none of their own
+    /// Select the default client quotas
     #[arg(long)]
     client_defaults: bool,
-    /// Quotas of this address
+    /// Select the quotas of this IP address
     #[arg(long, value_name = "ADDRESS")]
     ip: Option<String>,
-    /// Quotas of all addresses that have none of their own
+    /// Select the default IP address quotas
     #[arg(long)]
     ip_defaults: bool,
 }
@@ -117,17 +117,19 @@ impl Entity {
         let quotas: Option<Vec<_>> = quotas.collect();
         match (&named[..], quotas) {
             ([], _) => Err(Failure::line(
-                "give --topic, --broker, --broker-defaults, --broker-logger, --group, --user, \
-                 --client or --ip",
+                "no entity selected; pass --topic, --broker, --broker-defaults, --broker-logger, \
+                 --group, --user, --client or --ip",
             )),
             (_, Some(quotas)) => Ok(Subject::Quotas(quotas)),
             ([(kind, Which::All)], None) => Ok(Subject::All(*kind)),
             ([(kind, Which::Of(name))], None) => resource(*kind, name).map(Subject::One),
             ([(Kind::Brokers, Which::Default)], None) => Ok(Subject::One(Resource::AllBrokers)),
-            ([(_, Which::Default)], None) => {
-                Err(Failure::line("--entity-default is for brokers, users, clients and ips"))
-            }
-            _ => Err(Failure::line("name one at a time; only --user and --client go together")),
+            ([(_, Which::Default)], None) => Err(Failure::line(
+                "--entity-default applies only to brokers, users, clients and ips",
+            )),
+            _ => Err(Failure::line(
+                "select one entity at a time; only --user and --client can be combined",
+            )),
         }
     }
 
@@ -168,7 +170,7 @@ impl Entity {
 
 fn resource(kind: Kind, name: &str) -> Outcome<Resource> {
     let node_id = || {
-        let wrong = |_| Failure::line(format!("broker {name}: give the node id, a number"));
+        let wrong = |_| Failure::line(format!("broker {name}: expected a numeric node ID"));
         name.parse::<i32>().map_err(wrong)
     };
     match kind {

@@ -13,16 +13,16 @@ use crate::failure::Outcome;
 /// The actions on settings.
 #[derive(Debug, Subcommand)]
 pub enum Configs {
-    /// Print settings that were changed, or all
+    /// Print dynamic settings, or all settings with --all
     #[command(visible_alias = "--describe")]
     Describe(describe::Describe),
-    /// Change settings, or take them back to their defaults
+    /// Change settings or reset them to their defaults
     #[command(visible_alias = "--alter")]
     Alter(alter::Alter),
 }
 
 impl Configs {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         match self {
             Self::Describe(action) => action.run(),

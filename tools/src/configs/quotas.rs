@@ -66,14 +66,17 @@ fn object(quotas: &ClientQuotas) -> Json {
 pub fn alter(admin: &mut Admin, wanted: &Wanted, changes: &[AlterOp]) -> Outcome<String> {
     let entity = wanted.iter().map(|(kind, name)| Some((*kind, name.clone()?)));
     let entity: Option<Vec<_>> = entity.collect();
-    let entity = entity.ok_or_else(|| Failure::line("--entity-type: give --entity-name too"))?;
+    let entity = entity
+        .ok_or_else(|| Failure::line("--entity-type needs --entity-name or --entity-default"))?;
     let mut altered = Vec::new();
     for change in changes {
         altered.push(match change {
             AlterOp::Set(name, value) => (name.clone(), Some(number(name, value)?)),
             AlterOp::Delete(name) => (name.clone(), None),
             AlterOp::Append(name, _) | AlterOp::Subtract(name, _) => {
-                return Err(Failure::line(format!("{name}: a quota is a number, no list")));
+                return Err(Failure::line(format!(
+                    "quota {name} is a number and cannot be changed like a list"
+                )));
             }
         });
     }
@@ -97,7 +100,7 @@ fn singular(kind: QuotaKind) -> &'static str {
 }
 
 fn number(name: &str, value: &str) -> Outcome<f64> {
-    let wrong = |_| Failure::line(format!("{name}={value}: a quota is a number"));
+    let wrong = |_| Failure::line(format!("{name}={value}: a quota must be a number"));
     value.trim().parse().map_err(wrong)
 }
 
@@ -112,7 +115,7 @@ fn refuse_unset(admin: &mut Admin, wanted: &Wanted, altered: &[(String, Option<f
     let is_set = |name: &str| set.iter().flat_map(|it| &it.values).any(|(known, _)| known == name);
     match deleted.into_iter().find(|name| !is_set(name)) {
         None => Ok(()),
-        Some(name) => Err(Failure::line(format!("--delete-config: no quota `{name}` is set"))),
+        Some(name) => Err(Failure::line(format!("--delete-config: quota `{name}` is not set"))),
     }
 }
 

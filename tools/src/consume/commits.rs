@@ -9,7 +9,10 @@ use crate::json::Json;
 pub fn print(record: &RecordView<'_>, out: &mut Vec<u8>) {
     let Ok(stored) = parse(record.key.unwrap_or_default(), record.value) else {
         let RecordView { topic, partition, offset, .. } = record;
-        millrace_engine::notice!("millrace: {topic}-{partition}: record {offset} is no group's");
+        millrace_engine::notice!(
+            "millrace: {topic}-{partition}: skipping offset {offset}, which is not a valid \
+             __consumer_offsets record"
+        );
         return;
     };
     let Stored::Offset { group, topic, partition, value } = stored else { return };

@@ -13,37 +13,37 @@ use crate::{
 /// A format, or the flags that stand for one.
 #[derive(Debug, Args)]
 pub struct Fields {
-    /// How to print a record: %t topic, %p partition, %o offset, %k key, %v value, %T timestamp,
-    /// %h headers, %H headers as Kafka's tool prints them, %K and %S lengths of key and value; \n,
-    /// \t, \xNN
+    /// Output format: %t topic, %p partition, %o offset, %k key, %v value, %T timestamp, %h
+    /// headers, %H headers in kafka-console-consumer style, %K key length, %S value length; escapes
+    /// are \n, \t and \xNN
     #[arg(long, short = 'f', value_name = "FORMAT")]
     format: Option<String>,
-    /// Print the key in front of the value
+    /// Print each record's key before its value
     #[arg(long, conflicts_with = "format")]
     print_key: bool,
-    /// Print the timestamp in front
+    /// Print each record's timestamp
     #[arg(long, conflicts_with = "format")]
     print_timestamp: bool,
-    /// Print partition and offset in front
+    /// Print each record's partition and offset
     #[arg(long, conflicts_with = "format")]
     print_offset: bool,
-    /// Print the headers in front
+    /// Print each record's headers
     #[arg(long, conflicts_with = "format")]
     print_headers: bool,
-    /// Between the fields of a record
+    /// Separator between the fields of a record
     #[arg(long, default_value = "\t", conflicts_with = "format")]
     key_separator: String,
-    /// How a null key or value is printed
+    /// Text to print for a null key or value
     #[arg(long, default_value = "null")]
     null: String,
-    /// print.key, print.timestamp, print.partition, print.offset, print.headers, print.value,
-    /// key.separator, line.separator, null.literal, as kafka-console-consumer takes them
+    /// A kafka-console-consumer formatter property: print.key, print.timestamp, print.partition,
+    /// print.offset, print.headers, print.value, key.separator, line.separator or null.literal
     #[arg(long, visible_alias = "formatter-property", value_name = "NAME=VALUE")]
     property: Vec<String>,
-    /// File of such properties; --property goes before it
+    /// File of formatter properties; --property overrides it
     #[arg(long, value_name = "FILE")]
     formatter_config: Option<PathBuf>,
-    /// Print the commits among the records of __consumer_offsets, each as a line of JSON
+    /// Decode the offset commits in __consumer_offsets and print each as a line of JSON
     #[arg(long, conflicts_with_all = ["format", "property", "formatter_config"])]
     #[arg(conflicts_with_all = ["print_key", "print_timestamp", "print_offset", "print_headers"])]
     commits: bool,
@@ -108,7 +108,8 @@ impl Line {
             "key.deserializer" | "value.deserializer" | "headers.deserializer"
                 if value.ends_with(".StringDeserializer") => {}
             _ => {
-                let message = format!("--property {name}={value} is not known here; see --format");
+                let message =
+                    format!("--property {name}={value} is not supported; use --format instead");
                 return Err(Failure::line(message));
             }
         }

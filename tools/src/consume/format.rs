@@ -112,10 +112,14 @@ fn placeholder(letter: Option<char>) -> Outcome<Piece> {
         Some('%') => Piece::Text(b"%".to_vec()),
         Some(other) => {
             return Err(Failure::line(format!(
-                "--format: %{other} is unknown; there are %t %p %o %k %v %T %h %H %K %S %%"
+                "--format: unknown placeholder %{other}; use %t %p %o %k %v %T %h %H %K %S or %%"
             )));
         }
-        None => return Err(Failure::line("--format: a lone % at the end; write %% for a percent")),
+        None => {
+            return Err(Failure::line(
+                "--format ends with a single %; write %% for a percent sign",
+            ));
+        }
     })
 }
 
@@ -129,13 +133,13 @@ fn escape(rest: &mut std::str::Chars<'_>) -> Outcome<u8> {
         Some('x') => {
             let digits: String = rest.by_ref().take(2).collect();
             u8::from_str_radix(&digits, 16).map_err(|_| {
-                Failure::line(format!("--format: \\x{digits} is no byte; give \\x41"))
+                Failure::line(format!("--format: \\x{digits} is not a hex byte such as \\x41"))
             })?
         }
         other => {
             let shown = other.map(String::from).unwrap_or_default();
             let message =
-                format!("--format: \\{shown} is unknown; there are \\n \\t \\r \\0 \\xNN \\\\");
+                format!("--format: unknown escape \\{shown}; use \\n \\t \\r \\0 \\xNN or \\\\");
             return Err(Failure::line(message));
         }
     })

@@ -7,7 +7,7 @@ use millrace_net::client::{consumer::Consumer, group::Partitions};
 use super::start::Start;
 use crate::{failure::Outcome, pattern::Pattern};
 
-/// Time between two looks at the cluster, each of which asks for all its topics.
+/// Interval between metadata refreshes. Each refresh requests all topics.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Keeps a consumer on the topics that match; as in Kafka, never on those of the broker itself.
@@ -37,7 +37,7 @@ impl Included {
         self.partitions.is_empty()
     }
 
-    /// Looks again if it is time to. All records of a new partition are new.
+    /// Refreshes the topic list if a refresh is due. A new partition is read from its beginning.
     pub fn follow(&mut self, consumer: &mut Consumer) {
         if self.looked.elapsed() >= LOOK_INTERVAL {
             // Polls tell of a broker that is away, and outlast it; the next look makes up for this.

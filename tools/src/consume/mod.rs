@@ -38,64 +38,63 @@ use crate::{
 /// Longest wait for records before output is flushed and limits are looked at.
 const POLL_MS: u64 = 100;
 
-/// Print records of a topic
+/// Read records from a topic and print them
 #[derive(Debug, Args)]
 pub struct Consume {
     #[command(flatten)]
     bootstrap: Bootstrap,
-    /// Name of the topic
+    /// Topic name
     #[arg(long, required_unless_present = "include")]
     topic: Option<String>,
-    /// All topics whose whole name matches, also those that are made later
+    /// Read all topics whose whole name matches, including topics created later
     #[arg(long, value_name = "REGEX", conflicts_with_all = ["topic", "partition"])]
     include: Option<Pattern>,
-    /// Only this partition; may be given several times. All if not given
+    /// Read only this partition; may be repeated [default: all partitions]
     #[arg(long)]
     partition: Vec<i32>,
-    /// Share the topic with the other consumers of this group, and go on where it has read to
+    /// Join this consumer group and resume from its committed offsets
     #[arg(long, value_name = "ID")]
     group: Option<String>,
-    /// Start with the first record that is still there; of a group, where it has read nothing yet
+    /// Start at the earliest offset; with a group, only in partitions without a committed offset
     #[arg(long, conflicts_with = "offset")]
     from_beginning: bool,
-    /// Start at this offset, or at earliest, latest, -N (N records before the end), or
-    /// timestamp:MS
+    /// Start at this offset, or at earliest, latest, -N (N records before the end) or timestamp:MS
     #[arg(long, allow_hyphen_values = true, value_name = "OFFSET")]
     offset: Option<Start>,
     /// Stop after this many records
     #[arg(long)]
     max_messages: Option<u64>,
-    /// Stop when no record came for this long, in ms
+    /// Stop if no record arrives for this many ms
     #[arg(long)]
     timeout_ms: Option<u64>,
-    /// Stop at the end of every partition as it is now
+    /// Stop at the current end offset of every partition
     #[arg(long, short = 'e')]
     exit_at_end: bool,
     #[command(flatten)]
     fields: Fields,
-    /// Say at the end how many records were printed
+    /// Print the number of records on standard error at the end
     #[arg(long)]
     count: bool,
     /// read_uncommitted or read_committed
     #[arg(long)]
     isolation_level: Option<String>,
-    /// File of client settings under Kafka's names; all other flags go before it
+    /// Client properties file; all other flags override it
     #[arg(long, visible_alias = "consumer.config", value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// A client setting under Kafka's name; may be given several times
+    /// A consumer setting, with Kafka's name; may be repeated
     #[arg(long, visible_alias = "command-property", value_name = "NAME=VALUE")]
     consumer_property: Vec<String>,
 }
 
 impl Consume {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         let format = self.fields.format()?;
         let config = self.config()?;
         let start = self.start(config.auto_offset_reset);
         let has_group = config.group.group_id.is_some();
         if has_group && self.offset.is_some() && self.partition.is_empty() {
-            return Err(Failure::line("--offset with a group needs --partition; give both"));
+            return Err(Failure::line("--offset with --group also needs --partition"));
         }
         let mut consumer = Consumer::connect(config)?;
         consumer.on_long_retry(tell_of_retry);
@@ -104,8 +103,8 @@ impl Consume {
         let mut progress = Progress::new(self.max_messages, self.exit_at_end, idle_limit);
         // Without a group and a count there is nothing left to do where a signal ends the process.
         let stop = (has_group || self.count).then(signal::flag).transpose();
-        let stop =
-            stop.map_err(|error| Failure::line(format!("cannot wait for signals: {error}")))?;
+        let stop = stop
+            .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
         let copied = self.copy(&mut consumer, included, &format, &mut progress, stop.as_deref());
         if self.count {
             // In the words of Kafka's tool, which scripts look for.
@@ -130,9 +129,11 @@ impl Consume {
             let included = Included::begin(consumer, pattern.clone(), has_group, start)?;
             if included.is_empty() {
                 if self.exit_at_end {
-                    return Err(Failure::line("--include: no topic has such a name"));
+                    return Err(Failure::line("--include matches no topic"));
                 }
-                millrace_engine::notice!("millrace: --include: waiting for a topic of such a name");
+                millrace_engine::notice!(
+                    "millrace: --include matches no topic yet; waiting for one"
+                );
             }
             return Ok(Some(included));
         }
@@ -232,7 +233,7 @@ impl Consume {
         for &partition in &self.partition {
             if topic.partition(partition).is_none() {
                 return Err(Failure::line(format!(
-                    "topic {name} has {} partitions, so none with number {partition}",
+                    "partition {partition} does not exist in topic {name} (partition count: {})",
                     topic.partitions.len()
                 )));
             }
@@ -250,7 +251,10 @@ fn give_up(consumer: Consumer, error: ClientError) -> Failure {
     if matches!(error.kind(), Kind::Refused | Kind::Protocol)
         && let Err(error) = consumer.close()
     {
-        millrace_engine::notice!("millrace: what was printed is not committed: {error}");
+        millrace_engine::notice!(
+            "millrace: cannot commit offsets, so the group will read the printed records again: \
+             {error}"
+        );
     }
     error.into()
 }

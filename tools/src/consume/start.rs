@@ -23,7 +23,7 @@ impl FromStr for Start {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        let wrong = || "give a number, earliest, latest, -N or timestamp:MS".to_owned();
+        let wrong = || "expected an offset, earliest, latest, -N or timestamp:MS".to_owned();
         match text {
             "earliest" | "beginning" => return Ok(Self::Earliest),
             "latest" | "end" => return Ok(Self::Latest),

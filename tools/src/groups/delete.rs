@@ -9,7 +9,7 @@ use crate::{
     output::Output,
 };
 
-/// Delete groups without members, and their offsets
+/// Delete empty consumer groups and their committed offsets
 #[derive(Debug, Args)]
 pub struct Delete {
     #[command(flatten)]

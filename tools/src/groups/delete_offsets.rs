@@ -10,15 +10,15 @@ use crate::{
     table::Table,
 };
 
-/// Forget how far a group has read topics
+/// Delete a group's committed offsets for some topics
 #[derive(Debug, Args)]
 pub struct DeleteOffsets {
     #[command(flatten)]
     administration: Administration,
-    /// Id of the group
+    /// Group ID
     #[arg(long, value_name = "ID")]
     group: String,
-    /// A topic that no member reads, or some partitions of it; may be given several times
+    /// A topic that the group is not subscribed to, optionally with partitions; may be repeated
     #[arg(long, required = true, value_name = "TOPIC[:0,1]")]
     topic: Vec<String>,
 }

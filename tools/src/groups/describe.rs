@@ -19,7 +19,7 @@ use crate::{
     table::{NOTHING, Table, cell},
 };
 
-/// Print what groups have read, how far behind they are, and who is in them
+/// Print the offsets, lag and members of consumer groups
 #[derive(Debug, Args)]
 pub struct Describe {
     #[command(flatten)]
@@ -28,13 +28,13 @@ pub struct Describe {
     scope: Scope,
     #[command(flatten)]
     view: View,
-    /// Print more: the partitions of each member, and leader epochs of offsets
+    /// Also print each member's assignment and the leader epochs of offsets
     #[arg(long)]
     verbose: bool,
-    /// Print as well how far behind the group is in time, in ms: the age of its next record
+    /// Also print the lag in ms, which is the age of the next unread record
     #[arg(long, conflicts_with_all = ["members", "state"])]
     time_lag: bool,
-    /// Print JSON: all there is to know, whatever is chosen
+    /// Print offsets, members and state together as JSON
     #[arg(long)]
     json: bool,
 }
@@ -43,13 +43,13 @@ pub struct Describe {
 #[derive(Clone, Copy, Debug, Args)]
 #[group(multiple = false)]
 struct View {
-    /// Print offsets and lags
+    /// Print committed offsets and lag (the default)
     #[arg(long)]
     offsets: bool,
-    /// Print members
+    /// Print the group's members
     #[arg(long)]
     members: bool,
-    /// Print the state and the coordinator
+    /// Print the group's state and coordinator
     #[arg(long)]
     state: bool,
 }

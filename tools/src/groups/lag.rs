@@ -14,7 +14,7 @@ use millrace_net::client::{
 use super::{moment::now_ms, rows::Row};
 use crate::{bootstrap::Administration, failure::Outcome};
 
-/// Longest wait for the records; what did not come by then has no age.
+/// Timeout for fetching the records. A partition whose record does not arrive in time has no age.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Most bytes of a partition at a time: the first batch is enough, and comes whole.

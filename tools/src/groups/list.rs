@@ -7,19 +7,19 @@ use crate::{
     bootstrap::Administration, failure::Outcome, json::Json, output::Output, table::Table,
 };
 
-/// Print the names of all groups of consumers
+/// List consumer groups
 #[derive(Debug, Args)]
 pub struct List {
     #[command(flatten)]
     administration: Administration,
-    /// Print states as well; with names separated by commas, only groups in these
+    /// Print each group's state; with a comma-separated list, only groups in those states
     #[arg(long, value_name = "STATE", num_args = 0..=1, default_missing_value = "")]
     state: Option<String>,
-    /// Print the protocol as well, classic or consumer; with names, only groups of these
+    /// Print each group's type, classic or consumer; with a list, only groups of those types
     #[arg(long = "type", value_name = "TYPE", num_args = 0..=1, default_missing_value = "")]
     kind: Option<String>,
-    /// List groups of all kinds, and print who uses each; with names such as consumer or connect,
-    /// only groups of these
+    /// Include non-consumer groups and print the protocol type; with a list such as
+    /// consumer,connect, only groups of those protocol types
     #[arg(long, value_name = "PROTOCOL", num_args = 0..=1, default_missing_value = "")]
     protocol: Option<String>,
     /// Print JSON

@@ -19,27 +19,27 @@ use crate::failure::Outcome;
 /// The actions on groups.
 #[derive(Debug, Subcommand)]
 pub enum Groups {
-    /// Print the names of all groups of consumers
+    /// List consumer groups
     #[command(visible_alias = "--list")]
     List(list::List),
-    /// Print what groups have read, how far behind they are, and who is in them
+    /// Print the offsets, lag and members of consumer groups
     #[command(visible_alias = "--describe")]
     Describe(describe::Describe),
-    /// Delete groups without members, and their offsets
+    /// Delete empty consumer groups and their committed offsets
     #[command(visible_alias = "--delete")]
     Delete(delete::Delete),
-    /// Forget how far a group has read topics
+    /// Delete a group's committed offsets for some topics
     #[command(visible_alias = "--delete-offsets")]
     DeleteOffsets(delete_offsets::DeleteOffsets),
-    /// Have a group without members go on elsewhere
+    /// Reset the committed offsets of an inactive group
     #[command(visible_alias = "--reset-offsets")]
     ResetOffsets(reset::ResetOffsets),
-    /// Take members out of a group, so that others get their partitions
+    /// Remove members from a group, so that their partitions are reassigned
     RemoveMembers(remove_members::RemoveMembers),
 }
 
 impl Groups {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         match self {
             Self::List(action) => action.run(),

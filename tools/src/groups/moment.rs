@@ -15,11 +15,12 @@ pub fn now_ms() -> i64 {
 
 /// Reads `2026-01-31T12:30:00.000`, with `Z` or an offset such as `+02:00` behind it; UTC without.
 pub fn parse_time(text: &str) -> Result<i64, String> {
-    let time_ms = read_time(text)
-        .ok_or("give a time as in 2026-01-31T12:30:00.000, with Z or +02:00 behind it")?;
+    let time_ms = read_time(text).ok_or(
+        "expected a time such as 2026-01-31T12:30:00.000, optionally followed by Z or +02:00",
+    )?;
     // To a broker, times below zero are other questions: -1 asks for the end.
     if time_ms < 0 {
-        return Err("no record is older than 1970; give a later time, or --to-earliest".to_owned());
+        return Err("the time is before 1970; use a later time or --to-earliest".to_owned());
     }
     Ok(time_ms)
 }
@@ -95,11 +96,8 @@ fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
 
 /// Reads `P7DT2H30M10S`, in which each part may be left out, in ms.
 pub fn parse_duration(text: &str) -> Result<i64, String> {
-    read_duration(text).ok_or_else(|| {
-        "give a duration as in P7D, PT1H30M or PT10S: days, then T and hours, \
-                        minutes, seconds"
-            .to_owned()
-    })
+    read_duration(text)
+        .ok_or_else(|| "expected an ISO 8601 duration such as P7D, PT1H30M or PT10S".to_owned())
 }
 
 fn read_duration(text: &str) -> Option<i64> {

@@ -32,10 +32,13 @@ fn parse(text: &str, only_group: Option<&str>) -> Result<Plan, String> {
     let mut plan = Plan::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let (group, topic, partition, offset) = fields(line, only_group).ok_or_else(|| {
-            format!("line {number}: give GROUP,TOPIC,PARTITION,OFFSET; one --group needs no GROUP")
+            format!(
+                "line {number}: expected GROUP,TOPIC,PARTITION,OFFSET; GROUP is optional with \
+                a single --group"
+            )
         })?;
         if plan.entry(group).or_default().insert((topic.into(), partition), offset).is_some() {
-            return Err(format!("line {number}: this partition is there twice"));
+            return Err(format!("line {number}: duplicate partition"));
         }
     }
     Ok(plan)

@@ -10,17 +10,17 @@ use crate::{
     output::Output,
 };
 
-/// Take members out of a group, so that others get their partitions
+/// Remove members from a group, so that their partitions are reassigned
 #[derive(Debug, Args)]
 pub struct RemoveMembers {
     #[command(flatten)]
     administration: Administration,
-    /// Id of the group
+    /// Group ID
     #[arg(long, value_name = "ID")]
     group: String,
     #[command(flatten)]
     members: Members,
-    /// What the broker and the member are told
+    /// Reason to send to the broker
     #[arg(long, default_value = "removed by an operator")]
     reason: String,
 }
@@ -29,13 +29,13 @@ pub struct RemoveMembers {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 struct Members {
-    /// A member's id, as `groups describe --members` shows it; may be given several times
+    /// Member ID, as shown by `groups describe --members`; may be repeated
     #[arg(long, value_name = "ID")]
     member: Vec<String>,
-    /// The group.instance.id of a static member; may be given several times
+    /// group.instance.id of a static member; may be repeated
     #[arg(long, value_name = "ID")]
     instance: Vec<String>,
-    /// All members
+    /// Remove all members
     #[arg(long, conflicts_with_all = ["member", "instance"])]
     all: bool,
 }

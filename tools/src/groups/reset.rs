@@ -25,7 +25,7 @@ use crate::{
     table::Table,
 };
 
-/// Have a group without members go on elsewhere
+/// Reset the committed offsets of an inactive group
 #[derive(Debug, Args)]
 pub struct ResetOffsets {
     #[command(flatten)]
@@ -36,16 +36,16 @@ pub struct ResetOffsets {
     topics: Topics,
     #[command(flatten)]
     target: Target,
-    /// Only print where it would go on; so it is without --execute
+    /// Print the new offsets without committing them (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
-    /// Do it
+    /// Commit the new offsets
     #[arg(long)]
     execute: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
-    /// Print CSV, as --from-file takes it
+    /// Print CSV that --from-file can read
     #[arg(long, conflicts_with = "json")]
     export: bool,
 }
@@ -54,11 +54,11 @@ pub struct ResetOffsets {
 #[derive(Debug, Args)]
 #[group(multiple = false)]
 struct Topics {
-    /// A topic, or some partitions of it; may be given several times
+    /// A topic, optionally with partitions; may be repeated
     #[arg(long, value_name = "TOPIC[:0,1]")]
     #[arg(required_unless_present_any = ["all_topics", "from_file"])]
     topic: Vec<String>,
-    /// All topics that the group has offsets of
+    /// All topics for which the group has committed offsets
     #[arg(long)]
     all_topics: bool,
 }
@@ -67,28 +67,28 @@ struct Topics {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 struct Target {
-    /// To the first record that is still there
+    /// Reset to the earliest offset
     #[arg(long)]
     to_earliest: bool,
-    /// To the end
+    /// Reset to the latest offset
     #[arg(long)]
     to_latest: bool,
-    /// To where it is; to the end of partitions that it has no offset of
+    /// Keep the committed offsets; partitions without one get the latest offset
     #[arg(long)]
     to_current: bool,
-    /// To this offset
+    /// Reset to this offset
     #[arg(long, value_name = "OFFSET")]
     to_offset: Option<i64>,
-    /// So many records on, or back if negative
+    /// Move the offsets forward by N, or back if N is negative
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     shift_by: Option<i64>,
-    /// To the first record of this time or later, as in 2026-01-31T12:30:00.000
+    /// Reset to the first record at or after this time, such as 2026-01-31T12:30:00.000
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     to_datetime: Option<i64>,
-    /// To the first record of the time so long ago, as in P7D or PT1H30M
+    /// Reset to the first record within this duration before now, such as P7D or PT1H30M
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     by_duration: Option<i64>,
-    /// To the offsets in this file, as --export prints them; with --topic, only to those of it
+    /// Reset to the offsets in a CSV file written by --export; --topic selects a subset
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
 }
@@ -104,7 +104,9 @@ impl ResetOffsets {
         if self.execute {
             plan.iter().try_for_each(|(group, places)| commit(&mut admin, group, places))?;
         } else if !self.dry_run {
-            millrace_engine::notice!("millrace: nothing is changed without --execute");
+            millrace_engine::notice!(
+                "millrace: this is a dry run; add --execute to commit these offsets"
+            );
         }
         if self.export { self.print_csv(&plan) } else { self.print(plan) }
     }
@@ -169,10 +171,14 @@ impl ResetOffsets {
             groups.contains(group) && !places.is_empty()
         });
         if plan.is_empty() {
-            return Err(Failure::line("--from-file: it has no offset of these groups and topics"));
+            return Err(Failure::line(
+                "--from-file: the file has no offsets for the selected groups and topics",
+            ));
         }
         for group in groups.iter().filter(|group| !plan.contains_key(*group)) {
-            millrace_engine::notice!("millrace: --from-file: it has no offset of group {group}");
+            millrace_engine::notice!(
+                "millrace: --from-file: the file has no offsets for group {group}; skipping it"
+            );
         }
         for (group, places) in &mut plan {
             refuse_members(admin, group)?;
@@ -198,14 +204,15 @@ fn commit(admin: &mut Admin, group: &str, places: &Places) -> Outcome {
     }
 }
 
-/// A group that members read for would go on where they are. One that there is not can be made so.
+/// Fails if the group has active members, which would ignore the reset. An unknown group is
+/// allowed: the reset creates it.
 fn refuse_members(admin: &mut Admin, group: &str) -> Outcome {
     match admin.describe_group(group) {
         Err(error) if error.is_unknown_group() => Ok(()),
         Err(error) => Err(error.into()),
         Ok(described) if described.members.is_empty() => Ok(()),
         Ok(described) => Err(Failure::line(format!(
-            "group {group} is in use (its state is {}); stop its members first",
+            "group {group} has active members (state {}); stop them first",
             described.state
         ))),
     }
@@ -252,7 +259,7 @@ impl Target {
                     let offset = at(place).ok_or_else(|| {
                         let (topic, partition) = place;
                         Failure::line(format!(
-                            "--shift-by: there is no offset of {topic}-{partition} to start from"
+                            "--shift-by: {topic}-{partition} has no committed offset to shift"
                         ))
                     })?;
                     offset.saturating_add(shift.unwrap_or(0))
@@ -269,8 +276,8 @@ fn within((topic, partition): &(Arc<str>, i32), target: i64, first: i64, last: i
     let offset = target.min(last).max(first);
     if offset != target {
         millrace_engine::notice!(
-            "millrace: {topic}-{partition} has offsets {first} to {last}, not {target}; taking \
-             {offset}"
+            "millrace: {topic}-{partition}: offset {target} is outside the range {first} to \
+             {last}; using {offset}"
         );
     }
     offset
@@ -286,7 +293,7 @@ fn listed(admin: &mut Admin, wanted: &Partitions, spec: OffsetSpec) -> Outcome<P
     match wanted.iter().find(|place| !offsets.contains_key(*place)) {
         None => Ok(offsets),
         Some((topic, partition)) => {
-            Err(Failure::line(format!("the broker says nothing of {topic}-{partition}")))
+            Err(Failure::line(format!("the broker returned no offset for {topic}-{partition}")))
         }
     }
 }

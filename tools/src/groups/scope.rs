@@ -9,10 +9,10 @@ use crate::failure::Outcome;
 #[derive(Clone, Debug, Args)]
 #[group(required = true, multiple = false)]
 pub struct Scope {
-    /// Id of the group; may be given several times
+    /// Group ID; may be repeated
     #[arg(long, value_name = "ID")]
     group: Vec<String>,
-    /// All groups of consumers
+    /// All consumer groups
     #[arg(long)]
     all_groups: bool,
 }

@@ -11,19 +11,19 @@ use crate::{
     settings,
 };
 
-/// Copy topics out of the data directories of Apache Kafka, while neither broker runs
+/// Import topics from Apache Kafka's log directories; both brokers must be stopped
 ///
-/// Offsets and timestamps stay as they are. Settings of topics and offsets of groups are not taken
-/// along: a topic keeps everything until it is told otherwise.
+/// Offsets and timestamps are preserved. Topic settings and consumer group offsets are not
+/// imported. An imported topic has unlimited retention until you configure it.
 #[derive(Debug, Args)]
 pub struct Import {
-    /// Kafka's log.dirs; together they have each partition of the topics once
+    /// Kafka's log.dirs; together they must hold exactly one replica of each partition
     #[arg(required = true, value_name = "KAFKA_DIR")]
     sources: Vec<PathBuf>,
-    /// Only these, separated by commas [default: all whose names do not begin with __]
+    /// Comma-separated topics to import [default: all whose names do not start with __]
     #[arg(long, value_delimiter = ',')]
     topic: Vec<String>,
-    /// A setting of the imported topics, as cleanup.policy=compact; may be repeated
+    /// A setting for the imported topics, such as cleanup.policy=compact; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     topic_config: Vec<String>,
     #[command(flatten)]
@@ -55,7 +55,7 @@ impl Import {
         match left_out {
             0 => Ok(()),
             _ => Err(Failure::line(format!(
-                "topics not imported: {left_out} of {}",
+                "{left_out} of {} topics were not imported",
                 self.topic.len()
             ))),
         }

@@ -33,18 +33,18 @@ const FIGURES: [(&str, &str); 6] = [
 /// The actions on files of partitions.
 #[derive(Debug, Subcommand)]
 pub enum Log {
-    /// Print segments, indexes, producers' state and checkpoints
+    /// Dump segment, index, producer snapshot and checkpoint files
     Dump {
-        /// Files in a partition's directory
+        /// Files from a partition directory
         #[arg(required = true)]
         files: Vec<PathBuf>,
-        /// Print each record too, with key, value and headers
+        /// Also print each record's key, value and headers
         #[arg(long)]
         records: bool,
     },
-    /// Read every batch and name what is damaged; fails if anything is
+    /// Check every batch and report corruption; exits with code 1 if there is any
     Verify(Partitions),
-    /// Print offsets and sizes of partitions
+    /// Print the offsets and sizes of partitions
     Stats {
         #[command(flatten)]
         partitions: Partitions,
@@ -58,13 +58,13 @@ pub enum Log {
 /// Partitions by where they lie.
 #[derive(Debug, Args)]
 pub struct Partitions {
-    /// Data directories, or those of single partitions; a broker may be running on them
+    /// Log directories or partition directories; they may be in use by a running broker
     #[arg(required = true)]
     directories: Vec<PathBuf>,
 }
 
 impl Log {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         match self {
             Self::Dump { files, records } => {
@@ -103,8 +103,8 @@ impl Partitions {
 }
 
 fn no_log(path: &Path) -> Failure {
-    let advice = "name a data directory, or that of a partition";
-    Failure::line(format!("{}: no log is there; {advice}", path.display()))
+    let advice = "pass a log directory or a partition directory";
+    Failure::line(format!("no partition found in {}; {advice}", path.display()))
 }
 
 fn at(path: &Path) -> impl Fn(io::Error) -> Failure {
@@ -149,10 +149,10 @@ fn verify(dirs: &[PathBuf]) -> Outcome {
     }
     match damaged {
         0 if torn > 0 => {
-            print(&format!("Partitions as a crash leaves them: {torn} of {}.", dirs.len()))
+            print(&format!("Partitions that need crash recovery: {torn} of {}.", dirs.len()))
         }
         0 => print(&format!("No damage. Partitions: {}, records: {records}.", dirs.len())),
-        _ => Err(Failure::line(format!("damaged partitions: {damaged} of {}", dirs.len()))),
+        _ => Err(Failure::line(format!("{damaged} of {} partitions are corrupt", dirs.len()))),
     }
 }
 

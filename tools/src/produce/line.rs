@@ -65,7 +65,8 @@ impl Layout {
         if self.ignore_error {
             return Ok(());
         }
-        let advice = "add one, or give --property ignore.error=true to take the line as a value";
+        let advice =
+            "add one, or pass --property ignore.error=true to send the whole line as the value";
         Err(Failure::line(format!("{what}; {advice}")))
     }
 }
@@ -75,7 +76,9 @@ fn parse_headers(text: &[u8], number: u64) -> Outcome<Vec<Header<'_>>> {
         .filter(|header| !header.is_empty())
         .map(|header| match split_once(header, b":") {
             Some((name, value)) => Ok((name, Some(value))),
-            None => Err(Failure::line(format!("line {number}: a header reads name:value"))),
+            None => Err(Failure::line(format!(
+                "line {number}: each header must have the form name:value"
+            ))),
         })
         .collect()
 }

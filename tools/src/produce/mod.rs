@@ -26,33 +26,33 @@ use crate::{
     settings,
 };
 
-/// Send lines of standard input as records
+/// Send each line of standard input as a record
 #[derive(Debug, Args)]
 pub struct Produce {
     #[command(flatten)]
     bootstrap: Bootstrap,
-    /// Name of the topic
+    /// Topic name
     #[arg(long)]
     topic: String,
-    /// Send to this partition; by key or in turns if not given
+    /// Send to this partition [default: chosen by the partitioner]
     #[arg(long)]
     partition: Option<i32>,
-    /// A line is a key and a value with this between
+    /// Split each line into key and value at this separator
     #[arg(long, short = 'K', value_name = "TEXT")]
     key_separator: Option<String>,
-    /// The key of every record, instead of one from the line
+    /// Use this key for every record
     #[arg(long, conflicts_with = "key_separator")]
     key: Option<String>,
-    /// A header of every record; may be given several times
+    /// Add this header to every record; may be repeated
     #[arg(long, visible_alias = "headers", value_name = "NAME=VALUE")]
     header: Vec<String>,
-    /// A key or value that reads so is null
+    /// Send a key or value that equals this text as null
     #[arg(long, value_name = "TEXT")]
     null_marker: Option<String>,
-    /// 0, 1 or all [default: all]
+    /// Required acknowledgements: 0, 1 or all [default: all]
     #[arg(long, visible_alias = "request-required-acks")]
     acks: Option<String>,
-    /// none, gzip, snappy, lz4 or zstd [default: none]
+    /// Compression codec: none, gzip, snappy, lz4 or zstd [default: none]
     #[arg(
         long,
         visible_alias = "compression-codec",
@@ -60,35 +60,35 @@ pub struct Produce {
         default_missing_value = "gzip"
     )]
     compression_type: Option<String>,
-    /// Bytes of records per batch
+    /// Maximum batch size in bytes (batch.size)
     #[arg(long, visible_alias = "max-partition-memory-bytes")]
     batch_size: Option<usize>,
-    /// How long a batch waits for more records, in ms
+    /// How long a batch waits for more records, in ms (linger.ms)
     #[arg(long, visible_alias = "timeout")]
     linger_ms: Option<u64>,
-    /// At most so many records per second
+    /// Send at most this many records per second
     #[arg(long, value_name = "RECORDS/S")]
     rate: Option<f64>,
-    /// Wait for each record before the next is sent
+    /// Wait for each record's acknowledgement before sending the next
     #[arg(long)]
     sync: bool,
-    /// parse.key, key.separator, parse.headers, headers.delimiter, ignore.error, null.marker, as
-    /// kafka-console-producer takes them
+    /// A kafka-console-producer reader property: parse.key, key.separator, parse.headers,
+    /// headers.delimiter, ignore.error or null.marker
     #[arg(long, visible_alias = "reader-property", value_name = "NAME=VALUE")]
     property: Vec<String>,
-    /// File of such properties; --property goes before it
+    /// File of reader properties; --property overrides it
     #[arg(long, value_name = "FILE")]
     reader_config: Option<PathBuf>,
-    /// File of client settings under Kafka's names; all other flags go before it
+    /// Client properties file; all other flags override it
     #[arg(long, visible_alias = "producer.config", value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// A client setting under Kafka's name; may be given several times
+    /// A producer setting, with Kafka's name; may be repeated
     #[arg(long, visible_alias = "command-property", value_name = "NAME=VALUE")]
     producer_property: Vec<String>,
 }
 
 impl Produce {
-    /// Does it.
+    /// Runs the command.
     pub fn run(mut self) -> Outcome {
         let of_file = settings::listed("--reader-config", self.reader_config.as_deref())?;
         self.property.splice(..0, of_file);
@@ -116,7 +116,9 @@ impl Produce {
         for number in 1_u64.. {
             line.clear();
             let read = input.read_until(b'\n', &mut line);
-            if read.map_err(|error| Failure::line(format!("cannot read the input: {error}")))? == 0
+            if read
+                .map_err(|error| Failure::line(format!("cannot read standard input: {error}")))?
+                == 0
             {
                 return Ok(());
             }
@@ -193,7 +195,7 @@ impl Produce {
                 "headers.delimiter" => delimiter = value,
                 "ignore.error" => layout.ignore_error = value == "true",
                 "null.marker" => layout.null_marker = Some(value),
-                _ => return Err(Failure::line(format!("--property {name} is not known here"))),
+                _ => return Err(Failure::line(format!("--property {name} is not supported"))),
             }
         }
         if parse_key {

@@ -1,4 +1,4 @@
-//! How many records were sent, delivered and lost, with progress on a terminal.
+//! Counts sent, acknowledged and failed records, and shows progress on a terminal.
 
 use std::{
     io::{self, IsTerminal, Write},

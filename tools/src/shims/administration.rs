@@ -14,7 +14,7 @@ const CLIENT: &[Flag] = &[
     refused_value("bootstrap-controller", ONE_NODE),
 ];
 
-const ONE_NODE: &str = "give --bootstrap-server; the one node is the controller as well";
+const ONE_NODE: &str = "use --bootstrap-server; the single broker is also the controller";
 
 /// All of them.
 pub const TOOLS: &[Tool] = &[
@@ -60,7 +60,7 @@ const TOPICS: Tool = Tool {
             switch("topics-with-overrides"),
             refused_value(
                 "partition-size-limit-per-response",
-                "leave it out; an answer has all partitions",
+                "omit it; a response always includes all partitions",
             ),
         ],
     ],
@@ -90,7 +90,10 @@ const CONFIGS: Tool = Tool {
             switch("client-defaults"),
             same("ip"),
             switch("ip-defaults"),
-            refused_value("client-metrics", "leave it out; clients are not asked for metrics yet"),
+            refused_value(
+                "client-metrics",
+                "omit it; Millrace does not collect client metrics yet",
+            ),
             same("add-config"),
             same("add-config-file"),
             same("delete-config"),
@@ -114,7 +117,7 @@ fn entities(flags: Vec<String>) -> Result<Vec<String>, String> {
     });
     let names: Vec<String> = names.collect();
     if names.len() != types.len() {
-        return Err("--entity-name: give one for each --entity-type".to_owned());
+        return Err("pass one --entity-name for each --entity-type".to_owned());
     }
     let others = flags.iter().filter(|flag| !flag.starts_with("--entity-")).cloned();
     let pairs = types.iter().zip(names);
@@ -157,7 +160,7 @@ const CONSUMER_GROUPS: Tool = Tool {
             same("from-file"),
             refused_value(
                 "validate-regex",
-                "`kafka-topics --list --topic REGEX` shows what it takes",
+                "use `kafka-topics --list --topic REGEX` to see what a pattern matches",
             ),
         ],
     ],
@@ -174,7 +177,7 @@ const GROUPS: Tool = Tool {
             renamed("group-type", "type"),
             same("protocol"),
             refused("consumer", "use `kafka-consumer-groups --list`"),
-            refused("share", "leave it out; there are no share groups yet"),
+            refused("share", "omit it; Millrace has no share groups yet"),
         ],
     ],
     adds: &["--type", "--protocol"],
@@ -220,7 +223,7 @@ const CLUSTER_ACTIONS: &[Flag] = &[
     chooses("cluster-id", &["id"]),
     chooses("list-endpoints", &["nodes"]),
     chooses("api-versions", &["api-versions"]),
-    refused("unregister", "stop the node; there is no other to take its place"),
+    refused("unregister", "stop the broker instead; the cluster has only one node"),
 ];
 
 const CLUSTER: Tool = Tool {
@@ -241,8 +244,8 @@ const CLUSTER: Tool = Tool {
 
 const QUORUM_ACTIONS: &[Flag] = &[
     chooses("describe", &["quorum"]),
-    refused("add-controller", "there is one node, and it is the controller"),
-    refused("remove-controller", "there is one node, and it is the controller"),
+    refused("add-controller", "the cluster has only one node, which is the controller"),
+    refused("remove-controller", "the cluster has only one node, which is the controller"),
 ];
 
 const METADATA_QUORUM: Tool = Tool {
@@ -254,7 +257,7 @@ const METADATA_QUORUM: Tool = Tool {
         &[
             holds("status"),
             switch("replication"),
-            refused("human-readable", "leave it out; times are in ms since 1970"),
+            refused("human-readable", "omit it; times are printed in ms since the Unix epoch"),
         ],
     ],
     ..PLAIN
@@ -274,7 +277,8 @@ const FEATURE_ACTIONS: &[Flag] = &[
     refused("disable", LEVELS),
 ];
 
-const LEVELS: &str = "levels are only shown here; Apache Kafka's own script can change them";
+const LEVELS: &str =
+    "this script only describes features; use Apache Kafka's own script to change them";
 
 const FEATURES: Tool = Tool {
     name: "kafka-features",

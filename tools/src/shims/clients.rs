@@ -18,9 +18,9 @@ const SERVERS: &[Flag] = &[
     renamed("consumer.config", "command-config"),
 ];
 
-const BUFFERS: &str = "leave it out; the kernel sizes the buffers of sockets";
-const TRANSACTIONS: &str = "leave it out; there are no transactions yet";
-const METRICS: &str = "leave it out; results are printed once, at the end";
+const BUFFERS: &str = "omit it; the kernel sizes the socket buffers";
+const TRANSACTIONS: &str = "omit it; Millrace has no transactions yet";
+const METRICS: &str = "omit it; results are printed once, at the end";
 
 const CONSOLE_PRODUCER: Tool = Tool {
     name: "kafka-console-producer",
@@ -79,7 +79,7 @@ const CONSOLE_CONSUMER: Tool = Tool {
             sets("value-deserializer", "property", "value.deserializer"),
             // No record ends the reading.
             holds("skip-message-on-error"),
-            refused("enable-systest-events", "leave it out; it is for Kafka's own tests"),
+            refused("enable-systest-events", "omit it; it exists only for Kafka's system tests"),
         ],
     ],
     adds: &["--count"],
@@ -121,7 +121,7 @@ const CONSUMER_PERF_TEST: Tool = Tool {
         SERVERS,
         &[
             same("topic"),
-            refused_value("include", "give --topic; one is read at a time"),
+            refused_value("include", "use --topic; this tool reads one topic at a time"),
             renamed("num-records", "records"),
             renamed("messages", "records"),
             renamed("timeout", "wait-ms"),
@@ -131,7 +131,10 @@ const CONSUMER_PERF_TEST: Tool = Tool {
             same("group"),
             switch("from-latest"),
             refused_value("socket-buffer-size", BUFFERS),
-            refused_value("date-format", "leave it out; times are as without it, in UTC"),
+            refused_value(
+                "date-format",
+                "omit it; times are printed in the default format, in UTC",
+            ),
             refused_value("reporting-interval", METRICS),
             refused("show-detailed-stats", METRICS),
             switch("print-metrics"),
@@ -146,7 +149,7 @@ fn reader(class: &str) -> Result<Vec<String>, String> {
     if class.ends_with("LineMessageReader") {
         return Ok(Vec::new());
     }
-    Err("leave it out; lines are read as by LineMessageReader".to_owned())
+    Err("omit it; only LineMessageReader is supported".to_owned())
 }
 
 /// The same for what prints records.
@@ -157,7 +160,7 @@ fn formatter(class: &str) -> Result<Vec<String>, String> {
     if class.ends_with("OffsetsMessageFormatter") {
         return Ok(vec!["--commits".to_owned()]);
     }
-    Err("give DefaultMessageFormatter or OffsetsMessageFormatter".to_owned())
+    Err("use DefaultMessageFormatter or OffsetsMessageFormatter".to_owned())
 }
 
 /// -1 stands for as fast as possible.
@@ -165,7 +168,7 @@ fn rate(records_per_second: &str) -> Result<Vec<String>, String> {
     match records_per_second.parse::<f64>() {
         Ok(rate) if rate < 0.0 => Ok(Vec::new()),
         Ok(rate) if rate > 0.0 => Ok(vec![format!("--rate={records_per_second}")]),
-        _ => Err("give records per second, or -1 for as many as possible".to_owned()),
+        _ => Err("expected records per second, or -1 for no limit".to_owned()),
     }
 }
 

@@ -30,28 +30,28 @@ const MARK_WITHIN_BYTES: u64 = 512;
 /// Scripts named as Kafka's.
 #[derive(Debug, Subcommand)]
 pub enum Shims {
-    /// Write scripts named as Kafka's, so that what calls those goes on working
+    /// Write wrapper scripts with the names of Kafka's tools, so that existing scripts keep working
     Install(Install),
-    /// Print the names, and which of our commands answers
+    /// List the supported Kafka tools and the millrace command that each one runs
     List,
 }
 
-/// Write scripts named as Kafka's, so that what calls those goes on working
+/// Write wrapper scripts with the names of Kafka's tools, so that existing scripts keep working
 #[derive(Debug, Args)]
 pub struct Install {
-    /// Folder for the scripts, such as /usr/local/bin; made if it is not there
+    /// Directory for the scripts, such as /usr/local/bin; created if missing
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// What the scripts run; this program where it is now if not given
+    /// Path of the binary that the scripts run [default: this binary]
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
-    /// Take the place of files that are not ours, such as Kafka's own scripts
+    /// Overwrite files that Millrace did not write, such as Kafka's own scripts
     #[arg(long)]
     force: bool,
 }
 
 impl Shims {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         match self {
             Self::Install(action) => action.run(),
@@ -76,7 +76,7 @@ impl Install {
             Some(program) => program,
             None => env::current_exe().map_err(|error| {
                 Failure::line(format!(
-                    "cannot tell where this program is ({error}); give --program"
+                    "cannot find the path of the millrace binary ({error}); pass --program"
                 ))
             })?,
         };
@@ -89,7 +89,9 @@ impl Install {
         for (path, _) in &scripts {
             if !self.force && !is_free(path).map_err(|error| failure(path, &error))? {
                 let path = path.display();
-                return Err(Failure::line(format!("{path} is not ours; --force replaces it")));
+                return Err(Failure::line(format!(
+                    "{path} exists and was not written by Millrace; pass --force to replace it"
+                )));
             }
         }
         for (path, tool) in &scripts {

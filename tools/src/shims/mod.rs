@@ -41,7 +41,9 @@ pub fn translated(arguments: Vec<OsString>) -> Outcome<Option<Vec<OsString>>> {
     let mut typed = Vec::new();
     for argument in arguments.into_iter().skip(2) {
         let text = argument.into_string();
-        typed.push(text.map_err(|it| failure(format!("{}: not UTF-8", it.display())))?);
+        typed.push(
+            text.map_err(|it| failure(format!("argument {} is not valid UTF-8", it.display())))?,
+        );
     }
     let asks = |question: &str| {
         typed.iter().any(|it| it.starts_with('-') && it.trim_start_matches('-') == question)
@@ -65,7 +67,7 @@ fn version() -> String {
 fn help(tool: &Tool) -> String {
     let command = tool.command.join(" ");
     let mut lines = vec![format!(
-        "{} is answered by `millrace {command}`, whose --help explains what there is:",
+        "{} runs `millrace {command}`; see its --help for details. Accepted arguments:",
         tool.name
     )];
     match tool.words {
@@ -85,7 +87,7 @@ fn shown(dashes: &str, flag: &Flag) -> String {
         Takes::Several => " VALUE...",
     };
     let instead = match flag.effect {
-        Effect::Refused(instead) => format!(" (not here: {instead})"),
+        Effect::Refused(instead) => format!(" (not supported: {instead})"),
         _ => String::new(),
     };
     format!("  {dashes}{}{value}{instead}", flag.name)

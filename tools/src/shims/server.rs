@@ -7,7 +7,7 @@ use super::tool::{
 /// All of them.
 pub const TOOLS: &[Tool] = &[SERVER_START, STORAGE];
 
-const NO_JVM: &str = "leave it out; there is no JVM";
+const NO_JVM: &str = "omit it; Millrace does not run on a JVM";
 
 const SERVER_START: Tool = Tool {
     name: "kafka-server-start",
@@ -16,7 +16,7 @@ const SERVER_START: Tool = Tool {
     words: Words::Value("config"),
     flags: &[&[
         renamed("override", "set"),
-        refused("daemon", "run it as a service, or put `nohup` in front and `&` behind"),
+        refused("daemon", "run the broker as a service, or use `nohup ... &`"),
         refused_value("name", NO_JVM),
         refused("loggc", NO_JVM),
     ]],
@@ -35,20 +35,20 @@ const FORMAT: &[Flag] = &[
     holds("s"),
     holds("no-initial-controllers"),
     holds("N"),
-    refused_value("initial-controllers", "give --standalone; there is one node"),
-    refused_value("I", "give --standalone; there is one node"),
-    refused_value("add-scram", "leave it out; there are no users yet"),
-    refused_value("S", "leave it out; there are no users yet"),
-    refused_value("release-version", "leave it out; data is in this program's format"),
-    refused_value("r", "leave it out; data is in this program's format"),
-    refused_value("feature", "leave it out; features are this program's"),
-    refused_value("f", "leave it out; features are this program's"),
+    refused_value("initial-controllers", "use --standalone; the cluster has only one node"),
+    refused_value("I", "use --standalone; the cluster has only one node"),
+    refused_value("add-scram", "omit it; Millrace has no authentication yet"),
+    refused_value("S", "omit it; Millrace has no authentication yet"),
+    refused_value("release-version", "omit it; Millrace uses its own storage format"),
+    refused_value("r", "omit it; Millrace uses its own storage format"),
+    refused_value("feature", "omit it; Millrace chooses the feature levels when it formats"),
+    refused_value("f", "omit it; Millrace chooses the feature levels when it formats"),
 ];
 
 const STORAGE_ACTIONS: &[Flag] = &[
     chooses("random-uuid", &["random-uuid"]),
     chooses("format", &["format"]),
-    refused("info", "`kafka-cluster cluster-id` asks the running node"),
+    refused("info", "use `kafka-cluster cluster-id` to query the running broker"),
 ];
 
 const STORAGE: Tool = Tool {

@@ -144,22 +144,25 @@ fn records_and_loads() {
 #[test]
 fn what_is_not_obeyed_is_named_with_what_to_do() {
     for (line, expected) in [
-        ("kafka-topics --lst", "--lst is not known here; kafka-topics --help lists what is"),
-        ("kafka-topics --topic t", "give one of --list, --create, --describe, --alter, --delete"),
-        ("kafka-topics --list --delete", "list and delete are two things to do; give one"),
-        ("kafka-topics --list --topic", "--topic: give a value"),
-        ("kafka-topics --list all", "`all` is not known here; kafka-topics --help lists what is"),
+        ("kafka-topics --lst", "unknown option --lst; see kafka-topics --help"),
+        (
+            "kafka-topics --topic t",
+            "no action given; choose one of --list, --create, --describe, --alter, --delete",
+        ),
+        ("kafka-topics --list --delete", "list and delete cannot be combined; choose one action"),
+        ("kafka-topics --list --topic", "--topic needs a value"),
+        ("kafka-topics --list all", "unknown argument `all`; see kafka-topics --help"),
         (
             "kafka-consumer-perf-test --include a.*",
-            "--include: give --topic; one is read at a time",
+            "--include is not supported: use --topic; this tool reads one topic at a time",
         ),
         (
             "kafka-producer-perf-test --throughput fast",
-            "--throughput: give records per second, or -1 for as many as possible",
+            "--throughput: expected records per second, or -1 for no limit",
         ),
         (
             "kafka-configs --describe --entity-type users --entity-type clients --entity-name c",
-            "--entity-name: give one for each --entity-type",
+            "pass one --entity-name for each --entity-type",
         ),
     ] {
         assert_eq!(ours(line).expect_err("refused"), expected, "{line}");

@@ -33,7 +33,7 @@ pub fn translate(tool: &Tool, arguments: &[String]) -> Result<Vec<String>, Strin
                 };
                 let flag = tool.flags().find(|flag| flag.name == name);
                 let flag = flag.ok_or_else(|| {
-                    format!("{argument} is not known here; {} --help lists what is", tool.name)
+                    format!("unknown option {argument}; see {} --help", tool.name)
                 })?;
                 for value in values(flag, attached, &mut rest)? {
                     ours.take(flag, argument, value)?;
@@ -66,7 +66,7 @@ fn values(
             }
         }
     }
-    if found.is_empty() { Err(format!("--{}: give a value", flag.name)) } else { Ok(found) }
+    if found.is_empty() { Err(format!("--{} needs a value", flag.name)) } else { Ok(found) }
 }
 
 impl Ours {
@@ -83,7 +83,9 @@ impl Ours {
                 let made = make(&value.unwrap_or_default());
                 self.flags.extend(made.map_err(|instead| format!("{typed}: {instead}"))?);
             }
-            (Effect::Refused(instead), _) => return Err(format!("{typed}: {instead}")),
+            (Effect::Refused(instead), _) => {
+                return Err(format!("{typed} is not supported: {instead}"));
+            }
         }
         Ok(())
     }
@@ -97,9 +99,8 @@ impl Ours {
             }
             Words::Actions(words) => words.iter().find(|known| known.name == word),
         };
-        let known = known.ok_or_else(|| {
-            format!("`{word}` is not known here; {} --help lists what is", tool.name)
-        })?;
+        let known =
+            known.ok_or_else(|| format!("unknown argument `{word}`; see {} --help", tool.name))?;
         self.take(known, word, None)
     }
 
@@ -109,7 +110,7 @@ impl Ours {
         command: &'static [&'static str],
     ) -> Result<(), String> {
         if let Some((other, _)) = self.chosen.replace((name, command)) {
-            return Err(format!("{other} and {name} are two things to do; give one"));
+            return Err(format!("{other} and {name} cannot be combined; choose one action"));
         }
         Ok(())
     }
@@ -120,7 +121,7 @@ impl Ours {
             None => {
                 let actions = tool.actions();
                 if !actions.is_empty() {
-                    return Err(format!("give one of {}", actions.join(", ")));
+                    return Err(format!("no action given; choose one of {}", actions.join(", ")));
                 }
                 &[]
             }

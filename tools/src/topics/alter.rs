@@ -9,24 +9,24 @@ use crate::{
     settings,
 };
 
-/// Add partitions, or change settings
+/// Add partitions to a topic or change its settings
 #[derive(Debug, Args)]
 pub struct Alter {
     #[command(flatten)]
     administration: Administration,
-    /// Name of the topic
+    /// Topic name
     #[arg(long)]
     topic: String,
-    /// New number of partitions; it can only grow
+    /// New partition count; it can only increase
     #[arg(long)]
     partitions: Option<i32>,
-    /// Set a topic setting; may be given several times
+    /// Set a topic setting; may be repeated
     #[arg(long, visible_alias = "add-config", value_name = "NAME=VALUE")]
     config: Vec<String>,
-    /// Take a topic setting back to its default; may be given several times
+    /// Reset a topic setting to its default; may be repeated
     #[arg(long, value_name = "NAME")]
     delete_config: Vec<String>,
-    /// Do nothing when the topic does not exist
+    /// Succeed without changes if the topic does not exist
     #[arg(long)]
     if_exists: bool,
 }
@@ -36,7 +36,7 @@ impl Alter {
         let changes = self.changes()?;
         if changes.is_empty() && self.partitions.is_none() {
             return Err(Failure::line(
-                "nothing to alter; give --partitions, --config or --delete-config",
+                "nothing to alter; pass --partitions, --config or --delete-config",
             ));
         }
         let mut admin = self.administration.connect()?;
@@ -70,8 +70,8 @@ impl Alter {
         match self.delete_config.iter().find(|name| !is_known(name)) {
             None => Ok(()),
             Some(name) => Err(Failure::line(format!(
-                "--delete-config: topic {} has no setting `{name}`; `millrace topics describe` \
-                 shows those that are set",
+                "--delete-config: topic {} has no setting `{name}`; run `millrace topics \
+                 describe` to see what is set",
                 self.topic
             ))),
         }

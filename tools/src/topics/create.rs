@@ -15,25 +15,25 @@ use crate::{
 pub struct Create {
     #[command(flatten)]
     administration: Administration,
-    /// Name of the topic
+    /// Topic name
     #[arg(long)]
     topic: String,
-    /// Number of partitions; the broker's num.partitions if not given
+    /// Number of partitions [default: the broker's num.partitions]
     #[arg(long)]
     partitions: Option<i32>,
-    /// Replicas of each partition; the broker's default.replication.factor if not given
+    /// Replicas per partition [default: the broker's default.replication.factor]
     #[arg(long)]
     replication_factor: Option<i16>,
-    /// Node ids of the replicas: partitions separated by commas, replicas by colons
+    /// Broker IDs of the replicas, with commas between partitions and colons between replicas
     #[arg(long, conflicts_with_all = ["partitions", "replication_factor"])]
     replica_assignment: Option<String>,
-    /// A topic setting; may be given several times
+    /// A topic setting; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     config: Vec<String>,
-    /// Do nothing when the topic exists
+    /// Succeed without changes if the topic already exists
     #[arg(long)]
     if_not_exists: bool,
-    /// Only check whether the topic could be created
+    /// Validate the request without creating the topic
     #[arg(long)]
     validate_only: bool,
 }
@@ -68,7 +68,9 @@ impl Create {
 }
 
 fn assignments(text: &str) -> Outcome<Vec<Vec<i32>>> {
-    let bad = || Failure::line(format!("--replica-assignment {text}: give node ids as in 1:2,2:1"));
+    let bad = || {
+        Failure::line(format!("--replica-assignment {text}: expected broker IDs, such as 1:2,2:1"))
+    };
     text.split(',')
         .map(|nodes| nodes.split(':').map(|node| node.trim().parse().map_err(|_| bad())).collect())
         .collect()

@@ -13,10 +13,10 @@ use crate::{
 pub struct Delete {
     #[command(flatten)]
     administration: Administration,
-    /// Names of topics, or regular expressions, separated by commas; may be given several times
+    /// Comma-separated topic names or regular expressions; may be repeated
     #[arg(long, required = true, value_delimiter = ',')]
     topic: Vec<Pattern>,
-    /// Do nothing for topics that do not exist
+    /// Ignore topics that do not exist
     #[arg(long)]
     if_exists: bool,
 }

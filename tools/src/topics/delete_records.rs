@@ -12,12 +12,12 @@ use crate::{
     places::{Offsets, partitions, read_file},
 };
 
-/// Delete the records of partitions below an offset
+/// Delete the records before an offset in some partitions
 #[derive(Debug, Args)]
 pub struct DeleteRecords {
     #[command(flatten)]
     administration: Administration,
-    /// A topic, or some partitions of it; may be given several times
+    /// A topic, optionally with partitions; may be repeated
     #[arg(
         long,
         value_name = "TOPIC[:0,1]",
@@ -25,10 +25,10 @@ pub struct DeleteRecords {
         required_unless_present = "offset_json_file"
     )]
     topic: Vec<String>,
-    /// The first offset that stays; -1 deletes all there is
+    /// First offset to keep; -1 deletes all records
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, requires = "topic")]
     before_offset: Option<i64>,
-    /// JSON file of topics, partitions and offsets, as Kafka's tool takes it
+    /// JSON file of topics, partitions and offsets, in the format of kafka-delete-records
     #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "before_offset"])]
     offset_json_file: Option<PathBuf>,
     /// Print JSON

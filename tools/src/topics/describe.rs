@@ -16,26 +16,26 @@ use crate::{
     pattern::{Pattern, resolve},
 };
 
-/// Print partitions, leaders, replicas and changed settings
+/// Print the partitions, leaders, replicas and non-default settings of topics
 #[derive(Debug, Args)]
 pub struct Describe {
     #[command(flatten)]
     administration: Administration,
-    /// Names of topics, or regular expressions, separated by commas; all if not given
+    /// Comma-separated topic names or regular expressions [default: all topics]
     #[arg(long, value_delimiter = ',')]
     topic: Vec<Pattern>,
-    /// Only the topic with this id
+    /// Only the topic with this ID
     #[arg(long, value_name = "ID", value_parser = topic_id, conflicts_with = "topic")]
     topic_id: Option<TopicId>,
-    /// Print nothing, and succeed, when the topic does not exist
+    /// Print nothing and succeed if the topic does not exist
     #[arg(long)]
     if_exists: bool,
-    /// Leave out the topics that the broker keeps for itself
+    /// Exclude internal topics
     #[arg(long)]
     exclude_internal: bool,
     #[command(flatten)]
     selection: Selection,
-    /// Only topics with settings that were changed, without their partitions
+    /// Only topics with non-default settings, without their partitions
     #[arg(long)]
     topics_with_overrides: bool,
     /// Print JSON
@@ -46,13 +46,13 @@ pub struct Describe {
 /// Which partitions to print, without their topics; each flag adds its own. All if none is given.
 #[derive(Clone, Copy, Debug, Default, Args)]
 struct Selection {
-    /// Only partitions of which a replica is not in sync
+    /// Only partitions with an out-of-sync replica
     #[arg(long)]
     under_replicated_partitions: bool,
-    /// Only partitions with fewer replicas in sync than min.insync.replicas, or without a leader
+    /// Only partitions with fewer in-sync replicas than min.insync.replicas, or without a leader
     #[arg(long)]
     under_min_isr_partitions: bool,
-    /// Only partitions with as many replicas in sync as min.insync.replicas
+    /// Only partitions with exactly min.insync.replicas in-sync replicas
     #[arg(long)]
     at_min_isr_partitions: bool,
     /// Only partitions without a leader
@@ -122,7 +122,7 @@ impl Describe {
         if let Some(id) = self.topic_id {
             cluster.topics.retain(|_, topic| topic.topic_id == id);
             if cluster.topics.is_empty() && !self.if_exists {
-                return Err(Failure::line(format!("no topic has the id {}", uuid_text(&id.0))));
+                return Err(Failure::line(format!("no topic has the ID {}", uuid_text(&id.0))));
             }
         }
         Ok(cluster)
@@ -193,7 +193,7 @@ fn is_changed(entry: &&ConfigEntry) -> bool {
 }
 
 fn topic_id(text: &str) -> Result<TopicId, String> {
-    parse_uuid(text).map(TopicId).ok_or_else(|| "give the 22 characters of a topic's id".to_owned())
+    parse_uuid(text).map(TopicId).ok_or_else(|| "expected a 22-character topic ID".to_owned())
 }
 
 /// `name=value` of every setting that is not at its default, in the broker's order.

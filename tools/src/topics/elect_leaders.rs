@@ -17,12 +17,12 @@ use crate::{
     places::{partitions, read_file},
 };
 
-/// Have partitions led by another of their replicas
+/// Trigger a leader election for partitions
 #[derive(Debug, Args)]
 pub struct ElectLeaders {
     #[command(flatten)]
     administration: Administration,
-    /// Which replica may lead
+    /// Type of election
     #[arg(long, value_enum, ignore_case = true, default_value = "preferred")]
     election_type: Type,
     #[command(flatten)]
@@ -37,9 +37,9 @@ pub struct ElectLeaders {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Type {
-    /// The first one, where another one leads
+    /// Elect the preferred (first) replica if it is not the leader
     Preferred,
-    /// Any, where nobody leads; records may be lost
+    /// Elect any replica if the partition has no leader; records may be lost
     Unclean,
 }
 
@@ -47,13 +47,13 @@ enum Type {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 struct Choice {
-    /// Name of the topic
+    /// Topic name
     #[arg(long)]
     topic: Option<String>,
-    /// All partitions that need it
+    /// All partitions that need an election
     #[arg(long)]
     all_topic_partitions: bool,
-    /// JSON file of topics and partitions, as Kafka's tool takes it
+    /// JSON file of topics and partitions, in the format of kafka-leader-election
     #[arg(long, value_name = "FILE")]
     path_to_json_file: Option<PathBuf>,
 }

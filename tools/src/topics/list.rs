@@ -7,15 +7,15 @@ use crate::{
     bootstrap::Administration, failure::Outcome, json::Json, output::Output, pattern::Pattern,
 };
 
-/// Print the names of all topics
+/// List topics
 #[derive(Debug, Args)]
 pub struct List {
     #[command(flatten)]
     administration: Administration,
-    /// Only these: names of topics, or regular expressions, separated by commas
+    /// Only topics that match these comma-separated names or regular expressions
     #[arg(long, value_delimiter = ',')]
     topic: Vec<Pattern>,
-    /// Leave out the topics that the broker keeps for itself
+    /// Exclude internal topics
     #[arg(long)]
     exclude_internal: bool,
     /// Print JSON

@@ -20,28 +20,28 @@ pub enum Topics {
     /// Create a topic
     #[command(visible_alias = "--create")]
     Create(create::Create),
-    /// Print the names of all topics
+    /// List topics
     #[command(visible_alias = "--list")]
     List(list::List),
-    /// Print partitions, leaders, replicas and changed settings
+    /// Print the partitions, leaders, replicas and non-default settings of topics
     #[command(visible_alias = "--describe")]
     Describe(describe::Describe),
-    /// Add partitions, or change settings
+    /// Add partitions to a topic or change its settings
     #[command(visible_alias = "--alter")]
     Alter(alter::Alter),
     /// Delete topics and all their records
     #[command(visible_alias = "--delete")]
     Delete(delete::Delete),
-    /// Delete the records of partitions below an offset
+    /// Delete the records before an offset in some partitions
     DeleteRecords(delete_records::DeleteRecords),
-    /// Have partitions led by another of their replicas
+    /// Trigger a leader election for partitions
     ElectLeaders(elect_leaders::ElectLeaders),
-    /// Move partitions to another disk of their broker while they are served
+    /// Move partitions to another log directory of their broker, while they stay online
     Move(relocate::Move),
 }
 
 impl Topics {
-    /// Does it.
+    /// Runs the command.
     pub fn run(self) -> Outcome {
         match self {
             Self::Create(action) => action.run(),

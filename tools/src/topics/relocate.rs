@@ -10,15 +10,16 @@ use crate::{
     places::partitions,
 };
 
-/// Move partitions to another disk of their broker while they are served
+/// Move partitions to another log directory of their broker, while they stay online
 #[derive(Debug, Args)]
 pub struct Move {
     #[command(flatten)]
     administration: Administration,
-    /// A topic, or some partitions of it; may be given several times
+    /// A topic, optionally with partitions; may be repeated
     #[arg(long, value_name = "TOPIC[:0,1]", required = true)]
     topic: Vec<String>,
-    /// The directory, as `cluster log-dirs` prints it; where a partition is already, it stays
+    /// Destination log directory, as printed by `cluster log-dirs`; partitions already there stay
+    /// in place
     #[arg(long, value_name = "LOG-DIR")]
     to: String,
 }

@@ -33,7 +33,7 @@ const ERROR: u64 = 5;
 /// As much as a driver writes at once.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// How soon a silent producer is given up once its load is, and anything else that is silent.
+/// How often a silent producer checks for cancellation, and the timeout for any other read.
 const MOMENT: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -126,7 +126,8 @@ impl Client {
             }
             let [kind, sequence, times @ ..] = self.event()?;
             if kind == DONE {
-                let text = format!("{} told the fate of {told} of {sequence} records", self.name);
+                let text =
+                    format!("{} reported results for only {told} of {sequence} records", self.name);
                 return if told == sequence {
                     Ok(())
                 } else {
@@ -202,5 +203,5 @@ fn send_schedule(socket: &TcpStream, instants: impl Iterator<Item = Duration>) -
 }
 
 fn gone(error: io::Error) -> ClientError {
-    ClientError::from_io("the driver's process", &error)
+    ClientError::from_io("the driver process", &error)
 }

@@ -84,7 +84,8 @@ impl Process {
             let (port, client) = line.split_once(' ')?;
             Some((port.parse().ok()?, client.to_owned()))
         });
-        (process.port, process.client) = greeting.ok_or_else(|| io::Error::other("it ended"))?;
+        (process.port, process.client) =
+            greeting.ok_or_else(|| io::Error::other("the driver process exited during startup"))?;
         Ok(process)
     }
 

@@ -105,7 +105,10 @@ fn a_single_loss_makes_a_result_invalid() {
     let lost = sequences(2).start + 5;
     let result = target("t", &scenario(), &[load(|_| false), load(|it| it == lost)]);
     let reason = result.invalid_reason.expect("a record is missing");
-    assert_eq!(reason, "repetition 2: 1 acknowledged records were not delivered");
+    assert_eq!(
+        reason,
+        "repetition 2: 1 acknowledged records never reached a consumer and count as lost"
+    );
     assert_eq!((result.valid, result.delivery.lost, result.delivery.sent), (false, 1, 8_000));
     let result = target("t", &scenario(), &[load(|it| it == 5)]);
     assert_eq!((result.valid, result.delivery.lost), (false, 0), "one of the warm-up");
@@ -120,7 +123,7 @@ fn a_schedule_that_was_not_held_makes_a_result_invalid() {
     };
     assert_eq!(late(40, Duration::ZERO), None, "one in a hundred may be late");
     let reason = late(41, Duration::ZERO).expect("more may not");
-    assert!(reason.contains("not held") && reason.contains("CPU"), "{reason}");
+    assert!(reason.contains("not sustained") && reason.contains("CPU"), "{reason}");
     let reason = late(41, MS * 200).expect("the broker was slow");
     assert!(reason.contains("buffer.memory"), "{reason}");
 }
@@ -144,7 +147,7 @@ fn the_note_names_what_dominated() {
         target("t", &Scenario { mode, ..scenario() }, &[load]).note
     };
     for (found, word) in [
-        (note(Mode::Paced, |_| {}), "its flush"),
+        (note(Mode::Paced, |_| {}), "its fsync"),
         (note(Mode::Paced, |it| it.round_trip = Some(MS * 3 / 4)), "the network"),
         (note(Mode::Saturate, |_| {}), "the driver, not the broker"),
         (note(Mode::Saturate, |it| it.handed.blocked = MS * 900), "was the broker"),

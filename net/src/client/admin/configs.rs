@@ -1,4 +1,4 @@
-//! Reading and changing settings of topics and brokers.
+//! Describes and alters the settings of topics, brokers and groups.
 
 use super::{Admin, missing, settled};
 use crate::{
@@ -15,18 +15,18 @@ use crate::{
     },
 };
 
-/// What a setting belongs to.
+/// The resource that a setting belongs to, like Kafka's `ConfigResource`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resource {
     /// A topic, by name.
     Topic(String),
     /// A broker, by node id.
     Broker(i32),
-    /// All brokers that have no setting of their own.
+    /// The cluster-wide broker defaults.
     AllBrokers,
-    /// What a broker writes to its log, by node id (KIP-412).
+    /// The log levels of a broker, by node ID (KIP-412).
     BrokerLogger(i32),
-    /// A group of consumers, by its id (KIP-848).
+    /// A consumer group, by group ID (KIP-848).
     Group(String),
 }
 
@@ -52,7 +52,7 @@ impl Resource {
 /// Where the value of a setting comes from, under Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigSource {
-    /// A broker that does not tell.
+    /// The broker did not report a source.
     Unknown,
     /// Set on this topic.
     DynamicTopicConfig,
@@ -62,13 +62,13 @@ pub enum ConfigSource {
     DynamicDefaultBrokerConfig,
     /// In the broker's properties file.
     StaticBrokerConfig,
-    /// Nobody set it.
+    /// The built-in default.
     DefaultConfig,
     /// The level of one of this broker's loggers.
     DynamicBrokerLoggerConfig,
     /// Set on this group.
     DynamicGroupConfig,
-    /// Another kind of resource's own.
+    /// A source that this client has no name for, with its code.
     Other(i8),
 }
 
@@ -104,7 +104,7 @@ impl ConfigSource {
     }
 }
 
-/// One level at which a setting may be set, nearest first.
+/// The value of a setting at one level of precedence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigSynonym {
     /// Name at that level.
@@ -124,11 +124,11 @@ pub struct ConfigEntry {
     pub value: Option<String>,
     /// Where the value comes from.
     pub source: ConfigSource,
-    /// Whether it cannot be changed.
+    /// Whether the setting is read-only.
     pub read_only: bool,
     /// Whether its value is a secret.
     pub sensitive: bool,
-    /// All levels, nearest first.
+    /// The values at all levels, highest precedence first.
     pub synonyms: Vec<ConfigSynonym>,
     /// The broker's explanation, if asked for.
     pub documentation: Option<String>,
@@ -139,19 +139,19 @@ pub struct ConfigEntry {
 pub enum AlterOp {
     /// Sets it to a value.
     Set(String, String),
-    /// Back to the default.
+    /// Resets the setting to its default.
     Delete(String),
-    /// Adds to a list.
+    /// Appends a value to a list setting.
     Append(String, String),
-    /// Takes out of a list.
+    /// Removes a value from a list setting.
     Subtract(String, String),
 }
 
 impl Admin {
-    /// The settings of `resource`, all or those named.
+    /// Describes all settings of `resource`, or only those in `names`.
     ///
     /// # Errors
-    /// The broker's refusal, as for an unknown topic.
+    /// The broker's error, for example for an unknown topic.
     pub fn describe_configs(
         &mut self,
         resource: &Resource,
@@ -178,10 +178,10 @@ impl Admin {
         })?
     }
 
-    /// Applies changes to the settings of `resource`, all or none.
+    /// Applies `changes` to the settings of `resource` atomically.
     ///
     /// # Errors
-    /// The broker's refusal: an unknown setting or a value out of range.
+    /// The broker's error, for example for an unknown setting or a value out of range.
     pub fn alter_configs(&mut self, resource: &Resource, changes: &[AlterOp]) -> Result<()> {
         let mut entry = AlterConfigsResource::default();
         entry.resource_type = resource.kind();

@@ -11,23 +11,23 @@ use crate::{
     wire::typed::elect_leaders::{ElectLeadersRequest, TopicPartitions},
 };
 
-/// Who may be elected.
+/// The type of a leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// The first of the replicas, where another one leads.
+    /// Elects the preferred (first) replica if it is not the leader.
     Preferred,
-    /// Any replica, where nobody leads: records may be lost.
+    /// Elects any replica if the partition has no leader. Records may be lost.
     Unclean,
 }
 
-/// What became of each partition: a new leader, or why there is none.
+/// The election result of each partition.
 pub type Elected = BTreeMap<(Arc<str>, i32), Result<()>>;
 
 impl Admin {
-    /// Elects leaders of `partitions`, or of all that need one (`None`), and tells of those alone.
+    /// Elects leaders for `partitions`, or with `None` for all partitions that need an election.
     ///
     /// # Errors
-    /// When no broker answers, or it refuses the whole.
+    /// If no broker responds or the whole request is rejected.
     pub fn elect_leaders(
         &mut self,
         election: Election,

@@ -6,18 +6,18 @@ use crate::{
     wire::{ApiKey, api_versions::ApiVersionsRequest},
 };
 
-/// What one broker says of itself (KIP-35, KIP-584).
+/// The APIs and features that one broker supports (KIP-35, KIP-584).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeFeatures {
-    /// Requests that it answers, by key.
+    /// The supported APIs, sorted by key.
     pub apis: Vec<ApiRange>,
     /// Features that it knows.
     pub features: Vec<Feature>,
-    /// Grows with every change of their levels; -1 when unknown.
+    /// The finalized features epoch, or -1 if unknown.
     pub epoch: i64,
 }
 
-/// The versions of one request.
+/// The supported versions of one API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiRange {
     /// Its key.
@@ -28,7 +28,7 @@ pub struct ApiRange {
     pub min: i16,
     /// Highest version.
     pub max: i16,
-    /// The version that this client uses, if it does.
+    /// The version that this client would use, or `None` if there is no common version.
     pub usable: Option<i16>,
 }
 
@@ -41,15 +41,15 @@ pub struct Feature {
     pub min: i16,
     /// Highest level that the broker can serve.
     pub max: i16,
-    /// The level in force in the cluster; 0 where it is off.
+    /// The finalized level in the cluster, or 0 if the feature is disabled.
     pub level: i16,
 }
 
 impl Admin {
-    /// What the broker with this node id can do.
+    /// Returns the APIs and features of the broker `node_id`.
     ///
     /// # Errors
-    /// When it does not answer.
+    /// If the broker does not respond.
     pub fn features(&mut self, node_id: i32) -> Result<NodeFeatures> {
         self.call(|links, deadline| {
             links.with_link(node_id, |link| {

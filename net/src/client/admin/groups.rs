@@ -33,12 +33,13 @@ const CONSUMERS: &str = "consumer";
 /// The state of a group that there is not.
 const DEAD: &str = "Dead";
 
-/// A group in a list.
+/// One entry of a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupListing {
     /// Its `group.id`.
     pub group_id: String,
-    /// Who uses it: `consumer` for consumers, empty for one that only has offsets.
+    /// The protocol type: `consumer` for consumer groups, empty for a group that only stores
+    /// offsets.
     pub protocol_type: String,
     /// Its state, under Kafka's names; empty from a broker older than 2.6.
     pub state: String,
@@ -46,16 +47,16 @@ pub struct GroupListing {
     pub group_type: String,
 }
 
-/// A group, described.
+/// The state and members of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupDescription {
     /// Its `group.id`.
     pub group_id: String,
     /// Its state, under Kafka's names.
     pub state: String,
-    /// Who uses it, see [`GroupListing::protocol_type`].
+    /// The protocol type; see [`GroupListing::protocol_type`].
     pub protocol_type: String,
-    /// How partitions are assigned; empty where nobody is to have any.
+    /// The partition assignor in use; empty if there is no assignment.
     pub assignor: String,
     /// The broker that coordinates it.
     pub coordinator: Broker,
@@ -72,20 +73,20 @@ pub struct GroupMember {
     pub instance_id: Option<String>,
     /// `client.id`.
     pub client_id: String,
-    /// Where it connects from.
+    /// The host that the member connects from.
     pub host: String,
-    /// What it reads; nothing while the group rebalances, or where it is no group of consumers.
+    /// The assigned partitions. Empty during a rebalance and for non-consumer groups.
     pub partitions: Partitions,
 }
 
-/// The refusals of single partitions; those that are not there have succeeded.
+/// The error of each failed partition. A partition without an entry succeeded.
 pub type Refusals = BTreeMap<(Arc<str>, i32), ClientError>;
 
 impl Admin {
-    /// All groups of the cluster, by their ids.
+    /// Lists all groups, sorted by ID.
     ///
     /// # Errors
-    /// When a broker does not answer: its groups would be left out.
+    /// If any broker does not respond, because the list would be incomplete.
     pub fn list_groups(&mut self) -> Result<Vec<GroupListing>> {
         let cluster = self.metadata(Some(&[]))?;
         let mut groups = BTreeMap::new();
@@ -108,10 +109,10 @@ impl Admin {
         Ok(groups.into_values().collect())
     }
 
-    /// State and members of a group.
+    /// Describes the state and members of a group.
     ///
     /// # Errors
-    /// The refusal; `GROUP_ID_NOT_FOUND` where there is no such group.
+    /// The broker's error, which is `GROUP_ID_NOT_FOUND` for an unknown group.
     pub fn describe_group(&mut self, group_id: &str) -> Result<GroupDescription> {
         let mut request = DescribeGroupsRequest::default();
         request.groups = vec![group_id.into()];
@@ -128,10 +129,10 @@ impl Admin {
         })
     }
 
-    /// Deletes a group without members, and its offsets.
+    /// Deletes an empty group and its committed offsets.
     ///
     /// # Errors
-    /// The refusal: there is no such group, or it has members.
+    /// If the group does not exist or has members.
     pub fn delete_group(&mut self, group_id: &str) -> Result<()> {
         let mut request = DeleteGroupsRequest::default();
         request.groups_names = vec![group_id.into()];
@@ -142,37 +143,37 @@ impl Admin {
         })
     }
 
-    /// What a group has committed; nothing for one that there is not.
+    /// Returns a group's committed offsets. An unknown group has none.
     ///
     /// # Errors
-    /// The refusal.
+    /// The broker's error.
     pub fn group_offsets(&mut self, group_id: &str) -> Result<Offsets> {
         self.at_coordinator(group_id, |links, node_id, deadline| {
             fetch(links, node_id, group_id, None, false, deadline)
         })
     }
 
-    /// Has a group without members go on at other offsets; makes it where there is none.
+    /// Commits offsets for an inactive group, and creates the group if needed.
     ///
     /// # Errors
-    /// The refusal of the whole, as where the group has members.
+    /// If the whole request is rejected, for example because the group has members.
     pub fn alter_group_offsets(&mut self, group_id: &str, offsets: &Offsets) -> Result<Refusals> {
         self.at_coordinator(group_id, |links, node_id, deadline| {
             let identity = Identity::nobody();
             let refused = commit(links, node_id, group_id, &identity, offsets, deadline)?;
             // Said of each partition, though it is about the group.
             if refused.values().any(|error| error.code() == ErrorCode::UnknownMemberId) {
-                let advice = "the group has members; stop them first";
+                let advice = "the group has active members; stop them first";
                 return Err(ClientError::refused(ErrorCode::UnknownMemberId, Some(advice)));
             }
             retriable_first(refused)
         })
     }
 
-    /// Forgets what a group has committed for partitions of topics that no member reads.
+    /// Deletes a group's committed offsets for partitions of topics that it is not subscribed to.
     ///
     /// # Errors
-    /// The refusal of the whole, as where there is no such group.
+    /// If the whole request is rejected, for example because the group does not exist.
     pub fn delete_group_offsets(
         &mut self,
         group_id: &str,
@@ -197,10 +198,10 @@ impl Admin {
         })
     }
 
-    /// Takes members out of a group; a result for each, in order. They may join again.
+    /// Removes members from a group and returns one result per member, in order. They may rejoin.
     ///
     /// # Errors
-    /// The refusal of the whole.
+    /// If the whole request is rejected.
     pub fn remove_members(
         &mut self,
         group_id: &str,

@@ -20,11 +20,11 @@ use crate::{
 pub struct LogDir {
     /// Its path on the broker's host.
     pub path: String,
-    /// Why the broker tells nothing of it, as where its disk has failed.
+    /// The directory's error, for example after a disk failure.
     pub failure: Option<ClientError>,
-    /// Size of its file system in bytes; `None` where the broker does not tell.
+    /// The size of the file system in bytes, if the broker reports it.
     pub total_bytes: Option<i64>,
-    /// What is free of that.
+    /// The free space in bytes, if the broker reports it.
     pub usable_bytes: Option<i64>,
     /// The logs in it.
     pub logs: Vec<LogSize>,
@@ -39,17 +39,17 @@ pub struct LogSize {
     pub partition: i32,
     /// Its size in bytes.
     pub bytes: i64,
-    /// Records that it lacks of those that the partition has.
+    /// How many offsets this log is behind the partition.
     pub offset_lag: i64,
-    /// Whether the partition is being moved here, and not served from here yet.
+    /// Whether this is a future log: the destination of a move that has not finished.
     pub is_future: bool,
 }
 
 impl Admin {
-    /// The directories of the broker with this node id.
+    /// Describes the log directories of the broker `node_id`.
     ///
     /// # Errors
-    /// When it does not answer, or refuses.
+    /// If the broker does not respond or returns an error.
     pub fn log_dirs(&mut self, node_id: i32) -> Result<Vec<LogDir>> {
         let mut request = DescribeLogDirsRequest::default();
         // Of all topics.
@@ -61,11 +61,11 @@ impl Admin {
         })
     }
 
-    /// Has the log of a partition moved to another of its leader's directories, named as
-    /// [`Admin::log_dirs`] tells them. Returns once the move has begun; see [`LogSize::is_future`].
+    /// Starts moving a partition to the log directory `path` of its leader, as listed by
+    /// [`Admin::log_dirs`]. Use [`LogSize::is_future`] to see when the move has finished.
     ///
     /// # Errors
-    /// When there is no such directory or partition, or the log cannot go there.
+    /// If the directory or partition does not exist, or the directory cannot take the log.
     pub fn move_log(&mut self, topic: &str, partition: i32, path: &str) -> Result<()> {
         let mut of_topic = AlterReplicaLogDirTopic::default();
         of_topic.name = topic.into();

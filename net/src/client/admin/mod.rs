@@ -1,8 +1,8 @@
-//! Administration of a cluster: topics, their settings, offsets and brokers.
+//! The admin client: topics, settings, groups, offsets and brokers.
 //!
-//! Each call is retried until it succeeds, fails for good or `default.api.timeout.ms` passes.
-//! Calls for several topics or partitions answer one result each, so that one failure does not
-//! hide the others.
+//! Each call is retried until it succeeds, fails with a non-retriable error or exceeds
+//! `default.api.timeout.ms`. A call for several topics or partitions returns one result for each,
+//! so that one failure does not hide the other results.
 
 mod configs;
 mod elections;
@@ -41,7 +41,7 @@ pub struct Admin {
     links: Links,
 }
 
-/// Brokers of the cluster, as DescribeCluster (KIP-700) tells.
+/// A DescribeCluster response (KIP-700).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterDescription {
     /// `cluster.id`.
@@ -53,10 +53,10 @@ pub struct ClusterDescription {
 }
 
 impl Admin {
-    /// Connects to one bootstrap server and learns the brokers.
+    /// Connects to a bootstrap server and fetches the list of brokers.
     ///
     /// # Errors
-    /// At once, without retry, when no bootstrap server answers.
+    /// Fails without retrying if no bootstrap server responds.
     pub fn connect(config: ClientConfig) -> Result<Self> {
         let mut links = Links::new(config);
         let deadline = links.deadline();
@@ -70,16 +70,16 @@ impl Admin {
         Self { links }
     }
 
-    /// Lets `told` know, once per call, why a call is not done yet that has been tried again for
-    /// more than a second.
+    /// Sets a callback that receives the latest error, once per call, if a call has been retrying
+    /// for more than a second.
     pub fn on_long_retry(&mut self, told: fn(&ClientError)) {
         self.links.on_long_retry(told);
     }
 
-    /// The cluster with the topics named, or all of them.
+    /// Fetches metadata for `topics`, or for all topics with `None`.
     ///
     /// # Errors
-    /// When no broker answers. A topic that does not exist has an entry with the error code.
+    /// If no broker responds. An unknown topic is not an error: its entry has an error code.
     pub fn metadata(&mut self, topics: Option<&[&str]>) -> Result<Cluster> {
         let deadline = self.links.deadline();
         self.links.retry(deadline, |links| links.refresh(topics, false, deadline))?;
@@ -90,10 +90,10 @@ impl Admin {
         Ok(cluster)
     }
 
-    /// The brokers of the cluster.
+    /// Describes the cluster and its brokers.
     ///
     /// # Errors
-    /// When no broker answers or it refuses.
+    /// If no broker responds or the request is rejected.
     pub fn describe_cluster(&mut self) -> Result<ClusterDescription> {
         let mut request = DescribeClusterRequest::default();
         request.endpoint_type = 1;
@@ -147,5 +147,8 @@ fn settled(code: i16, message: Option<&str>) -> Result<Result<()>> {
 }
 
 fn missing(what: &str) -> ClientError {
-    ClientError::new(super::error::Kind::Protocol, format!("the broker's answer leaves out {what}"))
+    ClientError::new(
+        super::error::Kind::Protocol,
+        format!("the broker's response is missing {what}"),
+    )
 }

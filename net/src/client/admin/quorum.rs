@@ -12,18 +12,18 @@ use crate::{
 /// The one topic that has a quorum; its partition is 0.
 const METADATA_LOG: &str = "__cluster_metadata";
 
-/// The quorum at one moment.
+/// The state of the metadata quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
     /// Node id of the leader; -1 while there is none.
     pub leader_id: i32,
     /// Its epoch.
     pub leader_epoch: i32,
-    /// Up to here the log is committed.
+    /// The offset up to which the metadata log is committed.
     pub high_watermark: i64,
-    /// The nodes that decide.
+    /// The voters.
     pub voters: Vec<QuorumNode>,
-    /// The nodes that only follow.
+    /// The observers, which replicate the log but do not vote.
     pub observers: Vec<QuorumNode>,
 }
 
@@ -32,23 +32,23 @@ pub struct Quorum {
 pub struct QuorumNode {
     /// Its node id.
     pub node_id: i32,
-    /// Id of the directory with its log; zero where that has none.
+    /// The ID of the node's metadata directory, or zero if it has none.
     pub directory_id: [u8; 16],
-    /// How far it has the log.
+    /// The node's log end offset.
     pub log_end_offset: i64,
-    /// When it last asked the leader for more, in ms since the epoch.
+    /// The time of the node's last fetch from the leader, in ms since the epoch.
     pub last_fetch_ms: Option<i64>,
-    /// When it last had all that the leader had, in ms since the epoch.
+    /// The last time the node was caught up with the leader, in ms since the epoch.
     pub last_caught_up_ms: Option<i64>,
     /// Where it listens, as `NAME://host:port`.
     pub endpoints: Vec<String>,
 }
 
 impl Admin {
-    /// The quorum that keeps the cluster's metadata.
+    /// Describes the metadata quorum.
     ///
     /// # Errors
-    /// When no broker answers, or it refuses.
+    /// If no broker responds or the request is rejected.
     pub fn describe_quorum(&mut self) -> Result<Quorum> {
         let mut topic = TopicData::default();
         topic.topic_name = METADATA_LOG.into();

@@ -6,14 +6,14 @@ use crate::{
     wire::typed::{StrBytes, alter_client_quotas as alter, describe_client_quotas as describe},
 };
 
-/// By what clients are told apart.
+/// The type of a quota entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuotaKind {
-    /// The user that they are.
+    /// A user principal.
     User,
-    /// Their `client.id`.
+    /// A `client.id`.
     ClientId,
-    /// The address that they connect from.
+    /// An IP address.
     Ip,
 }
 
@@ -32,12 +32,12 @@ impl QuotaKind {
     }
 }
 
-/// Which clients of a kind.
+/// The name of a quota entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QuotaName {
-    /// Those of this name.
+    /// The entity with this name.
     Of(String),
-    /// Those that have no quota under their own name.
+    /// The default, which applies to entities without a quota of their own.
     Default,
 }
 
@@ -50,24 +50,24 @@ impl QuotaName {
     }
 }
 
-/// Whom quotas are for: users, clients, clients of users, or addresses.
+/// The entity that quotas apply to: a user, a client ID, a user and client ID pair, or an address.
 pub type QuotaEntity = Vec<(QuotaKind, QuotaName)>;
 
 /// The quotas of one entity.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientQuotas {
-    /// Whom they are for.
+    /// The entity that the quotas apply to.
     pub entity: QuotaEntity,
-    /// What is limited, such as `producer_byte_rate`, and to how much.
+    /// The name and value of each quota, such as `producer_byte_rate`.
     pub values: Vec<(String, f64)>,
 }
 
 impl Admin {
-    /// The quotas of all entities that are told apart by exactly these kinds, each of this name or
-    /// of any (`None`).
+    /// Returns the quotas of all entities that have exactly the types in `wanted`. A name of `None`
+    /// matches any name.
     ///
     /// # Errors
-    /// The broker's refusal, as of kinds that do not go together.
+    /// The broker's error, for example for types that cannot be combined.
     pub fn describe_quotas(
         &mut self,
         wanted: &[(QuotaKind, Option<QuotaName>)],
@@ -93,10 +93,10 @@ impl Admin {
         })
     }
 
-    /// Sets quotas of one entity, or takes them back (`None`), all or none.
+    /// Atomically sets quotas of one entity. A value of `None` removes the quota.
     ///
     /// # Errors
-    /// The broker's refusal: an unknown quota or a value out of range.
+    /// The broker's error, for example for an unknown quota or a value out of range.
     pub fn alter_quotas(
         &mut self,
         entity: &[(QuotaKind, QuotaName)],

@@ -27,9 +27,9 @@ const ATTEMPTS: usize = 4;
 /// Which offset of a partition is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// Behind the last record a consumer may read.
+    /// The offset after the last record that a consumer can read.
     Latest,
-    /// The first record still there.
+    /// The log start offset.
     Earliest,
     /// The record with the largest timestamp (KIP-734).
     MaxTimestamp,
@@ -48,18 +48,18 @@ impl OffsetSpec {
     }
 }
 
-/// An offset found.
+/// The result of an offset lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListedOffset {
     /// The offset; -1 when no record has such a timestamp.
     pub offset: i64,
-    /// Timestamp of that record in ms; -1 where it was not looked for.
+    /// The record's timestamp in ms, or -1 if the lookup was not by timestamp.
     pub timestamp_ms: i64,
     /// Leader epoch of that record, or -1.
     pub leader_epoch: i32,
 }
 
-/// What was found of each partition, or why not.
+/// The lookup result of each partition.
 pub type ListedOffsets = BTreeMap<(Arc<str>, i32), Result<ListedOffset>>;
 
 impl Admin {
@@ -98,11 +98,11 @@ impl Admin {
         Ok(offsets)
     }
 
-    /// The offset `spec` of each of `partitions`, asked of all leaders at once. What may pass is
-    /// tried again a few times.
+    /// Looks up the offset `spec` of each of `partitions`, with one request per leader. Retriable
+    /// partition errors are retried a few times.
     ///
     /// # Errors
-    /// When no broker answers. A partition that is unknown or has no leader fails by itself.
+    /// If no broker responds. An unknown or leaderless partition has an error in its own entry.
     pub fn list_offsets_of(
         &mut self,
         partitions: &Partitions,
@@ -262,7 +262,7 @@ fn known_leader(links: &Links, topic: &str, partition: i32) -> Result<PartitionI
     info.failure().map_or(Ok(()), Err)?;
     let Some(found) = info.partition(partition) else {
         let message = format!(
-            "topic {topic} has {} partitions, so none with number {partition}",
+            "partition {partition} does not exist in topic {topic} (partition count: {})",
             info.partitions.len()
         );
         return Err(ClientError::invalid(message));

@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// A topic to be made.
+/// A topic to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewTopic {
     /// Its name.
@@ -24,7 +24,8 @@ pub struct NewTopic {
     pub partitions: i32,
     /// Replicas per partition; -1 for the broker's `default.replication.factor`.
     pub replication_factor: i16,
-    /// Node ids per partition, instead of the two numbers above; empty to let the broker place.
+    /// The replica node IDs of each partition, which replace the two counts above. If empty, the
+    /// broker assigns the replicas.
     pub assignments: Vec<Vec<i32>>,
     /// Topic settings that differ from the broker's.
     pub configs: Vec<(String, String)>,
@@ -44,7 +45,7 @@ impl NewTopic {
     }
 }
 
-/// A topic that was made.
+/// A created topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicCreated {
     /// Its id; zero from a broker older than 2.8.
@@ -56,10 +57,10 @@ pub struct TopicCreated {
 }
 
 impl Admin {
-    /// Makes a topic, or with `validate_only` checks whether it could be made.
+    /// Creates a topic, or with `validate_only` only validates the request.
     ///
     /// # Errors
-    /// The broker's refusal: the topic exists, or a name, number or setting is out of bounds.
+    /// If the topic exists, or its name, counts or settings are invalid.
     pub fn create_topic(&mut self, topic: &NewTopic, validate_only: bool) -> Result<TopicCreated> {
         let mut request = CreateTopicsRequest::default();
         request.timeout_ms = self.broker_timeout_ms();
@@ -96,10 +97,10 @@ impl Admin {
         Ok(results)
     }
 
-    /// Raises the number of partitions of a topic to `count`.
+    /// Increases a topic's partition count to `count`.
     ///
     /// # Errors
-    /// The broker's refusal: the topic is unknown or has as many already.
+    /// If the topic is unknown or already has at least that many partitions.
     pub fn create_partitions(&mut self, topic: &str, count: i32) -> Result<()> {
         let mut entry = CreatePartitionsTopic::default();
         entry.name = StrBytes::from(topic);

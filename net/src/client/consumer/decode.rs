@@ -17,7 +17,7 @@ use crate::client::error::{ClientError, Kind, Result};
 /// Most bytes that a batch may unfold to: what the largest frame could have carried plain.
 const DECOMPRESSED_CAP_BYTES: usize = FRAME_CAP_BYTES;
 
-/// A record where it lies.
+/// A record that borrows its data from the fetch response.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordView<'a> {
     /// Topic it is from.
@@ -26,8 +26,8 @@ pub struct RecordView<'a> {
     pub partition: i32,
     /// Its offset.
     pub offset: i64,
-    /// Its timestamp in ms since the epoch: the producer's, or the broker's time of append where
-    /// the topic says so.
+    /// The timestamp in ms since the epoch: the create time, or the log append time if the topic
+    /// uses `LogAppendTime`.
     pub timestamp_ms: i64,
     /// Its key; `None` is null.
     pub key: Option<&'a [u8]>,
@@ -111,7 +111,7 @@ impl Fetched {
         if checksum(&header.encode(), pieces) == header.crc {
             return Ok(());
         }
-        Err(self.corrupt(header, "its checksum does not match its bytes"))
+        Err(self.corrupt(header, "checksum mismatch"))
     }
 
     /// Whether a batch is data for this reader: not a marker, not of an aborted transaction.
@@ -171,7 +171,8 @@ impl Fetched {
 
     fn corrupt(&self, header: &Header, what: &str) -> ClientError {
         let message = format!(
-            "the batch at {}-{} offset {} is corrupt: {what}; seek behind offset {} to go on",
+            "the batch at {}-{} offset {} is corrupt: {what}; to skip its records, seek past \
+             offset {}",
             self.topic,
             self.partition,
             header.base_offset.0,

@@ -258,7 +258,7 @@ impl Fetches {
             .saturating_duration_since(Instant::now());
         let sockets = waiting.iter().map(|node| self.fetchers[node].link.as_fd());
         let readable = wait_readable(sockets, left)
-            .map_err(|error| ClientError::from_io("this host", &error))?;
+            .map_err(|error| ClientError::from_io("local host", &error))?;
         self.readable_at = Instant::now();
         for (node, is_readable) in waiting.into_iter().zip(readable) {
             let Some(fetcher) = self.fetchers.get_mut(&node) else { continue };
@@ -437,7 +437,10 @@ fn by_topic<'a, P>(named: impl IntoIterator<Item = (&'a str, P)>) -> (Vec<Topic<
 }
 
 fn late() -> ClientError {
-    ClientError::new(crate::client::error::Kind::TimedOut, "a fetch was not answered in time")
+    ClientError::new(
+        crate::client::error::Kind::TimedOut,
+        "the fetch request timed out (request.timeout.ms)",
+    )
 }
 
 #[cfg(test)]

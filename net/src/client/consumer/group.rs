@@ -89,7 +89,8 @@ impl Group {
 
     /// What Kafka's own client calls a failed commit.
     fn lost(&self) -> ClientError {
-        let message = "this consumer is not a member now, and others read on from the last commit";
+        let message = "cannot commit because this consumer is no longer a group member; its partitions will \
+             be read again from the last committed offsets";
         let error = ClientError::refused(ErrorCode::UnknownMemberId, Some(message));
         error.during(&format!("group {}", self.id))
     }
@@ -117,11 +118,11 @@ impl Group {
 }
 
 impl Consumer {
-    /// Reads `topics` together with the other members of `group.id`, from now on and no others.
-    /// The partitions are assigned while this consumer polls.
+    /// Subscribes to `topics` as a member of `group.id`, replacing any earlier subscription.
+    /// Partitions are assigned during later polls.
     ///
     /// # Errors
-    /// `Invalid` without a `group.id`.
+    /// `Invalid` if `group.id` is not set.
     pub fn subscribe(&mut self, topics: &[&str]) -> Result<()> {
         let Some(group) = &mut self.group else { return Err(no_group()) };
         let topics: BTreeSet<Arc<str>> = topics.iter().map(|topic| Arc::from(*topic)).collect();
@@ -141,20 +142,20 @@ impl Consumer {
         Ok(())
     }
 
-    /// The partitions that are read now.
+    /// Returns the currently assigned partitions.
     #[must_use]
     pub fn assignment(&self) -> Partitions {
         self.positions.iter().map(|it| (it.topic.clone(), it.partition)).collect()
     }
 
-    /// Commits what polls have returned so far, of all partitions that are read now, and waits for
-    /// the coordinator's word.
+    /// Synchronously commits the offsets of all records that polls have returned, for the assigned
+    /// partitions.
     ///
     /// # Errors
-    /// `Invalid` without a `group.id`; the refusal. `UNKNOWN_MEMBER_ID` says that the group has
-    /// gone on without this member, and that others read its partitions from the last commit on;
-    /// it is told once also where the next poll has given these up. `REBALANCE_IN_PROGRESS` asks to
-    /// poll and to commit again.
+    /// `Invalid` if `group.id` is not set, or the coordinator's error. `UNKNOWN_MEMBER_ID` means
+    /// that this consumer was removed from the group, and other members resume its partitions from
+    /// the last commit. It is returned once even if a later poll has already dropped those
+    /// partitions. After `REBALANCE_IN_PROGRESS`, poll and commit again.
     pub fn commit(&mut self) -> Result<()> {
         let offsets = self.consumed();
         self.commit_offsets(offsets)
@@ -335,7 +336,7 @@ impl Consumer {
 }
 
 fn no_group() -> ClientError {
-    ClientError::invalid("this consumer has no group; set group.id")
+    ClientError::invalid("this operation needs a consumer group; set group.id")
 }
 
 #[cfg(test)]

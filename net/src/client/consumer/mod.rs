@@ -1,11 +1,10 @@
-//! Reading partitions: those of the caller's choice, or those that a group assigns.
+//! The consumer, with manual partition assignment or a group subscription.
 //!
-//! Owns positions, the fetches in flight and what they brought. One fetch per broker is in flight
-//! while the caller works through the last one.
+//! It keeps one fetch in flight per broker while the caller processes the previous response.
 //!
-//! Failure behaviour: lost brokers, changed leaders and missing topics are looked for again, with a
-//! doubling wait, for as long as the caller polls; a position outside of the log follows
-//! `auto.offset.reset`; corrupt data and refusals that no retry can help fail the poll.
+//! Lost connections, leader changes and missing topics are retried with exponential backoff for as
+//! long as the caller polls. An out-of-range position follows `auto.offset.reset`. Corrupt data and
+//! non-retriable errors fail the poll.
 
 mod decode;
 mod fetch;
@@ -37,7 +36,7 @@ use super::{
 /// So many fetched bytes are shown in about the time that sending a request takes.
 const LITTLE_BYTES: usize = 32 << 10;
 
-/// A record of the caller's own.
+/// A record that owns its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// Topic it is from.
@@ -70,12 +69,11 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Connects to one bootstrap server; nothing is read before [`Consumer::subscribe`] or
-    /// [`Consumer::assign`].
+    /// Connects to a bootstrap server. Nothing is fetched until [`Consumer::subscribe`] or
+    /// [`Consumer::assign`] is called.
     ///
     /// # Errors
-    /// At once, without retry, when no bootstrap server answers, or a group's settings contradict
-    /// each other.
+    /// Fails without retrying if no bootstrap server responds or the group settings conflict.
     pub fn connect(config: ConsumerConfig) -> Result<Self> {
         let mut links = Links::new(config.client.clone());
         let deadline = links.deadline();
@@ -93,18 +91,18 @@ impl Consumer {
         })
     }
 
-    /// Lets `told` know why records do not come, or a call is not done yet, of which the cause has
-    /// lasted for more than a second: once per call, and of polls once until all assigned
-    /// partitions are served again.
+    /// Sets a callback that receives the latest error if a call or a fetch has been retrying for
+    /// more than a second. It runs once per call. For polls, it runs once until all assigned
+    /// partitions can be fetched again.
     pub fn on_long_retry(&mut self, told: fn(&ClientError)) {
         self.links.on_long_retry(told);
         self.fetches.outages.on_long_wait(told);
     }
 
-    /// The cluster with the topics named, or all of them.
+    /// Fetches metadata for `topics`, or for all topics with `None`.
     ///
     /// # Errors
-    /// When no broker answers.
+    /// If no broker responds.
     pub fn metadata(&mut self, topics: Option<&[&str]>) -> Result<Cluster> {
         let deadline = self.links.deadline();
         let create = self.config.allow_auto_create_topics && topics.is_some();
@@ -112,9 +110,9 @@ impl Consumer {
         Ok(self.links.cluster().clone())
     }
 
-    /// Reads these partitions from now on and no others. Partitions that were assigned before keep
-    /// their position, new ones start where `group.id` has committed, else where
-    /// `auto.offset.reset` says, until [`Consumer::seek`]. Ends a subscription.
+    /// Replaces the assignment with `partitions` and ends any subscription. Partitions that stay
+    /// assigned keep their position. New partitions start at the offset that `group.id` has
+    /// committed, or else follow `auto.offset.reset`, unless [`Consumer::seek`] is called.
     pub fn assign(&mut self, partitions: &[(&str, i32)]) {
         self.group.iter_mut().for_each(Group::leave);
         self.read_only(partitions);
@@ -129,7 +127,7 @@ impl Consumer {
         self.ready.retain(|it| positions.contains(&it.topic, it.partition));
     }
 
-    /// Goes on with `offset` in an assigned partition.
+    /// Sets the position of an assigned partition to `offset`.
     ///
     /// # Errors
     /// `Invalid` when the partition is not assigned.
@@ -137,7 +135,7 @@ impl Consumer {
         self.moved(topic, partition, Position::At(offset))
     }
 
-    /// Goes on with the first record of an assigned partition.
+    /// Seeks to the log start offset of an assigned partition.
     ///
     /// # Errors
     /// `Invalid` when the partition is not assigned.
@@ -145,7 +143,7 @@ impl Consumer {
         self.moved(topic, partition, Position::Find(OffsetSpec::Earliest))
     }
 
-    /// Goes on with records that come from now on.
+    /// Seeks to the end of an assigned partition.
     ///
     /// # Errors
     /// `Invalid` when the partition is not assigned.
@@ -197,10 +195,11 @@ impl Consumer {
         list_offset(&mut self.links, topic, partition, spec, level, deadline)
     }
 
-    /// The next records, at most `max.poll.records`; empty when `timeout` passes without one.
+    /// Returns the next records, at most `max.poll.records`. The result is empty if `timeout`
+    /// expires first.
     ///
     /// # Errors
-    /// See the head of this module. The consumer can be used on after every error.
+    /// Corrupt data or a non-retriable error. The consumer stays usable after any error.
     pub fn poll(&mut self, timeout: Duration) -> Result<Vec<Record>> {
         self.attend_group(Instant::now())?;
         if self.ready.is_empty() {
@@ -212,8 +211,8 @@ impl Consumer {
         Ok(self.ready.drain(..count).collect())
     }
 
-    /// Shows the records of the next batch that has any, without copying them; returns how many.
-    /// 0 when `timeout` passes first.
+    /// Calls `visit` for each record of the next non-empty batch, without copying, and returns the
+    /// record count. Returns 0 if `timeout` expires first.
     ///
     /// # Errors
     /// As [`Consumer::poll`].
@@ -239,7 +238,7 @@ impl Consumer {
         }
     }
 
-    /// When the kernel said that the records of the last poll could be read.
+    /// Returns when the socket became readable with the records of the last poll.
     #[must_use]
     pub fn readable_at(&self) -> Instant {
         self.fetches.readable_at
@@ -281,7 +280,7 @@ impl Consumer {
         for (topic, partition, spec) in self.positions.unknown() {
             let Some(spec) = spec.or(unknown) else {
                 return Err(ClientError::invalid(format!(
-                    "no position in {topic}-{partition} and auto.offset.reset=none; seek first"
+                    "{topic}-{partition} has no position and auto.offset.reset=none; seek first"
                 )));
             };
             let level = self.config.isolation_level;

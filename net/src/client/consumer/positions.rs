@@ -136,7 +136,8 @@ impl Positions {
         match self.get(topic, partition).map(|it| it.position) {
             Some(Position::At(offset)) => Ok(offset),
             Some(_) => Err(ClientError::invalid(format!(
-                "the position in {topic}-{partition} is not known yet; its leader does not answer"
+                "the position in {topic}-{partition} is not known yet because its leader has not \
+                 responded"
             ))),
             None => Err(not_assigned(topic, partition)),
         }

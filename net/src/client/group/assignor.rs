@@ -11,14 +11,15 @@ use super::{
 };
 use crate::client::error::{ClientError, Result};
 
-/// A way to assign partitions: Kafka's `partition.assignment.strategy`.
+/// A partition assignor: Kafka's `partition.assignment.strategy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
-    /// Of each topic a range of neighbours.
+    /// Gives each member a contiguous range of each topic's partitions.
     Range,
-    /// All partitions in turn.
+    /// Distributes all partitions round-robin.
     RoundRobin,
-    /// As equal as can be with as few moves as can be; what stays is read on during a rebalance.
+    /// Balances partitions with as few moves as possible. Partitions that do not move are still
+    /// consumed during a rebalance.
     CooperativeSticky,
 }
 
@@ -37,7 +38,7 @@ pub struct Candidate {
 pub type TopicSizes = BTreeMap<Arc<str>, i32>;
 
 impl Assignor {
-    /// The name that members of a group know it by.
+    /// Returns the assignor's name in the group protocol.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -47,7 +48,7 @@ impl Assignor {
         }
     }
 
-    /// That of the same name.
+    /// Returns the assignor with this protocol name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::Range, Self::RoundRobin, Self::CooperativeSticky]
@@ -55,10 +56,10 @@ impl Assignor {
             .find(|assignor| assignor.name() == name)
     }
 
-    /// Reads a list of names, or of Java classes as Kafka's consumer takes them.
+    /// Parses a comma-separated list of protocol names or Java class names.
     ///
     /// # Errors
-    /// `Invalid` for others, or none.
+    /// `Invalid` if the list is empty or has an unknown name.
     pub fn parse_list(value: &str) -> Result<Vec<Self>> {
         let one = |name: &str| match name.trim().rsplit('.').next().unwrap_or(name) {
             "RangeAssignor" => Some(Self::Range),
@@ -68,13 +69,13 @@ impl Assignor {
         };
         value.split(',').map(one).collect::<Option<_>>().ok_or_else(|| {
             ClientError::invalid(format!(
-                "partition.assignment.strategy={value}: give range, roundrobin or \
+                "partition.assignment.strategy={value}: expected range, roundrobin or \
                  cooperative-sticky"
             ))
         })
     }
 
-    /// The partitions of each of `members`, in their order.
+    /// Returns the assignment of each of `members`, in the same order.
     #[must_use]
     pub fn assign(self, members: &[Candidate], topics: &TopicSizes) -> Vec<Partitions> {
         match self {

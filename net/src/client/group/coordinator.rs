@@ -67,7 +67,10 @@ impl Coordinator {
         self.with(links, deadline, |links, node_id| {
             let broker = links.cluster().brokers.get(&node_id);
             broker.map(Broker::address).ok_or_else(|| {
-                ClientError::new(Kind::Unreachable, "the group's coordinator is gone")
+                ClientError::new(
+                    Kind::Unreachable,
+                    "the group coordinator is not in the cluster metadata",
+                )
             })
         })
     }

@@ -1,7 +1,7 @@
-//! What a member owes its group's coordinator, and when: sans-I/O.
+//! Decides when a group member sends heartbeats, commits and its LeaveGroup. Does no I/O.
 //!
-//! Heartbeats while it belongs to a generation, one commit at a time, and its leave: when it
-//! closes, or when its caller has not polled for `max.poll.interval.ms`, so that others can go on.
+//! The member sends heartbeats while it belongs to a generation, and one commit at a time. It
+//! leaves when it closes, or when its caller has not polled for `max.poll.interval.ms`.
 
 use std::time::{Duration, Instant};
 
@@ -14,47 +14,47 @@ use crate::{
     wire::ErrorCode,
 };
 
-/// Offsets to be committed.
+/// Offsets that are waiting to be committed.
 #[derive(Clone, Debug)]
 pub struct Order {
-    /// Later ones are greater.
+    /// A sequence number that increases with each commit.
     pub number: u64,
-    /// As whom.
+    /// The member ID and generation to commit with.
     pub identity: Identity,
-    /// What.
+    /// The offsets to commit.
     pub offsets: Offsets,
-    /// Until when it is tried.
+    /// When to stop retrying.
     pub deadline: Instant,
 }
 
-/// What is to be done now.
+/// What the heartbeat thread must do next.
 #[derive(Debug)]
 pub enum Duty {
-    /// Nothing before this time, unless something changes; `None`: at no time.
+    /// Wait until this time, or indefinitely with `None`, unless the state changes.
     Rest(Option<Instant>),
     /// Commit offsets.
     Commit(Order),
-    /// Tell that the member lives.
+    /// Send a heartbeat.
     Beat(Identity),
-    /// Look whether the member has been let in.
+    /// Check whether the JoinGroup response has arrived.
     Look,
-    /// Take it out of its group.
+    /// Send a LeaveGroup request.
     Leave(Identity),
-    /// Nothing any more.
+    /// Stop the thread.
     End,
 }
 
-/// The list of duties.
+/// The schedule of one member's heartbeats and commits.
 #[derive(Debug)]
 pub struct Desk {
     heartbeat_interval: Duration,
     max_poll_interval: Duration,
     member: Option<Identity>,
-    /// As whom to leave while it joins, and sends no heartbeats.
+    /// The identity to leave with during a join, when no heartbeats are sent.
     joining: Option<Identity>,
-    /// The answer to that may come while nobody polls.
+    /// Whether the heartbeat thread watches for the JoinGroup response between polls.
     is_watching: bool,
-    /// When to send the next heartbeat, or to look for that answer.
+    /// When to send the next heartbeat or check for that response.
     next_beat: Instant,
     polled: Instant,
     order: Option<Order>,
@@ -67,7 +67,7 @@ pub struct Desk {
 }
 
 impl Desk {
-    /// That of one who belongs to no generation yet.
+    /// Creates the scheduler of a member that has not joined yet.
     #[must_use]
     pub fn new(config: &GroupConfig, now: Instant) -> Self {
         Self {
@@ -88,7 +88,8 @@ impl Desk {
         }
     }
 
-    /// What is to be done at `now`. A commit is taken off the list; see [`Desk::put_back`].
+    /// Returns the action that is due at `now`. A returned commit is dequeued; see
+    /// [`HeartbeatScheduler::put_back`].
     pub fn duty(&mut self, now: Instant) -> Duty {
         if self.not_before <= now
             && let Some(order) = self.order.take()
@@ -137,13 +138,14 @@ impl Desk {
         self.next_beat = now + self.heartbeat_interval;
     }
 
-    /// The same where nobody polls and the answer may have waited for a while: the next one is due.
+    /// Like [`HeartbeatScheduler::belong`], but a heartbeat is due at once, because the JoinGroup
+    /// response may have waited between polls.
     pub fn let_in(&mut self, member: Identity, now: Instant) {
         self.belong(member, now);
         self.next_beat = now;
     }
 
-    /// Whether the answer to its joining is to be looked for from now on, or its caller does.
+    /// Starts or stops watching for the JoinGroup response.
     pub fn watch(&mut self, is_watching: bool, now: Instant) {
         self.is_watching = is_watching && self.member.is_none();
         if self.is_watching {
@@ -151,7 +153,7 @@ impl Desk {
         }
     }
 
-    /// Sends none while it joins as `member`, who has no id yet if it is new.
+    /// Suspends heartbeats while `member` joins. A new member has no ID yet.
     pub fn join(&mut self, member: Identity) {
         (self.member, self.refusal, self.is_leaving) = (None, None, false);
         self.joining = Some(member).filter(|member| !member.member_id.is_empty());
@@ -188,7 +190,7 @@ impl Desk {
         }
     }
 
-    /// Has `offsets` committed; the order's number. It takes the place of one that waits.
+    /// Queues a commit and returns its number. It absorbs a commit that is still queued.
     pub fn order(&mut self, identity: Identity, offsets: Offsets, deadline: Instant) -> u64 {
         self.last_number += 1;
         let number = self.last_number;
@@ -200,7 +202,7 @@ impl Desk {
         number
     }
 
-    /// Has `order` tried again from `at` on, or gives it up at its deadline.
+    /// Requeues `commit` for a retry at `at`, or fails it if that is past its deadline.
     pub fn put_back(&mut self, order: Order, error: ClientError, at: Instant) {
         if at >= order.deadline {
             return self.finish(order.number, Err(error));
@@ -212,18 +214,18 @@ impl Desk {
         }
     }
 
-    /// An order is done with.
+    /// Records the result of the commit `number`.
     pub fn finish(&mut self, number: u64, result: Result<()>) {
         self.done = (number, result);
     }
 
-    /// Whether something is still to be committed, or on its way.
+    /// Whether a commit is queued or in flight.
     #[must_use]
     pub fn has_orders(&self) -> bool {
         self.done.0 < self.last_number
     }
 
-    /// How the order of this number ended, if it did; one that took its place counts for it.
+    /// Returns the result of the commit `number`, or of a later commit that absorbed it.
     #[must_use]
     pub fn outcome(&self, number: u64) -> Option<Result<()>> {
         (self.done.0 >= number).then(|| self.done.1.clone())
@@ -234,13 +236,13 @@ impl Desk {
         self.is_leaving = true;
     }
 
-    /// Does what is on the list, leaves, and ends.
+    /// Finishes the queued commit, leaves the group and stops.
     pub fn close(&mut self) {
         self.is_closing = true;
     }
 }
 
-/// Adds what an older order of the same member has beyond `order`.
+/// Merges the offsets of an older commit by the same member into `commit`. Newer offsets win.
 fn add_older(order: &mut Order, older: Order) {
     if order.identity == older.identity {
         let newer = std::mem::replace(&mut order.offsets, older.offsets);

@@ -1,8 +1,8 @@
-//! The thread that keeps a member in its group while its caller works through records.
+//! The heartbeat thread, which keeps a member in its group while the caller processes records.
 //!
-//! Owns connections of its own: whatever the caller waits for, heartbeats go out, and commits of
-//! one member reach the coordinator in order. While nobody polls it is lent the one over which the
-//! group answers to a JoinGroup. What it owes when is the [`Desk`]'s to say.
+//! The thread has its own connections, so heartbeats go out whatever the caller waits for, and
+//! commits reach the coordinator in order. Between polls it also watches a pending JoinGroup
+//! request. The [`HeartbeatScheduler`] decides what is due.
 
 use std::{
     sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
@@ -27,15 +27,15 @@ use crate::{
     wire::{ErrorCode, typed::heartbeat::HeartbeatRequest},
 };
 
-/// How long an answer is looked for that may not be there.
+/// How long to wait when checking for a response that may not have arrived.
 const GLANCE: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
 struct Shared {
     desk: Mutex<Desk>,
-    /// A JoinGroup that may be answered while nobody polls. Taken before the desk, where both are.
+    /// A JoinGroup that may complete between polls. Lock it before the scheduler.
     question: Mutex<Option<Question>>,
-    /// Somebody has changed the list, or done something on it.
+    /// Signalled when the scheduler's state changes.
     changed: Condvar,
 }
 
@@ -63,7 +63,7 @@ impl Shared {
     }
 }
 
-/// A handle on the thread; it ends with [`Keeper::close`] or when this is dropped.
+/// A handle to the thread, which stops on [`HeartbeatThread::close`] or on drop.
 #[derive(Debug)]
 pub struct Keeper {
     shared: Arc<Shared>,
@@ -111,14 +111,14 @@ impl Keeper {
         self.shared.change(|desk| desk.belong(member, Instant::now()));
     }
 
-    /// Looks for the answer to a JoinGroup until [`Keeper::take_back`], and sends heartbeats from
-    /// then on.
+    /// Watches for the JoinGroup response until [`HeartbeatThread::take_back`], and starts
+    /// heartbeats when it arrives.
     pub fn watch(&self, question: Question) {
         *self.shared.question() = Some(question);
         self.shared.change(|desk| desk.watch(true, Instant::now()));
     }
 
-    /// The question that was given to [`Keeper::watch`], if one was.
+    /// Takes back the request that was passed to [`HeartbeatThread::watch`], if any.
     pub fn take_back(&self) -> Option<Question> {
         let question = self.shared.question().take()?;
         self.shared.change(|desk| desk.watch(false, Instant::now()));
@@ -139,7 +139,7 @@ impl Keeper {
         true
     }
 
-    /// Has offsets committed before `deadline`, and does not wait; the order's number.
+    /// Queues an asynchronous commit and returns its number.
     pub fn commit_later(&self, identity: Identity, offsets: Offsets, deadline: Instant) -> u64 {
         self.shared.change(|desk| desk.order(identity, offsets, deadline))
     }
@@ -156,7 +156,7 @@ impl Keeper {
                 return result;
             }
             if Instant::now() >= deadline {
-                let message = "the commit was not acknowledged in time";
+                let message = "the offset commit timed out; it may or may not have been applied";
                 return Err(ClientError::new(Kind::TimedOut, message));
             }
             desk = self.shared.wait(desk, Some(deadline));
@@ -220,7 +220,7 @@ impl Worker {
         }
     }
 
-    /// How long one exchange may take.
+    /// The timeout of one request.
     fn patience(&self) -> Duration {
         Duration::from_millis(self.links.config().request_timeout_ms)
     }
@@ -275,8 +275,7 @@ impl Worker {
         }
     }
 
-    /// Looks whether the group has let its member in. What else may have come of that is for who
-    /// polls next.
+    /// Checks for a successful JoinGroup response. The next poll handles any error.
     fn look(&self) {
         let mut place = self.shared.question();
         let Some(question) = &mut *place else { return };

@@ -30,7 +30,7 @@ use crate::{
 /// The type of group that consumers make.
 pub const PROTOCOL_TYPE: &str = "consumer";
 
-/// What a member has to do next.
+/// The request that a member must send next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// Send [`Member::join`].
@@ -52,7 +52,7 @@ enum Phase {
     Stable,
 }
 
-/// A member of a group, or who wants to be one.
+/// The state machine of one group member under the classic protocol. It does no I/O.
 #[derive(Debug)]
 pub struct Member {
     group_id: String,
@@ -67,7 +67,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// One who will join `group_id` to read `topics`.
+    /// Creates a member that will join `group_id` and subscribe to `topics`.
     #[must_use]
     pub fn new(group_id: &str, config: GroupConfig, topics: BTreeSet<Arc<str>>) -> Self {
         Self {
@@ -82,7 +82,7 @@ impl Member {
         }
     }
 
-    /// Reads these topics from the next generation on.
+    /// Changes the subscription, which takes effect in the next generation.
     pub fn subscribe(&mut self, topics: BTreeSet<Arc<str>>) {
         if self.topics != topics {
             self.topics = topics;
@@ -90,12 +90,12 @@ impl Member {
         }
     }
 
-    /// Joins again, as the same member.
+    /// Rejoins with the same member ID.
     pub fn rejoin(&mut self) {
         self.phase = Phase::Outside;
     }
 
-    /// What comes next.
+    /// Returns the request to send next.
     #[must_use]
     pub fn need(&self) -> Need {
         match self.phase {
@@ -105,7 +105,7 @@ impl Member {
         }
     }
 
-    /// As whom it sends heartbeats and commits.
+    /// Returns the member ID and generation for heartbeats and commits.
     #[must_use]
     pub fn identity(&self) -> Identity {
         Identity {
@@ -115,7 +115,7 @@ impl Member {
         }
     }
 
-    /// The request to join, from one who reads `owned`.
+    /// Builds the JoinGroup request of a member that currently owns `owned`.
     #[must_use]
     pub fn join(&self, owned: &Partitions) -> JoinGroupRequest {
         let mut request = JoinGroupRequest::default();
@@ -151,10 +151,10 @@ impl Member {
         self.config.group_instance_id.as_deref().map(StrBytes::from)
     }
 
-    /// Takes the answer to [`Member::join`].
+    /// Handles the response to [`Member::join`].
     ///
     /// # Errors
-    /// A refusal that may pass, or one that no repetition helps.
+    /// The coordinator's error, which may be retriable.
     pub fn joined(&mut self, response: JoinGroupResponse) -> Result<()> {
         let code = ErrorCode::from_i16(response.error_code);
         if code == ErrorCode::MemberIdRequired {
@@ -168,7 +168,10 @@ impl Member {
         let name = response.protocol_name.map(StrBytes::into_string).unwrap_or_default();
         let assignor = self.config.assignors.iter().find(|assignor| assignor.name() == name);
         let Some(&assignor) = assignor else {
-            let message = format!("group {} chose `{name}`, which we do not know", self.group_id);
+            let message = format!(
+                "group {} chose the assignor `{name}`, which this consumer did not offer",
+                self.group_id
+            );
             return Err(ClientError::new(Kind::Protocol, message));
         };
         let leads = response.leader == response.member_id;
@@ -182,7 +185,8 @@ impl Member {
         Ok(())
     }
 
-    /// The topics of all members, of which the leader has to know the partitions; none for others.
+    /// Returns the topics that any member subscribes to, if this member is the leader. Otherwise
+    /// the set is empty.
     #[must_use]
     pub fn topics_to_assign(&self) -> BTreeSet<Arc<str>> {
         match &self.phase {
@@ -194,8 +198,8 @@ impl Member {
         }
     }
 
-    /// The request for the own assignment; a leader says those of all, by the partitions that
-    /// `topics` have. One that there is not has none.
+    /// Builds the SyncGroup request. The leader includes every member's assignment, computed from
+    /// the partition counts in `topics`.
     #[must_use]
     pub fn sync(&mut self, topics: TopicSizes) -> SyncGroupRequest {
         let mut request = SyncGroupRequest::default();
@@ -217,8 +221,8 @@ impl Member {
         request
     }
 
-    /// Takes the answer to [`Member::sync`]; the partitions to read from now on, or `None` where
-    /// the member has to join again.
+    /// Handles the response to [`Member::sync`]. Returns the assignment, or `None` if the member
+    /// must rejoin.
     ///
     /// # Errors
     /// As [`Member::joined`].
@@ -232,8 +236,8 @@ impl Member {
         Ok(Some(partitions))
     }
 
-    /// Takes the refusal of anything that was said as this member. `Ok` where joining again is the
-    /// answer.
+    /// Handles an error code from any request of this member. Returns `Ok` if rejoining resolves
+    /// it.
     ///
     /// # Errors
     /// As [`Member::joined`].
@@ -258,14 +262,14 @@ impl Member {
         Ok(())
     }
 
-    /// Whether it belongs to no generation any more, so that others may read its partitions.
+    /// Whether the member has lost its generation, so that others may own its partitions.
     #[must_use]
     pub fn is_lost(&self) -> bool {
         self.generation < 0
     }
 
-    /// Takes a newer look at the partitions of [`Member::topics_to_assign`]; who leads has them
-    /// assigned anew where there are others.
+    /// Takes fresh partition counts for [`Member::topics_to_assign`]. The leader triggers a
+    /// rebalance if they changed.
     pub fn saw(&mut self, topics: &TopicSizes) {
         if self.phase == Phase::Stable && self.watched.as_ref().is_some_and(|it| it != topics) {
             self.rejoin();

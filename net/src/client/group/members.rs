@@ -22,7 +22,7 @@ const MEMBERS_SINCE: i16 = 3;
 /// Since this version one may say why (KIP-800).
 const REASON_SINCE: i16 = 5;
 
-/// A member that is to leave.
+/// A member to remove from a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Leaving {
     /// By the id that the coordinator gave it.

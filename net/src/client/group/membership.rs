@@ -1,9 +1,8 @@
-//! Joining a group over a connection, as far as each poll's time goes.
+//! Runs the JoinGroup and SyncGroup exchange in steps that fit within each poll.
 //!
-//! A JoinGroup is answered once all members have joined, a SyncGroup once the leader has assigned:
-//! both are sent and looked after, and the caller goes on meanwhile. What is said and what follows
-//! is the [`Member`]'s to decide; heartbeats are the [`Keeper`]'s, and between polls the answer to
-//! a JoinGroup is too.
+//! Both requests wait for other members, so they stay pending while the caller continues. The
+//! [`Member`] decides what to send. The [`HeartbeatThread`] sends heartbeats, and watches for the
+//! JoinGroup response between polls.
 
 use std::{
     collections::BTreeSet,

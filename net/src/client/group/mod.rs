@@ -1,8 +1,7 @@
-//! A consumer's part in a group, by the classic protocol of Kafka: members agree on who reads what,
-//! with the broker as their coordinator.
+//! Consumer group membership under Kafka's classic protocol.
 //!
-//! What a member says, who reads what and what is due when is decided without I/O; a thread keeps
-//! the member alive while its caller works. Knows nothing of records and positions.
+//! The member state machine, the assignors and the heartbeat scheduler do no I/O. A heartbeat
+//! thread keeps the member alive between polls. This module knows nothing of records or positions.
 
 mod assignor;
 mod coordinator;

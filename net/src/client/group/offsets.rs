@@ -35,16 +35,16 @@ const STABLE_SINCE: i16 = 7;
 /// An offset that a group has committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// The next record to read.
+    /// The offset of the next record to read.
     pub offset: i64,
     /// Leader epoch of the record before, or -1.
     pub leader_epoch: i32,
-    /// What was noted with it.
+    /// The metadata string that was committed with the offset.
     pub metadata: String,
 }
 
 impl Committed {
-    /// An offset alone.
+    /// Creates a commit without a leader epoch or metadata.
     #[must_use]
     pub fn at(offset: i64) -> Self {
         Self { offset, leader_epoch: -1, metadata: String::new() }

@@ -1,5 +1,7 @@
-//! A request to a group's coordinator that waits for the other members, with the connection that
-//! its answer comes over. It may come while nobody polls: then the member's keeper looks for it.
+//! A pending JoinGroup or SyncGroup request, together with its connection.
+//!
+//! The coordinator responds only when the other members are ready, which may be between polls. In
+//! that case the heartbeat thread receives the response.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +16,7 @@ use crate::{
     wire::{ErrorCode, Request, typed::join_group::JoinGroupRequest},
 };
 
-/// A request that was sent, and its answer once that is there.
+/// A request that was sent, and its response once that has arrived.
 #[derive(Debug)]
 pub struct Question {
     link: Link,
@@ -22,7 +24,7 @@ pub struct Question {
     version: i16,
     is_join: bool,
     overdue: Instant,
-    /// How long an answer that has begun may take.
+    /// The timeout for reading a response that has started to arrive.
     patience: Duration,
     answer: Option<Result<Chain>>,
 }
@@ -69,7 +71,7 @@ impl Question {
         if Instant::now() < self.overdue {
             return Ok(None);
         }
-        let message = "the group's coordinator did not answer in time";
+        let message = "timed out waiting for the group coordinator";
         Err(ClientError::new(Kind::TimedOut, message))
     }
 
@@ -79,10 +81,10 @@ impl Question {
     /// `Protocol` when the bytes are not such an answer.
     pub fn read<R: Request>(&self) -> Result<R::Response<'_>> {
         let frame = self.answer.as_ref().and_then(|answer| answer.as_ref().ok());
-        self.link.read::<R>(frame.expect("an answer is waited for"), self.version)
+        self.link.read::<R>(frame.expect("the caller waited for the response"), self.version)
     }
 
-    /// As whom the answer lets the asker of a JoinGroup in, if it is there and does.
+    /// Returns the member's new identity, if a successful JoinGroup response has arrived.
     #[must_use]
     pub fn member(&self, instance_id: Option<&str>) -> Option<Identity> {
         let has_answer = self.is_join && matches!(self.answer, Some(Ok(_)));

@@ -13,19 +13,20 @@ use crate::client::{
 pub struct GroupConfig {
     /// `group.id`: the group that offsets are committed for; `None` for a consumer without one.
     pub group_id: Option<String>,
-    /// `group.instance.id`: the lasting name of a static member (KIP-345), which keeps its
-    /// partitions over a restart.
+    /// `group.instance.id`: the ID of a static member (KIP-345), which keeps its partitions across
+    /// a restart.
     pub group_instance_id: Option<String>,
-    /// `session.timeout.ms`: without a heartbeat for this long a member is out.
+    /// `session.timeout.ms`: the coordinator removes a member that sends no heartbeat for this
+    /// long.
     pub session_timeout_ms: i32,
     /// `heartbeat.interval.ms`.
     pub heartbeat_interval_ms: u64,
     /// `max.poll.interval.ms`: a member that does not poll for this long leaves; it is also how
     /// long a rebalance waits for the others.
     pub max_poll_interval_ms: i32,
-    /// `enable.auto.commit`: whether polls commit what the ones before have returned.
+    /// `enable.auto.commit`: whether a poll commits the offsets that earlier polls returned.
     pub enable_auto_commit: bool,
-    /// `auto.commit.interval.ms`: how often.
+    /// `auto.commit.interval.ms`: the interval between automatic commits.
     pub auto_commit_interval_ms: u64,
     /// `partition.assignment.strategy`, the preferred one first.
     pub assignors: Vec<Assignor>,
@@ -65,7 +66,7 @@ impl GroupConfig {
             "group.protocol" if value.eq_ignore_ascii_case("classic") => {}
             "group.protocol" => {
                 return Err(ClientError::invalid(format!(
-                    "group.protocol={value}: this client speaks the classic protocol only"
+                    "group.protocol={value} is not supported by this client; use classic"
                 )));
             }
             _ => return Ok(false),
@@ -73,10 +74,10 @@ impl GroupConfig {
         Ok(true)
     }
 
-    /// Checks how the settings relate.
+    /// Checks that the settings are consistent with each other.
     ///
     /// # Errors
-    /// `Invalid` with the setting to change.
+    /// `Invalid`, with a message that names the setting to change.
     pub fn validate(&self) -> Result<()> {
         let session_ms = u64::try_from(self.session_timeout_ms).unwrap_or(0);
         if self.heartbeat_interval_ms == 0 || self.heartbeat_interval_ms >= session_ms {
@@ -90,8 +91,8 @@ impl GroupConfig {
         Ok(())
     }
 
-    /// Whether a member goes on with its partitions while the group rebalances: only where all its
-    /// ways to assign them allow for that.
+    /// Whether the member keeps its partitions during a rebalance, which requires that all its
+    /// assignors are cooperative.
     #[must_use]
     pub fn is_cooperative(&self) -> bool {
         self.assignors.iter().all(|assignor| *assignor == Assignor::CooperativeSticky)

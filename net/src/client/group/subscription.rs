@@ -94,7 +94,10 @@ pub fn decode_assignment(bytes: &[u8]) -> Result<Partitions> {
 }
 
 fn nonsense(what: &str) -> ClientError {
-    ClientError::new(Kind::Protocol, format!("a member's {what} is none of a consumer"))
+    ClientError::new(
+        Kind::Protocol,
+        format!("a group member's {what} is not in the consumer protocol format"),
+    )
 }
 
 fn put_count(out: &mut Vec<u8>, count: usize) {

@@ -1,11 +1,10 @@
-//! Records that wait to be sent, per partition, and what becomes of batches that were: sans-I/O.
+//! The record accumulator: per-partition queues of batches that wait to be sent. Does no I/O.
 //!
-//! Owns the queues, the memory bound, the retry rule and the order of batches. Time comes in as an
-//! argument. Knows neither sockets nor who leads what: a sender says which partitions it asks for.
+//! It enforces `buffer.memory`, retries and batch order. The caller passes in the time and the
+//! partitions to drain.
 //!
-//! Invariant: the batches of a partition are sent in order of their serial numbers, retries
-//! included, where the producer is idempotent or has one request in flight; every record's owner is
-//! told exactly once.
+//! Invariants: if the producer is idempotent or has one request in flight, a partition's batches
+//! are sent in serial number order, including retries. Every record gets exactly one result.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -31,20 +30,21 @@ use crate::{
 /// Builders kept for their memory.
 const SPARE_BUILDERS: usize = 64;
 
-/// How a batch fared on its way.
+/// The outcome of one attempt to send a batch.
 #[derive(Clone, Debug)]
 pub enum Verdict {
-    /// The broker has it.
+    /// The broker appended the batch.
     Appended(Appended),
-    /// The broker answered, and does not have it (but for a duplicate).
+    /// The broker returned an error. It does not have the batch, unless the error reports a
+    /// duplicate.
     Refused(ClientError),
-    /// No answer came: the broker may or may not have it.
+    /// No response arrived, so the broker may or may not have the batch.
     Lost(ClientError),
     /// It was not sent.
     Unsent(ClientError),
 }
 
-/// A batch that has come to its end, whose owners are to be told outside of any lock.
+/// A completed batch, whose callbacks must be run outside any lock.
 #[derive(Debug)]
 pub struct Done<O = Callback> {
     batch: Batch<O>,
@@ -59,7 +59,7 @@ impl<O> Done<O> {
         self.batch.serial
     }
 
-    /// What became of the batch, and the owner of each of its records with the way it took.
+    /// Returns the batch's result, and each record's owner and timings.
     pub fn into_fate(self) -> (Result<Appended>, impl Iterator<Item = (O, Passage)>) {
         let records = self.batch.into_records();
         (self.result, records.filter_map(|(passage, it)| Some((it.owner?, passage))))
@@ -67,7 +67,7 @@ impl<O> Done<O> {
 }
 
 impl Done {
-    /// Tells every record's owner; returns what [`Accumulator::told`] wants.
+    /// Runs every record's callback. Returns the serial number to pass to [`Accumulator::told`].
     pub fn tell(self) -> u64 {
         let serial = self.batch.serial;
         self.batch.finish(&self.topic, self.partition, &self.result);
@@ -75,15 +75,15 @@ impl Done {
     }
 }
 
-/// What adding a record came to.
+/// The result of adding a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Added {
-    /// It waits; `wake` says that a sender has something new to send or to wait for.
+    /// The record is queued.
     Waiting {
         /// Whether to wake a sender.
         wake: bool,
     },
-    /// There is no memory for it now.
+    /// `buffer.memory` is full.
     Full,
 }
 
@@ -164,7 +164,7 @@ impl<O> Accumulator<O> {
         (&self.queues[slot].topic, self.queues[slot].partition)
     }
 
-    /// Adds a record to a partition at `now`, and takes its owner when it does.
+    /// Adds a record to a partition at `now`, and takes `owner` if the record is queued.
     ///
     /// # Errors
     /// `Invalid` when the record exceeds `max.request.size` or `buffer.memory`; nothing is added.
@@ -185,7 +185,7 @@ impl<O> Accumulator<O> {
         let charge = after - before;
         if after > self.max_request_size.min(self.memory_bytes) {
             return Err(ClientError::invalid(format!(
-                "a record of {after} bytes is over the producer's bound; raise max.request.size \
+                "a record of {after} bytes is too large for the producer; raise max.request.size \
                  ({}) or buffer.memory ({})",
                 self.max_request_size, self.memory_bytes
             )));
@@ -288,7 +288,8 @@ impl<O> Accumulator<O> {
         }
     }
 
-    /// Takes back a batch that was drained. Returns it when it has come to its end.
+    /// Handles the outcome of a drained batch. Returns the batch if it is complete and will not be
+    /// retried.
     pub fn settle(&mut self, now: Instant, batch: Batch<O>, verdict: Verdict) -> Option<Done<O>> {
         let slot = batch.slot;
         self.queues[slot].in_flight -= 1;
@@ -422,7 +423,7 @@ impl<O> Accumulator<O> {
         Done { batch, topic: queue.topic.clone(), partition: queue.partition, result }
     }
 
-    /// The owners of a batch have been told; only then does it count as complete.
+    /// Marks a batch as complete after its callbacks have run.
     pub fn told(&mut self, serial: u64) {
         if let Some(parts) = self.incomplete.get_mut(&serial) {
             *parts -= 1;
@@ -439,8 +440,8 @@ impl<O> Accumulator<O> {
             |batch| now >= batch.created + limit,
             |batch| {
                 let message = format!(
-                    "{} records were not acknowledged within delivery.timeout.ms ({} ms); is the \
-                 broker reachable?",
+                    "{} records were not acknowledged within delivery.timeout.ms ({} ms) and may \
+                     be lost; check that the broker is reachable",
                     batch.pending.len(),
                     limit.as_millis()
                 );
@@ -478,18 +479,18 @@ impl<O> Accumulator<O> {
         first.map(|batch| batch.created + self.delivery_timeout).min()
     }
 
-    /// Sends everything without waiting for `linger.ms` while somebody waits for it.
+    /// Starts or ends a flush, during which batches ignore `linger.ms`. Calls may nest.
     pub fn set_hurry(&mut self, on: bool) {
         self.hurry = if on { self.hurry + 1 } else { self.hurry - 1 };
     }
 
-    /// A mark behind every batch there is, for [`Accumulator::is_complete_below`].
+    /// Returns a serial number above all current batches, for [`Accumulator::is_complete_below`].
     #[must_use]
     pub fn mark(&self) -> u64 {
         self.next_serial
     }
 
-    /// Whether every batch before `mark` has come to its end.
+    /// Whether every batch before `mark` is complete.
     #[must_use]
     pub fn is_complete_below(&self, mark: u64) -> bool {
         self.incomplete.first_key_value().is_none_or(|(&serial, _)| serial >= mark)
@@ -501,8 +502,8 @@ impl<O> Accumulator<O> {
         self.idempotent && self.producer.is_none() && !self.incomplete.is_empty()
     }
 
-    /// Takes a fresh producer id. One below 0 is none, with which a broker would take a repeated
-    /// batch for another: it is left, and wanted still.
+    /// Sets a new producer ID and epoch. Negative values are ignored, because the broker could not
+    /// detect duplicates with them.
     pub fn set_producer(&mut self, producer_id: i64, epoch: i16) {
         let is_one = self.idempotent && producer_id >= 0 && epoch >= 0;
         self.producer = is_one.then_some((producer_id, epoch));

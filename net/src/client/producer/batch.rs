@@ -1,7 +1,6 @@
-//! A batch of records on its way: what is to be sent, and whom to tell.
+//! A producer batch: the encoded records and their callbacks.
 //!
-//! Owns the bytes from the first record to the broker's answer. Knows neither its place in a queue
-//! nor when it is sent.
+//! A batch owns its bytes from the first record until the broker's response.
 
 use std::{sync::Arc, time::Instant};
 
@@ -17,48 +16,49 @@ use millrace_engine::{
 
 use crate::client::error::{ClientError, Kind, Result};
 
-/// When a record passed each station of the producer.
+/// When a record passed each stage of the producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Passage {
-    /// It was queued: memory and its topic were there.
+    /// When the record was queued, after any wait for memory or metadata.
     pub queued: Instant,
-    /// Its batch took no more records: it was full, or about to be sent.
+    /// When its batch was closed, because it was full or about to be sent.
     pub closed: Instant,
-    /// The request with its batch went to the socket; the last one, where it was sent again.
+    /// When its request was written to the socket; for a retried batch, the last attempt.
     pub sent: Instant,
     /// Records in its batch.
     pub batch_records: usize,
 }
 
-/// Where a record ended up.
+/// The metadata of an acknowledged record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordMetadata {
     /// Its topic.
     pub topic: Arc<str>,
     /// Its partition.
     pub partition: i32,
-    /// Its offset; -1 with `acks=0`, or when a repeated send found it in the log already.
+    /// The offset. It is -1 with `acks=0`, or if the broker reported a retry as a duplicate.
     pub offset: i64,
-    /// Its timestamp in ms: the producer's, or the broker's time of append where the topic says so.
+    /// The timestamp in ms: the create time, or the log append time if the topic uses
+    /// `LogAppendTime`.
     pub timestamp_ms: i64,
-    /// How it got there.
+    /// The timings of the producer's stages.
     pub passage: Passage,
 }
 
-/// Called once per record, from a thread of the producer: do little in it.
+/// A delivery callback. It runs once per record on a producer thread, so it must be quick.
 pub type Callback = Box<dyn FnOnce(Result<RecordMetadata>) + Send>;
 
-/// A record whose fate is open.
+/// A record that has no result yet.
 pub struct Pending<O> {
     /// Its timestamp in ms.
     pub timestamp_ms: i64,
-    /// When it came.
+    /// When the record was queued.
     pub queued: Instant,
-    /// Whom to tell.
+    /// The callback or ticket that receives the result.
     pub owner: Option<O>,
 }
 
-/// Identity of an idempotent producer in one partition, and the batch's place in its order.
+/// The producer ID, epoch and base sequence of an idempotent batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     /// Producer id.
@@ -73,7 +73,7 @@ pub struct Stamp {
 pub struct Batch<O = Callback> {
     /// Index of its partition in the accumulator.
     pub slot: usize,
-    /// Rising in order of creation: the order in which batches of a partition are sent.
+    /// A number that increases with each new batch and sets the send order within a partition.
     pub serial: u64,
     /// Place of its first record in the batch that it was split off from, else 0.
     pub part: usize,
@@ -89,7 +89,7 @@ pub struct Batch<O = Callback> {
     pub charged_bytes: usize,
     /// How often it was sent.
     pub attempts: u32,
-    /// Not to be sent again before.
+    /// The earliest time for a retry.
     pub retry_at: Option<Instant>,
     /// Its sequence, once it has one.
     pub stamp: Option<Stamp>,
@@ -170,7 +170,7 @@ impl<O> Batch<O> {
         std::mem::take(&mut self.builder)
     }
 
-    /// Each record in order, with when it passed each station.
+    /// Returns each record with its timings, in order.
     pub fn into_records(self) -> impl Iterator<Item = (Passage, Pending<O>)> {
         let batch_records = self.pending.len();
         let closed = self.closed.unwrap_or(self.created);
@@ -179,11 +179,11 @@ impl<O> Batch<O> {
         records.map(move |it| (Passage { queued: it.queued, closed, sent, batch_records }, it))
     }
 
-    /// Two batches with half of the records each, in order and with sequences that go on; for a
-    /// batch that is too large for its topic.
+    /// Splits a batch that is too large for its topic into two halves with consecutive sequence
+    /// numbers.
     ///
     /// # Errors
-    /// The batch itself, when its own bytes do not read back, which is a bug.
+    /// Returns the batch if its own bytes cannot be decoded, which is a bug.
     pub fn split(
         mut self,
         codec: Codec,
@@ -234,7 +234,7 @@ impl<O> Batch<O> {
 }
 
 impl Batch {
-    /// Tells every record's owner.
+    /// Runs every record's callback with `result`.
     pub fn finish(self, topic: &Arc<str>, partition: i32, result: &Result<Appended>) {
         for (index, (passage, pending)) in (0_i64..).zip(self.into_records()) {
             let Some(callback) = pending.owner else { continue };
@@ -257,17 +257,17 @@ impl Batch {
     }
 }
 
-/// What a broker says of a batch it took.
+/// The broker's acknowledgement of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// Offset of the first record, or -1 when it is not told.
+    /// The offset of the first record, or -1 if unknown.
     pub base_offset: i64,
-    /// Time of append in ms where the topic stamps records, else -1.
+    /// The log append time in ms, or -1 if the topic does not use `LogAppendTime`.
     pub log_append_time_ms: i64,
 }
 
 impl Appended {
-    /// In the log, or sent without asking for an answer; where is not known.
+    /// An acknowledgement without an offset, for a duplicate or for `acks=0`.
     pub const SOMEWHERE: Self = Self { base_offset: -1, log_append_time_ms: -1 };
 }
 
@@ -301,11 +301,14 @@ fn restamped(sealed: Slice, stamp: Option<Stamp>, scratch: &mut Vec<u8>) -> Slic
 }
 
 fn unencodable(error: BuildError) -> ClientError {
-    ClientError::invalid(format!("the records make no batch: {error}"))
+    ClientError::invalid(format!("cannot encode the record batch: {error}"))
 }
 
 fn own_bytes() -> ClientError {
-    ClientError::new(Kind::Protocol, "a batch of this producer does not read back; report this")
+    ClientError::new(
+        Kind::Protocol,
+        "the producer cannot decode its own batch; please report this bug",
+    )
 }
 
 #[cfg(test)]

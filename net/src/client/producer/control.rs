@@ -43,7 +43,7 @@ pub fn new_producer_id(links: &mut Links) -> Result<(i64, i16)> {
     let response = links.call_any(&request, deadline)?;
     let code = ErrorCode::from_i16(response.error_code);
     if !code.is_none() {
-        return Err(ClientError::refused(code, None).during("producer id"));
+        return Err(ClientError::refused(code, None).during("cannot get a producer ID"));
     }
     Ok((response.producer_id, response.producer_epoch))
 }

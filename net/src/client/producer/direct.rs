@@ -1,9 +1,8 @@
-//! A producer without threads, locks or callbacks, for who makes records and can drive the sockets
-//! between them: a record goes from its maker to the kernel without waking anybody.
+//! A single-threaded producer without locks or callbacks, whose caller drives the sockets.
 //!
-//! Owns the connections to the leaders of one topic. Batching, retries and sequences are the
-//! [`accumulator`](super::accumulator)'s, as for every producer. Nothing happens outside of
-//! [`DirectProducer::turn`], which blocks beyond its time only to connect and to ask for leaders.
+//! It owns the connections to the leaders of one topic and uses the same
+//! [`accumulator`](super::accumulator) as the threaded producer. All I/O happens in
+//! [`DirectProducer::poll`], which blocks past its deadline only to connect or refresh metadata.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -41,8 +40,8 @@ use crate::{
 /// How long one look at the wall clock serves: it costs as much as the copy of a record.
 const TIMESTAMP_LASTS: Duration = Duration::from_micros(100);
 
-/// A producer to one topic, for the thread that made it. Each record has a ticket `T` of the
-/// caller's, which comes back with its fate.
+/// A single-threaded producer for one topic. Each record carries a caller-defined ticket `T`, which
+/// is returned with the record's result.
 pub struct DirectProducer<T> {
     config: ProducerConfig,
     topic: Arc<str>,
@@ -67,11 +66,12 @@ struct Connection<T> {
 }
 
 impl<T> DirectProducer<T> {
-    /// Learns who leads `topic`, gets a producer id and connects, so that no record waits for that.
+    /// Fetches the topic's metadata and a producer ID and connects to the leaders, so that no
+    /// record waits for these steps.
     ///
     /// # Errors
-    /// `Invalid` when settings contradict each other; when a broker does not answer or know the
-    /// topic within `default.api.timeout.ms`.
+    /// `Invalid` if settings conflict. Also fails if no broker describes the topic within
+    /// `default.api.timeout.ms`.
     pub fn connect(config: ProducerConfig, topic: &str) -> Result<Self> {
         config.validate()?;
         let mut links = Links::new(config.client.clone());
@@ -105,13 +105,13 @@ impl<T> DirectProducer<T> {
         Ok(producer)
     }
 
-    /// The kernel's interface that carries its bytes, for reports.
+    /// Returns the name of the kernel I/O interface in use, for reports.
     #[must_use]
     pub fn interface(&self) -> &'static str {
         self.poller.interface()
     }
 
-    /// Queues a record at `now`; false, and nothing is queued, while `buffer.memory` is full.
+    /// Queues a record at `now`. Returns false without queuing if `buffer.memory` is full.
     ///
     /// # Errors
     /// `Invalid` for a record that is too large.
@@ -132,17 +132,17 @@ impl<T> DirectProducer<T> {
         Ok(self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full)
     }
 
-    /// Whether every record has come to its end.
+    /// Whether every record has a result.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.state.queues.is_complete_below(self.state.queues.mark())
     }
 
-    /// Sends what is due and waits until something happens, `until` at the latest. Returns the
-    /// batches that have come to their end.
+    /// Sends the batches that are due and waits for I/O, at most until `until`. Returns the
+    /// completed batches.
     ///
     /// # Errors
-    /// Only where the kernel cannot wait for sockets.
+    /// Only if the kernel fails to poll the sockets.
     pub fn turn(&mut self, until: Instant) -> Result<impl ExactSizeIterator<Item = Done<T>>> {
         let now = Instant::now();
         if now >= self.upkeep_at {
@@ -151,7 +151,7 @@ impl<T> DirectProducer<T> {
         let next = (0..self.leaders.len()).filter_map(|at| self.send_due(self.leaders[at], now));
         let until = next.fold(until, Instant::min).min(self.upkeep_at);
         let timeout = until.saturating_duration_since(Instant::now());
-        self.poller.poll(timeout).map_err(|error| ClientError::from_io("this host", &error))?;
+        self.poller.poll(timeout).map_err(|error| ClientError::from_io("local host", &error))?;
         for at in 0..self.leaders.len() {
             if let Err(error) = self.receive(self.leaders[at]) {
                 self.lose(self.leaders[at], &error);
@@ -190,7 +190,13 @@ impl<T> DirectProducer<T> {
         let patience = Duration::from_millis(self.config.client.request_timeout_ms);
         while let Some(work) = self.state.work_of(node, now, self.config.max_in_flight, patience) {
             let Work::Send(mut batches) = work else {
-                self.lose(node, &ClientError::new(Kind::TimedOut, "no answer came in time"));
+                self.lose(
+                    node,
+                    &ClientError::new(
+                        Kind::TimedOut,
+                        "the produce request timed out (request.timeout.ms)",
+                    ),
+                );
                 continue;
             };
             let opened = self.open(node).map_err(Verdict::Unsent);

@@ -1,10 +1,10 @@
-//! Writing records: batched per partition, pipelined per broker, retried in order.
+//! The producer, which batches per partition, pipelines per broker and retries in order.
 //!
-//! Owns the threads around the [`accumulator`]: one that watches the cluster, and two per broker.
-//! `send` only copies the record; its fate comes to a callback, on a thread of the producer.
+//! It runs one metadata thread and two threads per broker around the [`accumulator`]. `send` only
+//! copies the record, and the result goes to a callback on a producer thread.
 //!
-//! Failure behaviour: retried until `delivery.timeout.ms`, then the callback gets the reason. With
-//! idempotence (the default) a retry neither repeats nor reorders records.
+//! A batch is retried until `delivery.timeout.ms` expires, and then its callbacks get the error.
+//! With idempotence (the default), retries neither duplicate nor reorder records.
 
 pub mod accumulator;
 pub mod batch;
@@ -116,8 +116,8 @@ impl Producer {
                         return Err(ClientError::new(
                             Kind::TimedOut,
                             format!(
-                                "buffer.memory stayed full for max.block.ms ({} ms); send slower \
-                                 or raise it",
+                                "buffer.memory stayed full for max.block.ms ({} ms), so the \
+                                 record was not sent; send more slowly or raise buffer.memory",
                                 config.max_block_ms
                             ),
                         ));
@@ -128,7 +128,7 @@ impl Producer {
         }
     }
 
-    /// Queues a record and waits for its fate.
+    /// Sends a record and waits for its acknowledgement.
     ///
     /// # Errors
     /// Those of [`Producer::send`] and of the delivery.
@@ -152,8 +152,8 @@ impl Producer {
         Ok(state.topics.get(topic).map_or(0, |found| found.slots.len()))
     }
 
-    /// Sends everything queued so far, whatever `linger.ms`, and waits until all of it has come to
-    /// its end and every callback has returned. Failures are the callbacks' to see.
+    /// Sends all queued records without waiting for `linger.ms`, and blocks until all their
+    /// callbacks have returned. Only the callbacks see failures.
     pub fn flush(&self) {
         let far = Instant::now() + Duration::from_secs(u64::from(u32::MAX));
         self.flush_until(far);
@@ -195,7 +195,10 @@ impl Producer {
         if all {
             return Ok(());
         }
-        let message = format!("records were left unsent after {} ms", timeout.as_millis());
+        let message = format!(
+            "the producer closed after {} ms with unacknowledged records, which may be lost",
+            timeout.as_millis()
+        );
         Err(ClientError::new(Kind::TimedOut, message))
     }
 
@@ -256,9 +259,9 @@ fn slot_of<O>(state: &mut State<O>, record: &ProducerRecord<'_>) -> Result<usize
     let index = chosen.and_then(|partition| usize::try_from(partition).ok());
     index.and_then(|index| topic.slots.get(index)).copied().ok_or_else(|| {
         ClientError::invalid(format!(
-            "topic {} has {count} partitions, so none with number {}",
-            record.topic,
+            "partition {} does not exist in topic {} (partition count: {count})",
             chosen.unwrap_or(-1),
+            record.topic,
         ))
     })
 }
@@ -273,7 +276,7 @@ fn unknown_topic(topic: &str, failure: Option<ClientError>, max_block_ms: u64) -
         Some(error) => error.during(&waited),
         None => ClientError::new(
             Kind::TimedOut,
-            format!("no broker described topic {topic} {waited}; is the cluster reachable?"),
+            format!("no metadata for topic {topic} {waited}; check that the cluster is reachable"),
         ),
     }
 }

@@ -92,7 +92,7 @@ impl<O> Answer<O> {
     /// Takes the first of `in_flight` if `frame` is its answer; else fails with [`nonsense`].
     pub fn take(frame: &Chain, in_flight: &mut VecDeque<Request<O>>) -> Result<Self> {
         let first = in_flight.front().filter(|request| request.id == correlation_id(frame));
-        let version = first.ok_or_else(|| nonsense("it is to another request"))?.version;
+        let version = first.ok_or_else(|| nonsense("unexpected correlation ID"))?.version;
         let (_, response) = ProduceRequest::read_response(frame, version).map_err(nonsense)?;
         let batches = in_flight.pop_front().expect("it was just looked at").batches;
         let mut verdicts = Vec::with_capacity(batches.len());
@@ -112,7 +112,7 @@ impl<O> Answer<O> {
     pub fn outcomes(self, queues: &Accumulator<O>) -> Vec<(Batch<O>, Verdict)> {
         let outcome = |batch: Batch<O>| {
             let (topic, partition) = queues.place(batch.slot);
-            let left_out = || Verdict::Lost(nonsense(format!("it leaves out {topic}-{partition}")));
+            let left_out = || Verdict::Lost(nonsense(format!("{topic}-{partition} is missing")));
             let found = self.verdicts.iter().find(|it| it.1 == partition && it.0 == *topic);
             (batch, found.map_or_else(left_out, |it| it.2.clone()))
         };
@@ -134,5 +134,5 @@ fn verdict(topic: &str, answer: &PartitionProduceResponse<'_>) -> Verdict {
 
 /// Retried on another connection: the batches' fate is open, and the next answer may be sound.
 pub fn nonsense(what: impl Display) -> ClientError {
-    ClientError::new(Kind::Unreachable, format!("the broker's answer makes no sense: {what}"))
+    ClientError::new(Kind::Unreachable, format!("invalid response from the broker: {what}"))
 }

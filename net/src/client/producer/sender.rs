@@ -181,7 +181,7 @@ fn receive_one(
 ) -> Result<()> {
     let frame = reader.receive(None)?;
     let mut guard = in_flight.lock().unwrap_or_else(PoisonError::into_inner);
-    let waiting = guard.as_mut().ok_or_else(|| nonsense("the connection has ended"))?;
+    let waiting = guard.as_mut().ok_or_else(|| nonsense("the connection is closed"))?;
     let answer = Answer::take(&frame, waiting)?;
     drop(guard);
     let throttle_time_ms = answer.throttle_time_ms;

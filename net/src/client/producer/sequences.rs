@@ -1,23 +1,23 @@
-//! Sequence numbers of one partition: no duplicate and no gap through retries (KIP-98, KIP-360).
+//! Sequence numbers of an idempotent producer in one partition (KIP-98, KIP-360). Does no I/O.
 //!
-//! Sans-I/O. A batch gets its number when it is first sent and keeps it until the broker is known
-//! to have it or to have refused it. When a batch fails for good, those behind it would meet a gap
-//! for ever: then no new number is given, the batches already numbered are settled one by one, and
-//! those that the broker certainly does not have go out again under the next epoch, from 0.
+//! A batch gets its sequence number when it is first sent, and keeps it until the broker has
+//! appended or rejected it. A batch that fails permanently leaves a gap. No new numbers are then
+//! assigned, and the numbered batches are resolved one by one. Those that the broker certainly does
+//! not have are resent from sequence 0 under the next epoch.
 
 use std::collections::VecDeque;
 
 use super::batch::Stamp;
 use crate::client::config::IDEMPOTENT_IN_FLIGHT_MAX;
 
-/// What to do with a batch that the broker found out of order.
+/// How to handle `OUT_OF_ORDER_SEQUENCE_NUMBER` for a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OutOfOrder {
-    /// An earlier batch is on its way again: send this one again behind it.
+    /// An earlier batch is being retried, so retry this batch after it.
     WaitForEarlier,
-    /// The gap is one we know of: number it anew.
+    /// The producer caused the gap, so assign a new sequence number.
     Renumber,
-    /// Records that were acknowledged are gone: fail.
+    /// Acknowledged records are missing on the broker, so fail the batch.
     Lost,
 }
 
@@ -32,10 +32,9 @@ pub struct Sequences {
 }
 
 impl Sequences {
-    /// Whether a batch may be sent now: one with a number only as the first that is open (so
-    /// retries go one at a time), one without only while there is room behind the open ones and no
-    /// gap. New ones are numbered for `producer_id`, and wait until none is open that was numbered
-    /// for another: the broker knows of no order between the two, and both begin at 0.
+    /// Whether a batch may be sent now. A numbered batch must be the oldest unresolved one, so
+    /// retries go one at a time. A new batch needs a free in-flight slot and no gap. It also waits
+    /// for batches of an earlier producer ID, because the broker does not order batches across IDs.
     #[must_use]
     pub fn may_send(&self, stamp: Option<Stamp>, producer_id: i64) -> bool {
         let Some(stamp) = stamp else {
@@ -46,8 +45,7 @@ impl Sequences {
         self.open.front() == Some(&stamp.base_sequence)
     }
 
-    /// While there is a gap, the only number that may be sent: batches with it go out from behind
-    /// others that have none.
+    /// During a gap, returns the only sequence number that may be sent.
     #[must_use]
     pub fn first_of_gap(&self) -> Option<i32> {
         if self.gap { self.open.front().copied() } else { None }
@@ -101,8 +99,8 @@ impl Sequences {
         if self.gap { OutOfOrder::Renumber } else { OutOfOrder::Lost }
     }
 
-    /// Begins anew, under whatever producer id comes next, where the last epoch of the present one
-    /// has ended in a gap; returns the id that is used up then.
+    /// Resets the state if a gap remains and the epoch cannot be increased. Returns the exhausted
+    /// producer ID in that case.
     pub fn forget_spent(&mut self) -> Option<i64> {
         let is_spent = self.gap && self.open.is_empty();
         let (producer_id, _) = self.producer.filter(|_| is_spent)?;
@@ -124,7 +122,7 @@ impl Sequences {
     }
 }
 
-/// `count` numbers on, wrapping from `i32::MAX` to 0 as the broker does.
+/// Adds `count` to a sequence number, wrapping from `i32::MAX` to 0 as the broker does.
 #[must_use]
 pub fn sequence_plus(sequence: i32, count: i32) -> i32 {
     let sum = i64::from(sequence) + i64::from(count);
