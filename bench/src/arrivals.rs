@@ -94,13 +94,13 @@ impl Arrivals {
         };
         let (step, mut at) = (f64::from(self.producers), Duration::ZERO);
         (0_u64..)
-            .map(move |turn| {
+            .map(move |index| {
                 if let Shape::Poisson { rate, .. } = self.shape {
                     // Independent streams of a share each are together one of the whole rate.
                     at += Duration::from_secs_f64(-random.share().ln() * step / rate);
                     return Some(at);
                 }
-                self.instant(turn * u64::from(self.producers) + u64::from(producer))
+                self.instant(index * u64::from(self.producers) + u64::from(producer))
             })
             .map_while(|due| due.filter(|due| *due < self.end))
     }

@@ -19,8 +19,8 @@ pub fn made(name: &str, sources: &[(&str, &str)], command: &mut Command) -> io::
     let home = std::env::home_dir().ok_or_else(|| io::Error::other("HOME is not set"))?;
     let folder = home.join(".cache/millrace").join(name);
     fs::create_dir_all(&folder)?;
-    let turn = File::open(&folder)?;
-    turn.lock()?;
+    let lock = File::open(&folder)?;
+    lock.lock()?;
     let all: String = sources.iter().map(|(_, text)| *text).collect();
     if fs::read_to_string(folder.join(MADE)).is_ok_and(|before| before == all) {
         return Ok(folder);

@@ -35,10 +35,10 @@ const DEFAULT_SERVERS: &str = "localhost:9092";
 const START_LIMIT: Duration = Duration::from_secs(90);
 
 /// How long it is given to remove the files of a topic.
-const REST_LIMIT: Duration = Duration::from_secs(30);
+const IDLE_LIMIT: Duration = Duration::from_secs(30);
 
 /// How often either is looked for.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Below those that the kernel gives to outgoing connections, which could take one meanwhile.
 const PORTS: Range<u16> = 10_000..19_000;
@@ -65,7 +65,7 @@ pub struct Target {
 
 /// Starts the brokers of a run.
 #[derive(Clone, Debug)]
-pub struct Workshop {
+pub struct BrokerLauncher {
     /// The program `millrace`.
     pub millrace: PathBuf,
     /// Folder for their data, on the disk that is to be measured; made and removed.
@@ -95,8 +95,8 @@ impl Target {
     ///
     /// # Errors
     /// When a broker does not start, with the end of what it said, or a metric is not to be had.
-    pub fn all(lineup: &Lineup, workshop: &Workshop) -> Result<Vec<Self>> {
-        let opened = lineup.targets.iter().map(|word| Self::open(word, workshop));
+    pub fn all(lineup: &Lineup, launcher: &BrokerLauncher) -> Result<Vec<Self>> {
+        let opened = lineup.targets.iter().map(|word| Self::open(word, launcher));
         let mut targets = opened.collect::<Result<Vec<_>>>()?;
         if targets.is_empty() {
             let prometheus = lineup.prometheus.as_ref().map(|url| endpoint(url, &lineup.metrics));
@@ -112,16 +112,16 @@ impl Target {
         Ok(targets)
     }
 
-    fn open(word: &str, workshop: &Workshop) -> Result<Self> {
+    fn open(word: &str, launcher: &BrokerLauncher) -> Result<Self> {
         let mut parts = word.split('+');
         let kind = parts.next();
         let settings = parts.map(|part| setting("--targets", part)).collect::<Result<Vec<_>>>()?;
         match kind {
             Some("millrace") => {
-                workshop.start(word, |port, folder| Ok(millrace(workshop, port, folder, &settings)))
+                launcher.start(word, |port, folder| Ok(millrace(launcher, port, folder, &settings)))
             }
             Some("kafka") => {
-                let target = workshop.start(word, |port, folder| kafka(port, folder, &settings))?;
+                let target = launcher.start(word, |port, folder| kafka(port, folder, &settings))?;
                 Ok(Self { preheat_s: JVM_PREHEAT_S, ..target })
             }
             _ => Ok(Self::at(word)),
@@ -132,9 +132,9 @@ impl Target {
     ///
     /// # Errors
     /// When it does not start.
-    pub fn sink(workshop: &Workshop) -> Result<Self> {
-        workshop.start("sink", |port, _| {
-            let mut command = Command::new(&workshop.millrace);
+    pub fn sink(launcher: &BrokerLauncher) -> Result<Self> {
+        launcher.start("sink", |port, _| {
+            let mut command = Command::new(&launcher.millrace);
             command.args(["bench", "sink", &format!("--port={port}")]);
             Ok(command)
         })
@@ -142,14 +142,14 @@ impl Target {
 
     /// Waits until a broker that was started here has removed the files of the deleted `topic` and
     /// its disk is quiet: what one leaves in the page cache, the next would pay for.
-    pub(crate) fn come_to_rest(&self, topic: &str) {
+    pub(crate) fn wait_until_idle(&self, topic: &str) {
         let Some(Started { folder, .. }) = &self.started else { return };
-        let deadline = Instant::now() + REST_LIMIT;
+        let deadline = Instant::now() + IDLE_LIMIT;
         let entries = || fs::read_dir(folder.join("data")).into_iter().flatten().flatten();
         while entries().any(|it| it.file_name().to_string_lossy().starts_with(topic))
             && Instant::now() < deadline
         {
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         }
         let _noisier_without = Command::new("sync").arg("-f").arg(folder).status();
     }
@@ -164,8 +164,13 @@ fn endpoint(url: &str, names: &[String]) -> Result<Endpoint> {
 }
 
 /// A name with a dot is a setting, any other a flag of `serve`.
-fn millrace(workshop: &Workshop, port: u16, folder: &Path, settings: &[(&str, &str)]) -> Command {
-    let mut command = Command::new(&workshop.millrace);
+fn millrace(
+    launcher: &BrokerLauncher,
+    port: u16,
+    folder: &Path,
+    settings: &[(&str, &str)],
+) -> Command {
+    let mut command = Command::new(&launcher.millrace);
     command.args(["serve", &format!("--listen=127.0.0.1:{port}"), "--data-dir"]);
     command.arg(folder.join("data")).args(settings.iter().map(|(name, value)| {
         format!("--{}{name}={value}", if name.contains('.') { "set=" } else { "" })
@@ -184,7 +189,7 @@ fn kafka(port: u16, folder: &Path, settings: &[(&str, &str)]) -> io::Result<Comm
     Ok(installation.broker(folder, kafka::HEAP_MIB))
 }
 
-impl Workshop {
+impl BrokerLauncher {
     fn start(
         &self,
         name: &str,
@@ -230,7 +235,7 @@ impl Started {
                     said.unwrap_or("the process printed no error message"),
                 ));
             }
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -248,3 +253,7 @@ impl Drop for Started {
         let _ = self.folder.parent().map(fs::remove_dir);
     }
 }
+
+/// The former name of [`BrokerLauncher`].
+#[deprecated(note = "renamed to `BrokerLauncher`")]
+pub type Workshop = BrokerLauncher;

@@ -51,7 +51,7 @@ const fn offer(key: ApiKey, min_version: i16, max_version: i16) -> ApiVersion {
 }
 
 /// The options of a sink.
-pub struct Conduct {
+pub struct SinkOptions {
     /// Partitions of every topic, at least 1.
     pub partitions: i32,
     /// Whether records can be fetched; they stay in memory without a bound.
@@ -60,7 +60,7 @@ pub struct Conduct {
     pub before_answer: Box<dyn Fn(u64) + Send + Sync>,
 }
 
-impl Default for Conduct {
+impl Default for SinkOptions {
     /// Drops everything at once.
     fn default() -> Self {
         Self { partitions: SINK_PARTITIONS, keeps_records: false, before_answer: Box::new(drop) }
@@ -68,7 +68,7 @@ impl Default for Conduct {
 }
 
 struct Sink {
-    conduct: Conduct,
+    options: SinkOptions,
     address: SocketAddr,
     logs: Mutex<Vec<Log>>,
     grown: Condvar,
@@ -86,11 +86,11 @@ struct Log {
 ///
 /// # Errors
 /// When the port is taken.
-pub fn start(port: u16, conduct: Conduct) -> io::Result<SocketAddr> {
+pub fn start(port: u16, options: SinkOptions) -> io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     let address = listener.local_addr()?;
-    let logs = Mutex::new((0..conduct.partitions).map(|_| Log::default()).collect());
-    let sink = Arc::new(Sink { conduct, address, logs, grown: Condvar::new() });
+    let logs = Mutex::new((0..options.partitions).map(|_| Log::default()).collect());
+    let sink = Arc::new(Sink { options, address, logs, grown: Condvar::new() });
     thread::Builder::new().spawn(move || {
         for socket in listener.incoming().map_while(Result::ok) {
             let sink = sink.clone();
@@ -172,7 +172,7 @@ impl Sink {
         for asked in request.topics.into_iter().flatten() {
             let mut topic = MetadataResponseTopic::default();
             topic.name = asked.name;
-            topic.partitions = (0..self.conduct.partitions).map(partition).collect();
+            topic.partitions = (0..self.options.partitions).map(partition).collect();
             response.topics.push(topic);
         }
         let mut broker = MetadataResponseBroker::default();
@@ -191,7 +191,7 @@ impl Sink {
             records += u64::try_from(count).ok()?;
             let base_offset = log.end;
             log.end = base_offset.checked_add(count.into())?;
-            if self.conduct.keeps_records {
+            if self.options.keeps_records {
                 let mut bytes = batch.records.to_vec();
                 *bytes.first_chunk_mut()? = base_offset.to_be_bytes();
                 log.batches.push((log.end, bytes));
@@ -200,7 +200,7 @@ impl Sink {
         }
         drop(logs);
         self.grown.notify_all();
-        (self.conduct.before_answer)(records);
+        (self.options.before_answer)(records);
         Some(answers)
     }
 
@@ -237,3 +237,7 @@ fn apart<'a, P>(items: impl Iterator<Item = Item<'a, P>>) -> (Vec<Topic<'a>>, Ve
     });
     (topics, partitions)
 }
+
+/// The former name of [`SinkOptions`].
+#[deprecated(note = "renamed to `SinkOptions`")]
+pub type Conduct = SinkOptions;

@@ -41,7 +41,7 @@ impl Bootstrap {
 }
 
 /// Says why something is not done yet that is tried again.
-pub fn tell_of_retry(error: &ClientError) {
+pub fn report_retry(error: &ClientError) {
     millrace_engine::notice!("millrace: retrying: {error}");
 }
 
@@ -74,7 +74,7 @@ impl Administration {
     /// An admin client, connected, that says on standard error what keeps it waiting.
     pub fn connect(&self) -> Outcome<Admin> {
         let mut admin = Admin::connect(self.config()?)?;
-        admin.on_long_retry(tell_of_retry);
+        admin.on_long_retry(report_retry);
         Ok(admin)
     }
 }

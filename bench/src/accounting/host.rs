@@ -14,7 +14,7 @@ const FILES: [(&str, &str); 5] = [
 ];
 
 /// Where the kernel says for each weakness of the CPU what it does about it.
-const WEAKNESSES: &str = "/sys/devices/system/cpu/vulnerabilities";
+const VULNERABILITIES: &str = "/sys/devices/system/cpu/vulnerabilities";
 
 /// Looks around.
 #[must_use]
@@ -33,7 +33,7 @@ pub fn facts() -> BTreeMap<String, String> {
         ("cores", cores),
         ("memory", field(&memory, "MemTotal")),
         ("open_files_max", open_files(&limits)),
-        ("mitigations", mitigations(Path::new(WEAKNESSES))),
+        ("mitigations", mitigations(Path::new(VULNERABILITIES))),
     ];
     let read = FILES.map(|(name, path)| {
         let text = fs::read_to_string(path).ok();

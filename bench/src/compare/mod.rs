@@ -12,7 +12,7 @@ pub(crate) use figure::estimates;
 pub use figure::{Change, Verdict};
 
 use crate::{
-    report::Entrant,
+    report::TargetView,
     result::{RunResult, TargetResult},
 };
 
@@ -82,14 +82,14 @@ impl Comparison {
 type Pair<'r> = (&'r TargetResult, &'r TargetResult);
 
 fn pairs<'r>(earlier: &'r RunResult, later: &'r RunResult) -> Result<Vec<Pair<'r>>, String> {
-    let (before, after) = (Entrant::all(&[earlier]), Entrant::all(&[later]));
+    let (before, after) = (TargetView::all(&[earlier]), TargetView::all(&[later]));
     let alone = before.len() == 1 && after.len() == 1;
     let mut pairs = Vec::new();
     for one in &before {
         let Some(other) = after.iter().find(|it| alone || it.name == one.name) else { continue };
-        for (which, entrant) in [("first", one), ("second", other)] {
-            if let Some(reason) = entrant.invalid() {
-                let name = &entrant.name;
+        for (which, view) in [("first", one), ("second", other)] {
+            if let Some(reason) = view.invalid() {
+                let name = &view.name;
                 return Err(format!("{name} in the {which} run is invalid: {reason}"));
             }
         }

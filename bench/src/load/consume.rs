@@ -192,8 +192,8 @@ fn read_alone(load: &Load, consumer: &mut Consumer, wanted: u64) -> Result<Drain
             (is_joining, idle_since) = (false, Instant::now());
             continue;
         }
-        let patience = if is_joining { JOIN_LIMIT } else { POLL * 20 };
-        if idle_since.elapsed() > load.wait_ms.map_or(patience, Duration::from_millis) {
+        let timeout = if is_joining { JOIN_LIMIT } else { POLL * 20 };
+        if idle_since.elapsed() > load.wait_ms.map_or(timeout, Duration::from_millis) {
             // Offsets without a record, as behind compaction or a marker, or read by the group.
             break;
         }

@@ -52,12 +52,12 @@ impl Report {
     /// Why the figures do not count, or `None` when they do.
     #[must_use]
     pub fn invalid(&self) -> Option<String> {
-        self.unpunctual().or_else(|| self.incomplete())
+        self.behind_schedule().or_else(|| self.incomplete())
     }
 
     /// Why an open loop was none, or `None` when it was.
     #[must_use]
-    pub fn unpunctual(&self) -> Option<String> {
+    pub fn behind_schedule(&self) -> Option<String> {
         let punctuality = self.punctuality.filter(|it| !it.is_held())?;
         Some(format!(
             "the requested rate was not sustained: {:.2} % of records were sent more than {} ms \
@@ -65,6 +65,13 @@ impl Report {
             punctuality.late_share * 100.0,
             LATE_AFTER.as_millis(),
         ))
+    }
+
+    /// The former name of [`Self::behind_schedule`].
+    #[deprecated(note = "renamed to `behind_schedule`")]
+    #[must_use]
+    pub fn unpunctual(&self) -> Option<String> {
+        self.behind_schedule()
     }
 
     /// Which records are missing, or `None` when all arrived.
@@ -88,12 +95,12 @@ impl Report {
         if load.mode == Mode::Consume {
             return "consume, as fast as records come".to_owned();
         }
-        let pace = match load.rate {
+        let mode = match load.rate {
             Some(rate) => format!("open loop, {rate} records/s"),
             None => "closed loop".to_owned(),
         };
         format!(
-            "{pace}, warm-up {} s, {} B, acks={}, linger.ms={}, batch.size={}, compression.type={}",
+            "{mode}, warm-up {} s, {} B, acks={}, linger.ms={}, batch.size={}, compression.type={}",
             load.warmup,
             self.bytes.checked_div(self.records).unwrap_or(load.record_size as u64),
             load.acks,

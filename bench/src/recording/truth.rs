@@ -88,11 +88,11 @@ pub fn virtual_load() -> Vec<Way> {
     let mut ways: Vec<Way> = Vec::new();
     for due in arrivals.of_producer(0) {
         // As with `buffer.memory`: a full buffer holds up who wants to send.
-        let room =
+        let buffer_free_at =
             ways.len().checked_sub(IN_FLIGHT).map_or(Duration::ZERO, |at| ways[at].acknowledged);
         let before = ways.last().map_or(Duration::ZERO, |way| way.accepted);
         let handed = due.max(before);
-        let accepted = handed.max(room);
+        let accepted = handed.max(buffer_free_at);
         let (closed, sent) = (accepted + MS / 50, accepted + MS / 40);
         ways.push(Way { due, handed, accepted, closed, sent, acknowledged: server.answer(sent) });
     }

@@ -1,14 +1,14 @@
 //! The top of a page: what was asked, and the answer.
 
 use super::{
-    entrant::Entrant,
     markup::{Element, element},
+    target_view::TargetView,
     units,
 };
 use crate::result::{RunResult, TargetResult};
 
 /// What was measured, whether it counts, and what came out, in a sentence.
-pub fn heading(runs: &[&RunResult], entrants: &[Entrant<'_>]) -> Element {
+pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let first = runs[0];
     let mut loads: Vec<&str> = runs.iter().map(|run| run.manifest.load.as_str()).collect();
     loads.dedup();
@@ -24,29 +24,29 @@ pub fn heading(runs: &[&RunResult], entrants: &[Entrant<'_>]) -> Element {
         let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
         warning("This run is invalid:", reason)
     };
-    heading.children(whole.map(invalid)).children(claim(entrants))
+    heading.children(whole.map(invalid)).children(claim(views))
 }
 
 /// Targets that a sentence can hold; of more, the figures below it tell.
 const CLAIMED: usize = 3;
 
 /// The answer in one sentence, of the targets whose figures count.
-fn claim(entrants: &[Entrant<'_>]) -> Option<Element> {
-    let counted = entrants.iter().filter(|it| it.invalid().is_none());
+fn claim(views: &[TargetView<'_>]) -> Option<Element> {
+    let counted = views.iter().filter(|it| it.invalid().is_none());
     let counted: Vec<_> = counted
         .filter_map(|it| Some((it, it.target.ack_latency_us.p99.filter(|p99| p99.is_finite())?)))
         .collect();
     let mut claim = element("p").with("class", "claim").text("99 % of records were acknowledged ");
-    for (at, (entrant, p99)) in counted.iter().enumerate() {
+    for (at, (view, p99)) in counted.iter().enumerate() {
         let before = match at {
             0 => "within ",
             _ if at + 1 == counted.len() => " and within ",
             _ => ", within ",
         };
-        let time = element("b").with("class", entrant.tint).text(units::duration(*p99));
+        let time = element("b").with("class", view.tint).text(units::duration(*p99));
         claim = claim.text(before).child(time);
-        if entrants.len() > 1 {
-            claim = claim.text(format!(" by {}", entrant.name));
+        if views.len() > 1 {
+            claim = claim.text(format!(" by {}", view.name));
         }
     }
     (1..=CLAIMED).contains(&counted.len()).then(|| claim.text("."))
@@ -58,9 +58,9 @@ fn warning(claim: &str, reason: &str) -> Element {
 }
 
 /// The figures of one target that people ask for first.
-pub fn card(entrant: &Entrant<'_>) -> Element {
-    let target = entrant.target;
-    let invalid = entrant.invalid();
+pub fn card(view: &TargetView<'_>) -> Element {
+    let target = view.target;
+    let invalid = view.invalid();
     let class = if invalid.is_some() { " invalid" } else { "" };
     let p99 = units::or_missing(target.ack_latency_us.p99, units::duration);
     let fact = |(name, value): (&str, String)| {
@@ -68,8 +68,8 @@ pub fn card(entrant: &Entrant<'_>) -> Element {
     };
     let note = (!target.note.is_empty()).then(|| element("p").text(&target.note));
     element("article")
-        .with("class", format!("card {}{class}", entrant.tint))
-        .child(element("h2").text(&entrant.name))
+        .with("class", format!("card {}{class}", view.tint))
+        .child(element("h2").text(&view.name))
         .child(element("p").with("class", "soft").text(&target.durability))
         .children(invalid.map(|reason| warning("Invalid result:", reason)))
         .child(element("p").with("class", "large").text(p99))

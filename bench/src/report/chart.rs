@@ -7,8 +7,8 @@ use std::fmt::{Display, Write};
 
 use super::{
     axis::{Axis, moment},
-    entrant::Entrant,
     markup::{Element, Pixels, element},
+    target_view::TargetView,
 };
 
 /// Height of a line of text in a drawing.
@@ -125,20 +125,23 @@ pub fn trace(class: &'static str, points: impl IntoIterator<Item = Option<(f64, 
 }
 
 /// Names and colours, each with a figure of its own; it breaks between entries on a small screen.
-pub fn key(entrants: &[Entrant<'_>], figure: impl Fn(&Entrant<'_>) -> Option<String>) -> Element {
-    let entry = |entrant: &Entrant<'_>| {
-        let figure = figure(entrant)?;
-        let name = element("span").with("class", "name").text(entrant.label());
-        let entry = element("li").with("class", entrant.tint).child(name).text(" ");
+pub fn key(
+    views: &[TargetView<'_>],
+    figure: impl Fn(&TargetView<'_>) -> Option<String>,
+) -> Element {
+    let entry = |view: &TargetView<'_>| {
+        let figure = figure(view)?;
+        let name = element("span").with("class", "name").text(view.label());
+        let entry = element("li").with("class", view.tint).child(name).text(" ");
         Some(entry.child(element("b").text(figure)))
     };
-    element("ul").with("class", "key").children(entrants.iter().filter_map(entry))
+    element("ul").with("class", "key").children(views.iter().filter_map(entry))
 }
 
 /// The name and colour of one target alone.
-pub fn name(entrant: &Entrant<'_>) -> Element {
-    let name = element("span").with("class", "name").text(entrant.label());
-    element("ul").with("class", "key").child(element("li").with("class", entrant.tint).child(name))
+pub fn name(view: &TargetView<'_>) -> Element {
+    let name = element("span").with("class", "name").text(view.label());
+    element("ul").with("class", "key").child(element("li").with("class", view.tint).child(name))
 }
 
 /// A drawing across the page, and another one in its place on a phone.

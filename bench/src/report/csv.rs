@@ -1,13 +1,13 @@
 //! The figures as a table for spreadsheets: a line for each target, with the names of `result.json`
 //! and `_` between its levels. What is missing is empty.
 
-use super::entrant::Entrant;
+use super::target_view::TargetView;
 use crate::result::{Latency, RunResult};
 
 /// Writes the table, its names in the first line.
 pub fn csv(runs: &[RunResult]) -> String {
     let runs: Vec<&RunResult> = runs.iter().collect();
-    let rows: Vec<_> = Entrant::all(&runs).iter().map(row).collect();
+    let rows: Vec<_> = TargetView::all(&runs).iter().map(row).collect();
     let line = |cells: &mut dyn Iterator<Item = String>| {
         let cells: Vec<String> = cells.collect();
         cells.join(",") + "\r\n"
@@ -17,15 +17,15 @@ pub fn csv(runs: &[RunResult]) -> String {
     names.into_iter().chain(lines).collect()
 }
 
-fn row(entrant: &Entrant<'_>) -> Vec<(String, String)> {
-    let (run, target) = (entrant.run, entrant.target);
+fn row(view: &TargetView<'_>) -> Vec<(String, String)> {
+    let (run, target) = (view.run, view.target);
     let given = |value: Option<f64>| value.map_or_else(String::new, |it| it.to_string());
     let mut row = vec![
         ("scenario".to_owned(), run.scenario.clone()),
         ("started_at".to_owned(), run.manifest.started_at.clone()),
-        ("name".to_owned(), entrant.name.clone()),
-        ("valid".to_owned(), entrant.invalid().is_none().to_string()),
-        ("invalid_reason".to_owned(), entrant.invalid().unwrap_or_default().to_owned()),
+        ("name".to_owned(), view.name.clone()),
+        ("valid".to_owned(), view.invalid().is_none().to_string()),
+        ("invalid_reason".to_owned(), view.invalid().unwrap_or_default().to_owned()),
         ("durability".to_owned(), target.durability.clone()),
         ("throughput_records_per_s".to_owned(), target.throughput_records_per_s.to_string()),
         ("throughput_bytes_per_s".to_owned(), target.throughput_bytes_per_s.to_string()),

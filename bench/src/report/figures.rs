@@ -1,8 +1,8 @@
 //! All figures as tables: one column for each target, so that two or three fit on a phone.
 
 use super::{
-    entrant::Entrant,
     markup::{Element, element},
+    target_view::TargetView,
     units,
 };
 use crate::result::{Latency, TargetResult};
@@ -60,60 +60,60 @@ fn estimate(target: &TargetResult, key: &str, format: fn(f64) -> String) -> Stri
 }
 
 /// Medians of repetitions with their intervals, where there were enough of them.
-pub fn estimates(entrants: &[Entrant<'_>]) -> Option<Element> {
-    let table = group("Median (95 % bootstrap confidence interval)", &ESTIMATES, entrants);
-    let are_known = entrants.iter().any(|it| !it.target.estimates.is_empty());
+pub fn estimates(views: &[TargetView<'_>]) -> Option<Element> {
+    let table = group("Median (95 % bootstrap confidence interval)", &ESTIMATES, views);
+    let are_known = views.iter().any(|it| !it.target.estimates.is_empty());
     are_known.then(|| element("div").with("class", "scroll estimates").child(table))
 }
 
 /// A table for each kind of figure; they stand in two columns as long as the targets fit in half a
 /// page.
-pub fn tables(entrants: &[Entrant<'_>]) -> Element {
-    let ack = latency("Ack latency", entrants, |it| Some(&it.ack_latency_us));
-    let has_consumer = entrants.iter().any(|it| it.target.end_to_end_latency_us.is_some());
+pub fn tables(views: &[TargetView<'_>]) -> Element {
+    let ack = latency("Ack latency", views, |it| Some(&it.ack_latency_us));
+    let has_consumer = views.iter().any(|it| it.target.end_to_end_latency_us.is_some());
     let end_to_end = has_consumer
-        .then(|| latency("End-to-end latency", entrants, |it| it.end_to_end_latency_us.as_ref()));
-    let service = latency("Service time", entrants, |it| Some(&it.service_latency_us));
+        .then(|| latency("End-to-end latency", views, |it| it.end_to_end_latency_us.as_ref()));
+    let service = latency("Service time", views, |it| Some(&it.service_latency_us));
     element("div")
-        .with("class", if entrants.len() <= 2 { "pair" } else { "scroll" })
+        .with("class", if views.len() <= 2 { "pair" } else { "scroll" })
         .child(ack)
         .children(end_to_end)
         .child(service)
-        .child(group("Delivery (records)", &DELIVERY, entrants))
-        .child(group("Throughput", &THROUGHPUT, entrants))
-        .child(group("Cost", &COST, entrants))
+        .child(group("Delivery (records)", &DELIVERY, views))
+        .child(group("Throughput", &THROUGHPUT, views))
+        .child(group("Cost", &COST, views))
 }
 
 fn latency(
     title: &str,
-    entrants: &[Entrant<'_>],
+    views: &[TargetView<'_>],
     pick: fn(&TargetResult) -> Option<&Latency>,
 ) -> Element {
     let rows = LATENCY.map(|(name, figure)| {
         let cell =
-            |it: &Entrant<'_>| pick(it.target).map_or_else(|| units::MISSING.to_owned(), figure);
-        row(name, entrants.iter().map(cell))
+            |it: &TargetView<'_>| pick(it.target).map_or_else(|| units::MISSING.to_owned(), figure);
+        row(name, views.iter().map(cell))
     });
-    table(title, entrants, rows)
+    table(title, views, rows)
 }
 
-fn group(title: &str, figures: &[Figure], entrants: &[Entrant<'_>]) -> Element {
-    let row = |(name, figure): &Figure| row(name, entrants.iter().map(|it| figure(it.target)));
-    table(title, entrants, figures.iter().map(row))
+fn group(title: &str, figures: &[Figure], views: &[TargetView<'_>]) -> Element {
+    let row = |(name, figure): &Figure| row(name, views.iter().map(|it| figure(it.target)));
+    table(title, views, figures.iter().map(row))
 }
 
 fn table(
     title: &str,
-    entrants: &[Entrant<'_>],
+    views: &[TargetView<'_>],
     rows: impl IntoIterator<Item = Element>,
 ) -> Element {
     let title = element("th").with("scope", "col").text(title);
-    let name = |it: &Entrant<'_>| {
+    let name = |it: &TargetView<'_>| {
         element("th").with("scope", "col").with("class", it.tint).text(it.label())
     };
-    let head = element("tr").child(title).children(entrants.iter().map(name));
+    let head = element("tr").child(title).children(views.iter().map(name));
     // Columns of one width in all tables, so that they stand below one another.
-    let least = format!("min-width: {}px", 190 + 110 * entrants.len());
+    let least = format!("min-width: {}px", 190 + 110 * views.len());
     element("table")
         .with("style", least)
         .child(element("thead").child(head))

@@ -6,8 +6,8 @@ use std::fmt::Write;
 use super::{
     axis::Axis,
     chart::{Frame, Size, bar},
-    entrant::Entrant,
     markup::{Element, Pixels, element},
+    target_view::TargetView,
     units,
 };
 use crate::result::HeatMap;
@@ -26,8 +26,8 @@ const LEVELS: [(&str, f64, &str); 5] = [
 const COLUMN_PX: f64 = 2.0;
 
 /// Draws the map of one target; `all` share the scale, so that their maps can be laid side by side.
-pub fn map(entrant: &Entrant<'_>, all: &[Entrant<'_>], size: Size) -> Element {
-    let map = &entrant.target.ack_heat_map;
+pub fn map(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Element {
+    let map = &view.target.ack_heat_map;
     let height = if size == Size::Wide { 210.0 } else { 190.0 };
     let frame =
         Frame { width: size.width(), height, left: 58.0, right: 14.0, top: 10.0, bottom: 30.0 };
@@ -36,11 +36,11 @@ pub fn map(entrant: &Entrant<'_>, all: &[Entrant<'_>], size: Size) -> Element {
     let longest = all.iter().map(|it| it.target.ack_heat_map.columns.len()).max().unwrap_or(0);
     let across = Axis::time(longest as f64, frame.across(), 52.0);
     frame
-        .drawing(&format!("Latency over time for {}", entrant.name))
+        .drawing(&format!("Latency over time for {}", view.name))
         .child(frame.rows(&up, units::duration))
         .child(frame.moments(&across))
         .children(cells(map, &across, &up))
-        .children(warm_up(entrant, &frame, &across))
+        .children(warm_up(view, &frame, &across))
 }
 
 /// What the colours say.
@@ -53,10 +53,10 @@ pub fn key() -> Element {
 }
 
 /// Darkens the seconds that no figure includes.
-pub fn warm_up(entrant: &Entrant<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
+pub fn warm_up(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
     let (bottom, top) = frame.upwards();
     let (mut at, mut shades) = (0, Vec::new());
-    for run in entrant.target.seconds.chunk_by(|one, next| one.warm_up == next.warm_up) {
+    for run in view.target.seconds.chunk_by(|one, next| one.warm_up == next.warm_up) {
         let (from, to) = (across.place(at as f64), across.place((at + run.len()) as f64));
         at += run.len();
         if run[0].warm_up {

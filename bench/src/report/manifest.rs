@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::{
-    entrant::Entrant,
     markup::{Element, element},
     summary,
+    target_view::TargetView,
 };
 use crate::result::RunResult;
 
 /// The manifest of one run; `number` is given where there are several.
-pub fn of(run: &RunResult, number: Option<usize>, entrants: &[Entrant<'_>]) -> Element {
+pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
     let manifest = &run.manifest;
     let seed = manifest.seed.to_string();
     let mut facts = vec![("started", manifest.started_at.as_str()), ("seed", &seed)];
@@ -18,7 +18,7 @@ pub fn of(run: &RunResult, number: Option<usize>, entrants: &[Entrant<'_>]) -> E
     let clocks = summary::clocks(run).collect();
     facts.extend(pairs(&clocks));
     let command: Vec<_> = manifest.command.iter().map(|word| quoted(word)).collect();
-    let own = entrants.iter().filter(|it| std::ptr::eq(it.run, run));
+    let own = views.iter().filter(|it| std::ptr::eq(it.run, run));
     let client = own.clone().map(|it| &it.target.client).find(|it| !it.is_empty());
     let settings = own.filter(|it| !it.target.broker.is_empty()).map(|it| {
         let title = format!("{}: version and settings", it.name);

@@ -3,12 +3,13 @@
 use super::{
     answer,
     chart::{self, Size, figure, half},
-    entrant::Entrant,
     figures, heat, manifest,
     markup::{Element, element},
     percentiles,
     points::{self, Series},
-    repetitions, stages, summary, timeline, units,
+    repetitions, stages, summary,
+    target_view::TargetView,
+    timeline, units,
 };
 use crate::result::{KNEE_RULE, Latency, RunResult, TargetResult};
 
@@ -50,22 +51,22 @@ fn scenario(runs: &[&RunResult]) -> Element {
     if runs.iter().flat_map(|run| &run.targets).any(|it| it.point.is_some()) {
         return sweep(runs);
     }
-    let entrants = Entrant::all(runs);
+    let views = TargetView::all(runs);
     element("main")
-        .child(answer::heading(runs, &entrants))
-        .child(element("div").with("class", "cards").children(entrants.iter().map(answer::card)))
-        .children(distribution(&entrants))
-        .children(over_time(&entrants))
-        .children(where_it_went(&entrants))
-        .children(each_second(&entrants))
-        .children(noise(&entrants))
-        .child(section("All metrics", FIGURES_NOTE).child(figures::tables(&entrants)))
-        .child(measured(runs, &entrants))
+        .child(answer::heading(runs, &views))
+        .child(element("div").with("class", "cards").children(views.iter().map(answer::card)))
+        .children(distribution(&views))
+        .children(over_time(&views))
+        .children(where_it_went(&views))
+        .children(each_second(&views))
+        .children(noise(&views))
+        .child(section("All metrics", FIGURES_NOTE).child(figures::tables(&views)))
+        .child(measured(runs, &views))
 }
 
 fn sweep(runs: &[&RunResult]) -> Element {
     let series = Series::all(runs);
-    let entrants: Vec<_> = series.iter().map(|it| it.entrant.clone()).collect();
+    let views: Vec<_> = series.iter().map(|it| it.view.clone()).collect();
     let knees = runs.iter().flat_map(|run| summary::knees(run));
     let is_search = runs.iter().any(|run| run.manifest.goal.is_some());
     element("main")
@@ -74,14 +75,15 @@ fn sweep(runs: &[&RunResult]) -> Element {
         .children(is_search.then(|| element("p").with("class", "load").text(KNEE_RULE)))
         .child(section("Throughput against latency", PARETO_NOTE).child(points::pareto(&series)))
         .child(section("All data points", FIGURES_NOTE).children(series.iter().map(points::table)))
-        .child(measured(runs, &entrants))
+        .child(measured(runs, &views))
 }
 
-const PARETO_NOTE: &str = "Lower and further right is better. Large dots, and bold rows in the tables, are the Pareto \
-     front: no other point of the same broker has both higher throughput and lower latency.";
+const PARETO_NOTE: &str = "Lower and further right is better. Large dots, and bold rows in the \
+    tables, are the Pareto front: no other point of the same broker has both higher throughput \
+    and lower latency.";
 
-const FIGURES_NOTE: &str = "A dash means that the value was not measured, or that fewer than ten records lie above the \
-     percentile.";
+const FIGURES_NOTE: &str = "A dash means that the value was not measured, or that fewer than ten \
+    records lie above the percentile.";
 
 fn section(title: &str, note: &str) -> Element {
     let section = element("section").child(element("h2").text(title));
@@ -91,82 +93,82 @@ fn section(title: &str, note: &str) -> Element {
 /// Where a target has a latency, if it has it.
 type Pick = for<'t> fn(&'t TargetResult) -> Option<&'t Latency>;
 
-fn distribution(entrants: &[Entrant<'_>]) -> Option<Element> {
-    if entrants.iter().all(|it| it.target.ack_latency_us.curve.is_empty()) {
+fn distribution(views: &[TargetView<'_>]) -> Option<Element> {
+    if views.iter().all(|it| it.target.ack_latency_us.curve.is_empty()) {
         return None;
     }
     let ack: Pick = |it| Some(&it.ack_latency_us);
     // Beside the wide one's lines there is room for their names.
-    let key = element("div").with("class", "narrow").child(p99s(entrants, ack));
-    let plot = figure(Some(key), |size| percentiles::plot(entrants, |it| ack(it.target), size));
+    let key = element("div").with("class", "narrow").child(p99s(views, ack));
+    let plot = figure(Some(key), |size| percentiles::plot(views, |it| ack(it.target), size));
     let mut pair = element("div").with("class", "pair");
-    if entrants.iter().any(|it| it.target.end_to_end_latency_us.is_some()) {
+    if views.iter().any(|it| it.target.end_to_end_latency_us.is_some()) {
         let until = "from the scheduled send time until a consumer has the record";
         let pick: Pick = |it| it.end_to_end_latency_us.as_ref();
-        pair = pair.child(half_plot("End-to-end latency", until, entrants, pick));
+        pair = pair.child(half_plot("End-to-end latency", until, views, pick));
     }
     let seen = "from the actual send time, which hides stalls (coordinated omission)";
     let pick: Pick = |it| Some(&it.service_latency_us);
-    let pair = pair.child(half_plot("Service time", seen, entrants, pick));
+    let pair = pair.child(half_plot("Service time", seen, views, pick));
     Some(section("Acknowledgement latency", DISTRIBUTION_NOTE).child(plot).child(pair))
 }
 
-fn half_plot(title: &str, note: &str, entrants: &[Entrant<'_>], pick: Pick) -> Element {
-    let plot = percentiles::plot(entrants, |it| pick(it.target), Size::Narrow);
-    half(title, note, p99s(entrants, pick), plot)
+fn half_plot(title: &str, note: &str, views: &[TargetView<'_>], pick: Pick) -> Element {
+    let plot = percentiles::plot(views, |it| pick(it.target), Size::Narrow);
+    half(title, note, p99s(views, pick), plot)
 }
 
 /// The key of a plot, with the percentile that people ask for first.
-fn p99s(entrants: &[Entrant<'_>], pick: Pick) -> Element {
+fn p99s(views: &[TargetView<'_>], pick: Pick) -> Element {
     let said = |p99| format!("p99 {}", units::duration(p99));
-    chart::key(entrants, |it| pick(it.target)?.p99.map(said))
+    chart::key(views, |it| pick(it.target)?.p99.map(said))
 }
 
-const DISTRIBUTION_NOTE: &str = "Each step to the right is ten times rarer. A dotted line means that fewer than ten records \
-     lie above that percentile.";
+const DISTRIBUTION_NOTE: &str = "Each step to the right is ten times rarer. A dotted line means \
+    that fewer than ten records lie above that percentile.";
 
-const TIME_NOTE: &str = "The shaded area is the warm-up, which all other metrics exclude. Repetitions are drawn one \
-     after another.";
+const TIME_NOTE: &str = "The shaded area is the warm-up, which all other metrics exclude. \
+    Repetitions are drawn one after another.";
 
-fn over_time(entrants: &[Entrant<'_>]) -> Option<Element> {
-    let maps = entrants.iter().filter(|it| !it.target.ack_heat_map.columns.is_empty());
+fn over_time(views: &[TargetView<'_>]) -> Option<Element> {
+    let maps = views.iter().filter(|it| !it.target.ack_heat_map.columns.is_empty());
     let draw =
-        |it: &Entrant<'_>| figure(Some(chart::name(it)), |size| heat::map(it, entrants, size));
+        |it: &TargetView<'_>| figure(Some(chart::name(it)), |size| heat::map(it, views, size));
     let maps: Vec<Element> = maps.map(draw).collect();
     let section = || section("Latency over time", TIME_NOTE).child(heat::key());
     (!maps.is_empty()).then(|| section().children(maps))
 }
 
-fn where_it_went(entrants: &[Entrant<'_>]) -> Option<Element> {
-    let steps = stages::steps(entrants);
-    let note = "The mean time that a record spends in each stage. Each stage starts where the previous \
-         one ends.";
+fn where_it_went(views: &[TargetView<'_>]) -> Option<Element> {
+    let steps = stages::steps(views);
+    let note = "The mean time that a record spends in each stage. Each stage starts where the \
+        previous one ends.";
     let pair = || element("div").with("class", "pair");
     (!steps.is_empty()).then(|| section("Latency breakdown", note).child(pair().children(steps)))
 }
 
-fn each_second(entrants: &[Entrant<'_>]) -> Option<Element> {
-    let panels = timeline::panels(entrants);
+fn each_second(views: &[TargetView<'_>]) -> Option<Element> {
+    let panels = timeline::panels(views);
     let pair = || element("div").with("class", "pair");
     (!panels.is_empty()).then(|| {
         section("Throughput and resource use over time", "").child(pair().children(panels))
     })
 }
 
-fn noise(entrants: &[Entrant<'_>]) -> Option<Element> {
-    let note = "Each dot is the p99 of one repetition. A difference between brokers is noise unless it \
-         exceeds this spread. The factor on the right is the highest p99 divided by the lowest.";
-    let plot = || figure(None, |size| repetitions::dots(entrants, size));
-    repetitions::are_told(entrants).then(|| {
+fn noise(views: &[TargetView<'_>]) -> Option<Element> {
+    let note = "Each dot is the p99 of one repetition. A difference between brokers is noise \
+        unless it exceeds this spread. The factor on the right is the highest p99 divided by the \
+        lowest.";
+    let plot = || figure(None, |size| repetitions::dots(views, size));
+    repetitions::are_told(views).then(|| {
         section("Variation between repetitions", note)
             .child(plot())
-            .children(figures::estimates(entrants))
+            .children(figures::estimates(views))
     })
 }
 
-fn measured(runs: &[&RunResult], entrants: &[Entrant<'_>]) -> Element {
+fn measured(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let several = runs.len() > 1;
-    let run =
-        |(at, run): (usize, &&RunResult)| manifest::of(run, several.then_some(at + 1), entrants);
+    let run = |(at, run): (usize, &&RunResult)| manifest::of(run, several.then_some(at + 1), views);
     section("Test setup", "").children(runs.iter().enumerate().map(run))
 }

@@ -4,8 +4,8 @@
 use super::{
     axis::Axis,
     chart::{Frame, LINE_PX, Size, label, line, trace},
-    entrant::Entrant,
     markup::{Element, element},
+    target_view::TargetView,
     units,
 };
 use crate::result::{CurvePoint, Latency};
@@ -29,7 +29,7 @@ const NAME_PX: f64 = 2.0 * LINE_PX + 4.0;
 
 /// A line of the plot.
 struct Curve<'e> {
-    entrant: &'e Entrant<'e>,
+    view: &'e TargetView<'e>,
     latency: &'e Latency,
     /// In pixels, with whether enough records support the place.
     points: Vec<(f64, f64, bool)>,
@@ -37,8 +37,8 @@ struct Curve<'e> {
 
 /// Draws the distributions that `pick` finds; names stand beside the lines where there is room.
 pub fn plot<'e>(
-    entrants: &'e [Entrant<'e>],
-    pick: impl Fn(&'e Entrant<'e>) -> Option<&'e Latency>,
+    views: &'e [TargetView<'e>],
+    pick: impl Fn(&'e TargetView<'e>) -> Option<&'e Latency>,
     size: Size,
 ) -> Element {
     let is_wide = size == Size::Wide;
@@ -46,14 +46,14 @@ pub fn plot<'e>(
     let (width, left) = (size.width(), 58.0);
     let frame = Frame { width, height, left, right, top: 12.0, bottom: 30.0 };
     let found: Vec<_> =
-        entrants.iter().filter_map(|it| pick(it).map(|latency| (it, latency))).collect();
+        views.iter().filter_map(|it| pick(it).map(|latency| (it, latency))).collect();
     let durations = found.iter().flat_map(|(_, it)| whole(it).map(|point| point.us));
     let up = Axis::log(durations, frame.upwards(), 22.0);
     let most = found.iter().map(|(_, it)| it.count).max().unwrap_or(0);
     let across = Rarity::new(most, frame.across());
     let curves: Vec<Curve<'_>> = found
         .into_iter()
-        .map(|(entrant, latency)| Curve { entrant, latency, points: place(latency, &across, &up) })
+        .map(|(view, latency)| Curve { view, latency, points: place(latency, &across, &up) })
         .collect();
     let drawing = frame
         .drawing("Latency by percentile")
@@ -121,7 +121,7 @@ fn draw(curve: &Curve<'_>) -> [Element; 2] {
     let (told, rest) = (&curve.points[..reached], &curve.points[reached.saturating_sub(1)..]);
     let draw = |class, points: &[(f64, f64, bool)]| {
         let line = trace(class, points.iter().map(|(x, y, _)| Some((*x, *y))));
-        element("g").with("class", curve.entrant.tint).child(line)
+        element("g").with("class", curve.view.tint).child(line)
     };
     [draw("few", rest), draw("line", told)]
 }
@@ -137,11 +137,11 @@ fn names(curves: &[Curve<'_>], frame: &Frame) -> Vec<Element> {
     let x = frame.across().1 + 16.0;
     let name = |((curve, end_x, end_y), y): ((&Curve<'_>, f64, f64), f64)| {
         let max = format!("max {}", units::or_missing(curve.latency.max, units::duration));
-        let said = if curve.entrant.invalid().is_some() { "invalid".to_owned() } else { max };
+        let said = if curve.view.invalid().is_some() { "invalid".to_owned() } else { max };
         element("g")
-            .with("class", curve.entrant.tint)
+            .with("class", curve.view.tint)
             .child(line("leader", (end_x, end_y), (x - 4.0, y)))
-            .child(label(x, y + 4.0, "start", curve.entrant.short_name()).with("class", "name"))
+            .child(label(x, y + 4.0, "start", curve.view.short_name()).with("class", "name"))
             .child(label(x, y + 4.0 + LINE_PX, "start", said))
     };
     ends.into_iter().zip(places).map(name).collect()

@@ -3,8 +3,8 @@
 use super::{
     axis::Axis,
     chart::{Frame, Size, figure, key, label, line, trace},
-    entrant::{Entrant, TINTS},
     markup::{Element, element},
+    target_view::{TINTS, TargetView},
     units,
 };
 use crate::result::{RunResult, TargetResult};
@@ -15,7 +15,7 @@ const SAME_RATE: f64 = 1.02;
 /// A target with all of its points, in the order in which they were measured.
 pub struct Series<'r> {
     /// Its name and colour.
-    pub entrant: Entrant<'r>,
+    pub view: TargetView<'r>,
     /// Its points.
     pub points: Vec<&'r TargetResult>,
 }
@@ -31,16 +31,16 @@ impl<'r> Series<'r> {
             for target in &run.targets {
                 let name = target.point.as_ref().map_or(&target.name, |it| &it.target);
                 let name = if runs.len() > 1 { format!("{name} ({number})") } else { name.clone() };
-                let Some(series) = all.iter_mut().find(|it| it.entrant.name == name) else {
-                    let entrant =
-                        Entrant { name, tint: TINTS[all.len() % TINTS.len()], run, target };
-                    all.push(Self { entrant, points: vec![target] });
+                let Some(series) = all.iter_mut().find(|it| it.view.name == name) else {
+                    let view =
+                        TargetView { name, tint: TINTS[all.len() % TINTS.len()], run, target };
+                    all.push(Self { view, points: vec![target] });
                     continue;
                 };
                 series.points.push(target);
                 // A target is called invalid only where none of its points counts.
-                if !series.entrant.target.valid {
-                    series.entrant.target = target;
+                if !series.view.target.valid {
+                    series.view.target = target;
                 }
             }
         }
@@ -63,8 +63,8 @@ impl<'r> Series<'r> {
 
 /// The chart of all targets.
 pub fn pareto(series: &[Series<'_>]) -> Element {
-    let entrants: Vec<_> = series.iter().map(|it| it.entrant.clone()).collect();
-    figure(Some(key(&entrants, |_| Some(String::new()))), |size| plot(series, size))
+    let views: Vec<_> = series.iter().map(|it| it.view.clone()).collect();
+    figure(Some(key(&views, |_| Some(String::new()))), |size| plot(series, size))
 }
 
 fn plot(series: &[Series<'_>], size: Size) -> Element {
@@ -124,7 +124,7 @@ fn draw(
         })
     };
     element("g")
-        .with("class", series.entrant.tint)
+        .with("class", series.view.tint)
         .child(trace("thin", front.iter().map(|dot| Some(place(dot)))))
         .children(series.dots().map(circle))
         .children(front.iter().filter_map(number))
@@ -144,7 +144,7 @@ const COLUMNS: [Column; 6] = [
 /// The points of one target; those of its front stand out.
 pub fn table(series: &Series<'_>) -> Element {
     let front = series.front();
-    let names = std::iter::once(&*series.entrant.name).chain(COLUMNS.map(|it| it.0));
+    let names = std::iter::once(&*series.view.name).chain(COLUMNS.map(|it| it.0));
     let head = element("tr").children(names.map(|it| element("th").with("scope", "col").text(it)));
     let row = |(number, point): (usize, &&TargetResult)| {
         let settings = point.point.as_ref().map(|it| it.settings.join(" ")).unwrap_or_default();
@@ -162,7 +162,7 @@ pub fn table(series: &Series<'_>) -> Element {
     let mut meanings: Vec<&str> = series.points.iter().map(|it| &*it.durability).collect();
     meanings.dedup();
     let table = element("table")
-        .with("class", format!("points {}", series.entrant.tint))
+        .with("class", format!("points {}", series.view.tint))
         .children((meanings.len() == 1).then(|| element("caption").text(meanings[0])))
         .child(element("thead").child(head))
         .child(element("tbody").children((1..).zip(&series.points).map(row)));

@@ -4,8 +4,8 @@
 
 use super::{
     chart::{Frame, Size, bar, label, line, name},
-    entrant::Entrant,
     markup::{Element, element},
+    target_view::TargetView,
     units,
 };
 use crate::result::{Latency, Stages};
@@ -25,27 +25,27 @@ const STAGES: [Stage; 5] = [
 ];
 
 /// A drawing for each target that tells of its stages, all to one scale.
-pub fn steps(entrants: &[Entrant<'_>]) -> Vec<Element> {
-    let whole = |it: &Entrant<'_>| found(it).iter().map(|(_, _, mean)| mean).sum::<f64>();
-    let longest = entrants.iter().map(whole).fold(0.0, f64::max);
-    entrants.iter().filter(|it| !found(it).is_empty()).map(|it| draw(it, longest)).collect()
+pub fn steps(views: &[TargetView<'_>]) -> Vec<Element> {
+    let whole = |it: &TargetView<'_>| found(it).iter().map(|(_, _, mean)| mean).sum::<f64>();
+    let longest = views.iter().map(whole).fold(0.0, f64::max);
+    views.iter().filter(|it| !found(it).is_empty()).map(|it| draw(it, longest)).collect()
 }
 
-fn found<'e>(entrant: &'e Entrant<'_>) -> Vec<(Stage, &'e Latency, f64)> {
+fn found<'e>(view: &'e TargetView<'_>) -> Vec<(Stage, &'e Latency, f64)> {
     let known = |stage: Stage| {
-        let latency = (stage.2)(&entrant.target.stages)?;
+        let latency = (stage.2)(&view.target.stages)?;
         Some((stage, latency, latency.mean.filter(|it| it.is_finite() && *it >= 0.0)?))
     };
     STAGES.into_iter().filter_map(known).collect()
 }
 
-fn draw(entrant: &Entrant<'_>, longest_us: f64) -> Element {
-    let found = found(entrant);
+fn draw(view: &TargetView<'_>, longest_us: f64) -> Element {
+    let found = found(view);
     let (width, height) = (Size::Narrow.width(), found.len() as f64 * STEP_PX + 4.0);
     let frame = Frame { width, height, left: 148.0, right: 90.0, top: 2.0, bottom: 2.0 };
     let (left, right) = frame.across();
     let px_per_us = (right - left) / longest_us.max(1e-9);
-    let mut drawing = frame.drawing(&format!("Latency breakdown for {}", entrant.name));
+    let mut drawing = frame.drawing(&format!("Latency breakdown for {}", view.name));
     let (mut x, mut y) = (left, frame.top);
     for ((stage, cause, _), latency, mean) in found {
         let length = mean * px_per_us;
@@ -60,6 +60,6 @@ fn draw(entrant: &Entrant<'_>, longest_us: f64) -> Element {
         x += length;
         y += STEP_PX;
     }
-    let drawing = element("div").with("class", entrant.tint).child(drawing);
-    element("figure").child(element("figcaption").child(name(entrant))).child(drawing)
+    let drawing = element("div").with("class", view.tint).child(drawing);
+    element("figure").child(element("figcaption").child(name(view))).child(drawing)
 }

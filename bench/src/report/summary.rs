@@ -1,6 +1,6 @@
 //! A run in one line, for a terminal or a log.
 
-use super::{entrant::Entrant, units};
+use super::{target_view::TargetView, units};
 use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, RunResult};
 
 /// The line, without its end; a sweep has one for each point, and each worker one for its clock.
@@ -9,7 +9,7 @@ pub fn summary(run: &RunResult) -> String {
     if !lines.is_empty() {
         lines.push(KNEE_RULE.to_owned());
     } else if run.targets.iter().any(|it| it.point.is_some()) {
-        lines.extend(Entrant::all(&[run]).iter().map(target));
+        lines.extend(TargetView::all(&[run]).iter().map(target));
     } else {
         lines.push(line(run));
     }
@@ -47,19 +47,19 @@ pub fn clocks(run: &RunResult) -> impl Iterator<Item = (String, String)> {
 }
 
 fn line(run: &RunResult) -> String {
-    let entrants = Entrant::all(&[run]);
-    let targets: Vec<String> = entrants.iter().map(target).collect();
+    let views = TargetView::all(&[run]);
+    let targets: Vec<String> = views.iter().map(target).collect();
     let whole = !run.valid && run.targets.iter().all(|it| it.valid);
     let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
     let verdict = if whole { format!("INVALID, {reason}: ") } else { String::new() };
     format!("{}: {verdict}{}", run.scenario, targets.join("; "))
 }
 
-fn target(entrant: &Entrant<'_>) -> String {
-    let target = entrant.target;
+fn target(view: &TargetView<'_>) -> String {
+    let target = view.target;
     let latency = &target.ack_latency_us;
     let mut text =
-        format!("{} {} records/s", entrant.name, units::whole(target.throughput_records_per_s));
+        format!("{} {} records/s", view.name, units::whole(target.throughput_records_per_s));
     let figures = [("p50", latency.p50), ("p99", latency.p99), ("p99.9", latency.p99_9)];
     text += ", ack";
     for (name, value) in figures.into_iter().chain([("max", latency.max)]) {
@@ -76,7 +76,7 @@ fn target(entrant: &Entrant<'_>) -> String {
         text += &format!(" (limited by {DRIVER_BOUND})");
     }
     if !target.valid {
-        text += &format!(" (INVALID: {})", entrant.invalid().unwrap_or_default());
+        text += &format!(" (INVALID: {})", view.invalid().unwrap_or_default());
     }
     text
 }

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use super::{
     axis::Axis,
     chart::{Frame, Size, half, key, trace},
-    entrant::Entrant,
     heat::warm_up,
     markup::{Element, element},
+    target_view::TargetView,
     units,
 };
 use crate::result::Second;
@@ -88,29 +88,29 @@ const PANELS: [Panel<'static>; 10] = [
 ];
 
 /// The drawings of all figures that at least one target has.
-pub fn panels(entrants: &[Entrant<'_>]) -> Vec<Element> {
+pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
     let has = |panel: &&Panel<'_>| {
-        entrants.iter().any(|it| it.target.seconds.iter().any(|it| (panel.value)(it).is_some()))
+        views.iter().any(|it| it.target.seconds.iter().any(|it| (panel.value)(it).is_some()))
     };
-    let seconds = entrants.iter().flat_map(|it| &it.target.seconds);
+    let seconds = views.iter().flat_map(|it| &it.target.seconds);
     let metrics: BTreeSet<&String> = seconds.flat_map(|it| it.metrics.keys()).collect();
     let scraped = metrics.into_iter().map(|title| {
         let value = &|it: &Second| it.metrics.get(title).copied();
         let format = |it| if it < 100.0 { units::number(it) } else { units::short(it) };
-        draw(&Panel { title, note: "scraped from Prometheus", value, format }, entrants)
+        draw(&Panel { title, note: "scraped from Prometheus", value, format }, views)
     });
-    PANELS.iter().filter(has).map(|panel| draw(panel, entrants)).chain(scraped).collect()
+    PANELS.iter().filter(has).map(|panel| draw(panel, views)).chain(scraped).collect()
 }
 
-fn draw(panel: &Panel<'_>, entrants: &[Entrant<'_>]) -> Element {
+fn draw(panel: &Panel<'_>, views: &[TargetView<'_>]) -> Element {
     let width = Size::Narrow.width();
     let frame = Frame { width, height: 170.0, left: 58.0, right: 14.0, top: 8.0, bottom: 30.0 };
-    let values = || entrants.iter().flat_map(|it| &it.target.seconds).filter_map(panel.value);
+    let values = || views.iter().flat_map(|it| &it.target.seconds).filter_map(panel.value);
     let up = Axis::from_zero(values().fold(0.0, f64::max), frame.upwards(), 26.0);
-    let longest = entrants.iter().map(|it| it.target.seconds.len()).max().unwrap_or(0);
+    let longest = views.iter().map(|it| it.target.seconds.len()).max().unwrap_or(0);
     let across = Axis::time(longest as f64, frame.across(), 52.0);
-    let longest = entrants.iter().find(|it| it.target.seconds.len() == longest);
-    let lines = entrants.iter().map(|it| {
+    let longest = views.iter().find(|it| it.target.seconds.len() == longest);
+    let lines = views.iter().map(|it| {
         let points = points(&it.target.seconds, panel.value);
         let place = |(at, value): (f64, Option<f64>)| Some((across.place(at), up.place(value?)));
         element("g").with("class", it.tint).child(trace("thin", points.into_iter().map(place)))
@@ -121,12 +121,12 @@ fn draw(panel: &Panel<'_>, entrants: &[Entrant<'_>]) -> Element {
         .child(frame.moments(&across))
         .children(longest.map(|it| warm_up(it, &frame, &across)).unwrap_or_default())
         .children(lines);
-    half(panel.title, panel.note, key(entrants, |it| mean(it, panel)), drawing)
+    half(panel.title, panel.note, key(views, |it| mean(it, panel)), drawing)
 }
 
 /// The mean after the warm-up.
-fn mean(entrant: &Entrant<'_>, panel: &Panel<'_>) -> Option<String> {
-    let counted = entrant.target.seconds.iter().filter(|it| !it.warm_up);
+fn mean(view: &TargetView<'_>, panel: &Panel<'_>) -> Option<String> {
+    let counted = view.target.seconds.iter().filter(|it| !it.warm_up);
     mean_of(counted.filter_map(panel.value)).map(|it| format!("mean {}", (panel.format)(it)))
 }
 

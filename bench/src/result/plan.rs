@@ -4,9 +4,9 @@ use clap::{Args, value_parser};
 use serde::{Deserialize, Serialize};
 
 /// How a knee is searched, for whoever reads of one.
-pub const KNEE_RULE: &str = "The search doubles or halves the rate until one rate passes and one fails, then bisects \
-     until they are within 5 %. A rate passes if one of two attempts sustains it within the \
-     latency limit.";
+pub const KNEE_RULE: &str = "The search doubles or halves the rate until one rate passes and one \
+    fails, then bisects until they are within 5 %. A rate passes if one of two attempts sustains \
+    it within the latency limit.";
 
 /// Who is measured, and by whom.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, Args)]

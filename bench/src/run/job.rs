@@ -29,14 +29,14 @@ pub struct Job {
 
 /// The position of one client set among all. Producers, then consumers, are assigned round-robin.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Place {
+pub struct SetPosition {
     /// From 0.
     pub number: usize,
     /// The number of client sets.
     pub count: usize,
 }
 
-impl Place {
+impl SetPosition {
     fn has(self, client: usize) -> bool {
         client.checked_rem(self.count) == Some(self.number)
     }
@@ -69,13 +69,14 @@ impl Job {
         }
     }
 
-    /// The numbers of a crew's producers.
-    pub fn producers(&self, place: Place) -> impl Iterator<Item = u32> {
+    /// The numbers of a client set's producers.
+    pub fn producers(&self, place: SetPosition) -> impl Iterator<Item = u32> {
         (0..self.scenario.producers).filter(move |number| place.has(*number as usize))
     }
 
-    /// Subscription and starts of each of a crew's consumers; there is none without a partition.
-    pub fn consumers(&self, place: Place) -> impl Iterator<Item = (usize, Vec<(i32, i64)>)> {
+    /// Subscription and starts of each of a client set's consumers; there is none without a
+    /// partition.
+    pub fn consumers(&self, place: SetPosition) -> impl Iterator<Item = (usize, Vec<(i32, i64)>)> {
         let each = (self.scenario.consumers.max(1) as usize).min(self.starts.len());
         let starts = move |first| self.starts.iter().copied().skip(first).step_by(each).collect();
         (0..self.subscriptions() * each)

@@ -14,9 +14,9 @@ use millrace_net::client::{
 };
 
 use super::{
+    client_set::{ClientSet, Status},
     consumers::Read,
-    crew::{Crew, Status},
-    job::{Clock, Job, Place},
+    job::{Clock, Job, SetPosition},
     producers::Handed,
 };
 use crate::{
@@ -33,10 +33,10 @@ use crate::{
 const LEAD: Duration = Duration::from_millis(100);
 
 /// The polling interval near the end of a load.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// If no record arrives for this long, the remaining records count as lost.
-const PATIENCE: Duration = Duration::from_secs(15);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What was seen of one load, before any figure is made of it.
 #[derive(Debug, Default)]
@@ -67,7 +67,7 @@ pub struct Measurement {
 /// to go on.
 pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
 
-/// Has `crews` put the load on `target`.
+/// Has `client_sets` put the load on `target`.
 ///
 /// # Errors
 /// When the target cannot be reached or refuses the topic, or a worker fails. What else goes wrong
@@ -75,7 +75,7 @@ pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
 pub fn measure(
     scenario: &Scenario,
     target: &Target,
-    crews: &mut [Box<dyn Crew>],
+    client_sets: &mut [Box<dyn ClientSet>],
     told: Told<'_>,
 ) -> Result<Measurement> {
     let mut admin = Admin::connect(ClientConfig::new(&target.servers))?;
@@ -84,10 +84,10 @@ pub fn measure(
     let topic = Topic::prepare(&mut admin, &wanted(scenario)?)?;
     let measured = starts(&topic, &target.servers)
         .and_then(|starts| Job::new(scenario, &target.servers, &topic.name, starts))
-        .and_then(|job| load(&job, crews, Some(target), told));
+        .and_then(|job| load(&job, client_sets, Some(target), told));
     if measured.is_err() {
         // A client that went on would have the topic made again.
-        crews.iter_mut().for_each(|crew| drop(crew.finish()));
+        client_sets.iter_mut().for_each(|client_set| drop(client_set.finish()));
     }
     // Asked once: a broker that the same signal has ended would be waited for.
     let is_there = || Admin::connect(ClientConfig::new(&target.servers)).is_ok();
@@ -97,7 +97,7 @@ pub fn measure(
         && is_there()
         && admin.delete_topics(&[&topic.name]).is_ok()
     {
-        target.come_to_rest(&topic.name);
+        target.wait_until_idle(&topic.name);
     }
     Ok(Measurement { topic, broker, round_trip, ..measured? })
 }
@@ -124,32 +124,33 @@ fn starts(topic: &Topic, servers: &str) -> Result<Vec<(i32, i64)>> {
     topic.partitions.iter().map(start).collect()
 }
 
-/// Has `crews` do `job`, and takes account of the broker of `target`; fails as [`measure`].
+/// Has `client_sets` do `job`, and takes account of the broker of `target`; fails as [`measure`].
 pub fn load(
     job: &Job,
-    crews: &mut [Box<dyn Crew>],
+    client_sets: &mut [Box<dyn ClientSet>],
     target: Option<&Target>,
     told: Told<'_>,
 ) -> Result<Measurement> {
-    let (mut seen, count) = (Measurement::default(), crews.len());
-    for (number, crew) in crews.iter_mut().enumerate() {
-        seen.client = crew.prepare(job, Place { number, count })?.unwrap_or(seen.client);
+    let (mut seen, count) = (Measurement::default(), client_sets.len());
+    for (number, client_set) in client_sets.iter_mut().enumerate() {
+        seen.client =
+            client_set.prepare(job, SetPosition { number, count })?.unwrap_or(seen.client);
     }
     let brokers = target.and_then(|it| it.broker_pid).map(process::tree).unwrap_or_default();
-    let lead: Duration = crews.iter().map(|_| LEAD).sum();
+    let lead: Duration = client_sets.iter().map(|_| LEAD).sum();
     let clock = Clock::new(Instant::now() + lead);
     seen.started = Some((SystemTime::now() + lead, clock.start()));
-    crews.iter_mut().try_for_each(|crew| crew.start(clock.start()))?;
+    client_sets.iter_mut().try_for_each(|client_set| client_set.start(clock.start()))?;
     let scraper = target.and_then(|it| it.prometheus.clone()).map(|it| it.watch(clock.start()));
-    seen.samples = watch(&job.scenario, crews, (clock, &brokers), told)?;
+    seen.samples = watch(&job.scenario, client_sets, (clock, &brokers), told)?;
     seen.metrics = scraper.map(|it| it.finish()).unwrap_or_default();
-    await_readers(crews, job.subscriptions())?;
+    await_readers(client_sets, job.subscriptions())?;
     seen.read.resize_with(job.subscriptions(), Read::default);
-    for crew in crews {
-        let harvest = crew.finish()?;
-        seen.handed.add(harvest.handed);
-        seen.acks.add(harvest.acks);
-        for (subscription, read) in harvest.read {
+    for client_set in client_sets {
+        let results = client_set.finish()?;
+        seen.handed.add(results.handed);
+        seen.acks.add(results.acks);
+        for (subscription, read) in results.read {
             if let Some(all) = seen.read.get_mut(subscription) {
                 all.add(read);
             }
@@ -161,7 +162,7 @@ pub fn load(
 /// Takes a sample at each full second, and one when the last record has come to its end.
 fn watch(
     scenario: &Scenario,
-    crews: &mut [Box<dyn Crew>],
+    client_sets: &mut [Box<dyn ClientSet>],
     (clock, brokers): (Clock, &[u32]),
     told: Told<'_>,
 ) -> Result<Vec<Sample>> {
@@ -169,10 +170,10 @@ fn watch(
     loop {
         let second = Duration::from_secs(samples.len() as u64);
         if scenario.consumers > 0 && clock.now().as_secs() >= scenario.consumer_delay_s {
-            crews.iter_mut().try_for_each(|crew| crew.read())?;
+            client_sets.iter_mut().try_for_each(|client_set| client_set.read())?;
         }
-        clock.sleep_until(second.min(scenario.end().max(clock.now()) + LOOK));
-        let (status, now) = (status(crews)?, clock.now());
+        clock.sleep_until(second.min(scenario.end().max(clock.now()) + POLL_INTERVAL));
+        let (status, now) = (status(client_sets)?, clock.now());
         let is_over = !status.is_producing && now >= scenario.end();
         if now >= second || is_over {
             samples.push(Sample::take(now, brokers, status.usage));
@@ -190,25 +191,25 @@ fn watch(
 }
 
 /// Waits until each subscription has got all that was acknowledged, or they get no more.
-fn await_readers(crews: &mut [Box<dyn Crew>], subscriptions: usize) -> Result<()> {
-    crews.iter_mut().try_for_each(|crew| crew.read())?;
+fn await_readers(client_sets: &mut [Box<dyn ClientSet>], subscriptions: usize) -> Result<()> {
+    client_sets.iter_mut().try_for_each(|client_set| client_set.read())?;
     let (mut last, mut since) = (0, Instant::now());
-    while since.elapsed() < PATIENCE {
-        let Status { acknowledged, delivered, is_reading, .. } = status(crews)?;
+    while since.elapsed() < DELIVERY_TIMEOUT {
+        let Status { acknowledged, delivered, is_reading, .. } = status(client_sets)?;
         if delivered >= acknowledged * subscriptions as u64 || !is_reading {
             break;
         }
         if delivered > last {
             (last, since) = (delivered, Instant::now());
         }
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
 
-fn status(crews: &mut [Box<dyn Crew>]) -> Result<Status> {
-    crews.iter_mut().try_fold(Status::default(), |all, crew| {
-        let one = crew.status()?;
+fn status(client_sets: &mut [Box<dyn ClientSet>]) -> Result<Status> {
+    client_sets.iter_mut().try_fold(Status::default(), |all, client_set| {
+        let one = client_set.status()?;
         Ok(Status {
             is_producing: all.is_producing || one.is_producing,
             is_reading: all.is_reading || one.is_reading,

@@ -5,9 +5,9 @@
 //! Failure behaviour: what keeps a load from starting is an error; what goes wrong in it is told in
 //! the result.
 
+mod client_set;
+mod clock_anchor;
 mod consumers;
-mod crew;
-mod dial;
 mod driver;
 mod files;
 mod job;
@@ -25,7 +25,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use crew::{Crew, Local};
+use client_set::{ClientSet, Local};
 pub use files::Findings;
 pub use knee::check_knee;
 use measurement::Measurement;
@@ -74,14 +74,14 @@ impl fmt::Display for Progress<'_> {
 }
 
 /// A callback that receives the progress once a second and returns whether to continue.
-pub type Audience<'a> = &'a dyn Fn(&Progress<'_>) -> bool;
+pub type ProgressCallback<'a> = &'a dyn Fn(&Progress<'_>) -> bool;
 
 /// Puts loads on targets, from this process or by workers.
 pub struct Runner<'r> {
     lineup: &'r Lineup,
     targets: &'r [Target],
-    crews: Vec<Box<dyn Crew>>,
-    audience: Audience<'r>,
+    client_sets: Vec<Box<dyn ClientSet>>,
+    on_progress: ProgressCallback<'r>,
     /// Length of the loads that have not begun, where it is known.
     planned: Option<Duration>,
 }
@@ -95,24 +95,24 @@ impl<'r> Runner<'r> {
         lineup: &'r Lineup,
         secret: &str,
         targets: &'r [Target],
-        audience: Audience<'r>,
+        on_progress: ProgressCallback<'r>,
     ) -> Result<Self> {
-        let mut crews: Vec<Box<dyn Crew>> = Vec::new();
+        let mut client_sets: Vec<Box<dyn ClientSet>> = Vec::new();
         for address in &lineup.workers {
-            crews.push(Box::new(Remote::connect(address, secret)?));
+            client_sets.push(Box::new(Remote::connect(address, secret)?));
         }
-        if crews.is_empty() {
-            crews.push(Box::new(Local::default()));
+        if client_sets.is_empty() {
+            client_sets.push(Box::new(Local::default()));
         }
-        Ok(Self { lineup, targets, crews, audience, planned: None })
+        Ok(Self { lineup, targets, client_sets, on_progress, planned: None })
     }
 
     /// Runs each point of `scenario` on each target.
     ///
     /// # Errors
     /// When the scenario contradicts itself, a target cannot be reached or refuses the topic, a
-    /// driver or a worker fails, or the audience wants no more. Behind the first point of a sweep
-    /// that makes the result invalid instead, so that what was measured is kept.
+    /// driver or a worker fails, or the progress callback wants no more. Behind the first point of
+    /// a sweep that makes the result invalid instead, so that what was measured is kept.
     pub fn run(&mut self, scenario: &Scenario) -> Result<Findings> {
         let points = scenario.points()?;
         let each: Duration = points.iter().map(|(_, it)| it.end() * it.repetitions).sum();
@@ -139,8 +139,8 @@ impl<'r> Runner<'r> {
     /// The loads of each target; the one at `first`, counted in a circle, begins.
     fn repeat(&mut self, scenario: &Scenario, first: usize) -> Result<Vec<Vec<Measurement>>> {
         let mut loads: Vec<Vec<Measurement>> = self.targets.iter().map(|_| Vec::new()).collect();
-        for turn in order(loads.len(), scenario.repetitions) {
-            let at = (first + turn) % loads.len();
+        for index in order(loads.len(), scenario.repetitions) {
+            let at = (first + index) % loads.len();
             loads[at].push(self.measure(scenario, at)?);
         }
         Ok(loads)
@@ -158,8 +158,8 @@ impl<'r> Runner<'r> {
         let java = points.iter().filter(|(_, point)| point.driver == Driver::Java).cycle();
         let java = java.take(if self.lineup.preheat_s.is_none() { JAVA_PREHEATS } else { 0 });
         let brokers = self.targets.iter().enumerate().flat_map(|(at, target)| {
-            let turns = (0..target.preheat_s.div_ceil(PREHEAT_S)).zip(points.iter().cycle());
-            turns.map(move |(_, point)| (at, point))
+            let steps = (0..target.preheat_s.div_ceil(PREHEAT_S)).zip(points.iter().cycle());
+            steps.map(move |(_, point)| (at, point))
         });
         let mut loads = java.map(|point| (0, point)).chain(brokers);
         let length: Duration = loads.clone().map(|_| Duration::from_secs(PREHEAT_S)).sum();
@@ -191,13 +191,14 @@ impl<'r> Runner<'r> {
         self.planned = self.planned.map(|planned| planned.saturating_sub(end));
         let later = self.planned;
         let mut told = |at, records_per_s| {
-            (self.audience)(&Progress { target: &target.name, at, end, later, records_per_s })
+            (self.on_progress)(&Progress { target: &target.name, at, end, later, records_per_s })
         };
-        measurement::measure(scenario, target, &mut self.crews, &mut told)
+        measurement::measure(scenario, target, &mut self.client_sets, &mut told)
     }
 
     fn end(&self, mut found: Findings) -> Findings {
-        found.result.manifest.clocks = self.crews.iter().filter_map(|crew| crew.clock()).collect();
+        found.result.manifest.clocks =
+            self.client_sets.iter().filter_map(|client_set| client_set.clock()).collect();
         found
     }
 }
@@ -205,9 +206,13 @@ impl<'r> Runner<'r> {
 /// Which target is under load when: each round begins with another, so that none always comes first
 /// or behind the same neighbour's traces.
 fn order(targets: usize, repetitions: u32) -> Vec<usize> {
-    let round = |first: usize| (0..targets).map(move |turn| (first + turn) % targets);
+    let round = |first: usize| (0..targets).map(move |index| (first + index) % targets);
     (0..repetitions as usize).flat_map(round).collect()
 }
+
+/// The former name of [`ProgressCallback`].
+#[deprecated(note = "renamed to `ProgressCallback`")]
+pub type Audience<'a> = ProgressCallback<'a>;
 
 #[cfg(test)]
 mod tests {

@@ -55,7 +55,7 @@ pub struct Share<'j> {
     pub handed: Handed,
     /// Where their times go.
     pub recorder: &'j Mutex<Acknowledgements>,
-    /// Acknowledged records of the crew.
+    /// Acknowledged records of the client set.
     pub acknowledged: &'j AtomicU64,
     /// Set when the load is given up.
     pub over: &'j OnceLock<()>,

@@ -1,6 +1,6 @@
 //! The bench on the bench: whether its figures are true on this host, and what its drivers cost.
 //!
-//! All against sinks, by the same crews and arithmetic as any load.
+//! All against sinks, by the same client sets and arithmetic as any load.
 
 use std::{
     fmt, io,
@@ -15,11 +15,11 @@ use millrace_net::{
         error::{ClientError, Result},
         keep_on,
     },
-    sink::{self, Conduct},
+    sink::{self, SinkOptions},
 };
 
 use super::{
-    crew::{Crew, Local},
+    client_set::{ClientSet, Local},
     job::Job,
     measurement::{Measurement, load},
     summary, verdict,
@@ -86,8 +86,8 @@ pub fn wall_time() -> Result<Vec<Check>> {
     let producer_property = vec!["buffer.memory=40000".to_owned()];
     let scenario =
         Scenario { rate: 2_000.0, warmup_s: 0, duration_s: 5, producer_property, ..small() };
-    let conduct = Conduct { partitions: 1, keeps_records: false, before_answer };
-    let seen = against(conduct, &scenario, None)?;
+    let options = SinkOptions { partitions: 1, keeps_records: false, before_answer };
+    let seen = against(options, &scenario, None)?;
     let (_, start) = seen.started.expect("it has run");
     let answers = answers.lock().unwrap_or_else(PoisonError::into_inner);
     let due = |number: u32| start + Duration::from_secs_f64(f64::from(number) / scenario.rate);
@@ -111,8 +111,8 @@ fn compared(title: &str, truth: &Truth, reported: &Latency, one_in: usize) -> Ve
 /// When there is no port on loopback.
 pub fn overhead() -> Result<Vec<Check>> {
     let scenario = Scenario { rate: 20_000.0, pacer: Pacer::Spin, duration_s: 3, ..small() };
-    let conduct = Conduct { partitions: 1, keeps_records: true, ..Conduct::default() };
-    let seen = with_an_idle_core(|cpu| against(conduct, &scenario, cpu))?;
+    let options = SinkOptions { partitions: 1, keeps_records: true, ..SinkOptions::default() };
+    let seen = with_an_idle_core(|cpu| against(options, &scenario, cpu))?;
     let mut own = Distribution::new();
     let both = seen.acks.overheads.pairs(&seen.read[0].overheads, &seen.handed.first);
     both.for_each(|(sending, reading)| own.record(sending + reading));
@@ -138,10 +138,10 @@ fn with_an_idle_core<T>(work: impl FnOnce(Option<usize>) -> Result<T>) -> Result
     keep_on(&cpus).map_err(failed).and(done)
 }
 
-fn against(conduct: Conduct, scenario: &Scenario, cpu: Option<usize>) -> Result<Measurement> {
-    let starts = if conduct.keeps_records { vec![(0, 0)] } else { Vec::new() };
+fn against(options: SinkOptions, scenario: &Scenario, cpu: Option<usize>) -> Result<Measurement> {
+    let starts = if options.keeps_records { vec![(0, 0)] } else { Vec::new() };
     let failed = |error: io::Error| ClientError::from_io("the sink", &error);
-    let address = sink::start(0, conduct).map_err(failed)?.to_string();
+    let address = sink::start(0, options).map_err(failed)?.to_string();
     let job = Job::new(scenario, &address, "self-test", starts)?;
     load(&job, &mut [Box::new(Local::producing_on(cpu))], None, &mut |_, _| true)
 }
@@ -152,7 +152,8 @@ fn against(conduct: Conduct, scenario: &Scenario, cpu: Option<usize>) -> Result<
 /// # Errors
 /// When a driver cannot be built, or a load is invalid.
 pub fn cost(sink: &Target, drivers: &[Driver], repetitions: u32) -> Result<Vec<Check>> {
-    let (mut crews, mut checks) = ([Box::new(Local::default()) as Box<dyn Crew>], Vec::new());
+    let (mut client_sets, mut checks) =
+        ([Box::new(Local::default()) as Box<dyn ClientSet>], Vec::new());
     for record_size_bytes in [100, 1_024] {
         let mut results = vec![Vec::new(); drivers.len()];
         for at in super::order(drivers.len(), repetitions) {
@@ -167,7 +168,7 @@ pub fn cost(sink: &Target, drivers: &[Driver], repetitions: u32) -> Result<Vec<C
                 ..small()
             };
             let job = Job::new(&scenario, &sink.servers, "self-test", Vec::new())?;
-            let seen = load(&job, &mut crews, None, &mut |_, _| true)?;
+            let seen = load(&job, &mut client_sets, None, &mut |_, _| true)?;
             if let Some(reason) = verdict::invalid(&seen, &verdict::fate(&seen), &scenario) {
                 return Err(ClientError::invalid(reason).during(&seen.client));
             }

@@ -6,7 +6,7 @@ use super::{
     driver::producer_settings,
     measurement::Measurement,
     note::note,
-    verdict::{self, Fate},
+    verdict::{self, DeliveryCheck},
 };
 use crate::{
     accounting::Spent,
@@ -25,7 +25,7 @@ const SPENT_MIN: Duration = Duration::from_millis(500);
 
 /// The figures of the target `name`, from its loads in the order in which they ran.
 pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetResult {
-    let fates: Vec<Fate> = loads.iter().map(verdict::fate).collect();
+    let fates: Vec<DeliveryCheck> = loads.iter().map(verdict::fate).collect();
     let invalid_reason = reason(scenario, loads, &fates);
     let times = loads.iter().fold(Times::default(), |mut all, load| {
         all.add(&load.acks.times);
@@ -93,7 +93,7 @@ fn repetition(scenario: &Scenario, load: &Measurement) -> Repetition {
 }
 
 /// Why the figures do not count; of several loads the first that does not.
-fn reason(scenario: &Scenario, loads: &[Measurement], fates: &[Fate]) -> Option<String> {
+fn reason(scenario: &Scenario, loads: &[Measurement], fates: &[DeliveryCheck]) -> Option<String> {
     let reasons =
         loads.iter().zip(fates).map(|(load, fate)| verdict::invalid(load, fate, scenario));
     let (number, reason) = (1..).zip(reasons).find_map(|(number, it)| Some((number, it?)))?;

@@ -10,7 +10,7 @@ use super::{measurement::Measurement, note::was_blocked};
 
 /// What became of the records of one load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Fate {
+pub struct DeliveryCheck {
     /// Of those that count.
     pub delivery: Delivery,
     /// Records of the warm-up that were lost.
@@ -18,9 +18,9 @@ pub struct Fate {
 }
 
 /// Counts what became of each record; every subscription is to get them all.
-pub fn fate(load: &Measurement) -> Fate {
+pub fn fate(load: &Measurement) -> DeliveryCheck {
     let (acks, first) = (&load.acks, &load.handed.first);
-    let mut fate = Fate::default();
+    let mut fate = DeliveryCheck::default();
     let delivery = &mut fate.delivery;
     delivery.sent = load.handed.counted;
     delivery.acknowledged = acks.times.ack.count();
@@ -37,7 +37,7 @@ pub fn fate(load: &Measurement) -> Fate {
 }
 
 /// Why the figures of a load do not count, or `None` when they do.
-pub fn invalid(load: &Measurement, fate: &Fate, scenario: &Scenario) -> Option<String> {
+pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Scenario) -> Option<String> {
     let (handed, acks) = (&load.handed, &load.acks);
     if let Some(error) = &acks.first_error {
         return Some(format!("a producer stopped because records failed: {error}"));
@@ -63,11 +63,11 @@ pub fn invalid(load: &Measurement, fate: &Fate, scenario: &Scenario) -> Option<S
     if fate.delivery.acknowledged == 0 {
         return Some("no record was measured".to_owned());
     }
-    (scenario.mode == Mode::Paced).then(|| unpunctual(load, scenario)).flatten()
+    (scenario.mode == Mode::Paced).then(|| behind_schedule(load, scenario)).flatten()
 }
 
 /// Why the schedule was not held, or `None` when it was.
-fn unpunctual(load: &Measurement, scenario: &Scenario) -> Option<String> {
+fn behind_schedule(load: &Measurement, scenario: &Scenario) -> Option<String> {
     let handed = &load.handed;
     let share = handed.late as f64 / handed.counted.max(1) as f64;
     if share <= LATE_SHARE_MAX {

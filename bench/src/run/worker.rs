@@ -16,9 +16,9 @@ use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    crew::{Crew, Harvest, Local, Status},
-    dial::Dial,
-    job::{Job, Place},
+    client_set::{ClientResults, ClientSet, Local, Status},
+    clock_anchor::ClockAnchor,
+    job::{Job, SetPosition},
 };
 use crate::{latency::microseconds, result::WorkerClock};
 
@@ -30,16 +30,16 @@ const GREETING_BYTES: u64 = 4 << 10;
 const LINE_BYTES: u64 = 4 << 30;
 
 /// The request timeout, and the timeout of requests that may have to build a driver.
-const PATIENCE: Duration = Duration::from_secs(30);
-const LONG_PATIENCE: Duration = Duration::from_secs(1_800);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const BUILD_TIMEOUT: Duration = Duration::from_secs(1_800);
 
 /// Readings of a worker's clock, before a load and after it.
 const READINGS: usize = 32;
 
 #[derive(Serialize, Deserialize)]
-enum Order {
+enum Request {
     Time,
-    Prepare(Box<Job>, Place),
+    Prepare(Box<Job>, SetPosition),
     Start { at_ns: i64 },
     Read,
     Status,
@@ -50,7 +50,7 @@ enum Order {
 pub fn serve(listener: &TcpListener, secret: &str) {
     thread::scope(|scope| {
         for socket in listener.incoming() {
-            let work = |socket| move || work_for(socket, secret, Dial::wall());
+            let work = |socket| move || work_for(socket, secret, ClockAnchor::wall());
             if socket.and_then(|it| thread::Builder::new().spawn_scoped(scope, work(it))).is_err() {
                 // Descriptors and threads come back as silent strangers are given up.
                 thread::sleep(Duration::from_millis(100));
@@ -59,9 +59,9 @@ pub fn serve(listener: &TcpListener, secret: &str) {
     });
 }
 
-fn work_for(socket: TcpStream, secret: &str, dial: Dial) -> io::Result<()> {
+fn work_for(socket: TcpStream, secret: &str, anchor: ClockAnchor) -> io::Result<()> {
     let mut line = Line::new(socket)?;
-    let (version, said): (String, String) = line.receive(GREETING_BYTES, PATIENCE)?;
+    let (version, said): (String, String) = line.receive(GREETING_BYTES, REQUEST_TIMEOUT)?;
     if said != secret {
         return line.send(&Err::<(), _>(
             "the secret does not match; use the same --secret-file on both sides",
@@ -73,17 +73,17 @@ fn work_for(socket: TcpStream, secret: &str, dial: Dial) -> io::Result<()> {
         )));
     }
     line.answer(Ok(()))?;
-    let mut crew = Local::default();
+    let mut client_set = Local::default();
     loop {
-        match line.receive(LINE_BYTES, LONG_PATIENCE)? {
-            Order::Time => line.answer(Ok(dial.ns_at(Instant::now()))),
-            Order::Prepare(job, place) => {
-                line.answer(job.scenario.validate().and_then(|()| crew.prepare(&job, place)))
+        match line.receive(LINE_BYTES, BUILD_TIMEOUT)? {
+            Request::Time => line.answer(Ok(anchor.ns_at(Instant::now()))),
+            Request::Prepare(job, place) => {
+                line.answer(job.scenario.validate().and_then(|()| client_set.prepare(&job, place)))
             }
-            Order::Start { at_ns } => line.answer(crew.start(dial.instant(at_ns))),
-            Order::Read => line.answer(crew.read()),
-            Order::Status => line.answer(crew.status()),
-            Order::Finish => line.answer(crew.finish()),
+            Request::Start { at_ns } => line.answer(client_set.start(anchor.instant(at_ns))),
+            Request::Read => line.answer(client_set.read()),
+            Request::Status => line.answer(client_set.status()),
+            Request::Finish => line.answer(client_set.finish()),
         }?;
     }
 }
@@ -93,7 +93,7 @@ struct Line(BufReader<TcpStream>);
 impl Line {
     fn new(socket: TcpStream) -> io::Result<Self> {
         socket.set_nodelay(true)?;
-        socket.set_write_timeout(Some(PATIENCE))?;
+        socket.set_write_timeout(Some(REQUEST_TIMEOUT))?;
         Ok(Self(BufReader::new(socket)))
     }
 
@@ -105,12 +105,8 @@ impl Line {
         self.send(&result.map_err(|error| error.to_string()))
     }
 
-    fn receive<T: DeserializeOwned>(
-        &mut self,
-        cap_bytes: u64,
-        patience: Duration,
-    ) -> io::Result<T> {
-        self.0.get_ref().set_read_timeout(Some(patience))?;
+    fn receive<T: DeserializeOwned>(&mut self, cap_bytes: u64, timeout: Duration) -> io::Result<T> {
+        self.0.get_ref().set_read_timeout(Some(timeout))?;
         let mut bytes = Vec::new();
         self.0.by_ref().take(cap_bytes).read_until(b'\n', &mut bytes)?;
         Ok(serde_json::from_slice(&bytes)?)
@@ -121,7 +117,7 @@ impl Line {
 pub(super) struct Remote {
     line: Line,
     /// Its clock as read before the load, and how far that reading may be off.
-    reading: (Dial, Duration),
+    reading: (ClockAnchor, Duration),
     clock: WorkerClock,
 }
 
@@ -134,18 +130,18 @@ impl Remote {
             ))
         })?;
         let clock = WorkerClock { worker: address.to_owned(), ..WorkerClock::default() };
-        let mut remote = Self { line, reading: (Dial::wall(), Duration::ZERO), clock };
-        remote.call::<()>(&(VERSION, secret), PATIENCE)?;
+        let mut remote = Self { line, reading: (ClockAnchor::wall(), Duration::ZERO), clock };
+        remote.call::<()>(&(VERSION, secret), REQUEST_TIMEOUT)?;
         Ok(remote)
     }
 
     fn call<T: DeserializeOwned>(
         &mut self,
-        order: &impl Serialize,
-        patience: Duration,
+        request: &impl Serialize,
+        timeout: Duration,
     ) -> Result<T> {
         let name = || format!("worker {}", self.clock.worker);
-        let answer = self.line.send(order).and_then(|()| self.line.receive(LINE_BYTES, patience));
+        let answer = self.line.send(request).and_then(|()| self.line.receive(LINE_BYTES, timeout));
         if answer.is_err() {
             // A late answer would be taken for the next, and each further order would wait again.
             let _down_already = self.line.0.get_ref().shutdown(Shutdown::Both);
@@ -155,46 +151,47 @@ impl Remote {
         answer.map_err(|reason| ClientError::invalid(reason).during(&name()))
     }
 
-    fn read_clock(&mut self) -> Result<(Dial, Duration)> {
+    fn read_clock(&mut self) -> Result<(ClockAnchor, Duration)> {
         let mut best = (self.reading.0, Duration::MAX);
         for _ in 0..READINGS {
             let asked = Instant::now();
-            let ns = self.call(&Order::Time, PATIENCE)?;
+            let ns = self.call(&Request::Time, REQUEST_TIMEOUT)?;
             let error = asked.elapsed() / 2;
             if error < best.1 {
-                best = (Dial { at: asked + error, ns }, error);
+                best = (ClockAnchor { at: asked + error, ns }, error);
             }
         }
         Ok(best)
     }
 }
 
-impl Crew for Remote {
-    fn prepare(&mut self, job: &Job, place: Place) -> Result<Option<String>> {
-        let client = self.call(&Order::Prepare(Box::new(job.clone()), place), LONG_PATIENCE)?;
+impl ClientSet for Remote {
+    fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>> {
+        let client = self.call(&Request::Prepare(Box::new(job.clone()), place), BUILD_TIMEOUT)?;
         self.reading = self.read_clock()?;
         Ok(client)
     }
 
     fn start(&mut self, at: Instant) -> Result<()> {
-        self.call(&Order::Start { at_ns: self.reading.0.ns_at(at) }, PATIENCE)
+        self.call(&Request::Start { at_ns: self.reading.0.ns_at(at) }, REQUEST_TIMEOUT)
     }
 
     fn read(&mut self) -> Result<()> {
-        self.call(&Order::Read, PATIENCE)
+        self.call(&Request::Read, REQUEST_TIMEOUT)
     }
 
     fn status(&mut self) -> Result<Status> {
-        self.call(&Order::Status, PATIENCE)
+        self.call(&Request::Status, REQUEST_TIMEOUT)
     }
 
-    fn finish(&mut self) -> Result<Harvest> {
-        let harvest = self.call(&Order::Finish, LONG_PATIENCE)?;
+    fn finish(&mut self) -> Result<ClientResults> {
+        let results = self.call(&Request::Finish, BUILD_TIMEOUT)?;
         let ((before, error), (after, later_error)) = (self.reading, self.read_clock()?);
         let drift = Duration::from_nanos(after.ns.abs_diff(before.ns_at(after.at)));
-        self.clock.offset_us = after.ns.saturating_sub(Dial::wall().ns_at(after.at)) as f64 / 1e3;
+        self.clock.offset_us =
+            after.ns.saturating_sub(ClockAnchor::wall().ns_at(after.at)) as f64 / 1e3;
         self.clock.error_us = self.clock.error_us.max(microseconds(error.max(later_error + drift)));
-        Ok(harvest)
+        Ok(results)
     }
 
     fn clock(&self) -> Option<WorkerClock> {
@@ -204,7 +201,7 @@ impl Crew for Remote {
 
 #[cfg(test)]
 mod tests {
-    use millrace_net::sink::{self, Conduct};
+    use millrace_net::sink::{self, SinkOptions};
 
     use super::*;
     use crate::{run::measurement::load, scenario::Scenario};
@@ -214,26 +211,30 @@ mod tests {
     fn worker(ahead_ns: i64, secret: &str) -> Result<Remote> {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("bound").to_string();
-        let mut dial = Dial::wall();
-        dial.ns += ahead_ns;
-        thread::spawn(move || work_for(listener.accept()?.0, "right", dial));
+        let mut anchor = ClockAnchor::wall();
+        anchor.ns += ahead_ns;
+        thread::spawn(move || work_for(listener.accept()?.0, "right", anchor));
         Remote::connect(&address, secret)
     }
 
     #[test]
     fn workers_whose_clocks_are_hours_apart_measure_on_one() {
-        let sink =
-            sink::start(0, Conduct { partitions: 1, keeps_records: true, ..Conduct::default() });
+        let sink = sink::start(
+            0,
+            SinkOptions { partitions: 1, keeps_records: true, ..SinkOptions::default() },
+        );
         let scenario = Scenario { warmup_s: 0, duration_s: 1, ..Scenario::default() };
         let job = Job::new(&scenario, &sink.expect("a port").to_string(), "t", vec![(0, 0)]);
-        let mut crews = [HOUR_NS, -HOUR_NS]
-            .map(|ahead_ns| Box::new(worker(ahead_ns, "right").expect("greeted")) as Box<dyn Crew>);
-        let seen = load(&job.expect("sound"), &mut crews, None, &mut |_, _| true).expect("it runs");
+        let mut client_sets = [HOUR_NS, -HOUR_NS].map(|ahead_ns| {
+            Box::new(worker(ahead_ns, "right").expect("greeted")) as Box<dyn ClientSet>
+        });
+        let seen =
+            load(&job.expect("sound"), &mut client_sets, None, &mut |_, _| true).expect("it runs");
         let (ack, end_to_end) = (&seen.acks.times.ack, &seen.read[0].latency);
         assert_eq!((ack.count(), end_to_end.count()), (1_000, 1_000));
         assert!((1..10_000).contains(&end_to_end.at(0.9).as_millis()), "linger.ms is 5");
-        for (crew, ahead_ns) in crews.iter().zip([HOUR_NS, -HOUR_NS]) {
-            let clock = crew.clock().expect("it has one");
+        for (client_set, ahead_ns) in client_sets.iter().zip([HOUR_NS, -HOUR_NS]) {
+            let clock = client_set.clock().expect("it has one");
             let off_us = (clock.offset_us - ahead_ns as f64 / 1e3).abs();
             assert!(off_us <= clock.error_us + 100.0, "{clock:?}");
         }

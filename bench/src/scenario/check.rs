@@ -55,14 +55,14 @@ impl Scenario {
         ];
         first_broken(&rules)?;
         if self.mode == Mode::Paced {
-            self.validate_pace()?;
+            self.validate_schedule()?;
         }
         self.producer("")?;
         self.consumer("")?;
         self.topic_configs().map(drop)
     }
 
-    fn validate_pace(&self) -> Result<()> {
+    fn validate_schedule(&self) -> Result<()> {
         let is_rate = |rate: f64| rate.is_finite() && rate > 0.0;
         let rules = [
             (

@@ -11,7 +11,7 @@ use super::{Mode, Scenario};
 const KEYS: u64 = 10_000;
 
 /// Names that say what records are filled with; ours hold noise.
-const FILLING: [&str; 4] =
+const PAYLOAD_SETTINGS: [&str; 4] =
     ["payloadFile", "useRandomizedPayloads", "randomBytesRatio", "randomizedPayloadPoolSize"];
 
 /// The scenario that a workload file asks for; `origin` is its name, for errors.
@@ -63,7 +63,7 @@ fn take(scenario: &mut Scenario, name: &str, value: &str) -> Option<()> {
                 _ => return None,
             };
         }
-        _ if FILLING.contains(&name) => {}
+        _ if PAYLOAD_SETTINGS.contains(&name) => {}
         _ => return None,
     }
     Some(())

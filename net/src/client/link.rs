@@ -45,7 +45,7 @@ pub struct Link {
 pub struct Writer {
     stream: TcpStream,
     /// The timeout for writing one request: `request.timeout.ms`.
-    patience: Duration,
+    request_timeout: Duration,
     address: String,
     client_id: String,
     next_correlation_id: i32,
@@ -76,12 +76,12 @@ impl Link {
         let failed = |error: io::Error| ClientError::from_io(address, &error);
         let other = stream.try_clone().map_err(failed)?;
         // Zero is not a timeout to the system.
-        let patience = Duration::from_millis(config.request_timeout_ms.max(1));
-        stream.set_write_timeout(Some(patience)).map_err(failed)?;
+        let request_timeout = Duration::from_millis(config.request_timeout_ms.max(1));
+        stream.set_write_timeout(Some(request_timeout)).map_err(failed)?;
         let mut link = Self {
             writer: Writer {
                 stream,
-                patience,
+                request_timeout,
                 address: address.to_owned(),
                 client_id: config.client_id.clone(),
                 next_correlation_id: 0,
@@ -91,16 +91,16 @@ impl Link {
             reader: Reader { stream: other, address: address.to_owned(), scratch: Vec::new() },
             request_timeout: Duration::from_millis(config.request_timeout_ms),
         };
-        link.greet()?;
+        link.negotiate_versions()?;
         Ok(link)
     }
 
-    fn greet(&mut self) -> Result<()> {
+    fn negotiate_versions(&mut self) -> Result<()> {
         // Version 3 is the newest that every broker since 2.4 takes; an older one answers a v0
         // body with UNSUPPORTED_VERSION.
         for version in [3, 0] {
             let id = self.writer.next_id();
-            self.writer.send_as(id, version, &protocol::greeting())?;
+            self.writer.send_as(id, version, &protocol::api_versions_request())?;
             let frame = self.receive(id, Instant::now() + self.request_timeout)?;
             let mut code = [0; 2];
             if frame.len() >= 6 {
@@ -244,7 +244,7 @@ impl Writer {
     /// the socket's error.
     pub fn send_as<R: Request>(&mut self, id: i32, version: i16, request: &R) -> Result<()> {
         let frame = self.encode(id, version, request)?;
-        write_chain(&mut self.stream, &frame, self.patience)
+        write_chain(&mut self.stream, &frame, self.request_timeout)
             .map_err(|error| ClientError::from_io(&self.address, &error))
     }
 
@@ -275,7 +275,7 @@ impl Writer {
         frame: &'f Chain,
         version: i16,
     ) -> Result<(i32, R::Response<'f>)> {
-        R::read_response(frame, version).map_err(|error| nonsense(&self.address, &error))
+        R::read_response(frame, version).map_err(|error| invalid_response(&self.address, &error))
     }
 
     /// The versions this broker offers.
@@ -307,7 +307,7 @@ impl Reader {
         let mut prefix = [0; 4];
         self.fill(&mut prefix)?;
         let length = response_length(prefix, FRAME_CAP_BYTES)
-            .map_err(|error| nonsense(&self.address, &error))?;
+            .map_err(|error| invalid_response(&self.address, &error))?;
         let mut frame = Chain::new();
         let mut scratch = std::mem::take(&mut self.scratch);
         while frame.len() < length {
@@ -369,15 +369,16 @@ pub fn correlation_id(frame: &Chain) -> i32 {
     i32::from_be_bytes(id)
 }
 
-fn nonsense(address: &str, error: &DecodeError) -> ClientError {
+fn invalid_response(address: &str, error: &DecodeError) -> ClientError {
     let message = format!("{address} does not speak the Kafka protocol ({error}); check the port");
     ClientError::new(Kind::Protocol, message)
 }
 
-/// Writes `frame` within `patience`; a peer that takes no bytes, or takes them one by one, is given
-/// up. The socket's own timeout bounds each write, so that the clock is read where one fell short.
-fn write_chain(stream: &mut TcpStream, frame: &Chain, patience: Duration) -> io::Result<()> {
-    let deadline = Instant::now() + patience;
+/// Writes `frame` within `request_timeout`; a peer that takes no bytes, or takes them one by one,
+/// is given up. The socket's own timeout bounds each write, so that the clock is read where one
+/// fell short.
+fn write_chain(stream: &mut TcpStream, frame: &Chain, request_timeout: Duration) -> io::Result<()> {
+    let deadline = Instant::now() + request_timeout;
     for slices in frame.slices().chunks(SLICES_PER_WRITE) {
         let mut pieces: Vec<IoSlice<'_>> = slices.iter().map(|slice| IoSlice::new(slice)).collect();
         let mut left = &mut pieces[..];

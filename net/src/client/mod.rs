@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod codes;
 pub mod config;
 pub mod consumer;
+mod deprecated;
 pub mod error;
 pub mod group;
 pub mod link;

@@ -80,13 +80,13 @@ impl Partitioner {
     }
 
     fn rotate(&mut self, partitions: u32, available: &[i32]) -> Option<i32> {
-        let turn = self.current.map_or(0, |current| current.wrapping_add(1));
-        self.current = Some(turn);
+        let counter = self.current.map_or(0, |current| current.wrapping_add(1));
+        self.current = Some(counter);
         let among = u32::try_from(available.len()).unwrap_or(0);
         if among == 0 {
-            return i32::try_from(turn % partitions).ok();
+            return i32::try_from(counter % partitions).ok();
         }
-        available.get(usize::try_from(turn % among).unwrap_or(0)).copied()
+        available.get(usize::try_from(counter % among).unwrap_or(0)).copied()
     }
 }
 

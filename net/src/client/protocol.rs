@@ -59,11 +59,18 @@ impl Versions {
 /// Builds the ApiVersions request that opens a connection. Version 3 names the client software
 /// (KIP-511).
 #[must_use]
-pub fn greeting() -> ApiVersionsRequest<'static> {
+pub fn api_versions_request() -> ApiVersionsRequest<'static> {
     ApiVersionsRequest {
         client_software_name: "millrace".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
     }
+}
+
+/// The former name of [`api_versions_request`].
+#[deprecated(note = "renamed to `api_versions_request`")]
+#[must_use]
+pub fn greeting() -> ApiVersionsRequest<'static> {
+    api_versions_request()
 }
 
 #[cfg(test)]

@@ -121,8 +121,9 @@ impl Answer {
             max_version: version,
         });
         let nothing = ApiVersionsResponse::refused(ErrorCode::None);
-        let greeting = ApiVersionsResponse { api_keys: List::Values(&offers), ..nothing };
-        let (mut before, mut id) = (encoded(3, 0, &greeting), 1);
+        let api_versions_request =
+            ApiVersionsResponse { api_keys: List::Values(&offers), ..nothing };
+        let (mut before, mut id) = (encoded(3, 0, &api_versions_request), 1);
         if matches!(key, ApiKey::ListOffsets | ApiKey::DeleteRecords) {
             // The leader is looked for first.
             before.extend(encoded(metadata, id, &cluster()));
@@ -296,9 +297,9 @@ fn hostile_greetings_are_refused_or_offer_what_we_speak() {
     corpus.push(encoded(3, 0, &ApiVersionsResponse::served())[4..].to_vec());
     let config = impatient();
     reaching_runs(|random| {
-        let greeting = random.choose(&corpus);
+        let api_versions_request = random.choose(&corpus);
         // The second is for a client that is told to speak version 0.
-        let said = [0, 1].map(|id| damaged(random, greeting, &corpus[0], id)).concat();
+        let said = [0, 1].map(|id| damaged(random, api_versions_request, &corpus[0], id)).concat();
         let (linked, counts) = counted(|| linked(&said, &config));
         assert!(counts.peak <= MEMORY_BASE_BYTES, "{counts:?}");
         let Ok((link, _theirs)) = linked else { return false };

@@ -102,7 +102,7 @@ impl Single {
             return report.invalid().map_or(Ok(()), invalid);
         }
         // A rate is a bound to Kafka's tools, and who does not reach it has not failed.
-        if let Some(reason) = report.unpunctual() {
+        if let Some(reason) = report.behind_schedule() {
             millrace_engine::notice!("millrace: {reason}");
         }
         report.incomplete().map_or(Ok(()), |reason| Err(Failure::Line(reason)))

@@ -14,7 +14,7 @@ use millrace_bench::{
     result::{Goal, Lineup, Manifest},
     run::{Findings, Progress, Runner, check_knee},
     scenario::{self, Driver, Overrides, Scenario},
-    target::{Target, Workshop},
+    target::{BrokerLauncher, Target},
 };
 
 use super::{INVALID_RUN, report::read, worker::Secret};
@@ -160,13 +160,13 @@ impl Setup {
             Driver::Native => "preparing",
             _ => "preparing; a driver is built on first use, which takes a few minutes",
         });
-        let mut targets = Target::all(&self.lineup, &workshop(self.out.join("brokers"))?)?;
+        let mut targets = Target::all(&self.lineup, &launcher(self.out.join("brokers"))?)?;
         targets[0].broker_pid = self.broker_pid.or(targets[0].broker_pid);
-        let audience = |progress: &Progress<'_>| {
+        let on_progress = |progress: &Progress<'_>| {
             show(&progress.to_string());
             !is_stopped.load(Ordering::Relaxed)
         };
-        let mut runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &audience)?;
+        let mut runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
         Ok(match goal {
             Some(goal) => runner.knee(scenario, goal)?,
             None => runner.run(scenario)?,
@@ -175,11 +175,11 @@ impl Setup {
 }
 
 /// Where this program starts brokers.
-pub fn workshop(folder: PathBuf) -> Outcome<Workshop> {
+pub fn launcher(folder: PathBuf) -> Outcome<BrokerLauncher> {
     let millrace = std::env::current_exe().map_err(|error| {
         Failure::line(format!("cannot find the path of the millrace binary: {error}"))
     })?;
-    Ok(Workshop { millrace, folder })
+    Ok(BrokerLauncher { millrace, folder })
 }
 
 /// A line in place of the last one, where somebody watches.

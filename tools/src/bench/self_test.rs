@@ -6,11 +6,11 @@ use millrace_bench::{
     scenario::Driver,
     target::Target,
 };
-use millrace_net::sink::{self, Conduct};
+use millrace_net::sink::{self, SinkOptions};
 
 use super::{
     INVALID_RUN,
-    run::{show, workshop},
+    run::{launcher, show},
 };
 use crate::{
     failure::{Failure, Outcome},
@@ -39,7 +39,7 @@ impl SelfTest {
         missed += print(&self_test::overhead()?)?;
         show("measuring drivers; a driver is built on first use, which takes a few minutes");
         let folder = std::env::temp_dir().join(format!("millrace-sink-{}", std::process::id()));
-        let sink = Target::sink(&workshop(folder)?)?;
+        let sink = Target::sink(&launcher(folder)?)?;
         let costs = self_test::cost(&sink, &self.drivers, self.repetitions);
         show("");
         match missed + print(&costs?)? {
@@ -71,7 +71,7 @@ pub struct Sink {
 impl Sink {
     /// Serves until a signal ends the process.
     pub fn run(&self) -> Outcome {
-        let address = sink::start(self.port, Conduct::default())
+        let address = sink::start(self.port, SinkOptions::default())
             .map_err(|error| Failure::line(format!("--port {}: {error}", self.port)))?;
         millrace_engine::notice!("the null sink is listening on {address}");
         loop {

@@ -5,13 +5,13 @@ use millrace_net::client::{
     cluster::Broker,
 };
 
-use super::{Question, of_broker};
+use super::{Query, of_broker};
 use crate::{failure::Outcome, json::Json, output::Output};
 
 /// Prints the features, of which all brokers know the same levels.
-pub fn features(question: &Question) -> Outcome {
-    let nodes = ask(question)?;
-    if question.json {
+pub fn features(query: &Query) -> Outcome {
+    let nodes = ask(query)?;
+    if query.json {
         return print_json(&nodes, "features", |node| node.features.iter().map(feature).collect());
     }
     let mut output = Output::new();
@@ -22,9 +22,9 @@ pub fn features(question: &Question) -> Outcome {
 }
 
 /// Prints the requests of each broker.
-pub fn api_versions(question: &Question) -> Outcome {
-    let nodes = ask(question)?;
-    if question.json {
+pub fn api_versions(query: &Query) -> Outcome {
+    let nodes = ask(query)?;
+    if query.json {
         return print_json(&nodes, "apis", |node| node.apis.iter().map(api).collect());
     }
     let mut output = Output::new();
@@ -38,8 +38,8 @@ pub fn api_versions(question: &Question) -> Outcome {
     output.flush()
 }
 
-fn ask(question: &Question) -> Outcome<Vec<(Broker, NodeFeatures)>> {
-    let mut admin = question.administration.connect()?;
+fn ask(query: &Query) -> Outcome<Vec<(Broker, NodeFeatures)>> {
+    let mut admin = query.administration.connect()?;
     let mut nodes = Vec::new();
     for broker in admin.describe_cluster()?.brokers {
         let node = admin.features(broker.node_id)?;

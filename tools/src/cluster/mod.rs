@@ -17,14 +17,14 @@ use crate::{
 pub enum Cluster {
     /// Print the cluster ID
     #[command(visible_alias = "cluster-id")]
-    Id(Question),
+    Id(Query),
     /// List the brokers
     #[command(visible_alias = "list-endpoints")]
-    Nodes(Question),
+    Nodes(Query),
     /// Print the cluster's feature levels
-    Features(Question),
+    Features(Query),
     /// Print the APIs and versions that each broker supports
-    ApiVersions(Question),
+    ApiVersions(Query),
     /// Print each broker's log directories, with their size and free space
     LogDirs(log_dirs::LogDirs),
     /// Print the status of the metadata quorum
@@ -33,7 +33,7 @@ pub enum Cluster {
 
 /// The flags of the subcommands that only connect and print.
 #[derive(Debug, Args)]
-pub struct Question {
+pub struct Query {
     #[command(flatten)]
     administration: Administration,
     /// Print JSON
@@ -45,17 +45,17 @@ impl Cluster {
     /// Runs the command.
     pub fn run(self) -> Outcome {
         match self {
-            Self::Id(question) => question.id(),
-            Self::Nodes(question) => question.nodes(),
-            Self::Features(question) => features::features(&question),
-            Self::ApiVersions(question) => features::api_versions(&question),
-            Self::LogDirs(question) => question.run(),
-            Self::Quorum(question) => question.run(),
+            Self::Id(query) => query.id(),
+            Self::Nodes(query) => query.nodes(),
+            Self::Features(query) => features::features(&query),
+            Self::ApiVersions(query) => features::api_versions(&query),
+            Self::LogDirs(query) => query.run(),
+            Self::Quorum(query) => query.run(),
         }
     }
 }
 
-impl Question {
+impl Query {
     fn id(&self) -> Outcome {
         let cluster = self.administration.connect()?.describe_cluster()?;
         if self.json {

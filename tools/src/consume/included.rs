@@ -8,14 +8,14 @@ use super::start::Start;
 use crate::{failure::Outcome, pattern::Pattern};
 
 /// Interval between metadata refreshes. Each refresh requests all topics.
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Keeps a consumer on the topics that match; as in Kafka, never on those of the broker itself.
 pub struct Included {
     pattern: Pattern,
     has_group: bool,
     partitions: Partitions,
-    looked: Instant,
+    refreshed_at: Instant,
 }
 
 impl Included {
@@ -26,9 +26,13 @@ impl Included {
         has_group: bool,
         start: Start,
     ) -> Outcome<Self> {
-        let mut included =
-            Self { pattern, has_group, partitions: Partitions::new(), looked: Instant::now() };
-        included.look(consumer, start)?;
+        let mut included = Self {
+            pattern,
+            has_group,
+            partitions: Partitions::new(),
+            refreshed_at: Instant::now(),
+        };
+        included.refresh(consumer, start)?;
         Ok(included)
     }
 
@@ -39,14 +43,14 @@ impl Included {
 
     /// Refreshes the topic list if a refresh is due. A new partition is read from its beginning.
     pub fn follow(&mut self, consumer: &mut Consumer) {
-        if self.looked.elapsed() >= LOOK_INTERVAL {
+        if self.refreshed_at.elapsed() >= REFRESH_INTERVAL {
             // Polls tell of a broker that is away, and outlast it; the next look makes up for this.
-            let _ = self.look(consumer, Start::Earliest);
-            self.looked = Instant::now();
+            let _ = self.refresh(consumer, Start::Earliest);
+            self.refreshed_at = Instant::now();
         }
     }
 
-    fn look(&mut self, consumer: &mut Consumer, start: Start) -> Outcome {
+    fn refresh(&mut self, consumer: &mut Consumer, start: Start) -> Outcome {
         let cluster = consumer.metadata(None)?;
         let (mut names, mut found) = (Vec::new(), Vec::new());
         for topic in cluster.topics.values() {

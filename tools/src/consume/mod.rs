@@ -28,7 +28,7 @@ use progress::Progress;
 use start::Start;
 
 use crate::{
-    bootstrap::{Bootstrap, DEFAULT_SERVERS, tell_of_retry},
+    bootstrap::{Bootstrap, DEFAULT_SERVERS, report_retry},
     failure::{Failure, Outcome},
     output::Output,
     pattern::Pattern,
@@ -97,7 +97,7 @@ impl Consume {
             return Err(Failure::line("--offset with --group also needs --partition"));
         }
         let mut consumer = Consumer::connect(config)?;
-        consumer.on_long_retry(tell_of_retry);
+        consumer.on_long_retry(report_retry);
         let included = self.begin(&mut consumer, has_group, start)?;
         let idle_limit = self.timeout_ms.map(Duration::from_millis);
         let mut progress = Progress::new(self.max_messages, self.exit_at_end, idle_limit);
@@ -167,7 +167,7 @@ impl Consume {
     ) -> Outcome<Option<ClientError>> {
         let mut output = Output::new();
         let mut text = Vec::new();
-        progress.look_at_positions(consumer)?;
+        progress.check_end_offsets(consumer)?;
         let is_stopped = || stop.is_some_and(|stop| stop.load(Ordering::Relaxed));
         while !progress.is_done() && !is_stopped() {
             text.clear();
@@ -190,7 +190,7 @@ impl Consume {
                 Err(error) => return output.flush().map(|()| Some(error)),
             };
             output.bytes(&text)?;
-            progress.look_at_positions(consumer)?;
+            progress.check_end_offsets(consumer)?;
             if count == 0 || stop.is_some() || output.is_watched() {
                 output.flush()?;
             }

@@ -62,7 +62,7 @@ impl Progress {
 
     /// Looks whether all partitions that are read were read to their end, also where the last
     /// offsets hold no record. Without any there is nothing that could be at its end.
-    pub fn look_at_positions(&mut self, consumer: &mut Consumer) -> Outcome {
+    pub fn check_end_offsets(&mut self, consumer: &mut Consumer) -> Outcome {
         let Some(ends) = &mut self.ends else { return Ok(()) };
         let read = consumer.assignment();
         let mut is_at_end = !read.is_empty();

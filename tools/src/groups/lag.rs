@@ -11,11 +11,11 @@ use millrace_net::client::{
     consumer::Consumer,
 };
 
-use super::{moment::now_ms, rows::Row};
+use super::{iso8601::now_ms, rows::Row};
 use crate::{bootstrap::Administration, failure::Outcome};
 
 /// Timeout for fetching the records. A partition whose record does not arrive in time has no age.
-const PATIENCE: Duration = Duration::from_secs(10);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Most bytes of a partition at a time: the first batch is enough, and comes whole.
 const FETCH_BYTES: i32 = 4 << 10;
@@ -53,7 +53,7 @@ pub fn ages(administration: &Administration, rows: &[Row]) -> Outcome<Ages> {
     for ((topic, partition), offset) in &behind {
         consumer.seek(topic, *partition, *offset)?;
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + FETCH_TIMEOUT;
     while !behind.is_empty() && Instant::now() < deadline {
         let now_ms = now_ms();
         let mut found = Vec::new();

@@ -3,9 +3,9 @@
 mod delete;
 mod delete_offsets;
 mod describe;
+mod iso8601;
 mod lag;
 mod list;
-mod moment;
 mod plan;
 mod remove_members;
 mod reset;

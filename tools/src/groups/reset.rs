@@ -12,7 +12,7 @@ use millrace_net::client::{
 };
 
 use super::{
-    moment::{now_ms, parse_duration, parse_time},
+    iso8601::{now_ms, parse_duration, parse_time},
     plan::{self, Places, Plan},
     scope::Scope,
 };

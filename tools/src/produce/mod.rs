@@ -125,7 +125,7 @@ impl Produce {
             if line.last() == Some(&b'\n') {
                 line.pop();
             }
-            self.pace(start, number - 1);
+            self.throttle(start, number - 1);
             let mut parts = layout.parse(&line, number)?;
             let given =
                 headers.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
@@ -171,7 +171,7 @@ impl Produce {
     }
 
     /// Sleeps until record number `sent` is due.
-    fn pace(&self, start: Instant, sent: u64) {
+    fn throttle(&self, start: Instant, sent: u64) {
         let Some(rate) = self.rate.filter(|rate| *rate > 0.0) else { return };
         #[expect(clippy::cast_precision_loss, reason = "a count of records stays far below 2^53")]
         let due = start + Duration::from_secs_f64(sent as f64 / rate);

@@ -45,8 +45,8 @@ pub fn translated(arguments: Vec<OsString>) -> Outcome<Option<Vec<OsString>>> {
             text.map_err(|it| failure(format!("argument {} is not valid UTF-8", it.display())))?,
         );
     }
-    let asks = |question: &str| {
-        typed.iter().any(|it| it.starts_with('-') && it.trim_start_matches('-') == question)
+    let asks = |flag: &str| {
+        typed.iter().any(|it| it.starts_with('-') && it.trim_start_matches('-') == flag)
     };
     if asks("help") || asks("version") {
         let answer = if asks("help") { help(tool) } else { version() };

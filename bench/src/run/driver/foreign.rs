@@ -18,7 +18,7 @@ use crate::{
     payload::Stamp,
     recording::Way,
     run::{
-        dial::Dial,
+        clock_anchor::ClockAnchor,
         job::{Clock, Job},
         producers::Share,
     },
@@ -34,8 +34,8 @@ const ERROR: u64 = 5;
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// How often a silent producer checks for cancellation, and the timeout for any other read.
-const MOMENT: Duration = Duration::from_millis(500);
-const PATIENCE: Duration = Duration::from_secs(120);
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The connection to it; dropping that ends a consumer.
 pub struct Client {
@@ -58,26 +58,27 @@ impl Client {
             (".spin", scenario.pacer.spin().as_nanos()),
             (".saturate", end.as_nanos()),
         ];
-        let mut order = producer_settings(scenario)?;
-        order.extend(own.map(|(name, value)| (name.to_owned(), value.to_string())));
-        Self::connect(job, process, order)
+        let mut settings = producer_settings(scenario)?;
+        settings.extend(own.map(|(name, value)| (name.to_owned(), value.to_string())));
+        Self::connect(job, process, settings)
     }
 
     /// Has a consumer of these partitions, from these offsets on, connect.
     pub fn consumer(job: &Job, process: &Process, starts: &[(i32, i64)]) -> Result<Self> {
         let places: Vec<_> = starts.iter().map(|(index, at)| format!("{index}:{at}")).collect();
-        let mut order = consumer_settings(&job.scenario)?;
-        order.insert(".assign".to_owned(), places.join(","));
-        Self::connect(job, process, order)
+        let mut settings = consumer_settings(&job.scenario)?;
+        settings.insert(".assign".to_owned(), places.join(","));
+        Self::connect(job, process, settings)
     }
 
-    fn connect(job: &Job, process: &Process, mut order: Settings) -> Result<Self> {
-        order.insert(".topic".to_owned(), job.topic.clone());
-        order.insert("bootstrap.servers".to_owned(), job.servers.clone());
-        let events = BufReader::with_capacity(BUFFER_BYTES, process.order(&order).map_err(gone)?);
+    fn connect(job: &Job, process: &Process, mut settings: Settings) -> Result<Self> {
+        settings.insert(".topic".to_owned(), job.topic.clone());
+        settings.insert("bootstrap.servers".to_owned(), job.servers.clone());
+        let events =
+            BufReader::with_capacity(BUFFER_BYTES, process.open_client(&settings).map_err(gone)?);
         let mut client =
             Self { name: process.client.clone(), run: job.run, events, has_started: false };
-        client.events.get_ref().set_read_timeout(Some(PATIENCE)).map_err(gone)?;
+        client.events.get_ref().set_read_timeout(Some(READ_TIMEOUT)).map_err(gone)?;
         client.event()?;
         Ok(client)
     }
@@ -87,7 +88,7 @@ impl Client {
         if std::mem::replace(&mut self.has_started, true) {
             return Ok(());
         }
-        let start_ns = Dial::wall().ns_at(clock.start());
+        let start_ns = ClockAnchor::wall().ns_at(clock.start());
         self.events.get_ref().write_all(&start_ns.to_be_bytes()).map_err(gone)
     }
 
@@ -96,9 +97,9 @@ impl Client {
         if !self.events.buffer().is_empty() {
             return Ok(true);
         }
-        self.events.get_ref().set_read_timeout(Some(MOMENT))?;
+        self.events.get_ref().set_read_timeout(Some(CANCEL_CHECK_INTERVAL))?;
         let failure = self.events.fill_buf().err().map(|error| error.kind());
-        self.events.get_ref().set_read_timeout(Some(PATIENCE))?;
+        self.events.get_ref().set_read_timeout(Some(READ_TIMEOUT))?;
         Ok(!matches!(failure, Some(io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted)))
     }
 
@@ -117,7 +118,7 @@ impl Client {
         Ok(line.trim_end().to_owned())
     }
 
-    fn take_fates(&mut self, share: &mut Share<'_>) -> Result<()> {
+    fn read_results(&mut self, share: &mut Share<'_>) -> Result<()> {
         let mut told = 0;
         loop {
             share.go_on()?;
@@ -158,7 +159,7 @@ impl Producing for Client {
                 // Where this fails, so does the reading of events.
                 scope.spawn(|| send_schedule(&socket, instants));
             }
-            let taken = self.take_fates(share);
+            let taken = self.read_results(share);
             let _down_already = socket.shutdown(Shutdown::Both);
             taken
         })

@@ -26,7 +26,7 @@ const UNATTENDED_MAX: Duration = Duration::from_micros(100);
 pub struct Writer {
     producer: DirectProducer<(Stamp, Duration)>,
     payload: Payload,
-    turned_at: Instant,
+    polled_at: Instant,
 }
 
 /// Connects one.
@@ -34,7 +34,7 @@ pub fn producer(job: &Job) -> Result<Writer> {
     Ok(Writer {
         producer: DirectProducer::connect(job.scenario.producer(&job.servers)?, &job.topic)?,
         payload: Payload::new(job.run, job.scenario.record_size_bytes),
-        turned_at: Instant::now(),
+        polled_at: Instant::now(),
     })
 }
 
@@ -60,11 +60,11 @@ impl Producing for Writer {
             let mut now = self.wait_until(now, clock.start() + due, share)?;
             let ticket = (stamp, clock.at(now));
             while !self.producer.offer(now, key, self.payload.next(stamp), ticket)? {
-                now = self.turn(now + POLL, share)?;
+                now = self.poll(now + POLL, share)?;
             }
         }
         while !self.producer.is_idle() {
-            self.turn(self.turned_at + POLL, share)?;
+            self.poll(self.polled_at + POLL, share)?;
         }
         Ok(())
     }
@@ -78,19 +78,19 @@ impl Writer {
         due: Instant,
         share: &mut Share<'_>,
     ) -> Result<Instant> {
-        while now < due || now > self.turned_at + UNATTENDED_MAX {
-            now = self.turn(due - share.job.scenario.pacer.spin(), share)?;
+        while now < due || now > self.polled_at + UNATTENDED_MAX {
+            now = self.poll(due - share.job.scenario.pacer.spin(), share)?;
         }
         Ok(now)
     }
 
     /// Sends, waits until `until` at most and notes what was answered; returns the time.
-    fn turn(&mut self, until: Instant, share: &mut Share<'_>) -> Result<Instant> {
+    fn poll(&mut self, until: Instant, share: &mut Share<'_>) -> Result<Instant> {
         share.go_on()?;
-        let ended = self.producer.turn(until)?;
+        let ended = self.producer.poll(until)?;
         let (clock, acknowledged) = (share.clock, share.clock.now());
         for done in ended {
-            let (result, records) = done.into_fate();
+            let (result, records) = done.into_results();
             let ways = records.map(|((stamp, handed), passage)| {
                 let [accepted, closed, sent] =
                     [passage.queued, passage.closed, passage.sent].map(|at| clock.at(at));
@@ -99,8 +99,8 @@ impl Writer {
             });
             share.note(ways, result.err().map(|error| error.to_string()).as_deref());
         }
-        self.turned_at = Instant::now();
-        Ok(self.turned_at)
+        self.polled_at = Instant::now();
+        Ok(self.polled_at)
     }
 }
 

@@ -95,10 +95,10 @@ impl Process {
     }
 
     /// Asks for a client; returns the connection to it.
-    pub(super) fn order(&self, order: &Settings) -> io::Result<TcpStream> {
+    pub(super) fn open_client(&self, settings: &Settings) -> io::Result<TcpStream> {
         let mut socket = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?;
         socket.set_nodelay(true)?;
-        let lines: String = order.iter().map(|(name, it)| format!("{name}={it}\n")).collect();
+        let lines: String = settings.iter().map(|(name, it)| format!("{name}={it}\n")).collect();
         socket.write_all(format!(".secret={}\n{lines}\n", self.secret).as_bytes())?;
         Ok(socket)
     }

@@ -53,7 +53,8 @@ impl Admin {
     pub fn features(&mut self, node_id: i32) -> Result<NodeFeatures> {
         self.call(|links, deadline| {
             links.with_link(node_id, |link| {
-                let (frame, version) = link.exchange(&protocol::greeting(), i16::MAX, deadline)?;
+                let (frame, version) =
+                    link.exchange(&protocol::api_versions_request(), i16::MAX, deadline)?;
                 let response = link.read::<ApiVersionsRequest<'_>>(&frame, version)?;
                 checked(response.error_code.code(), None)?;
                 let mut apis: Vec<ApiRange> = response

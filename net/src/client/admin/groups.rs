@@ -80,7 +80,7 @@ pub struct GroupMember {
 }
 
 /// The error of each failed partition. A partition without an entry succeeded.
-pub type Refusals = BTreeMap<(Arc<str>, i32), ClientError>;
+pub type PartitionErrors = BTreeMap<(Arc<str>, i32), ClientError>;
 
 impl Admin {
     /// Lists all groups, sorted by ID.
@@ -157,7 +157,11 @@ impl Admin {
     ///
     /// # Errors
     /// If the whole request is rejected, for example because the group has members.
-    pub fn alter_group_offsets(&mut self, group_id: &str, offsets: &Offsets) -> Result<Refusals> {
+    pub fn alter_group_offsets(
+        &mut self,
+        group_id: &str,
+        offsets: &Offsets,
+    ) -> Result<PartitionErrors> {
         self.at_coordinator(group_id, |links, node_id, deadline| {
             let identity = Identity::nobody();
             let refused = commit(links, node_id, group_id, &identity, offsets, deadline)?;
@@ -178,14 +182,14 @@ impl Admin {
         &mut self,
         group_id: &str,
         partitions: &Partitions,
-    ) -> Result<Refusals> {
+    ) -> Result<PartitionErrors> {
         let mut request = OffsetDeleteRequest::default();
         request.group_id = group_id.into();
         request.topics = by_topic(partitions).into_iter().map(deleted_topic).collect();
         self.at_coordinator(group_id, |links, node_id, deadline| {
             let response = links.call_node(node_id, &request, deadline)?;
             checked(response.error_code, None)?;
-            let mut refused = Refusals::new();
+            let mut refused = PartitionErrors::new();
             for topic in &response.topics {
                 let name: Arc<str> = topic.name.as_str().into();
                 for partition in &topic.partitions {
@@ -228,7 +232,7 @@ impl Admin {
 }
 
 /// What passes by itself fails the attempt, so that it is made again; all else is told.
-fn retriable_first(refused: Refusals) -> Result<Refusals> {
+fn retriable_first(refused: PartitionErrors) -> Result<PartitionErrors> {
     let passing =
         refused.values().find(|error| error.is_retriable() && !error.is_unknown_topic()).cloned();
     passing.map_or(Ok(refused), Err)

@@ -27,7 +27,7 @@ use crate::wire::{ErrorCode, typed::describe_cluster::DescribeClusterRequest};
 pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource};
 pub use elections::{Elected, Election};
 pub use features::{ApiRange, Feature, NodeFeatures};
-pub use groups::{GroupDescription, GroupListing, GroupMember, Refusals};
+pub use groups::{GroupDescription, GroupListing, GroupMember, PartitionErrors};
 pub use log_dirs::{LogDir, LogSize};
 pub use quorum::{Quorum, QuorumNode};
 pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};
@@ -152,3 +152,7 @@ fn missing(what: &str) -> ClientError {
         format!("the broker's response is missing {what}"),
     )
 }
+
+/// The former name of [`PartitionErrors`].
+#[deprecated(note = "renamed to `PartitionErrors`")]
+pub type Refusals = PartitionErrors;

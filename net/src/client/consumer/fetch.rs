@@ -103,7 +103,7 @@ impl Fetches {
         let missing =
             positions.iter_mut().any(|it| !known.contains_key(&(it.topic.clone(), it.partition)));
         if self.stale || aged || missing {
-            match self.look_for_leaders(config, links, positions) {
+            match self.refresh_leaders(config, links, positions) {
                 Err(error) if error.is_retriable() => {
                     for assigned in positions.iter_mut() {
                         self.unserved(assigned, &error);
@@ -118,7 +118,7 @@ impl Fetches {
         Ok(())
     }
 
-    fn look_for_leaders(
+    fn refresh_leaders(
         &mut self,
         config: &ConsumerConfig,
         links: &mut Links,
@@ -403,8 +403,8 @@ impl Fetcher {
             ..FetchRequest::default()
         };
         let (id, version) = self.link.send(&request, FETCH_VERSION_CAP)?;
-        let patience = Duration::from_millis(config.client.request_timeout_ms);
-        let overdue = Instant::now() + patience;
+        let request_timeout = Duration::from_millis(config.client.request_timeout_ms);
+        let overdue = Instant::now() + request_timeout;
         self.in_flight = Some(InFlight { id, version, asked: Arc::new(asked), overdue });
         Ok(())
     }

@@ -18,8 +18,8 @@ use crate::{
         config::ConsumerConfig,
         error::{ClientError, Result},
         group::{
-            Committed, Coordinator, GroupConfig, Identity, Keeper, LAST_COMMIT_MAX, Membership,
-            Offsets, Partitions, fetch,
+            Committed, Coordinator, GroupConfig, HeartbeatThread, Identity, LAST_COMMIT_MAX,
+            Membership, Offsets, Partitions, fetch,
         },
         links::Backoff,
     },
@@ -31,7 +31,7 @@ const EXCHANGE_MIN: Duration = Duration::from_secs(1);
 
 /// How long an answer is looked for while there are partitions to read; one whose time is over is
 /// not seen at all.
-const GLANCE: Duration = Duration::from_millis(2);
+const CHECK_TIMEOUT: Duration = Duration::from_millis(2);
 
 /// Most time that a closing consumer waits for its last commit, as in Kafka.
 const CLOSE_MAX: Duration = Duration::from_secs(30);
@@ -42,7 +42,7 @@ pub struct Group {
     id: String,
     config: GroupConfig,
     coordinator: Coordinator,
-    keeper: Keeper,
+    heartbeat: HeartbeatThread,
     /// While it is subscribed, and not assigned by hand.
     membership: Option<Membership>,
     /// Partitions were lost, and who commits by hand has not been told.
@@ -64,7 +64,7 @@ impl Group {
         let now = Instant::now();
         Ok(Some(Self {
             coordinator: Coordinator::of(&id),
-            keeper: Keeper::start(&id, &config.group, config.client.clone())?,
+            heartbeat: HeartbeatThread::start(&id, &config.group, config.client.clone())?,
             config: config.group.clone(),
             id,
             membership: None,
@@ -89,15 +89,15 @@ impl Group {
 
     /// What Kafka's own client calls a failed commit.
     fn lost(&self) -> ClientError {
-        let message = "cannot commit because this consumer is no longer a group member; its partitions will \
-             be read again from the last committed offsets";
+        let message = "cannot commit because this consumer is no longer a group member; its \
+            partitions will be read again from the last committed offsets";
         let error = ClientError::refused(ErrorCode::UnknownMemberId, Some(message));
         error.during(&format!("group {}", self.id))
     }
 
     /// Commits offsets and waits for the coordinator's word.
     fn commit(&self, offsets: Offsets, deadline: Instant) -> Result<()> {
-        let result = self.keeper.commit(self.identity()?, offsets, deadline);
+        let result = self.heartbeat.commit(self.identity()?, offsets, deadline);
         let is_joining = self.membership.as_ref().is_some_and(|it| !it.is_settled());
         match result {
             // It is a member all the same, and learns of its next generation when it polls.
@@ -112,7 +112,7 @@ impl Group {
     pub fn leave(&mut self) {
         self.has_lost = false;
         if self.membership.take().is_some() {
-            self.keeper.leave();
+            self.heartbeat.leave();
         }
     }
 }
@@ -127,7 +127,7 @@ impl Consumer {
         let Some(group) = &mut self.group else { return Err(no_group()) };
         let topics: BTreeSet<Arc<str>> = topics.iter().map(|topic| Arc::from(*topic)).collect();
         if let Some(membership) = &mut group.membership {
-            membership.take_back(&group.keeper);
+            membership.take_back(&group.heartbeat);
             membership.subscribe(topics);
             return Ok(());
         }
@@ -184,7 +184,7 @@ impl Consumer {
         let deadline = Instant::now() + CLOSE_MAX;
         let is_due = group.config.enable_auto_commit && !offsets.is_empty();
         let result = if is_due { group.commit(offsets, deadline) } else { Ok(()) };
-        group.keeper.close();
+        group.heartbeat.close();
         result
     }
 
@@ -209,17 +209,17 @@ impl Consumer {
     ///
     /// # Errors
     /// A refusal that no repetition helps.
-    pub(super) fn attend_group(&mut self, deadline: Instant) -> Result<()> {
+    pub(super) fn poll_group(&mut self, deadline: Instant) -> Result<()> {
         let Some(group) = &mut self.group else { return Ok(()) };
-        let refusal = group.keeper.polled();
-        let Some(membership) = &mut group.membership else { return self.commit_in_turn() };
-        membership.take_back(&group.keeper);
+        let refusal = group.heartbeat.polled();
+        let Some(membership) = &mut group.membership else { return self.auto_commit_if_due() };
+        membership.take_back(&group.heartbeat);
         if let Some(code) = refusal {
             membership.refused(code)?;
         }
         membership.watch_topics(&mut self.links);
         if membership.is_settled() {
-            return self.commit_in_turn();
+            return self.auto_commit_if_due();
         }
         if membership.begins_to_join() {
             // Joining waits for it.
@@ -227,20 +227,20 @@ impl Consumer {
         }
         self.give_up_before_join();
         let owned = self.assignment();
-        let until = if owned.is_empty() { deadline } else { Instant::now() + GLANCE };
+        let until = if owned.is_empty() { deadline } else { Instant::now() + CHECK_TIMEOUT };
         let Some(group) = &mut self.group else { return Ok(()) };
         let Some(membership) = &mut group.membership else { return Ok(()) };
-        let assigned = membership.advance(&mut self.links, &group.keeper, &owned, until)?;
-        if let Some(trouble) = membership.trouble() {
+        let assigned = membership.advance(&mut self.links, &group.heartbeat, &owned, until)?;
+        if let Some(last_error) = membership.last_error() {
             let name = format!("group {}", group.id).into();
-            self.fetches.outages.note(&name, -1, trouble, Instant::now());
+            self.fetches.outages.note(&name, -1, last_error, Instant::now());
         }
         match assigned {
             Some(assigned) => self.take_assignment(&owned, &assigned),
             None => {
                 // The answer may have been that it is no member any more.
                 self.give_up_before_join();
-                return self.commit_in_turn();
+                return self.auto_commit_if_due();
             }
         }
         Ok(())
@@ -256,7 +256,7 @@ impl Consumer {
         if let Ok(identity) = group.identity()
             && !offsets.is_empty()
         {
-            group.keeper.commit_later(identity, offsets, deadline);
+            group.heartbeat.commit_later(identity, offsets, deadline);
         }
     }
 
@@ -290,7 +290,7 @@ impl Consumer {
     }
 
     /// Commits what was read every `auto.commit.interval.ms`, without waiting for it.
-    fn commit_in_turn(&mut self) -> Result<()> {
+    fn auto_commit_if_due(&mut self) -> Result<()> {
         let now = Instant::now();
         let group = self.group.as_mut().filter(|group| now >= group.next_commit);
         if let Some(group) = group {

@@ -201,7 +201,7 @@ impl Consumer {
     /// # Errors
     /// Corrupt data or a non-retriable error. The consumer stays usable after any error.
     pub fn poll(&mut self, timeout: Duration) -> Result<Vec<Record>> {
-        self.attend_group(Instant::now())?;
+        self.poll_group(Instant::now())?;
         if self.ready.is_empty() {
             let mut batch = Vec::new();
             self.poll_each(timeout, &mut |view| batch.push(Record::of(view)))?;
@@ -223,7 +223,7 @@ impl Consumer {
     ) -> Result<usize> {
         let deadline = Instant::now() + timeout;
         loop {
-            self.attend_group(deadline)?;
+            self.poll_group(deadline)?;
             let count = self.show_fetched(visit)?;
             if count > 0 {
                 return Ok(count);

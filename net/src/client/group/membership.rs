@@ -13,10 +13,10 @@ use std::{
 use super::{
     assignor::TopicSizes,
     coordinator::Coordinator,
-    keeper::Keeper,
+    heartbeat_thread::HeartbeatThread,
     member::{Member, Need},
     offsets::Identity,
-    question::Question,
+    pending_request::PendingRequest,
     settings::GroupConfig,
     subscription::Partitions,
 };
@@ -55,19 +55,19 @@ pub struct Membership {
     coordinator: Coordinator,
     /// While nothing is asked over it.
     link: Option<Link>,
-    question: Option<Question>,
-    join_patience: Duration,
+    pending: Option<PendingRequest>,
+    join_timeout: Duration,
     first_backoff_ms: u64,
     backoff: Backoff,
     not_before: Instant,
     may_create_topics: bool,
     /// When the partitions of the group's topics were last looked at.
-    looked: Instant,
+    refreshed_at: Instant,
     is_joining: bool,
     /// Until when joining waits for commits.
     held_until: Instant,
     /// Why joining takes long.
-    trouble: Option<ClientError>,
+    last_error: Option<ClientError>,
 }
 
 impl Membership {
@@ -84,16 +84,16 @@ impl Membership {
             member: Member::new(group_id, config.clone(), topics),
             coordinator: Coordinator::of(group_id),
             link: None,
-            question: None,
-            join_patience: config.max_poll_interval() + JOIN_GRACE,
+            pending: None,
+            join_timeout: config.max_poll_interval() + JOIN_GRACE,
             first_backoff_ms,
             backoff: Backoff::new(first_backoff_ms),
             not_before: Instant::now(),
             may_create_topics,
-            looked: Instant::now(),
+            refreshed_at: Instant::now(),
             is_joining: false,
             held_until: Instant::now(),
-            trouble: None,
+            last_error: None,
         }
     }
 
@@ -101,12 +101,12 @@ impl Membership {
     pub fn subscribe(&mut self, topics: BTreeSet<Arc<str>>) {
         self.member.subscribe(topics);
         // Its answer would be taken for one to what is asked for these.
-        self.question = None;
+        self.pending = None;
     }
 
     /// The caller polls, and looks for answers itself.
-    pub fn take_back(&mut self, keeper: &Keeper) {
-        self.question = self.question.take().or_else(|| keeper.take_back());
+    pub fn take_back(&mut self, heartbeat: &HeartbeatThread) {
+        self.pending = self.pending.take().or_else(|| heartbeat.take_back());
     }
 
     /// A heartbeat or a commit was refused.
@@ -115,7 +115,7 @@ impl Membership {
     /// Where joining again does not help.
     pub fn refused(&mut self, code: ErrorCode) -> Result<()> {
         // What the group is asked now it refuses itself, if it has gone on.
-        if self.question.is_some() { Ok(()) } else { self.member.refused(code) }
+        if self.pending.is_some() { Ok(()) } else { self.member.refused(code) }
     }
 
     /// Joins again, as the same member.
@@ -158,8 +158,8 @@ impl Membership {
 
     /// Why the group is not joined yet, where something is in the way.
     #[must_use]
-    pub fn trouble(&self) -> Option<&ClientError> {
-        self.trouble.as_ref()
+    pub fn last_error(&self) -> Option<&ClientError> {
+        self.last_error.as_ref()
     }
 
     /// Goes on with joining until `until`, once what was to be committed is; comes behind
@@ -170,13 +170,13 @@ impl Membership {
     pub fn advance(
         &mut self,
         links: &mut Links,
-        keeper: &Keeper,
+        heartbeat: &HeartbeatThread,
         owned: &Partitions,
         until: Instant,
     ) -> Result<Option<Partitions>> {
-        let assigned = self.go_on(links, keeper, owned, until);
-        if let Some(question) = self.question.take_if(|question| question.is_join()) {
-            keeper.watch(question);
+        let assigned = self.go_on(links, heartbeat, owned, until);
+        if let Some(pending) = self.pending.take_if(|pending| pending.is_join()) {
+            heartbeat.watch(pending);
         }
         assigned
     }
@@ -184,7 +184,7 @@ impl Membership {
     fn go_on(
         &mut self,
         links: &mut Links,
-        keeper: &Keeper,
+        heartbeat: &HeartbeatThread,
         owned: &Partitions,
         until: Instant,
     ) -> Result<Option<Partitions>> {
@@ -198,13 +198,13 @@ impl Membership {
             if Instant::now() < self.not_before {
                 return Ok(None);
             }
-            match self.step(links, keeper, owned, until) {
+            match self.step(links, heartbeat, owned, until) {
                 Ok(Step::Further) => {}
                 Ok(Step::Waiting) => return Ok(None),
                 Ok(Step::Assigned(partitions)) => {
-                    keeper.belong(self.member.identity());
+                    heartbeat.belong(self.member.identity());
                     self.backoff = Backoff::new(self.first_backoff_ms);
-                    (self.looked, self.trouble) = (Instant::now(), None);
+                    (self.refreshed_at, self.last_error) = (Instant::now(), None);
                     self.is_joining = false;
                     return Ok(Some(partitions));
                 }
@@ -215,7 +215,7 @@ impl Membership {
                     }
                     self.coordinator.forget();
                     self.not_before = Instant::now() + self.backoff.next_wait();
-                    self.trouble = Some(error);
+                    self.last_error = Some(error);
                 }
             }
         }
@@ -225,58 +225,59 @@ impl Membership {
     fn step(
         &mut self,
         links: &mut Links,
-        keeper: &Keeper,
+        heartbeat: &HeartbeatThread,
         owned: &Partitions,
         until: Instant,
     ) -> Result<Step> {
-        let Some(mut question) = self.question.take() else {
+        let Some(mut pending) = self.pending.take() else {
             if self.member.need() == Need::Sync {
                 // It belongs to the group, and the others may take their time.
-                keeper.belong(self.member.identity());
-            } else if keeper.has_committed(until.min(self.held_until))
+                heartbeat.belong(self.member.identity());
+            } else if heartbeat.has_committed(until.min(self.held_until))
                 || Instant::now() >= self.held_until
             {
-                keeper.join(self.member.identity());
+                heartbeat.join(self.member.identity());
             } else {
                 // The next generation would overtake a commit of this one, which is refused then.
                 return Ok(Step::Waiting);
             }
             return self.ask(links, owned).map(|()| Step::Further);
         };
-        if !question.wait(until)? {
-            self.question = Some(question);
+        if !pending.wait(until)? {
+            self.pending = Some(pending);
             return Ok(Step::Waiting);
         }
-        let step = if question.is_join() {
-            self.member.joined(question.read::<JoinGroupRequest>()?)?;
+        let step = if pending.is_join() {
+            self.member.joined(pending.read::<JoinGroupRequest>()?)?;
             Step::Further
         } else {
-            let response = question.read::<SyncGroupRequest>()?;
+            let response = pending.read::<SyncGroupRequest>()?;
             self.member.synced(&response)?.map_or(Step::Further, Step::Assigned)
         };
-        self.link = Some(question.into_link());
+        self.link = Some(pending.into_link());
         Ok(step)
     }
 
     fn ask(&mut self, links: &mut Links, owned: &Partitions) -> Result<()> {
-        let patience = Duration::from_millis(links.config().request_timeout_ms);
+        let request_timeout = Duration::from_millis(links.config().request_timeout_ms);
         let now = Instant::now();
         let is_join = self.member.need() == Need::Join;
-        let sizes = if is_join { TopicSizes::new() } else { self.sizes(links, now + patience)? };
+        let sizes =
+            if is_join { TopicSizes::new() } else { self.sizes(links, now + request_timeout)? };
         let mut link = match self.link.take() {
             Some(link) => link,
             None => {
-                let address = self.coordinator.address(links, now + patience)?;
+                let address = self.coordinator.address(links, now + request_timeout)?;
                 Link::open(&address, links.config())?
             }
         };
         let (sent, longest) = if is_join {
-            (link.send(&self.member.join(owned), i16::MAX)?, patience.max(self.join_patience))
+            (link.send(&self.member.join(owned), i16::MAX)?, request_timeout.max(self.join_timeout))
         } else {
-            (link.send(&self.member.sync(sizes), i16::MAX)?, patience)
+            (link.send(&self.member.sync(sizes), i16::MAX)?, request_timeout)
         };
         let overdue = Instant::now() + longest;
-        self.question = Some(Question::new(link, sent, is_join, overdue, patience));
+        self.pending = Some(PendingRequest::new(link, sent, is_join, overdue, request_timeout));
         Ok(())
     }
 
@@ -288,7 +289,7 @@ impl Membership {
         }
         let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
         links.refresh(Some(&names), self.may_create_topics, deadline)?;
-        self.looked = Instant::now();
+        self.refreshed_at = Instant::now();
         let known = &links.cluster().topics;
         let size = |topic: &Arc<str>| {
             let count = known.get(&**topic).map_or(0, |info| info.partitions.len());
@@ -311,13 +312,13 @@ impl Membership {
             .any(|topic| known.get(&**topic).is_none_or(|info| info.partitions.is_empty()));
         let max_age_ms = links.config().metadata_max_age_ms;
         let age_ms = if is_one_missing { max_age_ms.min(BACKOFF_MAX_MS) } else { max_age_ms };
-        if topics.is_empty() || self.looked.elapsed() < Duration::from_millis(age_ms) {
+        if topics.is_empty() || self.refreshed_at.elapsed() < Duration::from_millis(age_ms) {
             return;
         }
-        self.looked = Instant::now();
-        let patience = Duration::from_millis(links.config().request_timeout_ms);
+        self.refreshed_at = Instant::now();
+        let request_timeout = Duration::from_millis(links.config().request_timeout_ms);
         // What fails now is looked at again later.
-        if let Ok(sizes) = self.sizes(links, Instant::now() + patience) {
+        if let Ok(sizes) = self.sizes(links, Instant::now() + request_timeout) {
             self.member.saw(&sizes);
         }
     }
@@ -337,21 +338,21 @@ mod tests {
     fn joining_waits_for_what_is_to_be_committed() {
         let client = ClientConfig { retry_backoff_ms: 50, ..ClientConfig::new("127.0.0.1:1") };
         let config = GroupConfig::default();
-        let keeper = Keeper::start("g", &config, client.clone()).expect("a thread");
+        let heartbeat = HeartbeatThread::start("g", &config, client.clone()).expect("a thread");
         let mut links = Links::new(client);
         let mut membership = Membership::new("g", &config, BTreeSet::new(), false, 50);
         assert!(membership.begins_to_join());
         let started = Instant::now();
         let offsets = Offsets::from([(("t".into(), 0), Committed::at(1))]);
-        keeper.commit_later(Identity::nobody(), offsets, started + Duration::from_secs(1));
+        heartbeat.commit_later(Identity::nobody(), offsets, started + Duration::from_secs(1));
         // Nobody is there to be asked: it has trouble once it begins.
-        while membership.trouble().is_none() {
+        while membership.last_error().is_none() {
             assert!(started.elapsed() < Duration::from_secs(30), "it does not begin");
             let until = Instant::now() + Duration::from_millis(10);
-            let assigned = membership.advance(&mut links, &keeper, &Partitions::new(), until);
+            let assigned = membership.advance(&mut links, &heartbeat, &Partitions::new(), until);
             assert_eq!(assigned, Ok(None));
         }
-        assert!(keeper.has_committed(started), "the commit ends first");
+        assert!(heartbeat.has_committed(started), "the commit ends first");
         assert!(started.elapsed() > Duration::from_millis(300), "it was tried for a while");
     }
 }

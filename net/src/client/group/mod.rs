@@ -5,20 +5,20 @@
 
 mod assignor;
 mod coordinator;
-mod desk;
-mod keeper;
+mod heartbeat_scheduler;
+mod heartbeat_thread;
 mod member;
 mod members;
 mod membership;
 mod offsets;
-mod question;
+mod pending_request;
 mod settings;
 mod sticky;
 mod subscription;
 
 pub use assignor::Assignor;
 pub(super) use coordinator::Coordinator;
-pub(super) use keeper::Keeper;
+pub(super) use heartbeat_thread::HeartbeatThread;
 pub use member::{Member, Need};
 pub use members::Leaving;
 pub(super) use members::remove;

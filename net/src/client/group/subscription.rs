@@ -68,7 +68,7 @@ impl Subscription {
             let generation = if version >= GENERATION_SINCE { reader.i32()? } else { -1 };
             Some(Self { topics, user_data, owned, generation })
         };
-        read().ok_or_else(|| nonsense("subscription"))
+        read().ok_or_else(|| invalid_response("subscription"))
     }
 }
 
@@ -90,10 +90,10 @@ pub fn decode_assignment(bytes: &[u8]) -> Result<Partitions> {
         return Ok(Partitions::new());
     }
     let mut reader = Reader(bytes);
-    reader.version().and_then(|_| reader.partitions()).ok_or_else(|| nonsense("assignment"))
+    reader.version().and_then(|_| reader.partitions()).ok_or_else(|| invalid_response("assignment"))
 }
 
-fn nonsense(what: &str) -> ClientError {
+fn invalid_response(what: &str) -> ClientError {
     ClientError::new(
         Kind::Protocol,
         format!("a group member's {what} is not in the consumer protocol format"),

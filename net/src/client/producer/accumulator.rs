@@ -15,7 +15,7 @@ use std::{
 use millrace_engine::batch::{BatchBuilder, Codec, NewRecord};
 
 use super::{
-    batch::{Appended, Batch, Callback, Passage, Pending},
+    batch::{Appended, Batch, Callback, Pending, Timings},
     sequences::{OutOfOrder, Sequences},
 };
 use crate::{
@@ -60,7 +60,7 @@ impl<O> Done<O> {
     }
 
     /// Returns the batch's result, and each record's owner and timings.
-    pub fn into_fate(self) -> (Result<Appended>, impl Iterator<Item = (O, Passage)>) {
+    pub fn into_results(self) -> (Result<Appended>, impl Iterator<Item = (O, Timings)>) {
         let records = self.batch.into_records();
         (self.result, records.filter_map(|(passage, it)| Some((it.owner?, passage))))
     }
@@ -115,7 +115,7 @@ pub struct Accumulator<O = Callback> {
     next_serial: u64,
     /// Open batches by serial: one, or the parts it was split into.
     incomplete: BTreeMap<u64, usize>,
-    hurry: usize,
+    flushes_in_progress: usize,
     spare: Vec<BatchBuilder>,
     /// Id and epoch that new partitions start with.
     producer: Option<(i64, i16)>,
@@ -140,7 +140,7 @@ impl<O> Accumulator<O> {
             used_bytes: 0,
             next_serial: 0,
             incomplete: BTreeMap::new(),
-            hurry: 0,
+            flushes_in_progress: 0,
             spare: Vec::new(),
             producer: None,
         }
@@ -227,7 +227,7 @@ impl<O> Accumulator<O> {
             return Some(retry_at);
         }
         let full = queue.batches.len() > 1 || next.size_bytes() >= self.batch_size;
-        let due = full || self.hurry > 0 || self.is_crowded();
+        let due = full || self.flushes_in_progress > 0 || self.is_crowded();
         Some(if due { next.created } else { next.created + self.linger })
     }
 
@@ -335,7 +335,7 @@ impl<O> Accumulator<O> {
         let sequences = &mut self.queues[batch.slot].sequences;
         match (error.code(), batch.stamp) {
             (ErrorCode::DuplicateSequenceNumber, Some(_)) => {
-                return Some(self.succeed(batch, Appended::SOMEWHERE));
+                return Some(self.succeed(batch, Appended::UNKNOWN_OFFSET));
             }
             (ErrorCode::MessageTooLarge, _) if batch.pending.len() > 1 => {
                 return self.split(batch);
@@ -480,8 +480,9 @@ impl<O> Accumulator<O> {
     }
 
     /// Starts or ends a flush, during which batches ignore `linger.ms`. Calls may nest.
-    pub fn set_hurry(&mut self, on: bool) {
-        self.hurry = if on { self.hurry + 1 } else { self.hurry - 1 };
+    pub fn set_flushing(&mut self, on: bool) {
+        self.flushes_in_progress =
+            if on { self.flushes_in_progress + 1 } else { self.flushes_in_progress - 1 };
     }
 
     /// Returns a serial number above all current batches, for [`Accumulator::is_complete_below`].

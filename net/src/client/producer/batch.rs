@@ -18,7 +18,7 @@ use crate::client::error::{ClientError, Kind, Result};
 
 /// When a record passed each stage of the producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Passage {
+pub struct Timings {
     /// When the record was queued, after any wait for memory or metadata.
     pub queued: Instant,
     /// When its batch was closed, because it was full or about to be sent.
@@ -42,7 +42,7 @@ pub struct RecordMetadata {
     /// `LogAppendTime`.
     pub timestamp_ms: i64,
     /// The timings of the producer's stages.
-    pub passage: Passage,
+    pub passage: Timings,
 }
 
 /// A delivery callback. It runs once per record on a producer thread, so it must be quick.
@@ -171,12 +171,12 @@ impl<O> Batch<O> {
     }
 
     /// Returns each record with its timings, in order.
-    pub fn into_records(self) -> impl Iterator<Item = (Passage, Pending<O>)> {
+    pub fn into_records(self) -> impl Iterator<Item = (Timings, Pending<O>)> {
         let batch_records = self.pending.len();
         let closed = self.closed.unwrap_or(self.created);
         let sent = self.sent.unwrap_or(closed);
         let records = self.pending.into_iter();
-        records.map(move |it| (Passage { queued: it.queued, closed, sent, batch_records }, it))
+        records.map(move |it| (Timings { queued: it.queued, closed, sent, batch_records }, it))
     }
 
     /// Splits a batch that is too large for its topic into two halves with consecutive sequence
@@ -268,7 +268,7 @@ pub struct Appended {
 
 impl Appended {
     /// An acknowledgement without an offset, for a duplicate or for `acks=0`.
-    pub const SOMEWHERE: Self = Self { base_offset: -1, log_append_time_ms: -1 };
+    pub const UNKNOWN_OFFSET: Self = Self { base_offset: -1, log_append_time_ms: -1 };
 }
 
 fn options(codec: Codec, stamp: Option<Stamp>) -> BatchOptions {
@@ -310,6 +310,10 @@ fn own_bytes() -> ClientError {
         "the producer cannot decode its own batch; please report this bug",
     )
 }
+
+/// The former name of [`Timings`].
+#[deprecated(note = "renamed to `Timings`")]
+pub type Passage = Timings;
 
 #[cfg(test)]
 mod tests {

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Longest sleep, so that a batch that came meanwhile expires in time.
-const NAP_MAX_MS: u64 = 1_000;
+const SLEEP_MAX_MS: u64 = 1_000;
 
 /// Starts a thread of the producer.
 ///
@@ -91,7 +91,7 @@ pub fn run(shared: Arc<Shared>, links: Links) {
 impl Control {
     fn next_job(&mut self) -> Job {
         let max_age = Duration::from_millis(self.shared.config.client.metadata_max_age_ms);
-        let nap_ms = NAP_MAX_MS.min(self.shared.config.delivery_timeout_ms / 4).max(1);
+        let sleep_ms = SLEEP_MAX_MS.min(self.shared.config.delivery_timeout_ms / 4).max(1);
         let mut state = self.shared.lock();
         loop {
             if state.stopped {
@@ -115,11 +115,11 @@ impl Control {
                     return Job::Refresh(state.topics.keys().cloned().collect());
                 }
             }
-            let mut nap = Duration::from_millis(nap_ms);
+            let mut sleep = Duration::from_millis(sleep_ms);
             if wanted || state.queues.wants_producer_id() {
-                nap = nap.min(self.not_before.saturating_duration_since(now));
+                sleep = sleep.min(self.not_before.saturating_duration_since(now));
             }
-            state = self.shared.wait_as_control(state, nap);
+            state = self.shared.wait_as_control(state, sleep);
         }
     }
 

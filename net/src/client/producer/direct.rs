@@ -22,7 +22,7 @@ use super::{
     accumulator::{Added, Done, Verdict},
     batch::{Appended, Batch},
     control::new_producer_id,
-    request::{Answer, Contents, PRODUCE_VERSION_CAP, Request, nonsense, places},
+    request::{Answer, Contents, PRODUCE_VERSION_CAP, Request, invalid_response, places},
     slot_of,
     state::{State, Work},
     wall_ms,
@@ -143,7 +143,7 @@ impl<T> DirectProducer<T> {
     ///
     /// # Errors
     /// Only if the kernel fails to poll the sockets.
-    pub fn turn(&mut self, until: Instant) -> Result<impl ExactSizeIterator<Item = Done<T>>> {
+    pub fn poll(&mut self, until: Instant) -> Result<impl ExactSizeIterator<Item = Done<T>>> {
         let now = Instant::now();
         if now >= self.upkeep_at {
             self.keep_up(now);
@@ -187,8 +187,10 @@ impl<T> DirectProducer<T> {
 
     /// Queues all requests that `node` may be sent at `now`; returns when there may be more to do.
     fn send_due(&mut self, node: i32, now: Instant) -> Option<Instant> {
-        let patience = Duration::from_millis(self.config.client.request_timeout_ms);
-        while let Some(work) = self.state.work_of(node, now, self.config.max_in_flight, patience) {
+        let request_timeout = Duration::from_millis(self.config.client.request_timeout_ms);
+        while let Some(work) =
+            self.state.work_of(node, now, self.config.max_in_flight, request_timeout)
+        {
             let Work::Send(mut batches) = work else {
                 self.lose(
                     node,
@@ -206,7 +208,7 @@ impl<T> DirectProducer<T> {
                 self.settle_all(node, batches, &verdict);
             }
         }
-        self.state.next_event(node, self.config.max_in_flight, patience)
+        self.state.next_event(node, self.config.max_in_flight, request_timeout)
     }
 
     /// Connects to `node`, unless it is connected.
@@ -254,7 +256,11 @@ impl<T> DirectProducer<T> {
         }
         if self.config.acks == Acks::None && self.poller.has_sent(node) {
             for request in std::mem::take(&mut connection.in_flight) {
-                self.settle_all(node, request.batches, &Verdict::Appended(Appended::SOMEWHERE));
+                self.settle_all(
+                    node,
+                    request.batches,
+                    &Verdict::Appended(Appended::UNKNOWN_OFFSET),
+                );
             }
         }
         Ok(())
@@ -280,7 +286,7 @@ fn next_frame(received: &mut Chain) -> Result<Option<Chain>> {
         return Ok(None);
     }
     received.copy_to(0, &mut prefix);
-    let end = prefix.len() + response_length(prefix, FRAME_CAP_BYTES).map_err(nonsense)?;
+    let end = prefix.len() + response_length(prefix, FRAME_CAP_BYTES).map_err(invalid_response)?;
     if received.len() < end {
         return Ok(None);
     }

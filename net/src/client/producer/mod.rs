@@ -23,7 +23,7 @@ use std::{
 };
 
 use accumulator::Added;
-pub use batch::{Callback, Passage, RecordMetadata};
+pub use batch::{Callback, RecordMetadata, Timings};
 pub use direct::DirectProducer;
 use millrace_engine::batch::{NewRecord, NewRecordHeader};
 use state::{Shared, State};
@@ -139,7 +139,7 @@ impl Producer {
             let _ = tell.send(result);
         });
         self.send(record, Some(callback))?;
-        self.hurry(|| told.recv().unwrap_or_else(|_| Err(closed())))
+        self.while_flushing(|| told.recv().unwrap_or_else(|_| Err(closed())))
     }
 
     /// Number of partitions of a topic, once it is known.
@@ -161,7 +161,7 @@ impl Producer {
 
     /// As [`Producer::flush`] until `deadline`; whether all came to its end.
     fn flush_until(&self, deadline: Instant) -> bool {
-        self.hurry(|| {
+        self.while_flushing(|| {
             let mut state = self.shared.lock();
             let mark = state.queues.mark();
             while !state.queues.is_complete_below(mark) {
@@ -175,13 +175,13 @@ impl Producer {
         })
     }
 
-    fn hurry<T>(&self, wait: impl FnOnce() -> T) -> T {
+    fn while_flushing<T>(&self, wait: impl FnOnce() -> T) -> T {
         let mut state = self.shared.lock();
-        state.queues.set_hurry(true);
+        state.queues.set_flushing(true);
         self.shared.wake_senders(&state);
         drop(state);
         let waited = wait();
-        self.shared.lock().queues.set_hurry(false);
+        self.shared.lock().queues.set_flushing(false);
         waited
     }
 
@@ -289,3 +289,7 @@ fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
+
+/// The former name of [`Timings`].
+#[deprecated(note = "renamed to `Timings`")]
+pub type Passage = Timings;

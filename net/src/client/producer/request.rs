@@ -89,11 +89,13 @@ pub struct Answer<O> {
 }
 
 impl<O> Answer<O> {
-    /// Takes the first of `in_flight` if `frame` is its answer; else fails with [`nonsense`].
+    /// Takes the first of `in_flight` if `frame` is its answer; else fails with
+    /// [`invalid_response`].
     pub fn take(frame: &Chain, in_flight: &mut VecDeque<Request<O>>) -> Result<Self> {
         let first = in_flight.front().filter(|request| request.id == correlation_id(frame));
-        let version = first.ok_or_else(|| nonsense("unexpected correlation ID"))?.version;
-        let (_, response) = ProduceRequest::read_response(frame, version).map_err(nonsense)?;
+        let version = first.ok_or_else(|| invalid_response("unexpected correlation ID"))?.version;
+        let (_, response) =
+            ProduceRequest::read_response(frame, version).map_err(invalid_response)?;
         let batches = in_flight.pop_front().expect("it was just looked at").batches;
         let mut verdicts = Vec::with_capacity(batches.len());
         let mut topic = Arc::<str>::default();
@@ -112,7 +114,8 @@ impl<O> Answer<O> {
     pub fn outcomes(self, queues: &Accumulator<O>) -> Vec<(Batch<O>, Verdict)> {
         let outcome = |batch: Batch<O>| {
             let (topic, partition) = queues.place(batch.slot);
-            let left_out = || Verdict::Lost(nonsense(format!("{topic}-{partition} is missing")));
+            let left_out =
+                || Verdict::Lost(invalid_response(format!("{topic}-{partition} is missing")));
             let found = self.verdicts.iter().find(|it| it.1 == partition && it.0 == *topic);
             (batch, found.map_or_else(left_out, |it| it.2.clone()))
         };
@@ -133,6 +136,6 @@ fn verdict(topic: &str, answer: &PartitionProduceResponse<'_>) -> Verdict {
 }
 
 /// Retried on another connection: the batches' fate is open, and the next answer may be sound.
-pub fn nonsense(what: impl Display) -> ClientError {
+pub fn invalid_response(what: impl Display) -> ClientError {
     ClientError::new(Kind::Unreachable, format!("invalid response from the broker: {what}"))
 }

@@ -14,7 +14,7 @@ use super::{
     accumulator::Verdict,
     batch::{Appended, Batch},
     control::spawn,
-    request::{Answer, Contents, PRODUCE_VERSION_CAP, Request, nonsense, places},
+    request::{Answer, Contents, PRODUCE_VERSION_CAP, Request, invalid_response, places},
     state::{Shared, Work},
 };
 use crate::{
@@ -133,7 +133,7 @@ fn send(
     if shared.config.acks == Acks::None {
         let sent = connection.writer.send(&request, PRODUCE_VERSION_CAP);
         let verdict = match &sent {
-            Ok(_) => Verdict::Appended(Appended::SOMEWHERE),
+            Ok(_) => Verdict::Appended(Appended::UNKNOWN_OFFSET),
             Err(error) => Verdict::Lost(error.clone()),
         };
         let outcome = |batch| (batch, verdict.clone());
@@ -181,7 +181,7 @@ fn receive_one(
 ) -> Result<()> {
     let frame = reader.receive(None)?;
     let mut guard = in_flight.lock().unwrap_or_else(PoisonError::into_inner);
-    let waiting = guard.as_mut().ok_or_else(|| nonsense("the connection is closed"))?;
+    let waiting = guard.as_mut().ok_or_else(|| invalid_response("the connection is closed"))?;
     let answer = Answer::take(&frame, waiting)?;
     drop(guard);
     let throttle_time_ms = answer.throttle_time_ms;

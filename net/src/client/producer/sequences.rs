@@ -39,8 +39,8 @@ impl Sequences {
     pub fn may_send(&self, stamp: Option<Stamp>, producer_id: i64) -> bool {
         let Some(stamp) = stamp else {
             let is_same = self.producer.is_some_and(|(known, _)| known == producer_id);
-            let has_room = self.open.len() < IDEMPOTENT_IN_FLIGHT_MAX;
-            return !self.gap && has_room && (is_same || self.open.is_empty());
+            let has_free_slot = self.open.len() < IDEMPOTENT_IN_FLIGHT_MAX;
+            return !self.gap && has_free_slot && (is_same || self.open.is_empty());
         };
         self.open.front() == Some(&stamp.base_sequence)
     }

@@ -160,17 +160,18 @@ impl Shared {
 
     /// The next thing for the sender of `node` to do; waits for it.
     pub fn next_work(&self, node: i32) -> Work {
-        let patience = Duration::from_millis(self.config.client.request_timeout_ms);
+        let request_timeout = Duration::from_millis(self.config.client.request_timeout_ms);
         let mut state = self.lock();
         loop {
             if state.stopped {
                 return Work::Stop;
             }
             let now = Instant::now();
-            if let Some(work) = state.work_of(node, now, self.config.max_in_flight, patience) {
+            if let Some(work) = state.work_of(node, now, self.config.max_in_flight, request_timeout)
+            {
                 return work;
             }
-            let until = state.next_event(node, self.config.max_in_flight, patience);
+            let until = state.next_event(node, self.config.max_in_flight, request_timeout);
             state.idle_senders += 1;
             state = match until {
                 None => self.work.wait(state).unwrap_or_else(PoisonError::into_inner),
@@ -244,16 +245,16 @@ impl<O> State<O> {
         }
     }
 
-    /// What is to be done for the node `id` at `now`, whose answers may take `patience`.
+    /// What is to be done for the node `id` at `now`, whose answers may take `request_timeout`.
     pub fn work_of(
         &mut self,
         id: i32,
         now: Instant,
         max_in_flight: usize,
-        patience: Duration,
+        request_timeout: Duration,
     ) -> Option<Work<O>> {
         let node = self.nodes.get_mut(&id)?;
-        if node.sent.front().is_some_and(|&at| now >= at + patience) {
+        if node.sent.front().is_some_and(|&at| now >= at + request_timeout) {
             return Some(Work::Overdue);
         }
         if node.sent.len() >= max_in_flight {
@@ -273,9 +274,14 @@ impl<O> State<O> {
     }
 
     /// When [`State::work_of`] has something next, unless an answer or a record comes first.
-    pub fn next_event(&self, id: i32, max_in_flight: usize, patience: Duration) -> Option<Instant> {
+    pub fn next_event(
+        &self,
+        id: i32,
+        max_in_flight: usize,
+        request_timeout: Duration,
+    ) -> Option<Instant> {
         let node = self.nodes.get(&id)?;
-        let overdue = node.sent.front().map(|&at| at + patience);
+        let overdue = node.sent.front().map(|&at| at + request_timeout);
         let sendable = if node.sent.len() < max_in_flight {
             node.slots.iter().filter_map(|&slot| self.queues.sendable_at(slot)).min()
         } else {

@@ -47,9 +47,9 @@ impl Bed {
     /// Adds a record that fills its batch, drains and seals the batch.
     fn send_one(&mut self) -> Batch {
         self.add(&[0; 150]);
-        self.queues.set_hurry(true);
+        self.queues.set_flushing(true);
         let batch = self.drain_one();
-        self.queues.set_hurry(false);
+        self.queues.set_flushing(false);
         batch
     }
 

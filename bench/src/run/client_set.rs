@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     consumers::Read,
     driver::{self, Consuming, Process, Processes},
-    job::{Clock, Job, Place, wake_on_time},
+    job::{Clock, Job, SetPosition, wake_on_time},
     producers::{Handed, Share},
 };
 use crate::{accounting::process::Usage, recording::Acknowledgements, result::WorkerClock};
@@ -32,9 +32,9 @@ use crate::{accounting::process::Usage, recording::Acknowledgements, result::Wor
 const RECORDERS: u32 = 8;
 
 /// The clients of one process, local or remote. Each load calls these methods in order.
-pub trait Crew {
+pub trait ClientSet {
     /// Connects its clients of `job`; returns what client its producers are, if it has any.
-    fn prepare(&mut self, job: &Job, place: Place) -> Result<Option<String>>;
+    fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>>;
     /// Lets the load begin `at`, which is a little ahead.
     fn start(&mut self, at: Instant) -> Result<()>;
     /// Lets its consumers read, which may be long after the start.
@@ -42,7 +42,7 @@ pub trait Crew {
     /// How far it is.
     fn status(&mut self) -> Result<Status>;
     /// Ends the load.
-    fn finish(&mut self) -> Result<Harvest>;
+    fn finish(&mut self) -> Result<ClientResults>;
     /// How its clock stands to ours, where it has another.
     fn clock(&self) -> Option<WorkerClock> {
         None
@@ -66,7 +66,7 @@ pub struct Status {
 
 /// What a client set recorded during one load.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Harvest {
+pub struct ClientResults {
     /// What was handed over.
     pub handed: Handed,
     /// What was acknowledged.
@@ -117,8 +117,8 @@ impl Local {
     }
 }
 
-impl Crew for Local {
-    fn prepare(&mut self, job: &Job, place: Place) -> Result<Option<String>> {
+impl ClientSet for Local {
+    fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>> {
         let shared = Arc::new(Shared {
             job: job.clone(),
             producer_cpu: self.producer_cpu,
@@ -135,9 +135,9 @@ impl Crew for Local {
         });
         let mut load = Load { shared, producers: Vec::new(), readers: Vec::new() };
         let mut client = None;
-        for (turn, number) in job.producers(place).enumerate() {
+        for (index, number) in job.producers(place).enumerate() {
             let (thread, name) =
-                load.spawn(move |shared, ready| shared.produce(number, turn, &ready))?;
+                load.spawn(move |shared, ready| shared.produce(number, index, &ready))?;
             load.producers.push(thread);
             client = name;
         }
@@ -172,21 +172,21 @@ impl Crew for Local {
         })
     }
 
-    fn finish(&mut self) -> Result<Harvest> {
+    fn finish(&mut self) -> Result<ClientResults> {
         let mut load = self.load.take().ok_or_else(unprepared)?;
         load.shared.end();
-        let mut harvest = Harvest::default();
+        let mut results = ClientResults::default();
         for thread in load.producers.drain(..) {
-            harvest.handed.add(joined(thread)?);
+            results.handed.add(joined(thread)?);
         }
         for (subscription, thread) in load.readers.drain(..) {
-            harvest.read.push((subscription, joined(thread)?));
+            results.read.push((subscription, joined(thread)?));
         }
         for recorder in &load.shared.recorders {
             let mut recorder = recorder.lock().unwrap_or_else(PoisonError::into_inner);
-            harvest.acks.add(std::mem::take(&mut recorder));
+            results.acks.add(std::mem::take(&mut recorder));
         }
-        Ok(harvest)
+        Ok(results)
     }
 }
 
@@ -233,7 +233,7 @@ impl Shared {
         self.may_read.get_or_init(|| ());
     }
 
-    fn produce(&self, number: u32, turn: usize, ready: &Ready) -> Option<Handed> {
+    fn produce(&self, number: u32, index: usize, ready: &Ready) -> Option<Handed> {
         wake_on_time();
         self.producer_cpu.map_or(Ok(()), |cpu| keep_on(&[cpu])).ok()?;
         let producer = driver::producer(&self.job, self.process.as_deref(), number);
@@ -244,7 +244,7 @@ impl Shared {
             clock: (*self.clock.wait())?,
             number,
             handed: Handed::default(),
-            recorder: &self.recorders[turn % self.recorders.len()],
+            recorder: &self.recorders[index % self.recorders.len()],
             acknowledged: &self.acknowledged,
             over: &self.over,
         };

@@ -1,4 +1,4 @@
-//! Times and durations as ISO 8601 writes them, as `kafka-consumer-groups.sh` takes them.
+//! Parses the ISO 8601 times and durations that `kafka-consumer-groups.sh` accepts.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,4 @@
-//! A target as a report shows it: under one name and in one colour from the first line to the last.
+//! A target with the name and colour that identify it throughout a report.
 
 use crate::result::{RunResult, TargetResult};
 
@@ -7,7 +7,7 @@ pub const TINTS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
 
 /// One target of one run.
 #[derive(Clone, Debug)]
-pub struct Entrant<'r> {
+pub struct TargetView<'r> {
     /// The target's name, with the number of its run where several have one of that name.
     pub name: String,
     /// Class of its colour.
@@ -18,7 +18,7 @@ pub struct Entrant<'r> {
     pub target: &'r TargetResult,
 }
 
-impl<'r> Entrant<'r> {
+impl<'r> TargetView<'r> {
     /// All targets of these runs, in order.
     pub fn all(runs: &[&'r RunResult]) -> Vec<Self> {
         let targets = || {
@@ -26,7 +26,7 @@ impl<'r> Entrant<'r> {
             numbered.flat_map(|(at, run)| run.targets.iter().map(move |it| (at + 1, *run, it)))
         };
         let tints = TINTS.into_iter().cycle();
-        let entrant = |((number, run, target), tint): ((usize, _, &'r TargetResult), _)| {
+        let view = |((number, run, target), tint): ((usize, _, &'r TargetResult), _)| {
             let namesakes = targets().filter(|(_, _, other)| other.name == target.name).count();
             let name = match namesakes {
                 0 | 1 => target.name.clone(),
@@ -34,7 +34,7 @@ impl<'r> Entrant<'r> {
             };
             Self { name, tint, run, target }
         };
-        targets().zip(tints).map(entrant).collect()
+        targets().zip(tints).map(view).collect()
     }
 
     /// Why its figures do not count, or `None` when they do.
@@ -90,7 +90,7 @@ mod tests {
     fn namesakes_of_two_runs_are_told_apart() {
         let (first, second) = (run(&["millrace", "kafka"]), run(&["millrace"]));
         let names: Vec<_> =
-            Entrant::all(&[&first, &second]).into_iter().map(|it| it.name).collect();
+            TargetView::all(&[&first, &second]).into_iter().map(|it| it.name).collect();
         assert_eq!(names, ["millrace (1)", "kafka", "millrace (2)"]);
     }
 
@@ -100,7 +100,7 @@ mod tests {
         run.valid = false;
         run.targets[1].valid = false;
         let bad = |run: &RunResult| -> Vec<bool> {
-            Entrant::all(&[run]).iter().map(|it| it.invalid().is_some()).collect()
+            TargetView::all(&[run]).iter().map(|it| it.invalid().is_some()).collect()
         };
         assert_eq!(bad(&run), [false, true]);
         run.targets[1].valid = true;

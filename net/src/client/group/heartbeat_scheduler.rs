@@ -16,7 +16,7 @@ use crate::{
 
 /// Offsets that are waiting to be committed.
 #[derive(Clone, Debug)]
-pub struct Order {
+pub struct PendingCommit {
     /// A sequence number that increases with each commit.
     pub number: u64,
     /// The member ID and generation to commit with.
@@ -29,24 +29,24 @@ pub struct Order {
 
 /// What the heartbeat thread must do next.
 #[derive(Debug)]
-pub enum Duty {
+pub enum Action {
     /// Wait until this time, or indefinitely with `None`, unless the state changes.
-    Rest(Option<Instant>),
+    Wait(Option<Instant>),
     /// Commit offsets.
-    Commit(Order),
+    Commit(PendingCommit),
     /// Send a heartbeat.
-    Beat(Identity),
+    Heartbeat(Identity),
     /// Check whether the JoinGroup response has arrived.
-    Look,
+    CheckJoin,
     /// Send a LeaveGroup request.
     Leave(Identity),
     /// Stop the thread.
-    End,
+    Stop,
 }
 
 /// The schedule of one member's heartbeats and commits.
 #[derive(Debug)]
-pub struct Desk {
+pub struct HeartbeatScheduler {
     heartbeat_interval: Duration,
     max_poll_interval: Duration,
     member: Option<Identity>,
@@ -55,9 +55,9 @@ pub struct Desk {
     /// Whether the heartbeat thread watches for the JoinGroup response between polls.
     is_watching: bool,
     /// When to send the next heartbeat or check for that response.
-    next_beat: Instant,
+    next_heartbeat: Instant,
     polled: Instant,
-    order: Option<Order>,
+    commit: Option<PendingCommit>,
     not_before: Instant,
     last_number: u64,
     done: (u64, Result<()>),
@@ -66,7 +66,7 @@ pub struct Desk {
     is_closing: bool,
 }
 
-impl Desk {
+impl HeartbeatScheduler {
     /// Creates the scheduler of a member that has not joined yet.
     #[must_use]
     pub fn new(config: &GroupConfig, now: Instant) -> Self {
@@ -76,9 +76,9 @@ impl Desk {
             member: None,
             joining: None,
             is_watching: false,
-            next_beat: now,
+            next_heartbeat: now,
             polled: now,
-            order: None,
+            commit: None,
             not_before: now,
             last_number: 0,
             done: (0, Ok(())),
@@ -90,40 +90,44 @@ impl Desk {
 
     /// Returns the action that is due at `now`. A returned commit is dequeued; see
     /// [`HeartbeatScheduler::put_back`].
-    pub fn duty(&mut self, now: Instant) -> Duty {
+    pub fn action(&mut self, now: Instant) -> Action {
         if self.not_before <= now
-            && let Some(order) = self.order.take()
+            && let Some(commit) = self.commit.take()
         {
-            return Duty::Commit(order);
+            return Action::Commit(commit);
         }
         let is_late = now.saturating_duration_since(self.polled) >= self.max_poll_interval;
         let is_out = self.member.is_some() && (is_late || self.is_leaving)
             || self.joining.is_some() && self.is_leaving;
-        if is_out || (self.is_closing && self.order.is_none()) {
+        if is_out || (self.is_closing && self.commit.is_none()) {
             // A static member's place is kept for it: who goes without a word comes back.
             return match self.member.take().or(self.joining.take()) {
                 Some(member) => {
                     self.refusal = Some(ErrorCode::UnknownMemberId);
-                    if member.instance_id.is_none() { Duty::Leave(member) } else { self.duty(now) }
+                    if member.instance_id.is_none() {
+                        Action::Leave(member)
+                    } else {
+                        self.action(now)
+                    }
                 }
-                None => Duty::End,
+                None => Action::Stop,
             };
         }
-        let order = self.order.is_some().then_some(self.not_before);
-        let is_due = self.next_beat <= now;
+        let commit = self.commit.is_some().then_some(self.not_before);
+        let is_due = self.next_heartbeat <= now;
         if is_due {
-            self.next_beat = now + self.heartbeat_interval;
+            self.next_heartbeat = now + self.heartbeat_interval;
         }
         let Some(member) = &self.member else {
-            let look = self.is_watching.then_some(self.next_beat);
-            let rest = Duty::Rest(look.into_iter().chain(order).min());
-            return if is_due && self.is_watching { Duty::Look } else { rest };
+            let check_join = self.is_watching.then_some(self.next_heartbeat);
+            let wait = Action::Wait(check_join.into_iter().chain(commit).min());
+            return if is_due && self.is_watching { Action::CheckJoin } else { wait };
         };
         if is_due {
-            return Duty::Beat(member.clone());
+            return Action::Heartbeat(member.clone());
         }
-        let times = [Some(self.next_beat), Some(self.polled + self.max_poll_interval), order];
-        Duty::Rest(times.into_iter().flatten().min())
+        let times = [Some(self.next_heartbeat), Some(self.polled + self.max_poll_interval), commit];
+        Action::Wait(times.into_iter().flatten().min())
     }
 
     /// The caller polls at `now`.
@@ -135,21 +139,21 @@ impl Desk {
     pub fn belong(&mut self, member: Identity, now: Instant) {
         (self.member, self.joining) = (Some(member), None);
         (self.refusal, self.is_leaving, self.is_watching) = (None, false, false);
-        self.next_beat = now + self.heartbeat_interval;
+        self.next_heartbeat = now + self.heartbeat_interval;
     }
 
     /// Like [`HeartbeatScheduler::belong`], but a heartbeat is due at once, because the JoinGroup
     /// response may have waited between polls.
     pub fn let_in(&mut self, member: Identity, now: Instant) {
         self.belong(member, now);
-        self.next_beat = now;
+        self.next_heartbeat = now;
     }
 
     /// Starts or stops watching for the JoinGroup response.
     pub fn watch(&mut self, is_watching: bool, now: Instant) {
         self.is_watching = is_watching && self.member.is_none();
         if self.is_watching {
-            self.next_beat = now + self.heartbeat_interval;
+            self.next_heartbeat = now + self.heartbeat_interval;
         }
     }
 
@@ -191,26 +195,26 @@ impl Desk {
     }
 
     /// Queues a commit and returns its number. It absorbs a commit that is still queued.
-    pub fn order(&mut self, identity: Identity, offsets: Offsets, deadline: Instant) -> u64 {
+    pub fn queue_commit(&mut self, identity: Identity, offsets: Offsets, deadline: Instant) -> u64 {
         self.last_number += 1;
         let number = self.last_number;
-        let mut order = Order { number, identity, offsets, deadline };
-        if let Some(before) = self.order.take() {
-            add_older(&mut order, before);
+        let mut commit = PendingCommit { number, identity, offsets, deadline };
+        if let Some(before) = self.commit.take() {
+            add_older(&mut commit, before);
         }
-        self.order = Some(order);
+        self.commit = Some(commit);
         number
     }
 
     /// Requeues `commit` for a retry at `at`, or fails it if that is past its deadline.
-    pub fn put_back(&mut self, order: Order, error: ClientError, at: Instant) {
-        if at >= order.deadline {
-            return self.finish(order.number, Err(error));
+    pub fn put_back(&mut self, commit: PendingCommit, error: ClientError, at: Instant) {
+        if at >= commit.deadline {
+            return self.finish(commit.number, Err(error));
         }
         self.not_before = at;
-        match &mut self.order {
-            Some(newer) => add_older(newer, order),
-            None => self.order = Some(order),
+        match &mut self.commit {
+            Some(newer) => add_older(newer, commit),
+            None => self.commit = Some(commit),
         }
     }
 
@@ -221,7 +225,7 @@ impl Desk {
 
     /// Whether a commit is queued or in flight.
     #[must_use]
-    pub fn has_orders(&self) -> bool {
+    pub fn has_pending_commits(&self) -> bool {
         self.done.0 < self.last_number
     }
 
@@ -243,10 +247,10 @@ impl Desk {
 }
 
 /// Merges the offsets of an older commit by the same member into `commit`. Newer offsets win.
-fn add_older(order: &mut Order, older: Order) {
-    if order.identity == older.identity {
-        let newer = std::mem::replace(&mut order.offsets, older.offsets);
-        order.offsets.extend(newer);
+fn add_older(commit: &mut PendingCommit, older: PendingCommit) {
+    if commit.identity == older.identity {
+        let newer = std::mem::replace(&mut commit.offsets, older.offsets);
+        commit.offsets.extend(newer);
     }
 }
 
@@ -260,10 +264,10 @@ mod tests {
         Identity { member_id: "me".to_owned(), generation: 1, instance_id }
     }
 
-    fn desk(start: Instant, instance_id: Option<&str>) -> Desk {
-        let mut desk = Desk::new(&GroupConfig::default(), start);
-        desk.belong(identity(instance_id), start);
-        desk
+    fn scheduler(start: Instant, instance_id: Option<&str>) -> HeartbeatScheduler {
+        let mut scheduler = HeartbeatScheduler::new(&GroupConfig::default(), start);
+        scheduler.belong(identity(instance_id), start);
+        scheduler
     }
 
     fn offsets(list: &[(i32, i64)]) -> Offsets {
@@ -274,35 +278,39 @@ mod tests {
     fn a_member_beats_until_nobody_polls() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
-        let mut desk = desk(start, None);
-        assert!(matches!(desk.duty(start), Duty::Rest(Some(at)) if at == after(3_000)));
-        assert!(matches!(desk.duty(after(3_000)), Duty::Beat(_)));
-        assert!(matches!(desk.duty(after(3_001)), Duty::Rest(Some(at)) if at == after(6_000)));
-        desk.polled(after(10_000));
-        assert!(matches!(desk.duty(after(300_000)), Duty::Beat(_)));
-        assert!(matches!(desk.duty(after(310_000)), Duty::Leave(_)));
-        assert_eq!(desk.take_refusal(), Some(ErrorCode::UnknownMemberId));
-        assert!(matches!(desk.duty(after(320_000)), Duty::Rest(None)));
+        let mut scheduler = scheduler(start, None);
+        assert!(matches!(scheduler.action(start), Action::Wait(Some(at)) if at == after(3_000)));
+        assert!(matches!(scheduler.action(after(3_000)), Action::Heartbeat(_)));
+        assert!(
+            matches!(scheduler.action(after(3_001)), Action::Wait(Some(at)) if at == after(6_000))
+        );
+        scheduler.polled(after(10_000));
+        assert!(matches!(scheduler.action(after(300_000)), Action::Heartbeat(_)));
+        assert!(matches!(scheduler.action(after(310_000)), Action::Leave(_)));
+        assert_eq!(scheduler.take_refusal(), Some(ErrorCode::UnknownMemberId));
+        assert!(matches!(scheduler.action(after(320_000)), Action::Wait(None)));
     }
 
     #[test]
     fn a_static_member_goes_without_a_word() {
         let start = Instant::now();
-        let mut desk = desk(start, Some("lasting"));
-        desk.close();
-        assert!(matches!(desk.duty(start), Duty::End));
+        let mut scheduler = scheduler(start, Some("lasting"));
+        scheduler.close();
+        assert!(matches!(scheduler.action(start), Action::Stop));
     }
 
     /// The others waited for it until its session was over.
     #[test]
     fn who_ends_while_it_joins_leaves_too() {
         let start = Instant::now();
-        let mut desk = desk(start, None);
-        desk.join(identity(None));
-        assert!(matches!(desk.duty(start), Duty::Rest(None)));
-        desk.close();
-        assert!(matches!(desk.duty(start), Duty::Leave(member) if member == identity(None)));
-        assert!(matches!(desk.duty(start), Duty::End));
+        let mut scheduler = scheduler(start, None);
+        scheduler.join(identity(None));
+        assert!(matches!(scheduler.action(start), Action::Wait(None)));
+        scheduler.close();
+        assert!(
+            matches!(scheduler.action(start), Action::Leave(member) if member == identity(None))
+        );
+        assert!(matches!(scheduler.action(start), Action::Stop));
     }
 
     /// Who worked on in the middle of a rebalance for longer than its session was thrown out.
@@ -310,58 +318,69 @@ mod tests {
     fn a_member_that_was_let_in_beats_though_nobody_polls() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
-        let mut desk = desk(start, None);
-        desk.join(identity(None));
-        desk.watch(true, start);
-        assert!(matches!(desk.duty(start), Duty::Rest(Some(at)) if at == after(3_000)));
-        assert!(matches!(desk.duty(after(3_000)), Duty::Look));
-        assert!(matches!(desk.duty(after(3_001)), Duty::Rest(Some(at)) if at == after(6_000)));
-        assert!(matches!(desk.duty(after(6_000)), Duty::Look));
+        let mut scheduler = scheduler(start, None);
+        scheduler.join(identity(None));
+        scheduler.watch(true, start);
+        assert!(matches!(scheduler.action(start), Action::Wait(Some(at)) if at == after(3_000)));
+        assert!(matches!(scheduler.action(after(3_000)), Action::CheckJoin));
+        assert!(
+            matches!(scheduler.action(after(3_001)), Action::Wait(Some(at)) if at == after(6_000))
+        );
+        assert!(matches!(scheduler.action(after(6_000)), Action::CheckJoin));
         let next = Identity { generation: 2, ..identity(None) };
-        desk.let_in(next.clone(), after(6_000));
-        assert!(matches!(desk.duty(after(6_000)), Duty::Beat(member) if member == next));
-        assert!(matches!(desk.duty(after(6_001)), Duty::Rest(Some(at)) if at == after(9_000)));
-        desk.join(next);
-        desk.watch(true, after(7_000));
-        desk.watch(false, after(7_000));
-        assert!(matches!(desk.duty(after(20_000)), Duty::Rest(None)), "its caller looks");
+        scheduler.let_in(next.clone(), after(6_000));
+        assert!(
+            matches!(scheduler.action(after(6_000)), Action::Heartbeat(member) if member == next)
+        );
+        assert!(
+            matches!(scheduler.action(after(6_001)), Action::Wait(Some(at)) if at == after(9_000))
+        );
+        scheduler.join(next);
+        scheduler.watch(true, after(7_000));
+        scheduler.watch(false, after(7_000));
+        assert!(matches!(scheduler.action(after(20_000)), Action::Wait(None)), "its caller looks");
     }
 
     #[test]
     fn commits_go_before_the_leave_and_newer_ones_take_older_along() {
         let start = Instant::now();
         let deadline = start + Duration::from_secs(60);
-        let mut desk = desk(start, None);
-        let first = desk.order(identity(None), offsets(&[(0, 1), (1, 1)]), deadline);
-        let second = desk.order(identity(None), offsets(&[(0, 2)]), deadline);
-        assert!(desk.has_orders());
-        desk.close();
-        let Duty::Commit(order) = desk.duty(start) else { panic!("a commit comes first") };
-        assert_eq!(order.offsets, offsets(&[(0, 2), (1, 1)]));
+        let mut scheduler = scheduler(start, None);
+        let first = scheduler.queue_commit(identity(None), offsets(&[(0, 1), (1, 1)]), deadline);
+        let second = scheduler.queue_commit(identity(None), offsets(&[(0, 2)]), deadline);
+        assert!(scheduler.has_pending_commits());
+        scheduler.close();
+        let Action::Commit(commit) = scheduler.action(start) else {
+            panic!("a commit comes first")
+        };
+        assert_eq!(commit.offsets, offsets(&[(0, 2), (1, 1)]));
         let later = start + Duration::from_secs(1);
         let error = ClientError::new(Kind::TimedOut, "slow");
-        desk.put_back(order, error.clone(), later);
-        assert!(matches!(desk.duty(start), Duty::Rest(Some(at)) if at == later));
-        let Duty::Commit(order) = desk.duty(later) else { panic!("it is tried again") };
-        assert!(desk.outcome(first).is_none() && desk.has_orders(), "it is on its way");
-        desk.put_back(order, error.clone(), deadline);
-        assert!(!desk.has_orders());
+        scheduler.put_back(commit, error.clone(), later);
+        assert!(matches!(scheduler.action(start), Action::Wait(Some(at)) if at == later));
+        let Action::Commit(commit) = scheduler.action(later) else { panic!("it is tried again") };
+        assert!(
+            scheduler.outcome(first).is_none() && scheduler.has_pending_commits(),
+            "it is on its way"
+        );
+        scheduler.put_back(commit, error.clone(), deadline);
+        assert!(!scheduler.has_pending_commits());
         assert_eq!(
-            (desk.outcome(first), desk.outcome(second)),
+            (scheduler.outcome(first), scheduler.outcome(second)),
             (Some(Err(error.clone())), Some(Err(error)))
         );
-        assert!(matches!(desk.duty(deadline), Duty::Leave(_)));
-        assert!(matches!(desk.duty(deadline), Duty::End));
+        assert!(matches!(scheduler.action(deadline), Action::Leave(_)));
+        assert!(matches!(scheduler.action(deadline), Action::Stop));
     }
 
     #[test]
     fn a_refusal_of_what_an_earlier_generation_said_is_none() {
-        let mut desk = desk(Instant::now(), None);
+        let mut scheduler = scheduler(Instant::now(), None);
         let before = Identity { generation: 0, ..identity(None) };
-        desk.refused(&before, ErrorCode::IllegalGeneration);
-        assert_eq!(desk.take_refusal(), None);
-        desk.refused(&identity(None), ErrorCode::RebalanceInProgress);
-        assert_eq!(desk.take_refusal(), Some(ErrorCode::RebalanceInProgress));
-        assert_eq!(desk.take_refusal(), None, "once");
+        scheduler.refused(&before, ErrorCode::IllegalGeneration);
+        assert_eq!(scheduler.take_refusal(), None);
+        scheduler.refused(&identity(None), ErrorCode::RebalanceInProgress);
+        assert_eq!(scheduler.take_refusal(), Some(ErrorCode::RebalanceInProgress));
+        assert_eq!(scheduler.take_refusal(), None, "once");
     }
 }

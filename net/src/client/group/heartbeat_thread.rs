@@ -12,10 +12,10 @@ use std::{
 
 use super::{
     coordinator::Coordinator,
-    desk::{Desk, Duty, Order},
+    heartbeat_scheduler::{Action, HeartbeatScheduler, PendingCommit},
     members,
     offsets::{self, Identity, Offsets},
-    question::Question,
+    pending_request::PendingRequest,
     settings::GroupConfig,
 };
 use crate::{
@@ -28,57 +28,61 @@ use crate::{
 };
 
 /// How long to wait when checking for a response that may not have arrived.
-const GLANCE: Duration = Duration::from_millis(2);
+const CHECK_TIMEOUT: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
 struct Shared {
-    desk: Mutex<Desk>,
+    scheduler: Mutex<HeartbeatScheduler>,
     /// A JoinGroup that may complete between polls. Lock it before the scheduler.
-    question: Mutex<Option<Question>>,
+    pending: Mutex<Option<PendingRequest>>,
     /// Signalled when the scheduler's state changes.
     changed: Condvar,
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Desk> {
-        self.desk.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, HeartbeatScheduler> {
+        self.scheduler.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn question(&self) -> MutexGuard<'_, Option<Question>> {
-        self.question.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> MutexGuard<'_, Option<PendingRequest>> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Desk) -> T) -> T {
+    fn change<T>(&self, change: impl FnOnce(&mut HeartbeatScheduler) -> T) -> T {
         let result = change(&mut self.lock());
         self.changed.notify_all();
         result
     }
 
-    fn wait<'a>(&self, desk: MutexGuard<'a, Desk>, until: Option<Instant>) -> MutexGuard<'a, Desk> {
+    fn wait<'a>(
+        &self,
+        scheduler: MutexGuard<'a, HeartbeatScheduler>,
+        until: Option<Instant>,
+    ) -> MutexGuard<'a, HeartbeatScheduler> {
         let Some(until) = until else {
-            return self.changed.wait(desk).unwrap_or_else(PoisonError::into_inner);
+            return self.changed.wait(scheduler).unwrap_or_else(PoisonError::into_inner);
         };
         let left = until.saturating_duration_since(Instant::now());
-        self.changed.wait_timeout(desk, left).unwrap_or_else(PoisonError::into_inner).0
+        self.changed.wait_timeout(scheduler, left).unwrap_or_else(PoisonError::into_inner).0
     }
 }
 
 /// A handle to the thread, which stops on [`HeartbeatThread::close`] or on drop.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct HeartbeatThread {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Keeper {
+impl HeartbeatThread {
     /// Starts the thread; it connects when there is something to say.
     ///
     /// # Errors
     /// `Invalid` when the system has no thread left.
     pub fn start(group_id: &str, config: &GroupConfig, client: ClientConfig) -> Result<Self> {
-        let desk = Mutex::new(Desk::new(config, Instant::now()));
-        let (question, changed) = (Mutex::default(), Condvar::new());
-        let shared = Arc::new(Shared { desk, question, changed });
+        let scheduler = Mutex::new(HeartbeatScheduler::new(config, Instant::now()));
+        let (pending, changed) = (Mutex::default(), Condvar::new());
+        let shared = Arc::new(Shared { scheduler, pending, changed });
         let worker = Worker {
             shared: shared.clone(),
             first_backoff_ms: client.retry_backoff_ms,
@@ -96,52 +100,52 @@ impl Keeper {
 
     /// The caller polls; returns what has ended its membership, if anything, once.
     pub fn polled(&self) -> Option<ErrorCode> {
-        let mut desk = self.shared.lock();
-        desk.polled(Instant::now());
-        desk.take_refusal()
+        let mut scheduler = self.shared.lock();
+        scheduler.polled(Instant::now());
+        scheduler.take_refusal()
     }
 
     /// Sends no heartbeats while it joins as `member`.
     pub fn join(&self, member: Identity) {
-        self.shared.change(|desk| desk.join(member));
+        self.shared.change(|scheduler| scheduler.join(member));
     }
 
     /// Sends heartbeats as `member` from now on.
     pub fn belong(&self, member: Identity) {
-        self.shared.change(|desk| desk.belong(member, Instant::now()));
+        self.shared.change(|scheduler| scheduler.belong(member, Instant::now()));
     }
 
     /// Watches for the JoinGroup response until [`HeartbeatThread::take_back`], and starts
     /// heartbeats when it arrives.
-    pub fn watch(&self, question: Question) {
-        *self.shared.question() = Some(question);
-        self.shared.change(|desk| desk.watch(true, Instant::now()));
+    pub fn watch(&self, pending: PendingRequest) {
+        *self.shared.pending() = Some(pending);
+        self.shared.change(|scheduler| scheduler.watch(true, Instant::now()));
     }
 
     /// Takes back the request that was passed to [`HeartbeatThread::watch`], if any.
-    pub fn take_back(&self) -> Option<Question> {
-        let question = self.shared.question().take()?;
-        self.shared.change(|desk| desk.watch(false, Instant::now()));
-        Some(question)
+    pub fn take_back(&self) -> Option<PendingRequest> {
+        let pending = self.shared.pending().take()?;
+        self.shared.change(|scheduler| scheduler.watch(false, Instant::now()));
+        Some(pending)
     }
 
     /// Waits until all that was to be committed is, or was refused, until `until` at most. Returns
     /// whether that is so.
     #[must_use]
     pub fn has_committed(&self, until: Instant) -> bool {
-        let mut desk = self.shared.lock();
-        while desk.has_orders() {
+        let mut scheduler = self.shared.lock();
+        while scheduler.has_pending_commits() {
             if Instant::now() >= until {
                 return false;
             }
-            desk = self.shared.wait(desk, Some(until));
+            scheduler = self.shared.wait(scheduler, Some(until));
         }
         true
     }
 
     /// Queues an asynchronous commit and returns its number.
     pub fn commit_later(&self, identity: Identity, offsets: Offsets, deadline: Instant) -> u64 {
-        self.shared.change(|desk| desk.order(identity, offsets, deadline))
+        self.shared.change(|scheduler| scheduler.queue_commit(identity, offsets, deadline))
     }
 
     /// Commits offsets and waits for the coordinator's word.
@@ -150,16 +154,16 @@ impl Keeper {
     /// Its refusal, or that it did not answer before `deadline`.
     pub fn commit(&self, identity: Identity, offsets: Offsets, deadline: Instant) -> Result<()> {
         let number = self.commit_later(identity, offsets, deadline);
-        let mut desk = self.shared.lock();
+        let mut scheduler = self.shared.lock();
         loop {
-            if let Some(result) = desk.outcome(number) {
+            if let Some(result) = scheduler.outcome(number) {
                 return result;
             }
             if Instant::now() >= deadline {
                 let message = "the offset commit timed out; it may or may not have been applied";
                 return Err(ClientError::new(Kind::TimedOut, message));
             }
-            desk = self.shared.wait(desk, Some(deadline));
+            scheduler = self.shared.wait(scheduler, Some(deadline));
         }
     }
 
@@ -167,12 +171,12 @@ impl Keeper {
     pub fn leave(&self) {
         // First: its answer would make a member again of who leaves.
         drop(self.take_back());
-        self.shared.change(Desk::leave);
+        self.shared.change(HeartbeatScheduler::leave);
     }
 
     /// Sends what is to be committed, leaves the group and ends.
     pub fn close(&mut self) {
-        self.shared.change(Desk::close);
+        self.shared.change(HeartbeatScheduler::close);
         if let Some(thread) = self.thread.take() {
             // One that panicked has said so on standard error.
             let _ = thread.join();
@@ -180,7 +184,7 @@ impl Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for HeartbeatThread {
     fn drop(&mut self) {
         self.close();
     }
@@ -197,39 +201,39 @@ struct Worker {
 
 impl Worker {
     fn run(mut self) {
-        while let Some(duty) = self.next_duty() {
-            let deadline = Instant::now() + self.patience();
-            match duty {
-                Duty::Commit(order) => self.commit(order, deadline),
-                Duty::Beat(identity) => self.beat(&identity, deadline),
-                Duty::Look => self.look(),
-                Duty::Leave(identity) => self.leave(&identity, deadline),
-                Duty::Rest(_) | Duty::End => {}
+        while let Some(action) = self.next_action() {
+            let deadline = Instant::now() + self.request_timeout();
+            match action {
+                Action::Commit(commit) => self.commit(commit, deadline),
+                Action::Heartbeat(identity) => self.heartbeat(&identity, deadline),
+                Action::CheckJoin => self.check_join(),
+                Action::Leave(identity) => self.leave(&identity, deadline),
+                Action::Wait(_) | Action::Stop => {}
             }
         }
     }
 
-    fn next_duty(&self) -> Option<Duty> {
-        let mut desk = self.shared.lock();
+    fn next_action(&self) -> Option<Action> {
+        let mut scheduler = self.shared.lock();
         loop {
-            match desk.duty(Instant::now()) {
-                Duty::Rest(until) => desk = self.shared.wait(desk, until),
-                Duty::End => return None,
-                duty => return Some(duty),
+            match scheduler.action(Instant::now()) {
+                Action::Wait(until) => scheduler = self.shared.wait(scheduler, until),
+                Action::Stop => return None,
+                action => return Some(action),
             }
         }
     }
 
     /// The timeout of one request.
-    fn patience(&self) -> Duration {
+    fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.links.config().request_timeout_ms)
     }
 
-    fn commit(&mut self, order: Order, deadline: Instant) {
+    fn commit(&mut self, commit: PendingCommit, deadline: Instant) {
         let group_id = self.coordinator.group_id().to_owned();
-        let deadline = deadline.min(order.deadline);
+        let deadline = deadline.min(commit.deadline);
         let result = self.coordinator.with(&mut self.links, deadline, |links, node_id| {
-            let (identity, offsets) = (&order.identity, &order.offsets);
+            let (identity, offsets) = (&commit.identity, &commit.offsets);
             let refused = offsets::commit(links, node_id, &group_id, identity, offsets, deadline)?;
             match refused.into_iter().next() {
                 None => Ok(()),
@@ -241,15 +245,15 @@ impl Worker {
         match result {
             Err(error) if error.is_retriable() => {
                 let at = Instant::now() + self.backoff.next_wait();
-                self.shared.change(|desk| desk.put_back(order, error, at));
+                self.shared.change(|scheduler| scheduler.put_back(commit, error, at));
             }
             result => {
                 self.backoff = Backoff::new(self.first_backoff_ms);
-                self.shared.change(|desk| {
+                self.shared.change(|scheduler| {
                     if let Err(error) = &result {
-                        desk.refused_as_member(&order.identity, error.code());
+                        scheduler.refused_as_member(&commit.identity, error.code());
                     }
-                    desk.finish(order.number, result);
+                    scheduler.finish(commit.number, result);
                 });
             }
         }
@@ -257,7 +261,7 @@ impl Worker {
 
     /// A heartbeat that does not get through is followed by the next one in its time; the session
     /// outlasts several.
-    fn beat(&mut self, identity: &Identity, deadline: Instant) {
+    fn heartbeat(&mut self, identity: &Identity, deadline: Instant) {
         let mut request = HeartbeatRequest::default();
         request.group_id = self.coordinator.group_id().into();
         request.generation_id = identity.generation;
@@ -271,18 +275,18 @@ impl Worker {
         if let Err(error) = result
             && !error.is_retriable()
         {
-            self.shared.change(|desk| desk.refused(identity, error.code()));
+            self.shared.change(|scheduler| scheduler.refused(identity, error.code()));
         }
     }
 
     /// Checks for a successful JoinGroup response. The next poll handles any error.
-    fn look(&self) {
-        let mut place = self.shared.question();
-        let Some(question) = &mut *place else { return };
-        if question.wait(Instant::now() + GLANCE) == Ok(true)
-            && let Some(member) = question.member(self.instance_id.as_deref())
+    fn check_join(&self) {
+        let mut place = self.shared.pending();
+        let Some(pending) = &mut *place else { return };
+        if pending.wait(Instant::now() + CHECK_TIMEOUT) == Ok(true)
+            && let Some(member) = pending.member(self.instance_id.as_deref())
         {
-            self.shared.change(|desk| desk.let_in(member, Instant::now()));
+            self.shared.change(|scheduler| scheduler.let_in(member, Instant::now()));
         }
     }
 

@@ -3,26 +3,30 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// How often both clocks are sampled. The fastest sample is used.
-const LOOKS: usize = 16;
+const SAMPLES: usize = 16;
 
 /// A monotonic instant paired with its wall-clock time. Later clock changes do not affect it.
 #[derive(Clone, Copy, Debug)]
-pub struct Dial {
+pub struct ClockAnchor {
     /// An instant.
     pub at: Instant,
     /// The wall-clock time of that instant, in nanoseconds since the Unix epoch.
     pub ns: i64,
 }
 
-impl Dial {
+impl ClockAnchor {
     /// Anchors the monotonic clock to the current wall-clock time.
     pub fn wall() -> Self {
-        let look = |_| {
+        let sample = |_| {
             let at = Instant::now();
             let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             (at.elapsed(), Self { at, ns: signed_ns(wall) })
         };
-        (0..LOOKS).map(look).min_by_key(|(took, _)| *took).expect("there is at least one sample").1
+        (0..SAMPLES)
+            .map(sample)
+            .min_by_key(|(took, _)| *took)
+            .expect("there is at least one sample")
+            .1
     }
 
     /// Converts `instant` to a timestamp.

@@ -18,18 +18,18 @@ use crate::{
 
 /// A request that was sent, and its response once that has arrived.
 #[derive(Debug)]
-pub struct Question {
+pub struct PendingRequest {
     link: Link,
     id: i32,
     version: i16,
     is_join: bool,
     overdue: Instant,
     /// The timeout for reading a response that has started to arrive.
-    patience: Duration,
-    answer: Option<Result<Chain>>,
+    request_timeout: Duration,
+    response: Option<Result<Chain>>,
 }
 
-impl Question {
+impl PendingRequest {
     /// The request that went out over `link` under this id and in this version, a JoinGroup or a
     /// SyncGroup, which is answered before `overdue`.
     #[must_use]
@@ -38,9 +38,9 @@ impl Question {
         (id, version): (i32, i16),
         is_join: bool,
         overdue: Instant,
-        patience: Duration,
+        request_timeout: Duration,
     ) -> Self {
-        Self { link, id, version, is_join, overdue, patience, answer: None }
+        Self { link, id, version, is_join, overdue, request_timeout, response: None }
     }
 
     /// Whether it is a JoinGroup.
@@ -54,19 +54,19 @@ impl Question {
     /// # Errors
     /// That it is overdue, or the connection's.
     pub fn wait(&mut self, until: Instant) -> Result<bool> {
-        if self.answer.is_none() {
-            self.answer = self.look(until).transpose();
+        if self.response.is_none() {
+            self.response = self.try_receive(until).transpose();
         }
-        match &self.answer {
+        match &self.response {
             None => Ok(false),
             Some(Ok(_)) => Ok(true),
             Some(Err(error)) => Err(error.clone()),
         }
     }
 
-    fn look(&mut self, until: Instant) -> Result<Option<Chain>> {
+    fn try_receive(&mut self, until: Instant) -> Result<Option<Chain>> {
         if self.link.wait_readable(until.min(self.overdue))? {
-            return self.link.receive(self.id, Instant::now() + self.patience).map(Some);
+            return self.link.receive(self.id, Instant::now() + self.request_timeout).map(Some);
         }
         if Instant::now() < self.overdue {
             return Ok(None);
@@ -80,15 +80,15 @@ impl Question {
     /// # Errors
     /// `Protocol` when the bytes are not such an answer.
     pub fn read<R: Request>(&self) -> Result<R::Response<'_>> {
-        let frame = self.answer.as_ref().and_then(|answer| answer.as_ref().ok());
+        let frame = self.response.as_ref().and_then(|response| response.as_ref().ok());
         self.link.read::<R>(frame.expect("the caller waited for the response"), self.version)
     }
 
     /// Returns the member's new identity, if a successful JoinGroup response has arrived.
     #[must_use]
     pub fn member(&self, instance_id: Option<&str>) -> Option<Identity> {
-        let has_answer = self.is_join && matches!(self.answer, Some(Ok(_)));
-        let response = has_answer.then(|| self.read::<JoinGroupRequest>())?.ok()?;
+        let has_response = self.is_join && matches!(self.response, Some(Ok(_)));
+        let response = has_response.then(|| self.read::<JoinGroupRequest>())?.ok()?;
         let is_in = ErrorCode::from_i16(response.error_code).is_none();
         is_in.then(|| Identity {
             member_id: response.member_id.into_string(),
