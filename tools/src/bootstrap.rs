@@ -53,7 +53,7 @@ pub struct Administration {
     /// Client properties file, with Kafka's setting names
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// Timeout for each request in ms, including retries [default: 60000]
+    /// Timeout for each operation in ms, including retries [default: 60000]
     #[arg(long, value_name = "MS")]
     timeout_ms: Option<u64>,
 }

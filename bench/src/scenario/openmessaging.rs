@@ -26,7 +26,7 @@ pub(super) fn parse(origin: &str, text: &str) -> Result<Scenario> {
         let taken = pair.and_then(|(name, value)| take(&mut scenario, name, value));
         if taken.is_none() {
             return Err(ClientError::invalid(format!(
-                "{origin}:{number}: unsupported workload setting `{line}`"
+                "{origin}:{number}: {line}: unsupported workload setting"
             )));
         }
     }

@@ -34,9 +34,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::InvalidTimestamp => "the timestamp is outside the range that the topic allows",
         ErrorCode::UnsupportedVersion => "the broker does not support this API version",
         ErrorCode::TopicAlreadyExists => "the topic already exists",
-        ErrorCode::InvalidPartitions => {
-            "the partition count must be positive and can only increase"
-        }
+        ErrorCode::InvalidPartitions => "the partition count is too low",
         ErrorCode::InvalidReplicationFactor => {
             "the replication factor must be between 1 and the number of brokers"
         }
@@ -44,24 +42,16 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::InvalidConfig => "a setting is unknown or has an invalid value",
         ErrorCode::NotController => "this broker is not the controller",
         ErrorCode::InvalidRequest => "the broker rejected the request as invalid",
-        ErrorCode::UnsupportedForMessageFormat => {
-            "the log's message format is too old for this request"
-        }
+        ErrorCode::UnsupportedForMessageFormat => "the log's message format is too old",
         ErrorCode::PolicyViolation => "the request violates a cluster policy",
-        ErrorCode::OutOfOrderSequenceNumber => {
-            "the sequence number is out of order; earlier batches are missing"
-        }
+        ErrorCode::OutOfOrderSequenceNumber => "earlier batches are missing on the broker",
         ErrorCode::DuplicateSequenceNumber => "the batch is a duplicate and is already in the log",
-        ErrorCode::InvalidProducerEpoch => {
-            "this producer was fenced by a newer epoch of its producer ID"
-        }
+        ErrorCode::InvalidProducerEpoch => "the producer was fenced by a newer epoch",
         ErrorCode::KafkaStorageError => "the broker has a disk error; see the broker's log",
         ErrorCode::UnknownProducerId => "the broker has no state for this producer ID",
         ErrorCode::FencedLeaderEpoch => "the leader epoch is outdated because the leader changed",
         ErrorCode::UnknownLeaderEpoch => "the broker does not know the new leader epoch yet",
-        ErrorCode::UnsupportedCompressionType => {
-            "the codec is not supported; choose another compression.type"
-        }
+        ErrorCode::UnsupportedCompressionType => "unsupported codec; change compression.type",
         ErrorCode::OffsetNotAvailable => "the new leader's high watermark has not caught up yet",
         ErrorCode::InvalidRecord => "the broker rejected a record in the batch",
         ErrorCode::ThrottlingQuotaExceeded => "a quota was exceeded; retry later",
