@@ -102,7 +102,8 @@ fn pairs<'r>(earlier: &'r RunResult, later: &'r RunResult) -> Result<Vec<Pair<'r
 fn other_settings(earlier: &RunResult, later: &RunResult) -> Vec<String> {
     let lines = |run: &RunResult| -> Vec<String> {
         let lines = run.manifest.scenario_toml.lines().map(str::trim);
-        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect()
+        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+        lines.filter(|line| !line.starts_with("description =")).map(str::to_owned).collect()
     };
     let (before, after) = (lines(earlier), lines(later));
     let only = |own: &[String], others: &[String], which: &str| -> Vec<String> {
