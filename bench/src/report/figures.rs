@@ -61,7 +61,7 @@ fn estimate(target: &TargetResult, key: &str, format: fn(f64) -> String) -> Stri
 
 /// Medians of repetitions with their intervals, where there were enough of them.
 pub fn estimates(views: &[TargetView<'_>]) -> Option<Element> {
-    let table = group("Median (95 % bootstrap confidence interval)", &ESTIMATES, views);
+    let table = group("Median (95 % bootstrap interval)", &ESTIMATES, views);
     let are_known = views.iter().any(|it| !it.target.estimates.is_empty());
     are_known.then(|| element("div").with("class", "scroll estimates").child(table))
 }

@@ -103,11 +103,11 @@ fn distribution(views: &[TargetView<'_>]) -> Option<Element> {
     let plot = figure(Some(key), |size| percentiles::plot(views, |it| ack(it.target), size));
     let mut pair = element("div").with("class", "pair");
     if views.iter().any(|it| it.target.end_to_end_latency_us.is_some()) {
-        let until = "from the scheduled send time until a consumer has the record";
+        let until = "from scheduled send time to the consumer";
         let pick: Pick = |it| it.end_to_end_latency_us.as_ref();
         pair = pair.child(half_plot("End-to-end latency", until, views, pick));
     }
-    let seen = "from the actual send time, which hides stalls (coordinated omission)";
+    let seen = "from actual send time (coordinated omission)";
     let pick: Pick = |it| Some(&it.service_latency_us);
     let pair = pair.child(half_plot("Service time", seen, views, pick));
     Some(section("Acknowledgement latency", DISTRIBUTION_NOTE).child(plot).child(pair))

@@ -80,8 +80,8 @@ const PANELS: [Panel<'static>; 10] = [
         format: units::number,
     },
     Panel {
-        title: "Steal",
-        note: "cores that the hypervisor withheld from this virtual machine",
+        title: "CPU steal",
+        note: "cores withheld by the hypervisor",
         value: &|it| it.steal_cores,
         format: units::number,
     },
