@@ -431,7 +431,7 @@ fn a_consumer_says_once_what_it_waits_for_and_goes_on_when_it_is_served() {
         let mut said = BufReader::new(consumer.stderr.take().expect("piped above"));
         let mut line = String::new();
         said.read_line(&mut line).expect("text");
-        assert!(line.starts_with("millrace: retrying: ") && line.contains("t-1"), "{line}");
+        assert!(line.starts_with("millrace: trying again: ") && line.contains("t-1"), "{line}");
         (consumer, said)
     });
     fs::remove_dir(&mark).expect("made above");

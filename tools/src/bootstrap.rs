@@ -31,7 +31,7 @@ impl Bootstrap {
         if let Some(zookeeper) = &self.zookeeper {
             config.bootstrap_servers = from_zookeeper(zookeeper);
             millrace_engine::notice!(
-                "millrace: Millrace does not use ZooKeeper; using --bootstrap-server {} instead",
+                "millrace: there is no ZooKeeper here; using --bootstrap-server {}",
                 config.bootstrap_servers
             );
         } else if let Some(servers) = &self.bootstrap_server {
@@ -42,7 +42,7 @@ impl Bootstrap {
 
 /// Says why something is not done yet that is tried again.
 pub fn report_retry(error: &ClientError) {
-    millrace_engine::notice!("millrace: retrying: {error}");
+    millrace_engine::notice!("millrace: trying again: {error}");
 }
 
 /// Which cluster, for a command that only administers it.

@@ -64,7 +64,7 @@ pub fn apply_file(
     if !unknown.is_empty() {
         let names = unknown.join(", ");
         millrace_engine::notice!(
-            "millrace: {file}: ignoring settings that this client does not support: {names}"
+            "millrace: {file}: ignoring settings unknown to this client: {names}"
         );
     }
     Ok(())
