@@ -14,20 +14,20 @@ use crate::{
     signal::Watch,
 };
 
-/// Where settings come from, weakest first: defaults, file, environment, --set, the other flags.
+/// The sources of settings. Later ones win: defaults, file, environment, --set, the other flags.
 #[derive(Debug, Args)]
 pub struct Settings {
-    /// Directory of the data (log.dirs) [default: millrace-data]
+    /// Data directory (log.dirs) [default: millrace-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
     /// Address to listen on (listeners) [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT")]
     listen: Option<String>,
-    /// Address that clients are told to connect to (advertised.listeners)
+    /// Address to advertise to clients (advertised.listeners)
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
-    /// What clients see: `single`, one broker, or `per-core`, a broker with a port of its own for
-    /// each shard (millrace.listeners.mode) [default: single]
+    /// `single` shows clients one broker; `per-core` shows each shard as a broker with its own
+    /// port (millrace.listeners.mode) [default: single]
     #[arg(long, value_name = "MODE")]
     listeners: Option<String>,
     /// Number of shards (millrace.shards) [default: one per CPU, or per CPU of a cgroup quota]
@@ -36,10 +36,10 @@ pub struct Settings {
     /// CPUs to run on, such as 2-5,8 (millrace.cpu.list) [default: all CPUs of the process]
     #[arg(long, value_name = "LIST")]
     cpu_list: Option<String>,
-    /// File of settings in the syntax of Kafka's server.properties
+    /// Settings file in the format of Kafka's server.properties
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// One setting; may be repeated
+    /// Override one setting; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<String>,
 }
@@ -51,10 +51,10 @@ pub struct Serve {
     settings: Settings,
 }
 
-/// Look at settings
+/// Inspect the broker's configuration
 #[derive(Debug, Subcommand)]
 pub enum Config {
-    /// Print each setting, its value and where it came from
+    /// Print each setting with its effective value and its source
     Explain(Settings),
 }
 
@@ -130,7 +130,7 @@ fn start(config: BrokerConfig, resources: &Resources) -> Outcome<(broker::Runnin
         millrace_engine::notice!("millrace: {line}");
     }
     let watch = Watch::begin()
-        .map_err(|error| Failure::line(format!("cannot wait for signals: {error}")))?;
+        .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
     let running = broker::start(config, resources.options())?;
     watch.running(running.stopper());
     Ok((running, watch))
