@@ -111,7 +111,7 @@ fn a_wildcard_address_needs_an_advertised_one() {
     let listen = format!("0.0.0.0:{}", free_port());
     let arguments = ["--data-dir", &data, "--listen", &listen];
     let failed = serve_until_exit(broker::binary(), &arguments, &Confinement::default());
-    assert_one_line(&failed, &["every address", "--advertise"]);
+    assert_one_line(&failed, &["all interfaces", "--advertise"]);
 }
 
 /// Kafka's usual `PLAINTEXT://:9092`, which took connections by IPv4 only.

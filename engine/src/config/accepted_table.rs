@@ -13,19 +13,19 @@ const MAX: i64 = i64::MAX;
 const INT_MIN: i64 = i32::MIN as i64;
 const INT_MAX: i64 = i32::MAX as i64;
 
-const SECURITY: &str = "Authentication and authorization, which Millrace does not have yet.";
-const TLS: &str = "TLS, which Millrace does not have yet.";
-const SHARE: &str = "Share groups, which Millrace does not have.";
-const STREAMS: &str = "Streams groups, which Millrace does not have.";
-const GROUPS: &str = "Pauses between two assignments of a group, which Millrace does not make.";
-const TXN: &str = "Transactions, which Millrace does not have yet.";
-const TIERED: &str = "Tiered storage, which Millrace does not have.";
-const REPL: &str = "Replication and leadership, of no effect on a single node.";
-const QUORUM: &str = "The metadata quorum, of no effect on a single node.";
-const LOG: &str = "Upkeep of the logs in ways that Millrace does not need or does not have yet.";
-const METRICS: &str = "Metrics of the JVM broker.";
-const QUOTA: &str = "Quotas and limits that Millrace does not apply yet.";
-const OTHER: &str = "Inner workings of the JVM broker.";
+const SECURITY: &str = "Millrace does not support authentication or authorization yet.";
+const TLS: &str = "Millrace does not support TLS yet.";
+const SHARE: &str = "Millrace does not support share groups.";
+const STREAMS: &str = "Millrace does not support streams groups.";
+const GROUPS: &str = "Millrace does not delay the assignments of a group.";
+const TXN: &str = "Millrace does not support transactions yet.";
+const TIERED: &str = "Millrace does not support tiered storage.";
+const REPL: &str = "Replication and leader election do not apply to a single node.";
+const QUORUM: &str = "The metadata quorum does not apply to a single node.";
+const LOG: &str = "Millrace does not need or does not support this log maintenance setting.";
+const METRICS: &str = "This setting applies to the metrics of the JVM broker.";
+const QUOTA: &str = "Millrace does not enforce this quota or limit yet.";
+const OTHER: &str = "This setting applies to the internals of the JVM broker.";
 
 const fn row(
     name: &'static str,

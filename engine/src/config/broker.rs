@@ -241,9 +241,9 @@ impl BrokerConfig {
         let given = self.settings.get("message.max.bytes").filter(|_| asked > most)?;
         let enough = asked.saturating_mul(BATCH_SHARE);
         Some(format!(
-            "{}: message.max.bytes is {asked}, but a batch of more than {most} bytes, half of \
-             millrace.buffer.bytes, is refused; set millrace.buffer.bytes to {enough} or more, or \
-             message.max.bytes to {most} or less",
+            "{}: message.max.bytes is {asked}, but batches over {most} bytes (half of \
+             millrace.buffer.bytes) are rejected; set millrace.buffer.bytes to {enough} or more, \
+             or message.max.bytes to {most} or less",
             given.origin
         ))
     }
@@ -338,7 +338,7 @@ fn refuse_dangerous(settings: &Settings) -> Result<(), ConfigError> {
         let Usage::Refused(reason) = given.definition.usage else { continue };
         if given.value != Value::Text(String::new()) {
             let name = given.definition.name;
-            let message = format!("{}: {name}: {reason}; take it out to start", given.origin);
+            let message = format!("{}: {name}: {reason}; remove this setting", given.origin);
             return Err(ConfigError::new(name, message));
         }
     }
@@ -350,7 +350,7 @@ fn node_id(reader: &Reader<'_>) -> Result<Option<NodeId>, ConfigError> {
     let old = Some(reader.number::<i32>("broker.id")).filter(|id| *id >= 0);
     match (new, old) {
         (Some(new), Some(old)) if new != old => {
-            let message = format!("broker.id is {old} but node.id is {new}; set node.id alone");
+            let message = format!("broker.id is {old} but node.id is {new}; remove broker.id");
             Err(reader.placed(ConfigError::new("broker.id", message)))
         }
         (new, old) => Ok(new.or(old).map(NodeId)),
@@ -399,11 +399,11 @@ fn log_dirs(reader: &Reader<'_>) -> Result<Vec<PathBuf>, ConfigError> {
     let wrong =
         |reason: String| Err(reader.placed(ConfigError::new(name, format!("{name}: {reason}"))));
     if dirs.is_empty() || dirs.iter().any(|dir| dir.as_os_str().is_empty()) {
-        return wrong("name at least one directory, and none empty".to_owned());
+        return wrong("set at least one directory, and no empty path".to_owned());
     }
     for (at, dir) in dirs.iter().enumerate() {
         if dirs.iter().take(at).any(|earlier| earlier == dir) {
-            return wrong(format!("{} is named twice", dir.display()));
+            return wrong(format!("{} is listed twice", dir.display()));
         }
     }
     Ok(dirs)

@@ -27,576 +27,238 @@ const fn row(
 }
 
 /// Broker settings that are acted on, sorted by name.
+#[rustfmt::skip] // a table: name, rule and default on one line, the description below
 pub static BROKER_DEFINITIONS: &[Definition] = &[
-    row(
-        "advertised.listeners",
-        Rule::List,
-        None,
-        "Addresses that clients are told to connect to, one per listener. Needed where a listener \
-         binds every address; otherwise the bound address is told.",
-    ),
-    row(
-        "auto.create.topics.enable",
-        Rule::Boolean,
-        Some("true"),
-        "Whether a client that asks for an absent topic makes it.",
-    ),
-    row(
-        "broker.id",
-        Rule::Integer(Int, -1, INT_MAX),
-        Some("-1"),
-        "Old name of `node.id`, taken where that is not set.",
-    ),
-    row("broker.rack", Rule::Text, None, "Rack of this broker, as clients are told it."),
-    row(
-        "compression.gzip.level",
-        Rule::IntegerOr(1, 9, -1),
-        Some("-1"),
-        "Default of the topic setting of the same name.",
-    ),
-    row(
-        "compression.type",
-        Rule::OneOf(COMPRESSION_TYPES),
-        Some("producer"),
-        "Default of the topic setting of the same name.",
-    ),
-    row(
-        "compression.zstd.level",
-        Rule::Integer(Int, -131_072, 22),
-        Some("3"),
-        "Default of the topic setting of the same name.",
-    ),
-    row(
-        "connections.max.idle.ms",
-        Rule::Integer(Long, i64::MIN, MAX),
-        Some("600000"),
-        "Time without a request after which a connection is closed; negative is never.",
-    ),
-    row(
-        "controller.listener.names",
-        Rule::List,
-        Some(""),
-        "Listeners meant for a controller. Millrace has no controller port and does not bind them.",
-    ),
-    row(
-        "controller.quota.window.num",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("11"),
-        "Windows whose part of `controller_mutation_rate` a client may use at once.",
-    ),
-    row(
-        "controller.quota.window.size.seconds",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("1"),
-        "Length of each of these windows.",
-    ),
-    row(
-        "default.replication.factor",
-        Rule::Integer(Int, 1, 32_767),
-        Some("1"),
-        "Replicas of a new topic where its maker does not say.",
-    ),
-    row(
-        "delete.topic.enable",
-        Rule::Boolean,
-        Some("true"),
-        "Whether topics can be deleted at all.",
-    ),
-    row(
-        "fetch.max.bytes",
-        Rule::Integer(Int, 1024, INT_MAX),
-        Some("57671680"),
-        "Most bytes that one answer to a Fetch carries, whatever the client asks for.",
-    ),
-    row(
-        "group.consumer.assignors",
-        Rule::ListOf(&["uniform", "range"]),
-        Some("uniform,range"),
-        "Ways in which the broker assigns partitions in groups of the consumer protocol; the first \
-         holds where members ask for none.",
-    ),
-    row(
-        "group.consumer.heartbeat.interval.ms",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("5000"),
-        "How often members of the consumer protocol are asked to send heartbeats.",
-    ),
-    row(
-        "group.consumer.max.heartbeat.interval.ms",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("15000"),
-        "Longest heartbeat interval that a group may have.",
-    ),
-    row(
-        "group.consumer.max.session.timeout.ms",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("60000"),
-        "Longest session timeout that a group may have.",
-    ),
-    row(
-        "group.consumer.max.size",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("2147483647"),
-        "Most members of a group of the consumer protocol.",
-    ),
-    row(
-        "group.consumer.migration.policy",
-        Rule::OneOf(&["bidirectional", "upgrade", "downgrade", "disabled"]),
-        Some("bidirectional"),
-        "Whether a group with members may change from the classic to the consumer protocol, and \
-         back.",
-    ),
-    row(
-        "group.consumer.min.heartbeat.interval.ms",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("5000"),
-        "Shortest heartbeat interval that a group may have.",
-    ),
-    row(
-        "group.consumer.min.session.timeout.ms",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("45000"),
-        "Shortest session timeout that a group may have.",
-    ),
-    row(
-        "group.consumer.session.timeout.ms",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("45000"),
-        "How long a member of the consumer protocol may be silent before it counts as gone.",
-    ),
-    row(
-        "group.coordinator.rebalance.protocols",
+    row("advertised.listeners", Rule::List, None,
+        "The addresses that clients are told to connect to, one per listener. Required if a \
+         listener binds all interfaces. By default the bound address is advertised."),
+    row("auto.create.topics.enable", Rule::Boolean, Some("true"),
+        "Whether a topic is created when a client requests its metadata and it does not exist."),
+    row("broker.id", Rule::Integer(Int, -1, INT_MAX), Some("-1"),
+        "The old name of `node.id`, used if `node.id` is not set."),
+    row("broker.rack", Rule::Text, None,
+        "The rack of this broker, as reported to clients."),
+    row("compression.gzip.level", Rule::IntegerOr(1, 9, -1), Some("-1"),
+        "The default for the topic setting of the same name."),
+    row("compression.type", Rule::OneOf(COMPRESSION_TYPES), Some("producer"),
+        "The default for the topic setting of the same name."),
+    row("compression.zstd.level", Rule::Integer(Int, -131_072, 22), Some("3"),
+        "The default for the topic setting of the same name."),
+    row("connections.max.idle.ms", Rule::Integer(Long, i64::MIN, MAX), Some("600000"),
+        "The broker closes a connection that sends no request for this long. A negative value \
+         disables the timeout."),
+    row("controller.listener.names", Rule::List, Some(""),
+        "The names of controller listeners. Millrace has no controller port and does not bind \
+         them."),
+    row("controller.quota.window.num", Rule::Integer(Int, 1, INT_MAX), Some("11"),
+        "The number of windows of `controller_mutation_rate` that a client may use in one burst."),
+    row("controller.quota.window.size.seconds", Rule::Integer(Int, 1, INT_MAX), Some("1"),
+        "The length of each window of `controller.quota.window.num`."),
+    row("default.replication.factor", Rule::Integer(Int, 1, 32_767), Some("1"),
+        "The replication factor of a new topic if the request gives none."),
+    row("delete.topic.enable", Rule::Boolean, Some("true"),
+        "Whether topics can be deleted."),
+    row("fetch.max.bytes", Rule::Integer(Int, 1024, INT_MAX), Some("57671680"),
+        "The maximum size of the records in one Fetch response, even if the client asks for more."),
+    row("group.consumer.assignors", Rule::ListOf(&["uniform", "range"]), Some("uniform,range"),
+        "The server-side assignors for groups that use the consumer protocol. The first is the \
+         default."),
+    row("group.consumer.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("5000"),
+        "The heartbeat interval for members that use the consumer protocol."),
+    row("group.consumer.max.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("15000"),
+        "The maximum for the group setting `consumer.heartbeat.interval.ms`."),
+    row("group.consumer.max.session.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("60000"),
+        "The maximum for the group setting `consumer.session.timeout.ms`."),
+    row("group.consumer.max.size", Rule::Integer(Int, 1, INT_MAX), Some("2147483647"),
+        "The maximum number of members in a group that uses the consumer protocol."),
+    row("group.consumer.migration.policy",
+        Rule::OneOf(&["bidirectional", "upgrade", "downgrade", "disabled"]), Some("bidirectional"),
+        "Whether a group with members may migrate from the classic protocol to the consumer \
+         protocol (`upgrade`), back (`downgrade`), or both."),
+    row("group.consumer.min.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), Some("5000"),
+        "The minimum for the group setting `consumer.heartbeat.interval.ms`."),
+    row("group.consumer.min.session.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("45000"),
+        "The minimum for the group setting `consumer.session.timeout.ms`."),
+    row("group.consumer.session.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("45000"),
+        "A member that uses the consumer protocol is removed after this long without a heartbeat."),
+    row("group.coordinator.rebalance.protocols",
         Rule::ListOf(&["consumer", "classic", "share", "streams"]),
         Some("classic,consumer,streams"),
-        "Protocols of groups that are served, as far as Millrace has them. Without `consumer` its \
-         requests are refused; `classic` is always served.",
-    ),
-    row(
-        "group.initial.rebalance.delay.ms",
-        Rule::Integer(Int, INT_MIN, INT_MAX),
-        Some("3000"),
-        "How long the first members of a group wait for others before partitions are assigned.",
-    ),
-    row(
-        "group.max.session.timeout.ms",
-        Rule::Integer(Int, INT_MIN, INT_MAX),
-        Some("1800000"),
-        "Longest `session.timeout.ms` that a member may ask for.",
-    ),
-    row(
-        "group.max.size",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("2147483647"),
-        "Most members of a group.",
-    ),
-    row(
-        "group.min.session.timeout.ms",
-        Rule::Integer(Int, INT_MIN, INT_MAX),
-        Some("6000"),
-        "Shortest `session.timeout.ms` that a member may ask for.",
-    ),
-    row(
-        "listener.security.protocol.map",
+        "The enabled group protocols. `classic` is always enabled. `share` and `streams` are not \
+         supported and have no effect."),
+    row("group.initial.rebalance.delay.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("3000"),
+        "How long the first rebalance of an empty classic group waits for more members."),
+    row("group.max.session.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("1800000"),
+        "The maximum `session.timeout.ms` for members of classic groups."),
+    row("group.max.size", Rule::Integer(Int, 1, INT_MAX), Some("2147483647"),
+        "The maximum number of members in a classic group."),
+    row("group.min.session.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("6000"),
+        "The minimum `session.timeout.ms` for members of classic groups."),
+    row("listener.security.protocol.map",
         Rule::Text,
         Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"),
-        "Security protocol of each listener's name. Only PLAINTEXT is supported so far.",
-    ),
-    row(
-        "listeners",
-        Rule::List,
-        Some("PLAINTEXT://127.0.0.1:9092"),
-        "Addresses to bind, each NAME://HOST:PORT. An empty host binds every address, \
-         0.0.0.0 every one of IPv4; both need `advertised.listeners`. Kafka's default binds every \
-         address; ours is loopback.",
-    ),
-    row(
-        "log.cleaner.backoff.ms",
-        Rule::Integer(Long, 0, MAX),
-        Some("15000"),
-        "Time between two looks for a log to compact, where the last one found none.",
-    ),
-    row(
-        "log.cleaner.dedupe.buffer.size",
-        Rule::Integer(Long, i64::MIN, MAX),
-        Some("134217728"),
-        "Memory for the keys of compactions, in bytes, over all shards, each of which has 1 MiB at \
-         least and 2 GiB at most. A key takes 24 bytes; a log with more of them is compacted in \
-         several passes.",
-    ),
-    row(
-        "log.cleaner.delete.retention.ms",
-        Rule::Integer(Long, 0, MAX),
-        Some("86400000"),
-        "Default of the topic setting `delete.retention.ms`.",
-    ),
-    row(
-        "log.cleaner.enable",
-        Rule::Boolean,
-        Some("true"),
-        "Whether topics with `cleanup.policy=compact` are compacted at all.",
-    ),
-    row(
-        "log.cleaner.io.buffer.load.factor",
-        Rule::Double(f64::MIN, f64::MAX),
-        Some("0.9"),
-        "Share of the memory for keys that is filled, 0.1 to 0.94: more keys, slower.",
-    ),
-    row(
-        "log.cleaner.io.max.bytes.per.second",
-        Rule::Double(f64::MIN, f64::MAX),
-        Some("1.7976931348623157E308"),
-        "Most bytes per second that compactions read and write together.",
-    ),
-    row(
-        "log.cleaner.max.compaction.lag.ms",
-        Rule::Integer(Long, 1, MAX),
-        Some("9223372036854775807"),
-        "Default of the topic setting `max.compaction.lag.ms`.",
-    ),
-    row(
-        "log.cleaner.min.cleanable.ratio",
-        Rule::Double(0.0, 1.0),
-        Some("0.5"),
-        "Default of the topic setting `min.cleanable.dirty.ratio`.",
-    ),
-    row(
-        "log.cleaner.min.compaction.lag.ms",
-        Rule::Integer(Long, 0, MAX),
-        Some("0"),
-        "Default of the topic setting `min.compaction.lag.ms`.",
-    ),
-    row(
-        "log.cleanup.policy",
-        Rule::ListOf(CLEANUP_POLICIES),
-        Some("delete"),
-        "Default of the topic setting `cleanup.policy`.",
-    ),
-    row(
-        "log.dir",
-        Rule::List,
-        Some("millrace-data"),
-        "Directory of the data where `log.dirs` is not set.",
-    ),
-    row(
-        "log.dirs",
-        Rule::List,
-        None,
-        "Directories of the data, best one per disk; each is flushed on its own. The first also \
-         holds the metadata log.",
-    ),
-    row(
-        "log.flush.interval.messages",
-        Rule::Integer(Long, 1, MAX),
-        Some("1"),
-        "Default of the topic setting `flush.messages`: 1 acknowledges only what is on stable \
-         storage.",
-    ),
-    row(
-        "log.flush.interval.ms",
-        Rule::Integer(Long, i64::MIN, MAX),
-        None,
-        "Default of the topic setting `flush.ms`.",
-    ),
-    row(
-        "log.flush.scheduler.interval.ms",
-        Rule::Integer(Long, i64::MIN, MAX),
-        Some("9223372036854775807"),
-        "Taken as `flush.ms` where `log.flush.interval.ms` is not set.",
-    ),
-    row(
-        "log.index.interval.bytes",
-        Rule::Integer(Int, 0, INT_MAX),
-        Some("4096"),
-        "Default of the topic setting `index.interval.bytes`.",
-    ),
-    row(
-        "log.index.size.max.bytes",
-        Rule::Integer(Int, 4, INT_MAX),
-        Some("10485760"),
-        "Default of the topic setting `segment.index.bytes`.",
-    ),
-    row(
-        "log.message.timestamp.after.max.ms",
-        Rule::Integer(Long, 0, MAX),
-        Some("3600000"),
-        "Default of the topic setting `message.timestamp.after.max.ms`.",
-    ),
-    row(
-        "log.message.timestamp.before.max.ms",
-        Rule::Integer(Long, 0, MAX),
-        Some("9223372036854775807"),
-        "Default of the topic setting `message.timestamp.before.max.ms`.",
-    ),
-    row(
-        "log.message.timestamp.type",
-        Rule::OneOf(TIMESTAMP_TYPES),
-        Some("CreateTime"),
-        "Default of the topic setting `message.timestamp.type`.",
-    ),
-    row(
-        "log.retention.bytes",
-        Rule::Integer(Long, i64::MIN, MAX),
-        Some("-1"),
-        "Default of the topic setting `retention.bytes`.",
-    ),
-    row(
-        "log.retention.check.interval.ms",
-        Rule::Integer(Long, 1, MAX),
-        Some("300000"),
-        "Time between two looks for segments that retention lets go.",
-    ),
-    row(
-        "log.retention.hours",
-        Rule::Integer(Int, INT_MIN, INT_MAX),
-        Some("168"),
-        "Default of the topic setting `retention.ms`, in hours.",
-    ),
-    row(
-        "log.retention.minutes",
-        Rule::Integer(Int, INT_MIN, INT_MAX),
-        None,
-        "Default of the topic setting `retention.ms`, in minutes; wins over the hours.",
-    ),
-    row(
-        "log.retention.ms",
-        Rule::Integer(Long, i64::MIN, MAX),
-        None,
-        "Default of the topic setting `retention.ms`; wins over minutes and hours; negative keeps \
-         for ever.",
-    ),
-    row(
-        "log.roll.hours",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("168"),
-        "Default of the topic setting `segment.ms`, in hours.",
-    ),
-    row(
-        "log.roll.ms",
-        Rule::Integer(Long, 1, MAX),
-        None,
-        "Default of the topic setting `segment.ms`; wins over the hours.",
-    ),
-    row(
-        "log.segment.bytes",
-        Rule::Integer(Int, SEGMENT_BYTES_MIN, INT_MAX),
-        Some("1073741824"),
-        "Default of the topic setting `segment.bytes`.",
-    ),
-    row(
-        "log.segment.delete.delay.ms",
-        Rule::Integer(Long, 0, MAX),
-        Some("60000"),
-        "Default of the topic setting `file.delete.delay.ms`.",
-    ),
-    row(
-        "max.connections",
-        Rule::Integer(Int, 0, INT_MAX),
-        Some("2147483647"),
-        "Connections beyond which a new one is closed at once.",
-    ),
-    row(
-        "max.decompressed.message.bytes",
-        Rule::Integer(Int, 1, DECOMPRESSED_MAX),
-        Some("2147483639"),
-        "Default of the topic setting of the same name.",
-    ),
-    row(
-        "max.incremental.fetch.session.cache.slots",
-        Rule::Integer(Int, 0, INT_MAX),
-        Some("1000"),
-        "Readers that need not name all of their partitions in each Fetch, of all shards together.",
-    ),
-    row(
-        "max.request.partition.size.limit",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("2000"),
-        "Most partitions that one answer to DescribeTopicPartitions carries, whatever the client \
-         asks for.",
-    ),
-    row(
-        "message.max.bytes",
-        Rule::Integer(Int, 0, INT_MAX),
-        Some("1048588"),
-        "Default of the topic setting `max.message.bytes`. A batch of more than half of \
-         `millrace.buffer.bytes` is refused whatever is set here; start says so.",
-    ),
-    row(
-        "millrace.ballast.bytes",
-        Rule::Integer(Long, 0, MAX),
-        Some("0"),
-        "Size of a file `ballast` in each data directory. Remove it when the disk is full, for the \
-         room to clear up in; a start makes it again once twice as much is free.",
-    ),
-    row(
-        "millrace.buffer.bytes",
-        Rule::Integer(Long, 4 << 20, 1 << 40),
-        Some("268435456"),
-        "Memory of each shard for receive, append, tail and cold-read buffers, in bytes. No batch \
-         may take more than half of it, see `message.max.bytes`.",
-    ),
-    row(
-        "millrace.check.records",
-        Rule::Boolean,
-        Some("true"),
+        "Maps listener names to security protocols. Only PLAINTEXT is supported."),
+    row("listeners", Rule::List, Some("PLAINTEXT://127.0.0.1:9092"),
+        "The addresses to bind, each as NAME://HOST:PORT. An empty host binds all interfaces, and \
+         0.0.0.0 binds all IPv4 interfaces; both require `advertised.listeners`. Unlike Kafka, \
+         the default binds only the loopback interface."),
+    row("log.cleaner.backoff.ms", Rule::Integer(Long, 0, MAX), Some("15000"),
+        "How long the log cleaner sleeps when no log needs compaction."),
+    row("log.cleaner.dedupe.buffer.size", Rule::Integer(Long, i64::MIN, MAX), Some("134217728"),
+        "The memory for the key maps of compaction, in bytes, divided among the shards. Each \
+         shard gets 1 MiB to 2 GiB. A key takes 24 bytes, and a log with more keys than fit is \
+         compacted in several passes. The default shrinks under a cgroup memory limit."),
+    row("log.cleaner.delete.retention.ms", Rule::Integer(Long, 0, MAX), Some("86400000"),
+        "The default for the topic setting `delete.retention.ms`."),
+    row("log.cleaner.enable", Rule::Boolean, Some("true"),
+        "Whether topics with `cleanup.policy=compact` are compacted."),
+    row("log.cleaner.io.buffer.load.factor", Rule::Double(f64::MIN, f64::MAX), Some("0.9"),
+        "How full the key map of compaction may get, from 0.1 to 0.94. A higher value fits more \
+         keys and makes lookups slower."),
+    row("log.cleaner.io.max.bytes.per.second",
+        Rule::Double(f64::MIN, f64::MAX), Some("1.7976931348623157E308"),
+        "Throttles compaction to this many bytes per second, reads and writes together."),
+    row("log.cleaner.max.compaction.lag.ms",
+        Rule::Integer(Long, 1, MAX), Some("9223372036854775807"),
+        "The default for the topic setting `max.compaction.lag.ms`."),
+    row("log.cleaner.min.cleanable.ratio", Rule::Double(0.0, 1.0), Some("0.5"),
+        "The default for the topic setting `min.cleanable.dirty.ratio`."),
+    row("log.cleaner.min.compaction.lag.ms", Rule::Integer(Long, 0, MAX), Some("0"),
+        "The default for the topic setting `min.compaction.lag.ms`."),
+    row("log.cleanup.policy", Rule::ListOf(CLEANUP_POLICIES), Some("delete"),
+        "The default for the topic setting `cleanup.policy`."),
+    row("log.dir", Rule::List, Some("millrace-data"),
+        "The data directory, used if `log.dirs` is not set."),
+    row("log.dirs", Rule::List, None,
+        "The data directories, ideally one per disk. Each is fsynced independently. The first \
+         also holds the metadata log."),
+    row("log.flush.interval.messages", Rule::Integer(Long, 1, MAX), Some("1"),
+        "The default for the topic setting `flush.messages`. With 1, records are acknowledged \
+         only after an fsync."),
+    row("log.flush.interval.ms", Rule::Integer(Long, i64::MIN, MAX), None,
+        "The default for the topic setting `flush.ms`."),
+    row("log.flush.scheduler.interval.ms",
+        Rule::Integer(Long, i64::MIN, MAX), Some("9223372036854775807"),
+        "The default for the topic setting `flush.ms` if `log.flush.interval.ms` is not set."),
+    row("log.index.interval.bytes", Rule::Integer(Int, 0, INT_MAX), Some("4096"),
+        "The default for the topic setting `index.interval.bytes`."),
+    row("log.index.size.max.bytes", Rule::Integer(Int, 4, INT_MAX), Some("10485760"),
+        "The default for the topic setting `segment.index.bytes`."),
+    row("log.message.timestamp.after.max.ms", Rule::Integer(Long, 0, MAX), Some("3600000"),
+        "The default for the topic setting `message.timestamp.after.max.ms`."),
+    row("log.message.timestamp.before.max.ms",
+        Rule::Integer(Long, 0, MAX), Some("9223372036854775807"),
+        "The default for the topic setting `message.timestamp.before.max.ms`."),
+    row("log.message.timestamp.type", Rule::OneOf(TIMESTAMP_TYPES), Some("CreateTime"),
+        "The default for the topic setting `message.timestamp.type`."),
+    row("log.retention.bytes", Rule::Integer(Long, i64::MIN, MAX), Some("-1"),
+        "The default for the topic setting `retention.bytes`."),
+    row("log.retention.check.interval.ms", Rule::Integer(Long, 1, MAX), Some("300000"),
+        "How often the broker checks for segments that retention can delete."),
+    row("log.retention.hours", Rule::Integer(Int, INT_MIN, INT_MAX), Some("168"),
+        "The default for the topic setting `retention.ms`, in hours."),
+    row("log.retention.minutes", Rule::Integer(Int, INT_MIN, INT_MAX), None,
+        "The default for the topic setting `retention.ms`, in minutes. It overrides \
+         `log.retention.hours`."),
+    row("log.retention.ms", Rule::Integer(Long, i64::MIN, MAX), None,
+        "The default for the topic setting `retention.ms`. It overrides `log.retention.minutes` \
+         and `log.retention.hours`. A negative value keeps records forever."),
+    row("log.roll.hours", Rule::Integer(Int, 1, INT_MAX), Some("168"),
+        "The default for the topic setting `segment.ms`, in hours."),
+    row("log.roll.ms", Rule::Integer(Long, 1, MAX), None,
+        "The default for the topic setting `segment.ms`. It overrides `log.roll.hours`."),
+    row("log.segment.bytes", Rule::Integer(Int, SEGMENT_BYTES_MIN, INT_MAX), Some("1073741824"),
+        "The default for the topic setting `segment.bytes`."),
+    row("log.segment.delete.delay.ms", Rule::Integer(Long, 0, MAX), Some("60000"),
+        "The default for the topic setting `file.delete.delay.ms`."),
+    row("max.connections", Rule::Integer(Int, 0, INT_MAX), Some("2147483647"),
+        "The maximum number of connections, divided among the shards. Further connections are \
+         closed at once."),
+    row("max.decompressed.message.bytes",
+        Rule::Integer(Int, 1, DECOMPRESSED_MAX), Some("2147483639"),
+        "The default for the topic setting of the same name."),
+    row("max.incremental.fetch.session.cache.slots", Rule::Integer(Int, 0, INT_MAX), Some("1000"),
+        "The maximum number of incremental fetch sessions, divided among the shards."),
+    row("max.request.partition.size.limit", Rule::Integer(Int, 1, INT_MAX), Some("2000"),
+        "The maximum number of partitions in one DescribeTopicPartitions response."),
+    row("message.max.bytes", Rule::Integer(Int, 0, INT_MAX), Some("1048588"),
+        "The default for the topic setting `max.message.bytes`. A batch larger than half of \
+         `millrace.buffer.bytes` is always rejected, and the broker warns at startup if this \
+         value is above that."),
+    row("millrace.ballast.bytes", Rule::Integer(Long, 0, MAX), Some("0"),
+        "The size of a file named `ballast` in each data directory. Delete the file to free space \
+         on a full disk. The broker recreates it at startup if twice its size is free."),
+    row("millrace.buffer.bytes", Rule::Integer(Long, 4 << 20, 1 << 40), Some("268435456"),
+        "The memory of each shard for receive, append, tail-cache and disk-read buffers, in \
+         bytes. A batch may take at most half of it. If this is not set, a cgroup memory limit \
+         reduces it to an eighth of the limit per shard, at least 16 MiB; the buffers then still \
+         grow to the default for a large batch."),
+    row("millrace.check.records", Rule::Boolean, Some("true"),
         "Validate every record of every produced batch, as Apache Kafka does, and refuse a batch \
          that a standard consumer cannot read. With false, the broker saves the CPU time for \
-         decompression, but a faulty producer can store a batch that stops every consumer.",
-    ),
-    row(
-        "millrace.cpu.list",
-        Rule::Text,
-        None,
-        "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. By \
-         default the broker uses every CPU that the process may use.",
-    ),
-    row(
-        "millrace.forgotten.directory.ids",
-        Rule::List,
-        Some(""),
-        "Ids of data directories that this node had and that are gone for good: partitions that \
-         are nowhere begin anew, empty.",
-    ),
-    row(
-        "millrace.listeners.mode",
-        Rule::OneOf(&["single", "per-core"]),
-        Some("single"),
-        "What the shards are to clients: `single` is one broker. With `per-core` each shard, up to \
-         8, is a broker of its own, which clients of its partitions go straight to. Its ports are \
-         those of `listeners` and `advertised.listeners` plus 1 for the second, plus 2 for the \
-         third and so on, its id `node.id` plus 1000000, 2000000 and so on.",
-    ),
-    row(
-        "millrace.logging.format",
-        Rule::OneOf(&["text", "json"]),
-        Some("text"),
+         decompression, but a faulty producer can store a batch that stops every consumer."),
+    row("millrace.cpu.list", Rule::Text, None,
+        "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. \
+         By default the broker uses every CPU that the process may use."),
+    row("millrace.forgotten.directory.ids", Rule::List, Some(""),
+        "The ids of data directories that are permanently lost. Partitions that are in no \
+         remaining directory are recreated empty, and their records are lost."),
+    row("millrace.listeners.mode", Rule::OneOf(&["single", "per-core"]), Some("single"),
+        "How clients see the shards. With `single`, they are one broker. With `per-core`, each of \
+         up to 8 shards is a broker, so clients connect directly to the shard that owns a \
+         partition. Each further broker adds 1 to the ports of `listeners` and \
+         `advertised.listeners`, and 1000000 to `node.id`."),
+    row("millrace.logging.format", Rule::OneOf(&["text", "json"]), Some("text"),
         "The format of the log on standard error. `text` writes a timestamp, a level and the \
-         message. `json` writes one object per line, with `timestamp`, `level` and `message`.",
-    ),
-    row(
-        "millrace.metrics.listener",
-        Rule::Text,
-        None,
-        "`HOST:PORT` at which `/metrics` tells Prometheus of flushes and disks, over HTTP and to \
-         whoever asks; no host is every address. Without it there is no such page.",
-    ),
-    row(
-        "millrace.scrub.bytes.per.second",
-        Rule::Integer(Long, 0, MAX),
-        Some("8388608"),
-        "Most that all shards together read of sealed segments to find rot; 0 reads nothing.",
-    ),
-    row(
-        "millrace.scrub.interval.ms",
-        Rule::Integer(Long, 1, MAX),
-        Some("86400000"),
-        "Time between two such readings of all logs. The first begins within ten minutes.",
-    ),
-    row(
-        "millrace.shards",
-        Rule::Integer(Int, 0, SHARDS_MAX),
-        Some("0"),
-        "Shards, each a pinned core of its own; 0 takes every CPU that the process may use.",
-    ),
-    row(
-        "millrace.shards.share.cpus",
-        Rule::Boolean,
-        Some("false"),
-        "Start even with more shards than CPUs, and pin none: for tests of many shards.",
-    ),
-    row(
-        "millrace.spin.us",
-        Rule::Integer(Int, 0, 1_000_000),
-        Some("20"),
-        "Longest time that an idle shard looks for work before it sleeps, in microseconds; it \
-         does so only while that pays. 0 sleeps at once.",
-    ),
-    row(
-        "min.insync.replicas",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("1"),
-        "Default of the topic setting of the same name.",
-    ),
-    row(
-        "node.id",
-        Rule::Integer(Int, 0, INT_MAX),
-        None,
-        "Number of this node in the cluster. Kept in the data directory; 1 where neither that nor \
-         this setting gives one.",
-    ),
-    row(
-        "num.partitions",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("1"),
-        "Partitions of a new topic where its maker does not say.",
-    ),
-    row(
-        "offset.metadata.max.bytes",
-        Rule::Integer(Int, INT_MIN, INT_MAX),
-        Some("4096"),
-        "Longest text that a consumer may commit along with an offset.",
-    ),
-    row(
-        "offsets.retention.check.interval.ms",
-        Rule::Integer(Long, 1, MAX),
-        Some("600000"),
-        "Time between two looks for committed offsets that have expired.",
-    ),
-    row(
-        "offsets.retention.minutes",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("10080"),
-        "How long the offsets of a group are kept once its last member has left, or after the last \
-         commit where it never had one.",
-    ),
-    row(
-        "offsets.topic.num.partitions",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("50"),
-        "Partitions of `__consumer_offsets`, which is made when a group is first asked for; never \
-         changed afterwards.",
-    ),
-    row(
-        "offsets.topic.segment.bytes",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("104857600"),
-        "`segment.bytes` of `__consumer_offsets` when it is made, which is 1 MiB at least.",
-    ),
-    row(
-        "producer.id.expiration.ms",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("86400000"),
-        "Time without a write after which a producer's sequence numbers are forgotten.",
-    ),
-    row(
-        "quota.window.num",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("11"),
-        "Windows over which the rates of clients with quotas are measured, the current one \
-         included.",
-    ),
-    row(
-        "quota.window.size.seconds",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("1"),
-        "Length of each of these windows.",
-    ),
-    row(
-        "replica.alter.log.dirs.io.max.bytes.per.second",
-        Rule::Integer(Long, 0, MAX),
-        Some("9223372036854775807"),
-        "Most bytes per second that partitions moving to other log directories copy together.",
-    ),
-    row(
-        "socket.listen.backlog.size",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("4096"),
-        "Connections that wait in the kernel to be accepted; it cuts this to `net.core.somaxconn`. \
-         Kafka's default is 50, beyond which a rush of clients waits a second to try again.",
-    ),
-    row(
-        "socket.request.max.bytes",
-        Rule::Integer(Int, 1, INT_MAX),
-        Some("104857600"),
-        "Largest request that is read; a larger one closes its connection.",
-    ),
+         message. `json` writes one object per line, with `timestamp`, `level` and `message`."),
+    row("millrace.metrics.listener", Rule::Text, None,
+        "The `HOST:PORT` that serves Prometheus metrics at `/metrics`, over HTTP without \
+         authentication. An empty host binds all interfaces. By default no metrics are served."),
+    row("millrace.scrub.bytes.per.second", Rule::Integer(Long, 0, MAX), Some("8388608"),
+        "The rate at which all shards together read sealed segments to detect corruption. 0 \
+         disables scrubbing."),
+    row("millrace.scrub.interval.ms", Rule::Integer(Long, 1, MAX), Some("86400000"),
+        "The time between two scrubs of all logs. The first starts within ten minutes of startup."),
+    row("millrace.shards", Rule::Integer(Int, 0, SHARDS_MAX), Some("0"),
+        "The number of shards. Each is a thread, pinned to its own CPU unless a cgroup CPU quota \
+         applies. 0 means one per CPU, or the quota rounded up if that is less. With per-core \
+         listeners, a quota does not lower the number of listeners."),
+    row("millrace.shards.share.cpus", Rule::Boolean, Some("false"),
+        "Allows more shards than CPUs, in which case none is pinned. This is meant for tests."),
+    row("millrace.spin.us", Rule::Integer(Int, 0, 1_000_000), Some("20"),
+        "The longest time that an idle pinned shard busy-polls before it sleeps, in microseconds. \
+         It polls only while that tends to find work. 0 disables polling."),
+    row("min.insync.replicas", Rule::Integer(Int, 1, INT_MAX), Some("1"),
+        "The default for the topic setting of the same name."),
+    row("node.id", Rule::Integer(Int, 0, INT_MAX), None,
+        "The id of this node. It is stored in the data directory at first startup, and is 1 by \
+         default."),
+    row("num.partitions", Rule::Integer(Int, 1, INT_MAX), Some("1"),
+        "The number of partitions of a new topic if the request gives none."),
+    row("offset.metadata.max.bytes", Rule::Integer(Int, INT_MIN, INT_MAX), Some("4096"),
+        "The maximum size of the metadata that a consumer commits with an offset."),
+    row("offsets.retention.check.interval.ms", Rule::Integer(Long, 1, MAX), Some("600000"),
+        "How often the broker checks for expired committed offsets."),
+    row("offsets.retention.minutes", Rule::Integer(Int, 1, INT_MAX), Some("10080"),
+        "How long committed offsets are kept after a group becomes empty. If the group never had \
+         members, the time counts from the last commit."),
+    row("offsets.topic.num.partitions", Rule::Integer(Int, 1, INT_MAX), Some("50"),
+        "The number of partitions of `__consumer_offsets`. The topic is created when a group is \
+         first used, and its partition count cannot change afterwards."),
+    row("offsets.topic.segment.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
+        "The `segment.bytes` that `__consumer_offsets` is created with, raised to 1 MiB if lower."),
+    row("producer.id.expiration.ms", Rule::Integer(Int, 1, INT_MAX), Some("86400000"),
+        "The state of an idempotent producer expires after this long without a write."),
+    row("quota.window.num", Rule::Integer(Int, 1, INT_MAX), Some("11"),
+        "The number of windows over which client quotas are measured, including the current one."),
+    row("quota.window.size.seconds", Rule::Integer(Int, 1, INT_MAX), Some("1"),
+        "The length of each window of `quota.window.num`."),
+    row("replica.alter.log.dirs.io.max.bytes.per.second",
+        Rule::Integer(Long, 0, MAX), Some("9223372036854775807"),
+        "Throttles all moves of partitions between log directories to this many bytes per second."),
+    row("socket.listen.backlog.size", Rule::Integer(Int, 1, INT_MAX), Some("4096"),
+        "The listen backlog, which the kernel caps at `net.core.somaxconn`. Kafka's default of 50 \
+         makes a burst of new connections wait a second for a retry."),
+    row("socket.request.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
+        "The maximum size of a request. The broker closes a connection that sends a larger one."),
 ];

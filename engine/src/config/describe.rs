@@ -148,7 +148,7 @@ impl BrokerConfig {
             read_only: update_of(name) == Update::ReadOnly,
             sensitive,
             value_type,
-            doc: definition.map_or("No setting that Millrace knows.", |it| it.doc),
+            doc: definition.map_or("Millrace does not know this setting.", |it| it.doc),
             synonyms,
         }
     }

@@ -224,7 +224,7 @@ impl BrokerConfig {
     /// false. The error is a line in Kafka's words. Whether all settings agree with each other then
     /// is for [`BrokerConfig::with_dynamic`] to say.
     pub fn check_dynamic(&self, changes: &Overrides, is_own: bool) -> Result<(), ConfigError> {
-        check_room(changes)?;
+        check_size(changes)?;
         let refuse = |reason: &str, is_wrong: &dyn Fn(&str) -> bool| {
             let names = changes.keys().map(String::as_str);
             let wrong: Vec<&str> = names.filter(|name| is_wrong(name)).collect();
@@ -263,14 +263,16 @@ impl BrokerConfig {
         let name = definition.name;
         let now = self.given_texts().get(name).map(String::as_str).or(definition.default);
         if name == "max.connections" && *value == Value::Integer(0) {
-            let text = format!("{name}=0 would keep out whoever could take it back");
+            let text = format!("{name}=0 would lock out every client, including admin tools");
             return Err(ConfigError::new(name, text));
         }
         if ONLY_AT_A_START.contains(&name) {
             let text = value.to_string();
             return match now == Some(&*text) {
                 true => Ok(()),
-                false => Err(ConfigError::new(name, format!("{name} can only change at a start"))),
+                false => {
+                    Err(ConfigError::new(name, format!("{name} can only change with a restart")))
+                }
             };
         }
         let (Value::Integer(new), true) = (value, THREADS.contains(&name)) else { return Ok(()) };
@@ -308,7 +310,7 @@ fn is_honoured(name: &str) -> bool {
 }
 
 /// Whether the metadata log takes them: names that nobody knows come without bound otherwise.
-fn check_room(changes: &Overrides) -> Result<(), ConfigError> {
+fn check_size(changes: &Overrides) -> Result<(), ConfigError> {
     let most = METADATA_SETTING_NAME_BYTES_MAX;
     if let Some(name) = changes.keys().find(|name| name.len() > most) {
         let start: String = name.chars().take(40).collect();
@@ -318,8 +320,8 @@ fn check_room(changes: &Overrides) -> Result<(), ConfigError> {
     let bytes: usize = changes.iter().map(|(name, text)| 4 + name.len() + text.len()).sum();
     if changes.len() > BROKER_CHANGES_MAX || bytes > BROKER_CHANGES_BYTES_MAX {
         let message = format!(
-            "{} settings of {bytes} bytes would be changed, more than {BROKER_CHANGES_MAX} or \
-             {BROKER_CHANGES_BYTES_MAX} bytes",
+            "The change would leave {} dynamic settings of {bytes} bytes; the limit is \
+             {BROKER_CHANGES_MAX} settings and {BROKER_CHANGES_BYTES_MAX} bytes",
             changes.len()
         );
         return Err(ConfigError::new("", message));

@@ -6,8 +6,8 @@ use super::definition::{Definition, Rule, Synonym, Usage, ValueType::Int};
 
 const INT_MAX: i64 = i32::MAX as i64;
 
-const SHARE: &str = "Of share groups, which Millrace does not have.";
-const STREAMS: &str = "Of streams groups, which Millrace does not have.";
+const SHARE: &str = "Applies to share groups, which Millrace does not support.";
+const STREAMS: &str = "Applies to streams groups, which Millrace does not support.";
 
 const fn from(name: &'static str) -> Synonym {
     Synonym { name, factor: 1 }
@@ -38,13 +38,13 @@ const fn row(
 pub static GROUP_DEFINITIONS: &[Definition] = &[
     row("consumer.assignment.interval.ms", Rule::Integer(Int, 0, INT_MAX), "1000",
         &[from("group.consumer.assignment.interval.ms")],
-        "Pause between two assignments of the group, which Millrace does not make."),
+        "The minimum time between two assignments of the group. Millrace does not delay them."),
     honoured("consumer.heartbeat.interval.ms", Rule::Integer(Int, 1, INT_MAX), "5000",
         &[from("group.consumer.heartbeat.interval.ms")],
-        "How often the members of the group are told to report."),
+        "The heartbeat interval for the members of the group."),
     honoured("consumer.session.timeout.ms", Rule::Integer(Int, 1, INT_MAX), "45000",
         &[from("group.consumer.session.timeout.ms")],
-        "How long a member of the group may be silent before its partitions go to the others."),
+        "A member is removed from the group after this long without a heartbeat."),
     row("errors.deadletterqueue.copy.record.enable", Rule::Boolean, "false", &[], SHARE),
     row("errors.deadletterqueue.topic.name", Rule::Text, "", &[], SHARE),
     row("share.assignment.interval.ms", Rule::Integer(Int, 0, INT_MAX), "1000",

@@ -166,7 +166,7 @@ fn read_consumer(reader: &Reader<'_>) -> Result<ConsumerGroupConfig, ConfigError
     let assignors = reader.list("group.consumer.assignors");
     if assignors.is_empty() {
         let name = "group.consumer.assignors";
-        return wrong(name, format!("{name}: name at least one"));
+        return wrong(name, format!("{name}: the list must not be empty"));
     }
     let mut assignors = assignors.iter().map(|name| Assignor::of_name(name));
     let policy = reader.text("group.consumer.migration.policy").unwrap_or_default();

@@ -78,10 +78,10 @@ pub(super) fn parse(texts: &Texts<'_>) -> Result<Vec<Listener>, ConfigError> {
         listeners.push(listener);
     }
     if listeners.is_empty() {
-        return Err(error("listeners", "name at least one as NAME://HOST:PORT"));
+        return Err(error("listeners", "set at least one listener as NAME://HOST:PORT"));
     }
     if let Some(other) = advertised.iter().find(|other| ours(&other.name)) {
-        let reason = format!("{} is not among listeners", other.name);
+        let reason = format!("{} is not in listeners; add it there or remove it", other.name);
         return Err(error("advertised.listeners", &reason));
     }
     Ok(listeners)
@@ -92,7 +92,7 @@ fn join(bound: Address, told: Option<Address>, map: &str) -> Result<Listener, Co
     let (advertised_host, advertised_port) = match told {
         Some(told) if is_wildcard(&told.host) => {
             let reason = format!(
-                "{}://{} is every address; clients need one that they can reach",
+                "{}://{} is a wildcard address; use an address that clients can reach",
                 told.name, told.host
             );
             return Err(error("advertised.listeners", &reason));
@@ -101,7 +101,7 @@ fn join(bound: Address, told: Option<Address>, map: &str) -> Result<Listener, Co
         None if is_wildcard(&bound.host) => {
             let Address { name, port, .. } = bound;
             let reason = format!(
-                "{name} binds every address, so clients must be told one: set \
+                "{name} binds all interfaces and needs an address for clients: set \
                  advertised.listeners={name}://HOST:{port} (or --advertise HOST:{port})"
             );
             return Err(error("listeners", &reason));
@@ -114,12 +114,12 @@ fn join(bound: Address, told: Option<Address>, map: &str) -> Result<Listener, Co
 
 fn refuse_twice(listeners: &[Listener], new: &Listener) -> Result<(), ConfigError> {
     if listeners.iter().any(|other| other.name == new.name) {
-        return Err(error("listeners", &format!("{} is named twice", new.name)));
+        return Err(error("listeners", &format!("{} is listed twice", new.name)));
     }
     let every = is_wildcard(&new.host);
     let same = |host: &str| host == new.host || every && is_wildcard(host);
     if new.port != 0 && listeners.iter().any(|other| other.port == new.port && same(&other.host)) {
-        return Err(error("listeners", &format!("port {} is bound twice", new.port)));
+        return Err(error("listeners", &format!("port {} is used by two listeners", new.port)));
     }
     Ok(())
 }
@@ -138,14 +138,19 @@ fn protocol(name: &str, map: &str) -> Result<SecurityProtocol, ConfigError> {
     match found.as_deref() {
         Some("PLAINTEXT") => Ok(SecurityProtocol::Plaintext),
         Some(other) if KAFKA_PROTOCOLS.contains(&other) => {
-            let reason = format!("{name} asks for {other}; only PLAINTEXT is supported so far");
+            let reason = format!("{name} uses {other}, but only PLAINTEXT is supported");
             Err(error("listeners", &reason))
         }
         Some(other) => {
             let all = KAFKA_PROTOCOLS.join(", ");
-            Err(error(SETTING, &format!("{other} is not a protocol; Kafka's are {all}")))
+            Err(error(
+                SETTING,
+                &format!("{other} is not a security protocol; the valid ones are {all}"),
+            ))
         }
-        None => Err(error(SETTING, &format!("no protocol for listener {name}"))),
+        None => {
+            Err(error(SETTING, &format!("listener {name} has no protocol; add {name}:PLAINTEXT")))
+        }
     }
 }
 

@@ -100,7 +100,7 @@ fn unicode(rest: &mut Peekable<Chars<'_>>) -> Result<char, String> {
     if let Some(character) = char::from_u32(first) {
         return Ok(character);
     }
-    let broken = || "a \\u escape is half of a pair".to_owned();
+    let broken = || "a \\u escape is an unpaired surrogate".to_owned();
     if rest.next() != Some('\\') || rest.next() != Some('u') {
         return Err(broken());
     }

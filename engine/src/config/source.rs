@@ -163,15 +163,18 @@ fn environment_setting(variable: &str) -> Result<&'static str, ConfigError> {
     }
     let variables: Vec<String> = all_names().map(environment_name).collect();
     let hint = nearest(variable, variables.iter().map(String::as_str))
-        .map(|known| format!("; the nearest known one is {known}"))
+        .map(|known| format!("; did you mean {known}?"))
         .unwrap_or_default();
-    Err(ConfigError::new(variable, format!("{variable}: no setting has this variable{hint}")))
+    Err(ConfigError::new(
+        variable,
+        format!("{variable}: this environment variable matches no setting{hint}"),
+    ))
 }
 
 fn check(name: &str, text: &str, origin: Origin) -> Result<Given, ConfigError> {
     let Some(definition) = broker_definition(name) else {
         let hint = nearest(name, all_names())
-            .map(|known| format!("; the nearest known one is {known}"))
+            .map(|known| format!("; did you mean {known}?"))
             .unwrap_or_default();
         return Err(ConfigError::new(name, format!("{origin}: unknown setting {name}{hint}")));
     };

@@ -115,8 +115,8 @@ fn a_wrong_setting_is_one_line_with_origin_and_nearest_name() {
         ("a=1\n", "server.properties:1: unknown setting a"),
         (
             "\n\nlog.retention.mss = 5",
-            "server.properties:3: unknown setting log.retention.mss; the nearest known one is \
-             log.retention.ms",
+            "server.properties:3: unknown setting log.retention.mss; did you mean \
+             log.retention.ms?",
         ),
         ("num.partitions=two", "server.properties:1: num.partitions=two: Not a number of type INT"),
         (
@@ -130,14 +130,14 @@ fn a_wrong_setting_is_one_line_with_origin_and_nearest_name() {
         ("k\\u12=1", "server.properties:1: malformed \\uXXXX escape"),
         (
             "authorizer.class.name=a.B",
-            "server.properties:1: authorizer.class.name: authorization is not supported yet; take \
-             it out to start",
+            "server.properties:1: authorizer.class.name: authorization is not supported yet; \
+             remove this setting",
         ),
         (
             "broker.id=1\nnode.id=2",
             "server.properties:1: broker.id is 1 but node.id is 2; set node.id alone",
         ),
-        ("log.dirs=/a,/b,/a", "server.properties:1: log.dirs: /a is named twice"),
+        ("log.dirs=/a,/b,/a", "server.properties:1: log.dirs: /a is listed twice"),
     ] {
         assert_eq!(refusal(text), expected);
     }
@@ -145,8 +145,8 @@ fn a_wrong_setting_is_one_line_with_origin_and_nearest_name() {
     let sources = Sources { environment, ..Sources::default() };
     assert_eq!(
         BrokerConfig::load(&sources).expect_err("unknown").to_string(),
-        "MILLRACE_LOG_RETENTION_SM: no setting has this variable; the nearest known one is \
-         MILLRACE_LOG_RETENTION_MS"
+        "MILLRACE_LOG_RETENTION_SM: this environment variable matches no setting; did you mean \
+         MILLRACE_LOG_RETENTION_MS?"
     );
     let environment = vec![("MILLRACE_FUZZ_RUNS".to_owned(), "1".to_owned())];
     BrokerConfig::load(&Sources { environment, ..Sources::default() }).expect("not a setting");
@@ -181,7 +181,7 @@ fn services_of_kubernetes_are_no_settings() {
         load(name, text).unwrap_or_else(|error| panic!("{error}"));
     }
     let error = load("MILLRACE_PORT", "9092").expect_err("somebody means a setting");
-    assert!(error.to_string().starts_with("MILLRACE_PORT: no setting has this variable"));
+    assert!(error.to_string().starts_with("MILLRACE_PORT: this environment variable matches no"));
     for row in BROKER_DEFINITIONS.iter().chain(ACCEPTED_DEFINITIONS) {
         let name = environment_name(row.name);
         assert!(!source::is_of_a_service(&name, "tcp://10.0.0.11:9092"), "{name}");
@@ -266,7 +266,7 @@ fn times_of_consumer_groups_that_contradict_each_other_are_refused() {
         ),
         ("heartbeat.interval.ms=20000", "greater than or equal to group.consumer.heartbeat"),
         ("min.session.timeout.ms=50000", "greater than or equal to group.consumer.min.session"),
-        ("assignors=", "name at least one"),
+        ("assignors=", "must not be empty"),
     ];
     for (setting, expected) in cases {
         let text = refusal(&format!("group.consumer.{setting}"));
@@ -280,8 +280,8 @@ fn times_of_consumer_groups_that_contradict_each_other_are_refused() {
 #[test]
 fn batches_that_no_shard_has_buffers_for_are_told_at_start() {
     let warnings = |text: &str| load(text).expect("it is no reason not to start").warnings();
-    let expected = "server.properties:2: message.max.bytes is 6291456, but a batch of more than \
-                    4194304 bytes, half of millrace.buffer.bytes, is refused; set \
+    let expected = "server.properties:2: message.max.bytes is 6291456, but batches over \
+                    4194304 bytes (half of millrace.buffer.bytes) are rejected; set \
                     millrace.buffer.bytes to 12582912 or more, or message.max.bytes to 4194304 or \
                     less";
     let buffers = "millrace.buffer.bytes=8388608\nmessage.max.bytes=";
@@ -297,47 +297,48 @@ fn listeners_that_cannot_work_are_refused_in_one_line() {
     for (text, expected) in [
         (
             "listeners=PLAINTEXT://:9092",
-            "listeners: PLAINTEXT binds every address, so clients must be told one: set \
+            "listeners: PLAINTEXT binds all interfaces and needs an address for clients: set \
              advertised.listeners=PLAINTEXT://HOST:9092 (or --advertise HOST:9092)",
         ),
         (
             "listeners=PLAINTEXT://[::]:9092",
-            "listeners: PLAINTEXT binds every address, so clients must be told one: set \
+            "listeners: PLAINTEXT binds all interfaces and needs an address for clients: set \
              advertised.listeners=PLAINTEXT://HOST:9092 (or --advertise HOST:9092)",
         ),
         (
             "listeners=SSL://localhost:9093",
-            "listeners: SSL asks for SSL; only PLAINTEXT is supported so far",
+            "listeners: SSL uses SSL, but only PLAINTEXT is supported",
         ),
         ("listeners=localhost:9092", "listeners: localhost:9092 is not NAME://HOST:PORT"),
         ("listeners=PLAINTEXT://h:99999", "listeners: PLAINTEXT://h:99999 is not NAME://HOST:PORT"),
         ("listeners=PLAINTEXT://a:b:1", "listeners: PLAINTEXT://a:b:1 is not NAME://HOST:PORT"),
-        ("listeners=", "listeners: name at least one as NAME://HOST:PORT"),
-        ("listeners=PLAINTEXT://a:1,PLAINTEXT://b:2", "listeners: PLAINTEXT is named twice"),
+        ("listeners=", "listeners: set at least one listener as NAME://HOST:PORT"),
+        ("listeners=PLAINTEXT://a:1,PLAINTEXT://b:2", "listeners: PLAINTEXT is listed twice"),
         (
             "listeners=A://h:1,B://h:1\nlistener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT",
-            "listeners: port 1 is bound twice",
+            "listeners: port 1 is used by two listeners",
         ),
         (
             "listeners=A://:1,B://0.0.0.0:1\nadvertised.listeners=A://h:1,B://h:1\n\
              listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT",
-            "listeners: port 1 is bound twice",
+            "listeners: port 1 is used by two listeners",
         ),
     ] {
         assert_eq!(refusal(text), format!("server.properties:1: {expected}"));
     }
     assert_eq!(
         refusal("listeners=INTERNAL://h:1"),
-        "listener.security.protocol.map: no protocol for listener INTERNAL"
+        "listener.security.protocol.map: listener INTERNAL has no protocol; add INTERNAL:PLAINTEXT"
     );
     assert_eq!(
         refusal("advertised.listeners=OTHER://h:1"),
-        "server.properties:1: advertised.listeners: OTHER is not among listeners"
+        "server.properties:1: advertised.listeners: OTHER is not in listeners; add it there or \
+         remove it"
     );
     assert_eq!(
         refusal("advertised.listeners=PLAINTEXT://0.0.0.0:1"),
-        "server.properties:1: advertised.listeners: PLAINTEXT://0.0.0.0 is every address; clients \
-         need one that they can reach"
+        "server.properties:1: advertised.listeners: PLAINTEXT://0.0.0.0 is a wildcard address; use \
+         an address that clients can reach"
     );
     let broker = load("listeners=PLAINTEXT://[::1]:0").expect("valid");
     assert_eq!(broker.listeners[0].to_string(), "PLAINTEXT://[::1]:0");
@@ -375,7 +376,7 @@ const REFUSED: [(&str, &str, &str); 9] = [
     (
         "retention.msec",
         "1",
-        "Unknown topic config name: retention.msec (nearest known: retention.ms)",
+        "Unknown topic config name: retention.msec (did you mean retention.ms?)",
     ),
     (
         "segment.bytes",

@@ -114,8 +114,8 @@ impl Default for TopicConfig {
 
 impl TopicConfig {
     /// The settings of a topic with `overrides` on `broker`. An unknown name, an ill-typed value
-    /// or a combination that Kafka refuses is an error that names the setting (protocol section
-    /// 4.5: INVALID_CONFIG).
+    /// or a combination that Kafka refuses is an error that names the setting. Clients receive it
+    /// as INVALID_CONFIG.
     pub fn resolve(broker: &BrokerConfig, overrides: &Overrides) -> Result<Self, ConfigError> {
         if overrides.is_empty() {
             return Ok((*broker.topic_defaults).clone());
@@ -239,7 +239,7 @@ pub fn topic_definition(name: &str) -> Result<&'static Definition, ConfigError> 
         return Ok(&TOPIC_DEFINITIONS[at]);
     }
     let hint = nearest(name, TOPIC_DEFINITIONS.iter().map(|known| known.name))
-        .map(|known| format!(" (nearest known: {known})"))
+        .map(|known| format!(" (did you mean {known}?)"))
         .unwrap_or_default();
     Err(ConfigError::new(name, format!("Unknown topic config name: {name}{hint}")))
 }

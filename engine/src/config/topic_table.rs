@@ -52,10 +52,9 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "delete",
         &[same("log.cleanup.policy")],
         YES,
-        "What happens to old segments: `delete` drops them by age and size, `compact` keeps the \
-         last record of each key, both may be given, an empty list keeps everything. Old \
-         segments only are compacted, never the one that is written to, and of a log with \
-         transactions the part before the first open one.",
+        "`delete` removes old segments by age and size. `compact` keeps the latest record of each \
+         key. Both may be given, and an empty list keeps everything. Compaction skips the active \
+         segment and stops at the first open transaction.",
     ),
     row(
         "compression.gzip.level",
@@ -63,7 +62,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "-1",
         &[same("compression.gzip.level")],
         YES,
-        "Level used where `compression.type` is `gzip`; -1 is the library's own default.",
+        "The compression level if `compression.type` is `gzip`. -1 is the default of the library.",
     ),
     row(
         "compression.lz4.level",
@@ -71,7 +70,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "9",
         &[same("compression.lz4.level")],
         NO,
-        "Level used where `compression.type` is `lz4`. Millrace has one level of lz4.",
+        "The compression level if `compression.type` is `lz4`. Millrace has only one LZ4 level.",
     ),
     row(
         "compression.type",
@@ -79,8 +78,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "producer",
         &[same("compression.type")],
         YES,
-        "Codec that batches are stored with: `producer` keeps each as it was sent, \
-         `uncompressed` stores them plain, a codec's name recompresses those sent otherwise.",
+        "The codec of stored batches. `producer` keeps each batch as it was sent. Any other value \
+         recompresses, or decompresses, batches that use another codec.",
     ),
     row(
         "compression.zstd.level",
@@ -88,7 +87,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "3",
         &[same("compression.zstd.level")],
         YES,
-        "Level used where `compression.type` is `zstd`.",
+        "The compression level if `compression.type` is `zstd`.",
     ),
     row(
         "delete.retention.ms",
@@ -96,8 +95,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "86400000",
         &[same("log.cleaner.delete.retention.ms")],
         YES,
-        "How long a compacted topic keeps the mark that a key was deleted, once nothing older of \
-         the key is left.",
+        "How long a compacted topic keeps a tombstone after the older records of its key are \
+         removed.",
     ),
     row(
         "errors.deadletterqueue.group.enable",
@@ -105,7 +104,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "false",
         &[],
         NO,
-        "Whether share groups may write records that they cannot deliver to this topic.",
+        "Whether share groups may use this topic as a dead-letter queue.",
     ),
     row(
         "file.delete.delay.ms",
@@ -113,7 +112,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "60000",
         &[same("log.segment.delete.delay.ms")],
         YES,
-        "How long the file of a dropped segment stays before it is removed or reused.",
+        "How long the file of a deleted segment is kept before it is removed or recycled.",
     ),
     row(
         "flush.messages",
@@ -121,9 +120,10 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "1",
         &[same("log.flush.interval.messages")],
         YES,
-        "Records that may be acknowledged before they are flushed. 1, the default here, means \
-         that an acknowledged record is on stable storage; a larger number gives Kafka's relaxed \
-         behaviour. Kafka's own default is 9223372036854775807.",
+        "The number of records after which the log is fsynced. With the default of 1, every \
+         acknowledged record is on stable storage. With a larger value, records are acknowledged \
+         before the fsync, and a power failure can lose them. Kafka's default is \
+         9223372036854775807.",
     ),
     row(
         "flush.ms",
@@ -131,7 +131,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "9223372036854775807",
         &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")],
         YES,
-        "Longest time that a written record waits for its flush where `flush.messages` is above 1.",
+        "The maximum time between a write and its fsync if `flush.messages` is above 1.",
     ),
     row(
         "follower.replication.throttled.replicas",
@@ -139,7 +139,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "",
         &[],
         NO,
-        "Replicas whose followers are throttled, as partition:broker pairs, or `*` for all.",
+        "The replicas that are throttled on the follower side, as partition:broker pairs or `*`.",
     ),
     row(
         "index.interval.bytes",
@@ -147,7 +147,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "4096",
         &[same("log.index.interval.bytes")],
         YES,
-        "Bytes of log between two entries of the offset index.",
+        "The number of log bytes between two entries of the offset index.",
     ),
     row(
         "leader.replication.throttled.replicas",
@@ -155,7 +155,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "",
         &[],
         NO,
-        "Replicas whose leader is throttled, as partition:broker pairs, or `*` for all.",
+        "The replicas that are throttled on the leader side, as partition:broker pairs or `*`.",
     ),
     row(
         "local.retention.bytes",
@@ -163,8 +163,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "-2",
         &[same("log.local.retention.bytes")],
         NO,
-        "Bytes kept on the broker where older segments lie in tiered storage; -2 follows \
-         `retention.bytes`.",
+        "The bytes kept on the broker with tiered storage. -2 means `retention.bytes`.",
     ),
     row(
         "local.retention.ms",
@@ -172,8 +171,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "-2",
         &[same("log.local.retention.ms")],
         NO,
-        "Time that segments stay on the broker where older ones lie in tiered storage; -2 \
-         follows `retention.ms`.",
+        "How long segments stay on the broker with tiered storage. -2 means `retention.ms`.",
     ),
     row(
         "max.compaction.lag.ms",
@@ -181,8 +179,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "9223372036854775807",
         &[same("log.cleaner.max.compaction.lag.ms")],
         YES,
-        "Longest time that a record of a compacted topic may wait for compaction; it ends a \
-         segment, too.",
+        "The maximum time before a record becomes eligible for compaction. It also rolls the \
+         active segment.",
     ),
     row(
         "max.decompressed.message.bytes",
@@ -190,9 +188,9 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "2147483639",
         &[same("max.decompressed.message.bytes")],
         YES,
-        "Largest record of a compressed batch, in bytes after decompression, that a producer may \
-         send. Below the default, all compressed batches are decompressed to see it. What is \
-         stored already can still be read.",
+        "The maximum decompressed size of one record in a compressed batch. A value below the \
+         default makes the broker decompress every compressed batch. Stored records stay \
+         readable.",
     ),
     row(
         "max.message.bytes",
@@ -200,8 +198,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "1048588",
         &[same("message.max.bytes")],
         YES,
-        "Largest record batch, in bytes as sent, that is accepted. One of more than half of \
-         `millrace.buffer.bytes` is refused as too large whatever is set here.",
+        "The maximum size of a record batch as it is sent. A batch larger than half of \
+         `millrace.buffer.bytes` is always rejected.",
     ),
     row(
         "message.timestamp.after.max.ms",
@@ -209,8 +207,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "3600000",
         &[same("log.message.timestamp.after.max.ms")],
         YES,
-        "How far a producer's timestamp may lie ahead of the broker's clock; a record further \
-         ahead is refused. Of no effect with LogAppendTime.",
+        "Rejects a record whose timestamp is further than this ahead of the broker's clock. \
+         Ignored with LogAppendTime.",
     ),
     row(
         "message.timestamp.before.max.ms",
@@ -218,8 +216,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "9223372036854775807",
         &[same("log.message.timestamp.before.max.ms")],
         YES,
-        "How far a producer's timestamp may lie behind the broker's clock; a record further \
-         behind is refused. Of no effect with LogAppendTime.",
+        "Rejects a record whose timestamp is further than this behind the broker's clock. Ignored \
+         with LogAppendTime.",
     ),
     row(
         "message.timestamp.type",
@@ -227,7 +225,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "CreateTime",
         &[same("log.message.timestamp.type")],
         YES,
-        "Whose clock stamps a record: the producer's (CreateTime) or the broker's \
+        "Whether record timestamps come from the producer (CreateTime) or the broker \
          (LogAppendTime).",
     ),
     row(
@@ -236,7 +234,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "0.5",
         &[same("log.cleaner.min.cleanable.ratio")],
         YES,
-        "Share of a compacted topic's log that must be uncompacted before it is compacted again.",
+        "The fraction of a log that must be uncompacted before it is compacted again.",
     ),
     row(
         "min.compaction.lag.ms",
@@ -244,7 +242,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "0",
         &[same("log.cleaner.min.compaction.lag.ms")],
         YES,
-        "Shortest time that a record of a compacted topic stays uncompacted.",
+        "The minimum time that a record stays uncompacted.",
     ),
     row(
         "min.insync.replicas",
@@ -252,8 +250,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "1",
         &[same("min.insync.replicas")],
         YES,
-        "In-sync replicas, the leader among them, without which a write with acks=all is refused. \
-         Where there are fewer replicas, all of them are enough.",
+        "The minimum number of in-sync replicas, including the leader, for a write with acks=all. \
+         If a partition has fewer replicas than this, all of them are enough.",
     ),
     row(
         "preallocate",
@@ -261,8 +259,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "false",
         &[same("log.preallocate")],
         NO,
-        "Whether a new segment takes its whole space at once. Millrace writes space ahead in \
-         small steps in any case.",
+        "Whether a new segment is preallocated at its full size. Millrace always preallocates in \
+         small steps.",
     ),
     row(
         "remote.copy.lag.bytes",
@@ -270,7 +268,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "-1",
         &[same("log.remote.copy.lag.bytes")],
         NO,
-        "Bytes of newer log after which a segment may be copied to tiered storage.",
+        "The bytes of newer records after which a segment may be copied to tiered storage.",
     ),
     row(
         "remote.copy.lag.ms",
@@ -278,7 +276,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "0",
         &[same("log.remote.copy.lag.ms")],
         NO,
-        "Age after which a segment may be copied to tiered storage.",
+        "The age after which a segment may be copied to tiered storage.",
     ),
     row(
         "remote.log.copy.disable",
@@ -286,7 +284,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "false",
         &[],
         NO,
-        "Whether the topic's tiered data is read only.",
+        "Whether the tiered data of the topic is read-only.",
     ),
     row(
         "remote.log.delete.on.disable",
@@ -294,7 +292,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "false",
         &[],
         NO,
-        "Whether the topic's tiered data is deleted when tiered storage is turned off for it.",
+        "Whether the tiered data of the topic is deleted when tiered storage is disabled for it.",
     ),
     row(
         "remote.storage.enable",
@@ -302,8 +300,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "false",
         &[],
         NO,
-        "Whether older segments move to tiered storage, which Millrace does not have: `true` is \
-         refused, as by a Kafka broker without it.",
+        "Whether the topic uses tiered storage. Millrace does not support it and rejects `true`.",
     ),
     row(
         "retention.bytes",
@@ -311,7 +308,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "-1",
         &[same("log.retention.bytes")],
         YES,
-        "Bytes of each partition beyond which its oldest segments are deleted; -1 is no limit.",
+        "The size of a partition above which its oldest segments are deleted. -1 means no limit.",
     ),
     row(
         "retention.ms",
@@ -323,8 +320,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
             times("log.retention.hours", HOURS),
         ],
         YES,
-        "Age beyond which the oldest segments are deleted, by their newest record; -1 keeps them \
-         for ever.",
+        "A segment is deleted when its newest record is older than this. -1 keeps records \
+         forever.",
     ),
     row(
         "segment.bytes",
@@ -332,8 +329,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "1073741824",
         &[same("log.segment.bytes")],
         YES,
-        "Size at which a segment is sealed and the next one begun. Retention works in whole \
-         segments.",
+        "The size at which the active segment is rolled. Retention deletes whole segments.",
     ),
     row(
         "segment.index.bytes",
@@ -341,7 +337,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "10485760",
         &[same("log.index.size.max.bytes")],
         YES,
-        "Largest offset index of a segment; a full index seals the segment.",
+        "The maximum size of the offset index of a segment. A full index rolls the segment.",
     ),
     row(
         "segment.jitter.ms",
@@ -349,7 +345,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "0",
         &[same("log.roll.jitter.ms"), times("log.roll.jitter.hours", HOURS)],
         NO,
-        "Random time taken off `segment.ms`, so that segments are not all sealed at once.",
+        "The maximum random time subtracted from `segment.ms`, so that segments do not all roll \
+         at once.",
     ),
     row(
         "segment.ms",
@@ -357,7 +354,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "604800000",
         &[same("log.roll.ms"), times("log.roll.hours", HOURS)],
         YES,
-        "Age at which a segment is sealed even if it is not full.",
+        "The age at which the active segment is rolled even if it is not full.",
     ),
     row(
         "unclean.leader.election.enable",
@@ -365,7 +362,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "false",
         &[same("unclean.leader.election.enable")],
         NO,
-        "Whether a replica that may miss acknowledged records can become leader when no other is \
-         left.",
+        "Whether an out-of-sync replica may become leader as a last resort, which can lose \
+         acknowledged records.",
     ),
 ];

@@ -101,7 +101,7 @@ impl Entity {
                 Name::Of("") => return Err(format!("Empty {entity_type} not supported")),
                 Name::Of(name) if name.len() > limits::QUOTA_NAME_BYTES_MAX => {
                     let most = limits::QUOTA_NAME_BYTES_MAX;
-                    return Err(format!("A {entity_type} has at most {most} bytes here."));
+                    return Err(format!("A {entity_type} name may have at most {most} bytes."));
                 }
                 Name::Of(_) | Name::Default => {}
             }
