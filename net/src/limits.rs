@@ -1,10 +1,11 @@
-//! Every bound of the conversation in one place.
+//! The limits of connections, requests and responses, all in one place. A cgroup memory limit
+//! scales the per-shard memory budgets down, see `MemoryScale`.
 
 use std::time::Duration;
 
-/// Connections of addresses over their quota that a listener leaves alone before it ends them;
-/// further ones end at once.
-pub const CONNECTIONS_HELD_BACK_MAX: usize = 1_000;
+/// Connections over their rate quota that a listener keeps open for the throttle delay. It closes
+/// further ones at once.
+pub const THROTTLED_CONNECTIONS_MAX: usize = 1_000;
 
 /// Most nodes that one host is to its clients. To each of them every client has a connection and
 /// long polls of its own, and some a thread, which would cost more than the hops that it saves.
@@ -202,9 +203,9 @@ pub const DECODED_SMALL_BYTES: usize = 1 << 20;
 /// requests wait for it, clients still find their leaders. Some dozens of topics fit.
 pub const DECODED_AT_ONCE_BYTES: usize = 2 << 10;
 
-/// Time after which a shard that works on a Produce lets its other tasks have a turn, in
-/// nanoseconds: a fraction of a round of them. The batch in hand is finished before.
-pub const PRODUCE_TURN_NS: u64 = 200_000;
+/// How long a shard works on one Produce request before it yields to other tasks, in nanoseconds.
+/// It finishes the current batch first.
+pub const PRODUCE_TIME_SLICE_NS: u64 = 200_000;
 
 /// Faulty records that the answer to one Produce names: as many as it may of one batch, four times.
 /// Further batches are refused without.
@@ -273,3 +274,11 @@ pub const SINK_BUDGET_BYTES: usize = 8 << 20;
 
 /// What a sink reads ahead on each connection, in bytes.
 pub const SINK_READ_BYTES: usize = 16 << 10;
+
+/// The old name of [`PRODUCE_TIME_SLICE_NS`].
+#[deprecated(note = "renamed to `PRODUCE_TIME_SLICE_NS`")]
+pub const PRODUCE_TURN_NS: u64 = PRODUCE_TIME_SLICE_NS;
+
+/// The old name of [`THROTTLED_CONNECTIONS_MAX`].
+#[deprecated(note = "renamed to `THROTTLED_CONNECTIONS_MAX`")]
+pub const CONNECTIONS_HELD_BACK_MAX: usize = THROTTLED_CONNECTIONS_MAX;

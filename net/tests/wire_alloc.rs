@@ -20,11 +20,11 @@ use millrace_net::{
     limits::DECODED_AT_ONCE_BYTES,
     wire::{
         ApiKey, Cursor, Decode, Encoder, ErrorCode, Grouped, Item, RequestHeader, Topic,
-        entrances::{ENTRANCES, Outcome},
         fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData},
         produce::{
             PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
         },
+        testing::{ENTRANCES, Outcome},
         typed::{
             Decoded, REQUEST_BODY_CAP_BYTES, alter_client_quotas::AlterClientQuotasRequest,
             alter_configs::AlterConfigsRequest,

@@ -14,7 +14,7 @@ use millrace_engine::{
 };
 use millrace_net::wire::{
     ApiKey, Encoder,
-    entrances::{ENTRANCES, Entrance, Outcome},
+    testing::{ENTRANCES, Entrance, Outcome},
 };
 
 /// What a frame may cost beyond its own length, in bytes: the text of an error, a spilled chain.

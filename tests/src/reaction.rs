@@ -14,9 +14,9 @@ use std::{
 use millrace_engine::io::buf::{Chain, Pool, Slice};
 use millrace_net::wire::{
     ApiKey, Cursor, Decode, Encoder, RequestHeader,
-    entrances::{ENTRANCES, Outcome},
     fetch::FetchRequest,
     produce::ProduceRequest,
+    testing::{ENTRANCES, Outcome},
 };
 
 use crate::wire::{self, Connection};

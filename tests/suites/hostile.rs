@@ -516,7 +516,7 @@ fn bytes_behind_waiting_requests_leave_the_buffers_and_are_bounded() {
 #[test]
 fn a_lack_of_descriptors_is_told_and_passes() {
     const DESCRIPTORS: u64 = 1200;
-    const COMPLAINT: &str = "no connection can be accepted";
+    const COMPLAINT: &str = "cannot accept connections";
     kernel::raise_descriptor_limit().expect("our own limit");
     let confinement = Confinement { descriptors: Some(DESCRIPTORS), ..Confinement::default() };
     let options = Options { confinement, ..Options::default() };

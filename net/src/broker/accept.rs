@@ -1,11 +1,10 @@
-//! Accepting: shard 0 takes every connection and deals them out in turn, to the shards of the node
-//! that it came to.
+//! Shard 0 accepts every connection, and distributes them round-robin among the shards of the node
+//! that they arrived at.
 //!
-//! A failure to accept ends nothing: it is told, clients wait in the backlog, and accepting goes on
-//! once there is room.
+//! A failed accept is logged and retried. Clients wait in the listen backlog meanwhile.
 //!
-//! An address that connects more often than its quota allows has a connection accepted and left
-//! alone for a while, and then ended (KIP-612): whoever tries again at once gains nothing.
+//! If an address exceeds its connection rate quota, its connection is accepted, ignored for a while
+//! and then closed (KIP-612), so reconnecting at once gains nothing.
 
 use std::{cell::Cell, io, rc::Rc, time::Duration};
 
@@ -21,15 +20,15 @@ use millrace_engine::{
 
 use crate::limits;
 
-/// Whose turn it is among the shards of a node, shared by its listeners.
+/// Picks the shards of a node in rotation. The listeners of the node share it.
 #[derive(Clone)]
-pub(super) struct Turn {
+pub(super) struct RoundRobin {
     shards: Rc<[ShardId]>,
     next: Rc<Cell<usize>>,
 }
 
-impl Turn {
-    /// Among these, of which there is at least one.
+impl RoundRobin {
+    /// Rotates over `shards`, which is not empty.
     pub(super) fn among(shards: impl Iterator<Item = ShardId>) -> Self {
         Self { shards: shards.collect(), next: Rc::default() }
     }
@@ -42,24 +41,29 @@ impl Turn {
 }
 
 /// Accepts on one listener until the shard stops.
-pub(super) async fn run<E: Env>(shard: Shard<E>, listener: Listener, index: usize, turn: Turn) {
+pub(super) async fn run<E: Env>(
+    shard: Shard<E>,
+    listener: Listener,
+    index: usize,
+    round_robin: RoundRobin,
+) {
     let mut told_ns = None;
-    let held_back = Rc::<Cell<usize>>::default();
+    let throttled = Rc::<Cell<usize>>::default();
     while let Some(accepted) = race(listener.accept(), shard.stopped()).await {
         match accepted {
             Ok(accepted) => {
                 let wait_ms = shard.connect(accepted.peer().ip());
                 if wait_ms > 0 {
-                    hold_back(&shard, accepted, wait_ms, &held_back);
+                    close_after_delay(&shard, accepted, wait_ms, &throttled);
                     continue;
                 }
-                shard.give_connection(turn.take(), Arrival { accepted, listener: index });
+                shard.give_connection(round_robin.take(), Arrival { accepted, listener: index });
             }
             Err(error) => {
                 let now_ns = shard.env().monotonic_ns();
                 if is_due(told_ns, now_ns) {
                     told_ns = Some(now_ns);
-                    millrace_engine::notice!("millrace: {}", complaint(&error));
+                    millrace_engine::notice!("millrace: {}", failure_message(&error));
                 }
                 shard.env().sleep(limits::ACCEPT_PAUSE).await;
             }
@@ -67,10 +71,15 @@ pub(super) async fn run<E: Env>(shard: Shard<E>, listener: Listener, index: usiz
     }
 }
 
-/// Ends a connection after so many milliseconds, in which nothing of it is looked at; at once where
-/// there are many such already.
-fn hold_back<E: Env>(shard: &Shard<E>, accepted: Accepted, wait_ms: u32, count: &Rc<Cell<usize>>) {
-    if count.get() >= limits::CONNECTIONS_HELD_BACK_MAX {
+/// Ignores a connection for `wait_ms` and then closes it. Closes it at once if too many are
+/// waiting.
+fn close_after_delay<E: Env>(
+    shard: &Shard<E>,
+    accepted: Accepted,
+    wait_ms: u32,
+    count: &Rc<Cell<usize>>,
+) {
+    if count.get() >= limits::THROTTLED_CONNECTIONS_MAX {
         return;
     }
     count.set(count.get() + 1);
@@ -89,10 +98,11 @@ fn is_due(told_ns: Option<u64>, now_ns: u64) -> bool {
     told_ns.is_none_or(|told_ns| u128::from(now_ns.saturating_sub(told_ns)) >= quiet_ns)
 }
 
-/// What happened, what it means and what to do, in one line.
-fn complaint(error: &io::Error) -> String {
+/// The log line for a failed accept.
+fn failure_message(error: &io::Error) -> String {
     format!(
-        "no connection can be accepted, new clients wait, open ones are served: {error}; {}",
+        "cannot accept connections, so new clients wait; open connections are still served: \
+         {error}; {}",
         net::remedy(error)
     )
 }
@@ -103,9 +113,9 @@ mod tests {
 
     #[test]
     fn the_listeners_of_a_node_share_its_turns() {
-        let turn = Turn::among([1, 3, 5].map(ShardId).into_iter());
-        let other = turn.clone();
-        let taken = [&turn, &other, &turn, &other].map(Turn::take);
+        let round_robin = RoundRobin::among([1, 3, 5].map(ShardId).into_iter());
+        let other = round_robin.clone();
+        let taken = [&round_robin, &other, &round_robin, &other].map(RoundRobin::take);
         assert_eq!(taken, [1, 3, 5, 1].map(ShardId));
     }
 
@@ -114,7 +124,7 @@ mod tests {
         let interval_ns = u64::try_from(limits::ACCEPT_REPORT_INTERVAL.as_nanos()).expect("short");
         assert!(is_due(None, 0) && !is_due(Some(5), 5 + interval_ns - 1));
         assert!(is_due(Some(5), 5 + interval_ns));
-        let line = complaint(&io::ErrorKind::OutOfMemory.into());
+        let line = failure_message(&io::ErrorKind::OutOfMemory.into());
         assert!(!line.contains('\n') && line.ends_with("; it is tried again"), "{line}");
     }
 }

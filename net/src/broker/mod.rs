@@ -157,7 +157,7 @@ fn serve_metrics(
     let disks = disks.to_vec();
     let page = Arc::new(move || metrics::page(&disks));
     let started = socket.map(|socket| admin::Server::start(socket, page)).transpose();
-    started.map_err(|error| Error::from_io("starting the thread of the metrics", &error))
+    started.map_err(|error| Error::from_io("starting the metrics thread", &error))
 }
 
 fn prepare_directories(config: &BrokerConfig) -> Result<()> {
@@ -167,7 +167,7 @@ fn prepare_directories(config: &BrokerConfig) -> Result<()> {
         if let Err(error) = keep_ballast(directory, config.ballast_bytes) {
             let path = directory.display();
             millrace_engine::notice!(
-                "millrace: {path}: millrace.ballast.bytes is not kept: {error}"
+                "millrace: {path}: cannot reserve millrace.ballast.bytes: {error}"
             );
         }
     }
@@ -257,7 +257,7 @@ fn wait_ready(reports: &mpsc::Receiver<Result<Ready>>, shards: usize) -> Result<
     for _ in 0..shards {
         let report = reports
             .recv()
-            .unwrap_or_else(|_| Err(Error::new(Kind::Fatal, "a shard ended before it was ready")));
+            .unwrap_or_else(|_| Err(Error::new(Kind::Fatal, "a shard exited during startup")));
         let ready = report?;
         all.disks = ready.disks;
         all.recovered += ready.recovered;

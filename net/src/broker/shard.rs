@@ -25,7 +25,7 @@ use millrace_engine::{
 use super::{Plan, Ready, accept};
 use crate::{
     conn::{self, Connections},
-    handler::{Broker, DecodedRequests, ProducerIds, Room, Settings},
+    handler::{Broker, DecodedRequests, ProducerIds, Semaphore, Settings},
     limits,
     session::Sessions,
     wire::Encoder,
@@ -41,13 +41,13 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
         let sockets =
             std::mem::take(&mut *plan.sockets.lock().unwrap_or_else(PoisonError::into_inner));
         for (node, listeners) in (0..).zip(sockets) {
-            let turn = accept::Turn::among(plan.nodes.shards_at(node, shard.count()));
+            let round_robin = accept::RoundRobin::among(plan.nodes.shards_at(node, shard.count()));
             for (index, listener) in listeners.into_iter().enumerate() {
-                env.spawn(accept::run(shard.clone(), listener, index, turn.clone()));
+                env.spawn(accept::run(shard.clone(), listener, index, round_robin.clone()));
             }
         }
     }
-    look_after_logs(&shard, &plan.config, plan.memory_scale);
+    start_log_maintenance(&shard, &plan.config, plan.memory_scale);
     let broker = Rc::new(broker_of(&plan, shard.clone()));
     let connections = Connections::scaled(broker.clone(), plan.memory_scale);
     env.spawn(conn::sweep::run(connections.clone()));
@@ -57,12 +57,15 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     let closed = shard.close().await;
     plan.hops.fetch_add(shard.counters().hops, Ordering::AcqRel);
     if let Err(error) = closed {
-        plan.unclean(Error::new(error.kind(), format!("not closed clean: {error}")));
+        plan.unclean(Error::new(
+            error.kind(),
+            format!("unclean shutdown, the next startup will run recovery: {error}"),
+        ));
     }
 }
 
 /// Starts retention, compaction and scrubbing.
-fn look_after_logs(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: MemoryScale) {
+fn start_log_maintenance(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: MemoryScale) {
     let (env, shards) = (shard.env(), shard.count());
     let interval = Duration::from_millis(config.log_retention_check_interval_ms);
     env.spawn_background(shard.clone().run_maintenance(interval));
@@ -143,10 +146,10 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>) -> Broker {
         config: config.clone(),
         settings,
         encoder: RefCell::new(Encoder::for_answers(responses)),
-        long_frames: Room::new(scale.apply(limits::LONG_FRAMES_BYTES_PER_SHARD)),
+        long_frames: Semaphore::new(scale.apply(limits::LONG_FRAMES_BYTES_PER_SHARD)),
         decoded: DecodedRequests::scaled(scale),
-        describing: Room::new(1),
-        deleting: Room::new(limits::DELETING_PER_SHARD),
+        describing: Semaphore::new(1),
+        deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(sessions),
         producer_ids: ProducerIds::default(),
         nodes: plan.nodes.clone(),

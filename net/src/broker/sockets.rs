@@ -68,8 +68,8 @@ fn port_of(first: u16, node: u16) -> Result<u16> {
     let port = if first == 0 { Some(0) } else { first.checked_add(node) };
     port.ok_or_else(|| {
         let text = format!(
-            "millrace.listeners.mode=per-core takes a port per core, and there are too few behind \
-             {first}; choose a lower one"
+            "millrace.listeners.mode=per-core needs one port per core, and there are too few \
+             ports above {first}; choose a lower port"
         );
         Error::new(Kind::Invalid, text)
     })
@@ -80,7 +80,7 @@ fn placed(error: Error, node: u16) -> Error {
     if node == 0 {
         return error;
     }
-    let text = format!("{error}; millrace.listeners.mode=per-core takes a port per core");
+    let text = format!("{error}; millrace.listeners.mode=per-core needs one port per core");
     Error::new(error.kind(), text)
 }
 

@@ -157,8 +157,8 @@ impl Frames {
 
     /// Copies what fits of `bytes` behind what is settled; returns the rest.
     fn settle_some<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
-        let room = self.bytes.min(limits::SMALL_FRAME_BYTES).max(bytes.len());
-        let mut own = self.own.take().unwrap_or_else(|| TailBuf::unpooled(room));
+        let capacity = self.bytes.min(limits::SMALL_FRAME_BYTES).max(bytes.len());
+        let mut own = self.own.take().unwrap_or_else(|| TailBuf::unpooled(capacity));
         let mut start = own.len();
         let count = own.append(bytes);
         // Behind the last slice in the same memory, it makes that one longer.

@@ -6,8 +6,8 @@
 //! that happens is that its own connection closes.
 
 mod frames;
-mod held;
-mod pace;
+mod memory;
+mod slow_client;
 pub mod sweep;
 #[cfg(test)]
 mod tests;
@@ -35,13 +35,13 @@ use millrace_engine::{
 
 use self::{
     frames::Frames,
-    held::Held,
-    pace::Pace,
+    memory::MemoryUse,
+    slow_client::SendDeadline,
     transform::{Identity, Transform},
-    wait::{Wait, meanwhile},
+    wait::{Wait, pause_reading},
 };
 use crate::{
-    handler::{self, Broker, Peer, Toll, patience::Patience, produce},
+    handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, produce},
     limits,
     wire::{Cursor, RequestHeader, frame::cap_bytes},
 };
@@ -88,20 +88,20 @@ struct Shared {
     wait: Wait,
     /// When bytes came last, on the monotonic clock.
     heard_ns: Cell<u64>,
-    /// Of the producer whose answer is next.
-    patience: Patience,
+    /// The timeout of the Produce request whose response is next.
+    produce_timeout: ProduceTimeout,
     /// Bytes of a frame that has begun and is not complete, since its first byte.
-    begun: Held,
+    begun: MemoryUse,
     /// Memory of the requests that are read and not yet answered, since there were none.
-    queued: Held,
+    queued: MemoryUse,
     /// Of that, what the one takes that has no place in the queue yet, in bytes.
     taking_bytes: Cell<usize>,
     /// Memory of an answer that the client has not taken, since it last took a piece.
-    unsent: Held,
-    /// How fast the client takes that answer.
-    pace: Pace,
+    unsent: MemoryUse,
+    /// When the client must have read the current piece of that response.
+    send_deadline: SendDeadline,
     /// Of that, what lies outside the pools.
-    unsent_own: Held,
+    unsent_own: MemoryUse,
 }
 
 impl Shared {
@@ -212,13 +212,13 @@ impl Shared {
             nudge: Signal::default(),
             wait: Wait::default(),
             heard_ns: Cell::new(now_ns),
-            patience: Patience::default(),
-            begun: Held::default(),
-            queued: Held::default(),
+            produce_timeout: ProduceTimeout::default(),
+            begun: MemoryUse::default(),
+            queued: MemoryUse::default(),
             taking_bytes: Cell::new(0),
-            unsent: Held::default(),
-            pace: Pace::default(),
-            unsent_own: Held::default(),
+            unsent: MemoryUse::default(),
+            send_deadline: SendDeadline::default(),
+            unsent_own: MemoryUse::default(),
         });
         connections.list.borrow_mut().insert(number, Rc::downgrade(&shared));
         shared
@@ -240,7 +240,7 @@ async fn read(shared: &Rc<Shared>) {
     while !shared.closing.get() {
         loop {
             if shared.peer.throttle.is_unread() {
-                hold_back(shared, &mut frames).await;
+                wait_out_throttle(shared, &mut frames).await;
             }
             match frames.next() {
                 Ok(Some(frame)) => {
@@ -263,11 +263,10 @@ async fn read(shared: &Rc<Shared>) {
     }
 }
 
-/// Leaves lying what a client sends that is over its quotas, until its time is up or there is no
-/// more reason to wait for that.
-async fn hold_back(shared: &Rc<Shared>, frames: &mut Frames) {
-    let held_back = shared.peer.throttle.until_read(&shared.broker);
-    meanwhile(shared, frames, race(held_back, shared.closed.wait())).await;
+/// Reads nothing from a throttled client until its throttle time is over or the connection closes.
+async fn wait_out_throttle(shared: &Rc<Shared>, frames: &mut Frames) {
+    let throttled = shared.peer.throttle.until_read(&shared.broker);
+    pause_reading(shared, frames, race(throttled, shared.closed.wait())).await;
     // It was told to be silent.
     shared.heard_ns.set(shared.broker.shard.env().monotonic_ns());
 }
@@ -303,13 +302,13 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
         handler::Kind::Produce => {
             let (broker, peer) = (&shared.broker, &shared.peer);
-            let toll = Toll::of(broker, peer, &header);
+            let quota = QuotaCharge::of(broker, peer, &header);
             let start = pin!(produce::start(broker, frame, |bytes| shared.takes(bytes)));
-            let start = toll.measure(broker.shard.env(), start);
-            match meanwhile(shared, frames, start).await {
+            let start = quota.measure(broker.shard.env(), start);
+            match pause_reading(shared, frames, start).await {
                 Some(mut started) => {
                     let is_answered = started.is_answered();
-                    let told_ms = toll.produced(broker, peer, frame_bytes, is_answered);
+                    let told_ms = quota.produced(broker, peer, frame_bytes, is_answered);
                     started.tell_throttle_time(told_ms);
                     Queued { bytes: started.held_bytes(), work: Work::Produce(started) }
                 }
@@ -326,7 +325,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
     if !shared.enqueue(queued) {
         return false;
     }
-    let room = match kind {
+    let open_max = match kind {
         handler::Kind::Produce => limits::REQUESTS_OPEN_PER_CONNECTION,
         handler::Kind::Fetch | handler::Kind::Member
             if frame_bytes <= limits::WAITING_REQUEST_BYTES =>
@@ -336,7 +335,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
         // Anything else is answered before the next request is looked at.
         handler::Kind::Fetch | handler::Kind::Member | handler::Kind::Plain => 1,
     };
-    meanwhile(shared, frames, wait_for(shared, || shared.open.get() < room)).await
+    pause_reading(shared, frames, wait_for(shared, || shared.open.get() < open_max)).await
 }
 
 /// A copy of a request outside the shared receive buffers. Most are small and find a small buffer

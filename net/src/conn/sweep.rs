@@ -50,10 +50,10 @@ pub(super) fn sweep(connections: &Connections) {
             continue;
         }
         end_stuck_send(&connection, now_ns);
-        connection.patience.look(now_ns);
+        connection.produce_timeout.expire_if_due(now_ns);
         look_at(&connection, now_ns);
     }
-    connections.relieve_unsent(now_ns);
+    connections.limit_unsent(now_ns);
 }
 
 /// A client that takes no answer would keep the memory of its records from the others for ever.

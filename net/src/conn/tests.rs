@@ -283,7 +283,7 @@ fn what_lies_behind_the_last_request_goes_with_the_connection() {
             // The connection's own task has a turn before the work is done.
             env.yield_now().await;
         };
-        meanwhile(one, &mut frames, work).await;
+        pause_reading(one, &mut frames, work).await;
         assert!(!one.stream.has_unread());
         assert_eq!((frames.held_bytes(), connections.begun_bytes.get()), (0, 0));
     });
@@ -353,15 +353,15 @@ fn who_takes_no_answer_is_given_less_time_where_buffers_are_short() {
         let answer = over_the_share(pool);
         let piece_bytes = writer::piece_bytes(pool);
         crowd[0].unsent(&answer, piece_bytes, 0);
-        connections.relieve_unsent(2 * SECOND_NS);
+        connections.limit_unsent(2 * SECOND_NS);
         assert!(!crowd[0].closing.get(), "there are buffers for all");
         let hoard = hoard(pool);
-        connections.relieve_unsent(0);
+        connections.limit_unsent(0);
         assert!(!crowd[0].closing.get(), "it has just been told");
         // How long a client of 6 Mbit/s takes.
-        connections.relieve_unsent(piece_bytes as u64 * 8 * SECOND_NS / 6_000_000);
+        connections.limit_unsent(piece_bytes as u64 * 8 * SECOND_NS / 6_000_000);
         assert!(!crowd[0].closing.get(), "it may be taking the piece that was on its way");
-        connections.relieve_unsent(2 * SECOND_NS);
+        connections.limit_unsent(2 * SECOND_NS);
         assert!(crowd[0].closing.get());
         drop(hoard);
         crowd[0].holds_no_answer();
@@ -391,7 +391,7 @@ fn is_ended(one: &Shared, answer: &Chain, pieces: (usize, usize), every_ms: u64)
             (0..count).for_each(|_| one.unsent(answer, piece_bytes, now_ns));
         }
         if now_ms.is_multiple_of(look_ms) {
-            one.connections.relieve_unsent(now_ns);
+            one.connections.limit_unsent(now_ns);
         }
     }
     one.holds_no_answer();
@@ -438,7 +438,7 @@ fn who_takes_less_than_the_least_rate_is_ended_where_buffers_are_short() {
 async fn error_of(broker: &Rc<Broker>, frame: &[u8]) -> ErrorCode {
     let started = produce::start(broker, Slice::copy_of(&frame[4..]).into(), |_| true).await;
     let started = started.expect("a valid request");
-    let answer = started.finish(broker, &client(), &Patience::default()).await;
+    let answer = started.finish(broker, &client(), &ProduceTimeout::default()).await;
     let answer = answer.flatten().expect("an answer");
     let answer = answer.sub(4..answer.len());
     let (_, response) = ProduceRequest::read_response(&answer, BY_NAME).expect("a valid answer");
@@ -452,7 +452,7 @@ async fn error_of(broker: &Rc<Broker>, frame: &[u8]) -> ErrorCode {
 fn a_batch_that_is_long_work_is_refused_while_too_many_wait_and_small_ones_are_not() {
     on_a_shard(async |broker| {
         let (small, long) = (produce_of("packed", 100), produce_of("packed", 100_000));
-        let others = broker.long_frames.reserve_now(rig::LONG_FRAMES_BYTES).expect("alone");
+        let others = broker.long_frames.try_acquire(rig::LONG_FRAMES_BYTES).expect("alone");
         assert_eq!(error_of(&broker, &produce_of("orders", 100)).await, ErrorCode::None);
         assert_eq!(error_of(&broker, &small).await, ErrorCode::KafkaStorageError);
         assert_eq!(error_of(&broker, &long).await, ErrorCode::KafkaStorageError);
@@ -503,8 +503,8 @@ fn who_leaves_keeps_no_place_in_the_line() {
 fn who_leaves_waits_for_nothing_that_only_reads() {
     on_a_shard(async |broker| {
         let (peer, closed) = (client(), Signal::default());
-        let _turn = broker.describing.reserve(1).await;
-        let others = broker.deleting.reserve(limits::DELETING_PER_SHARD).await;
+        let _turn = broker.describing.acquire(1).await;
+        let others = broker.deleting.acquire(limits::DELETING_PER_SHARD).await;
         let frames = [describe_of(10_000), deletion_of(60_000)];
         let run = |frame| Box::pin(handler::run(&broker, &peer, frame, &closed));
         let [mut reads, mut changes] = frames.each_ref().map(run);
@@ -529,7 +529,7 @@ fn who_is_reset_waits_no_more_and_who_only_sends_no_more_is_answered() {
     on_a_shard(async |broker| {
         let env = broker.shard.env();
         let connections = Connections::new(broker.clone());
-        let turn = broker.describing.reserve(1).await;
+        let turn = broker.describing.acquire(1).await;
         let request = frame_of(4, &describe_request(10_000));
         let mut clients = Vec::new();
         for _ in 0..2 {
@@ -628,7 +628,7 @@ async fn error_of_deletion(broker: &Rc<Broker>, timeout_ms: i32) -> i16 {
 fn a_deletion_of_records_is_not_waited_for_beyond_its_time() {
     on_a_shard(async |broker| {
         let timed_out = ErrorCode::RequestTimedOut.code();
-        let others = broker.deleting.reserve(limits::DELETING_PER_SHARD).await;
+        let others = broker.deleting.acquire(limits::DELETING_PER_SHARD).await;
         assert_eq!(error_of_deletion(&broker, 1).await, timed_out);
         drop(others);
         assert_eq!(error_of_deletion(&broker, 60_000).await, 0);

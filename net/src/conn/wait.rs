@@ -31,8 +31,9 @@ enum Since {
     Before,
 }
 
-/// Completes with `work`. If that takes long, nothing behind it keeps shared receive buffers.
-pub(super) async fn meanwhile<T>(
+/// Awaits `work` without reading. If it takes long, the bytes received meanwhile are moved out of
+/// the shared receive buffers.
+pub(super) async fn pause_reading<T>(
     shared: &Rc<Shared>,
     frames: &mut Frames,
     work: impl Future<Output = T>,
@@ -48,7 +49,7 @@ pub(super) async fn meanwhile<T>(
             break done;
         }
         shared.nudge.rearm();
-        shared.let_go(frames);
+        shared.release_buffers(frames);
     };
     shared.end_wait();
     done
@@ -60,7 +61,7 @@ impl Shared {
         self.wait.is_loose.set(frames.is_loose());
         self.connections.waiting.update(|count| count + 1);
         if self.stream.pool_pressure() {
-            self.let_go(frames);
+            self.release_buffers(frames);
         } else if frames.is_settled() {
             // What an earlier wait has settled is to count in this one as well.
             self.begun(frames.held_bytes());
@@ -69,7 +70,7 @@ impl Shared {
 
     /// Moves what was received into memory of its own, which counts. At the end of the connection
     /// nobody takes it any more, and nothing counts: it goes.
-    fn let_go(&self, frames: &mut Frames) {
+    fn release_buffers(&self, frames: &mut Frames) {
         let unread = self.stream.take_unread();
         if self.closing.get() {
             frames.clear();

@@ -50,7 +50,7 @@ async fn next(shared: &Rc<Shared>) -> Option<Queued> {
 async fn answer(shared: &Rc<Shared>, work: Work) -> Option<Option<Chain>> {
     match work {
         Work::Produce(started) => {
-            started.finish(&shared.broker, &shared.peer, &shared.patience).await
+            started.finish(&shared.broker, &shared.peer, &shared.produce_timeout).await
         }
         Work::Run(frame) => {
             let throttle = &shared.peer.throttle;

@@ -1,11 +1,9 @@
-//! The handler table.
+//! The table of APIs: how each is ordered in its connection, what it may cost, who may call it, and
+//! its handler. A row without a permission does not compile.
 
-use std::{future::Future, pin::Pin, rc::Rc};
+use std::{future::Future, pin::Pin};
 
-use millrace_engine::{
-    io::{buf::Chain, race},
-    shard::signal::Signal,
-};
+use millrace_engine::io::{buf::Chain, race};
 
 use super::{
     Broker,
@@ -16,16 +14,12 @@ use super::{
     Peer, Permission,
     Permission::{Anyone, Authenticated, To},
     Resource::{Cluster, Group, Topic, TransactionalId},
-    active_producers, alter_log_dirs, change_configs, cluster, config_resources, configs,
-    coordinator, deletion, elections, epochs, features, fetch, groups, log_dirs, metadata, offsets,
-    producer_id, quorum, quotas, reassignments, records, replace_configs,
-    room::Reserved,
-    toll::Toll,
-    topic_partitions, topics, transactions, unregistration, versions,
+    api,
+    common::{call::Call, semaphore::Permit},
 };
 use crate::limits;
 use crate::wire::{
-    ApiKey, Cursor, Decode, Message, RequestHeader,
+    ApiKey, Decode, Message,
     typed::{Decoded, REQUEST_BODY_CAP_BYTES, Throttled},
 };
 
@@ -70,18 +64,6 @@ const _: () = assert!(
     limits::PLAIN_REQUEST_CAP_BYTES == REQUEST_BODY_CAP_BYTES + limits::REQUEST_HEADER_BYTES_MAX
 );
 
-/// One request on its way to its handler.
-pub struct Call<'a> {
-    pub(super) broker: &'a Rc<Broker>,
-    pub(super) peer: &'a Peer,
-    pub(super) header: RequestHeader<'a>,
-    pub(super) body: Cursor<'a>,
-    /// Fired at the end of the connection.
-    pub(super) closed: &'a Signal,
-    /// What it takes of its client's quotas.
-    pub(super) toll: &'a Toll,
-}
-
 /// The answer, or `None` to close the connection.
 pub(super) type Answer<'a> = Pin<Box<dyn Future<Output = Option<Chain>> + 'a>>;
 
@@ -118,7 +100,7 @@ where
     R: Message + Throttled,
     F: Future<Output = R>,
 {
-    let (request, _reserved) = decode(&call, factor).await?;
+    let (request, _permit) = decode(&call, factor).await?;
     let response = handler(call.broker, call.peer, call.header.version, request).await;
     encode(&call, response)
 }
@@ -137,7 +119,7 @@ where
     F: Future<Output = R>,
 {
     let asked = {
-        let (request, _reserved) = decode(&call, factor).await?;
+        let (request, _permit) = decode(&call, factor).await?;
         ask(&call, request)
     };
     let response = handler(call.broker, asked).await;
@@ -149,9 +131,9 @@ where
 async fn decode<'a, Q: Decode<'a> + Decoded>(
     call: &Call<'a>,
     factor: usize,
-) -> Option<(Q, Option<Reserved>)> {
+) -> Option<(Q, Option<Permit>)> {
     let body_bytes = call.body.remaining();
-    let mut reserved = if body_bytes > limits::DECODED_AT_ONCE_BYTES {
+    let mut permit = if body_bytes > limits::DECODED_AT_ONCE_BYTES {
         let reserve = call.broker.decoded.reserve(factor * body_bytes);
         // Who has left keeps no place in the line, nor the request in it.
         Some(race(reserve, call.closed.wait()).await?)
@@ -159,14 +141,14 @@ async fn decode<'a, Q: Decode<'a> + Decoded>(
         None
     };
     let request = Q::read(call.body, call.header.version).ok()?;
-    if let Some(reserved) = &mut reserved {
-        reserved.shrink_to(body_bytes + request.held_bytes());
+    if let Some(permit) = &mut permit {
+        permit.shrink_to(body_bytes + request.held_bytes());
     }
-    Some((request, reserved))
+    Some((request, permit))
 }
 
 fn encode(call: &Call<'_>, mut response: impl Message + Throttled) -> Option<Chain> {
-    response.set_throttle_time_ms(call.toll.answered(call.broker, call.peer));
+    response.set_throttle_time_ms(call.quota.answered(call.broker, call.peer));
     let (version, correlation_id) = (call.header.version, call.header.correlation_id);
     call.broker.encoder.borrow_mut().response(version, correlation_id, &response).ok()
 }
@@ -197,9 +179,9 @@ macro_rules! mutating_row {
             memory_factor: 1,
             decoded_factor: $factor,
             run: |call| {
-                let toll = call.toll;
+                let quota = call.quota;
                 Box::pin(typed_call(call, $factor, move |broker, peer, version, request| {
-                    $handler(broker, peer, toll, version, request)
+                    $handler(broker, peer, quota, version, request)
                 }))
             },
         }
@@ -243,7 +225,7 @@ pub const HANDLERS: &[Row] = &[
         effect: Effect::Reads,
         memory_factor: limits::FETCH_MEMORY_FACTOR,
         decoded_factor: 0,
-        run: |call| Box::pin(fetch::fetch(call)),
+        run: |call| Box::pin(api::fetch::fetch(call)),
     },
     Row {
         api_key: ApiKey::ApiVersions,
@@ -252,105 +234,153 @@ pub const HANDLERS: &[Row] = &[
         effect: Effect::Reads,
         memory_factor: 1,
         decoded_factor: 0,
-        run: |call| Box::pin(versions::api_versions(call)),
+        run: |call| Box::pin(api::api_versions::api_versions(call)),
     },
-    typed_row!(ListOffsets, To(Describe, Topic), Reads, 65, offsets::list_offsets),
+    typed_row!(ListOffsets, To(Describe, Topic), Reads, 65, api::list_offsets::list_offsets),
     // It makes topics where `auto.create.topics.enable` says so.
-    mutating_row!(Metadata, To(Describe, Topic), 77, metadata::metadata),
-    typed_row!(OffsetCommit, To(Read, Group), Changes, 72, groups::offset_commit),
-    typed_row!(OffsetFetch, To(Describe, Group), Reads, 81, groups::offset_fetch),
+    mutating_row!(Metadata, To(Describe, Topic), 77, api::metadata::metadata),
+    typed_row!(OffsetCommit, To(Read, Group), Changes, 72, api::groups::offset_commit),
+    typed_row!(OffsetFetch, To(Describe, Group), Reads, 81, api::groups::offset_fetch),
     // It makes the topic of the groups' records.
-    typed_row!(FindCoordinator, To(Describe, Group), Changes, 65, coordinator::find_coordinator),
-    waiting_row!(JoinGroup, To(Read, Group), 69, groups::joining, groups::join_group),
-    typed_row!(Heartbeat, To(Read, Group), Reads, 2, groups::heartbeat),
-    typed_row!(LeaveGroup, To(Read, Group), Changes, 81, groups::leave_group),
-    waiting_row!(SyncGroup, To(Read, Group), 69, groups::syncing, groups::sync_group),
-    typed_row!(DescribeGroups, To(Describe, Group), Reads, 65, groups::describe_groups),
-    typed_row!(ListGroups, To(Describe, Group), Reads, 65, groups::list_groups),
-    mutating_row!(CreateTopics, To(Create, Topic), 69, topics::create_topics),
-    mutating_row!(DeleteTopics, To(Delete, Topic), 65, deletion::delete_topics),
-    typed_row!(DeleteRecords, To(Delete, Topic), Changes, 65, records::delete_records),
+    typed_row!(
+        FindCoordinator,
+        To(Describe, Group),
+        Changes,
+        65,
+        api::find_coordinator::find_coordinator
+    ),
+    waiting_row!(JoinGroup, To(Read, Group), 69, api::groups::joining, api::groups::join_group),
+    typed_row!(Heartbeat, To(Read, Group), Reads, 2, api::groups::heartbeat),
+    typed_row!(LeaveGroup, To(Read, Group), Changes, 81, api::groups::leave_group),
+    waiting_row!(SyncGroup, To(Read, Group), 69, api::groups::syncing, api::groups::sync_group),
+    typed_row!(DescribeGroups, To(Describe, Group), Reads, 65, api::groups::describe_groups),
+    typed_row!(ListGroups, To(Describe, Group), Reads, 65, api::groups::list_groups),
+    mutating_row!(CreateTopics, To(Create, Topic), 69, api::create_topics::create_topics),
+    mutating_row!(DeleteTopics, To(Delete, Topic), 65, api::delete_topics::delete_topics),
+    typed_row!(DeleteRecords, To(Delete, Topic), Changes, 65, api::delete_records::delete_records),
     typed_row!(
         InitProducerId,
         To(IdempotentWrite, Cluster),
         Changes,
         2,
-        producer_id::init_producer_id
+        api::init_producer_id::init_producer_id
     ),
     typed_row!(
         OffsetForLeaderEpoch,
         To(Describe, Topic),
         Reads,
         65,
-        epochs::offset_for_leader_epoch
+        api::offset_for_leader_epoch::offset_for_leader_epoch
     ),
-    typed_row!(DescribeConfigs, To(DescribeConfigs, Topic), Reads, 68, configs::describe_configs),
-    typed_row!(AlterConfigs, To(AlterConfigs, Topic), Changes, 79, replace_configs::alter_configs),
+    typed_row!(
+        DescribeConfigs,
+        To(DescribeConfigs, Topic),
+        Reads,
+        68,
+        api::describe_configs::describe_configs
+    ),
+    typed_row!(
+        AlterConfigs,
+        To(AlterConfigs, Topic),
+        Changes,
+        79,
+        api::alter_configs::alter_configs
+    ),
     typed_row!(
         AlterReplicaLogDirs,
         To(Alter, Cluster),
         Changes,
         65,
-        alter_log_dirs::alter_replica_log_dirs
+        api::alter_replica_log_dirs::alter_replica_log_dirs
     ),
-    typed_row!(DescribeLogDirs, To(Describe, Cluster), Reads, 65, log_dirs::describe_log_dirs),
-    mutating_row!(CreatePartitions, To(Alter, Topic), 65, topics::create_partitions),
-    typed_row!(DeleteGroups, To(Delete, Group), Changes, 65, groups::delete_groups),
-    typed_row!(ElectLeaders, To(Alter, Cluster), Changes, 65, elections::elect_leaders),
+    typed_row!(
+        DescribeLogDirs,
+        To(Describe, Cluster),
+        Reads,
+        65,
+        api::describe_log_dirs::describe_log_dirs
+    ),
+    mutating_row!(CreatePartitions, To(Alter, Topic), 65, api::create_topics::create_partitions),
+    typed_row!(DeleteGroups, To(Delete, Group), Changes, 65, api::groups::delete_groups),
+    typed_row!(ElectLeaders, To(Alter, Cluster), Changes, 65, api::elect_leaders::elect_leaders),
     typed_row!(
         IncrementalAlterConfigs,
         To(AlterConfigs, Topic),
         Changes,
         75,
-        change_configs::incremental_alter_configs
+        api::incremental_alter_configs::incremental_alter_configs
     ),
     typed_row!(
         AlterPartitionReassignments,
         To(Alter, Cluster),
         Changes,
         65,
-        reassignments::alter_partition_reassignments
+        api::reassignments::alter_partition_reassignments
     ),
     typed_row!(
         ListPartitionReassignments,
         To(Describe, Cluster),
         Reads,
         65,
-        reassignments::list_partition_reassignments
+        api::reassignments::list_partition_reassignments
     ),
-    typed_row!(OffsetDelete, To(Delete, Group), Changes, 19, groups::offset_delete),
+    typed_row!(OffsetDelete, To(Delete, Group), Changes, 19, api::groups::offset_delete),
     typed_row!(
         DescribeClientQuotas,
         To(DescribeConfigs, Cluster),
         Reads,
         60,
-        quotas::describe_client_quotas
+        api::client_quotas::describe_client_quotas
     ),
     typed_row!(
         AlterClientQuotas,
         To(AlterConfigs, Cluster),
         Changes,
         69,
-        quotas::alter_client_quotas
+        api::client_quotas::alter_client_quotas
     ),
-    typed_row!(DescribeQuorum, To(Describe, Cluster), Reads, 65, quorum::describe_quorum),
-    typed_row!(UpdateFeatures, To(Alter, Cluster), Changes, 43, features::update_features),
-    typed_row!(DescribeCluster, Authenticated, Reads, 2, cluster::describe_cluster),
-    typed_row!(DescribeProducers, To(Read, Topic), Reads, 65, active_producers::describe_producers),
-    typed_row!(UnregisterBroker, To(Alter, Cluster), Changes, 2, unregistration::unregister_broker),
+    typed_row!(
+        DescribeQuorum,
+        To(Describe, Cluster),
+        Reads,
+        65,
+        api::describe_quorum::describe_quorum
+    ),
+    typed_row!(
+        UpdateFeatures,
+        To(Alter, Cluster),
+        Changes,
+        43,
+        api::update_features::update_features
+    ),
+    typed_row!(DescribeCluster, Authenticated, Reads, 2, api::describe_cluster::describe_cluster),
+    typed_row!(
+        DescribeProducers,
+        To(Read, Topic),
+        Reads,
+        65,
+        api::describe_producers::describe_producers
+    ),
+    typed_row!(
+        UnregisterBroker,
+        To(Alter, Cluster),
+        Changes,
+        2,
+        api::unregister_broker::unregister_broker
+    ),
     typed_row!(
         DescribeTransactions,
         To(Describe, TransactionalId),
         Reads,
         65,
-        transactions::describe_transactions
+        api::transactions::describe_transactions
     ),
     typed_row!(
         ListTransactions,
         To(Describe, TransactionalId),
         Reads,
         65,
-        transactions::list_transactions
+        api::transactions::list_transactions
     ),
     Row {
         api_key: ApiKey::ConsumerGroupHeartbeat,
@@ -361,7 +391,7 @@ pub const HANDLERS: &[Row] = &[
         memory_factor: 2,
         decoded_factor: HEARTBEAT_FACTOR,
         run: |call| {
-            let (ask, handler) = (groups::beating, groups::consumer_group_heartbeat);
+            let (ask, handler) = (api::groups::beating, api::groups::consumer_group_heartbeat);
             Box::pin(waiting_call(call, HEARTBEAT_FACTOR, ask, handler))
         },
     },
@@ -370,21 +400,21 @@ pub const HANDLERS: &[Row] = &[
         To(Describe, Group),
         Reads,
         65,
-        groups::consumer_group_describe
+        api::groups::consumer_group_describe
     ),
     typed_row!(
         ListConfigResources,
         To(DescribeConfigs, Cluster),
         Reads,
         3,
-        config_resources::list_config_resources
+        api::list_config_resources::list_config_resources
     ),
     typed_row!(
         DescribeTopicPartitions,
         To(Describe, Topic),
         Reads,
         69,
-        topic_partitions::describe_topic_partitions
+        api::describe_topic_partitions::describe_topic_partitions
     ),
 ];
 

@@ -62,7 +62,7 @@ struct Session {
     used_ms: Cell<u64>,
     /// Number of the request that goes on with it.
     epoch: Cell<i32>,
-    /// Who has the turn, where it waits for records.
+    /// The waker of the active fetch, if it waits for records.
     waiting: Cell<Option<Waker>>,
     partitions: RefCell<Partitions>,
     /// What it takes of the memory of all sessions.
@@ -70,9 +70,9 @@ struct Session {
     held_bytes: Rc<Cell<usize>>,
 }
 
-/// The turn of one request in its session. It ends when the next request comes: then nobody waits
-/// for its answer any more, and two fetches of one session never hold memory at a time.
-pub struct Turn {
+/// The request that a session is serving. The next request supersedes it, so two fetches of one
+/// session never hold memory at the same time.
+pub struct ActiveFetch {
     session: Rc<Session>,
     /// The number of the next request.
     epoch: i32,
@@ -80,8 +80,8 @@ pub struct Turn {
 
 /// What a request gets that goes on with a session.
 pub enum Resumed {
-    /// The session's next turn.
-    Turn(Turn),
+    /// The request is now the active fetch of its session.
+    Turn(ActiveFetch),
     /// It left no partition in the session, which ends it. The request stands alone.
     Ended,
 }
@@ -175,7 +175,7 @@ impl Sessions {
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
         session.used_ms.set(now_ms);
-        Ok(Resumed::Turn(Turn::next(session)))
+        Ok(Resumed::Turn(ActiveFetch::next(session)))
     }
 
     /// Ends a session, if it is here. A fetch that is under way in it is still answered.
@@ -265,8 +265,8 @@ impl Drop for Session {
     }
 }
 
-impl Turn {
-    /// The turn behind the one that `session` has now, which ends.
+impl ActiveFetch {
+    /// Supersedes the active fetch of `session`.
     fn next(session: Rc<Session>) -> Self {
         let epoch = session.epoch.get().checked_add(1).unwrap_or(1);
         session.epoch.set(epoch);
@@ -282,15 +282,15 @@ impl Turn {
         self.session.id
     }
 
-    /// The session's partitions, to be let go before anything is awaited; `None` once the next
-    /// request has the turn.
+    /// The partitions of the session, or `None` if this fetch is superseded. Drop the result before
+    /// any await.
     #[must_use]
     pub fn partitions(&self) -> Option<RefMut<'_, Partitions>> {
         let is_ours = self.session.epoch.get() == self.epoch;
         is_ours.then(|| self.session.partitions.borrow_mut())
     }
 
-    /// Ready once the next request has the turn, at which whoever asked last is woken.
+    /// Ready once this fetch is superseded.
     pub fn poll_over(&self, context: &mut Context<'_>) -> Poll<()> {
         if self.session.epoch.get() != self.epoch {
             return Poll::Ready(());
@@ -300,10 +300,14 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for ActiveFetch {
     fn drop(&mut self) {
         if self.session.epoch.get() == self.epoch {
             self.session.waiting.take();
         }
     }
 }
+
+/// The old name of [`ActiveFetch`].
+#[deprecated(note = "renamed to `ActiveFetch`")]
+pub type Turn = ActiveFetch;

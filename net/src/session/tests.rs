@@ -63,14 +63,19 @@ fn data(index: i32, high_watermark: i64, bytes: usize) -> PartitionData<'static>
 }
 
 /// Takes the next turn of a session without a change.
-fn turn(sessions: &mut Sessions, id: i32, epoch: i32, now_ms: u64) -> Result<Turn, ErrorCode> {
+fn turn(
+    sessions: &mut Sessions,
+    id: i32,
+    epoch: i32,
+    now_ms: u64,
+) -> Result<ActiveFetch, ErrorCode> {
     match sessions.resume(CONSUMER, &Named::default().request(id, epoch), now_ms)? {
         Resumed::Turn(turn) => Ok(turn),
         Resumed::Ended => panic!("it has partitions"),
     }
 }
 
-fn refusal(outcome: Result<Turn, ErrorCode>) -> Option<ErrorCode> {
+fn refusal(outcome: Result<ActiveFetch, ErrorCode>) -> Option<ErrorCode> {
     outcome.err()
 }
 

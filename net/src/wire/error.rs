@@ -39,19 +39,19 @@ impl fmt::Display for DecodeError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::FrameLength { claimed, cap_bytes } => {
-                write!(out, "frame of {claimed} bytes; this connection takes up to {cap_bytes}")
+                write!(out, "frame of {claimed} bytes exceeds the limit of {cap_bytes}")
             }
             Self::Truncated => out.write_str("message ends inside a field"),
-            Self::TrailingBytes(count) => write!(out, "{count} bytes behind the message"),
-            Self::Length => out.write_str("length or count that the message cannot hold"),
-            Self::Null => out.write_str("null where a value must be"),
+            Self::TrailingBytes(count) => write!(out, "{count} extra bytes after the message"),
+            Self::Length => out.write_str("a length or count exceeds the size of the message"),
+            Self::Null => out.write_str("a field that is not nullable is null"),
             Self::Utf8 => out.write_str("string is not UTF-8"),
             Self::Varint => out.write_str("variable-length integer of more than 32 bits"),
-            Self::UnknownApi(key) => write!(out, "API key {key} is not offered"),
+            Self::UnknownApi(key) => write!(out, "API key {key} is not supported"),
             Self::UnsupportedVersion(key, version) => {
-                write!(out, "{key:?} version {version} is not offered")
+                write!(out, "{key:?} version {version} is not supported")
             }
-            Self::Schema => out.write_str("message breaks its schema"),
+            Self::Schema => out.write_str("message does not match its schema"),
         }
     }
 }
@@ -74,10 +74,12 @@ pub enum EncodeError {
 impl fmt::Display for EncodeError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
-            Self::NoBuffer => "the buffer budget is spent; retry when buffers come back",
-            Self::TooLong => "a string, array or frame is longer than the protocol can say",
-            Self::PartitionCount => "topics claim another number of partitions than there are",
-            Self::NotInVersion => "a field is set that this version cannot carry",
+            Self::NoBuffer => "the buffer pool is exhausted; retry later",
+            Self::TooLong => "a string, array or frame is too long for the protocol",
+            Self::PartitionCount => {
+                "the partition counts of the topics do not match the partitions"
+            }
+            Self::NotInVersion => "a field is set that this API version does not have",
         })
     }
 }

@@ -13,7 +13,6 @@ pub mod api_versions;
 mod cursor;
 mod encoder;
 mod endpoint;
-pub mod entrances;
 mod error;
 mod error_code;
 pub mod fetch;
@@ -23,6 +22,8 @@ mod header;
 mod list;
 mod message;
 pub mod produce;
+#[doc(hidden)]
+pub mod testing;
 pub mod typed;
 mod versions;
 
@@ -36,6 +37,12 @@ pub use header::{RequestHeader, response_correlation_id};
 pub use list::{Element, Field, List};
 pub use message::{Decode, Message, Request};
 pub use versions::{API_TABLE, Api, ApiKey};
+
+/// The old name of `testing`.
+#[deprecated(note = "renamed to `testing`")]
+pub mod entrances {
+    pub use super::testing::*;
+}
 
 #[cfg(test)]
 pub(crate) mod tests;

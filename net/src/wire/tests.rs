@@ -4,8 +4,8 @@ use millrace_engine::io::buf::{Chain, Pool, Slice};
 
 use super::{
     API_TABLE, ApiKey, Cursor, Decode, DecodeError, Encoder, Item, RequestHeader,
-    entrances::{ENTRANCES, Entrance, Outcome},
     produce::ProduceRequest,
+    testing::{ENTRANCES, Entrance, Outcome},
 };
 
 /// One golden frame.

@@ -18,7 +18,7 @@ const HOMES: [(&str, &[&str]); 34] = [
     ("snap", &["engine/src/batch/snappy.rs"]),
     ("lz4_flex", &["engine/src/batch/"]),
     ("zstd", &["engine/src/batch/compress.rs"]),
-    ("futures_util", &["net/src/handler/each.rs"]),
+    ("futures_util", &["net/src/handler/common/fan_out.rs"]),
     ("httparse", &["net/src/admin/"]),
     ("kafka_wire", &["net/src/wire/typed.rs", DIFFERENTIAL]),
     ("kafka_wire_core", &["net/src/wire/typed.rs", "net/src/wire/encoder.rs", DIFFERENTIAL]),
@@ -66,8 +66,8 @@ const SMALLVEC: &[&str] = &[
     "engine/src/log/state/volume/flush_queue.rs",
     "engine/src/meta/image.rs",
     "engine/src/shard/",
-    "net/src/handler/fetch",
-    "net/src/handler/produce.rs",
+    "net/src/handler/api/fetch",
+    "net/src/handler/api/produce/mod.rs",
     "net/src/session/",
 ];
 

@@ -29,7 +29,7 @@ use millrace_engine::{
 
 use crate::{
     conn::{Connections, Shared},
-    handler::{Advertised, Broker, DecodedRequests, Nodes, ProducerIds, Room, Settings},
+    handler::{Advertised, Broker, DecodedRequests, Nodes, ProducerIds, Semaphore, Settings},
     limits,
     session::Sessions,
     wire::Encoder,
@@ -118,10 +118,10 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
         config: start.config,
         settings,
         encoder: RefCell::new(Encoder::for_answers(Pool::new(1 << 20))),
-        long_frames: Room::new(LONG_FRAMES_BYTES),
+        long_frames: Semaphore::new(LONG_FRAMES_BYTES),
         decoded: DecodedRequests::default(),
-        describing: Room::new(1),
-        deleting: Room::new(limits::DELETING_PER_SHARD),
+        describing: Semaphore::new(1),
+        deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(Sessions::new(ShardId(0), 1, 1)),
         producer_ids: ProducerIds::default(),
         nodes: Arc::new(Nodes::new(NodeId(1), vec![vec![listener]]).expect("it is one")),

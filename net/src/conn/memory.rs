@@ -1,0 +1,248 @@
+//! Bounds the memory that the connections of a shard use for slow clients.
+//!
+//! There are four sums: partial frames, queued requests, unsent responses, and the part of those
+//! responses outside the buffer pools. If a sum exceeds its bound, connections are closed until it
+//! fits. A connection that uses little is closed only if none uses much. Closing one connection
+//! does not visit the others.
+
+use std::{
+    cell::Cell,
+    cmp::Reverse,
+    rc::{Rc, Weak},
+    time::Duration,
+};
+
+use millrace_engine::io::{Clock, buf::Chain};
+
+use super::{Connections, Queued, Shared};
+use crate::limits;
+
+/// The bytes that one connection contributes to a sum, and since when.
+#[derive(Default)]
+pub(super) struct MemoryUse {
+    bytes: Cell<usize>,
+    since_ns: Cell<u64>,
+}
+
+impl MemoryUse {
+    /// Bytes held.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes.get()
+    }
+
+    /// Whether it gives way only when there is no larger one.
+    fn is_small(&self) -> bool {
+        self.bytes.get() <= limits::SMALL_FRAME_BYTES
+    }
+
+    /// How long, in nanoseconds.
+    pub(super) fn age_ns(&self, now_ns: u64) -> u64 {
+        now_ns.saturating_sub(self.since_ns.get())
+    }
+
+    /// Holds `bytes` from now on; `sum` is that of all connections.
+    fn set(&self, bytes: usize, sum: &Cell<usize>) {
+        sum.set(sum.get() - self.bytes.replace(bytes) + bytes);
+    }
+}
+
+impl Shared {
+    /// Bytes of a frame that has begun and is not complete; 0 once it is. Beyond the shard's bound
+    /// somebody's connection is closed: whoever asks looks at `closing` next.
+    pub(super) fn begun(&self, bytes: usize) {
+        let bytes = if self.closing.get() { 0 } else { bytes };
+        if self.begun.bytes() == 0 && bytes > 0 {
+            self.begun.since_ns.set(self.broker.shard.env().monotonic_ns());
+        }
+        self.begun.set(bytes, &self.connections.begun_bytes);
+        self.connections.limit_partial_frames();
+    }
+
+    /// What of a frame has begun counts no more.
+    pub(super) fn holds_no_frame(&self) {
+        self.begun.set(0, &self.connections.begun_bytes);
+    }
+
+    /// A request that will have its place takes so many bytes by now; `false` when the connection
+    /// is to end. Beyond the shard's bound somebody's connection is ended, maybe this one.
+    pub(super) fn takes(&self, bytes: usize) -> bool {
+        if self.closing.get() {
+            return false;
+        }
+        self.count_queued(bytes);
+        self.taking_bytes.set(bytes);
+        self.connections.limit_queued();
+        !self.closing.get()
+    }
+
+    /// Counts `bytes` more, in place of what the request took that had no place yet.
+    fn count_queued(&self, bytes: usize) {
+        if self.queued.bytes() == 0 {
+            self.queued.since_ns.set(self.broker.shard.env().monotonic_ns());
+        }
+        let others = self.queued.bytes() - self.taking_bytes.take();
+        self.queued.set(others + bytes, &self.connections.queued_bytes);
+    }
+
+    /// Puts a request in its place; `false` when the connection is to end. Beyond the shard's bound
+    /// somebody's connection is ended, maybe this one.
+    pub(super) fn enqueue(&self, queued: Queued) -> bool {
+        // Nobody may be left to take it.
+        if self.closing.get() {
+            return false;
+        }
+        self.count_queued(queued.bytes);
+        self.open.set(self.open.get() + 1);
+        self.queue.borrow_mut().push_back(queued);
+        self.came.fire();
+        self.connections.limit_queued();
+        !self.closing.get()
+    }
+
+    /// A request of so many bytes of memory is answered.
+    pub(super) fn answered(&self, bytes: usize) {
+        self.open.set(self.open.get() - 1);
+        self.queued.set(self.queued.bytes() - bytes, &self.connections.queued_bytes);
+    }
+
+    /// Drops the requests that will not be answered. The connection is closing: none comes after.
+    pub(super) fn abandon(&self) {
+        self.queue.borrow_mut().clear();
+        self.queued.set(0, &self.connections.queued_bytes);
+    }
+
+    /// The answer, or the rest of it, that the client has not taken; told again at `now_ns` with
+    /// each piece that it takes, the next of up to `piece_bytes`. Where answers hold too much
+    /// outside the pools, somebody's connection is ended, maybe this one: then sending fails.
+    pub(super) fn unsent(&self, answer: &Chain, piece_bytes: usize, now_ns: u64) {
+        if self.unsent.bytes() == 0 {
+            self.send_deadline.begin(now_ns, piece_bytes);
+        } else {
+            self.send_deadline.go_on(now_ns, piece_bytes);
+        }
+        self.unsent.since_ns.set(now_ns);
+        self.unsent.set(answer.pinned_bytes(), &self.connections.unsent_bytes);
+        self.unsent_own.set(answer.unpooled_bytes(), &self.connections.unsent_own_bytes);
+        self.connections.limit_unsent_unpooled();
+    }
+
+    /// The client has taken its answer, or will not.
+    pub(super) fn holds_no_answer(&self) {
+        self.unsent.set(0, &self.connections.unsent_bytes);
+        self.unsent_own.set(0, &self.connections.unsent_own_bytes);
+    }
+
+    /// Whether a frame comes slower than any real client sends it.
+    pub(super) fn is_frame_late(&self, now_ns: u64) -> bool {
+        let bytes = u64::try_from(self.begun.bytes()).unwrap_or(u64::MAX);
+        let allowed = limits::FRAME_DEADLINE
+            + Duration::from_secs(bytes / limits::FRAME_RATE_MIN_BYTES_PER_S);
+        bytes > 0 && u128::from(self.begun.age_ns(now_ns)) >= allowed.as_nanos()
+    }
+}
+
+impl Connections {
+    /// Closes connections until the partial frames fit their bound, starting with the oldest large
+    /// frame.
+    fn limit_partial_frames(&self) {
+        let bound = limits::BEGUN_BYTES_PER_SHARD.max(self.broker.settings.frame_cap_bytes);
+        let excess_bytes = self.excess_bytes(self.begun_bytes.get(), bound, |one| &one.begun);
+        let rank = |one: &Shared| Some((one.begun.is_small(), one.begun.since_ns.get()));
+        self.close_until_freed(excess_bytes, |one| &one.begun, rank, Shared::close);
+    }
+
+    /// Closes connections until the queued requests fit their bound: the largest first, then the
+    /// oldest small ones. A closed connection counts until its memory is freed.
+    fn limit_queued(&self) {
+        let bound = limits::QUEUED_BYTES_PER_SHARD;
+        let excess_bytes = self.excess_bytes(self.queued_bytes.get(), bound, |one| &one.queued);
+        let rank = |one: &Shared| {
+            let is_small = one.queued.is_small();
+            let bytes = if is_small { 0 } else { one.queued.bytes() };
+            Some((!one.closing.get(), is_small, Reverse(bytes), one.queued.since_ns.get()))
+        };
+        self.close_until_freed(excess_bytes, |one| &one.queued, rank, Shared::end);
+    }
+
+    /// Closes slow clients, the most overdue first, until the unsent responses fit their bound.
+    /// While buffers are plentiful, a client is slow if it has read nothing for a while. While they
+    /// are scarce, it is slow if it reads below the minimum rate.
+    pub(super) fn limit_unsent(&self, now_ns: u64) {
+        let pool = self.broker.shard.pool();
+        let is_short = !pool.leaves_reserve(0);
+        let bound = pool.budget_bytes() / limits::UNSENT_SHARE;
+        let excess_bytes = self.unsent_bytes.get().saturating_sub(bound);
+        let grace_ns = u64::try_from(limits::UNSENT_GRACE.as_nanos()).unwrap_or(u64::MAX);
+        let rank = |one: &Shared| {
+            let quiet_ns = one.unsent.since_ns.get() + grace_ns;
+            let due_ns = if is_short { one.send_deadline.due_ns() } else { quiet_ns };
+            (due_ns <= now_ns).then_some(due_ns)
+        };
+        self.close_until_freed(excess_bytes, |one| &one.unsent, rank, Shared::end);
+    }
+
+    /// Closes connections, the largest first, until the unsent responses outside the pools fit
+    /// their bound.
+    fn limit_unsent_unpooled(&self) {
+        let (sum_bytes, bound) = (self.unsent_own_bytes.get(), limits::UNSENT_OWN_BYTES_PER_SHARD);
+        let excess_bytes = self.excess_bytes(sum_bytes, bound, |one| &one.unsent_own);
+        let rank = |one: &Shared| {
+            Some((!one.closing.get(), Reverse(one.unsent_own.bytes()), one.unsent.since_ns.get()))
+        };
+        self.close_until_freed(excess_bytes, |one| &one.unsent_own, rank, Shared::end);
+    }
+
+    /// How far `sum_bytes` is over `bound`, after a memory limit has scaled the bound. The largest
+    /// holder is exempt from the scaling, so that any single request or response still fits.
+    fn excess_bytes(
+        &self,
+        sum_bytes: usize,
+        bound: usize,
+        usage: fn(&Shared) -> &MemoryUse,
+    ) -> usize {
+        let scaled = self.memory_scale.apply(bound);
+        if scaled == bound || sum_bytes <= scaled {
+            return sum_bytes.saturating_sub(bound);
+        }
+        let largest = self.living().map(|one| usage(&one).bytes()).max().unwrap_or(0);
+        sum_bytes.saturating_sub(bound.min(scaled + largest))
+    }
+
+    /// Calls `end` on connections until `excess_bytes` are freed, the lowest rank first.
+    /// Connections without a rank are spared.
+    fn close_until_freed<K: Ord>(
+        &self,
+        excess_bytes: usize,
+        usage: impl Fn(&Shared) -> &MemoryUse,
+        rank: impl Fn(&Shared) -> Option<K>,
+        end: impl Fn(&Shared),
+    ) {
+        if excess_bytes == 0 {
+            return;
+        }
+        let holders = self.living().filter(|one| usage(one).bytes() > 0);
+        let ranked = holders.filter_map(|one| rank(&one).map(|rank| (rank, one)));
+        let mut ranked: Vec<_> = ranked.collect();
+        ranked.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let mut left_bytes = excess_bytes;
+        for (_, one) in ranked {
+            if left_bytes == 0 {
+                return;
+            }
+            left_bytes = left_bytes.saturating_sub(usage(&one).bytes());
+            end(&one);
+        }
+    }
+
+    /// Whether no connection has begun a frame, waits for an answer or leaves one untaken.
+    pub(super) fn holds_nothing(&self) -> bool {
+        let sums = [&self.begun_bytes, &self.queued_bytes, &self.unsent_bytes, &self.waiting];
+        sums.iter().all(|sum| sum.get() == 0)
+    }
+
+    /// The connections that live now.
+    pub(super) fn living(&self) -> impl Iterator<Item = Rc<Shared>> {
+        let living: Vec<_> = self.list.borrow().values().filter_map(Weak::upgrade).collect();
+        living.into_iter()
+    }
+}

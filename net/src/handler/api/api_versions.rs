@@ -1,0 +1,57 @@
+//! ApiVersions (key 18): the supported APIs, with the version ranges of one Kafka release.
+
+use std::borrow::Cow;
+
+use millrace_engine::{
+    io::buf::Chain,
+    meta::{Feature, Image},
+};
+
+use crate::{
+    handler::common::call::Call,
+    wire::{
+        ErrorCode, List,
+        api_versions::{ApiVersionsResponse, Feature as SupportedFeature, FinalizedFeature, Query},
+    },
+};
+
+const SUPPORTED: &[SupportedFeature<'static>] =
+    &[supported(Feature::GroupVersion), supported(Feature::MetadataVersion)];
+
+const fn supported(feature: Feature) -> SupportedFeature<'static> {
+    let (min_version, max_version) = feature.levels();
+    SupportedFeature { name: Cow::Borrowed(feature.name()), min_version, max_version }
+}
+
+/// The features in force. As in Kafka, one at level 0 is none.
+fn finalized(image: &Image) -> Vec<FinalizedFeature<'static>> {
+    let levels = Feature::ALL.map(|feature| (feature, image.feature_level(feature)));
+    let in_force = levels.into_iter().filter(|(_, level)| *level > 0);
+    let finalized = in_force.map(|(feature, level)| FinalizedFeature {
+        name: Cow::Borrowed(feature.name()),
+        max_version_level: level,
+        min_version_level: level,
+    });
+    finalized.collect()
+}
+
+pub(in crate::handler) async fn api_versions(call: Call<'_>) -> Option<Chain> {
+    let header = &call.header;
+    let image = call.broker.image();
+    let finalized = finalized(&image);
+    let (version, mut response) = match Query::read(call.body, header.version).ok()? {
+        Query::UnsupportedVersion => (0, ApiVersionsResponse::unsupported()),
+        Query::InvalidSoftware => {
+            (header.version, ApiVersionsResponse::refused(ErrorCode::InvalidRequest))
+        }
+        Query::Valid(_) => {
+            let mut response = ApiVersionsResponse::served();
+            response.supported_features = List::Values(SUPPORTED);
+            response.finalized_features = List::Values(&finalized);
+            response.finalized_features_epoch = i64::try_from(image.version()).unwrap_or(i64::MAX);
+            (header.version, response)
+        }
+    };
+    response.throttle_time_ms = call.quota.answered(call.broker, call.peer);
+    call.broker.encoder.borrow_mut().response(version, header.correlation_id, &response).ok()
+}

@@ -1,0 +1,60 @@
+//! DescribeCluster (key 60): the cluster id, the controller and the brokers.
+
+use crate::{
+    handler::common::{Broker, Peer, Resource, filled},
+    wire::{
+        ErrorCode,
+        typed::describe_cluster::{
+            DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
+        },
+    },
+};
+
+/// KIP-919's types of endpoints. Controllers have no listener of their own here.
+const BROKERS: i8 = 1;
+const CONTROLLERS: i8 = 2;
+
+pub(in crate::handler) async fn describe_cluster(
+    broker: &Broker,
+    peer: &Peer,
+    _version: i16,
+    request: DescribeClusterRequest,
+) -> DescribeClusterResponse {
+    let image = broker.image();
+    match request.endpoint_type {
+        BROKERS => {}
+        CONTROLLERS => {
+            let text = "The request was sent to an endpoint of type BROKER, but we wanted an \
+                        endpoint of type CONTROLLER";
+            return refused(ErrorCode::MismatchedEndpointType, text.to_owned());
+        }
+        other => {
+            let text = format!("Unsupported endpoint type {other}");
+            return refused(ErrorCode::UnsupportedEndpointType, text);
+        }
+    }
+    let brokers = broker.nodes.all(peer.listener).map(|node| {
+        filled!(DescribeClusterBroker {
+            broker_id: node.id,
+            host: node.at.host.as_str().into(),
+            port: i32::from(node.at.port),
+            rack: broker.config.broker_rack.as_deref().map(Into::into),
+        })
+    });
+    filled!(DescribeClusterResponse {
+        endpoint_type: BROKERS,
+        cluster_id: image.cluster_id().into(),
+        controller_id: image.node_id().0,
+        brokers: brokers.collect(),
+        cluster_authorized_operations: Resource::Cluster
+            .authorized_operations(request.include_cluster_authorized_operations),
+    })
+}
+
+fn refused(error: ErrorCode, text: String) -> DescribeClusterResponse {
+    filled!(DescribeClusterResponse {
+        error_code: error.code(),
+        error_message: Some(text.into()),
+        endpoint_type: BROKERS,
+    })
+}

@@ -1,0 +1,222 @@
+//! DescribeConfigs (key 32): the settings of topics, brokers, broker loggers and groups.
+
+use std::collections::HashSet;
+
+use millrace_engine::{
+    config::{Entry, EntrySource, GroupSettings, Overrides, TopicConfig, ValueType},
+    io::Spawn,
+    meta::check_topic_name,
+    types::NodeId,
+};
+
+use super::broker_loggers;
+use crate::{
+    handler::common::{Broker, Peer, filled},
+    limits::{DESCRIBED_AT_A_TIME, DESCRIBED_BYTES_MAX, MESSAGE_CHARS},
+    wire::{
+        ErrorCode,
+        typed::{
+            StrBytes,
+            describe_configs::{
+                DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+                DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+            },
+        },
+    },
+};
+
+/// An error code and a line for the client.
+pub(in crate::handler) type Refused = (ErrorCode, String);
+
+/// Kafka's number of topics among what has settings.
+pub(in crate::handler) const TOPIC: i8 = 2;
+/// Of brokers; no name stands for all of them.
+pub(in crate::handler) const BROKER: i8 = 4;
+/// Of the loggers of a broker.
+pub(in crate::handler) const BROKER_LOGGER: i8 = 8;
+/// Of consumer groups.
+pub(in crate::handler) const GROUP: i8 = 32;
+
+pub(in crate::handler) async fn describe_configs(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: DescribeConfigsRequest,
+) -> DescribeConfigsResponse {
+    // Without a turn there is no pause either, in which others could begin. The request itself is
+    // decoded already: whoever takes both takes this one last.
+    let is_long = request.resources.len() >= DESCRIBED_AT_A_TIME;
+    let _permit = if is_long { Some(broker.describing.acquire(1).await) } else { None };
+    let mut results = Vec::new();
+    let mut seen = HashSet::new();
+    let mut room_bytes = DESCRIBED_BYTES_MAX;
+    for resource in &request.resources {
+        // Each question is answered, those for other settings of the same resource too; the same
+        // one again would only make the answer longer.
+        let question = (resource.resource_type, &*resource.resource_name);
+        if seen.insert((question, resource.configuration_keys.as_deref())) {
+            results.push(describe_resource(broker, &request, resource, &mut room_bytes));
+            if results.len() % DESCRIBED_AT_A_TIME == 0 {
+                broker.shard.env().yield_now().await;
+            }
+        }
+    }
+    filled!(DescribeConfigsResponse { results: results })
+}
+
+/// The settings of one resource, which are taken from the `room_bytes` that the answer may take.
+fn describe_resource(
+    broker: &Broker,
+    request: &DescribeConfigsRequest,
+    resource: &DescribeConfigsResource,
+    room_bytes: &mut usize,
+) -> DescribeConfigsResult {
+    let mut result = filled!(DescribeConfigsResult {
+        resource_type: resource.resource_type,
+        resource_name: resource.resource_name.clone(),
+    });
+    // A null list of names asks for all; so does an empty one of Kafka's older clients.
+    let names = resource.configuration_keys.iter().flatten();
+    let names: HashSet<&str> = names.map(|name| &**name).collect();
+    let is_wanted = |name: &str| names.is_empty() || names.contains(name);
+    let described = entries_of(broker, resource, &is_wanted).and_then(|entries| {
+        let wanted = entries.iter().filter(|entry| is_wanted(&entry.name));
+        let configs: Vec<_> = wanted.map(|entry| describe(request, entry)).collect();
+        let bytes = configs.iter().map(held_bytes).sum::<usize>();
+        let too_much = "The response would be too large; request fewer resources at a time.";
+        let left = room_bytes.checked_sub(bytes);
+        *room_bytes = left.ok_or((ErrorCode::InvalidRequest, too_much.to_owned()))?;
+        Ok(configs)
+    });
+    match described {
+        Ok(configs) => result.configs = configs,
+        Err((error, text)) => {
+            result.error_code = error.code();
+            result.error_message = Some(shortened(&text));
+        }
+    }
+    result
+}
+
+/// Memory of one setting in an answer, in bytes, about.
+fn held_bytes(config: &DescribeConfigsResourceResult) -> usize {
+    let value_bytes = |value: &Option<StrBytes>| value.as_ref().map_or(0, |value| value.len());
+    let synonyms = config.synonyms.iter().map(|synonym| {
+        size_of::<DescribeConfigsSynonym>() + synonym.name.len() + value_bytes(&synonym.value)
+    });
+    size_of::<DescribeConfigsResourceResult>()
+        + config.name.len()
+        + value_bytes(&config.value)
+        + value_bytes(&config.documentation)
+        + synonyms.sum::<usize>()
+}
+
+/// A line for the client. It may repeat what the client sent, and older versions of the protocol
+/// carry no text of more than 32 KiB.
+pub(in crate::handler) fn shortened(text: &str) -> StrBytes {
+    text.char_indices().nth(MESSAGE_CHARS).map_or(text, |(end, _)| &text[..end]).into()
+}
+
+/// The settings of a resource; of a broker, which has hundreds, those alone that are wanted.
+fn entries_of(
+    broker: &Broker,
+    resource: &DescribeConfigsResource,
+    is_wanted: &impl Fn(&str) -> bool,
+) -> Result<Vec<Entry>, Refused> {
+    let name = &*resource.resource_name;
+    let image = broker.image();
+    let config = image.config();
+    match resource.resource_type {
+        TOPIC => {
+            check_topic_name(name).map_err(|text| (ErrorCode::InvalidTopicException, text))?;
+            let topic = image.topic(name).ok_or_else(|| {
+                let unknown = ErrorCode::UnknownTopicOrPartition;
+                (unknown, format!("Topic {name} does not exist."))
+            })?;
+            TopicConfig::describe(config, &topic.overrides)
+                .map_err(|error| (ErrorCode::InvalidConfig, error.to_string()))
+        }
+        BROKER if name.is_empty() => Ok(config.describe_changed_for_all(is_wanted)),
+        BROKER => host_of(broker, name).map(|host| config.describe(host, is_wanted)),
+        BROKER_LOGGER if name.is_empty() => Err(invalid("Broker id must not be empty")),
+        BROKER_LOGGER => host_of(broker, name).map(|_| broker_loggers::describe()),
+        GROUP if name.is_empty() => Err(invalid("Group name must not be empty")),
+        GROUP => {
+            let none = Overrides::new();
+            let overrides = image.group_overrides(name).map_or(&none, |overrides| overrides);
+            Ok(GroupSettings::describe(config, overrides))
+        }
+        other => Err(invalid(&format!("Resource type {other} has no settings."))),
+    }
+}
+
+/// The host that is meant by `name`, the id of any of its nodes, which have their settings
+/// together. Only this host knows its own.
+pub(in crate::handler) fn host_of(broker: &Broker, name: &str) -> Result<NodeId, Refused> {
+    let this = broker.image().node_id();
+    match name.parse::<i32>() {
+        // Nor in another form: each would have all settings told once more in the same answer.
+        Ok(asked) if broker.nodes.host_of(asked) == this && name == asked.to_string() => Ok(this),
+        Ok(asked) => {
+            let NodeId(node) = this;
+            let text = format!("Unexpected broker id, expected {node}, but received {asked}");
+            Err(invalid(&text))
+        }
+        Err(_) => Err(invalid(&format!("Broker id must be an integer, but it is: {name}"))),
+    }
+}
+
+pub(in crate::handler) fn invalid(text: &str) -> Refused {
+    (ErrorCode::InvalidRequest, text.to_owned())
+}
+
+fn describe(request: &DescribeConfigsRequest, entry: &Entry) -> DescribeConfigsResourceResult {
+    let synonyms = entry.synonyms.iter().filter(|_| request.include_synonyms).map(|synonym| {
+        filled!(DescribeConfigsSynonym {
+            name: (&*synonym.name).into(),
+            value: synonym.value.as_deref().map(Into::into),
+            source: source_code(synonym.source),
+        })
+    });
+    filled!(DescribeConfigsResourceResult {
+        name: (&*entry.name).into(),
+        value: entry.value.as_deref().map(Into::into),
+        read_only: entry.read_only,
+        config_source: source_code(entry.source),
+        is_sensitive: entry.sensitive,
+        synonyms: synonyms.collect(),
+        config_type: type_code(entry.value_type),
+        documentation: Some(entry.doc)
+            .filter(|doc| request.include_documentation && !doc.is_empty())
+            .map(Into::into),
+    })
+}
+
+/// The numbers of Kafka's config sources.
+pub(in crate::handler) fn source_code(source: EntrySource) -> i8 {
+    match source {
+        EntrySource::DynamicTopic => 1,
+        EntrySource::DynamicBroker => 2,
+        EntrySource::DynamicDefaultBroker => 3,
+        EntrySource::StaticBroker => 4,
+        EntrySource::Default => 5,
+        EntrySource::BrokerLogger => 6,
+        EntrySource::Group => 8,
+    }
+}
+
+/// The numbers of Kafka's config types (KIP-569).
+fn type_code(value_type: ValueType) -> i8 {
+    match value_type {
+        ValueType::Unknown => 0,
+        ValueType::Boolean => 1,
+        ValueType::String => 2,
+        ValueType::Int => 3,
+        ValueType::Short => 4,
+        ValueType::Long => 5,
+        ValueType::Double => 6,
+        ValueType::List => 7,
+        ValueType::Class => 8,
+        ValueType::Password => 9,
+    }
+}

@@ -1,0 +1,108 @@
+//! DescribeLogDirs (key 35): the size of each partition in each log directory (KIP-113), and the
+//! free space (KIP-827).
+//!
+//! Tools query all nodes and add up the responses. So each node reports its own partitions, and
+//! only the first node reports the disk space.
+
+use std::{
+    collections::{BTreeMap, HashSet},
+    path::{self, Path},
+};
+
+use millrace_engine::{meta::Image, shard::query::OpenLog};
+
+use crate::{
+    handler::common::{Broker, Peer, errors::code_of_failure, filled},
+    wire::typed::describe_log_dirs::{
+        DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
+        DescribeLogDirsResult, DescribeLogDirsTopic,
+    },
+};
+
+/// The partitions that a request names; `None` for all.
+type Wanted<'a> = Option<HashSet<(&'a str, i32)>>;
+
+pub(in crate::handler) async fn describe_log_dirs(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: DescribeLogDirsRequest,
+) -> DescribeLogDirsResponse {
+    let wanted: Wanted<'_> = request.topics.as_ref().map(|topics| {
+        let named = topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|partition| (topic.topic.as_str(), *partition))
+        });
+        named.collect()
+    });
+    let mut logs = match &wanted {
+        Some(wanted) if wanted.is_empty() => Vec::new(),
+        _ => broker.shard.open_logs().await,
+    };
+    logs.retain(|log| broker.is_asked_about(log.partition));
+    let is_first = broker.nodes.index_of(broker.shard.id()) == 0;
+    let image = broker.image();
+    let mut results = Vec::new();
+    for (at, path) in broker.shard.directories().enumerate() {
+        let mut result = filled!(DescribeLogDirsResult { log_dir: name_of(path).into() });
+        match broker.shard.space_of_directory(at).await {
+            Ok(space) => {
+                if is_first {
+                    let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
+                    result.total_bytes = bytes(space.total_bytes);
+                    result.usable_bytes = bytes(space.usable_bytes);
+                }
+                let inside = logs.iter().filter(|log| log.directory == at);
+                result.topics = describe(&image, inside, &wanted);
+            }
+            // Its records may still be read, but Kafka tells no more of a failed directory.
+            Err(failure) => result.error_code = code_of_failure(failure).code(),
+        }
+        results.push(result);
+    }
+    filled!(DescribeLogDirsResponse { results: results })
+}
+
+/// What clients know a directory by: its absolute path, as the protocol has it.
+pub(in crate::handler) fn name_of(directory: &Path) -> String {
+    path::absolute(directory).as_deref().unwrap_or(directory).to_string_lossy().into_owned()
+}
+
+/// Those of `logs` that are wanted, by topic. A log whose topic has just been deleted is none.
+fn describe<'a>(
+    image: &Image,
+    logs: impl Iterator<Item = &'a OpenLog>,
+    wanted: &Wanted<'_>,
+) -> Vec<DescribeLogDirsTopic> {
+    let mut topics = BTreeMap::<&str, Vec<DescribeLogDirsPartition>>::new();
+    for log in logs {
+        let Some(topic) = image.topic_by_id(log.partition.topic) else { continue };
+        let index = log.partition.partition.0;
+        if wanted.as_ref().is_some_and(|wanted| !wanted.contains(&(&*topic.name, index))) {
+            continue;
+        }
+        let size = i64::try_from(log.size_bytes).unwrap_or(i64::MAX);
+        let described = filled!(DescribeLogDirsPartition {
+            partition_index: index,
+            partition_size: size,
+            // The only replica is the leader, so a copy alone can lag behind.
+            offset_lag: log.copy_lag.unwrap_or(0),
+            is_future_key: log.copy_lag.is_some(),
+        });
+        topics.entry(&topic.name).or_default().push(described);
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| {
+        filled!(DescribeLogDirsTopic { name: name.into(), partitions: partitions })
+    });
+    topics.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_that_was_given_from_the_working_one_is_named_from_the_root() {
+        let here = std::env::current_dir().expect("there is one");
+        assert_eq!(Path::new(&name_of("./data".as_ref())), here.join("data"));
+    }
+}

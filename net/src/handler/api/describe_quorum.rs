@@ -1,0 +1,86 @@
+//! DescribeQuorum (key 55): the leader, the voters and the end offset of the metadata log
+//! (KIP-595).
+
+use millrace_engine::{io::Clock, meta::CLUSTER_METADATA};
+
+use crate::{
+    handler::common::{Broker, Peer, filled},
+    wire::{
+        ErrorCode,
+        typed::describe_quorum::{
+            DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
+            response::{PartitionData, TopicData},
+        },
+    },
+};
+
+/// From this version on an answer has the addresses of the nodes, and texts (KIP-853).
+const NODES_SINCE: i16 = 2;
+
+/// Epoch of the only leader that there ever is.
+const LEADER_EPOCH: i32 = 0;
+
+pub(in crate::handler) async fn describe_quorum(
+    broker: &Broker,
+    peer: &Peer,
+    version: i16,
+    request: DescribeQuorumRequest,
+) -> DescribeQuorumResponse {
+    if !names_the_metadata(&request) {
+        return unknown(version, request);
+    }
+    let image = broker.image();
+    let node = broker.nodes.first(peer.listener);
+    let end = i64::try_from(image.version()).unwrap_or(i64::MAX);
+    let now_ms = broker.shard.env().wall_ms();
+    let this = filled!(ReplicaState {
+        replica_id: node.id,
+        log_end_offset: end,
+        last_fetch_timestamp: now_ms,
+        last_caught_up_timestamp: now_ms,
+    });
+    let partition = filled!(PartitionData {
+        leader_id: node.id,
+        leader_epoch: LEADER_EPOCH,
+        high_watermark: end,
+        current_voters: vec![this],
+    });
+    let topic =
+        filled!(TopicData { topic_name: CLUSTER_METADATA.into(), partitions: vec![partition] });
+    let mut response = filled!(DescribeQuorumResponse { topics: vec![topic] });
+    if version >= NODES_SINCE {
+        // There is no listener for controllers: the node is reached by that of the client.
+        let listener = filled!(Listener {
+            name: node.at.listener.as_str().into(),
+            host: node.at.host.as_str().into(),
+            port: node.at.port,
+        });
+        response.nodes = vec![filled!(Node { node_id: node.id, listeners: vec![listener] })];
+    }
+    response
+}
+
+/// Whether a request asks for the one partition of the one log that has a quorum, and nothing else.
+fn names_the_metadata(request: &DescribeQuorumRequest) -> bool {
+    let [topic] = &request.topics[..] else { return false };
+    let [partition] = &topic.partitions[..] else { return false };
+    topic.topic_name.as_str() == CLUSTER_METADATA && partition.partition_index == 0
+}
+
+/// Refuses whatever a request names, as Kafka does: also the one right name among others.
+fn unknown(version: i16, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
+    let text =
+        if version < NODES_SINCE { "" } else { "This server does not host this topic-partition." };
+    let topics = request.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|partition| {
+            filled!(PartitionData {
+                partition_index: partition.partition_index,
+                error_code: ErrorCode::UnknownTopicOrPartition.code(),
+                error_message: Some(text.into()),
+            })
+        });
+        let partitions = partitions.collect();
+        filled!(TopicData { topic_name: topic.topic_name, partitions: partitions })
+    });
+    filled!(DescribeQuorumResponse { topics: topics.collect() })
+}

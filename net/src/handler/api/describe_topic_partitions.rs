@@ -1,0 +1,171 @@
+//! DescribeTopicPartitions (key 75): topics sorted by name, in pages of partitions. The client
+//! resumes from the cursor in the response (KIP-966).
+
+use std::collections::BTreeSet;
+
+use millrace_engine::{
+    meta::{Image, PartitionState, Replicas, Topic, check_topic_name},
+    types::{NodeId, PartitionIndex, TopicPartition},
+};
+
+use crate::{
+    handler::common::{
+        Broker, Peer, Resource, filled, internal_topics::is_internal, leader_hints::NO_LEADER,
+    },
+    wire::{
+        ErrorCode,
+        typed::{
+            describe_topic_partitions::{
+                DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
+                DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
+                response::Cursor,
+            },
+            uuid,
+        },
+    },
+};
+
+pub(in crate::handler) async fn describe_topic_partitions(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: DescribeTopicPartitionsRequest,
+) -> DescribeTopicPartitionsResponse {
+    let Some(start) = Start::of(&request) else { return refused(&request) };
+    let most = broker.config.max_request_partition_size_limit;
+    let limit = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, most);
+    let image = broker.image();
+    if request.topics.is_empty() {
+        let names = image.topics().map(|topic| &*topic.name).filter(|name| *name >= start.topic);
+        return page(broker, &image, names, start, limit);
+    }
+    // Each topic once, however often it is named.
+    let names = request.topics.iter().map(|topic| topic.name.as_str());
+    let names: BTreeSet<&str> = names.filter(|name| *name >= start.topic).collect();
+    page(broker, &image, names.into_iter(), start, limit)
+}
+
+/// Where an answer begins.
+#[derive(Clone, Copy)]
+struct Start<'a> {
+    topic: &'a str,
+    partition: usize,
+}
+
+impl<'a> Start<'a> {
+    /// What the request's cursor says; `None` where it names no partition, or a topic that is not
+    /// among those asked for.
+    fn of(request: &'a DescribeTopicPartitionsRequest) -> Option<Self> {
+        let Some(cursor) = &request.cursor else { return Some(Self { topic: "", partition: 0 }) };
+        let mut topics = request.topics.iter();
+        let is_asked =
+            request.topics.is_empty() || topics.any(|topic| topic.name == cursor.topic_name);
+        let partition = usize::try_from(cursor.partition_index).ok()?;
+        is_asked.then_some(Self { topic: &cursor.topic_name, partition })
+    }
+}
+
+/// Refuses a request as a whole, as Kafka does: an error for each name, and nothing else.
+fn refused(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+    let topics = request.topics.iter().map(|topic| {
+        filled!(DescribeTopicPartitionsResponseTopic {
+            error_code: ErrorCode::InvalidRequest.code(),
+            name: Some(topic.name.clone()),
+        })
+    });
+    filled!(DescribeTopicPartitionsResponse { topics: topics.collect() })
+}
+
+/// Describes `names`, which ascend, up to `limit` partitions, and says where to go on.
+fn page<'a>(
+    broker: &Broker,
+    image: &Image,
+    names: impl Iterator<Item = &'a str>,
+    start: Start<'_>,
+    limit: usize,
+) -> DescribeTopicPartitionsResponse {
+    let mut response = DescribeTopicPartitionsResponse::default();
+    let mut left = limit;
+    for name in names {
+        if left == 0 {
+            response.next_cursor = Some(cursor(name, 0));
+            break;
+        }
+        let Some(topic) = image.topic(name) else {
+            response.topics.push(missing(name));
+            continue;
+        };
+        let first = if name == start.topic { start.partition } else { 0 };
+        let end = topic.partitions.len().min(first.saturating_add(left));
+        let described = describe(broker, topic, first, end);
+        left -= described.partitions.len();
+        response.topics.push(described);
+        if end < topic.partitions.len() {
+            response.next_cursor = Some(cursor(name, end));
+            break;
+        }
+    }
+    response
+}
+
+fn cursor(topic: &str, partition: usize) -> Cursor {
+    let partition = i32::try_from(partition).expect("a topic has few partitions");
+    filled!(Cursor { topic_name: topic.into(), partition_index: partition })
+}
+
+/// The partitions from `first` on and before `end`, of which there are none where the client was
+/// further.
+fn describe(
+    broker: &Broker,
+    topic: &Topic,
+    first: usize,
+    end: usize,
+) -> DescribeTopicPartitionsResponseTopic {
+    let states = (0..).zip(&topic.partitions).take(end).skip(first);
+    let partitions = states.map(|(index, state)| {
+        let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
+        describe_partition(broker, partition, state)
+    });
+    filled!(DescribeTopicPartitionsResponseTopic {
+        name: Some((&*topic.name).into()),
+        topic_id: uuid(topic.id),
+        is_internal: is_internal(&topic.name),
+        partitions: partitions.collect(),
+        topic_authorized_operations: Resource::Topic.authorized_operations(true),
+    })
+}
+
+/// As Metadata describes one, but for the error of a partition without a leader: here Kafka has
+/// none.
+fn describe_partition(
+    broker: &Broker,
+    partition: TopicPartition,
+    state: &PartitionState,
+) -> DescribeTopicPartitionsResponsePartition {
+    let (owner, is_offline) = (broker.shard.owner(partition), broker.shard.is_offline(partition));
+    let id = |host: &NodeId| broker.nodes.id_on(*host, owner);
+    let ids = |hosts: &Replicas| hosts.iter().map(id).collect();
+    filled!(DescribeTopicPartitionsResponsePartition {
+        partition_index: partition.partition.0,
+        leader_id: if is_offline { NO_LEADER } else { id(&state.leader) },
+        leader_epoch: state.leader_epoch.0,
+        replica_nodes: ids(&state.replicas),
+        isr_nodes: ids(&state.isr),
+        eligible_leader_replicas: Some(Vec::new()),
+        last_known_elr: Some(Vec::new()),
+        offline_replicas: if is_offline { vec![id(&state.leader)] } else { Vec::new() },
+    })
+}
+
+fn missing(name: &str) -> DescribeTopicPartitionsResponseTopic {
+    let error = match check_topic_name(name) {
+        Ok(()) => ErrorCode::UnknownTopicOrPartition,
+        Err(_) => ErrorCode::InvalidTopicException,
+    };
+    filled!(DescribeTopicPartitionsResponseTopic {
+        error_code: error.code(),
+        name: Some(name.into()),
+        is_internal: is_internal(name),
+        topic_authorized_operations: Resource::Topic.authorized_operations(true),
+    })
+}

@@ -1,0 +1,200 @@
+//! The group APIs of admin tools: DescribeGroups (key 15), ListGroups (key 16) and DeleteGroups
+//! (key 42).
+
+use std::collections::BTreeSet;
+
+use millrace_engine::{
+    group::{
+        OFFSETS_TOPIC, State,
+        call::{Answer, Call, DescribedMember, Listed, Outcome, Refusal},
+    },
+    types::{PartitionIndex, TopicPartition},
+};
+
+use super::{Broker, ask, bytes, code_of_group_refusal, gather::gather};
+use crate::{
+    handler::common::{Peer, Resource, fan_out, filled},
+    wire::{
+        ErrorCode,
+        typed::{
+            StrBytes,
+            delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
+            describe_groups::{
+                DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
+            },
+            list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup},
+        },
+    },
+};
+
+/// From this version on a group that is not there is an error (KIP-1043), with a text.
+const NO_GROUP_SINCE: i16 = 6;
+
+/// Each group once, however often it is named, and in order: an answer grows with the groups that
+/// there are.
+pub(super) fn once(groups: &[StrBytes]) -> Vec<&str> {
+    let mut seen = BTreeSet::new();
+    groups.iter().map(StrBytes::as_str).filter(|group| seen.insert(*group)).collect()
+}
+
+pub(in crate::handler) async fn describe_groups(
+    broker: &Broker,
+    _peer: &Peer,
+    version: i16,
+    request: DescribeGroupsRequest,
+) -> DescribeGroupsResponse {
+    let groups = once(&request.groups);
+    let ask = |group: &&str| ask(broker, Call::Describe((*group).to_owned()));
+    let outcomes = gather(&broker.describing, &groups, ask).await;
+    let described = groups.iter().zip(outcomes);
+    let described = described.map(|(group, outcome)| describe(version, group, outcome));
+    let with_operations = described.map(|mut group| {
+        let is_asked = request.include_authorized_operations && group.error_code == 0;
+        group.authorized_operations = Resource::Group.authorized_operations(is_asked);
+        group
+    });
+    filled!(DescribeGroupsResponse { groups: with_operations.collect() })
+}
+
+/// One group; without an outcome there was no room for it.
+fn describe(version: i16, group: &str, outcome: Option<Outcome>) -> DescribedGroup {
+    let Some(outcome) = outcome else {
+        let text = "The response would be too large; request fewer groups at a time.";
+        return undescribed(version, group, ErrorCode::InvalidRequest, text);
+    };
+    match outcome {
+        Ok(Answer::Described(described)) => filled!(DescribedGroup {
+            group_id: group.into(),
+            group_state: described.state.name().into(),
+            protocol_type: described.protocol_type.into(),
+            protocol_data: described.protocol.into(),
+            members: described.members.into_iter().map(member).collect(),
+        }),
+        Ok(_) => undescribed(version, group, ErrorCode::UnknownServerError, ""),
+        Err(Refusal::NoSuchGroup) => {
+            let error =
+                if version < NO_GROUP_SINCE { ErrorCode::None } else { ErrorCode::GroupIdNotFound };
+            let text = format!("Group {group} not found.");
+            let mut answer = undescribed(version, group, error, &text);
+            answer.group_state = State::Dead.name().into();
+            answer
+        }
+        Err(refusal) => undescribed(version, group, code_of_group_refusal(&refusal), ""),
+    }
+}
+
+fn member(member: DescribedMember) -> DescribedGroupMember {
+    filled!(DescribedGroupMember {
+        member_id: member.member_id.into(),
+        group_instance_id: member.instance_id.map(Into::into),
+        client_id: member.client_id.into(),
+        client_host: member.client_host.into(),
+        member_metadata: bytes(member.metadata),
+        member_assignment: bytes(member.assignment),
+    })
+}
+
+fn undescribed(version: i16, group: &str, error: ErrorCode, text: &str) -> DescribedGroup {
+    let is_told = version >= NO_GROUP_SINCE && !text.is_empty();
+    filled!(DescribedGroup {
+        group_id: group.into(),
+        error_code: error.code(),
+        error_message: is_told.then(|| text.into()),
+    })
+}
+
+pub(in crate::handler) async fn list_groups(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: ListGroupsRequest,
+) -> ListGroupsResponse {
+    let image = broker.image();
+    // No group was ever asked for.
+    let Some(topic) = image.topic(OFFSETS_TOPIC) else { return ListGroupsResponse::default() };
+    let states = State::ALL.into_iter().filter(|state| names(&request.states_filter, state.name()));
+    let states: Vec<State> = states.collect();
+    let partitions = (0..).map(PartitionIndex).take(topic.partitions.len());
+    let coordinators = partitions.map(|partition| TopicPartition { topic: topic.id, partition });
+    let coordinators: Vec<_> = coordinators.filter(|it| broker.is_asked_about(*it)).collect();
+    let list = async |coordinator: &TopicPartition| {
+        let mut outcome = broker.shard.call_group(*coordinator, Call::List).await;
+        if let Ok(Answer::Listed(groups)) = &mut outcome {
+            groups.retain(|group| {
+                let has_type = names(&request.types_filter, group.group_type.name());
+                has_type && states.contains(&group.state)
+            });
+        }
+        outcome
+    };
+    let mut groups = Vec::new();
+    for outcome in gather(&broker.describing, &coordinators, list).await {
+        match outcome {
+            Some(Ok(Answer::Listed(listed))) => groups.extend(listed.into_iter().map(list_one)),
+            // Whoever coordinates those groups lists them; of a log that cannot be read nobody
+            // does.
+            Some(Err(Refusal::NotCoordinator | Refusal::Unreadable)) => {}
+            Some(Ok(_)) => return unlisted(ErrorCode::UnknownServerError),
+            Some(Err(refusal)) => return unlisted(code_of_group_refusal(&refusal)),
+            // There are too many for one answer; a filter may help.
+            None => return unlisted(ErrorCode::InvalidRequest),
+        }
+    }
+    filled!(ListGroupsResponse { groups: groups })
+}
+
+/// Whether a filter lets `name` pass, as an empty one does every name; the case does not matter.
+fn names(filter: &[StrBytes], name: &str) -> bool {
+    filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
+}
+
+fn list_one(group: Listed) -> ListedGroup {
+    filled!(ListedGroup {
+        group_id: group.group.into(),
+        protocol_type: group.protocol_type.into(),
+        group_state: group.state.name().into(),
+        group_type: group.group_type.name().into(),
+    })
+}
+
+fn unlisted(error: ErrorCode) -> ListGroupsResponse {
+    filled!(ListGroupsResponse { error_code: error.code() })
+}
+
+pub(in crate::handler) async fn delete_groups(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: DeleteGroupsRequest,
+) -> DeleteGroupsResponse {
+    let groups = once(&request.groups_names);
+    let delete = async |group: &&str| {
+        let error = match ask(broker, Call::Delete((*group).to_owned())).await {
+            Ok(Answer::Deleted) => ErrorCode::None,
+            Ok(_) => ErrorCode::UnknownServerError,
+            Err(refusal) => code_of_group_refusal(&refusal),
+        };
+        filled!(DeletableGroupResult { group_id: (*group).into(), error_code: error.code() })
+    };
+    let results = fan_out::answers(&groups, delete).await;
+    filled!(DeleteGroupsResponse { results: results })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn filters_pass_names_whatever_their_case() {
+        let filter = |names: &[&str]| names.iter().map(|name| (*name).into()).collect::<Vec<_>>();
+        assert!(names(&[], "Stable"));
+        assert!(names(&filter(&["empty", " sTABLE"]), "Stable"));
+        assert!(!names(&filter(&["Empty", ""]), "Stable"));
+    }
+
+    #[test]
+    fn a_group_named_often_is_asked_for_once() {
+        let groups = ["b", "a", "b", "", "a"].map(StrBytes::from);
+        assert_eq!(once(&groups), ["b", "a", ""]);
+    }
+}

@@ -1,0 +1,108 @@
+//! The consumer group APIs. Each handler turns a request of any version into a call to the group
+//! coordinator, and the outcome into a response.
+//!
+//! The differences between protocol versions live here. The group logic lives in the coordinator,
+//! which may be on another shard.
+
+mod admin;
+mod consumer;
+mod gather;
+mod join;
+mod members;
+mod offset_commit;
+mod offset_fetch;
+mod sync;
+
+use std::sync::Arc;
+
+use millrace_engine::{
+    group::call::{Call, Caller, Opaque, Outcome, Refusal},
+    meta::{Image, Topic},
+    types::PartitionIndex,
+};
+
+pub(in crate::handler) use self::{
+    admin::{delete_groups, describe_groups, list_groups},
+    consumer::{beating, consumer_group_describe, consumer_group_heartbeat},
+    join::{join_group, joining},
+    members::{heartbeat, leave_group},
+    offset_commit::{offset_commit, offset_delete},
+    offset_fetch::offset_fetch,
+    sync::{sync_group, syncing},
+};
+use crate::{
+    handler::common::{Broker, errors::code_of_group_refusal},
+    wire::{
+        ErrorCode,
+        typed::{Bytes, StrBytes, Uuid, topic_id},
+    },
+};
+
+/// From this version on OffsetCommit and OffsetFetch name topics by their ids (KIP-848).
+const TOPIC_IDS_SINCE: i16 = 10;
+
+/// Asks the coordinator of the group that `call` names.
+async fn ask(broker: &Broker, call: Call) -> Outcome {
+    let coordinator = call.group().and_then(|group| broker.shard.coordinator_of(group));
+    match coordinator {
+        Some(coordinator) => broker.shard.call_group(coordinator, call).await,
+        // Whoever looks it up makes its topic.
+        None => Err(Refusal::NotCoordinator),
+    }
+}
+
+/// The error code for one who acts as a member: of a group that is not there nobody is one.
+fn code_for_member(refusal: &Refusal) -> ErrorCode {
+    match refusal {
+        Refusal::NoSuchGroup => ErrorCode::UnknownMemberId,
+        other => code_of_group_refusal(other),
+    }
+}
+
+/// The error code of one thing out of several.
+fn code_of(done: &Result<(), Refusal>) -> ErrorCode {
+    done.as_ref().err().map_or(ErrorCode::None, code_of_group_refusal)
+}
+
+/// The topic that a request about offsets names.
+fn topic_of<'a>(
+    image: &'a Image,
+    version: i16,
+    name: &str,
+    id: Uuid,
+) -> Result<&'a Arc<Topic>, ErrorCode> {
+    if version >= TOPIC_IDS_SINCE {
+        image.topic_by_id(topic_id(id)).ok_or(ErrorCode::UnknownTopicId)
+    } else {
+        image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)
+    }
+}
+
+/// Its name, if it has that partition.
+fn name_of(topic: &Topic, partition: i32) -> Result<Arc<str>, ErrorCode> {
+    let known = topic.partition(PartitionIndex(partition));
+    known.map(|_| topic.name.clone()).ok_or(ErrorCode::UnknownTopicOrPartition)
+}
+
+/// Who sends a request, as its fields say.
+fn caller(group: &str, generation: i32, member_id: &str, instance_id: Option<&StrBytes>) -> Caller {
+    Caller {
+        group: group.to_owned(),
+        generation,
+        member_id: member_id.to_owned(),
+        instance_id: text(instance_id),
+    }
+}
+
+fn text(text: Option<&StrBytes>) -> Option<String> {
+    text.map(ToString::to_string)
+}
+
+fn opaque(bytes: &Bytes) -> Opaque {
+    Opaque::from(&bytes[..])
+}
+
+/// The same bytes, not copied.
+fn bytes(opaque: Opaque) -> Bytes {
+    Bytes::from_owner(opaque)
+}

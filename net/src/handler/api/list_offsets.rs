@@ -1,0 +1,165 @@
+//! ListOffsets (key 2): the earliest and latest offsets, and lookups by timestamp.
+
+use millrace_engine::{
+    shard::{calls::Call, failure::Failure},
+    types::{PartitionIndex, TopicPartition},
+};
+
+use crate::{
+    handler::common::{
+        Broker, Peer,
+        duplicates::repeated,
+        errors::{code_of_failure, epoch_error},
+        fan_out::by_topic,
+        filled,
+    },
+    wire::{
+        ErrorCode,
+        typed::list_offsets::{
+            ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
+            ListOffsetsResponse, ListOffsetsTopicResponse,
+        },
+    },
+};
+
+/// Older versions have no field for the leader epoch (KIP-320).
+const LEADER_EPOCH_SINCE: i16 = 4;
+
+/// Clients of older versions do not know OFFSET_NOT_AVAILABLE (KIP-207).
+const NOT_AVAILABLE_SINCE: i16 = 5;
+
+/// What a timestamp asks for: the special ones are negative (KIP-79, 734, 405, 1005, 1023).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wanted {
+    Ask(Call),
+    /// Nothing is ever tiered here: the answer is the protocol's "none".
+    Nothing,
+    /// Too new for the request's version, or no known number.
+    Unsupported,
+}
+
+fn wanted(version: i16, timestamp: i64, read_committed: bool) -> Wanted {
+    let since = |first: i16, wanted| if version >= first { wanted } else { Wanted::Unsupported };
+    match timestamp {
+        -1 if read_committed => Wanted::Ask(Call::LatestStable),
+        -1 => Wanted::Ask(Call::Latest),
+        -2 => Wanted::Ask(Call::Earliest),
+        -3 => since(7, Wanted::Ask(Call::MaxTimestamp)),
+        // Without tiers, the earliest local offset is the earliest.
+        -4 => since(8, Wanted::Ask(Call::Earliest)),
+        -5 => since(9, Wanted::Nothing),
+        -6 => since(11, Wanted::Nothing),
+        time if time >= 0 => Wanted::Ask(Call::AtTimestamp),
+        _ => Wanted::Unsupported,
+    }
+}
+
+pub(in crate::handler) async fn list_offsets(
+    broker: &Broker,
+    _peer: &Peer,
+    version: i16,
+    request: ListOffsetsRequest,
+) -> ListOffsetsResponse {
+    let twice = repeated(request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| (&*topic.name, partition.partition_index))
+    }));
+    let read_committed = request.isolation_level == 1;
+    let ask = async |(topic, partition): (&str, &ListOffsetsPartition)| {
+        if twice.contains(&(topic, partition.partition_index)) {
+            return answer(partition, ErrorCode::InvalidRequest);
+        }
+        let wanted = wanted(version, partition.timestamp, read_committed);
+        let mut found = find(broker, version, topic, partition, wanted).await;
+        if version < LEADER_EPOCH_SINCE {
+            found.leader_epoch = -1;
+        }
+        found
+    };
+    let named = request.topics.iter().map(|topic| (topic.name.as_str(), &topic.partitions[..]));
+    let found = by_topic(named, ask).await;
+    let topics = request.topics.iter().zip(found).map(|(topic, partitions)| {
+        filled!(ListOffsetsTopicResponse { name: topic.name.clone(), partitions: partitions })
+    });
+    filled!(ListOffsetsResponse { topics: topics.collect() })
+}
+
+async fn find(
+    broker: &Broker,
+    version: i16,
+    topic: &str,
+    partition: &ListOffsetsPartition,
+    wanted: Wanted,
+) -> ListOffsetsPartitionResponse {
+    let image = broker.image();
+    let index = PartitionIndex(partition.partition_index);
+    let known = image.topic(topic).and_then(|topic| Some((topic.id, topic.partition(index)?)));
+    let Some((id, state)) = known else {
+        return answer(partition, ErrorCode::UnknownTopicOrPartition);
+    };
+    if let Some(error) = epoch_error(partition.current_leader_epoch, state.leader_epoch) {
+        return answer(partition, error);
+    }
+    let call = match wanted {
+        Wanted::Ask(call) => call,
+        Wanted::Nothing => return answer(partition, ErrorCode::None),
+        Wanted::Unsupported => return answer(partition, ErrorCode::UnsupportedVersion),
+    };
+    let key = TopicPartition { topic: id, partition: index };
+    match broker.shard.call(key, call, partition.timestamp).await {
+        Ok(found) => filled!(ListOffsetsPartitionResponse {
+            partition_index: partition.partition_index,
+            timestamp: found.timestamp_ms,
+            offset: found.offset,
+            leader_epoch: found.leader_epoch,
+        }),
+        Err(failure) => answer(partition, code_of(version, failure)),
+    }
+}
+
+/// As [`code_of_failure`]; but for an offset that is not known now, though it may be soon, clients
+/// have a code that makes them ask again.
+fn code_of(version: i16, failure: Failure) -> ErrorCode {
+    match failure {
+        Failure::Busy if version >= NOT_AVAILABLE_SINCE => ErrorCode::OffsetNotAvailable,
+        Failure::Busy => ErrorCode::LeaderNotAvailable,
+        other => code_of_failure(other),
+    }
+}
+
+fn answer(partition: &ListOffsetsPartition, error: ErrorCode) -> ListOffsetsPartitionResponse {
+    filled!(ListOffsetsPartitionResponse {
+        partition_index: partition.partition_index,
+        error_code: error.code(),
+        timestamp: -1,
+        offset: -1,
+        leader_epoch: -1,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_not_known_now_is_asked_for_again() {
+        assert_eq!(code_of(4, Failure::Busy), ErrorCode::LeaderNotAvailable);
+        for version in [5, 11] {
+            assert_eq!(code_of(version, Failure::Busy), ErrorCode::OffsetNotAvailable);
+        }
+        assert_eq!(code_of(11, Failure::NotOwner), ErrorCode::NotLeaderOrFollower);
+        assert_eq!(code_of(11, Failure::Full), ErrorCode::KafkaStorageError);
+    }
+
+    #[test]
+    fn special_timestamps_are_known_from_their_version_on() {
+        assert_eq!(wanted(1, -1, false), Wanted::Ask(Call::Latest));
+        assert_eq!(wanted(2, -1, true), Wanted::Ask(Call::LatestStable));
+        assert_eq!(wanted(6, -3, false), Wanted::Unsupported);
+        assert_eq!(wanted(7, -3, false), Wanted::Ask(Call::MaxTimestamp));
+        assert_eq!(wanted(8, -4, false), Wanted::Ask(Call::Earliest));
+        assert_eq!(wanted(9, -5, false), Wanted::Nothing);
+        assert_eq!(wanted(10, -6, false), Wanted::Unsupported);
+        assert_eq!(wanted(11, -7, false), Wanted::Unsupported);
+        assert_eq!(wanted(1, 0, false), Wanted::Ask(Call::AtTimestamp));
+    }
+}

@@ -1,0 +1,249 @@
+//! Metadata (key 3): lists brokers and topics, and creates topics automatically.
+
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
+
+use millrace_engine::{
+    meta::{Command, Image, Outcome, PartitionState, Topic, check_topic_name},
+    types::{NodeId, PartitionIndex, TopicId, TopicPartition},
+};
+
+use crate::{
+    handler::common::{
+        Broker, Peer, Resource,
+        errors::code_of_refusal,
+        filled,
+        internal_topics::{is_internal, new_topic},
+        leader_hints::NO_LEADER,
+        metadata_commands::submit,
+        quota_charge::QuotaCharge,
+    },
+    wire::{
+        ErrorCode,
+        typed::{
+            metadata::{
+                MetadataRequest, MetadataResponse, MetadataResponseBroker,
+                MetadataResponsePartition, MetadataResponseTopic,
+            },
+            topic_id, uuid,
+        },
+    },
+};
+
+/// From this version on topics may be asked for by their ids (KIP-516). The two versions before
+/// have a place for an id in the request, and none for a topic without a name in the answer.
+const TOPIC_IDS_SINCE: i16 = 12;
+
+pub(in crate::handler) async fn metadata(
+    broker: &Broker,
+    peer: &Peer,
+    quota: &QuotaCharge,
+    version: i16,
+    request: MetadataRequest,
+) -> MetadataResponse {
+    if version < TOPIC_IDS_SINCE && names_an_id(&request) {
+        return refused(request);
+    }
+    let mut image = broker.image();
+    // A topic that there is not has the same: nobody may learn from them which there are.
+    let operations =
+        Resource::Topic.authorized_operations(request.include_topic_authorized_operations);
+    let topics = match wanted(version, &request) {
+        None => image.topics().map(|topic| describe(broker, topic)).collect::<Vec<_>>(),
+        Some(wanted) => {
+            let may_create =
+                request.allow_auto_topic_creation && broker.settings.auto_create_topics;
+            let mut found = Vec::with_capacity(wanted.len());
+            for topic in wanted {
+                found.push(find(broker, peer, quota, &mut image, topic, may_create).await);
+            }
+            // Not before: a description takes many times as much as the topic that others share,
+            // and counts nowhere while further topics are made.
+            found
+                .into_iter()
+                .map(|found| found.map_or_else(failed, |it| describe(broker, &it)))
+                .collect()
+        }
+    };
+    let with_operations = |mut topic: MetadataResponseTopic| {
+        topic.topic_authorized_operations = operations;
+        topic
+    };
+    filled!(MetadataResponse {
+        brokers: brokers(broker, peer),
+        cluster_id: Some(image.cluster_id().into()),
+        controller_id: image.node_id().0,
+        topics: topics.into_iter().map(with_operations).collect(),
+        cluster_authorized_operations: Resource::Cluster
+            .authorized_operations(request.include_cluster_authorized_operations),
+    })
+}
+
+fn names_an_id(request: &MetadataRequest) -> bool {
+    let mut topics = request.topics.iter().flatten();
+    topics.any(|topic| topic.name.is_none() || topic_id(topic.topic_id) != TopicId::NONE)
+}
+
+/// Refuses a request as a whole, as Kafka does: an error for each topic as it is called, and
+/// nothing else.
+fn refused(request: MetadataRequest) -> MetadataResponse {
+    let topics = request.topics.into_iter().flatten();
+    let called = topics.map(|topic| (topic.name.unwrap_or_default(), topic.topic_id));
+    let topics = called.collect::<BTreeSet<_>>().into_iter().map(|(name, id)| {
+        filled!(MetadataResponseTopic {
+            error_code: ErrorCode::InvalidRequest.code(),
+            name: Some(name),
+            topic_id: id,
+        })
+    });
+    filled!(MetadataResponse { topics: topics.collect() })
+}
+
+/// A topic asked for, by name or by id.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Wanted {
+    Name(String),
+    Id(TopicId),
+}
+
+/// Each topic once, however often it is named, as in Kafka: the answer grows with the topics that
+/// there are, not with the request. Where one has an id, its name does not count. `None` asks for
+/// all: a null list, or an empty one in version 0.
+fn wanted(version: i16, request: &MetadataRequest) -> Option<Vec<Wanted>> {
+    let topics = request.topics.as_ref()?;
+    if version == 0 && topics.is_empty() {
+        return None;
+    }
+    let wanted = topics.iter().map(|topic| match (topic_id(topic.topic_id), &topic.name) {
+        (TopicId::NONE, Some(name)) => Wanted::Name(name.to_string()),
+        (id, _) => Wanted::Id(id),
+    });
+    let mut seen = HashSet::new();
+    Some(wanted.filter(|topic| seen.insert(topic.clone())).collect())
+}
+
+fn brokers(broker: &Broker, peer: &Peer) -> Vec<MetadataResponseBroker> {
+    let brokers = broker.nodes.all(peer.listener).map(|node| {
+        filled!(MetadataResponseBroker {
+            node_id: node.id,
+            host: node.at.host.as_str().into(),
+            port: i32::from(node.at.port),
+            rack: broker.config.broker_rack.as_deref().map(Into::into),
+        })
+    });
+    brokers.collect()
+}
+
+/// A topic that is not there, and why.
+type Missing = (Wanted, ErrorCode);
+
+async fn find(
+    broker: &Broker,
+    peer: &Peer,
+    quota: &QuotaCharge,
+    image: &mut Arc<Image>,
+    wanted: Wanted,
+    may_create: bool,
+) -> Result<Arc<Topic>, Missing> {
+    let name = match wanted {
+        Wanted::Id(id) => {
+            let known = image.topic_by_id(id).cloned();
+            return known.ok_or((wanted, ErrorCode::UnknownTopicId));
+        }
+        Wanted::Name(name) => name,
+    };
+    if let Some(topic) = image.topic(&name) {
+        return Ok(topic.clone());
+    }
+    if check_topic_name(&name).is_err() {
+        return Err((Wanted::Name(name), ErrorCode::InvalidTopicException));
+    }
+    if !may_create {
+        return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
+    }
+    // As in Kafka, where a quota is in the way the topic is not there yet.
+    if quota.mutations.is_spent(broker) {
+        return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
+    }
+    let made = create(broker, quota, image, name.clone()).await?;
+    // Kafka says of every topic that it makes this way that it is not there. Only who looks whether
+    // a deletion is done relies on that, and would wait for ever.
+    if peer.has_deleted_topics.get() {
+        return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
+    }
+    Ok(made)
+}
+
+/// Makes the topic and answers when its partitions are served, so that no client has to ask twice.
+async fn create(
+    broker: &Broker,
+    quota: &QuotaCharge,
+    image: &mut Arc<Image>,
+    name: String,
+) -> Result<Arc<Topic>, Missing> {
+    let command = Command::CreateTopic(new_topic(&broker.config, &name));
+    let outcome = submit(broker, command).await;
+    if let Ok(Outcome::TopicCreated(made)) = &outcome {
+        quota.mutations.count(broker, made.partitions.len());
+    }
+    *image = broker.image();
+    match (image.topic(&name), outcome) {
+        // Another client may have made it meanwhile, which is as good.
+        (Some(topic), _) => Ok(topic.clone()),
+        (None, Err(refusal)) => Err((Wanted::Name(name), code_of_refusal(&refusal))),
+        (None, Ok(_)) => Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable)),
+    }
+}
+
+fn describe(broker: &Broker, topic: &Topic) -> MetadataResponseTopic {
+    let partitions = (0..).zip(&topic.partitions).map(|(index, state)| {
+        let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
+        describe_partition(broker, partition, state)
+    });
+    filled!(MetadataResponseTopic {
+        name: Some((&*topic.name).into()),
+        topic_id: uuid(topic.id),
+        is_internal: is_internal(&topic.name),
+        partitions: partitions.collect(),
+    })
+}
+
+/// One that did not open has no leader, as where Kafka's log directory is offline: producers send
+/// what has no key elsewhere, and consumers look again for who serves it.
+fn describe_partition(
+    broker: &Broker,
+    partition: TopicPartition,
+    state: &PartitionState,
+) -> MetadataResponsePartition {
+    let owner = broker.shard.owner(partition);
+    let id = |host: &NodeId| broker.nodes.id_on(*host, owner);
+    let mut described = filled!(MetadataResponsePartition {
+        partition_index: partition.partition.0,
+        leader_id: id(&state.leader),
+        leader_epoch: state.leader_epoch.0,
+        replica_nodes: state.replicas.iter().map(id).collect(),
+        isr_nodes: state.isr.iter().map(id).collect(),
+    });
+    if broker.shard.is_offline(partition) {
+        described.error_code = ErrorCode::LeaderNotAvailable.code();
+        described.leader_id = NO_LEADER;
+        described.offline_replicas = vec![id(&state.leader)];
+    }
+    described
+}
+
+fn failed((wanted, error): Missing) -> MetadataResponseTopic {
+    let (name, id) = match wanted {
+        Wanted::Name(name) => (Some(name), TopicId::NONE),
+        Wanted::Id(id) => (None, id),
+    };
+    filled!(MetadataResponseTopic {
+        error_code: error.code(),
+        is_internal: name.as_deref().is_some_and(is_internal),
+        // Null is for an unknown id only: versions below 12 cannot carry it.
+        name: name.map(Into::into),
+        topic_id: uuid(id),
+    })
+}

@@ -1,0 +1,31 @@
+//! The handlers of the Kafka APIs. A module is named after its API, or after a family of APIs.
+
+pub(super) mod alter_configs;
+pub(super) mod alter_replica_log_dirs;
+pub(super) mod api_versions;
+mod broker_loggers;
+pub(super) mod client_quotas;
+pub(super) mod create_topics;
+pub(super) mod delete_records;
+pub(super) mod delete_topics;
+pub(super) mod describe_cluster;
+pub(super) mod describe_configs;
+pub(super) mod describe_log_dirs;
+pub(super) mod describe_producers;
+pub(super) mod describe_quorum;
+pub(super) mod describe_topic_partitions;
+pub(super) mod elect_leaders;
+pub(super) mod fetch;
+pub(super) mod find_coordinator;
+pub(super) mod groups;
+pub(super) mod incremental_alter_configs;
+pub(super) mod init_producer_id;
+pub(super) mod list_config_resources;
+pub(super) mod list_offsets;
+pub(super) mod metadata;
+pub(super) mod offset_for_leader_epoch;
+pub mod produce;
+pub(super) mod reassignments;
+pub(super) mod transactions;
+pub(super) mod unregister_broker;
+pub(super) mod update_features;

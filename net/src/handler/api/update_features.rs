@@ -1,0 +1,71 @@
+//! UpdateFeatures (key 57): changes the feature levels of the cluster (KIP-584, KIP-1022).
+
+use millrace_engine::meta::{Command, Feature, FeatureUpdate, Refusal, UpgradeType};
+
+use crate::{
+    handler::common::{
+        Broker, Peer,
+        errors::code_of_refusal,
+        filled,
+        metadata_commands::{Deadline, submit_within},
+    },
+    wire::typed::update_features::{
+        UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
+    },
+};
+
+/// The last version whose answer names each feature.
+const EACH_UNTIL: i16 = 1;
+
+pub(in crate::handler) async fn update_features(
+    broker: &Broker,
+    _peer: &Peer,
+    version: i16,
+    request: UpdateFeaturesRequest,
+) -> UpdateFeaturesResponse {
+    let deadline = Deadline::after(broker, request.timeout_ms);
+    let updates = request.feature_updates.iter().map(|update| FeatureUpdate {
+        feature: update.feature.to_string(),
+        level: update.max_version_level,
+        // Kafka's controller does not look at what the oldest version has in its place.
+        upgrade_type: upgrade_type(update.upgrade_type),
+    });
+    let updates = updates.collect();
+    let command = Command::UpdateFeatures { updates, validate_only: request.validate_only };
+    if let Err(refusal) = submit_within(broker, command, deadline).await {
+        return filled!(UpdateFeaturesResponse {
+            error_code: code_of_refusal(&refusal).code(),
+            error_message: Some(text_of(&refusal).into()),
+        });
+    }
+    let is_named = |feature: &Feature| {
+        request.feature_updates.iter().any(|update| &*update.feature == feature.name())
+    };
+    let names_each = version <= EACH_UNTIL;
+    let named = Feature::ALL.into_iter().filter(|feature| names_each && is_named(feature));
+    let results = named.map(|feature| {
+        filled!(UpdatableFeatureResult {
+            feature: feature.name().into(),
+            error_message: Some("NONE".into()),
+        })
+    });
+    filled!(UpdateFeaturesResponse { error_message: None, results: results.collect() })
+}
+
+fn upgrade_type(code: i8) -> UpgradeType {
+    match code {
+        1 => UpgradeType::Upgrade,
+        2 => UpgradeType::SafeDowngrade,
+        3 => UpgradeType::UnsafeDowngrade,
+        _ => UpgradeType::Unknown,
+    }
+}
+
+fn text_of(refusal: &Refusal) -> String {
+    match refusal {
+        Refusal::InvalidUpdateVersion(why) => format!(
+            "The update failed for all features since the following feature had an error: {why}"
+        ),
+        other => other.to_string(),
+    }
+}

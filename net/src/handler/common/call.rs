@@ -1,0 +1,20 @@
+//! One request, as the dispatcher passes it to a handler.
+
+use std::rc::Rc;
+
+use millrace_engine::shard::signal::Signal;
+
+use super::{Broker, Peer, quota_charge::QuotaCharge};
+use crate::wire::{Cursor, RequestHeader};
+
+/// A request whose header is parsed and whose body is not.
+pub struct Call<'a> {
+    pub(in crate::handler) broker: &'a Rc<Broker>,
+    pub(in crate::handler) peer: &'a Peer,
+    pub(in crate::handler) header: RequestHeader<'a>,
+    pub(in crate::handler) body: Cursor<'a>,
+    /// Fired at the end of the connection.
+    pub(in crate::handler) closed: &'a Signal,
+    /// The quotas that the request is charged to.
+    pub(in crate::handler) quota: &'a QuotaCharge,
+}

@@ -1,0 +1,131 @@
+//! The context of every handler: [`Broker`] is the state of a shard, [`Peer`] that of a connection.
+
+use std::{
+    cell::{Cell, RefCell},
+    net::IpAddr,
+    rc::Rc,
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
+
+use millrace_engine::{
+    config::BrokerConfig,
+    io::runtime::RealEnv,
+    meta::{Image, MetaHandle},
+    shard::Shard,
+};
+
+use super::{
+    decode_budget::DecodedRequests, nodes::Nodes, producer_ids::ProducerIds,
+    quota_charge::Throttle, semaphore::Semaphore,
+};
+use crate::{session::Sessions, wire::Encoder};
+
+/// What every handler of a shard works with.
+pub struct Broker {
+    /// The shard of this thread.
+    pub shard: Shard<RealEnv>,
+    /// The one writer of metadata.
+    pub meta: MetaHandle,
+    /// Version of the newest image given to the shards.
+    pub published: Arc<AtomicU64>,
+    /// The settings that the broker was started with. Those that can change since are in the image.
+    pub config: Arc<BrokerConfig>,
+    /// Settings that every request asks for, resolved once.
+    pub settings: Settings,
+    /// Builds every answer of this shard, out of a pool of its own: an answer must not wait for
+    /// the memory that it would free.
+    pub encoder: RefCell<Encoder>,
+    /// Memory of the Produce requests that wait for long work, in bytes. Few threads do such work,
+    /// so without a bound every connection could keep a frame of the largest size outside its
+    /// buffers.
+    pub long_frames: Semaphore,
+    /// Memory of the requests that are decoded and not yet answered.
+    pub decoded: DecodedRequests,
+    /// One permit for building a large response about settings or groups. Nothing accounts for its
+    /// memory until it is encoded.
+    pub describing: Semaphore,
+    /// Limits the partitions on which DeleteRecords runs at a time.
+    pub deleting: Semaphore,
+    /// The fetch sessions that began on this shard.
+    pub sessions: RefCell<Sessions>,
+    /// This shard's block of producer ids.
+    pub producer_ids: ProducerIds,
+    /// What this host is to its clients; the same for all shards.
+    pub nodes: Arc<Nodes>,
+}
+
+/// Settings resolved from the broker's configuration at start.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// `socket.request.max.bytes`.
+    pub frame_cap_bytes: usize,
+    /// `connections.max.idle.ms`.
+    pub idle_timeout: Duration,
+    /// `fetch.max.bytes`.
+    pub fetch_max_bytes: usize,
+    /// `auto.create.topics.enable`.
+    pub auto_create_topics: bool,
+}
+
+/// Who is asking, and through which listener.
+#[derive(Clone, Debug)]
+pub struct Peer {
+    /// Index of the listener that the client came through.
+    pub listener: usize,
+    /// Whether the client has said who it is, as far as its listener asks. PLAINTEXT asks nobody,
+    /// and there is no other listener yet.
+    pub authenticated: bool,
+    /// Where it is.
+    pub address: IpAddr,
+    /// Whether the client is throttled for exceeding a quota.
+    pub throttle: Throttle,
+    /// Whether it has asked for topics to be deleted; clones share it.
+    pub(in crate::handler) has_deleted_topics: Rc<Cell<bool>>,
+}
+
+impl Peer {
+    /// The peer of a connection that came from `address` through the listener of that index.
+    #[must_use]
+    pub fn of(listener: usize, address: IpAddr) -> Self {
+        Self {
+            listener,
+            authenticated: true,
+            address,
+            throttle: Throttle::default(),
+            has_deleted_topics: Rc::default(),
+        }
+    }
+
+    /// Kafka's name of its user, to whom quotas belong: all that nobody asks who they are are one.
+    #[must_use]
+    pub fn user(&self) -> &str {
+        "ANONYMOUS"
+    }
+
+    /// Where it is, as Kafka's tools show it: a slash, and the address as Java writes it.
+    pub(in crate::handler) fn host(&self) -> String {
+        match self.address.to_canonical() {
+            IpAddr::V4(address) => format!("/{address}"),
+            IpAddr::V6(address) => {
+                let parts = address.segments().map(|part| format!("{part:x}"));
+                format!("/{}", parts.join(":"))
+            }
+        }
+    }
+}
+
+impl Broker {
+    /// The metadata in force.
+    #[must_use]
+    pub fn image(&self) -> Arc<Image> {
+        self.shard.image()
+    }
+
+    /// This shard's part of `max.connections`.
+    #[must_use]
+    pub fn connections_max(&self) -> usize {
+        let all = self.image().config().max_connections;
+        all.div_ceil(usize::from(self.shard.count()))
+    }
+}

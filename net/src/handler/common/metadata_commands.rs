@@ -1,0 +1,148 @@
+//! Submits commands to the metadata writer, and waits for them until the timeout of the request.
+
+use std::{future::Future, sync::atomic::Ordering, time::Duration};
+
+use millrace_engine::{
+    io::{Clock, oneshot, race},
+    meta::{Command, Outcome, Refusal},
+};
+
+use super::Broker;
+
+/// What became of a command, and the version of the image that this rests on.
+type Carried = (Result<Outcome, Refusal>, u64);
+
+/// Has the metadata writer carry out `command`; completes when every shard has applied it. A
+/// refusal as well comes only when all have applied what it rests on: who is told that a topic
+/// exists finds it.
+pub(in crate::handler) async fn submit(
+    broker: &Broker,
+    command: Command,
+) -> Result<Outcome, Refusal> {
+    let (outcome, version) = carry_out(broker, command, None).await;
+    broker.shard.applied_everywhere(version).await;
+    outcome
+}
+
+/// As [`submit`], but not for longer than the client waits. As in Kafka, REQUEST_TIMED_OUT is the
+/// answer then: what is under way goes on, and what waits for the writer is not done any more.
+pub(in crate::handler) async fn submit_within(
+    broker: &Broker,
+    command: Command,
+    deadline: Deadline,
+) -> Result<Outcome, Refusal> {
+    let left = deadline.left(broker);
+    if left.is_zero() {
+        return Err(Refusal::Busy(
+            "The request timed out before the change started; nothing was changed.".into(),
+        ));
+    }
+    let applied = |version| broker.shard.applied_everywhere(version);
+    let carried = carry_out(broker, command, Some(deadline.at_ns));
+    in_time(carried, applied, broker.shard.env().sleep(left)).await
+}
+
+/// What `carried` comes to once `applied` completes for the version that it rests on, unless `end`
+/// completes before.
+async fn in_time<A: Future<Output = ()>>(
+    carried: impl Future<Output = Carried>,
+    applied: impl FnOnce(u64) -> A,
+    end: impl Future<Output = ()>,
+) -> Result<Outcome, Refusal> {
+    let mut known = None;
+    let done = async {
+        let (outcome, version) = carried.await;
+        known = Some(outcome);
+        applied(version).await;
+    };
+    let is_done = race(done, end).await.is_some();
+    match known {
+        // A refusal is all that there will be.
+        Some(outcome) if is_done || outcome.is_err() => outcome,
+        _ => Err(Refusal::Busy("The request timed out; the change may still be applied.".into())),
+    }
+}
+
+async fn carry_out(broker: &Broker, command: Command, deadline_ns: Option<u64>) -> Carried {
+    let (sender, receiver) = oneshot::channel();
+    let published = broker.published.clone();
+    // Images are published before their command is answered, so the version read here holds it.
+    let done = move |outcome| sender.send((outcome, published.load(Ordering::Acquire)));
+    broker.meta.submit(command, deadline_ns, Box::new(done));
+    let stopping = |_| (Err(Refusal::Stopping("The broker is shutting down.".into())), 0);
+    receiver.await.unwrap_or_else(stopping)
+}
+
+/// When a client stops waiting, on the monotonic clock: `timeout.ms` of its request.
+#[derive(Clone, Copy)]
+pub(in crate::handler) struct Deadline {
+    at_ns: u64,
+}
+
+impl Deadline {
+    /// So many milliseconds from now; at once for a negative number.
+    pub(in crate::handler) fn after(broker: &Broker, timeout_ms: i32) -> Self {
+        let timeout_ms = u64::try_from(timeout_ms).unwrap_or(0);
+        Self { at_ns: broker.shard.env().monotonic_ns() + timeout_ms * 1_000_000 }
+    }
+
+    /// How much time there is until then.
+    pub(in crate::handler) fn left(self, broker: &Broker) -> Duration {
+        Duration::from_nanos(self.at_ns.saturating_sub(broker.shard.env().monotonic_ns()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        future::{pending, ready},
+        pin::pin,
+        task::{Context, Poll, Waker},
+    };
+
+    use millrace_engine::types::ProducerId;
+
+    use super::*;
+
+    /// Completes at once or never.
+    async fn when(is_ready: bool) {
+        if !is_ready {
+            pending().await
+        }
+    }
+
+    /// The answer, for futures that complete at once or never.
+    fn answer(
+        carried: impl Future<Output = Carried>,
+        is_applied: bool,
+        is_over: bool,
+    ) -> Option<Result<Outcome, Refusal>> {
+        let answer = pin!(in_time(carried, |_| when(is_applied), when(is_over)));
+        match answer.poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(answer) => Some(answer),
+            Poll::Pending => None,
+        }
+    }
+
+    fn carried(outcome: Result<Outcome, Refusal>) -> impl Future<Output = Carried> {
+        ready((outcome, 7))
+    }
+
+    /// Only the wait for the shards was cut short; that for the writer, and its disk, was not.
+    #[test]
+    fn the_end_of_the_time_ends_every_wait() {
+        assert_eq!(answer(pending(), false, false), None);
+        assert!(matches!(answer(pending(), false, true), Some(Err(Refusal::Busy(_)))));
+        let made = || Ok(Outcome::ProducerIds { first: ProducerId(0), count: 1000 });
+        assert_eq!(answer(carried(made()), false, false), None);
+        assert!(matches!(answer(carried(made()), false, true), Some(Err(Refusal::Busy(_)))));
+        assert_eq!(answer(carried(made()), true, true), Some(made()));
+    }
+
+    #[test]
+    fn a_refusal_that_is_known_is_told() {
+        let refusal = || Refusal::UnknownTopic("none".into());
+        assert_eq!(answer(carried(Err(refusal())), false, false), None);
+        assert_eq!(answer(carried(Err(refusal())), false, true), Some(Err(refusal())));
+    }
+}

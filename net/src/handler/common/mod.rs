@@ -1,0 +1,34 @@
+//! The machinery that the API handlers share. Nothing here imports an API handler.
+
+pub(super) mod call;
+pub(super) mod context;
+pub(super) mod decode_budget;
+pub(super) mod duplicates;
+pub mod errors;
+pub(super) mod fan_out;
+pub(super) mod internal_topics;
+pub(super) mod leader_hints;
+pub(super) mod metadata_commands;
+pub(super) mod mutation_quota;
+pub(super) mod nodes;
+pub(super) mod permission;
+pub(super) mod produce_timeout;
+pub(super) mod producer_ids;
+pub(super) mod quota_charge;
+pub(super) mod semaphore;
+
+pub(super) use self::{
+    context::{Broker, Peer},
+    permission::Resource,
+};
+
+/// Fills the named fields of a message and leaves the rest at the protocol's defaults.
+macro_rules! filled {
+    ($kind:ident { $($field:ident: $value:expr),* $(,)? }) => {{
+        #[allow(unused_mut, reason = "a message without a filled field is the default")]
+        let mut message = $kind::default();
+        $(message.$field = $value;)*
+        message
+    }};
+}
+pub(crate) use filled;
