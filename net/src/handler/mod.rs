@@ -1,11 +1,11 @@
 //! Request handlers: they turn Kafka requests into shard and metadata calls, and build responses.
 //!
 //! `table` has one row per API, with its permission, memory cost and function. `api` holds those
-//! functions, and `common` the machinery that they share. Imports go in that order only. A handler
+//! functions, and `shared` the machinery that they share. Imports go in that order only. A handler
 //! never panics on what a client sent.
 
 mod api;
-mod common;
+mod shared;
 mod table;
 
 use std::{pin::pin, rc::Rc};
@@ -15,12 +15,12 @@ use millrace_engine::{
     shard::signal::Signal,
 };
 
-use self::common::call::Call;
+use self::shared::call::Call;
 #[cfg(test)]
-pub(crate) use self::common::filled;
+pub(crate) use self::shared::filled;
 pub use self::{
     api::produce,
-    common::{
+    shared::{
         context::{Broker, Peer, Settings},
         decode_budget::DecodedRequests,
         errors,

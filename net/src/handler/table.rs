@@ -15,7 +15,7 @@ use super::{
     Permission::{Anyone, Authenticated, To},
     Resource::{Cluster, Group, Topic, TransactionalId},
     api,
-    common::{call::Call, semaphore::Permit},
+    shared::{call::Call, semaphore::Permit},
 };
 use crate::limits;
 use crate::wire::{

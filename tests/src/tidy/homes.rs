@@ -18,7 +18,7 @@ const HOMES: [(&str, &[&str]); 34] = [
     ("snap", &["engine/src/batch/snappy.rs"]),
     ("lz4_flex", &["engine/src/batch/"]),
     ("zstd", &["engine/src/batch/compress.rs"]),
-    ("futures_util", &["net/src/handler/common/fan_out.rs"]),
+    ("futures_util", &["net/src/handler/shared/fan_out.rs"]),
     ("httparse", &["net/src/admin/"]),
     ("kafka_wire", &["net/src/wire/typed.rs", DIFFERENTIAL]),
     ("kafka_wire_core", &["net/src/wire/typed.rs", "net/src/wire/encoder.rs", DIFFERENTIAL]),

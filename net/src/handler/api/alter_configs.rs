@@ -8,7 +8,7 @@ use super::{
     incremental_alter_configs::{alter_each, answers, resource_of, submit_change},
 };
 use crate::{
-    handler::common::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled},
     wire::typed::alter_configs::{
         AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse,
         AlterConfigsResponse,

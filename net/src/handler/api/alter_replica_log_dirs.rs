@@ -12,7 +12,7 @@ use millrace_engine::{
 
 use super::describe_log_dirs::name_of;
 use crate::{
-    handler::common::{Broker, Peer, errors::code_of_failure, fan_out::answers, filled},
+    handler::shared::{Broker, Peer, errors::code_of_failure, fan_out::answers, filled},
     wire::{
         ErrorCode,
         typed::alter_replica_log_dirs::{

@@ -8,7 +8,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::call::Call,
+    handler::shared::call::Call,
     wire::{
         ErrorCode, List,
         api_versions::{ApiVersionsResponse, Feature as SupportedFeature, FinalizedFeature, Query},

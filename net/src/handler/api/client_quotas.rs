@@ -10,7 +10,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{Broker, Peer, errors::code_of_refusal, filled, metadata_commands::submit},
+    handler::shared::{Broker, Peer, errors::code_of_refusal, filled, metadata_commands::submit},
     limits::DESCRIBED_AT_A_TIME,
     wire::{
         ErrorCode,

@@ -9,7 +9,7 @@ use millrace_engine::{
 
 use super::describe_configs::source_code;
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer,
         duplicates::{TOPIC_NAMED_TWICE, repeated},
         errors::code_of_refusal,

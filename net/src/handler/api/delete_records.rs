@@ -7,7 +7,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer, errors::code_of_failure, fan_out::by_topic, filled,
         internal_topics::is_internal, metadata_commands::Deadline,
     },

@@ -8,7 +8,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer,
         duplicates::{TOPIC_NAMED_TWICE, repeated},
         errors::code_of_refusal,

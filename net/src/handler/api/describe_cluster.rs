@@ -1,7 +1,7 @@
 //! DescribeCluster (key 60): the cluster id, the controller and the brokers.
 
 use crate::{
-    handler::common::{Broker, Peer, Resource, filled},
+    handler::shared::{Broker, Peer, Resource, filled},
     wire::{
         ErrorCode,
         typed::describe_cluster::{

@@ -11,7 +11,7 @@ use millrace_engine::{
 
 use super::broker_loggers;
 use crate::{
-    handler::common::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled},
     limits::{DESCRIBED_AT_A_TIME, DESCRIBED_BYTES_MAX, MESSAGE_CHARS},
     wire::{
         ErrorCode,

@@ -12,7 +12,7 @@ use std::{
 use millrace_engine::{meta::Image, shard::query::OpenLog};
 
 use crate::{
-    handler::common::{Broker, Peer, errors::code_of_failure, filled},
+    handler::shared::{Broker, Peer, errors::code_of_failure, filled},
     wire::typed::describe_log_dirs::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,

@@ -7,7 +7,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{Broker, Peer, errors::code_of_failure, filled},
+    handler::shared::{Broker, Peer, errors::code_of_failure, filled},
     limits::DESCRIBED_BYTES_MAX,
     wire::{
         ErrorCode,

@@ -4,7 +4,7 @@
 use millrace_engine::{io::Clock, meta::CLUSTER_METADATA};
 
 use crate::{
-    handler::common::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled},
     wire::{
         ErrorCode,
         typed::describe_quorum::{

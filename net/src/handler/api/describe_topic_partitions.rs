@@ -9,7 +9,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer, Resource, filled, internal_topics::is_internal, leader_hints::NO_LEADER,
     },
     wire::{

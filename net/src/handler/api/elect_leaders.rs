@@ -9,7 +9,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled},
     wire::{
         ErrorCode,
         typed::{

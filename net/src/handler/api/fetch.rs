@@ -22,7 +22,7 @@ use millrace_engine::{
 use smallvec::SmallVec;
 
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker,
         call::Call,
         errors::code_of_failure,

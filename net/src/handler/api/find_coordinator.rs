@@ -9,7 +9,7 @@
 use millrace_engine::{group::OFFSETS_TOPIC, meta::Command};
 
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer, filled, internal_topics,
         metadata_commands::{Deadline, submit_within},
     },

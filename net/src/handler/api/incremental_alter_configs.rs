@@ -10,7 +10,7 @@ use super::{
     describe_configs::{BROKER, BROKER_LOGGER, GROUP, Refused, TOPIC, host_of, invalid, shortened},
 };
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer, duplicates::repeated, errors::code_of_refusal, filled,
         metadata_commands::submit,
     },

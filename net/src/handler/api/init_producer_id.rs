@@ -6,7 +6,7 @@
 use millrace_engine::meta::{Command, Outcome};
 
 use crate::{
-    handler::common::{Broker, Peer, filled, metadata_commands::submit},
+    handler::shared::{Broker, Peer, filled, metadata_commands::submit},
     wire::{
         ErrorCode,
         typed::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},

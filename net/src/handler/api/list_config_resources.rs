@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::describe_configs::{BROKER, BROKER_LOGGER, GROUP, TOPIC};
 use crate::{
-    handler::common::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled},
     wire::{
         ErrorCode,
         typed::list_config_resources::{

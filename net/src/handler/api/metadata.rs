@@ -11,7 +11,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer, Resource,
         errors::code_of_refusal,
         filled,

@@ -6,7 +6,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer,
         errors::{code_of_failure, epoch_error},
         fan_out::by_topic,

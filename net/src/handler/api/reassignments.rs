@@ -9,7 +9,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::common::{Broker, Peer, errors::code_of_refusal, filled},
+    handler::shared::{Broker, Peer, errors::code_of_refusal, filled},
     wire::{
         ErrorCode,
         typed::{

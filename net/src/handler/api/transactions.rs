@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    handler::common::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled},
     wire::{
         ErrorCode,
         typed::{

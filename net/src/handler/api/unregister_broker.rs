@@ -1,7 +1,7 @@
 //! UnregisterBroker (key 64): removes a decommissioned broker from the cluster (KIP-631).
 
 use crate::{
-    handler::common::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled},
     wire::{
         ErrorCode,
         typed::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},

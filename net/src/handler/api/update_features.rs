@@ -3,7 +3,7 @@
 use millrace_engine::meta::{Command, Feature, FeatureUpdate, Refusal, UpgradeType};
 
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer,
         errors::code_of_refusal,
         filled,

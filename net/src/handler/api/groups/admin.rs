@@ -13,7 +13,7 @@ use millrace_engine::{
 
 use super::{Broker, ask, bytes, code_of_group_refusal, gather::gather};
 use crate::{
-    handler::common::{Peer, Resource, fan_out, filled},
+    handler::shared::{Peer, Resource, fan_out, filled},
     wire::{
         ErrorCode,
         typed::{

@@ -14,7 +14,7 @@ use millrace_engine::{
 
 use super::{Broker, admin::once, ask, code_of_group_refusal, gather::gather, text};
 use crate::{
-    handler::common::{Peer, Resource, call, filled},
+    handler::shared::{Peer, Resource, call, filled},
     wire::{
         ErrorCode,
         typed::{

@@ -12,7 +12,7 @@ use millrace_engine::group::call::{
 };
 
 use crate::{
-    handler::common::{fan_out, semaphore::Semaphore},
+    handler::shared::{fan_out, semaphore::Semaphore},
     limits::{DESCRIBED_AT_ONCE_BYTES, DESCRIBED_BYTES_MAX},
     wire::typed::{
         consumer_group_describe, describe_groups::DescribedGroupMember, list_groups::ListedGroup,

@@ -4,7 +4,7 @@ use millrace_engine::group::call::{Answer, Call, Join, Joined, JoinedMember, Ref
 
 use super::{Broker, ask, bytes, code_for_member, opaque, text};
 use crate::{
-    handler::common::{call, filled},
+    handler::shared::{call, filled},
     limits::MEMBER_PROTOCOLS_MAX,
     wire::{
         ErrorCode,

@@ -4,7 +4,7 @@ use millrace_engine::group::call::{Answer, Call, Leave, Leaver, Refusal};
 
 use super::{Broker, ask, caller, code_for_member, code_of, text};
 use crate::{
-    handler::common::{Peer, filled},
+    handler::shared::{Peer, filled},
     wire::{
         ErrorCode,
         typed::{

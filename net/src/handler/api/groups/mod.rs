@@ -31,7 +31,7 @@ pub(in crate::handler) use self::{
     sync::{sync_group, syncing},
 };
 use crate::{
-    handler::common::{Broker, errors::code_of_group_refusal},
+    handler::shared::{Broker, errors::code_of_group_refusal},
     wire::{
         ErrorCode,
         typed::{Bytes, StrBytes, Uuid, topic_id},

@@ -8,7 +8,7 @@ use millrace_engine::group::call::{
 
 use super::{Broker, ask, caller, code_of, code_of_group_refusal, name_of, topic_of};
 use crate::{
-    handler::common::{Peer, filled},
+    handler::shared::{Peer, filled},
     wire::{
         ErrorCode,
         typed::{

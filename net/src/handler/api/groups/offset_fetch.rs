@@ -13,7 +13,7 @@ use millrace_engine::{
 
 use super::{Broker, TOPIC_IDS_SINCE, ask, code_of_group_refusal, gather::gather, topic_of};
 use crate::{
-    handler::common::{Peer, filled},
+    handler::shared::{Peer, filled},
     wire::{
         ErrorCode,
         typed::{

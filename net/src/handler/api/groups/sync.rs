@@ -4,7 +4,7 @@ use millrace_engine::group::call::{Answer, Call, Refusal, Sync};
 
 use super::{Broker, ask, bytes, caller, code_for_member, opaque, text};
 use crate::{
-    handler::common::{call, filled},
+    handler::shared::{call, filled},
     wire::{
         ErrorCode,
         typed::sync_group::{SyncGroupRequest, SyncGroupResponse},

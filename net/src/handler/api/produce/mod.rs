@@ -31,7 +31,7 @@ use self::{
     time_slice::TimeSlice,
 };
 use crate::{
-    handler::common::{
+    handler::shared::{
         Broker, Peer,
         errors::code_of_failure,
         internal_topics,

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use millrace_engine::batch::{RecordErrors, Rejection};
 
 use crate::{
-    handler::common::errors::code_of_rejection, limits::RECORDS_NAMED_PER_PRODUCE, wire::ErrorCode,
+    handler::shared::errors::code_of_rejection, limits::RECORDS_NAMED_PER_PRODUCE, wire::ErrorCode,
 };
 
 /// Why a batch was not appended.
