@@ -146,7 +146,8 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>) -> Broker {
         config: config.clone(),
         settings,
         encoder: RefCell::new(Encoder::for_answers(responses)),
-        long_frames: Semaphore::new(scale.apply(limits::LONG_FRAMES_BYTES_PER_SHARD)),
+        // Batches beyond this bound are refused, so a memory limit does not lower it.
+        long_frames: Semaphore::new(limits::LONG_FRAMES_BYTES_PER_SHARD),
         decoded: DecodedRequests::scaled(scale),
         describing: Semaphore::new(1),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),

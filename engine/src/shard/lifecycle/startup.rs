@@ -76,7 +76,8 @@ impl<E: Env> Shard<E> {
         assert!(parts.id.0 < count, "a shard is one of those there are");
         assert!(!parts.directories.is_empty(), "there is a disk");
         let coordinators = Coordinators::new(parts.groups, parts.pool.budget_bytes());
-        let stalled_bytes = parts.pool.budget_bytes() / limits::STALLED_SHARE;
+        // Batches beyond this bound are refused, so a memory limit does not lower it.
+        let stalled_bytes = parts.pool.full_budget_bytes() / limits::STALLED_SHARE;
         let inner = Inner {
             id: parts.id,
             count,
