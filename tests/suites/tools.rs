@@ -180,12 +180,18 @@ fn a_server_that_does_not_answer_is_named_in_one_line() {
     }
 }
 
-/// Whether anybody listens on the port that `--zookeeper` stands for is the host's affair.
+/// `--zookeeper` always stands for port 9092, so the test listens there, on an address of its own.
 #[test]
 fn a_zookeeper_is_taken_for_a_server_and_that_is_said() {
-    let output = run(&["topics", "list", "--zookeeper", "127.0.0.1:2181/kafka"], "");
+    let bind = |host: u8| std::net::TcpListener::bind((format!("127.21.81.{host}"), 9092)).ok();
+    let Some(listener) = (1..255).find_map(bind) else {
+        return eprintln!("NOT RUN: another program listens on port 9092 of every address");
+    };
+    let host = listener.local_addr().expect("bound").ip();
+    let zookeeper = format!("{host}:2181/kafka");
+    let output = run(&["topics", "list", "--zookeeper", &zookeeper, "--timeout-ms", "200"], "");
     let said = String::from_utf8_lossy(&output.stderr);
-    let expected = "there is no ZooKeeper here; using --bootstrap-server 127.0.0.1:9092";
+    let expected = format!("there is no ZooKeeper here; using --bootstrap-server {host}:9092");
     assert_eq!(said.lines().next(), Some(&*format!("millrace: {expected}")), "{said}");
 }
 

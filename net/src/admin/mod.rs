@@ -33,9 +33,14 @@ pub(crate) struct Server {
 impl Server {
     /// Serves `page` at `/metrics` to who comes to `listener`; fails where no thread can be made.
     pub(crate) fn start(listener: TcpListener, page: Page) -> io::Result<Self> {
+        Self::with_timeout(listener, page, METRICS_DEADLINE)
+    }
+
+    /// As [`Server::start`], where each client has `timeout` for its request and response.
+    fn with_timeout(listener: TcpListener, page: Page, timeout: Duration) -> io::Result<Self> {
         let (address, stopping) = (listener.local_addr()?, Arc::<AtomicBool>::default());
         let stop = stopping.clone();
-        let thread = named_thread().spawn(move || accept(&listener, &page, &stop))?;
+        let thread = named_thread().spawn(move || accept(&listener, &page, timeout, &stop))?;
         Ok(Self { address, stopping, thread: Some(thread) })
     }
 
@@ -63,11 +68,11 @@ struct Client {
 }
 
 impl Client {
-    fn start(stream: TcpStream, page: Page) -> io::Result<Self> {
+    fn start(stream: TcpStream, page: Page, timeout: Duration) -> io::Result<Self> {
         let served = Arc::new(stream);
         let stream = Arc::downgrade(&served);
         let thread = named_thread().spawn(move || {
-            let _its_own_loss = serve(&served, &page, METRICS_DEADLINE);
+            let _its_own_loss = serve(&served, &page, timeout);
         })?;
         Ok(Self { stream, thread })
     }
@@ -84,13 +89,13 @@ fn named_thread() -> thread::Builder {
     thread::Builder::new().name("metrics".to_owned())
 }
 
-fn accept(listener: &TcpListener, page: &Page, stopping: &AtomicBool) {
+fn accept(listener: &TcpListener, page: &Page, timeout: Duration, stopping: &AtomicBool) {
     let mut clients = VecDeque::<Client>::new();
     for stream in listener.incoming().take_while(|_| !stopping.load(Ordering::SeqCst)) {
         clients.retain(|client| !client.thread.is_finished());
         let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
         clients.drain(..surplus).for_each(Client::end);
-        match stream.and_then(|stream| Client::start(stream, page.clone())) {
+        match stream.and_then(|stream| Client::start(stream, page.clone(), timeout)) {
             Ok(client) => clients.push_back(client),
             // Descriptors or threads are short.
             Err(_) => thread::sleep(ACCEPT_PAUSE),

@@ -41,7 +41,9 @@ fn each_request_has_its_status() {
 
 #[test]
 fn silent_clients_give_way_to_a_scraper_and_hold_up_no_stop() {
-    let server = Server::start(listen(), page()).expect("started");
+    // No connection closes because its time is up.
+    let server =
+        Server::with_timeout(listen(), page(), Duration::from_secs(3_600)).expect("started");
     let connect = || TcpStream::connect(server.address()).expect("it listens");
     let silent: Vec<_> = (0..METRICS_CLIENTS).map(|_| connect()).collect();
     let (mut scraper, mut answer) = (connect(), String::new());
