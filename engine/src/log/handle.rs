@@ -100,7 +100,7 @@ impl<E: Env> Log<E> {
     }
 
     /// Sets what is called after each move of the offsets and when the log fails (then with the
-    /// marks as they are). It may call the log, and append.
+    /// offsets as they are). It may call the log, and append.
     pub fn set_on_advance(&self, callback: Box<dyn Fn(&LogOffsets)>) {
         *self.shared.on_advance.borrow_mut() = Some(Rc::from(callback));
     }

@@ -69,8 +69,8 @@ fn next_batch<'a>(rest: &mut &'a [u8]) -> Result<Option<(Header, &'a [u8])>, Ref
         return Ok(None);
     }
     let header = Header::from_prefix(rest).ok_or("a batch header is truncated")?;
-    let cut = || format!("the batch at offset {} is truncated", header.base_offset);
-    let (batch, behind) = rest.split_at_checked(header.size_bytes()).ok_or_else(cut)?;
+    let truncated = || format!("the batch at offset {} is truncated", header.base_offset);
+    let (batch, behind) = rest.split_at_checked(header.size_bytes()).ok_or_else(truncated)?;
     if !is_intact(batch) {
         return Err(format!("the batch at offset {} has a wrong checksum", header.base_offset));
     }

@@ -19,14 +19,14 @@ pub(super) struct Outcomes {
     open: BTreeMap<i64, Offset>,
     /// Offsets of the markers, by producer id and first offset.
     aborted: BTreeMap<(i64, Offset), Offset>,
-    /// First offset of the first one that found no room. None behind it is kept either.
+    /// First offset of the first one that did not fit. No later one is kept either.
     unknown_from: Option<Offset>,
     /// Offset behind the last batch.
     end: Offset,
 }
 
 impl Outcomes {
-    /// With room for so many open or aborted transactions.
+    /// Tracks at most `capacity` open or aborted transactions.
     pub(super) fn new(capacity: usize) -> Self {
         Self { capacity, ..Self::default() }
     }

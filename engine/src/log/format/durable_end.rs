@@ -63,7 +63,7 @@ impl Checkpoint {
         match newest {
             Some(record) => CheckpointFile::Good(record),
             None if written < 2 => CheckpointFile::Unwritten,
-            None => CheckpointFile::Damaged,
+            None => CheckpointFile::Corrupt,
         }
     }
 }
@@ -77,7 +77,7 @@ pub(crate) enum CheckpointFile {
     Unwritten,
     /// Both slots were written and neither is good. No crash does that: one of them is always
     /// durable before the other is written.
-    Damaged,
+    Corrupt,
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! A partition's directory as seen from outside: ours or Kafka's, served meanwhile or not.
 //!
 //! Judges by the rules of a start, with its code. Changes nothing and takes no lock, so any file
-//! may go while it is looked at; that is no damage.
+//! may go while it is looked at; that is not corruption.
 
 mod dump;
 mod verify;

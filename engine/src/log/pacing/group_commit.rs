@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn a_flush_waits_for_the_writes_in_flight_and_lets_none_start() {
         let group_commit = busy();
-        assert!(is_ready(group_commit.wait(|| false)), "an open gate lets writes start");
+        assert!(is_ready(group_commit.wait(|| false)), "writes start while no flush waits");
         let (first, second) = (group_commit.begin_write(1), group_commit.begin_write(1));
         let mut drained = pin!(group_commit.drain());
         let mut context = Context::from_waker(Waker::noop());

@@ -27,7 +27,7 @@ impl<V> Default for CowMap<V> {
 
 /// The index of the bucket for `id`, out of `buckets`, which is a power of two.
 fn bucket_of(id: ProducerId, buckets: usize) -> usize {
-    assert!(buckets.is_power_of_two(), "shares double");
+    assert!(buckets.is_power_of_two(), "the number of buckets doubles");
     // Ids are given out in a row; the upper half of the product depends on all of their bits.
     let mixed = id.0.cast_unsigned().wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
     usize::try_from(mixed).expect("32 bits") & (buckets - 1)

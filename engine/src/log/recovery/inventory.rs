@@ -169,9 +169,9 @@ pub(crate) async fn take<D: Disk>(disk: &D, dir: &Path, names: Names) -> io::Res
     let found = read_checkpoint(disk, dir, &names).await?;
     let checkpoint = match found {
         CheckpointFile::Good(record) => record,
-        CheckpointFile::Unwritten | CheckpointFile::Damaged => Checkpoint::default(),
+        CheckpointFile::Unwritten | CheckpointFile::Corrupt => Checkpoint::default(),
     };
-    let record_lost = found == CheckpointFile::Damaged;
+    let record_lost = found == CheckpointFile::Corrupt;
     let epochs = read_epochs(disk, dir, &names).await?;
     let first_dirty =
         if names.has_progress { cleaner_offset::read(disk, dir).await? } else { Offset(0) };

@@ -52,8 +52,8 @@ use inventory::{FoundSegment, Inventory};
 pub struct RecoveryReport {
     /// Bytes of batches read and checked.
     pub scanned_bytes: u64,
-    /// Bytes cut off the log's end, from a torn batch on or a corrupt one that looks like it. Space
-    /// preallocated for writes and never used is not counted.
+    /// Bytes truncated from the log's end, from a torn batch on or a corrupt one that looks like
+    /// it. Space preallocated for writes and never used is not counted.
     pub cut_bytes: u64,
     /// Corruption found before the recorded durable end, one line each; those bytes are kept and
     /// the partition takes no appends.
@@ -251,8 +251,8 @@ impl<E: Env> Recovery<'_, E> {
         }
         number_segments(&mut segments);
         let log_end = segments.back().map_or(log_start, |segment| segment.end);
-        let damage = self.corruption(&inventory, durable, log_end);
-        let is_corrupt = damage.is_some();
+        let corruption = self.corruption(&inventory, durable, log_end);
+        let is_corrupt = corruption.is_some();
         if !is_corrupt {
             self.remove_empty(&mut segments).await?;
             self.clear_left(&inventory, &segments).await?;
@@ -274,7 +274,7 @@ impl<E: Env> Recovery<'_, E> {
         state.dense_from = inventory.dense_from.0.min(log_end);
         let active = state.active().base;
         state.tasks.cleaner.advance_to(inventory.first_dirty.min(active));
-        if let Some(text) = damage {
+        if let Some(text) = corruption {
             self.report.damage.push(text.clone());
             state.status.mark_corrupt(Error::new(Kind::Corrupt, text));
         }

@@ -38,8 +38,8 @@ pub(crate) fn note<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
 pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>) {
     {
         let mut state = shared.state.borrow_mut();
-        let is_marked = state.segments.iter().any(|segment| segment.needs_reindex());
-        if !is_marked || state.status.has_ended() || !state.tasks.reindexer.try_enqueue() {
+        let has_requests = state.segments.iter().any(|segment| segment.needs_reindex());
+        if !has_requests || state.status.has_ended() || !state.tasks.reindexer.try_enqueue() {
             return;
         }
     }
@@ -58,7 +58,7 @@ async fn run<E: Env>(volume: Volume<E>) {
 
 async fn reindex_log<E: Env>(shared: &Rc<Shared<E>>) {
     let mut replaced = 0;
-    while let Some(target) = take_marked(shared) {
+    while let Some(target) = take_request(shared) {
         match reindex(shared, &target).await {
             Ok(true) => replaced += 1,
             Ok(false) => {}
@@ -90,7 +90,7 @@ impl Target {
 }
 
 /// The first of the marked segments, which is marked no more.
-fn take_marked<E: Env>(shared: &Shared<E>) -> Option<Target> {
+fn take_request<E: Env>(shared: &Shared<E>) -> Option<Target> {
     let mut state = shared.state.borrow_mut();
     if state.status.has_ended() {
         return None;

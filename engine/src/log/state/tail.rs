@@ -189,7 +189,7 @@ impl Tail {
     }
 
     fn open_chunk(&mut self, now_ms: i64) {
-        let buffer = self.spare.pop_front().expect("room was made for this append");
+        let buffer = self.spare.pop_front().expect("memory was reserved for this append");
         assert!(buffer.is_empty(), "a chunk starts empty");
         assert!(self.chunks.back().is_none_or(Chunk::is_full), "chunks are filled in order");
         let start = self.chunks.back().map_or(self.end, Chunk::end);

@@ -1,7 +1,7 @@
 //! A copy of a log in another directory, on another disk for most, made while the log is served.
 //!
 //! Owns which bytes are in the copy. Knows neither topics nor when the log is to stand still: its
-//! owner does, and says which of the two counts ([`moved`]). Bytes are copied as they lie, damaged
+//! owner does, and says which of the two counts ([`moved`]). Bytes are copied unchanged, corrupt
 //! ones too: who reads them compares checksums, here as there.
 //!
 //! Invariant: what is in a segment's file up to what was written does not change while it is

@@ -29,7 +29,7 @@ enum Durable {
 
 /// Writes a record of the log as it is now and syncs it.
 pub(crate) async fn write<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
-    write_in_turn(shared, Durable::Now).await
+    write_exclusively(shared, Durable::Now).await
 }
 
 /// As [`write()`], unless a record is known to be durable: one that was found in a log without
@@ -57,10 +57,10 @@ pub(crate) async fn note<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
     if shared.disk().flush_scope() == FlushScope::File {
         return Ok(());
     }
-    write_in_turn(shared, Durable::WithNextFlush).await
+    write_exclusively(shared, Durable::WithNextFlush).await
 }
 
-async fn write_in_turn<E: Env>(shared: &Rc<Shared<E>>, durable: Durable) -> io::Result<()> {
+async fn write_exclusively<E: Env>(shared: &Rc<Shared<E>>, durable: Durable) -> io::Result<()> {
     // One at a time: two records in flight could both be torn.
     let deleted = shared
         .changed

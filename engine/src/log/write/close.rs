@@ -48,7 +48,7 @@ async fn seal_last<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
     if shared.state.borrow().tasks.out_of_space.is_active() {
         return Ok(());
     }
-    if let Some(base) = prepare_active(shared) {
+    if let Some(base) = complete_active(shared) {
         seal::seal(shared, base).await?;
     }
     checkpoint::write(shared).await
@@ -93,7 +93,7 @@ async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
 }
 
 /// Readies the active segment for its seal; `None` when it has no bytes or is sealed as it is.
-fn prepare_active<E: Env>(shared: &Shared<E>) -> Option<Offset> {
+fn complete_active<E: Env>(shared: &Shared<E>) -> Option<Offset> {
     let mut state = shared.state.borrow_mut();
     let producers = state.producers.clone();
     let segment = state.active();
