@@ -65,7 +65,7 @@ impl World {
     /// Lets the writer and the flush catch up.
     fn settle(&mut self) {
         self.sim.settle();
-        let marks = self.log.marks();
+        let marks = self.log.offsets();
         assert_eq!(marks.durable_end(), marks.log_end(), "all is written and flushed");
         self.stretch_bytes = STRETCH_BYTES;
     }

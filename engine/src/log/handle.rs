@@ -342,12 +342,14 @@ impl<E: Env> Log<E> {
     }
 
     /// The former name of [`Log::offsets`].
+    #[deprecated(note = "renamed to `offsets`")]
     #[must_use]
     pub fn marks(&self) -> LogOffsets {
         self.offsets()
     }
 
     /// The former name of [`Log::dirty_ratio`].
+    #[deprecated(note = "renamed to `dirty_ratio`")]
     #[must_use]
     pub fn dirt(&self, now_ms: i64) -> Option<DirtyRatio> {
         self.dirty_ratio(now_ms)
@@ -357,6 +359,7 @@ impl<E: Env> Log<E> {
     ///
     /// # Errors
     /// As [`Log::quiesce`].
+    #[deprecated(note = "renamed to `quiesce`")]
     pub async fn stand_still(&self) -> Result<()> {
         self.quiesce().await
     }

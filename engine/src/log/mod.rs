@@ -57,7 +57,9 @@ pub use state::{offsets::LogOffsets, volume::Volume};
 pub use write::append::{AppendError, Appended};
 
 /// The former name of [`LogOffsets`].
+#[deprecated(note = "renamed to `LogOffsets`")]
 pub type Marks = LogOffsets;
 
 /// The former name of [`DirtyRatio`].
+#[deprecated(note = "renamed to `DirtyRatio`")]
 pub type Dirt = DirtyRatio;

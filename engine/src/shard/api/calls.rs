@@ -111,7 +111,7 @@ impl<E: Env> Shard<E> {
 
 impl<E: Env> Partition<E> {
     async fn answer_call(&self, call: Call, argument: i64) -> Result<CallAnswer, Failure> {
-        let marks = self.log().marks();
+        let marks = self.log().offsets();
         let at = |offset: Offset| CallAnswer {
             offset: offset.0,
             timestamp_ms: -1,
@@ -150,7 +150,7 @@ impl<E: Env> Partition<E> {
         let Some(found) = found.map_err(|error| Failure::from(error.kind()))? else {
             return Ok(CallAnswer::NONE);
         };
-        if found.offset >= self.log().marks().high_watermark() {
+        if found.offset >= self.log().offsets().high_watermark() {
             return Ok(CallAnswer::NONE);
         }
         Ok(CallAnswer {
@@ -161,7 +161,7 @@ impl<E: Env> Partition<E> {
     }
 
     async fn delete_records(&self, argument: i64) -> Result<CallAnswer, Failure> {
-        let high_watermark = self.log().marks().high_watermark();
+        let high_watermark = self.log().offsets().high_watermark();
         let to = if argument == -1 { high_watermark } else { Offset(argument) };
         if to < Offset(0) || to > high_watermark {
             return Err(Failure::OffsetOutOfRange);

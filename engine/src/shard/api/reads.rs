@@ -14,7 +14,7 @@ use crate::{
     batch,
     io::{Env, buf::Chain, race},
     limits,
-    log::{ColdRead, Marks},
+    log::{ColdRead, LogOffsets},
     shard::{
         PendingRequest, Shard,
         failure::Failure,
@@ -80,7 +80,7 @@ pub(in crate::shard) enum Reading {
 }
 
 impl Fetched {
-    pub(in crate::shard) fn empty(marks: &Marks) -> Self {
+    pub(in crate::shard) fn empty(marks: &LogOffsets) -> Self {
         Self {
             failure: None,
             high_watermark: marks.high_watermark().0,

@@ -11,7 +11,7 @@ use crate::{
     config::BrokerConfig,
     io::{Env, race},
     limits::{CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE},
-    log::{CleanerLimits, Dirt},
+    log::{CleanerLimits, DirtyRatio},
     shard::{Shard, partition::Partition},
     types::TopicPartition,
 };
@@ -59,7 +59,7 @@ impl<E: Env> Shard<E> {
                 return false;
             }
             // Those before it took their time.
-            if partition.log().dirt(partition.log().guarded_wall_ms()).is_none() {
+            if partition.log().dirty_ratio(partition.log().guarded_wall_ms()).is_none() {
                 continue;
             }
             match partition.log().compact(limits).await {
@@ -81,10 +81,10 @@ impl<E: Env> Shard<E> {
     }
 
     /// The partitions that are due, the most urgent first.
-    fn dirty(&self) -> Vec<(Rc<Partition<E>>, Dirt)> {
+    fn dirty(&self) -> Vec<(Rc<Partition<E>>, DirtyRatio)> {
         let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
         let with_dirt = |partition: Rc<Partition<E>>| {
-            let dirt = partition.log().dirt(partition.log().guarded_wall_ms())?;
+            let dirt = partition.log().dirty_ratio(partition.log().guarded_wall_ms())?;
             Some((partition, dirt))
         };
         let mut dirty: Vec<_> = partitions.into_iter().filter_map(with_dirt).collect();

@@ -255,7 +255,7 @@ impl<E: Env> Shard<E> {
         let healthy = locations.filter(|(_, directory)| !directory.has_failed());
         let best = healthy.min_by_key(|(at, directory)| {
             let tries = unopened.tries_in(*at, partition);
-            (directory.volume.is_short(), tries, counts[*at])
+            (directory.volume.is_out_of_space(), tries, counts[*at])
         });
         best.map_or(0, |(at, _)| at)
     }

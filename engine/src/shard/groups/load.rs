@@ -62,7 +62,7 @@ pub(super) async fn load<E: Env>(shard: &Shard<E>, partition: TopicPartition) ->
             Error::new(Kind::NotOwner, "the partition is no longer open on this shard")
         })?;
         check(&found.log())?;
-        let marks = found.log().marks();
+        let marks = found.log().offsets();
         next = next.max(marks.log_start());
         let up_to = marks.high_watermark();
         // What the coordinator before this one has appended in vain may appear yet.
@@ -103,7 +103,7 @@ async fn read<E: Env>(log: &Log<E>, from: Offset, up_to: Offset) -> Result<Optio
             Ok(batches) => Ok(Some(batches)),
             Err(error) if error.kind() == Kind::Retry => Ok(None),
             // DeleteRecords went by.
-            Err(_) if log.marks().log_start() > from => Ok(None),
+            Err(_) if log.offsets().log_start() > from => Ok(None),
             Err(error) => Err(error),
         },
     }

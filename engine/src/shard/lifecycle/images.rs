@@ -305,7 +305,7 @@ impl<E: Env> Shard<E> {
         recovered += Recovered::of(&report);
         self.inner.recovered.set(recovered);
         if report.cut_bytes > 0 {
-            let line = truncation(name, log.marks().log_end(), report.cut_bytes);
+            let line = truncation(name, log.offsets().log_end(), report.cut_bytes);
             crate::notice!("millrace: {line}");
         }
         for line in &report.damage {

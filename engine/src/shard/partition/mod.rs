@@ -20,7 +20,7 @@ use self::{append_pause::AppendPause, stalled::Reserved};
 use crate::{
     batch::Accepted,
     io::Env,
-    log::{Appended, ColdRead, Log, Marks, Read},
+    log::{Appended, ColdRead, Log, LogOffsets, Read},
     shard::{
         Shard,
         api::reads::{Fetched, ReadSpec, Reading},
@@ -127,14 +127,14 @@ impl<E: Env> Partition<E> {
     ) -> Rc<Log<E>> {
         assert!(self.append_pause.is_on(), "nothing is appended between the two");
         if log.may_have_lost_its_end() {
-            self.notified.set(log.marks().high_watermark());
+            self.notified.set(log.offsets().high_watermark());
         }
         let before = self.log.replace(Rc::new(log));
         before.set_on_advance(Box::new(|_| {}));
         self.shard.count_partition(self.directory.replace(directory), -1);
         self.shard.count_partition(directory, 1);
         self.follow_log();
-        self.advanced(&self.log().marks());
+        self.advanced(&self.log().offsets());
         before
     }
 
@@ -190,8 +190,8 @@ impl<E: Env> Partition<E> {
     fn appended(&self, appended: Appended, acks: i8, reply: ProduceReply) {
         let end = appended.last_offset.plus(1);
         assert!(appended.base_offset <= appended.last_offset, "a batch has a record");
-        assert!(end <= self.log().marks().log_end(), "what was appended is in the log");
-        if acks == 0 || end <= self.log().marks().ack_end() {
+        assert!(end <= self.log().offsets().log_end(), "what was appended is in the log");
+        if acks == 0 || end <= self.log().offsets().ack_end() {
             return self.answer(reply, Ok(appended));
         }
         let mut unanswered = self.unanswered.borrow_mut();
@@ -208,7 +208,7 @@ impl<E: Env> Partition<E> {
         }
     }
 
-    fn advanced(&self, marks: &Marks) {
+    fn advanced(&self, marks: &LogOffsets) {
         if let Some((end, error)) = self.log().failure_behind() {
             self.fail_behind(end, error.kind().into());
         }
@@ -275,7 +275,7 @@ impl<E: Env> Partition<E> {
     /// Whether all that was ever to be appended is acknowledged or gone. Else a batch may yet
     /// appear that was refused for want of room.
     pub(in crate::shard) fn is_settled(&self) -> bool {
-        let marks = self.log().marks();
+        let marks = self.log().offsets();
         self.stalled.borrow().is_empty() && marks.ack_end() == marks.log_end()
     }
 
@@ -343,7 +343,7 @@ impl<E: Env> Partition<E> {
         match self.log().read_cold(cold).await {
             Ok(chain) => begun.records = chain,
             // Retention may have taken the segment between the look-up and the read.
-            Err(_) if Offset(read.offset) < self.log().marks().log_start() => {
+            Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
                 return begun.failed(Failure::OffsetOutOfRange);
             }
             Err(error) => return begun.failed(error.kind().into()),
@@ -363,13 +363,13 @@ impl<E: Env> Partition<E> {
 
     /// Offset up to which a reader of this kind may read.
     fn readable_end(&self, read: &ReadSpec) -> Offset {
-        let marks = self.log().marks();
+        let marks = self.log().offsets();
         if read.read_committed { marks.last_stable_offset() } else { marks.high_watermark() }
     }
 
     /// What a read would say of the partition, without reading: for answers that are full.
     pub(in crate::shard) fn look(&self, read: &ReadSpec) -> Fetched {
-        let marks = self.log().marks();
+        let marks = self.log().offsets();
         let mut fetched = Fetched::empty(&marks);
         if let Err(failure) = self.check_epoch(read.leader_epoch) {
             return fetched.failed(failure);
@@ -409,7 +409,7 @@ impl<E: Env> Partition<E> {
     pub(in crate::shard) fn epoch_end(&self, asked: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         match asked.cmp(&self.epoch()) {
             Ordering::Less => self.log().epoch_end(asked),
-            Ordering::Equal => Some((asked, self.log().marks().log_end())),
+            Ordering::Equal => Some((asked, self.log().offsets().log_end())),
             Ordering::Greater => None,
         }
     }

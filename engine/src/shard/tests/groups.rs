@@ -134,7 +134,7 @@ fn append_unseen(world: &World, offset: i64) {
     let header = builder.finish(&BatchOptions::default(), &mut bytes).expect("it has a record");
     let payload = Slice::copy_of(&bytes[HEADER_BYTES..]).into();
     log.append_parts(&header, &payload, LeaderEpoch(0), now_ms).expect("appended");
-    assert!(log.marks().ack_end() < log.marks().log_end());
+    assert!(log.offsets().ack_end() < log.offsets().log_end());
 }
 
 fn log_of(world: &World) -> crate::log::Log<FakeEnv> {
@@ -300,7 +300,7 @@ fn who_joins_before_an_assignment_is_on_the_disk_has_nobody_begin_with_it() {
         let joined = joined(member.take().expect("nobody else came"));
         let part = send(&world, lead(READERS, &joined, b"all"));
         world.sim.run(steps);
-        let marks = log_of(&world).marks();
+        let marks = log_of(&world).offsets();
         if marks.ack_end() == marks.log_end() {
             continue;
         }

@@ -58,7 +58,7 @@ fn apply_retention(node: &Node, shard: &Shard<FakeEnv>) -> crate::error::Result<
 fn read_through(node: &Node, shard: &Shard<FakeEnv>) -> std::ops::Range<i64> {
     let log = shard.find(partition_of(ORDERS)).expect("open").log();
     node.sim.block_on(async move {
-        let (start, end) = (log.marks().log_start(), log.marks().high_watermark());
+        let (start, end) = (log.offsets().log_start(), log.offsets().high_watermark());
         let mut next = start;
         while next < end {
             let chain = match log.read(next, 30_000, end) {
@@ -247,7 +247,7 @@ fn a_move_ends_with_its_topic_and_with_the_next_move() {
                 assert!(place(&shard, OTHER).is_some() && place(&shard, ORDERS).is_none());
                 assert_eq!(node.names(0).len() + node.names(1).len(), 1, "{steps}");
                 let log = shard.find(partition(OTHER, 0)).expect("open").log();
-                assert_eq!(log.marks().log_end(), Offset(0));
+                assert_eq!(log.offsets().log_end(), Offset(0));
             } else {
                 assert_eq!(move_to(&node, &shard, 0), Ok(()));
                 node.pass(30);

@@ -194,11 +194,11 @@ fn want_of_room_refuses_what_is_not_written_and_may_keep_it() {
         assert!(acknowledged >= 8, "64 KiB were there: {acknowledged}");
         world.sim.settle();
         let log = world.shard.find(partition_of(ORDERS)).expect("open").log().clone();
-        assert_eq!(log.marks().ack_end().0, acknowledged, "{batches} at a time");
+        assert_eq!(log.offsets().ack_end().0, acknowledged, "{batches} at a time");
         world.sim.disk().heal();
         world.pass(60);
-        let end = log.marks().ack_end();
-        assert_eq!(end, log.marks().log_end(), "nothing waits any more");
+        let end = log.offsets().ack_end();
+        assert_eq!(end, log.offsets().log_end(), "nothing waits any more");
         assert!((acknowledged..=sent).contains(&end.0), "{acknowledged} <= {end} <= {sent}");
         appeared += end.0 - acknowledged;
         assert_eq!(taken(&world.produce(ORDERS, 1, 10)), 1, "and it goes on");
@@ -275,6 +275,6 @@ fn a_deletion_tried_again_leaves_the_next_topic_of_the_name_alone() {
         assert_eq!(world.names(), ["orders-0"]);
         assert_eq!(taken(&world.produce(NEW_ORDERS, 1, 100)), 1);
         let log = world.shard.find(partition_of(NEW_ORDERS)).expect("open").log().clone();
-        assert_eq!(log.marks().ack_end(), Offset(1), "it began anew");
+        assert_eq!(log.offsets().ack_end(), Offset(1), "it began anew");
     }
 }

@@ -26,6 +26,6 @@ fn a_start_recovers_several_logs_at_a_time_and_no_more_than_it_has_buffers_for()
     assert!(most > 1);
     for topic in topics {
         let partition = world.shard.find(partition_of(topic)).expect("it is served");
-        assert_eq!(partition.log().marks().log_end(), Offset(2));
+        assert_eq!(partition.log().offsets().log_end(), Offset(2));
     }
 }

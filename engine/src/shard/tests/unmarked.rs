@@ -49,7 +49,7 @@ fn assert_begins(node: &Node, shard: &Shard<FakeEnv>, topic: TopicId) {
     node.pass(60);
     let found = shard.find(partition(topic, 0)).expect("served");
     assert_eq!(
-        (found.log().marks().log_start(), found.log().marks().log_end()),
+        (found.log().offsets().log_start(), found.log().offsets().log_end()),
         Default::default()
     );
 }

@@ -185,6 +185,7 @@ impl<E: Env> Volume<E> {
     }
 
     /// The former name of [`Volume::is_out_of_space`].
+    #[deprecated(note = "renamed to `is_out_of_space`")]
     #[must_use]
     pub fn is_short(&self) -> bool {
         self.is_out_of_space()

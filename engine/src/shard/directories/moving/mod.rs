@@ -85,7 +85,7 @@ impl<E: Env> Move<E> {
 
     /// What there is of the copy; `None` for one that is not wanted any more.
     fn copy(&self) -> Option<OpenLog> {
-        let marks = self.served.upgrade().filter(|_| !self.cancelled.get())?.log().marks();
+        let marks = self.served.upgrade().filter(|_| !self.cancelled.get())?.log().offsets();
         let (size_bytes, lag) = match &*self.transfer.borrow() {
             Some(transfer) => (transfer.size_bytes(), transfer.offset_lag()),
             None => (0, marks.log_end().distance_from(marks.log_start())),

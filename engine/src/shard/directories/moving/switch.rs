@@ -92,7 +92,7 @@ impl<E: Env> Shard<E> {
     /// the log that it had.
     async fn hand_over(&self, handover: &Handover<'_, E>) -> Result<Rc<Log<E>>> {
         let log = handover.partition.log();
-        log.stand_still().await?;
+        log.quiesce().await?;
         let moved = match self.complete(handover).await {
             Ok(()) => self.decide(handover, &log).await,
             incomplete => incomplete,
@@ -194,7 +194,7 @@ impl<E: Env> Shard<E> {
 /// Opening reads what has no seal, and may meet damage that nobody knew of `before`. Offsets that
 /// readers have seen are not given out again then.
 fn fail_if_shorter<E: Env>(name: &str, opened: &Log<E>, before: &Log<E>) {
-    let (end, seen) = (opened.marks().high_watermark(), before.marks().high_watermark());
+    let (end, seen) = (opened.offsets().high_watermark(), before.offsets().high_watermark());
     if end < seen {
         let text = format!(
             "partition {name} was reopened for a move and is readable only up to offset {end} \
