@@ -203,8 +203,12 @@ const _: () = assert!(RECEIVE_BUFFERS_IDLE <= RECEIVE_BUFFERS_PER_SHARD);
 // One connection can never hold all receive buffers of its shard.
 const _: () = assert!(RECEIVE_BUFFERS_PER_CONNECTION * 2 <= RECEIVE_BUFFERS_PER_SHARD);
 
-/// Producers that are copied at a time where a snapshot is to stay as it is, on average.
-pub const SHARE_ENTRIES: usize = 64;
+/// The average number of producers in a bucket of the copy-on-write producer map.
+pub const COW_MAP_BUCKET_ENTRIES: usize = 64;
+
+/// The former name of [`COW_MAP_BUCKET_ENTRIES`].
+#[deprecated(note = "renamed to `COW_MAP_BUCKET_ENTRIES`")]
+pub const SHARE_ENTRIES: usize = COW_MAP_BUCKET_ENTRIES;
 
 /// Producers whose snapshot is encoded on the shard's core, some 0.1 ms at most; that of more goes
 /// to the threads for long work.

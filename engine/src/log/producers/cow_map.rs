@@ -1,13 +1,13 @@
 //! A copy-on-write map keyed by producer ID. Clones share buckets until one of them changes a
 //! bucket.
 //!
-//! Invariant: a bucket holds at most [`SHARE_ENTRIES`] entries on average. A clone costs one
-//! pointer per bucket, and the first change after it copies one bucket. A client that picks IDs
+//! Invariant: a bucket holds at most [`COW_MAP_BUCKET_ENTRIES`] entries on average. A clone costs
+//! one pointer per bucket, and the first change after it copies one bucket. A client that picks IDs
 //! from a single bucket makes only that bucket expensive. Removing entries frees their memory.
 
 use std::{collections::HashMap, sync::Arc};
 
-use crate::{limits::SHARE_ENTRIES, types::ProducerId};
+use crate::{limits::COW_MAP_BUCKET_ENTRIES, types::ProducerId};
 
 type Bucket<V> = HashMap<ProducerId, V>;
 
@@ -58,7 +58,7 @@ impl<V: Clone> CowMap<V> {
 
     /// Puts an entry in, in place of one that is there.
     pub(crate) fn insert(&mut self, id: ProducerId, value: V) {
-        if self.len >= self.buckets.len() * SHARE_ENTRIES {
+        if self.len >= self.buckets.len() * COW_MAP_BUCKET_ENTRIES {
             self.spread((self.buckets.len() * 2).max(1));
         }
         let at = bucket_of(id, self.buckets.len());
@@ -103,7 +103,7 @@ impl<V: Clone> CowMap<V> {
 
     /// Reduces the number of buckets if a quarter of them would do.
     fn shrink(&mut self) {
-        let enough = self.len.div_ceil(SHARE_ENTRIES).next_power_of_two();
+        let enough = self.len.div_ceil(COW_MAP_BUCKET_ENTRIES).next_power_of_two();
         if enough * 4 <= self.buckets.len() {
             self.spread(enough);
         }
@@ -177,7 +177,10 @@ mod tests {
         let apart: Vec<_> = pairs.filter(|(ours, theirs)| !Arc::ptr_eq(ours, theirs)).collect();
         assert_eq!(apart.len(), 1);
         let longest = copy.buckets.iter().map(|bucket| bucket.len()).max();
-        assert!(longest <= Some(4 * SHARE_ENTRIES), "ids in a row are spread: {longest:?}");
+        assert!(
+            longest <= Some(4 * COW_MAP_BUCKET_ENTRIES),
+            "ids in a row are spread: {longest:?}"
+        );
         map.retain(|value| *value != 5);
         assert_eq!((copy.len(), map.len()), (100_000, 99_999));
     }
