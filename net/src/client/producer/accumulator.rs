@@ -359,6 +359,9 @@ impl<O> Accumulator<O> {
                 self.disown(stamp.producer_id);
                 return Some(self.fail(batch, error));
             }
+            (ErrorCode::NotEnoughReplicasAfterAppend, _) => {
+                batch.possibly_stored = Some(error.clone());
+            }
             _ if error.is_retriable() => {}
             _ => return Some(self.fail(batch, error)),
         }
@@ -405,7 +408,12 @@ impl<O> Accumulator<O> {
         }
     }
 
-    fn fail(&mut self, batch: Batch<O>, error: ClientError) -> Done<O> {
+    fn fail(&mut self, mut batch: Batch<O>, error: ClientError) -> Done<O> {
+        // A later attempt that was rejected does not undo an earlier one that was appended.
+        let error = match batch.possibly_stored.take() {
+            Some(earlier) if earlier != error => earlier.during(&format!("{error}; before that")),
+            _ => error,
+        };
         if let Some(stamp) = batch.stamp {
             self.queues[batch.slot].sequences.failed(stamp);
         }

@@ -93,6 +93,8 @@ pub struct Batch<O = Callback> {
     pub retry_at: Option<Instant>,
     /// Its sequence, once it has one.
     pub stamp: Option<Stamp>,
+    /// The broker's error if an attempt was appended without becoming durable.
+    pub(super) possibly_stored: Option<ClientError>,
     pub(super) builder: BatchBuilder,
     sealed: Option<Slice>,
 }
@@ -119,6 +121,7 @@ impl<O> Batch<O> {
             attempts: 0,
             retry_at: None,
             stamp: None,
+            possibly_stored: None,
             builder,
             sealed: None,
         }
@@ -196,6 +199,7 @@ impl<O> Batch<O> {
         let mut other = Self::new(self.slot, self.serial, self.created, BatchBuilder::new());
         other.part = self.part + half;
         other.closed = self.closed;
+        other.possibly_stored.clone_from(&self.possibly_stored);
         other.pending = self.pending.split_off(half);
         other.stamp = self.stamp.map(|stamp| Stamp {
             base_sequence: super::sequences::sequence_plus(stamp.base_sequence, self.count()),

@@ -436,3 +436,15 @@ fn a_producer_id_that_is_none_is_asked_for_again() {
         assert!(bed.queues.wants_producer_id() && bed.drains_nothing());
     }
 }
+
+#[test]
+fn a_batch_that_may_be_stored_is_retried_and_never_reported_as_rejected() {
+    let mut bed = Bed::new(|config| config.retries = 1);
+    let batch = bed.send_one();
+    assert!(!bed.settle(batch, refused(ErrorCode::NotEnoughReplicasAfterAppend)));
+    bed.after(BACKOFF);
+    let again = bed.drain_one();
+    assert_eq!(sequence(&again), (0, 0), "the broker can recognize the duplicate");
+    assert!(bed.settle(again, refused(ErrorCode::KafkaStorageError)));
+    assert_eq!(bed.told(), [Err(ErrorCode::NotEnoughReplicasAfterAppend)]);
+}
