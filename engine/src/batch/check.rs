@@ -287,7 +287,7 @@ fn one_batch(batch: &Chain, rules: &Rules) -> Result<([u8; HEADER_BYTES], Header
         return Err(Rejection::Corrupt);
     }
     if header.magic != MAGIC {
-        return Err(Rejection::invalid("Only record batches of magic 2 are taken."));
+        return Err(Rejection::invalid("Only record batches with magic 2 are supported."));
     }
     let size = header.size_bytes();
     if size > batch.len() {
@@ -310,11 +310,11 @@ fn one_batch(batch: &Chain, rules: &Rules) -> Result<([u8; HEADER_BYTES], Header
 /// The rules about fields under the CRC.
 fn check_header(header: &Header) -> Result<(), Rejection> {
     if header.record_count <= 0 || header.last_offset_delta < 0 {
-        return Err(Rejection::invalid("The record batch counts no records."));
+        return Err(Rejection::invalid("The record batch has a record count below 1."));
     }
     if header.last_offset_delta != header.record_count.saturating_sub(1) {
         return Err(Rejection::invalid(
-            "The record batch's offset range and count of records do not agree.",
+            "The record batch's offset range does not match its record count.",
         ));
     }
     if header.is_control() {
@@ -334,7 +334,7 @@ fn check_count(header: &Header, payload_bytes: usize, rules: &Rules) -> Result<(
     let fit_in = |bytes: usize| count <= bytes / SMALLEST_RECORD_BYTES;
     match header.codec() {
         Some(Codec::None) if !fit_in(payload_bytes) => {
-            Err(Rejection::invalid("The record batch counts more records than it has room for."))
+            Err(Rejection::invalid("The record batch is too short for its record count."))
         }
         Some(Codec::None) => Ok(()),
         _ if !fit_in(rules.decompressed_cap_bytes) => Err(Rejection::TooLarge),

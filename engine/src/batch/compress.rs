@@ -46,7 +46,7 @@ impl fmt::Display for CodecError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Malformed(codec) => write!(out, "not valid {} data", codec.name()),
-            Self::OverCap => out.write_str("decompresses to more than is allowed"),
+            Self::OverCap => out.write_str("the decompressed size exceeds the limit"),
             Self::Failed(codec) => write!(out, "{} compression failed", codec.name()),
             Self::NotPortable(reason) => out.write_str(reason),
         }

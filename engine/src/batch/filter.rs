@@ -17,7 +17,7 @@ use super::{
 };
 
 const TOO_LARGE: RecordError = RecordError::Codec(CodecError::OverCap);
-const CUT: RecordError = RecordError::Malformed { index: 0, what: "its batch is cut" };
+const CUT: RecordError = RecordError::Malformed { index: 0, what: "its batch is truncated" };
 
 /// What is to become of a batch beyond the choice of its records.
 #[derive(Clone, Copy, Debug)]
@@ -126,7 +126,7 @@ fn in_order<'a>(
         let record = record?;
         let delta = i64::from(record.offset_delta);
         if !(next..=last).contains(&delta) {
-            let what = "its offset is not behind the one before it, in the batch's range";
+            let what = "its offset is out of order or outside the batch";
             return Err(RecordError::Malformed { index, what });
         }
         index = index.saturating_add(1);

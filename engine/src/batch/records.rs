@@ -219,15 +219,15 @@ impl<'a> Iterator for Records<'a> {
 }
 
 fn take_record<'a>(rest: &mut &'a [u8]) -> Result<Record<'a>, &'static str> {
-    let size = take_i32(rest).ok_or("its size is cut or too long")?;
+    let size = take_i32(rest).ok_or("its size is truncated or too long")?;
     let size_bytes = usize::try_from(size).map_err(|_| "its size is negative")?;
     let (mut body, behind) =
         rest.split_at_checked(size_bytes).ok_or("it is longer than the batch")?;
     *rest = behind;
     let (_attributes, fields) = body.split_first().ok_or("it is empty")?;
     body = fields;
-    let timestamp_delta_ms = take_i64(&mut body).ok_or("its timestamp is cut or too long")?;
-    let offset_delta = take_i32(&mut body).ok_or("its offset is cut or too long")?;
+    let timestamp_delta_ms = take_i64(&mut body).ok_or("its timestamp is truncated or too long")?;
+    let offset_delta = take_i32(&mut body).ok_or("its offset is truncated or too long")?;
     let key = take_bytes(&mut body)?;
     let value = take_bytes(&mut body)?;
     let headers = take_headers(body)?;
@@ -236,7 +236,7 @@ fn take_record<'a>(rest: &mut &'a [u8]) -> Result<Record<'a>, &'static str> {
 
 /// The headers that fill `body` exactly.
 fn take_headers(mut body: &[u8]) -> Result<RecordHeaders<'_>, &'static str> {
-    let count = take_i32(&mut body).ok_or("its number of headers is cut or too long")?;
+    let count = take_i32(&mut body).ok_or("its number of headers is truncated or too long")?;
     if count < 0 {
         return Err("its number of headers is negative");
     }
@@ -251,9 +251,9 @@ fn take_headers(mut body: &[u8]) -> Result<RecordHeaders<'_>, &'static str> {
 
 /// Bytes behind their length; any negative length is null, as for Kafka.
 fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, &'static str> {
-    let length = take_i32(rest).ok_or("a length is cut or too long")?;
+    let length = take_i32(rest).ok_or("a length is truncated or too long")?;
     let Ok(length) = usize::try_from(length) else { return Ok(None) };
-    let (bytes, behind) = rest.split_at_checked(length).ok_or("a field is longer than it")?;
+    let (bytes, behind) = rest.split_at_checked(length).ok_or("a field exceeds the record")?;
     *rest = behind;
     Ok(Some(bytes))
 }

@@ -20,7 +20,7 @@ pub struct Cancelled;
 
 impl fmt::Display for Cancelled {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("the answer will not come: its sender is gone")
+        out.write_str("the task ended without sending a response")
     }
 }
 

@@ -125,6 +125,6 @@ mod tests {
         assert!(is_due(None, 0) && !is_due(Some(5), 5 + interval_ns - 1));
         assert!(is_due(Some(5), 5 + interval_ns));
         let line = failure_message(&io::ErrorKind::OutOfMemory.into());
-        assert!(!line.contains('\n') && line.ends_with("; it is tried again"), "{line}");
+        assert!(!line.contains('\n') && line.ends_with("; the broker will retry"), "{line}");
     }
 }

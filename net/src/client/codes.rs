@@ -69,7 +69,7 @@ fn advice_on_groups(code: ErrorCode) -> &'static str {
             "the group has rebalanced, and this member's generation is outdated"
         }
         ErrorCode::InconsistentGroupProtocol => {
-            "the members have no assignor in shared; check partition.assignment.strategy"
+            "the members have no assignor in common; check partition.assignment.strategy"
         }
         ErrorCode::InvalidGroupId => "group.id must not be empty",
         ErrorCode::UnknownMemberId => "the member is not in the group",

@@ -122,7 +122,7 @@ pub fn remedy(error: &io::Error) -> &'static str {
         Some(libc::ENOBUFS | libc::ENOMEM) => {
             "the kernel is out of socket memory; free memory or lower `max.connections`"
         }
-        _ => "it is tried again",
+        _ => "the broker will retry",
     }
 }
 

@@ -163,9 +163,9 @@ pub(super) async fn clean<E: Env>(shared: &Rc<Shared<E>>, limits: &CleanerLimits
         Err(Halt::Unreadable(text)) => {
             shared.state.borrow_mut().tasks.cleaner.give_up();
             let text = format!(
-                "{path}: {text}; compaction of this partition is off until a restart and has \
-                 removed nothing from that segment; restore the segment from a backup, or delete \
-                 the records up to its end, which loses them"
+                "{path}: {text}; no records were removed there, and compaction of this partition \
+                 is off until a restart; if `millrace log verify` reports a corrupt file, restore \
+                 it from a backup, or delete the records up to its end, which loses them"
             );
             Err(Error::new(Kind::Corrupt, text))
         }

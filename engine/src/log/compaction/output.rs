@@ -70,8 +70,10 @@ impl<E: Env> Output<E> {
         let interval = self.shared.state.borrow().settings.index_interval_bytes;
         let size = self.segment.size + cleaned.bytes.len() as u64;
         if size > i32::MAX as u64 {
-            let text =
-                format!("segment {} would exceed 2 GiB after recompression", self.segment.base);
+            let text = format!(
+                "segment {} is not corrupt, but would exceed 2 GiB after recompression",
+                self.segment.base
+            );
             return Err(Halt::Unreadable(text));
         }
         for header in &cleaned.headers {

@@ -40,7 +40,7 @@ pub(crate) fn wrong_checksum(header: &Header, position: u64) -> io::Error {
 
 /// What lies at a file position is no batch that leads on to `offset`.
 pub(crate) fn no_batch(offset: Offset, position: u64) -> io::Error {
-    let text = format!("no batch at file position {position}, where offset {offset} is looked for");
+    let text = format!("no valid batch at file position {position} while seeking offset {offset}");
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 

@@ -19,8 +19,13 @@ use crate::{io::Disk, types::Offset};
 
 const FORMAT: Format = Format { magic: *b"MRSR", version: 1 };
 
-const CANNOT_SWAP: &str = "the compaction cannot be completed; no file was changed; restore the \
-                           partition from a backup";
+const CANNOT_SWAP: &str = "the compaction cannot be completed; no file was changed";
+
+/// What an operator can do about a swap that cannot be completed.
+pub(crate) const ROLL_BACK: &str = "to go back to the original segments without losing records, \
+    remove the `.deleted` suffix from each segment that the compaction replaces, unless a .log of \
+    that name exists, then delete the .swap file and restart the broker; only if the originals \
+    are gone, restore the partition's directory from a backup, which loses newer records";
 
 /// Which segments a new one replaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,10 +99,20 @@ pub(crate) async fn is_pending<D: Disk>(
         match disk.file_length(path).await {
             Ok(length) if length == size => return Ok(is_pending),
             Ok(length) => {
-                let path = path.display();
-                let text = format!(
-                    "{path} has {length} bytes, but its swap file expects {size}; {CANNOT_SWAP}"
-                );
+                let (path, cleaned) = (path.display(), cleaned.display());
+                let text = if is_pending {
+                    format!(
+                        "{path} has {length} bytes, but its swap file expects {size}; \
+                         {CANNOT_SWAP}; {ROLL_BACK}"
+                    )
+                } else {
+                    format!(
+                        "{cleaned} is missing, and {path} has {length} bytes instead of the {size} \
+                         that the swap file expects; {CANNOT_SWAP}; that .log is the original \
+                         segment, unless the compaction has renamed the original to .log.deleted; \
+                         in that case move the .log out of the directory first; {ROLL_BACK}"
+                    )
+                };
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text));
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -105,6 +120,7 @@ pub(crate) async fn is_pending<D: Disk>(
         }
     }
     let path = cleaned.display();
-    let text = format!("{path} is missing, but its swap file refers to it; {CANNOT_SWAP}");
+    let text =
+        format!("{path} is missing, but its swap file refers to it; {CANNOT_SWAP}; {ROLL_BACK}");
     Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }

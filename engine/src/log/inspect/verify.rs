@@ -148,7 +148,7 @@ impl<D: Disk> Pass<'_, D> {
         } else if torn_bytes > 0 {
             self.seen.remarks.push(format!(
                 "{}: {torn_bytes} bytes from file position {size} and offset {end} on are torn or \
-                 damaged; they are not known to have been durable, and startup truncates them",
+                 corrupt; they are not known to have been durable, and startup truncates them",
                 path.display()
             ));
         }
@@ -194,10 +194,11 @@ impl<D: Disk> Pass<'_, D> {
     async fn side_files(&mut self) -> io::Result<()> {
         let Inventory { names, segments, record_lost, .. } = self.inventory;
         if *record_lost {
-            let remedy = "delete this file to accept the log as it is, including any lost records";
+            let remedy = "delete this file to accept the log as it is; any lost records then stay \
+                          lost and are no longer reported";
             self.report_corrupt(
                 &self.dir.join(durable_end::FILE_NAME),
-                "both copies are damaged",
+                "both copies are corrupt",
                 remedy,
             );
         }
@@ -222,7 +223,7 @@ impl<D: Disk> Pass<'_, D> {
         }
         for record in segments.iter().filter_map(|found| found.seal) {
             if load_indexes(self.disk, self.dir, &record).await?.is_none() {
-                let what = "it or its time index is missing or damaged";
+                let what = "it or its time index is missing or corrupt";
                 self.report_corrupt(&self.path(record.base, INDEX_SUFFIX), what, REBUILT);
             }
         }
@@ -232,7 +233,7 @@ impl<D: Disk> Pass<'_, D> {
     async fn small_file<T>(&mut self, path: PathBuf, decode: fn(&[u8]) -> Option<T>) {
         match self.disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
             Ok(bytes) if decode(&bytes).is_some() => {}
-            Ok(_) => self.report_corrupt(&path, "damaged", REBUILT),
+            Ok(_) => self.report_corrupt(&path, "the file is corrupt", REBUILT),
             Err(error) => self.report_corrupt(&path, error, REBUILT),
         }
     }

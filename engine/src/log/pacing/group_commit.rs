@@ -8,6 +8,10 @@
 //! is small and another write is waiting, a commit delay follows the flush, in proportion to the
 //! group's I/O time.
 //!
+//! There are two exceptions. A write of 256 KiB or more does not wait for the flush or the commit
+//! delay, only for the writes that drain before a flush. A log with `flush.messages` above 1 never
+//! waits.
+//!
 //! Invariant: writes are admitted after every flush. A write waits at most for the writes in
 //! flight, one flush and one commit delay.
 

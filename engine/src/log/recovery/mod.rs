@@ -344,21 +344,24 @@ impl<E: Env> Recovery<'_, E> {
         durable: Offset,
         log_end: Offset,
     ) -> Option<String> {
-        let kept =
-            format!("no file was changed, and the partition is read-only up to offset {log_end}");
+        let kept = format!(
+            "no file was changed; the partition refuses writes and is readable up to offset \
+             {log_end}"
+        );
         let dir = self.dir.display();
         if log_end < durable || self.broken {
             return Some(format!(
                 "{dir}: data is missing or corrupt from offset {log_end} on, in a log that was \
-                 durable up to offset {durable}; {kept}; `millrace log verify` names the file; \
-                 restore it from a backup, or the records from that offset on are lost"
+                 durable up to offset {durable}; {kept}; run `millrace log verify` for details; \
+                 restore the partition's directory from a backup, or the records from offset \
+                 {log_end} on are lost"
             ));
         }
         inventory.record_lost.then(|| {
             format!(
                 "{dir}: both slots of the `{}` file are corrupt, so the broker cannot tell whether \
-                 records were lost; {kept}; to accept the log as it is, including any loss, delete \
-                 that file and restart the broker",
+                 records were lost; {kept}; to accept the log as it is, delete that file and \
+                 restart the broker; any lost records then stay lost and are no longer reported",
                 durable_end::FILE_NAME
             )
         })

@@ -6,10 +6,10 @@ use crate::{
     io::{Disk, OpenMode},
     limits::SMALL_FILE_CAP_BYTES,
     log::format::{
-        names::{CLEANED_SUFFIX, DELETED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name},
+        names::{CLEANED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name},
         scan::{DenseFrom, Scanner},
         seal_record::SealRecord,
-        swap_record::{self, SwapRecord},
+        swap_record::{self, ROLL_BACK, SwapRecord},
     },
     types::Offset,
 };
@@ -30,7 +30,7 @@ pub(super) async fn redo<D: Disk>(disk: &D, dir: &Path, base: Offset) -> io::Res
         let text = format!(
             "{path} is corrupt, so an interrupted compaction swap cannot be completed; no file was \
              changed; if no segment is missing, delete this file; otherwise restore the partition \
-             from a backup"
+             from a backup, which loses newer records"
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, text));
     };
@@ -59,12 +59,10 @@ async fn check<D: Disk>(disk: &D, dir: &Path, record: &SwapRecord) -> io::Result
         return Ok(());
     }
     let text = format!(
-        "{} is corrupt at file position {}, so an interrupted compaction cannot be completed; no \
-         file was changed; to go back to the original segments, remove the `{DELETED_SUFFIX}` \
-         suffix from those that this segment replaces, delete `{}` and restart the broker",
+        "{} is corrupt at file position {}, so an interrupted compaction swap cannot be completed; \
+         no file was changed; move this file out of the directory; {ROLL_BACK}",
         path.display(),
         scanner.position(),
-        file_name(base, SWAP_SUFFIX),
     );
     Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }

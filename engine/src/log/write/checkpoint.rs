@@ -2,8 +2,11 @@
 //!
 //! Checkpoints are lazy: they are written after a seal, at shutdown, when the log becomes idle, and
 //! every so many bytes. The stored durable end is therefore a lower bound. A log that ends before
-//! it has lost data, and a log that ends after it may have a torn write. Only a new log start
-//! offset is written and synced at once.
+//! it has lost data, and a log that ends after it may have a torn write.
+//!
+//! Some operations write and sync a checkpoint before they go on: deleting records, truncation,
+//! compaction before it leaves offset gaps, creating the first segment, and `Log::open` if the
+//! stored checkpoint needs an update. Retention does so only if it removes the last segment file.
 
 use std::{io, rc::Rc};
 

@@ -3,13 +3,14 @@
 //! With `flush.messages=1`, the default, every completed write requests a flush, and its records
 //! are acknowledged after that flush. With a larger value, records are acknowledged after the
 //! write. The log then requests a flush after `flush.messages` records, after `flush.ms`, or when a
-//! segment rolls.
+//! segment rolls. It also requests one after 10 s without an append, before a recovery point, when
+//! retention or compaction needs the active segment rolled, and when it is closed.
 //!
 //! One task per volume flushes all logs that have requested it, with at most one flush in flight. A
 //! flush covers only writes that had completed before it was submitted. One device flush serves the
-//! whole group. Files are synced one by one if the device flush does not cover all files, or if a
-//! log wrote into space that was reserved but not zero-filled. `pacing` decides which writes wait
-//! for a flush and how long to wait between flushes.
+//! whole group. Each file gets its own fsync, all of them concurrently, if the device flush does
+//! not cover all files, or if a log wrote into space that was reserved but not zero-filled.
+//! `pacing` decides which writes wait for a flush and how long to wait between flushes.
 //!
 //! A failed flush is never retried. It fails every log on the disk, in all shards.
 
