@@ -66,20 +66,34 @@ impl Error {
         self.is_final
     }
 
-    /// Whether an I/O call changed nothing for want of something that comes back: room (ENOSPC,
-    /// EDQUOT) or descriptors (EMFILE, ENFILE). A failed flush never says so.
+    /// Whether an I/O call changed nothing because disk space (ENOSPC, EDQUOT) or file descriptors
+    /// (EMFILE, ENFILE) ran out, so that it can be retried. A failed fsync never qualifies.
+    #[must_use]
+    pub fn is_out_of_resources(error: &io::Error) -> bool {
+        is_exhaustion_code(error.raw_os_error())
+    }
+
+    /// Whether this error comes from an I/O error that [`Error::is_out_of_resources`].
+    #[must_use]
+    pub fn is_resource_exhaustion(&self) -> bool {
+        is_exhaustion_code(self.os_code)
+    }
+
+    /// The old name of [`Error::is_out_of_resources`].
+    #[deprecated(note = "renamed to `is_out_of_resources`")]
     #[must_use]
     pub fn is_shortage(error: &io::Error) -> bool {
-        is_shortage_code(error.raw_os_error())
+        Self::is_out_of_resources(error)
     }
 
-    /// The same of an I/O failure that has become an error of the engine.
+    /// The old name of [`Error::is_resource_exhaustion`].
+    #[deprecated(note = "renamed to `is_resource_exhaustion`")]
     #[must_use]
     pub fn is_of_shortage(&self) -> bool {
-        is_shortage_code(self.os_code)
+        self.is_resource_exhaustion()
     }
 
-    /// Whether an I/O call found no room.
+    /// Whether an I/O call failed because the disk is full.
     pub(crate) fn is_full(error: &io::Error) -> bool {
         matches!(error.raw_os_error(), Some(libc::ENOSPC | libc::EDQUOT))
     }
@@ -97,7 +111,7 @@ impl Error {
     }
 }
 
-fn is_shortage_code(code: Option<i32>) -> bool {
+fn is_exhaustion_code(code: Option<i32>) -> bool {
     matches!(code, Some(libc::ENOSPC | libc::EDQUOT | libc::EMFILE | libc::ENFILE))
 }
 
@@ -150,7 +164,7 @@ mod tests {
     fn a_failed_flush_is_final_whatever_its_code() {
         for code in [libc::EIO, libc::ENOSPC, libc::EDQUOT, libc::EMFILE, libc::EROFS] {
             let error = FlushFailed::mark(FlushFailed::mark(io::Error::from_raw_os_error(code)));
-            assert!(FlushFailed::is(&error) && !Error::is_shortage(&error), "{error}");
+            assert!(FlushFailed::is(&error) && !Error::is_out_of_resources(&error), "{error}");
             let error = Error::from_io("a", &error);
             assert_eq!((error.kind(), error.is_final()), (Kind::Fatal, true), "{error}");
             assert!(error.to_string().starts_with("a: flush: "), "{error}");

@@ -247,6 +247,7 @@ fn a_struct_of_the_log_that_exposes_many_fields_is_reported() {
         ("state/tail.rs", with(public, 12).repeat(2), false),
         ("state/tail.rs", with(private, 13), false),
         ("state/mod.rs", with(private, 13), true),
+        ("state.rs", format!("mod tail;\n{}", with(private, 13)), true),
         ("settings.rs", with(public, 13), true),
     ] {
         let expected: &[&str] = if is_reported { &["log-fields"] } else { &[] };

@@ -183,11 +183,15 @@ pub struct DeleteOffsets {
 }
 
 /// What a coordinator answers.
-pub type Outcome = Result<Answer, Refusal>;
+pub type Outcome = Result<GroupResponse, Refusal>;
 
-/// The answer to a [`Call`] of the same name.
+/// The old name of [`GroupResponse`].
+#[deprecated(note = "renamed to `GroupResponse`")]
+pub type Answer = GroupResponse;
+
+/// The response to a [`Call`] of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum GroupResponse {
     /// The member is in the next generation.
     Joined(Box<Joined>),
     /// The member's part.

@@ -2,7 +2,7 @@
 
 use super::{
     Memory, Now, Settings, Ticket,
-    call::{Answer, Refusal},
+    call::{GroupResponse, Refusal},
     coordinator::Actions,
     topics::{GroupTimes, View},
 };
@@ -26,7 +26,7 @@ impl Context<'_> {
         self.view.times_of(group).unwrap_or_else(of_all)
     }
 
-    pub(super) fn answer(&mut self, ticket: Ticket, answer: Answer) {
+    pub(super) fn answer(&mut self, ticket: Ticket, answer: GroupResponse) {
         self.out.answers.push((ticket, Ok(answer)));
     }
 

@@ -8,7 +8,8 @@ use std::{
 use super::{
     Done, Memory, Settings, Topics, Work,
     call::{
-        Answer, Call, CommitOffsets, DeleteOffsets, FetchOffsets, Join, Leave, Outcome, Refusal,
+        Call, CommitOffsets, DeleteOffsets, FetchOffsets, GroupResponse, Join, Leave, Outcome,
+        Refusal,
         consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
     },
     context::Context,
@@ -133,7 +134,7 @@ impl Coordinator {
         fresh_id: [u8; 16],
         call: Call,
         out: &mut Actions,
-    ) -> Result<Option<Answer>, Refusal> {
+    ) -> Result<Option<GroupResponse>, Refusal> {
         let answer = match call {
             Call::Join(join) => return self.join(now, ticket, fresh_id, &join, out).map(|()| None),
             Call::Sync(sync) => {
@@ -146,11 +147,11 @@ impl Coordinator {
                 let id = named(&caller.group)?;
                 self.with(id, now, out, |entry, context| entry.heartbeat(&caller, context))
                     .ok_or(Refusal::UnknownMember)??;
-                Answer::Alive
+                GroupResponse::Alive
             }
-            Call::Beat(request) => {
-                Answer::Beaten(Box::new(self.consumer_heartbeat(now, fresh_id, *request, out)?))
-            }
+            Call::Beat(request) => GroupResponse::Beaten(Box::new(
+                self.consumer_heartbeat(now, fresh_id, *request, out)?,
+            )),
             Call::Leave(leave) => self.leave(now, &leave, out)?,
             Call::CommitOffsets(commit) => self.commit(now, commit, out)?,
             Call::FetchOffsets(fetch) => self.fetch(&fetch)?,
@@ -159,17 +160,17 @@ impl Coordinator {
                 let Some(Group::Classic(classic)) = self.group(&id) else {
                     return Err(Refusal::NoSuchGroup);
                 };
-                Answer::Described(Box::new(classic.described()))
+                GroupResponse::Described(Box::new(classic.described()))
             }
             Call::DescribeConsumers(id) => {
                 let Some(Group::Consumer(consumer)) = self.group(named(&id)?) else {
                     return Err(Refusal::NoSuchGroup);
                 };
                 let described = consumer.described(&self.settings.consumer);
-                Answer::ConsumersDescribed(Box::new(described))
+                GroupResponse::ConsumersDescribed(Box::new(described))
             }
             Call::Delete(id) => self.delete(&id, out)?,
-            Call::List => Answer::Listed(self.groups.values().map(Entry::listed).collect()),
+            Call::List => GroupResponse::Listed(self.groups.values().map(Entry::listed).collect()),
         };
         Ok(Some(answer))
     }
@@ -242,11 +243,16 @@ impl Coordinator {
             .ok_or(Refusal::UnknownMember)?
     }
 
-    fn leave(&mut self, now: Now, leave: &Leave, out: &mut Actions) -> Result<Answer, Refusal> {
+    fn leave(
+        &mut self,
+        now: Now,
+        leave: &Leave,
+        out: &mut Actions,
+    ) -> Result<GroupResponse, Refusal> {
         let id = named(&leave.group)?;
         let left = self.with(id, now, out, |entry, context| entry.leave(&leave.members, context));
         let unknown = || leave.members.iter().map(|_| Err(Refusal::UnknownMember)).collect();
-        Ok(Answer::Left(left.unwrap_or_else(unknown)))
+        Ok(GroupResponse::Left(left.unwrap_or_else(unknown)))
     }
 
     /// A heartbeat of the consumer protocol, by which members also come and go.
@@ -287,7 +293,7 @@ impl Coordinator {
         now: Now,
         commit: CommitOffsets,
         out: &mut Actions,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<GroupResponse, Refusal> {
         let id = commit.caller.group.clone();
         if !self.groups.contains_key(&id) {
             if commit.caller.generation >= 0 {
@@ -296,14 +302,14 @@ impl Coordinator {
             self.groups.insert(id.clone(), Entry::new(&id));
         }
         let outcome = self.with(&id, now, out, |entry, context| entry.commit(commit, context));
-        outcome.ok_or(Refusal::NoSuchGroup)?.map(Answer::Committed)
+        outcome.ok_or(Refusal::NoSuchGroup)?.map(GroupResponse::Committed)
     }
 
-    fn fetch(&self, fetch: &FetchOffsets) -> Result<Answer, Refusal> {
+    fn fetch(&self, fetch: &FetchOffsets) -> Result<GroupResponse, Refusal> {
         let nothing = Entry::new("");
         let entry = self.groups.get(&fetch.group).unwrap_or(&nothing);
         entry.check_fetch(fetch)?;
-        Ok(Answer::Offsets(match &fetch.partitions {
+        Ok(GroupResponse::Offsets(match &fetch.partitions {
             None => entry.offsets.all(),
             Some(partitions) => partitions
                 .iter()
@@ -317,18 +323,18 @@ impl Coordinator {
         now: Now,
         delete: &DeleteOffsets,
         out: &mut Actions,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<GroupResponse, Refusal> {
         let outcome = self.with(named(&delete.group)?, now, out, |entry, context| {
             entry.delete_offsets(delete, &mut context.out.records)
         });
-        outcome.ok_or(Refusal::NoSuchGroup)?.map(Answer::OffsetsDeleted)
+        outcome.ok_or(Refusal::NoSuchGroup)?.map(GroupResponse::OffsetsDeleted)
     }
 
-    fn delete(&mut self, id: &str, out: &mut Actions) -> Result<Answer, Refusal> {
+    fn delete(&mut self, id: &str, out: &mut Actions) -> Result<GroupResponse, Refusal> {
         let entry = self.groups.get_mut(id).ok_or(Refusal::NoSuchGroup)?;
         entry.delete(&mut out.records)?;
         self.forget(id);
-        Ok(Answer::Deleted)
+        Ok(GroupResponse::Deleted)
     }
 
     /// Forgets what all groups committed for a topic, which was deleted: another one of its name

@@ -178,8 +178,8 @@ impl<E: Env> Log<E> {
     /// Returns the start, which was `to` or later.
     ///
     /// # Errors
-    /// `Invalid` when `to` lies outside, the failure of the log, or what recording the start was
-    /// short of ([`Error::is_of_shortage`]): then it has moved, and may be back after a restart.
+    /// `Invalid` if `to` lies outside the log, or the failure of the log. After an error that
+    /// [`Error::is_resource_exhaustion`], the start has moved but may move back at a restart.
     pub async fn delete_records(&self, to: Offset) -> Result<Offset> {
         retention::delete_records(&self.shared, to).await
     }
@@ -195,8 +195,8 @@ impl<E: Env> Log<E> {
     /// number of segments removed.
     ///
     /// # Errors
-    /// The failure of the log, or what a removal was short of ([`Error::is_of_shortage`]): those
-    /// before it are removed, and the next call goes on there.
+    /// The failure of the log. After an error that [`Error::is_resource_exhaustion`], the earlier
+    /// segments are removed and the next call continues with the rest.
     pub async fn apply_retention(&self, now_ms: i64) -> Result<usize> {
         retention::apply_retention(&self.shared, now_ms).await
     }
@@ -223,9 +223,9 @@ impl<E: Env> Log<E> {
     ///
     /// # Errors
     /// `Corrupt` if a batch cannot be decoded: the log is then not compacted until a restart. A
-    /// lack of space or descriptors ([`Error::is_of_shortage`]): the next call retries, and after a
-    /// lack of space [`Log::dirty_ratio`] returns `None` for some minutes. Otherwise the failure of
-    /// the log.
+    /// lack of space or descriptors ([`Error::is_resource_exhaustion`]): the next call retries, and
+    /// after a lack of space [`Log::dirty_ratio`] returns `None` for some minutes. Otherwise the
+    /// failure of the log.
     pub async fn compact(&self, limits: &CleanerLimits) -> Result<bool> {
         compaction::clean(&self.shared, limits).await
     }

@@ -24,11 +24,11 @@ pub struct Plan {
     pub records: Vec<Record>,
     /// Whether they are not to be kept.
     pub validate_only: bool,
-    pub(super) answer: Answer,
+    pub(super) answer: PlanOutcome,
 }
 
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum PlanOutcome {
     Created(TopicId),
     Deleted(TopicId),
     Grown(TopicId),
@@ -40,7 +40,7 @@ pub(super) enum Answer {
 }
 
 impl Plan {
-    pub(super) fn new(record: Record, validate_only: bool, answer: Answer) -> Self {
+    pub(super) fn new(record: Record, validate_only: bool, answer: PlanOutcome) -> Self {
         Self { records: vec![record], validate_only, answer }
     }
 
@@ -50,14 +50,14 @@ impl Plan {
             image.topic_by_id(id).expect("the planned topic is there").clone()
         };
         match self.answer {
-            Answer::Created(id) => Outcome::TopicCreated(topic(after, id)),
-            Answer::Deleted(id) => Outcome::TopicDeleted(topic(before, id)),
-            Answer::Grown(id) => Outcome::PartitionsCreated(topic(after, id)),
-            Answer::Altered(id) => Outcome::ConfigAltered(topic(after, id)),
-            Answer::SettingsAltered => Outcome::SettingsAltered,
-            Answer::Quotas => Outcome::QuotasAltered,
-            Answer::Features => Outcome::FeaturesUpdated,
-            Answer::ProducerIds(first) => {
+            PlanOutcome::Created(id) => Outcome::TopicCreated(topic(after, id)),
+            PlanOutcome::Deleted(id) => Outcome::TopicDeleted(topic(before, id)),
+            PlanOutcome::Grown(id) => Outcome::PartitionsCreated(topic(after, id)),
+            PlanOutcome::Altered(id) => Outcome::ConfigAltered(topic(after, id)),
+            PlanOutcome::SettingsAltered => Outcome::SettingsAltered,
+            PlanOutcome::Quotas => Outcome::QuotasAltered,
+            PlanOutcome::Features => Outcome::FeaturesUpdated,
+            PlanOutcome::ProducerIds(first) => {
                 Outcome::ProducerIds { first: ProducerId(first), count: limits::PRODUCER_ID_BLOCK }
             }
         }
@@ -82,11 +82,11 @@ impl State {
             }
             Command::AlterQuotas { alterations, validate_only } => {
                 let records = self.plan_quotas(alterations)?;
-                Ok(Plan { records, validate_only: *validate_only, answer: Answer::Quotas })
+                Ok(Plan { records, validate_only: *validate_only, answer: PlanOutcome::Quotas })
             }
             Command::UpdateFeatures { updates, validate_only } => {
                 let records = self.plan_features(updates)?;
-                Ok(Plan { records, validate_only: *validate_only, answer: Answer::Features })
+                Ok(Plan { records, validate_only: *validate_only, answer: PlanOutcome::Features })
             }
             Command::ReserveProducerIds => self.plan_producer_ids(),
         }
@@ -109,7 +109,7 @@ impl State {
         assert!(self.image().topic_by_id(id).is_none(), "a topic's id is new");
         let overrides = self.new_overrides(new)?;
         let count = self.new_partition_count(new)?;
-        self.check_room(count)?;
+        self.check_partition_limit(count)?;
         self.check_total(count)?;
         let record = Record::TopicCreated {
             name: new.name.clone(),
@@ -117,7 +117,7 @@ impl State {
             partitions: vec![PartitionState::new_on(self.image().node_id()); count],
             overrides,
         };
-        Ok(Plan::new(record, new.validate_only, Answer::Created(id)))
+        Ok(Plan::new(record, new.validate_only, PlanOutcome::Created(id)))
     }
 
     fn new_overrides(&self, new: &NewTopic) -> Result<Overrides, Refusal> {
@@ -192,7 +192,7 @@ impl State {
     }
 
     /// Whether a topic of `count` partitions (or one that grew to it) fits the limits.
-    fn check_room(&self, count: usize) -> Result<(), Refusal> {
+    fn check_partition_limit(&self, count: usize) -> Result<(), Refusal> {
         if count > limits::TOPIC_PARTITIONS_MAX {
             let most = limits::TOPIC_PARTITIONS_MAX;
             let message =
@@ -223,7 +223,7 @@ impl State {
             let message = "Topic deletion is disabled (delete.topic.enable is false).";
             return Err(Refusal::TopicDeletionDisabled(message.to_owned()));
         }
-        Ok(Plan::new(Record::TopicRemoved(topic.id), false, Answer::Deleted(topic.id)))
+        Ok(Plan::new(Record::TopicRemoved(topic.id), false, PlanOutcome::Deleted(topic.id)))
     }
 
     fn plan_grow(
@@ -248,7 +248,7 @@ impl State {
                  increase."
             )));
         };
-        self.check_room(count)?;
+        self.check_partition_limit(count)?;
         self.check_total(added)?;
         if let Some(assignments) = assignments {
             if assignments.len() != added {
@@ -262,7 +262,7 @@ impl State {
         }
         let partitions = vec![PartitionState::new_on(self.image().node_id()); added];
         let record = Record::PartitionsAdded { id: topic.id, partitions };
-        Ok(Plan::new(record, validate_only, Answer::Grown(topic.id)))
+        Ok(Plan::new(record, validate_only, PlanOutcome::Grown(topic.id)))
     }
 
     pub(super) fn plan_topic_settings(
@@ -272,7 +272,7 @@ impl State {
         validate_only: bool,
     ) -> Result<Plan, Refusal> {
         self.check_overrides(&overrides)?;
-        let answer = Answer::Altered(topic.id);
+        let answer = PlanOutcome::Altered(topic.id);
         if overrides == topic.overrides {
             // A change to what already is so is common in tools that declare a wanted state.
             return Ok(Plan { records: Vec::new(), validate_only, answer });
@@ -290,7 +290,7 @@ impl State {
         let next = first
             .checked_add(i64::from(limits::PRODUCER_ID_BLOCK))
             .ok_or_else(|| Refusal::Failed("All producer IDs have been allocated.".to_owned()))?;
-        Ok(Plan::new(Record::ProducerIdsReserved(next), false, Answer::ProducerIds(first)))
+        Ok(Plan::new(Record::ProducerIdsReserved(next), false, PlanOutcome::ProducerIds(first)))
     }
 
     pub(super) fn known(&self, name: &str) -> Result<&Arc<Topic>, Refusal> {

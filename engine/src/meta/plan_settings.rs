@@ -5,7 +5,7 @@
 
 use super::{
     command::{ConfigResource, Refusal},
-    plan::{Answer, Plan, check_lengths, invalid},
+    plan::{Plan, PlanOutcome, check_lengths, invalid},
     record::Record,
     state::State,
 };
@@ -76,7 +76,7 @@ impl State {
         let applied = self.clone().apply(&record);
         applied.map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
         let records = if is_same { Vec::new() } else { vec![record] };
-        Ok(Plan { records, validate_only, answer: Answer::SettingsAltered })
+        Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
     }
 
     fn plan_group_settings(
@@ -105,6 +105,6 @@ impl State {
         let is_same = before.map_or(overrides.is_empty(), |before| **before == overrides);
         let record = Record::GroupConfigChanged { group: group.to_owned(), overrides };
         let records = if is_same { Vec::new() } else { vec![record] };
-        Ok(Plan { records, validate_only, answer: Answer::SettingsAltered })
+        Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
     }
 }

@@ -82,7 +82,7 @@ impl Store {
         let header = Header { kind: FileKind::Log, index: 0, salt: random_u64()? };
         let name = file_name(FileKind::Log, 0);
         let start = header.start();
-        write_whole(&dir, &name, &end::with_room(&start), health)?;
+        write_whole(&dir, &name, &end::with_preallocation(&start), health)?;
         let path = dir.join(name);
         Self::open_log(dir, header, &path, start.len(), 0, health.clone())
     }
@@ -218,7 +218,7 @@ impl Store {
             (file_name(FileKind::Log, index), file_name(FileKind::Snapshot, index));
         let health = self.health.clone();
         self.pay_seal()?;
-        write_temporary(&self.dir, &log_name, &end::with_room(&start), &health)?;
+        write_temporary(&self.dir, &log_name, &end::with_preallocation(&start), &health)?;
         write_temporary(&self.dir, &snapshot_name, &snapshot, &health)?;
         let directory = open_dir(&self.dir)?;
         let opened_at = temporary(&self.dir.join(log_name));
@@ -535,7 +535,7 @@ fn failed(path: &Path, error: &io::Error) -> Error {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "; free space and try again",
         _ => "",
     };
-    let kind = if Error::is_shortage(error) { Kind::Full } else { Kind::Fatal };
+    let kind = if Error::is_out_of_resources(error) { Kind::Full } else { Kind::Fatal };
     Error::new(kind, format!("{}: {error}{remedy}", path.display()))
 }
 

@@ -147,7 +147,7 @@ pub struct Counters {
 enum PendingRequest {
     Produce(Slot<Produced>),
     Read(Slot<reads::Fetched>),
-    Call(Slot<Result<calls::CallAnswer, failure::Failure>>),
+    Call(Slot<Result<calls::CallResponse, failure::Failure>>),
     Group(Slot<Outcome>),
     Query(Slot<query::QueryResponse>),
 }

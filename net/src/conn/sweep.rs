@@ -51,7 +51,7 @@ pub(super) fn sweep(connections: &Connections) {
         }
         end_stuck_send(&connection, now_ns);
         connection.produce_timeout.expire_if_due(now_ns);
-        look_at(&connection, now_ns);
+        check_connection(&connection, now_ns);
     }
     connections.limit_unsent(now_ns);
 }
@@ -65,10 +65,10 @@ fn end_stuck_send(connection: &Shared, now_ns: u64) {
     }
 }
 
-fn look_at(connection: &Shared, now_ns: u64) {
+fn check_connection(connection: &Shared, now_ns: u64) {
     // Its client is not late: nobody reads what it sends. So nobody sees there either that it is
     // gone. One that has only sent its last still waits for its answers.
-    if connection.look_at_wait() {
+    if connection.check_wait() {
         if connection.stream.is_reset() {
             connection.end();
         }

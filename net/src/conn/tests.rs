@@ -250,7 +250,7 @@ fn what_lies_behind_waiting_requests_leaves_the_shared_buffers_and_counts() {
         let behind = produce_of("orders", 400_000);
         client.write_all(&behind).expect("sent");
         let has_let_go = |one: &Shared| {
-            one.look_at_wait();
+            one.check_wait();
             one.begun.bytes() == behind.len()
         };
         let one = until(&connections, has_let_go).await;

@@ -96,7 +96,7 @@ impl Shared {
 
     /// Looks whether the reader waits, and makes it let go of shared buffers that it has kept since
     /// the last look, or that are short.
-    pub(super) fn look_at_wait(&self) -> bool {
+    pub(super) fn check_wait(&self) -> bool {
         let Some(since) = self.wait.since.get() else { return false };
         self.wait.since.set(Some(Since::Before));
         let is_due = since == Since::Before || self.stream.pool_pressure();

@@ -65,7 +65,7 @@ const _: () = assert!(
 );
 
 /// The answer, or `None` to close the connection.
-pub(super) type Answer<'a> = Pin<Box<dyn Future<Output = Option<Chain>> + 'a>>;
+pub(super) type ResponseFuture<'a> = Pin<Box<dyn Future<Output = Option<Chain>> + 'a>>;
 
 /// One API.
 pub struct Row {
@@ -86,7 +86,7 @@ pub struct Row {
     /// of that body's length; 0 where nothing is decoded that lasts.
     pub decoded_factor: usize,
     /// The function; unused for Produce, which starts in the reader.
-    pub run: for<'a> fn(Call<'a>) -> Answer<'a>,
+    pub run: for<'a> fn(Call<'a>) -> ResponseFuture<'a>,
 }
 
 /// Decodes a request, runs its handler, encodes the answer.

@@ -138,12 +138,14 @@ fn expand<'a, 'b>(
 }
 
 /// No struct of the log shows more than a dozen fields to other files. The private fields in a
-/// `mod.rs` count too, because its submodules see them.
+/// file with submodules count too, because those see them.
 pub(super) fn fields(source: &Source, findings: &mut Vec<Finding>) {
     if !source.path.starts_with(LOG) {
         return;
     }
-    let has_submodules = source.path.ends_with("/mod.rs");
+    let declares_module = |code: &str| code.contains(';') && tokens(code).any(|it| it == "mod");
+    let has_submodules = source.path.ends_with("/mod.rs")
+        || source.production_code().any(|(_, code)| declares_module(code));
     for (line, code) in source.production_code() {
         let mut declared = tokens(code).skip_while(|token| *token != "struct");
         let Some(name) = declared.nth(1).filter(|_| !code.contains([';', '}'])) else { continue };

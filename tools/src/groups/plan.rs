@@ -6,10 +6,10 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 use crate::failure::{Failure, Outcome};
 
 /// An offset for each partition.
-pub type Places = BTreeMap<(Arc<str>, i32), i64>;
+pub type TargetOffsets = BTreeMap<(Arc<str>, i32), i64>;
 
 /// Those of each group.
-pub type Plan = BTreeMap<String, Places>;
+pub type Plan = BTreeMap<String, TargetOffsets>;
 
 /// One line.
 pub fn line(group: Option<&str>, topic: &str, partition: i32, offset: i64) -> String {

@@ -13,7 +13,7 @@ use millrace_net::client::{
 
 use super::{
     iso8601::{now_ms, parse_duration, parse_time},
-    plan::{self, Places, Plan},
+    plan::{self, Plan, TargetOffsets},
     scope::Scope,
 };
 use crate::{
@@ -193,7 +193,7 @@ impl ResetOffsets {
     }
 }
 
-fn commit(admin: &mut Admin, group: &str, places: &Places) -> Outcome {
+fn commit(admin: &mut Admin, group: &str, places: &TargetOffsets) -> Outcome {
     let offsets: Offsets =
         places.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect();
     match admin.alter_group_offsets(group, &offsets)?.into_iter().next() {
@@ -224,7 +224,7 @@ impl Target {
         admin: &mut Admin,
         wanted: &Partitions,
         committed: &Offsets,
-    ) -> Outcome<Places> {
+    ) -> Outcome<TargetOffsets> {
         if self.to_earliest {
             return listed(admin, wanted, OffsetSpec::Earliest);
         }
@@ -251,7 +251,7 @@ impl Target {
             return Ok(places);
         }
         let first = listed(admin, wanted, OffsetSpec::Earliest)?;
-        let mut places = Places::new();
+        let mut places = TargetOffsets::new();
         for place in wanted {
             let target = match (self.to_offset, self.shift_by) {
                 (Some(offset), _) => offset,
@@ -283,9 +283,9 @@ fn within((topic, partition): &(Arc<str>, i32), target: i64, first: i64, last: i
     offset
 }
 
-fn listed(admin: &mut Admin, wanted: &Partitions, spec: OffsetSpec) -> Outcome<Places> {
+fn listed(admin: &mut Admin, wanted: &Partitions, spec: OffsetSpec) -> Outcome<TargetOffsets> {
     let found = admin.list_offsets_of(wanted, spec)?;
-    let mut offsets = Places::new();
+    let mut offsets = TargetOffsets::new();
     for ((topic, partition), result) in found {
         let found = result.map_err(|error| error.during(&format!("{topic}-{partition}")))?;
         offsets.insert((topic, partition), found.offset);

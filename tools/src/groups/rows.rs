@@ -9,7 +9,7 @@ use millrace_net::client::{
 
 use crate::failure::Outcome;
 
-type Place = (Arc<str>, i32);
+type PartitionKey = (Arc<str>, i32);
 
 /// One partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub fn rows(admin: &mut Admin, group: &GroupDescription) -> Outcome<Vec<Row>> {
     let committed = admin.group_offsets(&group.group_id)?;
     let mut members: Vec<(usize, &GroupMember)> = group.members.iter().enumerate().collect();
     members.sort_by_key(|(_, member)| std::cmp::Reverse(member.partitions.len()));
-    let mut places: Vec<(Place, Option<usize>)> = Vec::new();
+    let mut places: Vec<(PartitionKey, Option<usize>)> = Vec::new();
     for (at, member) in members {
         places.extend(member.partitions.iter().map(|place| (place.clone(), Some(at))));
     }
@@ -51,7 +51,7 @@ pub fn rows(admin: &mut Admin, group: &GroupDescription) -> Outcome<Vec<Row>> {
     places.extend(unread.map(|place| (place.clone(), None)));
     let all: Partitions = places.iter().map(|(place, _)| place.clone()).collect();
     let ends = admin.list_offsets_of(&all, OffsetSpec::Latest)?;
-    let row = |(place, member): (Place, Option<usize>)| {
+    let row = |(place, member): (PartitionKey, Option<usize>)| {
         let of_group = committed.get(&place);
         Row {
             leader_epoch: of_group.map(|it| it.leader_epoch).filter(|epoch| *epoch >= 0),

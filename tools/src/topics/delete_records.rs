@@ -73,11 +73,11 @@ impl DeleteRecords {
 }
 
 /// A topic and a partition of it.
-type Place = (Arc<str>, i32);
+type PartitionKey = (Arc<str>, i32);
 
 /// All of `places`, or an error before anything is deleted where one has no offset.
-fn with_offsets(places: Offsets) -> Outcome<Vec<(Place, i64)>> {
-    let with_offset = |((topic, partition), offset): (Place, Option<i64>)| match offset {
+fn with_offsets(places: Offsets) -> Outcome<Vec<(PartitionKey, i64)>> {
+    let with_offset = |((topic, partition), offset): (PartitionKey, Option<i64>)| match offset {
         Some(offset) => Ok(((topic, partition), offset)),
         None => Err(Failure::line(format!("{topic}-{partition} has no offset in the file"))),
     };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     super::{
         State,
-        call::{Answer, Joined, JoinedMember, Refusal},
+        call::{GroupResponse, Joined, JoinedMember, Refusal},
         member::{Member, Waits},
     },
     Context, Gathering, Group,
@@ -104,7 +104,7 @@ impl Group {
             member.owes_sync = true;
             member.heard_of(context.now.monotonic_ms);
             if let Waits::Join(ticket) = waits {
-                context.answer(ticket, Answer::Joined(Box::new(self.joined(&id))));
+                context.answer(ticket, GroupResponse::Joined(Box::new(self.joined(&id))));
             }
         }
     }

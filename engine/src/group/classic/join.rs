@@ -3,7 +3,7 @@
 use super::{
     super::{
         State, Ticket,
-        call::{Answer, Join, Refusal},
+        call::{GroupResponse, Join, Refusal},
         member::{Member, Waits},
         memory::Held,
     },
@@ -125,7 +125,7 @@ impl Group {
         };
         if keeps {
             member.heard_of(context.now.monotonic_ms);
-            context.answer(ticket, Answer::Joined(Box::new(self.joined(&join.member_id))));
+            context.answer(ticket, GroupResponse::Joined(Box::new(self.joined(&join.member_id))));
             return;
         }
         member.update(join);
@@ -184,6 +184,6 @@ impl Group {
             old_id.clone_into(&mut joined.leader);
             joined.members.clear();
         }
-        context.answer(ticket, Answer::Joined(Box::new(joined)));
+        context.answer(ticket, GroupResponse::Joined(Box::new(joined)));
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     super::{
         State, Ticket,
-        call::{Answer, Caller, Opaque, Refusal, Sync, Synced},
+        call::{Caller, GroupResponse, Opaque, Refusal, Sync, Synced},
         member::Waits,
     },
     Context, Group,
@@ -102,7 +102,7 @@ impl Group {
                 protocol: self.protocol.clone(),
                 assignment: member.assignment.clone(),
             };
-            context.answer(ticket, Answer::Synced(synced));
+            context.answer(ticket, GroupResponse::Synced(synced));
         }
     }
 

@@ -6,7 +6,7 @@ use super::{
     super::{
         State, Ticket,
         call::{
-            Answer, Caller, Join, Leaver, Refusal, Sync,
+            Caller, GroupResponse, Join, Leaver, Refusal, Sync,
             consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
         },
         classic,
@@ -47,7 +47,7 @@ impl Entry {
             let rebalances = joined.generation != before || consumer.state() != State::Stable;
             self.downgrade(&[], rebalances, context);
         }
-        context.answer(ticket, Answer::Joined(Box::new(joined)));
+        context.answer(ticket, GroupResponse::Joined(Box::new(joined)));
         Ok(())
     }
 
@@ -62,7 +62,7 @@ impl Entry {
             Group::Classic(classic) => classic.sync(sync, ticket, context),
             Group::Consumer(consumer) => {
                 let synced = consumer.sync(sync, context)?;
-                context.answer(ticket, Answer::Synced(synced));
+                context.answer(ticket, GroupResponse::Synced(synced));
                 Ok(())
             }
         }

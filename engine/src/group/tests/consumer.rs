@@ -60,7 +60,7 @@ impl Rig {
             check_expression(text)?;
         }
         self.ask(Call::Beat(Box::new(beat))).map(|answer| match answer {
-            Answer::Beaten(beaten) => *beaten,
+            GroupResponse::Beaten(beaten) => *beaten,
             other => panic!("{other:?}"),
         })
     }
@@ -73,7 +73,7 @@ impl Rig {
 
     pub(super) fn described(&mut self) -> DescribedConsumers {
         match self.ask(Call::DescribeConsumers("g".to_owned())) {
-            Ok(Answer::ConsumersDescribed(described)) => *described,
+            Ok(GroupResponse::ConsumersDescribed(described)) => *described,
             other => panic!("{other:?}"),
         }
     }
@@ -283,7 +283,7 @@ fn members_commit_with_the_epoch_that_they_have() {
     assert_eq!(rig.ask(fetch(Some(("c", 2)))), Err(Refusal::UnknownMember));
     for asker in [None, Some(("b", 2))] {
         assert!(
-            matches!(rig.ask(fetch(asker)), Ok(Answer::Offsets(offsets)) if offsets.len() == 1)
+            matches!(rig.ask(fetch(asker)), Ok(GroupResponse::Offsets(offsets)) if offsets.len() == 1)
         );
     }
 }
@@ -295,13 +295,13 @@ fn an_empty_group_takes_the_protocol_of_who_comes() {
     offsets.caller.member_id.clear();
     rig.ask(Call::CommitOffsets(offsets)).expect("committed");
     let listed = |rig: &mut Rig| match rig.ask(Call::List) {
-        Ok(Answer::Listed(groups)) => groups[0].group_type,
+        Ok(GroupResponse::Listed(groups)) => groups[0].group_type,
         other => panic!("{other:?}"),
     };
     let offset = |rig: &mut Rig| {
         let fetch = FetchOffsets { group: "g".to_owned(), ..FetchOffsets::default() };
         match rig.ask(Call::FetchOffsets(fetch)) {
-            Ok(Answer::Offsets(offsets)) => offsets[0].offset,
+            Ok(GroupResponse::Offsets(offsets)) => offsets[0].offset,
             other => panic!("{other:?}"),
         }
     };
@@ -325,9 +325,9 @@ fn an_empty_group_takes_the_protocol_of_who_comes() {
         }
         rig.leave(&member_id).expect("a member");
     }
-    assert_eq!(rig.ask(Call::Delete("g".to_owned())), Ok(Answer::Deleted));
+    assert_eq!(rig.ask(Call::Delete("g".to_owned())), Ok(GroupResponse::Deleted));
     rig.restart();
-    assert_eq!(rig.ask(Call::List), Ok(Answer::Listed(Vec::new())));
+    assert_eq!(rig.ask(Call::List), Ok(GroupResponse::Listed(Vec::new())));
 }
 
 #[test]

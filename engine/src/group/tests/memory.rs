@@ -38,7 +38,7 @@ fn there_are_no_more_members_than_memory_for_them() {
     let (mut rig, memory) = small();
     let mut outcomes =
         (0..50).map(|group| ask(&mut rig, talkative(&group.to_string(), ROOM_BYTES / 10 - 2_000)));
-    let Some(Ok(Answer::Joined(first))) = outcomes.next() else { panic!("there is room") };
+    let Some(Ok(GroupResponse::Joined(first))) = outcomes.next() else { panic!("there is room") };
     let (taken, refused): (Vec<_>, Vec<_>) = outcomes.partition(Outcome::is_ok);
     assert_eq!(taken.len(), 9);
     assert!(refused.iter().all(|outcome| outcome == &Err(Refusal::NoMemory)));
@@ -69,7 +69,7 @@ fn ids_that_nobody_uses_are_bounded_as_well() {
 fn parts_count_and_so_do_members_out_of_the_log() {
     let (mut rig, memory) = small();
     let outcome = ask(&mut rig, Join { must_know_its_id: false, ..consumer() });
-    let Ok(Answer::Joined(joined)) = outcome else { panic!("{outcome:?}") };
+    let Ok(GroupResponse::Joined(joined)) = outcome else { panic!("{outcome:?}") };
     let part = |bytes: usize| vec![(joined.member_id.clone(), vec![0; bytes].into())];
     let refused = rig.sync(&joined, part(ROOM_BYTES));
     assert_eq!(rig.part(refused), Err(Refusal::NoMemory));
@@ -132,7 +132,9 @@ fn the_id_of_a_member_fits_a_string_whatever_it_calls_itself() {
     let longest = "\u{20ac}".repeat(32_767 / 3);
     let by_client = Join { client_id: longest.clone(), ..talkative("g", 0) };
     for join in [by_client, Join { instance_id: Some(longest), ..talkative("g", 0) }] {
-        let Ok(Answer::Joined(joined)) = ask(&mut Rig::quick(), join) else { panic!("refused") };
+        let Ok(GroupResponse::Joined(joined)) = ask(&mut Rig::quick(), join) else {
+            panic!("refused")
+        };
         assert!(i16::try_from(joined.member_id.len()).is_ok());
     }
 }

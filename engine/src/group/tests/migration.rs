@@ -33,7 +33,9 @@ impl Rig {
 
     fn partitions(&mut self, ticket: Ticket) -> Named {
         match self.answer(ticket) {
-            Ok(Answer::Synced(synced)) => parse_assignment(&synced.assignment).expect("readable"),
+            Ok(GroupResponse::Synced(synced)) => {
+                parse_assignment(&synced.assignment).expect("readable")
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -49,7 +51,7 @@ impl Rig {
 
     fn group_type(&mut self) -> GroupType {
         match self.ask(Call::List) {
-            Ok(Answer::Listed(groups)) => groups[0].group_type,
+            Ok(GroupResponse::Listed(groups)) => groups[0].group_type,
             other => panic!("{other:?}"),
         }
     }
@@ -84,7 +86,7 @@ fn a_group_goes_over_to_the_newer_protocol_and_back() {
     };
     let commit =
         CommitOffsets { caller: caller(&old), offsets: vec![offset], ..CommitOffsets::default() };
-    assert_eq!(rig.ask(Call::CommitOffsets(commit)), Ok(Answer::Committed(vec![Ok(())])));
+    assert_eq!(rig.ask(Call::CommitOffsets(commit)), Ok(GroupResponse::Committed(vec![Ok(())])));
     rig.restart();
     assert_eq!(rig.heartbeat(&old), Ok(()));
 

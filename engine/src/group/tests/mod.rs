@@ -13,7 +13,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     Coordinator, GroupTimes, KnownTopic, Now, Settings, Ticket, Topics, Work,
-    call::{Answer, Call, Caller, Join, Joined, Leave, Leaver, Opaque, Outcome, Refusal, Sync},
+    call::{
+        Call, Caller, GroupResponse, Join, Joined, Leave, Leaver, Opaque, Outcome, Refusal, Sync,
+    },
     partition_of,
     record::Record,
 };
@@ -197,7 +199,7 @@ impl Rig {
 
     fn joined(&mut self, ticket: Ticket) -> Joined {
         match self.answer(ticket) {
-            Ok(Answer::Joined(joined)) => *joined,
+            Ok(GroupResponse::Joined(joined)) => *joined,
             other => panic!("{other:?}"),
         }
     }
@@ -221,7 +223,9 @@ impl Rig {
 
     fn part(&mut self, ticket: Ticket) -> Result<String, Refusal> {
         self.answer(ticket).map(|answer| match answer {
-            Answer::Synced(synced) => String::from_utf8_lossy(&synced.assignment).into_owned(),
+            GroupResponse::Synced(synced) => {
+                String::from_utf8_lossy(&synced.assignment).into_owned()
+            }
             other => panic!("{other:?}"),
         })
     }

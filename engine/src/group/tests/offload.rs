@@ -56,7 +56,7 @@ fn an_answer_to_a_group_that_is_gone_is_not_taken_by_the_next_one() {
     rig.told(joining("a"));
     let late = std::mem::take(&mut rig.work);
     rig.beat(alive("a", epoch::LEAVE)).expect("a member");
-    assert_eq!(rig.ask(Call::Delete("g".to_owned())), Ok(Answer::Deleted));
+    assert_eq!(rig.ask(Call::Delete("g".to_owned())), Ok(GroupResponse::Deleted));
     late.iter().cloned().for_each(|work| rig.finish(work));
     rig.told(joining("b"));
     let records = rig.log.len();

@@ -26,7 +26,7 @@ fn nobody() -> Caller {
 fn all(rig: &mut Rig) -> Vec<i64> {
     let outcome =
         rig.ask(Call::FetchOffsets(FetchOffsets { group: "g".into(), ..FetchOffsets::default() }));
-    let Ok(Answer::Offsets(offsets)) = outcome else { panic!("{outcome:?}") };
+    let Ok(GroupResponse::Offsets(offsets)) = outcome else { panic!("{outcome:?}") };
     offsets.into_iter().map(|committed| committed.offset).collect()
 }
 
@@ -35,13 +35,13 @@ fn what_is_committed_is_there_also_after_a_restart() {
     let mut rig = Rig::quick();
     let offsets = vec![committed("t", 1, 10), committed("t", 0, 5), committed("s", 0, 7)];
     let outcome = rig.ask(commit(nobody(), offsets));
-    assert_eq!(outcome, Ok(Answer::Committed(vec![Ok(()); 3])));
+    assert_eq!(outcome, Ok(GroupResponse::Committed(vec![Ok(()); 3])));
     assert_eq!(rig.log.len(), 3);
     rig.restart();
     let partitions = Some(vec![("t".into(), 1), ("t".into(), 2)]);
     let outcome =
         rig.ask(Call::FetchOffsets(FetchOffsets { group: "g".into(), partitions, member: None }));
-    let Ok(Answer::Offsets(offsets)) = outcome else { panic!("{outcome:?}") };
+    let Ok(GroupResponse::Offsets(offsets)) = outcome else { panic!("{outcome:?}") };
     assert_eq!(offsets[0], committed("t", 1, 10));
     assert_eq!((offsets[1].offset, offsets[1].leader_epoch), (-1, -1), "no error");
     assert_eq!(all(&mut rig), [7, 5, 10]);
@@ -55,15 +55,15 @@ fn only_members_commit_where_there_are_some() {
     assert_eq!(rig.ask(none(member)), Err(Refusal::NoSuchGroup));
     let (leader, follower) = rig.pair();
     assert_eq!(rig.ask(none(nobody())), Err(Refusal::UnknownMember));
-    assert_eq!(rig.ask(none(caller(&leader))), Ok(Answer::Committed(vec![Ok(())])));
+    assert_eq!(rig.ask(none(caller(&leader))), Ok(GroupResponse::Committed(vec![Ok(())])));
     let stale = Caller { generation: 1, ..caller(&leader) };
     assert_eq!(rig.ask(none(stale)), Err(Refusal::IllegalGeneration));
     // While members gather, each may still commit what it has done.
     let (_, _) = rig.join_new(&consumer());
-    assert_eq!(rig.ask(none(caller(&follower))), Ok(Answer::Committed(vec![Ok(())])));
+    assert_eq!(rig.ask(none(caller(&follower))), Ok(GroupResponse::Committed(vec![Ok(())])));
     let long = Committed { metadata: "x".repeat(4097).into(), ..committed("t", 0, 1) };
     let outcome = rig.ask(commit(caller(&follower), vec![long, committed("t", 1, 1)]));
-    assert_eq!(outcome, Ok(Answer::Committed(vec![Err(Refusal::MetadataTooLarge), Ok(())])));
+    assert_eq!(outcome, Ok(GroupResponse::Committed(vec![Err(Refusal::MetadataTooLarge), Ok(())])));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_commit_is_a_sign_of_life() {
     for offset in 0..5 {
         rig.pass(9_000);
         let outcome = rig.ask(commit(caller(&leader), vec![committed("t", 0, offset)]));
-        assert_eq!(outcome, Ok(Answer::Committed(vec![Ok(())])));
+        assert_eq!(outcome, Ok(GroupResponse::Committed(vec![Ok(())])));
     }
 }
 
@@ -115,7 +115,7 @@ fn offsets_expire_a_week_after_the_last_member_left_or_the_commit() {
 
 fn listed(rig: &mut Rig) -> Vec<String> {
     let outcome = rig.ask(Call::List);
-    let Ok(Answer::Listed(groups)) = outcome else { panic!("{outcome:?}") };
+    let Ok(GroupResponse::Listed(groups)) = outcome else { panic!("{outcome:?}") };
     groups.into_iter().map(|group| group.group).collect()
 }
 
@@ -129,14 +129,14 @@ fn offsets_that_are_in_use_are_not_deleted() {
     let delete = DeleteOffsets { group: "g".to_owned(), partitions };
     let outcome = rig.ask(Call::DeleteOffsets(delete.clone()));
     let expected = vec![Err(Refusal::SubscribedToTopic), Ok(()), Ok(())];
-    assert_eq!(outcome, Ok(Answer::OffsetsDeleted(expected)));
+    assert_eq!(outcome, Ok(GroupResponse::OffsetsDeleted(expected)));
     assert_eq!(all(&mut rig), [1]);
     assert_eq!(rig.ask(Call::Delete("g".to_owned())), Err(Refusal::NotEmpty));
     rig.leave(&leader.member_id).expect("an answer");
     rig.leave(&follower.member_id).expect("an answer");
     let outcome = rig.ask(Call::DeleteOffsets(delete));
-    assert_eq!(outcome, Ok(Answer::OffsetsDeleted(vec![Ok(()); 3])));
-    assert_eq!(rig.ask(Call::Delete("g".to_owned())), Ok(Answer::Deleted));
+    assert_eq!(outcome, Ok(GroupResponse::OffsetsDeleted(vec![Ok(()); 3])));
+    assert_eq!(rig.ask(Call::Delete("g".to_owned())), Ok(GroupResponse::Deleted));
     assert_eq!(rig.ask(Call::Delete("g".to_owned())), Err(Refusal::NoSuchGroup));
     rig.restart();
     assert_eq!(listed(&mut rig), [""; 0]);
@@ -161,7 +161,7 @@ fn the_text_of_an_offset_is_as_long_as_java_says() {
         let metadata = character.repeat(count).into();
         let outcome =
             rig.ask(commit(nobody(), vec![Committed { metadata, ..committed("t", 0, 1) }]));
-        let Ok(Answer::Committed(each)) = outcome else { panic!("{outcome:?}") };
+        let Ok(GroupResponse::Committed(each)) = outcome else { panic!("{outcome:?}") };
         each[0].clone()
     };
     for (character, most) in [("x", 4096), ("ü", 4096), ("🦀", 2048)] {

@@ -78,10 +78,13 @@ fn who_is_silent_goes_and_who_leaves_goes_at_once() {
     let ticket = rig.call(Call::Join(Box::new(again)));
     let alone = rig.joined(ticket);
     assert_eq!((alone.generation, alone.members.len()), (3, 1));
-    assert_eq!(rig.leave(&leader.member_id), Ok(Answer::Left(vec![Ok(())])));
-    assert_eq!(rig.leave(&leader.member_id), Ok(Answer::Left(vec![Err(Refusal::UnknownMember)])));
+    assert_eq!(rig.leave(&leader.member_id), Ok(GroupResponse::Left(vec![Ok(())])));
+    assert_eq!(
+        rig.leave(&leader.member_id),
+        Ok(GroupResponse::Left(vec![Err(Refusal::UnknownMember)]))
+    );
     let described = rig.ask(Call::Describe("g".to_owned()));
-    let Ok(Answer::Described(described)) = described else { panic!("{described:?}") };
+    let Ok(GroupResponse::Described(described)) = described else { panic!("{described:?}") };
     assert_eq!((described.state.name(), described.members.len()), ("Empty", 0));
 }
 
@@ -147,7 +150,7 @@ fn an_assignment_of_members_that_are_not_the_groups_is_not_taken() {
     assert_eq!((next.leader.as_str(), next.members.len()), (&*follower.member_id, 2));
     let led = rig.lead(&next);
     assert_eq!(rig.part(led), Ok(follower.member_id), "of its own generation it is");
-    assert_eq!(rig.leave(&third), Ok(Answer::Left(vec![Ok(())])));
+    assert_eq!(rig.leave(&third), Ok(GroupResponse::Left(vec![Ok(())])));
 }
 
 #[test]
@@ -185,7 +188,11 @@ fn what_a_group_does_not_allow_is_refused() {
     assert_eq!(refuse(&mut rig, unknown), Refusal::UnknownMember);
     let speechless = Join { protocols: Vec::new(), ..consumer() };
     assert_eq!(refuse(&mut rig, speechless), Refusal::InconsistentProtocol);
-    assert_eq!(rig.ask(Call::List), Ok(Answer::Listed(Vec::new())), "none of it made a group");
+    assert_eq!(
+        rig.ask(Call::List),
+        Ok(GroupResponse::Listed(Vec::new())),
+        "none of it made a group"
+    );
     rig.pair();
     assert_eq!(refuse(&mut rig, consumer()), Refusal::GroupIsFull);
 }

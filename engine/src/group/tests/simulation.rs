@@ -185,14 +185,14 @@ impl World {
             partitions: Some(vec![("t".into(), 0)]),
             ..FetchOffsets::default()
         };
-        let Ok(Answer::Offsets(offsets)) = self.rig.ask(Call::FetchOffsets(fetch)) else {
+        let Ok(GroupResponse::Offsets(offsets)) = self.rig.ask(Call::FetchOffsets(fetch)) else {
             panic!("offsets can always be fetched");
         };
         assert_eq!(offsets[0].offset, self.committed, "what was committed stays");
         let offset = Committed { offset: self.committed + 1, ..offsets[0].clone() };
         let (offsets, records) = (vec![offset], self.rig.log.len());
         let commit = CommitOffsets { caller, offsets, ..CommitOffsets::default() };
-        if self.rig.ask(Call::CommitOffsets(commit)) == Ok(Answer::Committed(vec![Ok(())])) {
+        if self.rig.ask(Call::CommitOffsets(commit)) == Ok(GroupResponse::Committed(vec![Ok(())])) {
             self.committed += 1;
         }
         if self.flaw == Flaw::Forgetful {
@@ -220,11 +220,11 @@ impl World {
         let client = &mut self.clients[at];
         client.waits = None;
         match outcome {
-            Ok(Answer::Joined(joined)) => {
+            Ok(GroupResponse::Joined(joined)) => {
                 client.member_id.clone_from(&joined.member_id);
                 client.joined = Some(*joined);
             }
-            Ok(Answer::Synced(synced)) => {
+            Ok(GroupResponse::Synced(synced)) => {
                 let generation = client.joined.as_ref().map_or(0, |joined| joined.generation);
                 for partition in &*synced.assignment {
                     // A static member is the same under its next id.

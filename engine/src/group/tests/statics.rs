@@ -65,7 +65,7 @@ fn one_that_is_away_keeps_its_place_until_its_session_ends() {
         rig.pass(3_000);
         answered = answered.or_else(|| rig.answers.remove(&ticket));
     }
-    let Some(Ok(Answer::Joined(joined))) = answered else { panic!("{answered:?}") };
+    let Some(Ok(GroupResponse::Joined(joined))) = answered else { panic!("{answered:?}") };
     assert_eq!(joined.members.len(), 1, "it was silent for longer than its session");
     let caller = Caller { instance_id: Some("b".to_owned()), ..caller(&follower) };
     assert_eq!(rig.ask(Call::Heartbeat(caller)), Err(Refusal::UnknownMember));
@@ -81,7 +81,7 @@ fn a_tool_removes_one_by_its_instance_id() {
     };
     let members = vec![leaver("b"), leaver("c")];
     let outcome = rig.ask(Call::Leave(Leave { group: "g".to_owned(), members }));
-    assert_eq!(outcome, Ok(Answer::Left(vec![Ok(()), Err(Refusal::UnknownMember)])));
+    assert_eq!(outcome, Ok(GroupResponse::Left(vec![Ok(()), Err(Refusal::UnknownMember)])));
     assert_eq!(rig.heartbeat(&leader), Err(Refusal::RebalanceInProgress));
 }
 

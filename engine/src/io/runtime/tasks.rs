@@ -29,12 +29,12 @@ impl Drop for AbortOnPanic {
 }
 
 /// A started task's place among the others.
-struct Life {
+struct TaskGuard {
     local: Rc<Local>,
     seat: Option<usize>,
 }
 
-impl Drop for Life {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
         self.local.live_tasks.update(|live| live - 1);
         if let Some(seat) = self.seat {
@@ -49,11 +49,11 @@ pub(super) fn prepare(
     task: impl Future<Output = ()> + 'static,
 ) -> impl Future<Output = ()> + 'static {
     local.live_tasks.update(|live| live + 1);
-    let mut life = Life { local, seat: None };
+    let mut guard = TaskGuard { local, seat: None };
     async move {
         let mut task = pin!(task);
         poll_fn(|cx| {
-            let local = &life.local;
+            let local = &guard.local;
             local.polls.update(|polls| polls + 1);
             // While anything runs, the driver takes turns with it: it looks for completions, and
             // lets other queues run.
@@ -61,8 +61,8 @@ pub(super) fn prepare(
             if local.stopping.get() {
                 return Poll::Ready(());
             }
-            if life.seat.is_none() {
-                life.seat = Some(local.tasks.borrow_mut().insert(cx.waker().clone()));
+            if guard.seat.is_none() {
+                guard.seat = Some(local.tasks.borrow_mut().insert(cx.waker().clone()));
             }
             let _guard = AbortOnPanic("a task");
             task.as_mut().poll(cx)

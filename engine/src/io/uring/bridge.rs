@@ -113,7 +113,7 @@ impl<H: Host> Bridge<H> {
         if !self.local.port.fall_asleep() {
             return false;
         }
-        if !self.local.ring.is_at_rest() {
+        if !self.local.ring.is_idle() {
             return false;
         }
         self.asleep_since_ns = Some(sys::monotonic_ns());
@@ -128,7 +128,7 @@ impl Ring {
     /// The flag that tells of queued work may be set late, when the work is done already, and then
     /// stays. It counts no more once the kernel was asked often enough to run one item for every
     /// operation in flight: work queued later than that gives a signal.
-    fn is_at_rest(&self) -> bool {
+    fn is_idle(&self) -> bool {
         for _ in 0..self.in_flight() / ITEMS_PER_ENTER + 2 {
             self.enter().expect("a ring in use can be entered");
             if self.has_results() || !self.backlog.borrow().is_empty() {

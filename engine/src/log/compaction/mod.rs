@@ -67,7 +67,7 @@ pub(super) enum Halt {
 
 impl Halt {
     fn of_write(error: io::Error) -> Self {
-        if Error::is_shortage(&error) { Self::Short(error) } else { Self::Failed(error) }
+        if Error::is_out_of_resources(&error) { Self::Short(error) } else { Self::Failed(error) }
     }
 }
 

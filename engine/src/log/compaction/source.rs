@@ -122,7 +122,7 @@ impl<'a, E: Env> Source<'a, E> {
 
 /// What a failed read means: nothing, where retention has taken the segment meanwhile.
 fn halt_of<E: Env>(shared: &Shared<E>, input: InputSegment, error: io::Error) -> Halt {
-    if Error::is_shortage(&error) {
+    if Error::is_out_of_resources(&error) {
         return Halt::Short(error);
     }
     refuse(shared, input, &error.to_string())

@@ -81,7 +81,7 @@ fn begin<E: Env>(shared: &Shared<E>, group: &[InputSegment]) -> Result<(), Halt>
 /// The record could not be written for `error`. Where that was for lack of something, its name may
 /// be there all the same, and must not be when anything else happens to these files.
 async fn retract<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: io::Error) -> Halt {
-    if !Error::is_shortage(&error) {
+    if !Error::is_out_of_resources(&error) {
         return Halt::Failed(error);
     }
     let gone = with_retries(shared, async || {
@@ -135,7 +135,7 @@ async fn with_retries<E: Env>(
 ) -> Result<(), Halt> {
     loop {
         match work().await {
-            Err(error) if Error::is_shortage(&error) => {
+            Err(error) if Error::is_out_of_resources(&error) => {
                 shared.check_may_write()?;
                 shared.env.sleep(PAUSE).await;
                 shared.check_may_write()?;

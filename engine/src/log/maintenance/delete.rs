@@ -44,7 +44,7 @@ pub(crate) fn unlink_later<E: Env>(shared: &Rc<Shared<E>>, base: Offset, delay: 
             shared.env.sleep(pause).await;
             recycle::withdraw(&shared, base).await;
             match unlink_in_steps(&shared, base).await {
-                Err(error) if Error::is_shortage(&error) => pause = PAUSE,
+                Err(error) if Error::is_out_of_resources(&error) => pause = PAUSE,
                 _done_or_left => return,
             }
         }
@@ -186,7 +186,7 @@ pub fn remove_later<E: Env>(volume: &Volume<E>, target: PathBuf) {
         loop {
             match remove_directory(&volume, &target).await {
                 Ok(()) => return,
-                Err(error) if Error::is_shortage(&error) => volume.env().sleep(PAUSE).await,
+                Err(error) if Error::is_out_of_resources(&error) => volume.env().sleep(PAUSE).await,
                 Err(error) => {
                     return crate::notice!(
                         "millrace: cannot remove {}, the directory of a deleted partition: \

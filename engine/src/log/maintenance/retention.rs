@@ -49,7 +49,7 @@ pub(crate) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -
     // Also where something was short: it has moved all the same.
     shared.notify_listener(&offsets);
     written.map_err(|error| {
-        if !Error::is_shortage(&error) {
+        if !Error::is_out_of_resources(&error) {
             shared.fail_io("store the new log start offset", &error);
         }
         Error::from_io(&shared.dir.display().to_string(), &error)
@@ -94,7 +94,7 @@ async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Resu
         let gone = remove_oldest(shared, base).await;
         gone.map_err(|error| {
             // The next round retries. Retention must keep working on a full disk.
-            if !Error::is_shortage(&error) {
+            if !Error::is_out_of_resources(&error) {
                 shared.fail_io("delete a segment", &error);
             }
             Error::from_io(&shared.dir.display().to_string(), &error)

@@ -38,7 +38,7 @@ pub(crate) async fn scrub<E: Env>(shared: &Rc<Shared<E>>, bytes_per_second: f64)
         let found = scrub.run().await.err();
         // The file of a segment that has gone is cut short under its readers.
         let counts = |it: &Error| {
-            scrub.should_continue() && it.kind() != Kind::Retry && !it.is_of_shortage()
+            scrub.should_continue() && it.kind() != Kind::Retry && !it.is_resource_exhaustion()
         };
         corruption.extend(found.filter(counts));
     }

@@ -115,7 +115,7 @@ async fn with_retries<E: Env, T>(
     let mut pause_ms = SHORTAGE_PAUSE_MS;
     loop {
         match work().await {
-            Err(error) if Error::is_shortage(&error) || is_of_memory(&error) => {
+            Err(error) if Error::is_out_of_resources(&error) || is_of_memory(&error) => {
                 shared.env.sleep(Duration::from_millis(pause_ms)).await;
                 pause_ms = (pause_ms * 2).min(SEAL_PAUSE_MAX_MS);
             }

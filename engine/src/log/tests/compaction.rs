@@ -448,7 +448,7 @@ fn a_full_disk_is_not_filled_at_every_look() {
     world.sim.disk().set_room(used + 200);
     assert!(dirty_ratio(&world, &log).is_some());
     let refused = try_compact(&world, &log).expect_err("there is no room");
-    assert!(refused.is_of_shortage(), "{refused}");
+    assert!(refused.is_resource_exhaustion(), "{refused}");
     assert_eq!(world.sim.disk().used_bytes(), used, "it is given back");
     world.sim.disk().set_room(usize::MAX);
     for (wait_s, due) in [(0, false), (290, false), (11, true)] {
@@ -556,7 +556,7 @@ fn whatever_fails_in_a_cleaning_the_log_reads_the_same() {
             }
             if log.failure().is_some() {
                 failed += 1;
-            } else if outcome.is_err_and(|error| error.is_of_shortage()) {
+            } else if outcome.is_err_and(|error| error.is_resource_exhaustion()) {
                 assert_eq!(leftovers(&world), Vec::<String>::new(), "{what}");
                 while compact(&world, &log) {}
                 assert_eq!(expected(&world, &log), before, "{what}");

@@ -117,7 +117,7 @@ fn a_start_that_has_moved_is_told_though_something_was_short() {
         world.sim.disk().fail(FaultPoint::Other, after, libc::ENOSPC);
         let outcome = try_apply(&world, &log);
         assert_eq!(told.get(), log.offsets().log_start(), "after {after}");
-        cut_short += usize::from(outcome.is_err_and(|error| error.is_of_shortage()));
+        cut_short += usize::from(outcome.is_err_and(|error| error.is_resource_exhaustion()));
     }
     assert!(cut_short > 4, "{cut_short}");
     for after in 0..8 {
@@ -155,7 +155,7 @@ fn a_deleted_partition_goes_though_no_descriptor_was_left() {
     let log = filled(&world, &small_segments());
     world.sim.disk().fail_until_healed(FaultPoint::Descriptor, libc::EMFILE);
     let error = world.sim.block_on(async move { log.delete().await }).expect_err("not durable");
-    assert!(error.is_of_shortage(), "{error}");
+    assert!(error.is_resource_exhaustion(), "{error}");
     let names = || world.sim.disk().names(Path::new("/data"));
     assert!(names().iter().all(|name| is_deleted_name(name)), "{:?}", names());
     world.sim.advance(Duration::from_secs(10));

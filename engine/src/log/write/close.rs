@@ -29,7 +29,7 @@ pub(crate) async fn quiesce<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
             drained => drained?,
         }
         match seal_last(shared).await {
-            Err(error) if Error::is_shortage(&error) => {}
+            Err(error) if Error::is_out_of_resources(&error) => {}
             sealed => sealed.map_err(|error| fail(shared, &error))?,
         }
     }

@@ -81,7 +81,7 @@ async fn check<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
             (*syncs_left, next) = (left, Next::MoveToBack);
         }
         match run_task(shared, task).await {
-            Err(error) if !Error::is_shortage(&error) => {
+            Err(error) if !Error::is_out_of_resources(&error) => {
                 shared.fail_io("write the durable-end file or a recovery point", &error)
             }
             _done_or_put_off => {}

@@ -91,7 +91,7 @@ pub(crate) fn start_ahead<E: Env>(shared: &Rc<Shared<E>>) {
 async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     match extend(&shared, base).await {
         Ok(()) => out_of_space::end(&shared),
-        Err(error) if Error::is_shortage(&error) => match wanted {
+        Err(error) if Error::is_out_of_resources(&error) => match wanted {
             Wanted::Now => out_of_space::begin(&shared, &error),
             Wanted::Ahead => out_of_space::postpone_preallocation(&shared),
         },

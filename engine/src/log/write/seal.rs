@@ -51,7 +51,7 @@ pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>) {
         shared.state.borrow_mut().tasks.sealer.end_sealing();
         match result {
             Ok(()) => {}
-            Err(error) if Error::is_shortage(&error) => retry_later(&shared),
+            Err(error) if Error::is_out_of_resources(&error) => retry_later(&shared),
             Err(error) => shared.fail_io("seal a segment", &error),
         }
         shared.changed.notify();

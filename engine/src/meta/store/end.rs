@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// `start`, the first bytes of a new log, with the room ahead of them.
-pub(super) fn with_room(start: &[u8]) -> Vec<u8> {
+pub(super) fn with_preallocation(start: &[u8]) -> Vec<u8> {
     let mut bytes = start.to_vec();
     bytes.resize(start.len() + METADATA_PREALLOCATE_BYTES, 0);
     bytes
@@ -119,7 +119,7 @@ impl Store {
         self.ahead_end = end;
         self.file.write_all_at(&zeros[..count], self.length).or_else(|error| {
             // A file system that writes elsewhere than where the bytes were.
-            if !Error::is_shortage(&error) {
+            if !Error::is_out_of_resources(&error) {
                 return Err(error);
             }
             self.ahead_end = self.length;
@@ -137,7 +137,7 @@ impl Store {
         let missing = zeros.len() - usize::try_from(left).unwrap_or(zeros.len());
         match self.file.write_all_at(&zeros[..missing], self.ahead_end) {
             Ok(()) => self.ahead_end += missing as u64,
-            Err(error) if Error::is_shortage(&error) => {}
+            Err(error) if Error::is_out_of_resources(&error) => {}
             Err(error) => return Err(failed(&self.path, &error)),
         }
         Ok(())

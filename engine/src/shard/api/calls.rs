@@ -17,7 +17,7 @@ use crate::{
 
 /// An answer: where, when, and under which leader; -1 for what does not apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CallAnswer {
+pub struct CallResponse {
     /// Offset, or -1 when there is none.
     pub offset: i64,
     /// Timestamp of the record in milliseconds, or -1.
@@ -26,7 +26,11 @@ pub struct CallAnswer {
     pub leader_epoch: i32,
 }
 
-impl CallAnswer {
+/// The old name of [`CallResponse`].
+#[deprecated(note = "renamed to `CallResponse`")]
+pub type CallAnswer = CallResponse;
+
+impl CallResponse {
     const NONE: Self = Self { offset: -1, timestamp_ms: -1, leader_epoch: -1 };
 }
 
@@ -37,7 +41,7 @@ impl<E: Env> Shard<E> {
         partition: TopicPartition,
         call: Call,
         argument: i64,
-    ) -> Result<CallAnswer, Failure> {
+    ) -> Result<CallResponse, Failure> {
         let owner = self.owner(partition);
         if owner == self.id() {
             return self.answer(partition, call, argument).await;
@@ -61,10 +65,10 @@ impl<E: Env> Shard<E> {
         partition: TopicPartition,
         call: Call,
         argument: i64,
-    ) -> Result<CallAnswer, Failure> {
+    ) -> Result<CallResponse, Failure> {
         if call == Call::MoveTo {
             let to = usize::try_from(argument).map_err(|_| Failure::Invalid)?;
-            return self.move_to(partition, to).await.map(|()| CallAnswer::NONE);
+            return self.move_to(partition, to).await.map(|()| CallResponse::NONE);
         }
         let found = self.find(partition).ok_or_else(|| self.absence(partition))?;
         found.answer_call(call, argument).await
@@ -82,7 +86,7 @@ impl<E: Env> Shard<E> {
         self.inner.env.spawn(async move {
             let answer = shard.answer(partition, call, argument).await;
             let failure = Failure::code_of(&answer);
-            let answer = answer.unwrap_or(CallAnswer::NONE);
+            let answer = answer.unwrap_or(CallResponse::NONE);
             let result = CallResultCode {
                 failure,
                 offset: answer.offset,
@@ -99,7 +103,7 @@ impl<E: Env> Shard<E> {
         {
             slot.fulfil(match Failure::from_code(result.failure) {
                 Some(failure) => Err(failure),
-                None => Ok(CallAnswer {
+                None => Ok(CallResponse {
                     offset: result.offset,
                     timestamp_ms: result.timestamp_ms,
                     leader_epoch: result.leader_epoch,
@@ -110,15 +114,15 @@ impl<E: Env> Shard<E> {
 }
 
 impl<E: Env> Partition<E> {
-    async fn answer_call(&self, call: Call, argument: i64) -> Result<CallAnswer, Failure> {
+    async fn answer_call(&self, call: Call, argument: i64) -> Result<CallResponse, Failure> {
         let marks = self.log().offsets();
-        let at = |offset: Offset| CallAnswer {
+        let at = |offset: Offset| CallResponse {
             offset: offset.0,
             timestamp_ms: -1,
             leader_epoch: self.epoch().0,
         };
         match call {
-            Call::Earliest => Ok(CallAnswer {
+            Call::Earliest => Ok(CallResponse {
                 leader_epoch: self.log().epoch_at(marks.log_start()).unwrap_or(self.epoch()).0,
                 ..at(marks.log_start())
             }),
@@ -134,7 +138,7 @@ impl<E: Env> Partition<E> {
             Call::EpochEnd => {
                 let asked = LeaderEpoch(i32::try_from(argument).unwrap_or(i32::MAX));
                 let end = self.epoch_end(asked);
-                Ok(end.map_or(CallAnswer::NONE, |(epoch, end)| CallAnswer {
+                Ok(end.map_or(CallResponse::NONE, |(epoch, end)| CallResponse {
                     offset: end.0,
                     timestamp_ms: -1,
                     leader_epoch: epoch.0,
@@ -146,21 +150,21 @@ impl<E: Env> Partition<E> {
     fn found(
         &self,
         found: crate::error::Result<Option<crate::batch::TimestampedOffset>>,
-    ) -> Result<CallAnswer, Failure> {
+    ) -> Result<CallResponse, Failure> {
         let Some(found) = found.map_err(|error| Failure::from(error.kind()))? else {
-            return Ok(CallAnswer::NONE);
+            return Ok(CallResponse::NONE);
         };
         if found.offset >= self.log().offsets().high_watermark() {
-            return Ok(CallAnswer::NONE);
+            return Ok(CallResponse::NONE);
         }
-        Ok(CallAnswer {
+        Ok(CallResponse {
             offset: found.offset.0,
             timestamp_ms: found.timestamp_ms,
             leader_epoch: self.log().epoch_at(found.offset).unwrap_or(self.epoch()).0,
         })
     }
 
-    async fn delete_records(&self, argument: i64) -> Result<CallAnswer, Failure> {
+    async fn delete_records(&self, argument: i64) -> Result<CallResponse, Failure> {
         let high_watermark = self.log().offsets().high_watermark();
         let to = if argument == -1 { high_watermark } else { Offset(argument) };
         if to < Offset(0) || to > high_watermark {
@@ -168,6 +172,6 @@ impl<E: Env> Partition<E> {
         }
         let _change = self.append_pause.change().await;
         let start = self.log().delete_records(to).await.map_err(|e| Failure::from(e.kind()))?;
-        Ok(CallAnswer { offset: start.0, ..CallAnswer::NONE })
+        Ok(CallResponse { offset: start.0, ..CallResponse::NONE })
     }
 }

@@ -224,7 +224,7 @@ impl<E: Env> Shard<E> {
         // also on a disk that has failed by then, until the partition is open.
         self.inner.unopened.note_try(at, partition);
         let begun = self.identify(at, name, partition).await;
-        if begun.as_ref().is_err_and(Error::is_of_shortage) {
+        if begun.as_ref().is_err_and(Error::is_resource_exhaustion) {
             // Lets the next attempt choose another disk. A non-empty directory stays.
             let directory = &self.inner.directories[at];
             let _may_stay = directory.disk.remove_dir(&directory.path.join(name)).await;

@@ -111,7 +111,7 @@ impl<E: Env> Shard<E> {
     }
 
     fn note_uncleared(&self, at: usize, error: &io::Error) {
-        let is_short = Error::is_shortage(error);
+        let is_short = Error::is_out_of_resources(error);
         let mut uncleared = self.inner.uncleared.borrow_mut();
         let known = if is_short { !uncleared.insert(at) } else { uncleared.remove(&at) };
         // A shortage was told when it began.
@@ -174,7 +174,7 @@ impl<E: Env> Shard<E> {
         let names: Vec<_> = own.into_iter().chain([aside]).collect();
         for error in self.delete_directories(&leftover, &names).await {
             // The same shortage was told when it began.
-            if !error.is_of_shortage() {
+            if !error.is_resource_exhaustion() {
                 report_failure(&leftover.name, &error);
             }
             self.keep_if_short(&leftover, &error);
@@ -187,7 +187,7 @@ impl<E: Env> Shard<E> {
             let found = identity::find(&directory.disk, &directory.path.join(&leftover.name)).await;
             let in_the_way = match found {
                 Ok(found) => found.topic() == Some(leftover.topic),
-                Err(error) => error.is_of_shortage(),
+                Err(error) => error.is_resource_exhaustion(),
             };
             if in_the_way {
                 return true;
@@ -220,13 +220,13 @@ impl<E: Env> Shard<E> {
     }
 
     fn keep_if_short(&self, leftover: &Leftover, error: &Error) {
-        if error.is_of_shortage() {
+        if error.is_resource_exhaustion() {
             self.inner.leftovers.borrow_mut().keep(leftover.clone());
         }
     }
 }
 
 fn report_failure(name: &str, error: &Error) {
-    let next = if error.is_of_shortage() { "retrying" } else { "its files stay on disk" };
+    let next = if error.is_resource_exhaustion() { "retrying" } else { "its files stay on disk" };
     crate::notice!("millrace: cannot delete partition {name}: {error}; {next}");
 }

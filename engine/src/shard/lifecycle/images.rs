@@ -217,7 +217,7 @@ impl<E: Env> Shard<E> {
                 });
             }
             let opened = join.wait().await.into_iter().flatten();
-            outcome = opened.map(excuse_damage).fold(outcome, Result::and);
+            outcome = opened.map(tolerate_corruption).fold(outcome, Result::and);
         }
         outcome
     }
@@ -241,7 +241,7 @@ impl<E: Env> Shard<E> {
             if self.inner.unopened.is_given_up(partition) {
                 continue;
             }
-            outcome = outcome.and(excuse_damage(self.open_or_note(topic, partition).await));
+            outcome = outcome.and(tolerate_corruption(self.open_or_note(topic, partition).await));
         }
         outcome
     }
@@ -332,6 +332,6 @@ impl<E: Env> Shard<E> {
 }
 
 /// Damage is reported, and no fault of the disk: the other partitions are served.
-fn excuse_damage(opened: Result<()>) -> Result<()> {
+fn tolerate_corruption(opened: Result<()>) -> Result<()> {
     opened.or_else(|error| if error.kind() == Kind::Corrupt { Ok(()) } else { Err(error) })
 }

@@ -44,16 +44,16 @@ impl<E: Env> Shard<E> {
     /// Has it let go of what holds it in turn, when a simulation kills its tasks.
     #[cfg(test)]
     pub(in crate::shard) fn end_with_its_tasks(&self) {
-        struct Life<E: Env>(Shard<E>);
-        impl<E: Env> Drop for Life<E> {
+        struct ShardGuard<E: Env>(Shard<E>);
+        impl<E: Env> Drop for ShardGuard<E> {
             fn drop(&mut self) {
                 self.0.inner.partitions.take();
                 self.0.inner.coordinators.forget();
             }
         }
-        let life = Life(self.clone());
+        let guard = ShardGuard(self.clone());
         self.inner.env.spawn(async move {
-            let _life = life;
+            let _guard = guard;
             std::future::pending::<()>().await;
         });
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{calls::CallAnswer, *};
+use super::{calls::CallResponse, *};
 use crate::{
     config::{BrokerConfig, Sources},
     meta::{Command, NewTopic, Record, State},
@@ -39,7 +39,7 @@ fn started<T: Future<Output = ()> + 'static>(
     shards.expect("starts").join().expect("ends");
 }
 
-async fn latest(shard: &Shard<RealEnv>, topic: TopicId) -> Result<CallAnswer, failure::Failure> {
+async fn latest(shard: &Shard<RealEnv>, topic: TopicId) -> Result<CallResponse, failure::Failure> {
     let partition = TopicPartition { topic, partition: PartitionIndex(0) };
     shard.call(partition, Call::Latest, 0).await
 }

@@ -1,7 +1,7 @@
 //! A shard on a disk that fails: what it could not open stays closed until a restart.
 
 use super::{
-    calls::CallAnswer,
+    calls::CallResponse,
     directories::{NOTES, ORDERS, image},
     *,
 };
@@ -63,7 +63,7 @@ fn delete_records(
     sim: &Sim,
     shard: &Shard<FakeEnv>,
     topic: TopicId,
-) -> Result<CallAnswer, failure::Failure> {
+) -> Result<CallResponse, failure::Failure> {
     let shard = shard.clone();
     sim.block_on(async move { shard.call(of(topic), Call::DeleteRecords, 0).await })
 }

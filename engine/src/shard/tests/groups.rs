@@ -12,7 +12,7 @@ use crate::{
         OFFSETS_TOPIC, State,
         assignor::Assignment,
         call::{
-            Answer, Call, Caller, CommitOffsets, Committed, FetchOffsets, Join as JoinGroup,
+            Call, Caller, CommitOffsets, Committed, FetchOffsets, GroupResponse, Join as JoinGroup,
             Joined, Opaque, Outcome, Refusal, Sync, consumer::HeartbeatRequest,
         },
         record,
@@ -75,7 +75,7 @@ fn commit(topic: &str, offset: i64) -> Call {
 }
 
 fn done() -> Outcome {
-    Ok(Answer::Committed(vec![Ok(())]))
+    Ok(GroupResponse::Committed(vec![Ok(())]))
 }
 
 fn fetch() -> Call {
@@ -85,7 +85,7 @@ fn fetch() -> Call {
 /// All that the group has committed.
 fn committed(world: &World) -> Vec<Committed> {
     match ask(world, fetch()) {
-        Ok(Answer::Offsets(offsets)) => offsets,
+        Ok(GroupResponse::Offsets(offsets)) => offsets,
         other => panic!("{other:?}"),
     }
 }
@@ -111,14 +111,14 @@ fn lead(group: &str, joined: &Joined, assignment: &[u8]) -> Call {
 
 fn joined(outcome: Outcome) -> Joined {
     match outcome {
-        Ok(Answer::Joined(joined)) => *joined,
+        Ok(GroupResponse::Joined(joined)) => *joined,
         other => panic!("{other:?}"),
     }
 }
 
 fn state(world: &World) -> State {
     match ask(world, Call::Describe(READERS.to_owned())) {
-        Ok(Answer::Described(described)) => described.state,
+        Ok(GroupResponse::Described(described)) => described.state,
         other => panic!("{other:?}"),
     }
 }
@@ -247,7 +247,7 @@ fn a_call_waits_for_the_log_but_not_for_ever() {
     world.shard.find(partition_of(OFFSETS)).expect("open").unstall();
     world.pass(1);
     let found = late.borrow_mut().take().expect("the log is read");
-    let Ok(Answer::Offsets(found)) = found else { panic!("{found:?}") };
+    let Ok(GroupResponse::Offsets(found)) = found else { panic!("{found:?}") };
     assert!(found[0].offset >= acknowledged);
 }
 
@@ -266,7 +266,7 @@ fn a_log_that_cannot_be_read_is_read_again_at_a_later_call() {
                 assert_eq!(refusal, Refusal::Unreadable);
                 unreadable += usize::from(is_open);
             }
-            found => assert_eq!(found, Ok(Answer::Offsets(vec![offset_of("orders", 7)]))),
+            found => assert_eq!(found, Ok(GroupResponse::Offsets(vec![offset_of("orders", 7)]))),
         }
         world.pass(60);
         assert_eq!(committed(&world), [offset_of("orders", 7)]);
@@ -316,7 +316,7 @@ fn who_joins_before_an_assignment_is_on_the_disk_has_nobody_begin_with_it() {
         world.sim.settle();
         match part.take() {
             Some(Err(Refusal::RebalanceInProgress)) => refused += 1,
-            Some(Ok(Answer::Synced(_))) => told += 1,
+            Some(Ok(GroupResponse::Synced(_))) => told += 1,
             other => panic!("{other:?}"),
         }
     }
@@ -343,7 +343,7 @@ fn what_takes_long_is_done_elsewhere_and_heard_of_later() {
     let refused = ask(&world, beat(0, Some("(")));
     assert!(matches!(refused, Err(Refusal::InvalidExpression(_))), "{refused:?}");
     let told = |call| match ask(&world, call) {
-        Ok(Answer::Beaten(beaten)) => {
+        Ok(GroupResponse::Beaten(beaten)) => {
             (beaten.epoch, beaten.assignment.map(|all| all.into_keys().collect::<Vec<_>>()))
         }
         other => panic!("{other:?}"),
@@ -447,7 +447,7 @@ fn a_group_too_large_for_a_record_is_refused_alone() {
     assert_eq!(outcome, Err(Refusal::GroupTooLarge));
     assert_eq!(*other.borrow(), None, "it goes on to wait");
     world.pass(4);
-    assert!(matches!(*other.borrow(), Some(Ok(Answer::Joined(_)))));
+    assert!(matches!(*other.borrow(), Some(Ok(GroupResponse::Joined(_)))));
 }
 
 /// Two shards with a partition of `__consumer_offsets` each. The other one stops while a call of
@@ -492,7 +492,7 @@ async fn call_both(shard: &Shard<RealEnv>, phase: &std::sync::atomic::AtomicUsiz
         assert_eq!(shard.call_group(coordinator, Call::CommitOffsets(commit)).await, done());
         let fetch = FetchOffsets { group: group.to_owned(), ..FetchOffsets::default() };
         let found = shard.call_group(coordinator, Call::FetchOffsets(fetch)).await;
-        assert_eq!(found, Ok(Answer::Offsets(vec![offset_of("orders", 7)])));
+        assert_eq!(found, Ok(GroupResponse::Offsets(vec![offset_of("orders", 7)])));
     }
     let (group, coordinator) = groups[usize::from(owners[1] != shard.id())];
     let mut waiting = std::pin::pin!(shard.call_group(coordinator, join(group)));

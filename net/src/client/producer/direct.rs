@@ -22,7 +22,7 @@ use super::{
     accumulator::{Added, Done, Verdict},
     batch::{Appended, Batch},
     control::new_producer_id,
-    request::{Answer, Contents, PRODUCE_VERSION_CAP, Request, invalid_response, places},
+    request::{Contents, PRODUCE_VERSION_CAP, ProduceOutcome, Request, invalid_response, places},
     slot_of,
     state::{State, Work},
     wall_ms,
@@ -249,7 +249,7 @@ impl<T> DirectProducer<T> {
         {
             connection.received.push(piece);
             while let Some(frame) = next_frame(&mut connection.received)? {
-                let answer = Answer::take(&frame, &mut connection.in_flight)?;
+                let answer = ProduceOutcome::take(&frame, &mut connection.in_flight)?;
                 let outcomes = answer.outcomes(&self.state.queues);
                 self.state.settle(node, outcomes, &mut self.done);
             }

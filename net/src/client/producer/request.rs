@@ -81,14 +81,14 @@ impl<'p> Contents<'p> {
 }
 
 /// The batches of a request, and what the broker said of each partition.
-pub struct Answer<O> {
+pub struct ProduceOutcome<O> {
     /// How long the broker asks to be left alone (KIP-219).
     pub throttle_time_ms: i32,
     batches: Vec<Batch<O>>,
     verdicts: Vec<(Arc<str>, i32, Verdict)>,
 }
 
-impl<O> Answer<O> {
+impl<O> ProduceOutcome<O> {
     /// Takes the first of `in_flight` if `frame` is its answer; else fails with
     /// [`invalid_response`].
     pub fn take(frame: &Chain, in_flight: &mut VecDeque<Request<O>>) -> Result<Self> {

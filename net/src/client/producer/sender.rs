@@ -14,7 +14,7 @@ use super::{
     accumulator::Verdict,
     batch::{Appended, Batch},
     control::spawn,
-    request::{Answer, Contents, PRODUCE_VERSION_CAP, Request, invalid_response, places},
+    request::{Contents, PRODUCE_VERSION_CAP, ProduceOutcome, Request, invalid_response, places},
     state::{Shared, Work},
 };
 use crate::{
@@ -182,7 +182,7 @@ fn receive_one(
     let frame = reader.receive(None)?;
     let mut guard = in_flight.lock().unwrap_or_else(PoisonError::into_inner);
     let waiting = guard.as_mut().ok_or_else(|| invalid_response("the connection is closed"))?;
-    let answer = Answer::take(&frame, waiting)?;
+    let answer = ProduceOutcome::take(&frame, waiting)?;
     drop(guard);
     let throttle_time_ms = answer.throttle_time_ms;
     let outcomes = answer.outcomes(&shared.lock().queues);

@@ -166,21 +166,21 @@ impl<'a> Element<'a> for PartitionData<'a> {
     const MIN_BYTES: usize = 24;
 
     fn read(cursor: &mut Cursor<'a>, version: i16) -> Result<Self, DecodeError> {
-        let (mut partition, records_bytes) = read_marks(cursor, version)?;
+        let (mut partition, records_bytes) = read_partition_header(cursor, version)?;
         partition.records = cursor.take_chain(records_bytes)?;
         cursor.tags(|tag, field| partition.read_tag(tag, field, version))?;
         Ok(partition)
     }
 
     fn skip(cursor: &mut Cursor<'a>, version: i16) -> Result<(), DecodeError> {
-        let (mut partition, records_bytes) = read_marks(cursor, version)?;
+        let (mut partition, records_bytes) = read_partition_header(cursor, version)?;
         cursor.skip(records_bytes)?;
         cursor.tags(|tag, field| partition.read_tag(tag, field, version))
     }
 }
 
 /// All that comes before the records, and how many bytes of them there are.
-fn read_marks<'a>(
+fn read_partition_header<'a>(
     cursor: &mut Cursor<'a>,
     version: i16,
 ) -> Result<(PartitionData<'a>, usize), DecodeError> {

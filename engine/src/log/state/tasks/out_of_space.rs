@@ -6,12 +6,12 @@ use std::{cell::Cell, rc::Rc};
 use crate::error::Error;
 
 /// The error of a log that is out of space. The volume counts the log for as long as this exists.
-struct Shortage {
+struct OutOfSpaceError {
     error: Error,
     count: Rc<Cell<usize>>,
 }
 
-impl Drop for Shortage {
+impl Drop for OutOfSpaceError {
     fn drop(&mut self) {
         let count = self.count.get();
         assert!(count > 0, "each was counted once");
@@ -22,7 +22,7 @@ impl Drop for Shortage {
 /// The out-of-space state of one log. The retry task outlives a shortage until its next wake-up.
 #[derive(Default)]
 pub(crate) struct OutOfSpace {
-    shortage: Option<Shortage>,
+    shortage: Option<OutOfSpaceError>,
     is_retrying: bool,
 }
 
@@ -31,7 +31,7 @@ impl OutOfSpace {
     /// the caller must spawn the retry task.
     pub(crate) fn begin(&mut self, error: Error, count: &Rc<Cell<usize>>) -> bool {
         count.set(count.get() + 1);
-        self.shortage = Some(Shortage { error, count: count.clone() });
+        self.shortage = Some(OutOfSpaceError { error, count: count.clone() });
         !std::mem::replace(&mut self.is_retrying, true)
     }
 

@@ -201,7 +201,7 @@ impl World {
             let cleaned = log.compact(&limits).await;
             let explained = |error: Error| {
                 // A file that could not be opened leaves the log as it is.
-                let left_alone = error.kind() == Kind::Corrupt || error.is_of_shortage();
+                let left_alone = error.kind() == Kind::Corrupt || error.is_resource_exhaustion();
                 assert!(left_alone || log.failure().is_some(), "{error}");
             };
             cleaned.map(drop).unwrap_or_else(explained);
@@ -232,7 +232,7 @@ impl World {
         match self.sim.block_on(async move { log.delete_records(to).await }) {
             Ok(start) => self.deleted_to = self.deleted_to.max(start),
             Err(error) => {
-                assert!(error.is_of_shortage() || self.log.failure().is_some(), "{error}");
+                assert!(error.is_resource_exhaustion() || self.log.failure().is_some(), "{error}");
             }
         }
     }

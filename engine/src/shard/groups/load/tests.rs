@@ -5,7 +5,7 @@ use crate::{
     batch::{BatchBuilder, BatchOptions, NewRecord},
     group::{
         Now, Ticket,
-        call::{Answer, Call, Committed, FetchOffsets},
+        call::{Call, Committed, FetchOffsets, GroupResponse},
     },
     io::{buf::Slice, fake::Sim},
 };
@@ -54,7 +54,7 @@ impl Batches {
         let fetch = FetchOffsets { group: GROUP.to_owned(), ..FetchOffsets::default() };
         let call = Call::FetchOffsets(fetch);
         let mut actions = coordinator.call(Now::default(), Ticket(1), [0; 16], call);
-        let Some((_, Ok(Answer::Offsets(offsets)))) = actions.answers.pop() else {
+        let Some((_, Ok(GroupResponse::Offsets(offsets)))) = actions.answers.pop() else {
             panic!("offsets are told at once")
         };
         Ok(offsets.into_iter().map(|one| (one.topic.to_string(), one.offset)).collect())

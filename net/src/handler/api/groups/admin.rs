@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use millrace_engine::{
     group::{
         OFFSETS_TOPIC, State,
-        call::{Answer, Call, DescribedMember, Listed, Outcome, Refusal},
+        call::{Call, DescribedMember, GroupResponse, Listed, Outcome, Refusal},
     },
     types::{PartitionIndex, TopicPartition},
 };
@@ -63,7 +63,7 @@ fn describe(version: i16, group: &str, outcome: Option<Outcome>) -> DescribedGro
         return undescribed(version, group, ErrorCode::InvalidRequest, text);
     };
     match outcome {
-        Ok(Answer::Described(described)) => filled!(DescribedGroup {
+        Ok(GroupResponse::Described(described)) => filled!(DescribedGroup {
             group_id: group.into(),
             group_state: described.state.name().into(),
             protocol_type: described.protocol_type.into(),
@@ -119,7 +119,7 @@ pub(in crate::handler) async fn list_groups(
     let coordinators: Vec<_> = coordinators.filter(|it| broker.is_asked_about(*it)).collect();
     let list = async |coordinator: &TopicPartition| {
         let mut outcome = broker.shard.call_group(*coordinator, Call::List).await;
-        if let Ok(Answer::Listed(groups)) = &mut outcome {
+        if let Ok(GroupResponse::Listed(groups)) = &mut outcome {
             groups.retain(|group| {
                 let has_type = names(&request.types_filter, group.group_type.name());
                 has_type && states.contains(&group.state)
@@ -130,7 +130,9 @@ pub(in crate::handler) async fn list_groups(
     let mut groups = Vec::new();
     for outcome in gather(&broker.describing, &coordinators, list).await {
         match outcome {
-            Some(Ok(Answer::Listed(listed))) => groups.extend(listed.into_iter().map(list_one)),
+            Some(Ok(GroupResponse::Listed(listed))) => {
+                groups.extend(listed.into_iter().map(list_one))
+            }
             // Whoever coordinates those groups lists them; of a log that cannot be read nobody
             // does.
             Some(Err(Refusal::NotCoordinator | Refusal::Unreadable)) => {}
@@ -170,7 +172,7 @@ pub(in crate::handler) async fn delete_groups(
     let groups = once(&request.groups_names);
     let delete = async |group: &&str| {
         let error = match ask(broker, Call::Delete((*group).to_owned())).await {
-            Ok(Answer::Deleted) => ErrorCode::None,
+            Ok(GroupResponse::Deleted) => ErrorCode::None,
             Ok(_) => ErrorCode::UnknownServerError,
             Err(refusal) => code_of_group_refusal(&refusal),
         };

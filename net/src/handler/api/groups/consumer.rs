@@ -5,7 +5,7 @@ use millrace_engine::{
     group::{
         assignor::Assignment,
         call::{
-            Answer, Call, Outcome, Refusal,
+            Call, GroupResponse, Outcome, Refusal,
             consumer::{DescribedConsumer, HeartbeatRequest, HeartbeatResponse, epoch},
         },
     },
@@ -121,7 +121,7 @@ pub(in crate::handler) async fn consumer_group_heartbeat(
     };
     let group = beat.group.clone();
     match ask(broker, Call::Beat(Box::new(beat))).await {
-        Ok(Answer::Beaten(beaten)) => accepted(*beaten),
+        Ok(GroupResponse::Beaten(beaten)) => accepted(*beaten),
         Ok(_) => refused(ErrorCode::UnknownServerError, ""),
         Err(refusal) => refused(code_of_group_refusal(&refusal), &reason(&group, &refusal)),
     }
@@ -205,7 +205,7 @@ fn describe_one(image: &Image, group: &str, outcome: Option<Outcome>) -> Describ
         return undescribed(group, ErrorCode::InvalidRequest, text);
     };
     let described = match outcome {
-        Ok(Answer::ConsumersDescribed(described)) => *described,
+        Ok(GroupResponse::ConsumersDescribed(described)) => *described,
         Ok(_) => return undescribed(group, ErrorCode::UnknownServerError, ""),
         Err(refusal) => {
             let text = reason(group, &refusal);

@@ -7,7 +7,7 @@
 use std::future::Future;
 
 use millrace_engine::group::call::{
-    Answer, Committed, Described, DescribedMember, Listed, Outcome,
+    Committed, Described, DescribedMember, GroupResponse, Listed, Outcome,
     consumer::{DescribedConsumer, DescribedConsumers},
 };
 
@@ -65,10 +65,10 @@ where
 /// the response does, whichever is more.
 fn held_bytes(outcome: &Outcome) -> usize {
     let told = match outcome {
-        Ok(Answer::Offsets(offsets)) => offsets.iter().map(offset_bytes).sum(),
-        Ok(Answer::Described(group)) => described_bytes(group),
-        Ok(Answer::ConsumersDescribed(group)) => consumers_bytes(group),
-        Ok(Answer::Listed(groups)) => groups.iter().map(listed_bytes).sum(),
+        Ok(GroupResponse::Offsets(offsets)) => offsets.iter().map(offset_bytes).sum(),
+        Ok(GroupResponse::Described(group)) => described_bytes(group),
+        Ok(GroupResponse::ConsumersDescribed(group)) => consumers_bytes(group),
+        Ok(GroupResponse::Listed(groups)) => groups.iter().map(listed_bytes).sum(),
         _ => 0,
     };
     size_of::<Option<Outcome>>() + told
@@ -123,7 +123,7 @@ mod tests {
         let metadata = "x".repeat(text_bytes).into();
         let topic = Arc::default();
         let one = Committed { topic, partition: 0, offset: 1, leader_epoch: -1, metadata };
-        Ok(Answer::Offsets(vec![one]))
+        Ok(GroupResponse::Offsets(vec![one]))
     }
 
     /// Polls `future` so often that whoever waits for nobody is done.

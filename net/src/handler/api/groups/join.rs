@@ -1,6 +1,6 @@
 //! JoinGroup (key 11): a member joins the next generation of a classic group.
 
-use millrace_engine::group::call::{Answer, Call, Join, Joined, JoinedMember, Refusal};
+use millrace_engine::group::call::{Call, GroupResponse, Join, Joined, JoinedMember, Refusal};
 
 use super::{Broker, ask, bytes, code_for_member, opaque, text};
 use crate::{
@@ -70,7 +70,7 @@ pub(in crate::handler) async fn join_group(broker: &Broker, joining: Joining) ->
         Err(refusal) => Err(refusal),
     };
     match outcome {
-        Ok(Answer::Joined(joined)) => accepted(version, *joined),
+        Ok(GroupResponse::Joined(joined)) => accepted(version, *joined),
         Ok(_) => refused(version, member_id, ErrorCode::UnknownServerError),
         Err(Refusal::MemberIdRequired(member_id)) => {
             refused(version, member_id, ErrorCode::MemberIdRequired)

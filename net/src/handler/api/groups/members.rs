@@ -1,6 +1,6 @@
 //! Heartbeat (key 12) and LeaveGroup (key 13), for members of classic groups.
 
-use millrace_engine::group::call::{Answer, Call, Leave, Leaver, Refusal};
+use millrace_engine::group::call::{Call, GroupResponse, Leave, Leaver, Refusal};
 
 use super::{Broker, ask, caller, code_for_member, code_of, text};
 use crate::{
@@ -27,7 +27,7 @@ pub(in crate::handler) async fn heartbeat(
     let caller = caller(&request.group_id, request.generation_id, &request.member_id, instance_id);
     let error = match ask(broker, Call::Heartbeat(caller)).await {
         // As in Kafka: where the group is still being read, its members are believed.
-        Ok(Answer::Alive) | Err(Refusal::Unavailable) => ErrorCode::None,
+        Ok(GroupResponse::Alive) | Err(Refusal::Unavailable) => ErrorCode::None,
         Ok(_) => ErrorCode::UnknownServerError,
         Err(refusal) => code_for_member(&refusal),
     };
@@ -53,7 +53,7 @@ pub(in crate::handler) async fn leave_group(
     };
     let leave = Leave { group: request.group_id.to_string(), members: members.clone() };
     match ask(broker, Call::Leave(leave)).await {
-        Ok(Answer::Left(each)) => left(version, members, each.iter().map(code_of)),
+        Ok(GroupResponse::Left(each)) => left(version, members, each.iter().map(code_of)),
         Ok(_) => filled!(LeaveGroupResponse { error_code: ErrorCode::UnknownServerError.code() }),
         // As Kafka has it, that is said of each of them.
         Err(Refusal::NoSuchGroup | Refusal::UnknownMember) => {

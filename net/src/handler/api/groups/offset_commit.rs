@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_engine::group::call::{
-    Answer, Call, CommitOffsets, Committed, DeleteOffsets, Refusal,
+    Call, CommitOffsets, Committed, DeleteOffsets, GroupResponse, Refusal,
 };
 
 use super::{Broker, ask, caller, code_of, code_of_group_refusal, name_of, topic_of};
@@ -111,7 +111,7 @@ async fn commit(broker: &Broker, version: i16, offsets: CommitOffsets) -> Vec<Er
         return Vec::new();
     }
     match ask(broker, Call::CommitOffsets(offsets)).await {
-        Ok(Answer::Committed(each)) => each.iter().map(code_of).collect(),
+        Ok(GroupResponse::Committed(each)) => each.iter().map(code_of).collect(),
         Ok(_) => Vec::new(),
         Err(Refusal::NoSuchGroup) if version < NO_GROUP_SINCE => {
             vec![ErrorCode::IllegalGeneration; count]
@@ -137,7 +137,7 @@ pub(in crate::handler) async fn offset_delete(
     let delete =
         DeleteOffsets { group: request.group_id.to_string(), partitions: partitions.collect() };
     let mut codes = match ask(broker, Call::DeleteOffsets(delete)).await {
-        Ok(Answer::OffsetsDeleted(each)) => each.into_iter().map(|done| code_of(&done)),
+        Ok(GroupResponse::OffsetsDeleted(each)) => each.into_iter().map(|done| code_of(&done)),
         Ok(_) => return refused(ErrorCode::UnknownServerError),
         Err(refusal) => return refused(code_of_group_refusal(&refusal)),
     };

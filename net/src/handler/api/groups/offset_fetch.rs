@@ -7,7 +7,7 @@ use std::{
 };
 
 use millrace_engine::{
-    group::call::{Answer, Call, Committed, FetchOffsets, Outcome},
+    group::call::{Call, Committed, FetchOffsets, GroupResponse, Outcome},
     meta::Image,
 };
 
@@ -143,7 +143,7 @@ fn answer(
     outcome: Option<Outcome>,
 ) -> OffsetFetchResponseGroup {
     let offsets = match outcome {
-        Some(Ok(Answer::Offsets(offsets))) => offsets,
+        Some(Ok(GroupResponse::Offsets(offsets))) => offsets,
         Some(Ok(_)) => return refused(version, group, ErrorCode::UnknownServerError),
         Some(Err(refusal)) => return refused(version, group, code_of_group_refusal(&refusal)),
         None => return refused(version, group, ErrorCode::InvalidRequest),

@@ -1,6 +1,6 @@
 //! SyncGroup (key 14): the leader sends the assignment, and each member receives its part.
 
-use millrace_engine::group::call::{Answer, Call, Refusal, Sync};
+use millrace_engine::group::call::{Call, GroupResponse, Refusal, Sync};
 
 use super::{Broker, ask, bytes, caller, code_for_member, opaque, text};
 use crate::{
@@ -48,7 +48,7 @@ pub(in crate::handler) async fn sync_group(
         Err(refusal) => Err(refusal),
     };
     match outcome {
-        Ok(Answer::Synced(synced)) => filled!(SyncGroupResponse {
+        Ok(GroupResponse::Synced(synced)) => filled!(SyncGroupResponse {
             protocol_type: synced.protocol_type.map(Into::into),
             protocol_name: synced.protocol.map(Into::into),
             assignment: bytes(synced.assignment),

@@ -87,12 +87,12 @@ impl World {
         let now_ms = self.rig.now.monotonic_ms;
         let client = &mut self.clients[at];
         match outcome {
-            Ok(Answer::Joined(joined)) => {
+            Ok(GroupResponse::Joined(joined)) => {
                 client.member_id.clone_from(&joined.member_id);
                 client.epoch = joined.generation;
                 self.older(at).joined = Some(*joined);
             }
-            Ok(Answer::Synced(synced)) => {
+            Ok(GroupResponse::Synced(synced)) => {
                 let named = parse_assignment(&synced.assignment).expect("as it was written");
                 client.told = named.into_values().flatten().collect();
                 client.heard_ms = now_ms;
