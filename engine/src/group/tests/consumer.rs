@@ -283,7 +283,7 @@ fn members_commit_with_the_epoch_that_they_have() {
     assert_eq!(rig.ask(fetch(Some(("c", 2)))), Err(Refusal::UnknownMember));
     for asker in [None, Some(("b", 2))] {
         assert!(
-            matches!(rig.ask(fetch(asker)), Ok(GroupResponse::Offsets(offsets)) if offsets.len() == 1)
+            matches!(rig.ask(fetch(asker)), Ok(GroupResponse::Offsets(found)) if found.len() == 1)
         );
     }
 }

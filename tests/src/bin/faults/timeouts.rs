@@ -47,8 +47,8 @@ mod tests {
 
     #[test]
     fn work_that_hangs_or_panics_is_an_error() {
-        assert!(within(POLL_INTERVAL, || thread::sleep(STEP_LIMIT)).is_err());
-        assert!(within(STEP_LIMIT, || panic!("planted")).is_err());
-        assert_eq!(within(STEP_LIMIT, || 1).ok(), Some(1));
+        assert!(within(POLL_INTERVAL, || thread::sleep(speed::TIMEOUT)).is_err());
+        assert!(within(speed::TIMEOUT, || panic!("planted")).is_err());
+        assert_eq!(within(speed::TIMEOUT, || 1).ok(), Some(1));
     }
 }
