@@ -51,7 +51,7 @@ pub fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, Str
     let [one, several] = ["log.dir", "log.dirs"].map(|name| facts.remove(name));
     for (number, path) in (1..).zip(several.or(one).iter().flat_map(|paths| paths.split(','))) {
         let found = pid.and_then(|pid| host::file_system(pid, path.trim()));
-        let found = found.unwrap_or_else(|| "unknown (not a local broker)".to_owned());
+        let found = found.unwrap_or_else(|| "not seen from here".to_owned());
         facts.insert(format!("file system of log directory {number}"), found);
     }
     Ok(facts)

@@ -98,7 +98,7 @@ impl Serve {
     pub fn run(self) -> Outcome {
         let config = self.settings.load()?;
         // Before the log's writer thread starts, so that it runs on the chosen CPUs too.
-        let resources = Resources::claim(&config)?;
+        let resources = Resources::claim(&config).inspect_err(|_| warn_about(&config))?;
         let format = if config.logging_json { Format::Json } else { Format::Text };
         let logging = Logging::start(format)
             .map_err(|error| Failure::line(format!("cannot start logging: {error}")))?;
@@ -116,6 +116,7 @@ impl Serve {
             logging.announce("Stop it with Ctrl-C.");
         }
         let outcome = running.wait();
+        logging.exiting();
         watch.end();
         let hops = outcome?;
         let text = format!("stopped; the shards sent each other {hops} messages");
@@ -124,11 +125,15 @@ impl Serve {
     }
 }
 
-/// Starts the broker, and returns when it serves clients.
-fn start(config: BrokerConfig, resources: &Resources) -> Outcome<(broker::Running, Watch)> {
+fn warn_about(config: &BrokerConfig) {
     for line in config.warnings() {
         millrace_engine::notice!("millrace: {line}");
     }
+}
+
+/// Starts the broker, and returns when it serves clients.
+fn start(config: BrokerConfig, resources: &Resources) -> Outcome<(broker::Running, Watch)> {
+    warn_about(&config);
     let watch = Watch::begin()
         .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
     let running = broker::start(config, resources.options())?;

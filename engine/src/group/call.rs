@@ -185,9 +185,10 @@ pub struct DeleteOffsets {
 /// What a coordinator answers.
 pub type Outcome = Result<GroupResponse, Refusal>;
 
-/// The old name of [`GroupResponse`].
+/// The deprecated name of [`GroupResponse`]. It is a re-export, because variants cannot be imported
+/// through a type alias.
 #[deprecated(note = "renamed to `GroupResponse`")]
-pub type Answer = GroupResponse;
+pub use self::GroupResponse as Answer;
 
 /// The response to a [`Call`] of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -149,7 +149,7 @@ fn verify(dirs: &[PathBuf]) -> Outcome {
     }
     match damaged {
         0 if torn > 0 => {
-            print(&format!("Partitions that need crash recovery: {torn} of {}.", dirs.len()))
+            print(&format!("Partitions as a crash leaves them: {torn} of {}.", dirs.len()))
         }
         0 => print(&format!("No damage. Partitions: {}, records: {records}.", dirs.len())),
         _ => Err(Failure::line(format!("{damaged} of {} partitions are corrupt", dirs.len()))),

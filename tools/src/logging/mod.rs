@@ -42,6 +42,7 @@ struct Logger {
     format: Format,
     queue: Queue,
     has_startup_failed: AtomicBool,
+    is_exiting: AtomicBool,
 }
 
 /// The logger of this process.
@@ -58,6 +59,7 @@ impl Logging {
             format,
             queue: Queue::new(QUEUE_BYTES),
             has_startup_failed: AtomicBool::new(false),
+            is_exiting: AtomicBool::new(false),
         });
         log_facade::set_logger(logger).map_err(|error| io::Error::other(error.to_string()))?;
         thread::Builder::new().name("log-writer".into()).spawn(|| logger.write_forever())?;
@@ -74,6 +76,11 @@ impl Logging {
             Format::Text => format!("{line}\n"),
             Format::Json => self.0.line(Level::Info, line),
         });
+    }
+
+    /// Queues all further lines even if the queue is full, so that the reason for the exit is kept.
+    pub fn exiting(self) {
+        self.0.is_exiting.store(true, Ordering::Relaxed);
     }
 
     /// Writes all further lines unchanged, so that the reason for a failed startup looks like the
@@ -131,7 +138,12 @@ impl Log for Logger {
         } else {
             // The prefix names the program in a tool's output. A log line does not need it.
             let message = message.strip_prefix("millrace: ").unwrap_or(&message);
-            self.queue.push(self.line(record.level(), message));
+            let line = self.line(record.level(), message);
+            if self.is_exiting.load(Ordering::Relaxed) {
+                self.queue.push_always(line);
+            } else {
+                self.queue.push(line);
+            }
         }
         // A destructor that logs during unwinding may abort next.
         if thread::panicking() {

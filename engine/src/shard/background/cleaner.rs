@@ -70,7 +70,7 @@ impl<E: Env> Shard<E> {
                 }
                 Err(error) if reported.insert(partition.id) => {
                     crate::notice!(
-                        "millrace: compaction of {} failed and will be retried: {error}",
+                        "millrace: compaction of {} failed: {error}",
                         self.name_of(partition.id)
                     );
                 }
