@@ -244,6 +244,11 @@ pub fn resident_bytes(pid: u32) -> io::Result<u64> {
     status_kib(pid, "VmRSS:")
 }
 
+/// Resident memory of a process without the pages of its program files, in bytes (`RssAnon`).
+pub fn anonymous_bytes(pid: u32) -> io::Result<u64> {
+    status_kib(pid, "RssAnon:")
+}
+
 /// The most memory that was ever resident, in bytes (`VmHWM`).
 pub fn peak_resident_bytes(pid: u32) -> io::Result<u64> {
     status_kib(pid, "VmHWM:")

@@ -116,10 +116,13 @@ fn reads_back(Accepted { header, payload }: &Accepted) {
 fn changes_codec_or_refuses(random: &mut Random, accepted: &Accepted, rules: &Rules) {
     let codec = random.pick(&Codec::ALL);
     let Ok(made) = recompress(accepted, codec, None, rules) else { return };
+    if accepted.header.codec() == Some(codec) {
+        return assert_eq!(made.header, accepted.header);
+    }
     let mut whole = Chain::from(Slice::copy_of(&made.header.encode()));
     made.payload.slices().iter().for_each(|slice| whole.push(slice.clone()));
-    let lenient = Rules { decompressed_cap_bytes: 1 << 20, strict: false, ..Rules::default() };
-    match check(&whole, &lenient, NOW_MS) {
+    let again = Rules { decompressed_cap_bytes: 1 << 20, ..Rules::default() };
+    match check(&whole, &again, NOW_MS) {
         Ok(again) => assert_eq!(again.header.codec(), Some(codec)),
         // A stored batch may say LogAppendTime or carry a time from the future; clients may not.
         Err(Rejection::InvalidTimestamp { .. }) => {}

@@ -135,7 +135,7 @@ fn a_wrong_setting_is_one_line_with_origin_and_nearest_name() {
         ),
         (
             "broker.id=1\nnode.id=2",
-            "server.properties:1: broker.id is 1 but node.id is 2; set node.id alone",
+            "server.properties:1: broker.id is 1 but node.id is 2; remove broker.id",
         ),
         ("log.dirs=/a,/b,/a", "server.properties:1: log.dirs: /a is listed twice"),
     ] {

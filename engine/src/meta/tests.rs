@@ -145,7 +145,7 @@ fn topics_that_cannot_be_made_are_refused_in_kafkas_words() {
     assert_eq!(
         new(|it| drop(it.configs.insert("retention.msec".to_owned(), Some("1".to_owned())))),
         Refusal::InvalidConfig(text(
-            "Unknown topic config name: retention.msec (nearest known: retention.ms)"
+            "Unknown topic config name: retention.msec (did you mean retention.ms?)"
         ))
     );
     assert_eq!(

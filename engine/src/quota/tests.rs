@@ -32,7 +32,7 @@ fn entities_that_cannot_be_are_refused_in_kafkas_words() {
     let address = refused(&[("ip", Some("10.0.0"))]);
     assert_eq!(address, "10.0.0 is not a valid IP or resolvable host.");
     let long = "x".repeat(crate::limits::QUOTA_NAME_BYTES_MAX + 1);
-    assert!(refused(&[("user", Some(&long))]).starts_with("A user has at most"));
+    assert!(refused(&[("user", Some(&long))]).starts_with("A user name may have at most"));
     let both = entity(&[("client-id", None), ("user", Some("a"))]);
     assert_eq!(both.to_string(), "user a, client-id <default>");
     assert_eq!(entity(&[("ip", Some("::1"))]).to_string(), "ip ::1");
