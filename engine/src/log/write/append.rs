@@ -87,6 +87,7 @@ pub(crate) fn append<E: Env>(
 }
 
 /// Starts the tasks that an append gives work to. The caller must not borrow the state.
+#[inline]
 fn wake<E: Env>(shared: &Rc<Shared<E>>) {
     let (opened, new_producers, needs_check) = {
         let mut state = shared.state.borrow_mut();
@@ -224,14 +225,14 @@ fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Chain, now_ms:
         state.tail.append(slice, now_ms);
     }
     let interval = state.settings.index_interval_bytes;
-    state.active().add(header, interval);
-    state.active().age.note_append(now_ms);
+    let segment = state.active();
+    segment.add(header, interval);
+    segment.age.note_append(now_ms);
+    let (segment_end, end) = (segment.end, segment.virtual_end());
     state.producers.at(now_ms).remember(header);
     state.epochs.note(header.partition_leader_epoch, header.base_offset);
     state.offsets.append_to(header.next_offset());
-    let segment_end = state.active().end;
     assert!(segment_end == state.offsets.log_end(), "the log ends with its last segment");
     state.tasks.periodic_check.note_append(now_ms);
-    let end = state.active().virtual_end();
     assert!(end == state.tail.end(), "the segment ends where the tail does");
 }
