@@ -171,12 +171,12 @@ impl Fetched {
 
     fn corrupt(&self, header: &Header, what: &str) -> ClientError {
         let message = format!(
-            "the batch at {}-{} offset {} is corrupt: {what}; to skip its records, seek past \
+            "the batch at {}-{} offset {} is corrupt: {what}; to skip its records, seek to \
              offset {}",
             self.topic,
             self.partition,
             header.base_offset.0,
-            header.last_offset().0,
+            header.next_offset().0,
         );
         ClientError::new(Kind::Protocol, message)
     }

@@ -75,7 +75,7 @@ fn a_flipped_bit_fails_and_names_the_way_on() {
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
     let error = fetched(&bytes, Vec::new()).next_batch(5, &mut |_| ()).expect_err("corrupt");
-    assert!(error.to_string().contains("seek past offset 5"), "{error}");
+    assert!(error.to_string().contains("seek to offset 6"), "{error}");
 }
 
 #[test]
