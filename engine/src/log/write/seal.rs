@@ -157,7 +157,7 @@ pub(crate) async fn seal<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Re
 /// Frees what lies behind a segment's `size_bytes`: space that was preallocated, or a recycled
 /// file's.
 async fn trim<E: Env>(shared: &Shared<E>, file: &FileOf<E>, size_bytes: u64) -> io::Result<()> {
-    // Whoever has ended the log waits for this.
+    // A task that closes the log waits for this, so the throttle is lifted then.
     let has_ended = || shared.state.borrow().status.has_ended();
     let mut permit = ReclaimPermit::without_queueing(&shared.volume).hurried_when(&has_ended);
     permit.shrink(file, size_bytes, || true).await?;
