@@ -28,4 +28,5 @@ pub mod shard;
 #[cfg(test)]
 #[path = "../../tests/src/speed.rs"]
 mod speed;
+pub mod text;
 pub mod types;

@@ -9,6 +9,15 @@ use std::time::Duration;
 
 pub use self::{log::*, renamed::*};
 
+/// The largest properties, TOML or YAML file that is read, in bytes.
+pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// The largest JSON or CSV file that is read, in bytes.
+pub const DATA_FILE_BYTES_MAX: u64 = 256 << 20;
+
+/// The largest trace of arrival times that is read, in bytes.
+pub const TRACE_FILE_BYTES_MAX: u64 = 1 << 30;
+
 /// Alignment of direct I/O in memory, file offset and length, in bytes.
 pub const DIRECT_ALIGNMENT_BYTES: usize = 4096;
 

@@ -26,3 +26,5 @@ mod tests;
 
 /// CPU affinity functions, for callers that pin a client thread to a core.
 pub use millrace_engine::io::{allowed_cpus, keep_on};
+/// Reading users' text files and displaying their text, for programs built on this client.
+pub use millrace_engine::text;

@@ -19,7 +19,7 @@ const CRATES: [(&str, &[&str]); 5] = [
 const DEV_CRATES: [(&str, &[&str]); 1] = [("bench", &["engine"])];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 20] = [
+const ENGINE: [(&str, &[&str]); 21] = [
     ("crc", &[]),
     ("notice", &[]),
     ("planted", &[]),
@@ -29,7 +29,8 @@ const ENGINE: [(&str, &[&str]); 20] = [
     ("io", &["types", "limits", "error", "notice", "planted"]),
     ("fuzz", &["io", "notice"]),
     ("batch", &["crc", "io", "types", "limits", "error", "fuzz"]),
-    ("config", &["types", "limits", "error"]),
+    ("text", &["limits"]),
+    ("config", &["text", "types", "limits", "error"]),
     ("log", &["batch", "crc", "io", "config", "types", "limits", "error", "notice", "planted"]),
     ("replica", &["batch", "config", "types", "limits", "error"]),
     ("quota", &["limits"]),
@@ -63,7 +64,7 @@ const NET: [(&str, &[&str]); 13] = [
 const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
     ("sink", &["batch", "io"]),
     ("wire", &["types", "batch", "limits", "error", "io"]),
-    ("client", &["types", "batch", "limits", "error", "io"]),
+    ("client", &["types", "batch", "limits", "error", "io", "text"]),
     ("admin", &["types", "metrics", "error"]),
 ];
 
