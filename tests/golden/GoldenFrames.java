@@ -57,6 +57,7 @@ public class GoldenFrames {
         new Row(ApiKeys.DELETE_RECORDS, 0, 2),
         new Row(ApiKeys.INIT_PRODUCER_ID, 0, 5),
         new Row(ApiKeys.OFFSET_FOR_LEADER_EPOCH, 2, 4),
+        new Row(ApiKeys.DESCRIBE_ACLS, 1, 3),
         new Row(ApiKeys.DESCRIBE_CONFIGS, 1, 4),
         new Row(ApiKeys.ALTER_CONFIGS, 0, 2),
         new Row(ApiKeys.ALTER_REPLICA_LOG_DIRS, 1, 2),

@@ -272,6 +272,7 @@ pub const HANDLERS: &[Row] = &[
         65,
         api::offset_for_leader_epoch::offset_for_leader_epoch
     ),
+    typed_row!(DescribeAcls, To(Describe, Cluster), Reads, 2, api::describe_acls::describe_acls),
     typed_row!(
         DescribeConfigs,
         To(DescribeConfigs, Topic),

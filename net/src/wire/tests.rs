@@ -38,6 +38,7 @@ const FIXTURES: &[(ApiKey, &str)] = &[
     (ApiKey::DeleteRecords, include_str!("fixtures/delete_records.txt")),
     (ApiKey::InitProducerId, include_str!("fixtures/init_producer_id.txt")),
     (ApiKey::OffsetForLeaderEpoch, include_str!("fixtures/offset_for_leader_epoch.txt")),
+    (ApiKey::DescribeAcls, include_str!("fixtures/describe_acls.txt")),
     (ApiKey::DescribeConfigs, include_str!("fixtures/describe_configs.txt")),
     (ApiKey::AlterConfigs, include_str!("fixtures/alter_configs.txt")),
     (ApiKey::AlterReplicaLogDirs, include_str!("fixtures/alter_replica_log_dirs.txt")),

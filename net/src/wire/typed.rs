@@ -248,6 +248,8 @@ typed_apis! {
     offset_for_leader_epoch: OffsetForLeaderEpoch,
         OffsetForLeaderEpochRequest in offset_for_leader_epoch_request,
         OffsetForLeaderEpochResponse in offset_for_leader_epoch_response;
+    describe_acls: DescribeAcls, DescribeAclsRequest in describe_acls_request,
+        DescribeAclsResponse in describe_acls_response;
     describe_configs: DescribeConfigs, DescribeConfigsRequest in describe_configs_request,
         DescribeConfigsResponse in describe_configs_response;
     alter_configs: AlterConfigs, AlterConfigsRequest in alter_configs_request,

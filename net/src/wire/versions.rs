@@ -76,6 +76,7 @@ api_table! {
     DeleteRecords = 21: 0 - 2, flexible 2;
     InitProducerId = 22: 0 - 5, flexible 2;
     OffsetForLeaderEpoch = 23: 2 - 4, flexible 4;
+    DescribeAcls = 29: 1 - 3, flexible 2;
     DescribeConfigs = 32: 1 - 4, flexible 4;
     AlterConfigs = 33: 0 - 2, flexible 2;
     AlterReplicaLogDirs = 34: 1 - 2, flexible 2;

@@ -36,6 +36,7 @@ const FIXTURES: &[(ApiKey, &str)] = fixtures! {
     DeleteRecords: "delete_records",
     InitProducerId: "init_producer_id",
     OffsetForLeaderEpoch: "offset_for_leader_epoch",
+    DescribeAcls: "describe_acls",
     DescribeConfigs: "describe_configs",
     AlterConfigs: "alter_configs",
     AlterReplicaLogDirs: "alter_replica_log_dirs",

@@ -81,6 +81,7 @@ pub fn bodies() -> Vec<Body> {
         Body::classic(ApiKey::OffsetDelete, 0, &[0, 0], &[0; 6]),
         long_tags(ApiKey::Heartbeat, 4, &[1, 0, 0, 0, 0, 1, 0]),
         long_tags(ApiKey::InitProducerId, 2, &[0, 0, 0, 0, 0]),
+        long_tags(ApiKey::DescribeAcls, 2, &[1, 0, 1, 0, 0, 1, 1]),
         long_tags(ApiKey::DescribeCluster, 0, &[0]),
         long_tags(ApiKey::UnregisterBroker, 0, &[0; 4]),
     ];

@@ -8,6 +8,7 @@ use millrace_net::wire::{
             AlterReplicaLogDirsRequest,
             request::{AlterReplicaLogDir, AlterReplicaLogDirTopic},
         },
+        describe_acls::DescribeAclsRequest,
         describe_cluster::DescribeClusterRequest,
         describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest},
         describe_quorum::{DescribeQuorumRequest, request},
@@ -88,6 +89,15 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
+        key: ApiKey::DescribeAcls,
+        request: describe_acls,
+        codes: |answer, version| {
+            read::<DescribeAclsRequest>(answer, version, |answer| vec![answer.error_code])
+        },
+        // There is no authorizer.
+        expected: ErrorCode::SecurityDisabled,
+    },
+    Exchange {
         key: ApiKey::UnregisterBroker,
         request: unregister_broker,
         codes: |answer, version| {
@@ -104,6 +114,21 @@ fn api_versions(stage: &mut Stage, version: i16) -> Vec<u8> {
         client_software_name: "proof".into(),
         client_software_version: "1".into(),
     };
+    stage.frame(version, &request)
+}
+
+/// Asks for the ACLs of all topics, as MirrorMaker does.
+fn describe_acls(stage: &mut Stage, version: i16) -> Vec<u8> {
+    let (any, topic) = (1, 2);
+    let request = filled!(DescribeAclsRequest {
+        resource_type_filter: topic,
+        resource_name_filter: None,
+        pattern_type_filter: any,
+        principal_filter: None,
+        host_filter: None,
+        operation: any,
+        permission_type: any,
+    });
     stage.frame(version, &request)
 }
 

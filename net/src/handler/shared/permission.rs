@@ -106,7 +106,7 @@ mod tests {
 
     /// What `KafkaApis` and `ControllerApis` of Apache Kafka 4.4 ask the authorizer for, where
     /// nothing of transactions is asked for.
-    const IN_KAFKA: [(ApiKey, Permission); 43] = [
+    const IN_KAFKA: [(ApiKey, Permission); 44] = [
         (ApiKey::Produce, To(Write, Topic)),
         (ApiKey::Fetch, To(Read, Topic)),
         (ApiKey::ListOffsets, To(Describe, Topic)),
@@ -126,6 +126,7 @@ mod tests {
         (ApiKey::DeleteRecords, To(Delete, Topic)),
         (ApiKey::InitProducerId, To(IdempotentWrite, Cluster)),
         (ApiKey::OffsetForLeaderEpoch, To(Describe, Topic)),
+        (ApiKey::DescribeAcls, To(Describe, Cluster)),
         (ApiKey::DescribeConfigs, To(DescribeConfigs, Topic)),
         (ApiKey::AlterConfigs, To(AlterConfigs, Topic)),
         (ApiKey::AlterReplicaLogDirs, To(Alter, Cluster)),
