@@ -324,13 +324,15 @@ impl Links {
     }
 }
 
-/// The addresses of `bootstrap.servers`.
+/// The addresses of `bootstrap.servers`. As in Kafka, a listener name in front of an address, such
+/// as `PLAINTEXT://`, is skipped.
 ///
 /// # Errors
 /// `Invalid` when one has no port.
 pub fn bootstrap(servers: &str) -> Result<Vec<&str>> {
+    let listed = servers.split(',').map(str::trim).filter(|address| !address.is_empty());
     let addresses: Vec<&str> =
-        servers.split(',').map(str::trim).filter(|address| !address.is_empty()).collect();
+        listed.map(|it| it.split_once("://").map_or(it, |(_, address)| address)).collect();
     for address in &addresses {
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         if port.is_none() {
@@ -368,6 +370,7 @@ mod tests {
     #[test]
     fn a_bootstrap_server_needs_a_port() {
         assert_eq!(bootstrap("a:1, [::1]:2,").expect("two"), ["a:1", "[::1]:2"]);
+        assert_eq!(bootstrap("PLAINTEXT://a:1,b_2://[::1]:2").expect("two"), ["a:1", "[::1]:2"]);
         let error = bootstrap("localhost").expect_err("no port");
         assert!(error.to_string().contains("localhost:9092"), "{error}");
         assert!(bootstrap(" , ").is_err());
