@@ -17,7 +17,14 @@ use millrace_net::client::{
     error::{ClientError, Kind, Result},
 };
 
-use super::{Load, latency::Latency, produce::used_between, report::Report, schedule::Schedule};
+use super::{
+    Load,
+    latency::Latency,
+    produce::used_between,
+    progress::{Drained, Progress, ReadWindow},
+    report::Report,
+    schedule::Schedule,
+};
 use crate::{accounting::process::Usage, latency::Quantiles, payload::Stamp, topic::Topic};
 
 /// Longest wait for records before the end of the run is looked for.
@@ -166,15 +173,13 @@ fn positioned(load: &Load, topic: &Topic) -> Result<(Consumer, u64)> {
     Ok((consumer, held))
 }
 
-/// What a consumer has read alone.
-#[derive(Default)]
-struct Drained {
-    records: u64,
-    bytes: u64,
-    joining: Duration,
-}
-
-fn read_alone(load: &Load, consumer: &mut Consumer, wanted: u64) -> Result<Drained> {
+fn read_alone(
+    load: &Load,
+    consumer: &mut Consumer,
+    wanted: u64,
+    progress: Option<Progress>,
+) -> Result<Drained> {
+    let mut window = progress.map(ReadWindow::begin);
     let start = Instant::now();
     let limit = load.duration.map(Duration::from_secs);
     let (mut read, mut idle_since) = (Drained::default(), start);
@@ -185,6 +190,9 @@ fn read_alone(load: &Load, consumer: &mut Consumer, wanted: u64) -> Result<Drain
             read.bytes += length as u64;
         })?;
         read.records += u64::try_from(count).unwrap_or(0);
+        if let Some(window) = &mut window {
+            window.update(start.elapsed(), read);
+        }
         if is_joining && consumer.assignment().is_empty() {
             // The poll that brings partitions may fetch as well, and counts as fetching.
             read.joining = start.elapsed();
@@ -198,12 +206,15 @@ fn read_alone(load: &Load, consumer: &mut Consumer, wanted: u64) -> Result<Drain
             break;
         }
     }
+    if let Some(window) = &mut window {
+        window.flush(start.elapsed(), read);
+    }
     Ok(read)
 }
 
 /// Reads what the topic holds, up to its present end, or `--records` of it; with `--wait-ms` also
 /// what comes meanwhile.
-pub fn drain(load: &Load, topic: Topic) -> Result<Report> {
+pub fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Report> {
     let (mut consumer, held) = positioned(load, &topic)?;
     let wanted = match load.wait_ms {
         Some(_) => load.records.unwrap_or(u64::MAX),
@@ -212,7 +223,7 @@ pub fn drain(load: &Load, topic: Topic) -> Result<Report> {
     let start = Instant::now();
     let broker = load.broker_pid.and_then(Usage::of);
     let own = Usage::own();
-    let Drained { records, bytes, joining } = read_alone(load, &mut consumer, wanted)?;
+    let Drained { records, bytes, joining } = read_alone(load, &mut consumer, wanted, progress)?;
     let elapsed = start.elapsed();
     if load.group.is_some() {
         consumer.close()?;

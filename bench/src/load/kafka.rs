@@ -9,7 +9,7 @@ use super::{
 use crate::{calendar, latency::Quantiles};
 
 /// What Kafka's tools call a MB.
-const MIB: f64 = 1_048_576.0;
+pub(super) const MIB: f64 = 1_048_576.0;
 
 /// The names of the fields that `kafka-consumer-perf-test.sh` prints.
 const CONSUMER_FIELDS: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, \

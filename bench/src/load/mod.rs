@@ -10,6 +10,7 @@ mod consume;
 mod kafka;
 mod latency;
 mod produce;
+mod progress;
 mod report;
 mod schedule;
 mod values;
@@ -22,6 +23,7 @@ use millrace_net::client::{
     config::{ClientConfig, ConsumerConfig, ProducerConfig},
     error::{ClientError, Result},
 };
+pub use progress::Progress;
 pub use report::Report;
 
 use crate::{payload, settings::setting, topic::Topic};
@@ -124,20 +126,28 @@ impl Load {
     /// When options contradict each other or the broker cannot be reached. Records that failed are
     /// counted in the report.
     pub fn run(&self) -> Result<Report> {
+        self.run_with_progress(None)
+    }
+
+    /// Runs the load, and prints progress lines in the format of Kafka's perf tests meanwhile.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub fn run_with_progress(&self, progress: Option<Progress>) -> Result<Report> {
         self.validate()?;
         let config = self.producer_config()?;
         let topic = self.topic()?;
         match self.mode {
-            Mode::Consume => consume::drain(self, topic),
-            Mode::Produce | Mode::Both => produce::run(self, config, topic),
+            Mode::Consume => consume::drain(self, topic, progress),
+            Mode::Produce | Mode::Both => produce::run(self, config, topic, progress),
         }
     }
 
     fn validate(&self) -> Result<()> {
-        if self.record_size < payload::MIN_BYTES {
+        if self.mode == Mode::Both && self.record_size < payload::MIN_BYTES {
             return Err(ClientError::invalid(format!(
-                "--record-size {} is too small; a record needs {} bytes to hold its scheduled \
-                 send time",
+                "--record-size {} is too small for --mode both; a record needs {} bytes to hold \
+                 its scheduled send time",
                 self.record_size,
                 payload::MIN_BYTES
             )));

@@ -19,6 +19,7 @@ use super::{
     Load, Mode,
     consume::Tail,
     latency::Latency,
+    progress::{Progress, SentWindow},
     report::{Punctuality, Report, count_as_f64},
     schedule::{Next, Schedule},
     values::Values,
@@ -43,6 +44,7 @@ struct Acknowledged {
     first_error: Mutex<Option<String>>,
     /// When the last one came, in ns since the start.
     last_ns: AtomicU64,
+    window: Option<Mutex<SentWindow>>,
 }
 
 /// What was handed to the producer.
@@ -72,7 +74,12 @@ impl Snapshot {
 }
 
 /// Runs the load with a producer, and a consumer behind it if asked for.
-pub fn run(load: &Load, config: ProducerConfig, topic: Topic) -> Result<Report> {
+pub fn run(
+    load: &Load,
+    config: ProducerConfig,
+    topic: Topic,
+    progress: Option<Progress>,
+) -> Result<Report> {
     if let Some(pid) = load.broker_pid
         && Usage::of(pid).is_none()
     {
@@ -87,7 +94,8 @@ pub fn run(load: &Load, config: ProducerConfig, topic: Topic) -> Result<Report> 
         Mode::Both => Some(Tail::start(load, &topic, run, schedule)?),
         Mode::Produce | Mode::Consume => None,
     };
-    let acknowledged = Arc::new(Acknowledged::new());
+    let window = progress.map(|progress| SentWindow::new(progress, load.warmup()));
+    let acknowledged = Arc::new(Acknowledged::new(window));
     let start = Instant::now();
     if let Some(tail) = &tail {
         tail.begin(start);
@@ -149,7 +157,7 @@ fn send_all(
 }
 
 impl Acknowledged {
-    fn new() -> Self {
+    fn new(window: Option<SentWindow>) -> Self {
         Self {
             latency: Latency::new(),
             count: AtomicU64::new(0),
@@ -157,6 +165,7 @@ impl Acknowledged {
             failed: AtomicU64::new(0),
             first_error: Mutex::new(None),
             last_ns: AtomicU64::new(0),
+            window: window.map(Mutex::new),
         }
     }
 
@@ -173,6 +182,10 @@ impl Acknowledged {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         let now_ns = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         self.last_ns.fetch_max(now_ns, Ordering::Relaxed);
+        if let Some(window) = &self.window {
+            let mut window = window.lock().unwrap_or_else(PoisonError::into_inner);
+            window.record(now, now.saturating_sub(due), bytes);
+        }
     }
 }
 

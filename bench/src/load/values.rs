@@ -6,7 +6,7 @@ use millrace_net::client::error::{ClientError, Result};
 
 use super::Load;
 use crate::{
-    payload::{Payload, Stamp},
+    payload::{MIN_BYTES, Payload, Stamp},
     random::Random,
 };
 
@@ -15,6 +15,8 @@ use crate::{
 pub enum Values {
     /// A stamp and noise.
     Stamped(Payload),
+    /// Random capital letters, as Kafka's tool sends, in a value that is too short for a stamp.
+    Letters(Vec<u8>, Random),
     /// Any of these, of which there is at least one.
     Drawn(Vec<String>, Random),
     /// The number of the record; this is the last.
@@ -28,6 +30,9 @@ impl Values {
             return Ok(Self::Counted(String::new()));
         }
         let Some(path) = &load.payload_file else {
+            if load.record_size < MIN_BYTES {
+                return Ok(Self::Letters(vec![0; load.record_size], Random::new(run.into())));
+            }
             return Ok(Self::Stamped(Payload::new(run, load.record_size)));
         };
         let wrong = |reason: &str| {
@@ -48,6 +53,10 @@ impl Values {
     pub fn next(&mut self, stamp: Stamp) -> &[u8] {
         match self {
             Self::Stamped(payload) => payload.next(stamp),
+            Self::Letters(value, random) => {
+                value.fill_with(|| b'A' + u8::try_from(random.draw() % 26).expect("below 26"));
+                value
+            }
             Self::Drawn(values, random) => {
                 let at = usize::try_from(random.draw() % values.len() as u64);
                 values[at.expect("below a length")].as_bytes()
