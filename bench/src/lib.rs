@@ -15,6 +15,7 @@ pub mod kafka;
 pub mod latency;
 pub mod load;
 mod payload;
+pub mod quantity;
 mod random;
 mod recording;
 pub mod report;

@@ -15,13 +15,13 @@ use millrace_tests::{
 use tempfile::TempDir;
 
 /// A folder with the scripts, and a broker to call with them.
-struct Day {
-    broker: Broker,
+pub(crate) struct Day {
+    pub(crate) broker: Broker,
     scripts: TempDir,
 }
 
 impl Day {
-    fn begin() -> Self {
+    pub(crate) fn begin() -> Self {
         let scripts = fresh_folder("shims");
         let installed = install(scripts.path(), &[]);
         assert!(installed.status.success(), "{installed:?}");
@@ -31,7 +31,7 @@ impl Day {
     }
 
     /// Runs a script with the address of the broker, as `sh` does.
-    fn call(&self, script: &str, arguments: &[&str], input: &str) -> Output {
+    pub(crate) fn call(&self, script: &str, arguments: &[&str], input: &str) -> Output {
         let mut command = millrace(Path::new("sh"));
         command.arg(self.scripts.path().join(script)).args(arguments);
         command.args(["--bootstrap-server", &self.broker.bootstrap()]);
@@ -39,14 +39,14 @@ impl Day {
     }
 
     /// Writes a file and returns its path.
-    fn file(&self, name: &str, text: &str) -> String {
+    pub(crate) fn file(&self, name: &str, text: &str) -> String {
         let path = self.scripts.path().join(name);
         fs::write(&path, text).expect("written");
         path.display().to_string()
     }
 
     /// The first records of a topic, as the console consumer prints them.
-    fn read(&self, topic: &str, count: &str, arguments: &[&str]) -> String {
+    pub(crate) fn read(&self, topic: &str, count: &str, arguments: &[&str]) -> String {
         let read = ["--topic", topic, "--from-beginning", "--max-messages", count];
         self.done(
             "kafka-console-consumer.sh",
@@ -56,7 +56,7 @@ impl Day {
     }
 
     /// What a script prints that does as it is told.
-    fn done(&self, script: &str, arguments: &[&str], input: &str) -> String {
+    pub(crate) fn done(&self, script: &str, arguments: &[&str], input: &str) -> String {
         let output = self.call(script, arguments, input);
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{script} {arguments:?}: {said}");
@@ -145,7 +145,8 @@ fn loads_and_the_cluster_are_looked_at() {
     let day = Day::begin();
     let load = ["--topic", "load", "--num-records", "1000"];
     let send = ["--record-size", "100", "--throughput", "-1", "--producer-props", "acks=1"];
-    let sent = day.done("kafka-producer-perf-test.sh", &[&load[..], &send].concat(), "");
+    let quiet = ["--reporting-interval", "3600000"];
+    let sent = day.done("kafka-producer-perf-test.sh", &[&load[..], &send, &quiet].concat(), "");
     assert!(sent.starts_with("1000 records sent, ") && sent.lines().count() == 1, "{sent}");
     let read =
         day.done("kafka-consumer-perf-test.sh", &[&load[..], &["--hide-header"]].concat(), "");
@@ -226,11 +227,8 @@ fn readers_and_formatters_are_set_up_as_in_kafka() {
 fn what_cannot_be_obeyed_is_one_line_with_advice() {
     let complaint = failed(&["kafka-consumer-perf-test.sh", "--include", "a.*"], "");
     assert!(complaint.contains("--include is not supported: use --topic"), "{complaint}");
-    let complaint = failed(&["kafka-server-start", "-daemon", "server.properties"], "");
-    assert!(
-        complaint.contains("-daemon is not supported: ") && complaint.contains("nohup"),
-        "{complaint}"
-    );
+    let complaint = failed(&["kafka-server-start", "-loggc", "server.properties"], "");
+    assert!(complaint.contains("-loggc is not supported: omit it"), "{complaint}");
     let version = run(&["kafka-topics", "--version"], "").stdout;
     assert!(version.starts_with(b"4.2"), "scripts ask for Kafka's");
 }
@@ -260,4 +258,20 @@ fn scripts_of_others_are_left_alone_unless_told_otherwise() {
     let mode = fs::metadata(&link).expect("there").permissions().mode();
     assert_eq!(mode & 0o111, 0o111, "it can be run");
     assert!(install(&scripts, &[]).status.success(), "our own are replaced");
+}
+
+#[test]
+fn scripts_name_their_program_by_an_absolute_path() {
+    let folder = fresh_folder("program");
+    let top = folder.path().canonicalize().expect("our own folder");
+    fs::create_dir(top.join("opt")).expect("our own folder");
+    symlink(binary(), top.join("opt/broker")).expect("our own folder");
+    for program in ["./opt/broker", "opt/broker", "broker"] {
+        let mut command = millrace(binary());
+        command.args(["shims", "install", "bin", "--program", program]);
+        command.current_dir(&top).env("PATH", top.join("opt"));
+        assert!(finish(command, "").status.success());
+        let script = fs::read_to_string(top.join("bin/kafka-topics.sh")).expect("written");
+        assert!(script.contains(&format!("exec '{}/opt/broker' ", top.display())), "{script}");
+    }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use millrace_net::client::{admin::Admin, config::ClientConfig, error::ClientError};
 
-use crate::{failure::Outcome, settings};
+use crate::{failure::Outcome, quantity, settings};
 
 /// The port that `--zookeeper HOST` is taken to mean: ours, and Kafka's.
 const DEFAULT_PORT: u16 = 9092;
@@ -20,7 +20,7 @@ pub struct Bootstrap {
     #[arg(long, visible_alias = "broker-list", value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
     /// Removed in Kafka 4 but still common in tutorials. Its host is used as the bootstrap server.
-    #[arg(long, hide = true, value_name = "HOST[:PORT]", conflicts_with = "bootstrap_server")]
+    #[arg(long, hide = true, value_name = "HOST[:PORT]")]
     zookeeper: Option<String>,
 }
 
@@ -28,16 +28,21 @@ impl Bootstrap {
     /// Has `config` name the servers of the command line, if it names any; what a file or a setting
     /// named stays otherwise. Says so when `--zookeeper` stood for them.
     pub fn apply(&self, config: &mut ClientConfig) {
-        if let Some(zookeeper) = &self.zookeeper {
-            config.bootstrap_servers = from_zookeeper(zookeeper);
-            millrace_engine::notice!(
-                "millrace: there is no ZooKeeper here; using --bootstrap-server {}",
-                config.bootstrap_servers
-            );
-        } else if let Some(servers) = &self.bootstrap_server {
-            config.bootstrap_servers.clone_from(servers);
+        if let Some(servers) = servers(self.bootstrap_server.clone(), self.zookeeper.as_deref()) {
+            config.bootstrap_servers = servers;
         }
     }
+}
+
+/// The servers of a command line. `--zookeeper` counts only without `--bootstrap-server`, and
+/// always gets a warning.
+pub fn servers(bootstrap_server: Option<String>, zookeeper: Option<&str>) -> Option<String> {
+    let Some(zookeeper) = zookeeper else { return bootstrap_server };
+    let servers = bootstrap_server.unwrap_or_else(|| from_zookeeper(zookeeper));
+    millrace_engine::notice!(
+        "millrace: there is no ZooKeeper here; using --bootstrap-server {servers}"
+    );
+    Some(servers)
 }
 
 /// Says why something is not done yet that is tried again.
@@ -53,8 +58,8 @@ pub struct Administration {
     /// Client properties file, with Kafka's setting names
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// Timeout for each operation in ms, including retries [default: 60000]
-    #[arg(long, value_name = "MS")]
+    /// Timeout for each operation in ms or with a unit such as 30s, including retries [default: 60000]
+    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
     timeout_ms: Option<u64>,
 }
 

@@ -2,6 +2,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use millrace_engine::text::is_control;
+
 use crate::{failure::Outcome, output::Output};
 
 /// A JSON value.
@@ -98,7 +100,8 @@ fn write_text(text: &str, out: &mut Formatter<'_>) -> fmt::Result {
     for letter in text.chars() {
         match letter {
             '"' | '\\' => write!(out, "\\{letter}")?,
-            letter if u32::from(letter) < 0x20 => write!(out, "\\u{:04x}", u32::from(letter))?,
+            // JSON requires escapes only below U+0020, but the others can affect a terminal too.
+            letter if is_control(letter) => write!(out, "\\u{:04x}", u32::from(letter))?,
             letter => write!(out, "{letter}")?,
         }
     }

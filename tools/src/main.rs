@@ -11,6 +11,7 @@ mod bootstrap;
 mod cluster;
 mod configs;
 mod consume;
+mod daemon;
 mod failure;
 mod groups;
 mod json;
@@ -22,6 +23,7 @@ mod output;
 mod pattern;
 mod places;
 mod produce;
+mod quantity;
 mod serve;
 mod settings;
 mod shims;
@@ -47,6 +49,7 @@ struct Millrace {
 #[derive(Debug, Subcommand)]
 enum Command {
     Serve(serve::Serve),
+    Stop(daemon::Stop),
     #[command(subcommand)]
     Config(serve::Config),
     /// Format log directories (optional: the broker formats them at startup)
@@ -90,6 +93,7 @@ impl Command {
     fn run(self) -> Outcome {
         match self {
             Self::Serve(command) => command.run(),
+            Self::Stop(command) => command.run(),
             Self::Config(command) => command.run(),
             Self::Storage(command) => command.run(),
             Self::Log(command) => command.run(),
@@ -109,6 +113,7 @@ impl Command {
 }
 
 fn main() -> ExitCode {
+    logging::install();
     let code = run();
     millrace_engine::notice::flush();
     code

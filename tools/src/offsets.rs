@@ -137,7 +137,7 @@ impl Get {
                     ("offset", offset.into()),
                 ]));
             } else {
-                output.line(&format!("{topic}:{partition}:{offset}"))?;
+                output.escaped_line(&format!("{topic}:{partition}:{offset}"))?;
             }
         }
         if self.json {

@@ -3,6 +3,8 @@
 
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 
+use millrace_engine::text::escape_controls;
+
 use crate::failure::{Failure, Outcome};
 
 /// Buffered standard output.
@@ -28,6 +30,11 @@ impl Output {
     pub fn line(&mut self, text: &str) -> Outcome {
         self.bytes(text.as_bytes())?;
         self.bytes(b"\n")
+    }
+
+    /// Writes one line that holds text from a client or a broker, with control characters escaped.
+    pub fn escaped_line(&mut self, text: &str) -> Outcome {
+        self.line(&escape_controls(text))
     }
 
     /// Writes bytes as they are.

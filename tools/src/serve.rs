@@ -7,6 +7,7 @@ use millrace_engine::config::{BrokerConfig, Flag, Sources};
 use millrace_net::broker::{self, Resources};
 
 use crate::{
+    daemon::{self, Role},
     failure::{Failure, Outcome},
     logging::{Format, Logging},
     output::Output,
@@ -39,8 +40,11 @@ pub struct Settings {
     /// Settings file in the format of Kafka's server.properties
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// The same as --config FILE
+    #[arg(value_name = "FILE", conflicts_with = "config")]
+    file: Option<PathBuf>,
     /// Override one setting; may be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
+    #[arg(long, visible_alias = "override", value_name = "NAME=VALUE")]
     set: Vec<String>,
 }
 
@@ -49,6 +53,10 @@ pub struct Settings {
 pub struct Serve {
     #[command(flatten)]
     settings: Settings,
+    /// Run in the background and append the log to kafkaServer.out in $LOG_DIR or ./logs;
+    /// `millrace stop` ends the broker
+    #[arg(long)]
+    daemon: bool,
 }
 
 /// Inspect the broker's configuration
@@ -67,12 +75,8 @@ impl Settings {
     fn sources(&self) -> Outcome<Sources> {
         let flags = [
             ("--data-dir", "log.dirs", self.data_dir.clone()),
-            ("--listen", "listeners", self.listen.as_ref().map(|at| format!("PLAINTEXT://{at}"))),
-            (
-                "--advertise",
-                "advertised.listeners",
-                self.advertise.as_ref().map(|at| format!("PLAINTEXT://{at}")),
-            ),
+            ("--listen", "listeners", self.listen.as_deref().map(listener)),
+            ("--advertise", "advertised.listeners", self.advertise.as_deref().map(listener)),
             ("--listeners", "millrace.listeners.mode", self.listeners.clone()),
             ("--shards", "millrace.shards", self.shards.clone()),
             ("--cpu-list", "millrace.cpu.list", self.cpu_list.clone()),
@@ -80,8 +84,9 @@ impl Settings {
         let given = flags.into_iter().filter_map(|(flag, name, value)| {
             value.map(|value| Flag { flag: flag.into(), name: name.into(), value })
         });
+        let file = self.config.as_deref().or(self.file.as_deref());
         Ok(Sources {
-            file: self.config.as_deref().map(|it| settings::read("--config", it)).transpose()?,
+            file: file.map(|it| settings::read("--config", it)).transpose()?,
             environment: std::env::vars_os()
                 .filter_map(|(name, value)| {
                     Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -93,10 +98,28 @@ impl Settings {
     }
 }
 
+/// An address as a value of `listeners`, which it may already be.
+fn listener(address: &str) -> String {
+    if address.contains("://") { address.to_owned() } else { format!("PLAINTEXT://{address}") }
+}
+
 impl Serve {
+    /// Where its settings come from.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Whether the broker runs in the background.
+    pub fn is_daemon(&self) -> bool {
+        self.daemon
+    }
+
     /// Runs a broker until SIGTERM or SIGINT.
     pub fn run(self) -> Outcome {
         let config = self.settings.load()?;
+        if self.daemon && daemon::detach()? == Role::Launcher {
+            return Ok(());
+        }
         // Before the log's writer thread starts, so that it runs on the chosen CPUs too.
         let resources = Resources::claim(&config).inspect_err(|_| warn_about(&config))?;
         let format = if config.logging_json { Format::Json } else { Format::Text };
@@ -149,7 +172,7 @@ impl Config {
         let mut out = Output::new();
         for row in rows {
             let value = row.value.unwrap_or_default();
-            out.line(&format!("{}={value}    # {}", row.name, row.origin))?;
+            out.escaped_line(&format!("{}={value}    # {}", row.name, row.origin))?;
         }
         out.flush()
     }

@@ -1,6 +1,8 @@
 //! Tables as Kafka's tools print them: an empty line, names, rows, columns side by side. Scripts
 //! cut them at the spaces, so an empty cell is a dash.
 
+use millrace_engine::text::escape_controls;
+
 use crate::{failure::Outcome, output::Output};
 
 /// What stands in a cell that has no value.
@@ -22,11 +24,17 @@ impl Table {
         table
     }
 
-    /// Adds a row, with a cell for each column.
+    /// Adds a row, with a cell for each column. Control characters are escaped.
     pub fn row(&mut self, cells: Vec<String>) {
         let cells: Vec<String> = cells
             .into_iter()
-            .map(|cell| if cell.is_empty() { NOTHING.to_owned() } else { cell })
+            .map(|cell| {
+                if cell.is_empty() {
+                    NOTHING.to_owned()
+                } else {
+                    escape_controls(&cell).into_owned()
+                }
+            })
             .collect();
         for (width, cell) in self.widths.iter_mut().zip(&cells) {
             *width = (*width).max(cell.chars().count());

@@ -3,7 +3,7 @@
 use super::{Finding, Source, source};
 
 /// Packages with a home: the path in code, and the files or folders that may name it.
-const HOMES: [(&str, &[&str]); 34] = [
+const HOMES: &[(&str, &[&str])] = &[
     ("async_task", &["engine/src/io/runtime/"]),
     ("glommio", &["engine/src/io/runtime/"]),
     ("io_uring", &["engine/src/io/uring/", "engine/src/io/probe.rs"]),
@@ -28,8 +28,9 @@ const HOMES: [(&str, &[&str]); 34] = [
     ("serde", &["bench/src/"]),
     ("serde_json", &["tools/src/logging/", "tools/src/places.rs", "bench/src/"]),
     ("log_facade", &["engine/src/notice.rs", "tools/src/logging/"]),
-    ("humantime", &["tools/src/logging/"]),
+    ("humantime", &["bench/src/quantity.rs", "tools/src/logging/"]),
     ("signal_hook", &["tools/src/signal.rs"]),
+    ("nix", &["tools/src/daemon/"]),
     ("toml", &["bench/src/scenario/"]),
     ("hdrhistogram", &["bench/src/latency/"]),
     ("minreq", &["bench/src/accounting/prometheus.rs"]),

@@ -6,13 +6,14 @@ mod run;
 mod self_test;
 mod worker;
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
-use millrace_bench::load::{Load, Mode};
+use millrace_bench::load::{Load, Mode, Progress};
 use millrace_net::client::config::{ConsumerConfig, ProducerConfig};
 
 use crate::{
+    bootstrap,
     failure::{Failure, Outcome},
     output::Output,
     settings,
@@ -20,6 +21,9 @@ use crate::{
 
 /// Exit code of a run whose figures do not count.
 const INVALID_RUN: u8 = 3;
+
+/// The time between the progress lines of Kafka's perf tests.
+const DEFAULT_REPORTING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What to measure.
 #[derive(Debug, Subcommand)]
@@ -62,6 +66,29 @@ pub struct Single {
     /// Print totals and rates at the end, under the Java client's metric names
     #[arg(long)]
     print_metrics: bool,
+    /// Print a progress line every so many ms; with --mode consume, only with
+    /// --show-detailed-stats [default: no lines, or 5000 with --show-detailed-stats]
+    #[arg(long, value_name = "MS", requires = "as_kafka", value_parser = reporting_interval)]
+    reporting_interval: Option<Duration>,
+    /// With --mode consume, print a line for each interval instead of the summary
+    #[arg(long, requires = "as_kafka")]
+    show_detailed_stats: bool,
+    /// Removed in Kafka 4 but still common in tutorials. Its host is used as the bootstrap server.
+    #[arg(long, hide = true, value_name = "HOST[:PORT]")]
+    zookeeper: Option<String>,
+}
+
+fn reporting_interval(text: &str) -> Result<Duration, String> {
+    match crate::quantity::milliseconds(text)? {
+        0 => Err("expected at least 1 ms".to_owned()),
+        interval_ms => Ok(Duration::from_millis(interval_ms)),
+    }
+}
+
+/// A failed write does not end the load.
+fn print_progress(line: &str) {
+    let mut output = Output::new();
+    let _lost = output.line(line).and_then(|()| output.flush());
 }
 
 impl Bench {
@@ -86,12 +113,17 @@ impl Bench {
 
 impl Single {
     fn run(mut self) -> Outcome {
+        let (servers, zookeeper) = (self.load.bootstrap_server.take(), self.zookeeper.as_deref());
+        self.load.bootstrap_server = bootstrap::servers(servers, zookeeper);
         self.take_file()?;
-        let report = self.load.run()?;
+        let progress = self.progress();
+        let report = self.load.run_with_progress(progress)?;
         let text =
             if self.as_kafka { report.as_kafka(!self.hide_header) } else { report.to_string() };
         let mut output = Output::new();
-        output.bytes(text.as_bytes())?;
+        if self.load.mode != Mode::Consume || progress.is_none() {
+            output.bytes(text.as_bytes())?;
+        }
         if self.print_metrics {
             output.bytes(report.metrics().as_bytes())?;
         }
@@ -106,6 +138,13 @@ impl Single {
             millrace_engine::notice!("millrace: {reason}");
         }
         report.incomplete().map_or(Ok(()), |reason| Err(Failure::Line(reason)))
+    }
+
+    fn progress(&self) -> Option<Progress> {
+        let is_wanted = self.show_detailed_stats
+            || (self.load.mode != Mode::Consume && self.reporting_interval.is_some());
+        let interval = self.reporting_interval.unwrap_or(DEFAULT_REPORTING_INTERVAL);
+        is_wanted.then(|| Progress::new(interval, !self.hide_header, print_progress))
     }
 
     /// Puts the settings of `--command-config` in front of those of the command line.

@@ -31,7 +31,7 @@ pub fn api_versions(query: &Query) -> Outcome {
     for (broker, node) in &nodes {
         let rack = broker.rack.as_deref().unwrap_or("null");
         let (address, id) = (broker.address(), broker.node_id);
-        output.line(&format!("{address} (id: {id} rack: {rack} isFenced: false) -> ("))?;
+        output.escaped_line(&format!("{address} (id: {id} rack: {rack} isFenced: false) -> ("))?;
         output.line(&api_lines(node).join(",\n"))?;
         output.line(")")?;
     }

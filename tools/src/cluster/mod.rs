@@ -62,7 +62,7 @@ impl Query {
             return Json::Object(vec![("cluster_id", cluster.cluster_id.as_str().into())]).print();
         }
         let mut output = Output::new();
-        output.line(&format!("Cluster ID: {}", cluster.cluster_id))?;
+        output.escaped_line(&format!("Cluster ID: {}", cluster.cluster_id))?;
         output.flush()
     }
 

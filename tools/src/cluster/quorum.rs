@@ -5,7 +5,8 @@ use millrace_engine::types::uuid_text;
 use millrace_net::client::admin::{Quorum as Found, QuorumNode};
 
 use crate::{
-    bootstrap::Administration, failure::Outcome, json::Json, output::Output, table::Table,
+    bootstrap::Administration, failure::Outcome, groups::now_ms, json::Json, output::Output,
+    table::Table,
 };
 
 /// The id of a directory that has none.
@@ -19,6 +20,9 @@ pub struct Quorum {
     /// Print each node's replication progress instead of the summary
     #[arg(long)]
     replication: bool,
+    /// Print how long ago each node fetched and caught up, instead of timestamps
+    #[arg(long, requires = "replication", conflicts_with = "json")]
+    human_readable: bool,
     /// Print all fields as JSON
     #[arg(long)]
     json: bool,
@@ -34,10 +38,10 @@ impl Quorum {
         }
         let mut output = Output::new();
         if self.replication {
-            replication(&quorum).print_lines(&mut output)?;
+            replication(&quorum, self.human_readable.then(now_ms)).print_lines(&mut output)?;
         } else {
             let cluster_id = admin.describe_cluster()?.cluster_id;
-            status(&cluster_id, &quorum).iter().try_for_each(|line| output.line(line))?;
+            status(&cluster_id, &quorum).iter().try_for_each(|line| output.escaped_line(line))?;
         }
         output.flush()
     }
@@ -97,7 +101,17 @@ fn parts(quorum: &Found) -> Vec<(&QuorumNode, &'static str)> {
     parts
 }
 
-fn replication(quorum: &Found) -> Table {
+/// A timestamp, or its age at `now_ms`.
+fn time(time_ms: Option<i64>, now_ms: Option<i64>) -> String {
+    match (time_ms, now_ms) {
+        (Some(time_ms), Some(now_ms)) => {
+            format!("{} ms ago", now_ms.saturating_sub(time_ms).max(0))
+        }
+        _ => time_ms.unwrap_or(-1).to_string(),
+    }
+}
+
+fn replication(quorum: &Found, now_ms: Option<i64>) -> Table {
     let mut table = Table::new(&[
         ("NodeId", 0),
         ("DirectoryId", 0),
@@ -114,8 +128,8 @@ fn replication(quorum: &Found) -> Table {
             uuid_text(&node.directory_id),
             node.log_end_offset.to_string(),
             (end - node.log_end_offset).to_string(),
-            node.last_fetch_ms.unwrap_or(-1).to_string(),
-            node.last_caught_up_ms.unwrap_or(-1).to_string(),
+            time(node.last_fetch_ms, now_ms),
+            time(node.last_caught_up_ms, now_ms),
             part.to_owned(),
         ]);
     }

@@ -64,7 +64,7 @@ impl Alter {
             }
         };
         let mut output = Output::new();
-        output.line(&format!("Completed updating {done}."))?;
+        output.escaped_line(&format!("Completed updating {done}."))?;
         output.flush()
     }
 }

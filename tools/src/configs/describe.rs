@@ -42,8 +42,8 @@ impl Describe {
                 rows.extend(entries.iter().map(|entry| object(&resource, entry)));
                 continue;
             }
-            output.line(&self.heading(&resource))?;
-            entries.iter().try_for_each(|entry| output.line(&line(entry)))?;
+            output.escaped_line(&self.heading(&resource))?;
+            entries.iter().try_for_each(|entry| output.escaped_line(&line(entry)))?;
         }
         if self.json {
             output.line(&Json::List(rows).to_string())?;

@@ -18,7 +18,7 @@ pub fn describe(admin: &mut Admin, wanted: &Wanted, json: bool) -> Outcome {
         return found.iter().map(object).collect::<Json>().print();
     }
     let mut output = Output::new();
-    found.iter().try_for_each(|quotas| output.line(&line(quotas)))?;
+    found.iter().try_for_each(|quotas| output.escaped_line(&line(quotas)))?;
     output.flush()
 }
 

@@ -4,7 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::format::Format;
+use super::{
+    deserializer::Deserializer,
+    format::{Deserializers, Format},
+};
 use crate::{
     failure::{Failure, Outcome},
     settings,
@@ -37,7 +40,8 @@ pub struct Fields {
     #[arg(long, default_value = "null")]
     null: String,
     /// A kafka-console-consumer formatter property: print.key, print.timestamp, print.partition,
-    /// print.offset, print.headers, print.value, key.separator, line.separator or null.literal
+    /// print.offset, print.headers, print.value, key.separator, line.separator, null.literal,
+    /// key.deserializer, value.deserializer or headers.deserializer
     #[arg(long, visible_alias = "formatter-property", value_name = "NAME=VALUE")]
     property: Vec<String>,
     /// File of formatter properties; --property overrides it
@@ -61,6 +65,7 @@ struct Line {
     separator: String,
     end: String,
     null: String,
+    deserializers: Deserializers,
 }
 
 impl Fields {
@@ -79,6 +84,7 @@ impl Fields {
             separator: self.key_separator.clone(),
             end: "\n".to_owned(),
             null: self.null.clone(),
+            deserializers: Deserializers::default(),
         };
         let of_file = settings::listed("--formatter-config", self.formatter_config.as_deref())?;
         for property in of_file.iter().chain(&self.property) {
@@ -86,7 +92,7 @@ impl Fields {
             line.set(&name, value)?;
         }
         let format = self.format.clone().unwrap_or_else(|| line.format());
-        Format::parse(&format, &line.null)
+        Ok(Format::parse(&format, &line.null)?.with(line.deserializers))
     }
 }
 
@@ -94,6 +100,11 @@ impl Line {
     /// Takes a setting of Kafka's formatter.
     fn set(&mut self, name: &str, value: String) -> Outcome {
         let is_on = value.trim().eq_ignore_ascii_case("true");
+        let class = || {
+            Deserializer::of_class(&value).map_err(|advice| {
+                Failure::line(format!("{name}={value} is not supported; {advice}"))
+            })
+        };
         match name {
             "print.timestamp" => self.timestamp = is_on,
             "print.partition" => self.partition = is_on,
@@ -104,9 +115,9 @@ impl Line {
             "key.separator" => self.separator = value,
             "line.separator" => self.end = value,
             "null.literal" => self.null = value,
-            // Bytes are printed as they are, which is what this one does too.
-            "key.deserializer" | "value.deserializer" | "headers.deserializer"
-                if value.ends_with(".StringDeserializer") => {}
+            "key.deserializer" => self.deserializers.key = class()?,
+            "value.deserializer" => self.deserializers.value = class()?,
+            "headers.deserializer" => self.deserializers.headers = class()?,
             _ => {
                 let message =
                     format!("--property {name}={value} is not supported; use --format instead");
@@ -167,7 +178,7 @@ mod tests {
             let format = format(arguments).expect("a format");
             assert_eq!(format, Format::parse(expected, "null").expect("a format"), "{arguments:?}");
         }
-        let numbers = "value.deserializer=org.apache.kafka.common.serialization.LongDeserializer";
-        assert!(format(&["--property", numbers]).is_err());
+        let avro = "value.deserializer=io.confluent.kafka.serializers.KafkaAvroDeserializer";
+        assert!(format(&["--property", avro]).is_err());
     }
 }

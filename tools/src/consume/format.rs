@@ -9,6 +9,7 @@
 
 use millrace_net::client::consumer::RecordView;
 
+use super::deserializer::Deserializer;
 use crate::failure::{Failure, Outcome};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,11 +28,23 @@ enum Piece {
     Commit,
 }
 
+/// How each part of a record is shown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Deserializers {
+    /// For keys.
+    pub key: Deserializer,
+    /// For values.
+    pub value: Deserializer,
+    /// For the values of headers.
+    pub headers: Deserializer,
+}
+
 /// A format, understood.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Format {
     pieces: Vec<Piece>,
     null: Vec<u8>,
+    deserializers: Deserializers,
 }
 
 impl Format {
@@ -54,16 +67,34 @@ impl Format {
             }
         }
         push_text(&mut pieces, &mut literal);
-        Ok(Self { pieces, null: null.as_bytes().to_vec() })
+        Ok(Self { pieces, null: null.as_bytes().to_vec(), deserializers: Deserializers::default() })
+    }
+
+    /// The same format with other deserializers.
+    pub fn with(self, deserializers: Deserializers) -> Self {
+        Self { deserializers, ..self }
     }
 
     /// The one for records of `__consumer_offsets`.
     pub fn commits() -> Self {
-        Self { pieces: vec![Piece::Commit], null: Vec::new() }
+        Self {
+            pieces: vec![Piece::Commit],
+            null: Vec::new(),
+            deserializers: Deserializers::default(),
+        }
     }
 
-    /// Adds `record` to `out`, formatted.
-    pub fn print(&self, record: &RecordView<'_>, out: &mut Vec<u8>) {
+    /// Adds `record` to `out`, formatted. If a deserializer fails, adds nothing and says why.
+    pub fn print(&self, record: &RecordView<'_>, out: &mut Vec<u8>) -> Result<(), String> {
+        let start = out.len();
+        self.print_pieces(record, out).map_err(|reason| {
+            out.truncate(start);
+            let RecordView { topic, partition, offset, .. } = record;
+            format!("cannot print offset {offset} of {topic}-{partition}: {reason}")
+        })
+    }
+
+    fn print_pieces(&self, record: &RecordView<'_>, out: &mut Vec<u8>) -> Result<(), String> {
         for piece in &self.pieces {
             match piece {
                 Piece::Text(text) => out.extend_from_slice(text),
@@ -71,29 +102,48 @@ impl Format {
                 Piece::Partition => number(record.partition, out),
                 Piece::Offset => number(record.offset, out),
                 Piece::Timestamp => number(record.timestamp_ms, out),
-                Piece::Key => out.extend_from_slice(record.key.unwrap_or(&self.null)),
-                Piece::Value => out.extend_from_slice(record.value.unwrap_or(&self.null)),
+                Piece::Key => self.field(self.deserializers.key, record.key, out)?,
+                Piece::Value => self.field(self.deserializers.value, record.value, out)?,
                 Piece::KeyLength => length(record.key, out),
                 Piece::ValueLength => length(record.value, out),
                 Piece::Commit => super::commits::print(record, out),
-                Piece::Headers => self.headers(record, b'=', out),
+                Piece::Headers => self.headers(record, b'=', out)?,
                 Piece::KafkaHeaders if record.headers.len() == 0 => {
                     out.extend_from_slice(b"NO_HEADERS");
                 }
-                Piece::KafkaHeaders => self.headers(record, b':', out),
+                Piece::KafkaHeaders => self.headers(record, b':', out)?,
             }
+        }
+        Ok(())
+    }
+
+    fn field(
+        &self,
+        deserializer: Deserializer,
+        bytes: Option<&[u8]>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        match bytes {
+            Some(bytes) => deserializer.print(bytes, out),
+            None => Deserializer::Raw.print(&self.null, out),
         }
     }
 
-    fn headers(&self, record: &RecordView<'_>, between: u8, out: &mut Vec<u8>) {
+    fn headers(
+        &self,
+        record: &RecordView<'_>,
+        between: u8,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         for (index, (name, value)) in record.headers.enumerate() {
             if index > 0 {
                 out.push(b',');
             }
             out.extend_from_slice(name);
             out.push(between);
-            out.extend_from_slice(value.unwrap_or(&self.null));
+            self.field(self.deserializers.headers, value, out)?;
         }
+        Ok(())
     }
 }
 
@@ -186,7 +236,7 @@ mod tests {
             headers: record.headers,
         };
         let mut out = Vec::new();
-        Format::parse(format, "NULL").expect("a good format").print(&view, &mut out);
+        Format::parse(format, "NULL").expect("a good format").print(&view, &mut out).expect("raw");
         String::from_utf8(out).expect("text")
     }
 

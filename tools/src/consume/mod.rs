@@ -3,6 +3,7 @@
 //! partitions are read from offsets.
 
 mod commits;
+mod deserializer;
 mod fields;
 mod format;
 mod included;
@@ -32,6 +33,7 @@ use crate::{
     failure::{Failure, Outcome},
     output::Output,
     pattern::Pattern,
+    quantity::{self, Limit},
     settings, signal,
 };
 
@@ -61,12 +63,15 @@ pub struct Consume {
     /// Start at this offset, or at earliest, latest, -N (N records before the end) or timestamp:MS
     #[arg(long, allow_hyphen_values = true, value_name = "OFFSET")]
     offset: Option<Start>,
-    /// Stop after this many records
+    /// Stop after this many records; -1 is no limit
+    #[arg(long, allow_negative_numbers = true, value_parser = quantity::count_limit)]
+    max_messages: Option<Limit>,
+    /// Stop if no record arrives for this many ms, or for a time such as 30s; -1 is no limit
+    #[arg(long, allow_negative_numbers = true, value_parser = quantity::milliseconds_limit)]
+    timeout_ms: Option<Limit>,
+    /// Skip a record that a deserializer cannot read, instead of stopping
     #[arg(long)]
-    max_messages: Option<u64>,
-    /// Stop if no record arrives for this many ms
-    #[arg(long)]
-    timeout_ms: Option<u64>,
+    skip_message_on_error: bool,
     /// Stop at the current end offset of every partition
     #[arg(long, short = 'e')]
     exit_at_end: bool,
@@ -99,8 +104,8 @@ impl Consume {
         let mut consumer = Consumer::connect(config)?;
         consumer.on_long_retry(report_retry);
         let included = self.begin(&mut consumer, has_group, start)?;
-        let idle_limit = self.timeout_ms.map(Duration::from_millis);
-        let mut progress = Progress::new(self.max_messages, self.exit_at_end, idle_limit);
+        let idle_limit = self.timeout_ms.flatten().map(Duration::from_millis);
+        let mut progress = Progress::new(self.max_messages.flatten(), self.exit_at_end, idle_limit);
         // Without a group and a count there is nothing left to do where a signal ends the process.
         let stop = (has_group || self.count).then(signal::flag).transpose();
         let stop = stop
@@ -171,7 +176,8 @@ impl Consume {
         let is_stopped = || stop.is_some_and(|stop| stop.load(Ordering::Relaxed));
         while !progress.is_done() && !is_stopped() {
             text.clear();
-            let wait = Duration::from_millis(self.timeout_ms.unwrap_or(POLL_MS).min(POLL_MS));
+            let wait =
+                Duration::from_millis(self.timeout_ms.flatten().unwrap_or(POLL_MS).min(POLL_MS));
             if let Some(included) = &mut included {
                 included.follow(consumer);
                 if included.is_empty() {
@@ -180,9 +186,13 @@ impl Consume {
                     continue;
                 }
             }
+            let mut unreadable = None;
             let polled = consumer.poll_each(wait, &mut |record: &RecordView<'_>| {
-                if progress.take(record) {
-                    format.print(record, &mut text);
+                if unreadable.is_none() && progress.take(record) {
+                    unreadable = self.print(format, record, &mut text).err();
+                }
+                if unreadable.is_some() {
+                    progress.refuse(record);
                 }
             });
             let count = match polled {
@@ -197,8 +207,30 @@ impl Consume {
             if stop.is_some() {
                 progress.give_back(consumer);
             }
+            if unreadable.is_some() {
+                return output.flush().map(|()| unreadable);
+            }
         }
         output.flush().map(|()| None)
+    }
+
+    fn print(
+        &self,
+        format: &Format,
+        record: &RecordView<'_>,
+        text: &mut Vec<u8>,
+    ) -> Result<(), ClientError> {
+        match format.print(record, text) {
+            Err(reason) if self.skip_message_on_error => {
+                millrace_engine::notice!("millrace: {reason}; skipping the record");
+                Ok(())
+            }
+            printed => printed.map_err(|reason| {
+                ClientError::invalid(format!(
+                    "{reason}; choose another deserializer, or pass --skip-message-on-error"
+                ))
+            }),
+        }
     }
 
     /// Settings, weakest first: defaults, file, properties, flags of their own; as in Kafka's tool.
@@ -248,7 +280,7 @@ impl Consume {
 /// The end of a consumer that can read no more for `error`: what was printed is committed.
 fn give_up(consumer: Consumer, error: ClientError) -> Failure {
     // A broker that does not answer is not waited for once more.
-    if matches!(error.kind(), Kind::Refused | Kind::Protocol)
+    if matches!(error.kind(), Kind::Refused | Kind::Protocol | Kind::Invalid)
         && let Err(error) = consumer.close()
     {
         millrace_engine::notice!(

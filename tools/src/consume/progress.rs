@@ -47,12 +47,17 @@ impl Progress {
             self.ends.as_ref().and_then(|ends| ends.get(record.topic)?.get(&record.partition));
         let is_beyond = end.is_some_and(|&end| record.offset >= end);
         if is_beyond || self.left == Some(0) {
-            self.refused.entry((record.topic.into(), record.partition)).or_insert(record.offset);
+            self.refuse(record);
             return false;
         }
         self.left = self.left.map(|left| left - 1);
         self.count += 1;
         true
+    }
+
+    /// Notes that a record was not printed.
+    pub fn refuse(&mut self, record: &RecordView<'_>) {
+        self.refused.entry((record.topic.into(), record.partition)).or_insert(record.offset);
     }
 
     /// Records that were to be printed so far.

@@ -31,7 +31,7 @@ impl Delete {
         if !deleted.is_empty() {
             let mut output = Output::new();
             let names = deleted.join(", ");
-            output.line(&format!(
+            output.escaped_line(&format!(
                 "Deletion of requested consumer groups ({names}) was successful."
             ))?;
             output.flush()?;

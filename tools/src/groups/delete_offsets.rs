@@ -37,7 +37,7 @@ impl DeleteOffsets {
         }
         let mut output = Output::new();
         if refused.is_empty() {
-            output.line(&format!(
+            output.escaped_line(&format!(
                 "Request succeed for deleting offsets with topic {} group {}",
                 self.topic.join(", "),
                 self.group

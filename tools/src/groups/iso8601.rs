@@ -2,6 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::quantity;
+
 const SECOND_MS: i64 = 1_000;
 const MINUTE_MS: i64 = 60 * SECOND_MS;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
@@ -94,10 +96,14 @@ fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
     days_to_year + days_to_month + day - 1 - 719_162
 }
 
-/// Reads `P7DT2H30M10S`, in which each part may be left out, in ms.
+/// Reads `P7DT2H30M10S`, in which each part may be left out, or a time such as `90m`, in ms.
 pub fn parse_duration(text: &str) -> Result<i64, String> {
+    // A bare number could mean any unit.
+    let has_unit = text.ends_with(|letter: char| letter.is_ascii_lowercase());
+    let short = || quantity::milliseconds(text).ok().filter(|_| has_unit)?.try_into().ok();
     read_duration(text)
-        .ok_or_else(|| "expected an ISO 8601 duration such as P7D, PT1H30M or PT10S".to_owned())
+        .or_else(short)
+        .ok_or_else(|| "expected a duration such as 90m, 7d, P7D or PT1H30M".to_owned())
 }
 
 fn read_duration(text: &str) -> Option<i64> {
@@ -149,10 +155,11 @@ mod tests {
             ("PT1H30M", 90 * MINUTE_MS),
             ("P1DT10S", DAY_MS + 10 * SECOND_MS),
             ("pt0s", 0),
+            ("90m", 90 * MINUTE_MS),
         ] {
             assert_eq!(parse_duration(text), Ok(expected), "{text}");
         }
-        let wrong = ["", "P", "PT", "P1H", "PT1D", "7D", "PT5", "PT-5M", "P1DT"];
+        let wrong = ["", "P", "PT", "P1H", "PT1D", "7D", "7", "PT5", "PT-5M", "P1DT"];
         assert!(wrong.iter().all(|text| parse_duration(text).is_err()));
     }
 }

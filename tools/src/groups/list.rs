@@ -50,7 +50,7 @@ impl List {
         }
         let mut output = Output::new();
         if self.state.is_none() && self.kind.is_none() && self.protocol.is_none() {
-            groups.iter().try_for_each(|group| output.line(&group.group_id))?;
+            groups.iter().try_for_each(|group| output.escaped_line(&group.group_id))?;
             return output.flush();
         }
         let mut columns = vec![("GROUP", 25)];

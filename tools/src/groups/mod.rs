@@ -13,6 +13,7 @@ mod rows;
 mod scope;
 
 use clap::Subcommand;
+pub use iso8601::now_ms;
 
 use crate::failure::Outcome;
 

@@ -62,7 +62,9 @@ impl RemoveMembers {
         for (member, result) in leaving.iter().zip(results) {
             let (Leaving::Dynamic(name) | Leaving::Static(name)) = member;
             match result {
-                Ok(()) => output.line(&format!("Removed {name} from group {}.", self.group))?,
+                Ok(()) => {
+                    output.escaped_line(&format!("Removed {name} from group {}.", self.group))?
+                }
                 Err(error) => failed.push(error.during(&format!("member {name}")).to_string()),
             }
         }

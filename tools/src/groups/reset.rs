@@ -85,7 +85,7 @@ struct Target {
     /// Reset to the first record at or after this time, such as 2026-01-31T12:30:00.000
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     to_datetime: Option<i64>,
-    /// Reset to the first record within this duration before now, such as P7D or PT1H30M
+    /// Reset to the first record within this duration before now, such as 90m, P7D or PT1H30M
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     by_duration: Option<i64>,
     /// Reset to the offsets in a CSV file written by --export; --topic selects a subset

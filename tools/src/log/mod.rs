@@ -132,7 +132,7 @@ fn dump(file: &Path, with_records: bool) -> io::Result<()> {
 fn verify(dirs: &[PathBuf]) -> Outcome {
     let (mut output, mut damaged, mut torn, mut records) = (Output::new(), 0, 0, 0);
     // Whoever reads the first lines alone still wants the exit code.
-    let mut print = |line: &String| match output.line(line).and_then(|()| output.flush()) {
+    let mut print = |line: &String| match output.escaped_line(line).and_then(|()| output.flush()) {
         Err(Failure::ReaderGone) => Ok(()),
         printed => printed,
     };

@@ -4,6 +4,9 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use log_facade::Level;
+use millrace_engine::text::escape_controls;
+
+use crate::json::Json;
 
 /// The value of `millrace.logging.format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,33 +23,15 @@ impl Format {
         // humantime panics on a time before 1970.
         let time = humantime::format_rfc3339_millis(time.max(UNIX_EPOCH));
         match self {
-            Self::Text => {
-                let message = escape(message, |it| it.escape_default().to_string());
-                format!("{time} {level:<5} {message}\n")
-            }
+            Self::Text => format!("{time} {level:<5} {}\n", escape_controls(message)),
             Self::Json => {
-                // JSON itself requires escapes only below U+0020.
-                let quoted = serde_json::Value::from(message).to_string();
-                let message = escape(&quoted, |it| format!("\\u{:04x}", u32::from(it)));
+                let message = Json::from(message);
                 format!(
                     "{{\"timestamp\":\"{time}\",\"level\":\"{level}\",\"message\":{message}}}\n"
                 )
             }
         }
     }
-}
-
-/// Replaces control characters and Unicode's line and paragraph separators.
-fn escape(text: &str, replacement: impl Fn(char) -> String) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        if character.is_control() || matches!(character, '\u{2028}' | '\u{2029}') {
-            escaped += &replacement(character);
-        } else {
-            escaped.push(character);
-        }
-    }
-    escaped
 }
 
 #[cfg(test)]

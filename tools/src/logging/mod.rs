@@ -4,6 +4,9 @@
 //! thread writes the queue to standard error. If standard error is stuck, lines are dropped and
 //! counted, and the broker keeps serving.
 //!
+//! Before the broker's logger starts, and in all other commands, a line goes straight to standard
+//! error. Control characters are always escaped.
+//!
 //! The queue must be flushed before the process ends: `main` and the signal handler call
 //! [`notice::flush`], and a panic flushes before it aborts.
 
@@ -14,7 +17,7 @@ mod tests;
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
-    io,
+    io::{self, Write},
     panic::{self, PanicHookInfo},
     sync::{
         OnceLock,
@@ -25,7 +28,7 @@ use std::{
 };
 
 use log_facade::{Level, LevelFilter, Log, Metadata, Record};
-use millrace_engine::notice;
+use millrace_engine::{notice, text::escape_controls};
 
 pub use format::Format;
 use queue::Queue;
@@ -37,6 +40,46 @@ const QUEUE_BYTES: usize = 1 << 20;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
+
+/// Sends this process's lines to standard error, or to the broker's logger once it has started.
+pub fn install() {
+    if log_facade::set_logger(&Router).is_ok() {
+        // `notice` filters by the run-time level. It writes directly until this call.
+        log_facade::set_max_level(LevelFilter::Trace);
+    }
+}
+
+struct Router;
+
+impl Log for Router {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        metadata.target() == notice::TARGET
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        if !self.enabled(record.metadata()) {
+            return;
+        }
+        let message = record.args().to_string();
+        match LOGGER.get() {
+            Some(logger) => logger.log(record.level(), &message),
+            None => {
+                let _lost = io::stderr().write_all(plain_line(&message).as_bytes());
+            }
+        }
+    }
+
+    fn flush(&self) {
+        if let Some(logger) = LOGGER.get() {
+            logger.flush();
+        }
+    }
+}
+
+/// A line without a timestamp and a level.
+fn plain_line(message: &str) -> String {
+    format!("{}\n", escape_controls(message))
+}
 
 struct Logger {
     format: Format,
@@ -55,16 +98,19 @@ impl Logging {
     /// # Errors
     /// The thread cannot be started, or the process already has a logger.
     pub fn start(format: Format) -> io::Result<Self> {
-        let logger = LOGGER.get_or_init(|| Logger {
+        let logger = Logger {
             format,
             queue: Queue::new(QUEUE_BYTES),
             has_startup_failed: AtomicBool::new(false),
             is_exiting: AtomicBool::new(false),
-        });
-        log_facade::set_logger(logger).map_err(|error| io::Error::other(error.to_string()))?;
-        thread::Builder::new().name("log-writer".into()).spawn(|| logger.write_forever())?;
-        // `notice` filters by the run-time level. It writes directly until this call.
-        log_facade::set_max_level(LevelFilter::Trace);
+        };
+        if LOGGER.get().is_some() {
+            return Err(io::Error::other("the process already has a logger"));
+        }
+        // The thread comes first, so that no line is queued that nobody writes.
+        thread::Builder::new().name("log-writer".into()).spawn(|| LOGGER.wait().write_forever())?;
+        let logger = LOGGER.get_or_init(|| logger);
+        install();
         panic::set_hook(Box::new(|panic| logger.log_panic(panic)));
         Ok(Self(logger))
     }
@@ -83,8 +129,8 @@ impl Logging {
         self.0.is_exiting.store(true, Ordering::Relaxed);
     }
 
-    /// Writes all further lines unchanged, so that the reason for a failed startup looks like the
-    /// error of any other command.
+    /// Writes all further lines without a timestamp, so that the reason for a failed startup looks
+    /// like the error of any other command.
     pub fn startup_failed(self) {
         self.0.has_startup_failed.store(true, Ordering::Relaxed);
     }
@@ -121,24 +167,14 @@ impl Logger {
         self.queue.push_always(lines);
         self.flush();
     }
-}
 
-impl Log for Logger {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.target() == notice::TARGET
-    }
-
-    fn log(&self, record: &Record<'_>) {
-        if !self.enabled(record.metadata()) {
-            return;
-        }
-        let message = record.args().to_string();
+    fn log(&self, level: Level, message: &str) {
         if self.has_startup_failed.load(Ordering::Relaxed) {
-            self.queue.push_always(message + "\n");
+            self.queue.push_always(plain_line(message));
         } else {
             // The prefix names the program in a tool's output. A log line does not need it.
-            let message = message.strip_prefix("millrace: ").unwrap_or(&message);
-            let line = self.line(record.level(), message);
+            let message = message.strip_prefix("millrace: ").unwrap_or(message);
+            let line = self.line(level, message);
             if self.is_exiting.load(Ordering::Relaxed) {
                 self.queue.push_always(line);
             } else {

@@ -2,6 +2,7 @@
 //! `kafka-console-producer.sh` and kcat.
 
 mod line;
+mod line_end;
 mod tally;
 
 use std::{
@@ -13,6 +14,7 @@ use std::{
 
 use clap::Args;
 use line::Layout;
+use line_end::LineEnd;
 use millrace_net::client::{
     config::ProducerConfig,
     error::Kind,
@@ -23,7 +25,7 @@ use tally::Tally;
 use crate::{
     bootstrap::{Bootstrap, DEFAULT_SERVERS},
     failure::{Failure, Outcome},
-    settings,
+    quantity, settings,
 };
 
 /// Send each line of standard input as a record
@@ -49,8 +51,11 @@ pub struct Produce {
     /// Send a key or value that equals this text as null
     #[arg(long, value_name = "TEXT")]
     null_marker: Option<String>,
-    /// Required acknowledgements: 0, 1 or all [default: all]
-    #[arg(long, visible_alias = "request-required-acks")]
+    /// What ends a line
+    #[arg(long, value_enum, default_value = "crlf")]
+    line_end: LineEnd,
+    /// Required acknowledgements: 0, 1, or all or -1 [default: all]
+    #[arg(long, allow_negative_numbers = true, visible_alias = "request-required-acks")]
     acks: Option<String>,
     /// Compression codec: none, gzip, snappy, lz4 or zstd [default: none]
     #[arg(
@@ -60,11 +65,11 @@ pub struct Produce {
         default_missing_value = "gzip"
     )]
     compression_type: Option<String>,
-    /// Maximum batch size in bytes (batch.size)
-    #[arg(long, visible_alias = "max-partition-memory-bytes")]
+    /// Maximum batch size in bytes, or with a unit such as 16k or 1MiB (batch.size)
+    #[arg(long, visible_alias = "max-partition-memory-bytes", value_parser = quantity::bytes)]
     batch_size: Option<usize>,
-    /// How long a batch waits for more records, in ms (linger.ms)
-    #[arg(long, visible_alias = "timeout")]
+    /// How long a batch waits for more records, in ms or with a unit such as 1s (linger.ms)
+    #[arg(long, visible_alias = "timeout", value_parser = quantity::milliseconds)]
     linger_ms: Option<u64>,
     /// Send at most this many records per second
     #[arg(long, value_name = "RECORDS/S")]
@@ -111,36 +116,34 @@ impl Produce {
         tally: &Arc<Tally>,
     ) -> Outcome {
         let mut input = io::stdin().lock();
-        let mut line = Vec::new();
-        let start = Instant::now();
-        for number in 1_u64.. {
-            line.clear();
-            let read = input.read_until(b'\n', &mut line);
-            if read
-                .map_err(|error| Failure::line(format!("cannot read standard input: {error}")))?
-                == 0
-            {
+        let mut text = Vec::new();
+        let (start, mut sent) = (Instant::now(), 0);
+        loop {
+            text.clear();
+            let read = input
+                .read_until(b'\n', &mut text)
+                .map_err(|error| Failure::line(format!("cannot read standard input: {error}")))?;
+            if read == 0 {
                 return Ok(());
             }
-            if line.last() == Some(&b'\n') {
-                line.pop();
+            for line in self.line_end.split(&text) {
+                self.throttle(start, sent);
+                sent += 1;
+                let mut parts = layout.parse(line, sent)?;
+                let given =
+                    headers.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
+                parts.headers.extend(given);
+                let record = ProducerRecord {
+                    topic: &self.topic,
+                    partition: self.partition,
+                    timestamp_ms: None,
+                    key: self.key.as_deref().map(str::as_bytes).or(parts.key),
+                    value: parts.value,
+                    headers: &parts.headers,
+                };
+                self.send(producer, &record, tally)?;
             }
-            self.throttle(start, number - 1);
-            let mut parts = layout.parse(&line, number)?;
-            let given =
-                headers.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
-            parts.headers.extend(given);
-            let record = ProducerRecord {
-                topic: &self.topic,
-                partition: self.partition,
-                timestamp_ms: None,
-                key: self.key.as_deref().map(str::as_bytes).or(parts.key),
-                value: parts.value,
-                headers: &parts.headers,
-            };
-            self.send(producer, &record, tally)?;
         }
-        Ok(())
     }
 
     fn send(
@@ -188,12 +191,13 @@ impl Produce {
         let (mut parse_key, mut parse_headers) = (false, false);
         for property in &self.property {
             let (name, value) = settings::parse("--property", property)?;
+            let is_on = value.trim().eq_ignore_ascii_case("true");
             match name.as_str() {
-                "parse.key" => parse_key = value == "true",
+                "parse.key" => parse_key = is_on,
                 "key.separator" => separator = value,
-                "parse.headers" => parse_headers = value == "true",
+                "parse.headers" => parse_headers = is_on,
                 "headers.delimiter" => delimiter = value,
-                "ignore.error" => layout.ignore_error = value == "true",
+                "ignore.error" => layout.ignore_error = is_on,
                 "null.marker" => layout.null_marker = Some(value),
                 _ => return Err(Failure::line(format!("--property {name} is not supported"))),
             }

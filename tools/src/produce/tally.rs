@@ -92,7 +92,7 @@ impl Tally {
     pub fn finish(&self) -> Outcome {
         self.over.store(true, Ordering::Relaxed);
         if self.shows {
-            millrace_engine::notice!("\r{}", self.line());
+            let _lost = writeln!(io::stderr(), "\r{}", self.line());
         }
         let failed = self.failed.load(Ordering::Relaxed);
         if failed == 0 {

@@ -1,8 +1,8 @@
 //! Kafka's tools for topics, settings, groups and the cluster.
 
 use super::tool::{
-    Flag, PLAIN, Tool, Words, chooses, holds, perhaps, refused, refused_value, renamed, same,
-    switch,
+    Effect, Flag, PLAIN, Takes, Tool, Words, chooses, holds, ignored, perhaps, refused,
+    refused_value, renamed, same, switch,
 };
 
 /// What tools take that ask a cluster something.
@@ -58,10 +58,7 @@ const TOPICS: Tool = Tool {
             switch("at-min-isr-partitions"),
             switch("unavailable-partitions"),
             switch("topics-with-overrides"),
-            refused_value(
-                "partition-size-limit-per-response",
-                "omit it; a response always includes all partitions",
-            ),
+            ignored("partition-size-limit-per-response", "a response includes all partitions"),
         ],
     ],
     ..PLAIN
@@ -137,6 +134,7 @@ const CONSUMER_GROUPS: Tool = Tool {
             chooses("delete", &["delete"]),
             chooses("delete-offsets", &["delete-offsets"]),
             chooses("reset-offsets", &["reset-offsets"]),
+            holds("new-consumer"),
             same("group"),
             switch("all-groups"),
             same("topic"),
@@ -176,7 +174,12 @@ const GROUPS: Tool = Tool {
             chooses("list", &["list"]),
             renamed("group-type", "type"),
             same("protocol"),
-            refused("consumer", "use `kafka-consumer-groups --list`"),
+            // A group that only commits offsets has an empty protocol type.
+            Flag {
+                name: "consumer",
+                takes: Takes::Nothing,
+                effect: Effect::Becomes(|_| Ok(vec!["--protocol=consumer,".to_owned()])),
+            },
             refused("share", "omit it; Millrace has no share groups yet"),
         ],
     ],
@@ -252,14 +255,7 @@ const METADATA_QUORUM: Tool = Tool {
     name: "kafka-metadata-quorum",
     command: &["cluster"],
     words: Words::Actions(QUORUM_ACTIONS),
-    flags: &[
-        CLIENT,
-        &[
-            holds("status"),
-            switch("replication"),
-            refused("human-readable", "omit it; times are printed in ms since the Unix epoch"),
-        ],
-    ],
+    flags: &[CLIENT, &[holds("status"), switch("replication"), switch("human-readable")]],
     ..PLAIN
 };
 

@@ -1,8 +1,8 @@
 //! Kafka's tools that send and read records, and those that measure how fast that goes.
 
 use super::tool::{
-    Effect, Flag, PLAIN, Takes, Tool, holds, perhaps, refused, refused_value, renamed, same, sets,
-    switch,
+    Effect, Flag, PLAIN, Takes, Tool, holds, ignored, perhaps, refused, refused_value, renamed,
+    same, sets, switch,
 };
 
 /// All of them.
@@ -13,14 +13,15 @@ pub const TOOLS: &[Tool] =
 const SERVERS: &[Flag] = &[
     same("bootstrap-server"),
     renamed("broker-list", "bootstrap-server"),
+    same("zookeeper"),
     same("command-config"),
     renamed("producer.config", "command-config"),
     renamed("consumer.config", "command-config"),
 ];
 
-const BUFFERS: &str = "omit it; the kernel sizes the socket buffers";
+const BUFFERS: &str = "the kernel sizes the socket buffers";
 const TRANSACTIONS: &str = "omit it; Millrace has no transactions yet";
-const METRICS: &str = "omit it; results are printed once, at the end";
+const THREADS: &str = "one thread reads, as in Kafka since 2.0";
 
 const CONSOLE_PRODUCER: Tool = Tool {
     name: "kafka-console-producer",
@@ -47,9 +48,10 @@ const CONSOLE_PRODUCER: Tool = Tool {
             renamed("reader-property", "property"),
             same("reader-config"),
             Flag { name: "line-reader", takes: Takes::Value, effect: Effect::Becomes(reader) },
-            refused_value("socket-buffer-size", BUFFERS),
+            ignored("socket-buffer-size", BUFFERS),
         ],
     ],
+    adds: &["--line-end=any"],
     ..PLAIN
 };
 
@@ -77,8 +79,8 @@ const CONSOLE_CONSUMER: Tool = Tool {
             Flag { name: "formatter", takes: Takes::Value, effect: Effect::Becomes(formatter) },
             sets("key-deserializer", "property", "key.deserializer"),
             sets("value-deserializer", "property", "value.deserializer"),
-            // No record ends the reading.
-            holds("skip-message-on-error"),
+            switch("skip-message-on-error"),
+            holds("new-consumer"),
             refused("enable-systest-events", "omit it; it exists only for Kafka's system tests"),
         ],
     ],
@@ -104,11 +106,11 @@ const PRODUCER_PERF_TEST: Tool = Tool {
             switch("payload-monotonic"),
             refused_value("transactional-id", TRANSACTIONS),
             refused_value("transaction-duration-ms", TRANSACTIONS),
-            refused_value("reporting-interval", METRICS),
+            same("reporting-interval"),
             switch("print-metrics"),
         ],
     ],
-    adds: &["--as-kafka", "--partitions=-1"],
+    adds: &["--as-kafka", "--partitions=-1", "--reporting-interval=5000"],
     ..PLAIN
 };
 
@@ -130,13 +132,16 @@ const CONSUMER_PERF_TEST: Tool = Tool {
             switch("hide-header"),
             same("group"),
             switch("from-latest"),
-            refused_value("socket-buffer-size", BUFFERS),
+            ignored("socket-buffer-size", BUFFERS),
             refused_value(
                 "date-format",
                 "omit it; times are printed in the default format, in UTC",
             ),
-            refused_value("reporting-interval", METRICS),
-            refused("show-detailed-stats", METRICS),
+            same("reporting-interval"),
+            switch("show-detailed-stats"),
+            holds("new-consumer"),
+            ignored("threads", THREADS),
+            ignored("num-fetch-threads", THREADS),
             switch("print-metrics"),
         ],
     ],

@@ -42,7 +42,8 @@ pub struct Install {
     /// Directory for the scripts, such as /usr/local/bin; created if missing
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// Path of the binary that the scripts run [default: this binary]
+    /// Path of the binary that the scripts run, stored as an absolute path; a bare name is looked
+    /// up in PATH first [default: this binary]
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
     /// Overwrite files that Millrace did not write, such as Kafka's own scripts
@@ -73,7 +74,7 @@ fn list() -> Outcome {
 impl Install {
     fn run(self) -> Outcome {
         let program = match self.program {
-            Some(program) => program,
+            Some(program) => absolute(&program).map_err(|error| failure(&program, &error))?,
             None => env::current_exe().map_err(|error| {
                 Failure::line(format!(
                     "cannot find the path of the millrace binary ({error}); pass --program"
@@ -101,6 +102,17 @@ impl Install {
         output.line(&format!("Wrote {} scripts to {}.", scripts.len(), self.dir.display()))?;
         output.flush()
     }
+}
+
+/// The scripts run from any directory and with any `PATH`. Links are kept, so that an upgrade can
+/// redirect them.
+fn absolute(program: &Path) -> io::Result<PathBuf> {
+    let is_bare = !program.as_os_str().as_bytes().contains(&b'/');
+    let search_path = env::var_os("PATH").filter(|_| is_bare);
+    let found = search_path.and_then(|dirs| {
+        env::split_paths(&dirs).map(|it| it.join(program)).find(|it| it.is_file())
+    });
+    std::path::absolute(found.as_deref().unwrap_or(program))
 }
 
 fn failure(path: &Path, error: &io::Error) -> Failure {

@@ -60,6 +60,16 @@ pub fn translated(arguments: Vec<OsString>) -> Outcome<Option<Vec<OsString>>> {
     Ok(Some([program].into_iter().chain(ours.into_iter().map(OsString::from)).collect()))
 }
 
+/// The command line of ours for one that runs `kafka-server-start`, or `None` for any other.
+pub fn server_start(arguments: &[String]) -> Option<Vec<String>> {
+    let [program, name, typed @ ..] = arguments else { return None };
+    if name.strip_suffix(".sh").unwrap_or(name) != server::SERVER_START.name {
+        return None;
+    }
+    let ours = translate::translate(&server::SERVER_START, typed).ok()?;
+    Some([program.clone()].into_iter().chain(ours).collect())
+}
+
 fn version() -> String {
     format!("{KAFKA_VERSION} (Millrace {})", env!("CARGO_PKG_VERSION"))
 }
@@ -88,6 +98,7 @@ fn shown(dashes: &str, flag: &Flag) -> String {
     };
     let instead = match flag.effect {
         Effect::Refused(instead) => format!(" (not supported: {instead})"),
+        Effect::Ignored(reason) => format!(" (ignored: {reason})"),
         _ => String::new(),
     };
     format!("  {dashes}{}{value}{instead}", flag.name)

@@ -1,25 +1,33 @@
-//! Kafka's tools that prepare and start a broker.
+//! Kafka's tools that prepare, start and stop a broker.
 
 use super::tool::{
     Flag, PLAIN, Tool, Words, chooses, holds, refused, refused_value, renamed, same, switch,
 };
 
 /// All of them.
-pub const TOOLS: &[Tool] = &[SERVER_START, STORAGE];
+pub const TOOLS: &[Tool] = &[SERVER_START, SERVER_STOP, STORAGE];
 
 const NO_JVM: &str = "omit it; Millrace does not run on a JVM";
 
-const SERVER_START: Tool = Tool {
+/// `kafka-server-start`.
+pub const SERVER_START: Tool = Tool {
     name: "kafka-server-start",
     command: &["serve"],
     // The file of settings.
     words: Words::Value("config"),
     flags: &[&[
         renamed("override", "set"),
-        refused("daemon", "run the broker as a service, or use `nohup ... &`"),
+        switch("daemon"),
         refused_value("name", NO_JVM),
         refused("loggc", NO_JVM),
     ]],
+    ..PLAIN
+};
+
+const SERVER_STOP: Tool = Tool {
+    name: "kafka-server-stop",
+    command: &["stop"],
+    flags: &[&[same("node-id"), same("process-role")]],
     ..PLAIN
 };
 

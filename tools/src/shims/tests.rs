@@ -105,6 +105,8 @@ fn the_cluster_and_its_start() {
             "kafka-server-start server.properties --override node.id=2",
             "serve --config=server.properties --set=node.id=2",
         ),
+        ("kafka-server-start -daemon f", "serve --daemon --config=f"),
+        ("kafka-server-stop --node-id=2", "stop --node-id=2"),
         ("kafka-storage random-uuid", "storage random-uuid"),
         (
             "kafka-storage format --standalone -t MkU3OEVBNTcwNTJENDM2Qg -c server.properties",
@@ -119,7 +121,7 @@ fn records_and_loads() {
         (
             "kafka-console-producer --topic t --property parse.key=true --compression-codec --sync \
              --request-timeout-ms 1500",
-            "produce --topic=t --property=parse.key=true --compression-type --sync \
+            "produce --line-end=any --topic=t --property=parse.key=true --compression-type --sync \
              --producer-property=request.timeout.ms=1500",
         ),
         (
@@ -130,8 +132,9 @@ fn records_and_loads() {
         (
             "kafka-producer-perf-test --topic t --num-records 9 --record-size 100 --throughput -1 \
              --producer-props bootstrap.servers=b:1 acks=1 --producer.config f",
-            "bench load --as-kafka --partitions=-1 --topic=t --records=9 --record-size=100 \
-             --bootstrap-server=b:1 --producer-property=acks=1 --command-config=f",
+            "bench load --as-kafka --partitions=-1 --reporting-interval=5000 --topic=t \
+             --records=9 --record-size=100 --bootstrap-server=b:1 --producer-property=acks=1 \
+             --command-config=f",
         ),
         (
             "kafka-consumer-perf-test --topic t --messages 9 --timeout 500 --broker-list b:1",
@@ -166,6 +169,14 @@ fn what_is_not_obeyed_is_named_with_what_to_do() {
         ),
     ] {
         assert_eq!(ours(line).expect_err("refused"), expected, "{line}");
+    }
+}
+
+#[test]
+fn every_tool_that_talks_to_a_cluster_takes_a_zookeeper() {
+    for tool in tools() {
+        let has = |name| tool.flags().any(|flag| flag.name == name);
+        assert_eq!(has("zookeeper"), has("bootstrap-server"), "{}", tool.name);
     }
 }
 

@@ -67,6 +67,8 @@ pub enum Effect {
     Sets(&'static str, &'static str),
     /// What it asks for is so in any case.
     Holds,
+    /// It has no effect, which a warning says with this reason.
+    Ignored(&'static str),
     /// Its value becomes these arguments of ours; an error says what to do instead.
     Becomes(fn(&str) -> Result<Vec<String>, String>),
     /// We cannot; this says what to do instead.
@@ -124,6 +126,11 @@ pub const fn sets(name: &'static str, ours: &'static str, setting: &'static str)
 /// A flag without a value that asks for what is so in any case.
 pub const fn holds(name: &'static str) -> Flag {
     Flag { name, takes: Takes::Nothing, effect: Effect::Holds }
+}
+
+/// A flag with a value that only tunes Kafka's tool and changes no result.
+pub const fn ignored(name: &'static str, reason: &'static str) -> Flag {
+    Flag { name, takes: Takes::Value, effect: Effect::Ignored(reason) }
 }
 
 /// A flag without a value that we cannot obey.

@@ -79,6 +79,9 @@ impl Ours {
                 self.flags.push(format!("--{name}={setting}={}", value.unwrap_or_default()));
             }
             (Effect::Holds, _) => {}
+            (Effect::Ignored(reason), _) => {
+                millrace_engine::notice!("millrace: ignoring --{}: {reason}", flag.name);
+            }
             (Effect::Becomes(make), value) => {
                 let made = make(&value.unwrap_or_default());
                 self.flags.extend(made.map_err(|instead| format!("{typed}: {instead}"))?);

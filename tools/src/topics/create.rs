@@ -1,7 +1,13 @@
 //! `millrace topics create`.
 
 use clap::Args;
-use millrace_net::client::admin::NewTopic;
+use millrace_net::{
+    client::{
+        admin::{Admin, NewTopic},
+        error::ClientError,
+    },
+    wire::ErrorCode,
+};
 
 use crate::{
     bootstrap::Administration,
@@ -19,10 +25,10 @@ pub struct Create {
     #[arg(long)]
     topic: String,
     /// Number of partitions [default: the broker's num.partitions]
-    #[arg(long)]
+    #[arg(long, allow_negative_numbers = true)]
     partitions: Option<i32>,
     /// Replicas per partition [default: the broker's default.replication.factor]
-    #[arg(long)]
+    #[arg(long, allow_negative_numbers = true)]
     replication_factor: Option<i16>,
     /// Broker IDs of the replicas, with commas between partitions and colons between replicas
     #[arg(long, conflicts_with_all = ["partitions", "replication_factor"])]
@@ -46,12 +52,27 @@ impl Create {
             Err(error) if self.if_not_exists && error.is_topic_exists() => {
                 return Ok(());
             }
-            result => result.map_err(|error| error.during(&format!("topic {}", self.topic)))?,
+            result => result.map_err(|error| self.failure(&mut admin, &error))?,
         };
         let done = if self.validate_only { "Could create" } else { "Created" };
         let mut output = Output::new();
-        output.line(&format!("{done} topic {}.", self.topic))?;
+        output.escaped_line(&format!("{done} topic {}.", self.topic))?;
         output.flush()
+    }
+
+    /// The broker's error, and the replication factor that would work if that was too high.
+    fn failure(&self, admin: &mut Admin, error: &ClientError) -> Failure {
+        let message = format!("topic {}: {error}", self.topic);
+        let is_factor = error.code() == ErrorCode::InvalidReplicationFactor;
+        let cluster = is_factor.then(|| admin.metadata(Some(&[])).ok()).flatten();
+        let advice = match cluster.map(|cluster| cluster.brokers.len()) {
+            None | Some(0) => return Failure::line(message),
+            Some(1) => "the cluster has 1 broker, so use --replication-factor 1".to_owned(),
+            Some(count) => format!(
+                "the cluster has {count} brokers, so use --replication-factor {count} or less"
+            ),
+        };
+        Failure::line(format!("{}; {advice}", message.trim_end_matches('.')))
     }
 
     fn topic(&self) -> Outcome<NewTopic> {

@@ -2,6 +2,7 @@
 //! scripts read them.
 
 use clap::Args;
+use millrace_engine::text::escape_controls;
 use millrace_engine::types::{TopicId, parse_uuid, uuid_text};
 use millrace_net::client::{
     admin::{Admin, ConfigEntry, ConfigSource, Resource},
@@ -201,6 +202,7 @@ fn changed(configs: &[ConfigEntry]) -> Vec<String> {
     let changed = configs.iter().filter(is_changed);
     changed
         .map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or_default()))
+        .map(|setting| escape_controls(&setting).into_owned())
         .collect()
 }
 
@@ -215,7 +217,7 @@ fn topic_line(topic: &TopicInfo, configs: &[String]) -> String {
     format!(
         "Topic: {}\tTopicId: {}\tPartitionCount: {}\tReplicationFactor: {replication_factor}\t\
          Configs: {}",
-        topic.name,
+        escape_controls(&topic.name),
         uuid_text(&topic.topic_id.0),
         topic.partitions.len(),
         configs.join(","),
@@ -223,6 +225,7 @@ fn topic_line(topic: &TopicInfo, configs: &[String]) -> String {
 }
 
 fn partition_line(topic: &str, partition: &PartitionInfo) -> String {
+    let topic = escape_controls(topic);
     let leader =
         if partition.leader < 0 { "none".to_owned() } else { partition.leader.to_string() };
     format!(

@@ -36,7 +36,7 @@ impl List {
             return topics.map(|topic| Json::Object(of_topic(topic))).collect::<Json>().print();
         }
         let mut output = Output::new();
-        topics.try_for_each(|topic| output.line(&topic.name))?;
+        topics.try_for_each(|topic| output.escaped_line(&topic.name))?;
         output.flush()
     }
 }

@@ -30,7 +30,9 @@ impl Move {
         let (mut output, mut failed) = (Output::new(), Vec::new());
         for (topic, partition) in partitions(&mut admin, &self.topic)? {
             match admin.move_log(&topic, partition, &self.to) {
-                Ok(()) => output.line(&format!("{topic}-{partition} goes to {}", self.to))?,
+                Ok(()) => {
+                    output.escaped_line(&format!("{topic}-{partition} goes to {}", self.to))?
+                }
                 Err(error) => failed.push(format!("{topic}-{partition}: {error}")),
             }
         }

@@ -1,0 +1,172 @@
+//! Numbers with units, as people type them in flags and scenario files: `30s`, `16k`, `1MiB`.
+//!
+//! A number without a unit has the unit of its flag or key. Nothing is rounded: a value that is not
+//! a whole number of that unit is refused.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer, de::Error};
+
+/// The value, or what was expected in its place.
+pub type Parsed<T> = Result<T, String>;
+
+/// Units of size in lower case. As in GNU's tools, `k` and `KiB` are binary, and `kB` is decimal.
+const SIZES: [(&str, u64); 13] = [
+    ("b", 1),
+    ("k", 1 << 10),
+    ("ki", 1 << 10),
+    ("kib", 1 << 10),
+    ("kb", 1_000),
+    ("m", 1 << 20),
+    ("mi", 1 << 20),
+    ("mib", 1 << 20),
+    ("mb", 1_000_000),
+    ("g", 1 << 30),
+    ("gi", 1 << 30),
+    ("gib", 1 << 30),
+    ("gb", 1_000_000_000),
+];
+
+/// Multipliers of counts and rates, in lower case.
+const COUNTS: [(&str, u64); 2] = [("k", 1_000), ("m", 1_000_000)];
+
+/// A time in whole seconds.
+pub fn seconds(text: &str) -> Parsed<u64> {
+    time(text, Duration::from_secs(1))
+        .ok_or_else(|| "expected whole seconds, such as 30, 30s, 5m or 1h".to_owned())
+}
+
+/// A time in whole milliseconds.
+pub fn milliseconds(text: &str) -> Parsed<u64> {
+    time(text, Duration::from_millis(1))
+        .ok_or_else(|| "expected whole milliseconds, such as 5, 5ms or 1s".to_owned())
+}
+
+/// A size in bytes.
+pub fn bytes(text: &str) -> Parsed<usize> {
+    let bytes = scaled(text, &SIZES).and_then(|bytes| bytes.try_into().ok());
+    bytes.ok_or_else(|| "expected a whole number of bytes, such as 100, 16k or 1MiB".to_owned())
+}
+
+/// A number of things.
+pub fn count(text: &str) -> Parsed<u64> {
+    scaled(text, &COUNTS).ok_or_else(|| "expected a whole number, such as 500 or 10k".to_owned())
+}
+
+/// Records per second.
+pub fn rate(text: &str) -> Parsed<f64> {
+    let text = text.trim().trim_end_matches("/s");
+    let rate = text.parse().ok().or_else(|| Some(scaled(text, &COUNTS)? as f64));
+    rate.ok_or_else(|| "expected records per second, such as 500, 0.5 or 20k".to_owned())
+}
+
+/// Kafka's `acks` in one spelling, so that results can be compared. The client checks the value.
+pub fn acks(text: &str) -> Parsed<String> {
+    let text = text.trim().to_ascii_lowercase();
+    Ok(if text == "-1" { "all".to_owned() } else { text })
+}
+
+fn time(text: &str, unit: Duration) -> Option<u64> {
+    text.trim().parse().ok().or_else(|| {
+        let (nanos, unit) = (humantime::parse_duration(text).ok()?.as_nanos(), unit.as_nanos());
+        u64::try_from(nanos / unit).ok().filter(|_| nanos.is_multiple_of(unit))
+    })
+}
+
+fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
+    let text = text.trim().to_ascii_lowercase();
+    let Some(at) = text.find(|letter: char| letter.is_ascii_alphabetic()) else {
+        return text.parse().ok();
+    };
+    let (_, factor) = units.iter().find(|(name, _)| *name == &text[at..])?;
+    let number = text[..at].trim_end();
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
+    let divisor = 10_u64.checked_pow(fraction.len().try_into().ok()?)?;
+    let value = digits.checked_mul(*factor)?;
+    value.is_multiple_of(divisor).then_some(value / divisor)
+}
+
+/// The same parsers for `#[serde(deserialize_with)]`, which take a number or a string.
+pub mod field {
+    use super::{Deserialize, Deserializer, Error, Parsed};
+
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected a number or a string")]
+    enum Value {
+        Signed(i64),
+        Unsigned(u64),
+        Fraction(f64),
+        Text(String),
+    }
+
+    fn read<'de, D: Deserializer<'de>, T>(
+        from: D,
+        parse: fn(&str) -> Parsed<T>,
+    ) -> Result<T, D::Error> {
+        let text = match Value::deserialize(from)? {
+            Value::Signed(number) => number.to_string(),
+            Value::Unsigned(number) => number.to_string(),
+            // With its point, so that 1.000 is not taken for a whole number.
+            Value::Fraction(number) => format!("{number:?}"),
+            Value::Text(text) => text,
+        };
+        parse(&text).map_err(|expected| D::Error::custom(format!("{text:?}: {expected}")))
+    }
+
+    /// See [`super::seconds`].
+    pub fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+        read(from, super::seconds)
+    }
+
+    /// See [`super::milliseconds`].
+    pub fn milliseconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+        read(from, super::milliseconds)
+    }
+
+    /// See [`super::bytes`].
+    pub fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<usize, D::Error> {
+        read(from, super::bytes)
+    }
+
+    /// See [`super::count`].
+    pub fn count<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+        read(from, super::count)
+    }
+
+    /// See [`super::rate`].
+    pub fn rate<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+        read(from, super::rate)
+    }
+
+    /// See [`super::acks`].
+    pub fn acks<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+        read(from, super::acks)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn units_scale_exactly() {
+        let times = ["30", "30s", "5m", "5 min", "1h30m", "2000ms"].map(seconds);
+        assert_eq!(times, [30, 30, 300, 300, 5_400, 2].map(Ok));
+        assert_eq!(["5", "5ms", "1s"].map(milliseconds), [5, 5, 1_000].map(Ok));
+        let sizes = ["100", "100B", "16k", "16K", "16kB", "1MiB", "1.5 KiB"].map(bytes);
+        assert_eq!(sizes, [100, 100, 16_384, 16_384, 16_000, 1 << 20, 1_536].map(Ok));
+        let rates = ["0.5", "2e4", "20k", "1.5M", "20k/s"].map(rate);
+        assert_eq!(rates, [0.5, 2e4, 2e4, 1.5e6, 2e4].map(Ok));
+    }
+
+    #[test]
+    fn nothing_is_rounded_or_guessed() {
+        for text in ["", "s", "-1", "1.5", "500ms", "1,000", "5 parsecs", "99999999999999999999h"] {
+            assert!(seconds(text).is_err(), "{text}");
+        }
+        for text in ["", "k", "-1k", "1.000", "1,000", "0.1k", "1kk", "99999999999999g"] {
+            assert!(bytes(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! Brokers in the background: `kafka-server-start.sh -daemon` and `kafka-server-stop.sh`.
+//!
+//! As in Kafka, there is no PID file that could go stale. `stop` finds brokers by their command
+//! lines.
+
+mod process;
+mod start;
+mod stop;
+
+pub use start::{Role, detach};
+pub use stop::Stop;
