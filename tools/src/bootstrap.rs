@@ -58,7 +58,7 @@ pub struct Administration {
     /// Client properties file, with Kafka's setting names
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// Timeout for each operation in ms or with a unit such as 30s, including retries [default: 60000]
+    /// Timeout for each operation including retries, in ms or with a unit [default: 60000]
     #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
     timeout_ms: Option<u64>,
 }

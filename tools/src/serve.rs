@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The sources of settings. Later ones win: defaults, file, environment, --set, the other flags.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct Settings {
     /// Data directory (log.dirs) [default: millrace-data]
     #[arg(long, value_name = "DIR")]
@@ -40,19 +40,26 @@ pub struct Settings {
     /// Settings file in the format of Kafka's server.properties
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The same as --config FILE
-    #[arg(value_name = "FILE", conflicts_with = "config")]
-    file: Option<PathBuf>,
     /// Override one setting; may be repeated
     #[arg(long, visible_alias = "override", value_name = "NAME=VALUE")]
     set: Vec<String>,
+}
+
+/// The same, for a command whose only argument without a flag is the settings file.
+#[derive(Debug, Args)]
+pub struct SettingsOrFile {
+    #[command(flatten)]
+    flags: Settings,
+    /// The same as --config FILE
+    #[arg(value_name = "FILE", conflicts_with = "config")]
+    file: Option<PathBuf>,
 }
 
 /// Start a broker
 #[derive(Debug, Args)]
 pub struct Serve {
     #[command(flatten)]
-    settings: Settings,
+    settings: SettingsOrFile,
     /// Run in the background and append the log to kafkaServer.out in $LOG_DIR or ./logs;
     /// `millrace stop` ends the broker
     #[arg(long)]
@@ -63,7 +70,15 @@ pub struct Serve {
 #[derive(Debug, Subcommand)]
 pub enum Config {
     /// Print each setting with its effective value and its source
-    Explain(Settings),
+    Explain(SettingsOrFile),
+}
+
+impl SettingsOrFile {
+    /// All settings, checked.
+    pub fn load(&self) -> Outcome<BrokerConfig> {
+        let config = self.flags.config.clone().or_else(|| self.file.clone());
+        Settings { config, ..self.flags.clone() }.load()
+    }
 }
 
 impl Settings {
@@ -84,9 +99,8 @@ impl Settings {
         let given = flags.into_iter().filter_map(|(flag, name, value)| {
             value.map(|value| Flag { flag: flag.into(), name: name.into(), value })
         });
-        let file = self.config.as_deref().or(self.file.as_deref());
         Ok(Sources {
-            file: file.map(|it| settings::read("--config", it)).transpose()?,
+            file: self.config.as_deref().map(|it| settings::read("--config", it)).transpose()?,
             environment: std::env::vars_os()
                 .filter_map(|(name, value)| {
                     Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -105,7 +119,7 @@ fn listener(address: &str) -> String {
 
 impl Serve {
     /// Where its settings come from.
-    pub fn settings(&self) -> &Settings {
+    pub fn settings(&self) -> &SettingsOrFile {
         &self.settings
     }
 
@@ -172,7 +186,7 @@ impl Config {
         let mut out = Output::new();
         for row in rows {
             let value = row.value.unwrap_or_default();
-            out.escaped_line(&format!("{}={value}    # {}", row.name, row.origin))?;
+            out.line(&format!("{}={value}    # {}", row.name, row.origin))?;
         }
         out.flush()
     }
