@@ -18,6 +18,9 @@ pub const DATA_FILE_BYTES_MAX: u64 = 256 << 20;
 /// The largest trace of arrival times that is read, in bytes.
 pub const TRACE_FILE_BYTES_MAX: u64 = 1 << 30;
 
+/// The number of ignored settings that the startup warning names. The rest are counted.
+pub const IGNORED_SETTINGS_NAMED_MAX: usize = 500;
+
 /// Alignment of direct I/O in memory, file offset and length, in bytes.
 pub const DIRECT_ALIGNMENT_BYTES: usize = 4096;
 

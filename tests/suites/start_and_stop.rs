@@ -83,7 +83,7 @@ fn a_second_process_on_the_same_port_is_refused() {
 #[test]
 fn an_unknown_setting_names_the_nearest_one() {
     let folder = broker::fresh_folder("setting");
-    let failed = refused(folder.path(), &["--set", "log.retention.hour=3"]);
+    let failed = refused(folder.path(), &["--strict-config", "--set", "log.retention.hour=3"]);
     assert_one_line(&failed, &["log.retention.hour", "log.retention.hours"]);
 }
 
@@ -93,7 +93,7 @@ fn an_unknown_setting_in_the_file_names_the_file() {
     let file = folder.path().join("server.properties");
     fs::write(&file, "num.partition=3\n").expect("a fresh folder");
     let file = file.to_string_lossy().into_owned();
-    let failed = refused(folder.path(), &["--config", &file]);
+    let failed = refused(folder.path(), &["--strict-config", "--config", &file]);
     assert_one_line(&failed, &["num.partition", "num.partitions", "server.properties"]);
 }
 

@@ -3,7 +3,10 @@
 use std::{io::IsTerminal, path::PathBuf};
 
 use clap::{Args, Subcommand};
-use millrace_engine::config::{BrokerConfig, Flag, Sources};
+use millrace_engine::{
+    config::{BrokerConfig, Flag, Sources},
+    text::escape_controls,
+};
 use millrace_net::broker::{self, Resources};
 
 use crate::{
@@ -43,6 +46,12 @@ pub struct Settings {
     /// Override one setting; may be repeated
     #[arg(long, visible_alias = "override", value_name = "NAME=VALUE")]
     set: Vec<String>,
+    /// Also read settings from KAFKA_* environment variables, as Kafka's container image does
+    #[arg(long)]
+    kafka_env: bool,
+    /// Fail if a setting is unknown or has no effect (millrace.config.strict)
+    #[arg(long)]
+    strict_config: bool,
 }
 
 /// The same, for a command whose only argument without a flag is the settings file.
@@ -84,7 +93,11 @@ impl SettingsOrFile {
 impl Settings {
     /// All settings, checked.
     pub fn load(&self) -> Outcome<BrokerConfig> {
-        BrokerConfig::load(&self.sources()?).map_err(|error| Failure::line(error.to_string()))
+        let load = match self.kafka_env {
+            true => BrokerConfig::load_with_kafka_variables,
+            false => BrokerConfig::load,
+        };
+        load(&self.sources()?).map_err(|error| Failure::line(error.to_string()))
     }
 
     fn sources(&self) -> Outcome<Sources> {
@@ -95,6 +108,11 @@ impl Settings {
             ("--listeners", "millrace.listeners.mode", self.listeners.clone()),
             ("--shards", "millrace.shards", self.shards.clone()),
             ("--cpu-list", "millrace.cpu.list", self.cpu_list.clone()),
+            (
+                "--strict-config",
+                "millrace.config.strict",
+                self.strict_config.then(|| "true".into()),
+            ),
         ];
         let given = flags.into_iter().filter_map(|(flag, name, value)| {
             value.map(|value| Flag { flag: flag.into(), name: name.into(), value })
@@ -182,11 +200,19 @@ impl Config {
     /// Prints a table of settings.
     pub fn run(self) -> Outcome {
         let Self::Explain(settings) = self;
-        let rows = settings.load()?.explain();
+        let config = settings.load()?;
+        warn_about(&config);
         let mut out = Output::new();
-        for row in rows {
+        let mut print = |line: String| out.line(&escape_controls(&line));
+        for row in config.explain() {
             let value = row.value.unwrap_or_default();
-            out.line(&format!("{}={value}    # {}", row.name, row.origin))?;
+            print(format!("{}={value}    # {}", row.name, row.origin))?;
+        }
+        for listener in &config.listeners {
+            if let Some((limit, origin)) = config.listener_max_connections(listener) {
+                let name = listener.name.to_ascii_lowercase();
+                print(format!("listener.name.{name}.max.connections={limit}    # {origin}"))?;
+            }
         }
         out.flush()
     }

@@ -65,7 +65,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("broker.session.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("9000"), REPL),
     row("client.quota.callback.class", Rule::Class, None, QUOTA),
     row("compression.lz4.level", Rule::Integer(Int, 1, 17), Some("9"), LOG),
-    row("config.providers", Rule::List, Some(""), OTHER),
     row("connection.failed.authentication.delay.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("100"), SECURITY),
     row("connections.max.reauth.ms", Rule::Integer(Long, MIN, MAX), Some("0"), SECURITY),

@@ -9,13 +9,20 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use super::{
     ConfigError, CpuList, DynamicSettings, GroupConfig, QuotaConfig, TopicConfig,
-    definition::{Rule, Usage, Value},
-    dynamic, groups,
+    definition::{Usage, Value},
+    dynamic,
+    environment::KafkaVariables,
+    groups,
     listener::{self, Listener},
     quotas,
-    source::{self, Origin, Settings, Sources, broker_definition},
+    source::{Origin, Settings, Sources, broker_definition},
+    startup::Startup,
 };
-use crate::{limits::BATCH_SHARE, types::NodeId};
+use crate::{
+    limits::BATCH_SHARE,
+    text::{HIDDEN, is_secret},
+    types::NodeId,
+};
 
 /// The settings of this broker that Millrace acts on. Field names are Kafka's, the unit last.
 #[derive(Clone, Debug)]
@@ -99,7 +106,7 @@ pub struct BrokerConfig {
     /// The settings of a topic without overrides.
     pub topic_defaults: Arc<TopicConfig>,
     /// What was given at the start.
-    given: Arc<Settings>,
+    given: Arc<Startup>,
     /// What was changed since.
     dynamic: DynamicSettings,
     /// Both together.
@@ -131,9 +138,18 @@ pub struct Explained {
 impl BrokerConfig {
     /// Reads all layers of `sources` over the defaults. The error is one line with its origin.
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
-        let settings = source::read(sources)?;
-        refuse_dangerous(&settings)?;
-        Self::of(Arc::new(settings), DynamicSettings::default())
+        Self::at_startup(Startup::read(sources, KafkaVariables::Ignore)?)
+    }
+
+    /// Like [`BrokerConfig::load`], but also reads `KAFKA_*` variables as Kafka's container image
+    /// does. They win over the file, and `MILLRACE_*` variables win over them.
+    pub fn load_with_kafka_variables(sources: &Sources) -> Result<Self, ConfigError> {
+        Self::at_startup(Startup::read(sources, KafkaVariables::Read)?)
+    }
+
+    fn at_startup(startup: Startup) -> Result<Self, ConfigError> {
+        refuse_dangerous(&startup.settings)?;
+        Self::of(Arc::new(startup), DynamicSettings::default())
     }
 
     /// These settings with `dynamic` in place of what was changed before. The error is one line: a
@@ -142,8 +158,8 @@ impl BrokerConfig {
         Self::of(self.given.clone(), dynamic)
     }
 
-    fn of(given: Arc<Settings>, dynamic: DynamicSettings) -> Result<Self, ConfigError> {
-        let mut settings = (*given).clone();
+    fn of(given: Arc<Startup>, dynamic: DynamicSettings) -> Result<Self, ConfigError> {
+        let mut settings = given.settings.clone();
         dynamic::put_over(&mut settings, &dynamic)?;
         let texts: BTreeMap<_, _> =
             settings.iter().map(|(name, given)| (*name, given.value.to_string())).collect();
@@ -214,7 +230,7 @@ impl BrokerConfig {
 
     /// What the start was given, with origins.
     pub(super) fn given(&self) -> &Settings {
-        &self.given
+        &self.given.settings
     }
 
     /// The settings that were given or changed since, as canonical text by name.
@@ -222,15 +238,19 @@ impl BrokerConfig {
         &self.texts
     }
 
-    /// One line for each setting that was given and is not acted on, or not in full; start prints
-    /// them once.
+    /// The warnings for the startup log. One line lists all settings that were given and ignored.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        let ignored = self.given.values().filter(|it| it.definition.usage == Usage::Accepted);
-        ignored
-            .map(|it| format!("{}: {} has no effect in Millrace", it.origin, it.definition.name))
-            .chain(self.batches_beyond_buffers())
-            .collect()
+        self.given.warnings.iter().cloned().chain(self.batches_beyond_buffers()).collect()
+    }
+
+    /// `listener.name.NAME.max.connections` of `listener` with its origin, if that was given at
+    /// startup. It applies in addition to `max.connections`.
+    #[must_use]
+    pub fn listener_max_connections(&self, listener: &Listener) -> Option<(usize, &Origin)> {
+        let given = self.given.connection_limits.get(&listener.name)?;
+        let Value::Integer(limit) = given.value else { return None };
+        Some((usize::try_from(limit).ok()?, &given.origin))
     }
 
     /// What is to be said of a `message.max.bytes` that no shard has the buffers for. It is no
@@ -257,12 +277,10 @@ impl BrokerConfig {
             let given = self.settings.get(definition.name);
             let text = given.map(|it| it.value.to_string());
             let text = text.or_else(|| definition.default.map(str::to_owned));
+            let is_hidden = is_secret(definition.name);
             let row = Explained {
                 name: definition.name,
-                value: match definition.rule {
-                    Rule::Password => text.map(|_| "[hidden]".to_owned()),
-                    _ => text,
-                },
+                value: text.map(|text| if is_hidden { HIDDEN.to_owned() } else { text }),
                 origin: given.map_or(Origin::Default, |it| it.origin.clone()),
                 usage: definition.usage,
                 doc: definition.doc,

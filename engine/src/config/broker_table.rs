@@ -44,6 +44,9 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The default for the topic setting of the same name."),
     row("compression.zstd.level", Rule::Integer(Int, -131_072, 22), Some("3"),
         "The default for the topic setting of the same name."),
+    row("config.providers", Rule::List, Some(""),
+        "The names of the config providers. References are resolved only at \
+         startup, so a change at run time has no effect."),
     row("connections.max.idle.ms", Rule::Integer(Long, i64::MIN, MAX), Some("600000"),
         "The broker closes a connection that sends no request for this long. A negative value \
          disables the timeout."),
@@ -197,6 +200,9 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "Validate every record of every produced batch, as Apache Kafka does, and refuse a batch \
          that a standard consumer cannot read. With false, the broker saves the CPU time for \
          decompression, but a faulty producer can store a batch that stops every consumer."),
+    row("millrace.config.strict", Rule::Boolean, Some("false"),
+        "Whether a setting that is unknown or has no effect stops the startup. By default it \
+         causes a warning."),
     row("millrace.cpu.list", Rule::Text, None,
         "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. \
          By default the broker uses every CPU that the process may use."),

@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use crate::error::{Error, Kind};
+use crate::{
+    error::{Error, Kind},
+    text::escape_controls,
+};
 
 /// Why a setting cannot be used: its name and one line that says what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,15 +18,7 @@ impl ConfigError {
     /// An error about the setting `name`; `message` is a whole line. What it quotes may have line
     /// ends of its own, and other characters that a terminal obeys: they are shown escaped.
     pub fn new(name: impl Into<String>, message: impl Into<String>) -> Self {
-        let (name, mut message) = (name.into(), message.into());
-        if message.contains(char::is_control) {
-            let given = std::mem::take(&mut message);
-            given.chars().for_each(|letter| match letter.is_control() {
-                true => message.extend(letter.escape_default()),
-                false => message.push(letter),
-            });
-        }
-        Self { name, message }
+        Self { name: name.into(), message: escape_controls(&message.into()).into_owned() }
     }
 
     /// Name of the setting at fault.

@@ -2,7 +2,8 @@
 //!
 //! Owns the tables of names, types, bounds, defaults and texts, the `server.properties` syntax,
 //! the layers that a value can come from, and the typed [`BrokerConfig`] and [`TopicConfig`].
-//! Knows no file, no environment, no Kafka error code: texts come in, typed values go out.
+//! Texts come in and typed values go out. It knows no Kafka error code, and reads only the files of
+//! config providers and the host name.
 //!
 //! Invariant: a typed configuration that exists is valid. Failure is a [`ConfigError`], one line
 //! that names the setting, where it came from and the nearest known name.
@@ -15,15 +16,21 @@ mod cpu_list;
 mod definition;
 mod describe;
 mod dynamic;
+mod environment;
 mod error;
 mod group;
 mod group_table;
 mod groups;
+mod host_name;
+mod ignored;
+mod layers;
 mod listener;
 mod nearest;
 mod properties;
+mod providers;
 mod quotas;
 mod source;
+mod startup;
 mod topic;
 mod topic_table;
 
@@ -35,6 +42,7 @@ pub use cpu_list::CpuList;
 pub use definition::{Definition, Rule, Synonym, Usage, Value, ValueType};
 pub use describe::{Entry, EntrySource, EntrySynonym};
 pub use dynamic::{DynamicSettings, Update, update_of};
+pub use environment::environment_name;
 pub use error::ConfigError;
 pub use group::GroupSettings;
 pub use group_table::GROUP_DEFINITIONS;
@@ -42,7 +50,7 @@ pub use groups::{Assignor, ConsumerGroupConfig, CoordinatorConfig, GroupConfig, 
 pub use listener::{Listener, SecurityProtocol};
 pub use properties::{Property, parse as parse_properties};
 pub use quotas::QuotaConfig;
-pub use source::{Flag, Origin, Sources, broker_definition, environment_name};
+pub use source::{Flag, Origin, Sources, broker_definition};
 pub use topic::{
     CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,
 };

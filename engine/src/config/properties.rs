@@ -1,8 +1,11 @@
 //! Java's `.properties` syntax, as `server.properties` files are written.
 //!
-//! Owns the syntax alone: names and values are not looked at. Rules are those of
+//! Rules are those of
 //! `java.util.Properties.load`: `#` and `!` comments, `=`, `:` or white space between name and
 //! value, backslash escapes, `\uXXXX`, and lines continued by a backslash at their end.
+//!
+//! The `java-properties` crate is not used, because it refuses files that Java reads: a comment
+//! such as `# C:\users`, or a surrogate pair in a value.
 
 use std::{iter::Peekable, str::Chars};
 
@@ -17,15 +20,28 @@ pub struct Property {
     pub value: String,
 }
 
+/// What messages show for a line that may be a piece of a secret.
+pub(super) const UNPRINTABLE_NAME: &str = "a line without a value";
+
+impl Property {
+    /// Its name, for a message. If a key in PEM format lacks the backslashes that join its lines,
+    /// each line becomes a name without a value. Such a name is not shown.
+    #[must_use]
+    pub fn printable_name(&self) -> &str {
+        let is_plain = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '.' | '_' | '-');
+        let is_setting = self.name.contains('.') && self.name.chars().all(is_plain)
+            || super::broker_definition(&self.name).is_some();
+        let has_value = !self.value.trim_matches(['=', ' ']).is_empty();
+        if is_setting || has_value { &self.name } else { UNPRINTABLE_NAME }
+    }
+}
+
 /// The settings of a file in order. An error is the line and what is wrong with it. A byte order
 /// mark, which some editors put in front of UTF-8, belongs to no name.
 pub fn parse(text: &str) -> Result<Vec<Property>, (usize, String)> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n");
     let mut properties = Vec::new();
-    let mut lines = text.split('\n').enumerate().map(|(at, line)| {
-        // A carriage return alone also ends a line in Java; none such has been seen in practice.
-        (at + 1, line.strip_suffix('\r').unwrap_or(line))
-    });
+    let mut lines = (1..).zip(text.split(['\n', '\r']));
     while let Some((number, line)) = lines.next() {
         let mut logical = trim_start(line).to_owned();
         if logical.is_empty() || logical.starts_with(['#', '!']) {
@@ -122,7 +138,7 @@ mod tests {
     use super::*;
 
     /// Each file with what `java.util.Properties.load` (Java 17) makes of it.
-    const GOLDEN: [(&str, &[(&str, &str)]); 26] = [
+    const GOLDEN: [(&str, &[(&str, &str)]); 28] = [
         ("a=b", &[("a", "b")]),
         ("a:b", &[("a", "b")]),
         ("a b", &[("a", "b")]),
@@ -145,6 +161,8 @@ mod tests {
         ("a=\\uD83D\\uDE00", &[("a", "\u{1f600}")]),
         ("a=\\t\\n\\r\\f\\z", &[("a", "\t\n\r\x0cz")]),
         ("a=1\r\nb=2", &[("a", "1"), ("b", "2")]),
+        ("#c\ra=1\rb=2", &[("a", "1"), ("b", "2")]),
+        ("# C:\\users\\\na=1", &[("a", "1")]),
         ("a=b # no comment", &[("a", "b # no comment")]),
         ("a=1\\", &[("a", "1")]),
         ("a=x\\\n#y", &[("a", "x#y")]),

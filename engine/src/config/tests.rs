@@ -40,6 +40,15 @@ fn tables_are_sorted_and_their_defaults_valid() {
 }
 
 #[test]
+fn passwords_are_secret_and_settings_in_use_are_not() {
+    for row in BROKER_DEFINITIONS.iter().chain(ACCEPTED_DEFINITIONS) {
+        let is_secret = crate::text::is_secret(row.name);
+        assert!(is_secret || row.rule != Rule::Password, "{}", row.name);
+        assert!(!is_secret || row.usage != Usage::Honoured, "{}", row.name);
+    }
+}
+
+#[test]
 fn topics_and_groups_fall_back_to_known_settings_with_the_same_default() {
     for row in TOPIC_DEFINITIONS.iter().chain(GROUP_DEFINITIONS) {
         for synonym in row.synonyms {
@@ -112,11 +121,10 @@ fn layers_win_in_order() {
 #[test]
 fn a_wrong_setting_is_one_line_with_origin_and_nearest_name() {
     for (text, expected) in [
-        ("a=1\n", "server.properties:1: unknown setting a"),
+        ("millrace.a=1\n", "server.properties:1: unknown setting millrace.a"),
         (
-            "\n\nlog.retention.mss = 5",
-            "server.properties:3: unknown setting log.retention.mss; did you mean \
-             log.retention.ms?",
+            "\n\nmillrace.shard = 5",
+            "server.properties:3: unknown setting millrace.shard; did you mean millrace.shards?",
         ),
         ("num.partitions=two", "server.properties:1: num.partitions=two: Not a number of type INT"),
         (
@@ -144,12 +152,13 @@ fn a_wrong_setting_is_one_line_with_origin_and_nearest_name() {
     let environment = vec![("MILLRACE_LOG_RETENTION_SM".to_owned(), "1".to_owned())];
     let sources = Sources { environment, ..Sources::default() };
     assert_eq!(
-        BrokerConfig::load(&sources).expect_err("unknown").to_string(),
-        "MILLRACE_LOG_RETENTION_SM: this environment variable matches no setting; did you mean \
-         MILLRACE_LOG_RETENTION_MS?"
+        BrokerConfig::load(&sources).expect("only a warning").warnings(),
+        ["ignoring unknown settings: MILLRACE_LOG_RETENTION_SM (environment; did you mean \
+          MILLRACE_LOG_RETENTION_MS?)"]
     );
     let environment = vec![("MILLRACE_FUZZ_RUNS".to_owned(), "1".to_owned())];
-    BrokerConfig::load(&Sources { environment, ..Sources::default() }).expect("not a setting");
+    let broker = BrokerConfig::load(&Sources { environment, ..Sources::default() });
+    assert!(broker.expect("not a setting").warnings().is_empty());
     let set = vec!["num.partitions".to_owned()];
     let error = BrokerConfig::load(&Sources { set, ..Sources::default() }).expect_err("no value");
     assert_eq!(error.to_string(), "--set num.partitions: expected name=value");
@@ -178,13 +187,13 @@ fn services_of_kubernetes_are_no_settings() {
         BrokerConfig::load(&Sources { environment, ..Sources::default() })
     };
     for (name, text) in OF_SERVICES {
-        load(name, text).unwrap_or_else(|error| panic!("{error}"));
+        assert!(load(name, text).expect("valid").warnings().is_empty(), "{name}");
     }
-    let error = load("MILLRACE_PORT", "9092").expect_err("somebody means a setting");
-    assert!(error.to_string().starts_with("MILLRACE_PORT: this environment variable matches no"));
+    let warnings = load("MILLRACE_PORT", "9092").expect("only a warning").warnings();
+    assert!(warnings[0].starts_with("ignoring unknown settings: MILLRACE_PORT (environment"));
     for row in BROKER_DEFINITIONS.iter().chain(ACCEPTED_DEFINITIONS) {
         let name = environment_name(row.name);
-        assert!(!source::is_of_a_service(&name, "tcp://10.0.0.11:9092"), "{name}");
+        assert!(!environment::is_of_a_service(&name, "tcp://10.0.0.11:9092"), "{name}");
     }
 }
 
@@ -223,11 +232,9 @@ fn kafkas_own_file_starts() {
     assert_eq!(broker.listeners.len(), 1);
     assert_eq!(broker.listeners[0].to_string(), "PLAINTEXT://:9092");
     assert_eq!(broker.listeners[0].advertised_host, "localhost");
-    assert!(
-        broker
-            .warnings()
-            .contains(&"server.properties:2: process.roles has no effect in Millrace".to_owned())
-    );
+    let [warning] = &broker.warnings()[..] else { panic!("{:?}", broker.warnings()) };
+    assert!(warning.starts_with("ignoring settings that have no effect in Millrace: "));
+    assert!(warning.contains("num.network.threads, num.io.threads"), "{warning}");
     assert!(!broker.warnings().iter().any(|line| line.contains("log.segment.bytes")));
 }
 
@@ -296,7 +303,7 @@ fn batches_that_no_shard_has_buffers_for_are_told_at_start() {
 fn listeners_that_cannot_work_are_refused_in_one_line() {
     for (text, expected) in [
         (
-            "listeners=PLAINTEXT://:9092",
+            "listeners=PLAINTEXT://0.0.0.0:9092",
             "listeners: PLAINTEXT binds all interfaces and needs an address for clients: set \
              advertised.listeners=PLAINTEXT://HOST:9092 (or --advertise HOST:9092)",
         ),

@@ -23,3 +23,11 @@ pub fn is_secret(setting_name: &str) -> bool {
         || LAST_WORDS.contains(&last_word) && !is_record_key
         || name.ends_with("oauthbearer.config")
 }
+
+/// `argument`, or [`HIDDEN`] if it names a secret setting anywhere. This is for quoting a malformed
+/// argument, in which the value cannot be told from the name.
+#[must_use]
+pub fn hide_if_secret(argument: &str) -> &str {
+    let is_separator = |it: char| !it.is_ascii_alphanumeric() && !matches!(it, '.' | '_' | '-');
+    if argument.split(is_separator).any(is_secret) { HIDDEN } else { argument }
+}

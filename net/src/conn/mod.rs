@@ -6,6 +6,7 @@
 //! that happens is that its own connection closes.
 
 mod frames;
+mod listener_limit;
 mod memory;
 mod slow_client;
 pub mod sweep;
@@ -35,6 +36,7 @@ use millrace_engine::{
 
 use self::{
     frames::Frames,
+    listener_limit::ListenerLimits,
     memory::MemoryUse,
     slow_client::SendDeadline,
     transform::{Identity, Transform},
@@ -128,6 +130,8 @@ pub struct Connections {
     broker: Rc<Broker>,
     /// How the bounds on the sums below shrink under a memory limit.
     memory_scale: MemoryScale,
+    /// The free places of each listener.
+    listener_limits: ListenerLimits,
     /// Those that live.
     list: RefCell<BTreeMap<u64, Weak<Shared>>>,
     /// The number of the connection that came last.
@@ -155,6 +159,7 @@ impl Connections {
     #[must_use]
     pub fn scaled(broker: Rc<Broker>, memory_scale: MemoryScale) -> Rc<Self> {
         Rc::new(Self {
+            listener_limits: ListenerLimits::of(&broker),
             broker,
             memory_scale,
             list: RefCell::default(),
@@ -227,6 +232,8 @@ impl Shared {
 
 /// Serves one connection until it ends, on the calling shard.
 pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
+    // Over the limit, dropping the socket closes it.
+    let Some(_place) = connections.listener_limits.take(arrival.listener) else { return };
     let shared = Shared::new(&connections, arrival);
     connections.broker.shard.env().spawn(writer::run(shared.clone()));
     read(&shared).await;

@@ -1,0 +1,132 @@
+//! The settings that were given at startup and have no effect, and the one line that lists them.
+
+use super::{
+    ConfigError, Origin, TOPIC_DEFINITIONS, dynamic::ruling_definition, environment_name,
+    layers::Written, nearest::nearest, source::all_names,
+};
+use crate::limits::IGNORED_SETTINGS_NAMED_MAX;
+
+/// Starts of names that Kafka 4 ignores too: removed settings, and those of vendors and plug-ins.
+const FOREIGN_PREFIXES: [&str; 12] = [
+    "broker.id.generation.",
+    "confluent.",
+    "cruise.control.",
+    "kafka.",
+    "ldap.",
+    "listener.name.",
+    "log.message.downconversion.",
+    "password.encoder.",
+    "rlmm.config.",
+    "rsm.config.",
+    "strimzi.",
+    "zookeeper.",
+];
+
+/// Settings that Kafka has removed, or that only its authorizer or its clients read.
+const FOREIGN_NAMES: [&str; 26] = [
+    "acks",
+    "advertised.host.name",
+    "advertised.port",
+    "allow.everyone.if.no.acl.found",
+    "auto.include.jmx.reporter",
+    "auto.offset.reset",
+    "bootstrap.servers",
+    "control.plane.listener.name",
+    "controlled.shutdown.max.retries",
+    "controlled.shutdown.retry.backoff.ms",
+    "delegation.token.master.key",
+    "group.id",
+    "host.name",
+    "inter.broker.protocol.version",
+    "leader.imbalance.per.broker.percentage",
+    "log.message.format.version",
+    "log.message.timestamp.difference.max.ms",
+    "max.partition.fetch.bytes",
+    "max.request.size",
+    "offsets.commit.required.acks",
+    "port",
+    "quota.consumer.default",
+    "quota.producer.default",
+    "reserved.broker.max.id",
+    "security.protocol",
+    "super.users",
+];
+
+/// The ignored settings, in the order in which they were written.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Ignored {
+    /// Names that are spelled correctly.
+    known: Vec<String>,
+    /// Other names, each with its origin and the likely correction.
+    unknown: Vec<String>,
+    /// The number of those beyond [`IGNORED_SETTINGS_NAMED_MAX`].
+    unnamed: usize,
+}
+
+impl Ignored {
+    /// Adds a setting that has no effect. Fails if it was meant to be one of Millrace's own.
+    pub(super) fn add(&mut self, written: &Written) -> Result<(), ConfigError> {
+        let Written { name, origin, .. } = written;
+        let is_variable = matches!(origin, Origin::Environment(variable) if variable == name);
+        if !is_variable && is_meant_for_millrace(name) {
+            let hint = correction(name).map(|it| format!("; did you mean {it}?"));
+            let message = format!("{origin}: unknown setting {name}{}", hint.unwrap_or_default());
+            return Err(ConfigError::new(name, message));
+        }
+        if self.known.len() + self.unknown.len() == IGNORED_SETTINGS_NAMED_MAX {
+            self.unnamed += 1;
+        } else if is_known_elsewhere(name) {
+            self.known.push(name.clone());
+        } else {
+            let (place, meant) = match is_variable {
+                true => ("environment".to_owned(), variable_correction(name)),
+                false => (origin.to_string(), correction(name).map(str::to_owned)),
+            };
+            let hint = meant.map(|it| format!("; did you mean {it}?")).unwrap_or_default();
+            self.unknown.push(format!("{name} ({place}{hint})"));
+        }
+        Ok(())
+    }
+
+    /// The line that lists them all, likely mistakes first. `None` if there are none.
+    pub(super) fn line(&self) -> Option<String> {
+        let parts = [
+            ("unknown settings", &self.unknown),
+            ("settings that have no effect in Millrace", &self.known),
+        ];
+        let parts = parts.into_iter().filter(|(_, names)| !names.is_empty());
+        let mut parts: Vec<_> =
+            parts.map(|(title, names)| format!("{title}: {}", names.join(", "))).collect();
+        if self.unnamed > 0 {
+            parts.push(format!("and {} more", self.unnamed));
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+}
+
+/// Whether the first word is `millrace`, or a typing error away from it.
+fn is_meant_for_millrace(name: &str) -> bool {
+    let first = name.split(['.', '_', '-']).next().unwrap_or_default().to_ascii_lowercase();
+    first.len() < 11 && nearest(&first, ["millrace"].into_iter()).is_some()
+}
+
+fn is_known_elsewhere(name: &str) -> bool {
+    ruling_definition(name).is_some()
+        || FOREIGN_NAMES.contains(&name)
+        || FOREIGN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// The broker setting that `name` was most likely meant to be.
+fn correction(name: &str) -> Option<&'static str> {
+    let name = name.to_ascii_lowercase().replace(['_', '-'], ".");
+    let of_topic = TOPIC_DEFINITIONS.iter().find(|it| it.name == name);
+    let synonym = of_topic.and_then(|it| it.synonyms.first());
+    synonym.map(|it| it.name).or_else(|| nearest(&name, all_names()))
+}
+
+fn variable_correction(variable: &str) -> Option<String> {
+    // Without the common prefix, which would make all short names look alike.
+    let rest = variable.strip_prefix("MILLRACE_")?.to_ascii_lowercase().replace('_', ".");
+    let short_names = all_names().map(|name| name.strip_prefix("millrace.").unwrap_or(name));
+    nearest(&rest, short_names).map(environment_name)
+}
