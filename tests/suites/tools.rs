@@ -261,11 +261,11 @@ fn a_file_of_settings_that_is_no_text_is_refused_with_its_line() {
     let folder = fresh_folder("encodings");
     let path = folder.path().join("server.properties");
     let file = path.to_str().expect("our own name");
-    fs::write(&path, b"node.id=1\n# caf\xe9\n").expect("written");
+    fs::write(&path, b"node.id=1\ncaf\0\n").expect("written");
     let complaint = failed(&["serve", "--config", file], "");
-    assert!(complaint.contains(&format!("{file}:2: invalid UTF-8")), "{complaint}");
+    assert!(complaint.contains(&format!("{file}:2: a NUL byte")), "{complaint}");
     fs::write(&path, "\u{feff}nodeid=1\n").expect("written");
-    let complaint = failed(&["serve", "--config", file], "");
+    let complaint = failed(&["serve", "--strict-config", "--config", file], "");
     assert!(complaint.contains("node.id"), "the nearest name, without the mark: {complaint}");
 }
 

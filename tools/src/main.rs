@@ -11,6 +11,7 @@ mod bootstrap;
 mod cluster;
 mod configs;
 mod consume;
+mod csv_rows;
 mod daemon;
 mod failure;
 mod groups;

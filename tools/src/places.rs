@@ -1,11 +1,15 @@
 //! Partitions as an operator names them: on the command line, or in a file.
 
-use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
+use millrace_engine::text::FileKind;
 use millrace_net::client::{admin::Admin, group::Partitions};
 use serde_json::Value;
 
-use crate::failure::{Failure, Outcome};
+use crate::{
+    failure::{Failure, Outcome},
+    settings,
+};
 
 /// Partitions, each with its offset where one is given.
 pub type Offsets = BTreeMap<(Arc<str>, i32), Option<i64>>;
@@ -48,8 +52,7 @@ fn indexes(topic: &str, list: &str) -> Outcome<Vec<i32>> {
 /// The partitions in the JSON file that `flag` was given, written as Kafka's tools take it.
 pub fn read_file(flag: &str, path: &Path) -> Outcome<Offsets> {
     let at = |reason: String| Failure::line(format!("{flag} {}: {reason}", path.display()));
-    let text = fs::read_to_string(path).map_err(|error| at(error.to_string()))?;
-    parse(&text).map_err(at)
+    parse(&settings::read_text(flag, path, FileKind::Json)?).map_err(at)
 }
 
 fn parse(text: &str) -> Result<Offsets, String> {
@@ -64,7 +67,8 @@ fn parse(text: &str) -> Result<Offsets, String> {
     };
     let entries = json.get("partitions").and_then(Value::as_array).ok_or_else(wrong)?;
     let mut places = Offsets::new();
-    for entry in entries {
+    for (number, entry) in (1..).zip(entries) {
+        let wrong = || format!("entry {number} of \"partitions\": {}", wrong());
         let topic = entry.get("topic").and_then(Value::as_str).ok_or_else(wrong)?;
         let partition = entry.get("partition").and_then(Value::as_i64);
         let partition = partition.and_then(|it| i32::try_from(it).ok()).ok_or_else(wrong)?;

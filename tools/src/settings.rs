@@ -1,8 +1,11 @@
 //! Settings as Kafka's scripts take them: `name=value`, and files of them.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
-use millrace_engine::config::{Property, parse_properties};
+use millrace_engine::{
+    config::{Property, parse_properties},
+    text::{self, FileKind, escape_controls, hide_if_secret},
+};
 use millrace_net::client::error::ClientError;
 
 use crate::failure::{Failure, Outcome};
@@ -11,36 +14,43 @@ use crate::failure::{Failure, Outcome};
 pub fn parse(flag: &str, setting: &str) -> Outcome<(String, String)> {
     match setting.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(Failure::line(format!("{flag} {setting}: expected name=value"))),
+        _ => Err(Failure::line(format!("{flag} {}: expected name=value", hide_if_secret(setting)))),
     }
 }
 
-/// Name and text of the file of settings at `path`, which `flag` was given.
+/// The text of the file at `path`, which `flag` was given.
+pub fn read_text(flag: &str, path: &Path, kind: FileKind) -> Outcome<String> {
+    text::read(path, kind).map_err(|error| match error.io_kind() {
+        Some(_) => Failure::line(format!("cannot read the {flag} file {error}")),
+        None => Failure::line(error.to_string()),
+    })
+}
+
+/// Name and text of the file of settings at `path`, which `flag` was given. Kafka takes an empty
+/// one, so that is only a warning.
 pub fn read(flag: &str, path: &Path) -> Outcome<(String, String)> {
-    let name = path.display().to_string();
-    let bytes = fs::read(path)
-        .map_err(|error| Failure::line(format!("cannot read the {flag} file {name}: {error}")))?;
-    let text = text_of(bytes).map_err(|line| {
-        Failure::line(format!("{name}:{line}: invalid UTF-8; save the file as UTF-8"))
-    })?;
+    let name = escape_controls(&path.to_string_lossy()).into_owned();
+    let text = read_text(flag, path, FileKind::Properties)?;
+    // `/dev/null` is how scripts say "no settings".
+    if text.trim().is_empty() && path.is_file() {
+        millrace_engine::notice!("millrace: {name}: the {flag} file is empty");
+    }
     Ok((name, text))
+}
+
+/// Name and settings of the file at `path`, which `flag` was given.
+pub fn properties(flag: &str, path: &Path) -> Outcome<(String, Vec<Property>)> {
+    let (file, text) = read(flag, path)?;
+    let properties = parse_properties(&text)
+        .map_err(|(line, reason)| Failure::line(format!("{file}:{line}: {reason}")))?;
+    Ok((file, properties))
 }
 
 /// The settings of the file that `flag` was given, if it was, each as `name=value`.
 pub fn listed(flag: &str, path: Option<&Path>) -> Outcome<Vec<String>> {
     let Some(path) = path else { return Ok(Vec::new()) };
-    let (file, text) = read(flag, path)?;
-    let properties = parse_properties(&text)
-        .map_err(|(line, reason)| Failure::line(format!("{file}:{line}: {reason}")))?;
+    let (_, properties) = properties(flag, path)?;
     Ok(properties.iter().map(|it| format!("{}={}", it.name, it.value)).collect())
-}
-
-/// The text of a file; the error is the number of the line that is not UTF-8.
-fn text_of(bytes: Vec<u8>) -> Result<String, usize> {
-    String::from_utf8(bytes).map_err(|error| {
-        let good = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        1 + good.iter().filter(|byte| **byte == b'\n').count()
-    })
 }
 
 /// Gives the settings of the file behind `--command-config`, if there is one, to `set`, which says
@@ -51,14 +61,13 @@ pub fn apply_file(
     mut set: impl FnMut(&str, &str) -> Result<bool, ClientError>,
 ) -> Outcome {
     let Some(path) = path else { return Ok(()) };
-    let (file, text) = read("--command-config", path)?;
-    let at = |line: usize, reason: &str| Failure::line(format!("{file}:{line}: {reason}"));
-    let properties = parse_properties(&text).map_err(|(line, reason)| at(line, &reason))?;
+    let (file, properties) = properties("--command-config", path)?;
     let mut unknown = Vec::new();
-    for Property { line, name, value } in properties {
+    for property in &properties {
+        let at = |error| Failure::line(format!("{file}:{}: {error}", property.line));
         // As in Kafka, space behind a value does not belong to it.
-        if !set(&name, value.trim()).map_err(|error| at(line, &error.to_string()))? {
-            unknown.push(name);
+        if !set(&property.name, property.value.trim()).map_err(at)? {
+            unknown.push(escape_controls(property.printable_name()));
         }
     }
     if !unknown.is_empty() {

@@ -95,7 +95,7 @@ impl Acks {
     /// # Errors
     /// `Invalid` for anything else.
     pub fn parse(value: &str) -> Result<Self> {
-        match value {
+        match value.to_ascii_lowercase().as_str() {
             "0" => Ok(Self::None),
             "1" => Ok(Self::Leader),
             "all" | "-1" => Ok(Self::All),
@@ -370,13 +370,14 @@ pub(super) fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<T>
 
 pub(super) fn boolean(name: &str, value: &str) -> Result<bool> {
     value
+        .to_ascii_lowercase()
         .parse()
         .map_err(|_| ClientError::invalid(format!("{name}={value}: expected true or false")))
 }
 
 /// Records that were to go encrypted must not go in the clear instead.
 fn plaintext(value: &str) -> Result<()> {
-    if value == "PLAINTEXT" {
+    if value.eq_ignore_ascii_case("PLAINTEXT") {
         return Ok(());
     }
     Err(ClientError::invalid(format!(
@@ -385,7 +386,7 @@ fn plaintext(value: &str) -> Result<()> {
 }
 
 fn codec(value: &str) -> Result<Codec> {
-    Codec::from_name(value).ok_or_else(|| {
+    Codec::from_name(&value.to_ascii_lowercase()).ok_or_else(|| {
         let message = format!("compression.type={value}: expected none, gzip, snappy, lz4 or zstd");
         ClientError::invalid(message)
     })
@@ -403,7 +404,7 @@ fn strategy(value: &str) -> Result<Strategy> {
 }
 
 fn reset(value: &str) -> Result<OffsetReset> {
-    match value {
+    match value.to_ascii_lowercase().as_str() {
         "earliest" => Ok(OffsetReset::Earliest),
         "latest" => Ok(OffsetReset::Latest),
         "none" => Ok(OffsetReset::None),
@@ -414,7 +415,7 @@ fn reset(value: &str) -> Result<OffsetReset> {
 }
 
 fn isolation(value: &str) -> Result<IsolationLevel> {
-    match value {
+    match value.to_ascii_lowercase().as_str() {
         "read_uncommitted" => Ok(IsolationLevel::ReadUncommitted),
         "read_committed" => Ok(IsolationLevel::ReadCommitted),
         _ => Err(ClientError::invalid(format!(

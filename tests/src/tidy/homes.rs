@@ -12,7 +12,14 @@ const HOMES: &[(&str, &[&str])] = &[
     ("crc_fast", &["engine/src/crc.rs"]),
     ("crc32c", &["tests/"]),
     ("siphasher", &["engine/src/log/compaction/map.rs", "engine/src/quota/clients.rs"]),
-    ("regex", &["engine/src/group/consumer/search.rs", "tools/src/pattern.rs"]),
+    (
+        "regex",
+        &[
+            "engine/src/group/consumer/search.rs",
+            "engine/src/config/providers.rs",
+            "tools/src/pattern.rs",
+        ],
+    ),
     ("twox_hash", &["engine/src/group/topics.rs", "engine/src/batch/"]),
     ("flate2", &["engine/src/batch/compress.rs"]),
     ("snap", &["engine/src/batch/snappy.rs"]),
@@ -29,6 +36,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("serde_json", &["tools/src/logging/", "tools/src/places.rs", "bench/src/"]),
     ("log_facade", &["engine/src/notice.rs", "tools/src/logging/"]),
     ("humantime", &["bench/src/quantity.rs", "tools/src/logging/"]),
+    ("csv", &["tools/src/csv_rows.rs", "bench/src/report/"]),
     ("signal_hook", &["tools/src/signal.rs"]),
     ("nix", &["tools/src/daemon/"]),
     ("toml", &["bench/src/scenario/"]),

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use millrace_engine::config::{Property, parse_properties};
+use millrace_engine::{config::Property, text::hide_if_secret};
 use millrace_net::client::admin::{Admin, AlterOp, Resource};
 
 use super::{
@@ -76,9 +76,7 @@ impl Changes {
             None => Vec::new(),
         };
         if let Some(path) = &self.add_config_file {
-            let (file, text) = settings::read("--add-config-file", path)?;
-            let properties = parse_properties(&text)
-                .map_err(|(line, reason)| Failure::line(format!("{file}:{line}: {reason}")))?;
+            let (_, properties) = settings::properties("--add-config-file", path)?;
             let set = |it: Property| AlterOp::Set(it.name, it.value.trim().to_owned());
             changes.extend(properties.into_iter().map(set));
         }
@@ -108,7 +106,8 @@ fn refuse_unknown(admin: &mut Admin, resource: &Resource, names: &[String]) -> O
 
 /// Reads `a=1,b=[x,y],c=`.
 fn additions(list: &str) -> Outcome<Vec<AlterOp>> {
-    let wrong = || Failure::line(format!("--add-config {list}: expected name=value,name=[a,b]"));
+    let shown = hide_if_secret(list);
+    let wrong = || Failure::line(format!("--add-config {shown}: expected name=value,name=[a,b]"));
     let (mut changes, mut rest) = (Vec::new(), list);
     while !rest.is_empty() {
         let (name, behind) = rest.split_once('=').ok_or_else(wrong)?;

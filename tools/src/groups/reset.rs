@@ -164,16 +164,28 @@ impl ResetOffsets {
 
     /// The same for those of them that a file has offsets of.
     fn plan_of_file(&self, admin: &mut Admin, groups: &[String], path: &Path) -> Outcome<Plan> {
-        let mut plan = plan::read(path, self.scope.only())?;
+        let rows = plan::read(path, self.scope.only())?;
         let chosen = partitions(admin, &self.topics.topic)?;
-        plan.retain(|group, places| {
-            places.retain(|place, _| chosen.is_empty() || chosen.contains(place));
-            groups.contains(group) && !places.is_empty()
-        });
+        let (mut plan, mut skipped) = (Plan::new(), Vec::new());
+        for row in rows {
+            if groups.contains(&row.group) && (chosen.is_empty() || chosen.contains(&row.place)) {
+                plan.entry(row.group).or_default().insert(row.place, row.offset);
+            } else {
+                skipped.push(row);
+            }
+        }
         if plan.is_empty() {
             return Err(Failure::line(
                 "--from-file: the file has no offsets for the selected groups and topics",
             ));
+        }
+        for row in skipped {
+            let file = path.display();
+            millrace_engine::notice!(
+                "millrace: {file}:{}: skipping {row}, which is not among the selected groups and \
+                 topics",
+                row.line
+            );
         }
         for group in groups.iter().filter(|group| !plan.contains_key(*group)) {
             millrace_engine::notice!(

@@ -65,7 +65,7 @@ impl Assignor {
             "RangeAssignor" => Some(Self::Range),
             "RoundRobinAssignor" => Some(Self::RoundRobin),
             "CooperativeStickyAssignor" => Some(Self::CooperativeSticky),
-            other => Self::from_name(other),
+            other => Self::from_name(&other.to_ascii_lowercase()),
         };
         value.split(',').map(one).collect::<Option<_>>().ok_or_else(|| {
             ClientError::invalid(format!(
