@@ -1,6 +1,6 @@
 //! A single-threaded producer without locks or callbacks, whose caller drives the sockets.
 //!
-//! It owns the connections to the leaders of one topic and uses the same
+//! It owns the connections to the leaders of its topics and uses the same
 //! [`accumulator`](super::accumulator) as the threaded producer. All I/O happens in
 //! [`DirectProducer::poll`], which blocks past its deadline only to connect or refresh metadata.
 
@@ -40,11 +40,13 @@ use crate::{
 /// How long one look at the wall clock serves: it costs as much as the copy of a record.
 const TIMESTAMP_LASTS: Duration = Duration::from_micros(100);
 
-/// A single-threaded producer for one topic. Each record carries a caller-defined ticket `T`, which
-/// is returned with the record's result.
+/// A single-threaded producer for a fixed list of topics. Each record carries a caller-defined
+/// ticket `T`, which is returned with the record's result.
 pub struct DirectProducer<T> {
     config: ProducerConfig,
-    topic: Arc<str>,
+    topics: Vec<Arc<str>>,
+    /// The index of the topic that gets the next record.
+    next_topic: usize,
     state: State<T>,
     links: Links,
     poller: Poller,
@@ -73,16 +75,32 @@ impl<T> DirectProducer<T> {
     /// `Invalid` if settings conflict. Also fails if no broker describes the topic within
     /// `default.api.timeout.ms`.
     pub fn connect(config: ProducerConfig, topic: &str) -> Result<Self> {
+        Self::connect_to_all(config, &[topic])
+    }
+
+    /// As [`DirectProducer::connect`], for a producer that sends its records to `topics` in turn.
+    ///
+    /// # Errors
+    /// As [`DirectProducer::connect`], and `Invalid` if there is no topic.
+    pub fn connect_to_all(config: ProducerConfig, topics: &[&str]) -> Result<Self> {
         config.validate()?;
+        if topics.is_empty() {
+            return Err(ClientError::invalid("a producer needs at least one topic"));
+        }
         let mut links = Links::new(config.client.clone());
         let mut state = State::new(&config, RandomState::new().hash_one(0));
-        state.topic(topic, &config);
+        for topic in topics {
+            state.topic(topic, &config);
+        }
         let (deadline, mut leaders) = (links.deadline(), Vec::new());
         links.retry(deadline, |links| {
-            links.refresh(Some(&[topic]), false, deadline)?;
+            links.refresh(Some(topics), false, deadline)?;
             leaders.extend(state.apply(links.cluster()));
-            let failure = state.topic(topic, &config).failure.clone();
-            failure.or_else(|| leaders.is_empty().then(|| no_leader(topic, 0))).map_or(Ok(()), Err)
+            topics.iter().try_for_each(|topic| {
+                let known = state.topic(topic, &config);
+                let leaderless = || known.available.is_empty().then(|| no_leader(topic, 0));
+                known.failure.clone().or_else(leaderless).map_or(Ok(()), Err)
+            })
         })?;
         if config.idempotent() {
             let (id, epoch) = links.retry(deadline, new_producer_id)?;
@@ -90,7 +108,8 @@ impl<T> DirectProducer<T> {
         }
         let mut producer = Self {
             config,
-            topic: topic.into(),
+            topics: topics.iter().copied().map(Arc::from).collect(),
+            next_topic: 0,
             state,
             links,
             poller: Poller::default(),
@@ -122,14 +141,19 @@ impl<T> DirectProducer<T> {
         value: &[u8],
         ticket: T,
     ) -> Result<bool> {
-        let value = Some(value);
-        let place = ProducerRecord { topic: &self.topic, key, value, ..ProducerRecord::default() };
+        let (topic, value) = (&*self.topics[self.next_topic], Some(value));
+        let place = ProducerRecord { topic, key, value, ..ProducerRecord::default() };
         let slot = slot_of(&mut self.state, &place)?;
         if now >= self.timestamp.1 {
             self.timestamp = (wall_ms(), now + TIMESTAMP_LASTS);
         }
         let record = NewRecord { timestamp_ms: self.timestamp.0, key, value, headers: &[] };
-        Ok(self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full)
+        let is_queued =
+            self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full;
+        if is_queued {
+            self.next_topic = (self.next_topic + 1) % self.topics.len();
+        }
+        Ok(is_queued)
     }
 
     /// Whether every record has a result.
@@ -175,7 +199,8 @@ impl<T> DirectProducer<T> {
     /// Only after a failure, not by `metadata.max.age.ms`: records would wait for the answer.
     fn ask_cluster(&mut self) -> Result<()> {
         if self.state.metadata_wanted {
-            self.links.refresh(Some(&[&self.topic]), false, self.links.deadline())?;
+            let topics: Vec<&str> = self.topics.iter().map(|topic| &**topic).collect();
+            self.links.refresh(Some(&topics), false, self.links.deadline())?;
             self.leaders.extend(self.state.apply(self.links.cluster()));
         }
         if self.state.queues.wants_producer_id() {
