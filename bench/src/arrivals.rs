@@ -4,9 +4,10 @@
 //! brokers. Invariant: the instants of one producer never go back, those of all together are the
 //! schedule, and asking again gives the same ones.
 
-use std::{fs, time::Duration};
+use std::{path::Path, time::Duration};
 
 use clap::ValueEnum;
+use millrace_engine::text::{self, FileKind, escape_controls};
 use millrace_net::client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
@@ -141,30 +142,41 @@ fn ramp(count: f64, from: f64, to: f64, length_s: f64) -> Option<f64> {
 /// that begin with `#` say nothing.
 ///
 /// # Errors
-/// With the line that is no such instant.
+/// With the line that is no such instant, or if the file has none.
 pub fn read_trace(path: &str) -> Result<Vec<Duration>> {
-    let text = fs::read_to_string(path).map_err(|error| {
-        ClientError::invalid(format!("cannot read the trace file {path}: {error}"))
-    })?;
+    let text = text::read(Path::new(path), FileKind::Trace)
+        .map_err(|error| ClientError::invalid(error.to_string()).during("--trace"))?;
+    let path = escape_controls(path);
     let mut instants: Vec<Duration> = Vec::new();
     for (line, text) in (1..).zip(text.lines().map(str::trim)) {
         if text.is_empty() || text.starts_with('#') {
             continue;
         }
-        let instant = text.parse().ok().and_then(|at| Duration::try_from_secs_f64(at).ok());
-        let Some(instant) = instant.filter(|at| instants.last().is_none_or(|last| last <= at))
-        else {
-            return Err(ClientError::invalid(format!(
-                "{path}:{line}: expected seconds since the start, in ascending order"
-            )));
-        };
+        let refused = |cause| ClientError::invalid(format!("{path}:{line}: {cause}"));
+        // A spreadsheet may quote its cells.
+        let number = text.trim_matches('"').parse().ok();
+        let instant =
+            number.and_then(|at| Duration::try_from_secs_f64(at).ok()).ok_or_else(|| {
+                let start: String = text.chars().take(40).collect();
+                refused(format!(
+                    "{start:?}: expected seconds since the start, such as 0.5, or a # comment"
+                ))
+            })?;
+        if instants.last().is_some_and(|last| *last > instant) {
+            return Err(refused(format!("{text} is before the previous time; sort the file")));
+        }
         instants.push(instant);
+    }
+    if instants.is_empty() {
+        return Err(ClientError::invalid(format!("{path}: the file has no send times")));
     }
     Ok(instants)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);

@@ -6,12 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::config::{Usage, broker_definition};
 use millrace_net::client::{
     admin::{Admin, ConfigEntry, ConfigSource, Resource},
     error::Result,
 };
 
-use crate::accounting::host;
+use crate::{accounting::host, product, result::PRODUCT};
 
 /// Settings that decide about latency and durability, told even where nobody set them.
 const ALWAYS: [&str; 7] = [
@@ -24,8 +25,8 @@ const ALWAYS: [&str; 7] = [
     "num.network.threads",
 ];
 
-/// Cluster, features, and the settings of one of its brokers that differ from the defaults; of one
-/// that is the process `pid` here, its file systems.
+/// Cluster, features, product, and the settings of one of its brokers that differ from the defaults
+/// and have an effect; of one that is the process `pid` here, its file systems.
 ///
 /// # Errors
 /// When no broker answers. A broker that will not tell its settings or features leaves them out.
@@ -45,7 +46,10 @@ pub fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, Str
         );
     }
     if let Ok(entries) = admin.describe_configs(&Resource::Broker(broker.node_id), None) {
-        facts.extend(entries.into_iter().filter_map(told));
+        facts.extend(product::name(&entries, pid).map(|name| (PRODUCT.to_owned(), name)));
+        let is_millrace = product::is_millrace(&entries);
+        let has_effect = |it: &ConfigEntry| !(is_millrace && is_ignored_by_millrace(&it.name));
+        facts.extend(entries.into_iter().filter(has_effect).filter_map(told));
     }
     // In place of the paths, which say nothing to a reader and much about a host.
     let [one, several] = ["log.dir", "log.dirs"].map(|name| facts.remove(name));
@@ -65,6 +69,10 @@ pub fn round_trip(servers: &str) -> Option<Duration> {
     };
     let mut addresses = servers.split(',').next()?.trim().to_socket_addrs().ok()?;
     addresses.find_map(|address| (0..3).map_while(|_| handshake(address)).min())
+}
+
+fn is_ignored_by_millrace(name: &str) -> bool {
+    broker_definition(name).is_some_and(|definition| definition.usage == Usage::Accepted)
 }
 
 fn told(entry: ConfigEntry) -> Option<(String, String)> {

@@ -14,6 +14,9 @@ use millrace_net::client::{
 /// How long a topic that was made may be without leaders.
 const LEADERS_LIMIT: Duration = Duration::from_secs(60);
 
+/// How often a broker is asked about it meanwhile.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// What a report says about the topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topic {
@@ -36,11 +39,7 @@ impl Topic {
             None => create(admin, wanted)?,
         };
         let partitions = partitions(admin, name)?;
-        let flush_messages = admin
-            .describe_configs(&Resource::Topic(name.clone()), Some(&["flush.messages"]))?
-            .into_iter()
-            .find_map(|entry| entry.value)
-            .unwrap_or_else(|| "unknown".to_owned());
+        let flush_messages = flush_messages(admin, name)?;
         Ok(Self { name: name.clone(), partitions, flush_messages, is_new })
     }
 
@@ -68,6 +67,22 @@ fn create(admin: &mut Admin, wanted: &NewTopic) -> Result<bool> {
     }
 }
 
+/// The broker that is asked may not have heard of a new topic yet.
+fn flush_messages(admin: &mut Admin, name: &str) -> Result<String> {
+    let (deadline, topic) = (Instant::now() + LEADERS_LIMIT, Resource::Topic(name.to_owned()));
+    loop {
+        match admin.describe_configs(&topic, Some(&["flush.messages"])) {
+            Err(error) if error.is_unknown_topic() && Instant::now() < deadline => {
+                thread::sleep(POLL_INTERVAL);
+            }
+            entries => {
+                let value = entries?.into_iter().find_map(|entry| entry.value);
+                return Ok(value.unwrap_or_else(|| "unknown".to_owned()));
+            }
+        }
+    }
+}
+
 /// All partitions, once each has a leader: brokers hear of a new topic one after another.
 fn partitions(admin: &mut Admin, name: &str) -> Result<Vec<i32>> {
     let deadline = Instant::now() + LEADERS_LIMIT;
@@ -83,6 +98,6 @@ fn partitions(admin: &mut Admin, name: &str) -> Result<Vec<i32>> {
             );
             return Err(ClientError::new(Kind::TimedOut, text));
         }
-        thread::sleep(Duration::from_millis(50));
+        thread::sleep(POLL_INTERVAL);
     }
 }

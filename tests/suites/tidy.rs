@@ -187,6 +187,7 @@ fn an_import_against_the_stream_is_reported() {
         ("net/src/handler/fetch.rs", "use millrace_engine::log::Log;\n"),
         ("net/src/client/producer.rs", "use crate::handler::produce;\n"),
         ("bench/src/load.rs", "use millrace_net::wire::Frame;\n"),
+        ("bench/src/load.rs", "use millrace_engine::shard::Command;\n"),
     ] {
         assert_eq!(broken(path, text), ["import"], "{path}: {text}");
     }
@@ -274,8 +275,8 @@ fn a_crate_dependency_against_the_stream_is_reported() {
     let net = "[dependencies]\nmillrace-net.workspace = true\n";
     assert_eq!(broken("engine/Cargo.toml", net), ["import"]);
     assert_eq!(broken("tools/Cargo.toml", net), Vec::<&str>::new());
-    let engine = "[dependencies]\nmillrace-engine = { path = \"../engine\" }\n";
-    assert_eq!(broken("bench/Cargo.toml", engine), ["import"]);
+    let by_path = "[dependencies]\nmillrace-bench = { path = \"../bench\" }\n";
+    assert_eq!(broken("net/Cargo.toml", by_path), ["import"]);
     let dev = "[dev-dependencies]\nmillrace-engine.workspace = true\n";
     assert_eq!(broken("bench/Cargo.toml", dev), Vec::<&str>::new());
     let tools = "[dependencies]\nmillrace.workspace = true\n";

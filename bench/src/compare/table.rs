@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use millrace_engine::text::escape_controls;
+
 use super::{Change, Comparison, Verdict};
 
 impl Change {
@@ -36,7 +38,7 @@ impl fmt::Display for Comparison {
                 target = &change.target;
                 let names = ["before", "after", "change", "range by repetitions"];
                 let [before, after, by, range] = names;
-                writeln!(out, "{target}")?;
+                writeln!(out, "{}", escape_controls(target))?;
                 writeln!(out, "  {:22}{before:>11}{after:>11}{by:>9}  {range:>20}", "")?;
             }
             let value = |it| (change.format)(it).replace('\u{a0}', " ");
@@ -45,7 +47,7 @@ impl fmt::Display for Comparison {
             let (figure, verdict) = (change.figure, change.verdict);
             writeln!(out, "  {figure:22}{before:>11}{after:>11}{by:>9}  {range:>20}  {verdict}")?;
         }
-        self.notes.iter().try_for_each(|note| writeln!(out, "note: {note}"))
+        self.notes.iter().try_for_each(|note| writeln!(out, "note: {}", escape_controls(note)))
     }
 }
 

@@ -26,7 +26,7 @@ use millrace_net::client::{
 pub use progress::Progress;
 pub use report::Report;
 
-use crate::{payload, settings::setting, topic::Topic};
+use crate::{payload, quantity, settings::setting, topic::Topic};
 
 /// Whom a load is put on that is told of no server.
 const DEFAULT_SERVERS: &str = "localhost:9092";
@@ -55,26 +55,26 @@ pub struct Load {
     #[arg(long, default_value = "millrace-bench")]
     pub topic: String,
     /// Partition count if the topic is created; -1 uses the broker's num.partitions
-    #[arg(long, default_value_t = 12)]
+    #[arg(long, default_value_t = 12, allow_negative_numbers = true)]
     pub partitions: i32,
     /// A topic setting, applied if the topic is created; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub topic_config: Vec<String>,
     /// Number of records after the warm-up; without this or --duration, the run lasts 30 s
-    #[arg(long, conflicts_with = "duration")]
+    #[arg(long, conflicts_with = "duration", value_parser = quantity::count)]
     pub records: Option<u64>,
     /// Length of the measurement after the warm-up, in seconds
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = quantity::seconds)]
     pub duration: Option<u64>,
     /// Length of the unmeasured warm-up, in seconds
-    #[arg(long, default_value_t = 0, value_name = "SECONDS")]
+    #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = quantity::seconds)]
     pub warmup: u64,
     /// Records per second, sent on a fixed schedule (open loop) [default: as fast as possible
     /// (closed loop)]
-    #[arg(long, value_name = "RECORDS/S")]
+    #[arg(long, value_name = "RECORDS/S", value_parser = quantity::rate)]
     pub rate: Option<f64>,
     /// Size of each record's value, in bytes
-    #[arg(long, default_value_t = 1024, value_name = "BYTES")]
+    #[arg(long, default_value_t = 1024, value_name = "BYTES", value_parser = quantity::bytes)]
     pub record_size: usize,
     /// Pick each value at random from this file
     #[arg(long, value_name = "FILE", conflicts_with = "record_size")]
@@ -86,14 +86,14 @@ pub struct Load {
     /// Use 0, 1, 2 and so on as text values
     #[arg(long, conflicts_with_all = ["record_size", "payload_file"])]
     pub payload_monotonic: bool,
-    /// Required acknowledgements: 0, 1 or all
-    #[arg(long, default_value = "all")]
+    /// Required acknowledgements: 0, 1, or all (-1)
+    #[arg(long, default_value = "all", allow_negative_numbers = true)]
     pub acks: String,
     /// How long a batch waits for more records, in ms (linger.ms)
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, value_parser = quantity::milliseconds)]
     pub linger_ms: u64,
     /// Maximum batch size in bytes (batch.size)
-    #[arg(long, default_value_t = 16_384, value_name = "BYTES")]
+    #[arg(long, default_value_t = 16_384, value_name = "BYTES", value_parser = quantity::bytes)]
     pub batch_size: usize,
     /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(long, default_value = "none")]
@@ -105,7 +105,7 @@ pub struct Load {
     #[arg(long, value_name = "NAME=VALUE")]
     pub consumer_property: Vec<String>,
     /// With --mode consume, wait this many ms for new records
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
     pub wait_ms: Option<u64>,
     /// With --mode consume, join this consumer group and resume from its committed offsets
     #[arg(long, value_name = "ID")]

@@ -1,5 +1,7 @@
 //! The figures as a table for spreadsheets: a line for each target, with the names of `result.json`
-//! and `_` between its levels. What is missing is empty.
+//! and `_` between its levels. What is missing is empty, and no text can become a formula.
+
+use millrace_engine::text::csv_cell;
 
 use super::target_view::TargetView;
 use crate::result::{Latency, RunResult};
@@ -13,7 +15,8 @@ pub fn csv(runs: &[RunResult]) -> String {
         cells.join(",") + "\r\n"
     };
     let names = rows.first().map(|row| line(&mut row.iter().map(|(name, _)| name.clone())));
-    let lines = rows.iter().map(|row| line(&mut row.iter().map(|(_, value)| quoted(value))));
+    let lines =
+        rows.iter().map(|row| line(&mut row.iter().map(|(_, value)| quoted(&csv_cell(value)))));
     names.into_iter().chain(lines).collect()
 }
 

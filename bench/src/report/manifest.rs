@@ -7,7 +7,7 @@ use super::{
     summary,
     target_view::TargetView,
 };
-use crate::result::RunResult;
+use crate::{result::RunResult, scenario::effective_settings};
 
 /// The manifest of one run; `number` is given where there are several.
 pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
@@ -22,7 +22,7 @@ pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> E
     let client = own.clone().map(|it| &it.target.client).find(|it| !it.is_empty());
     let settings = own.filter(|it| !it.target.broker.is_empty()).map(|it| {
         let title = format!("{}: version and settings", it.name);
-        folded(&title, list(pairs(&it.target.broker)))
+        folded(&title, list(pairs(&it.target.broker).filter(has_effect)))
     });
     let title = number.map(|it| element("h3").text(format!("Run {it}: {}", run.scenario)));
     element("div")
@@ -31,11 +31,18 @@ pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> E
         .child(element("pre").child(element("code").text(command.join(" "))))
         .child(list(facts.into_iter()))
         .child(folded(
-            "Full scenario",
-            element("pre").child(element("code").text(manifest.scenario_toml.trim())),
+            "Scenario",
+            element("pre")
+                .child(element("code").text(effective_settings(&manifest.scenario_toml).trim())),
         ))
         .children(client.map(|it| folded("Client version and settings", list(pairs(it)))))
         .children(settings)
+}
+
+/// A feature at level 0 is off. The broker's flush count is only a default, and the target's card
+/// shows the value that the topic had.
+fn has_effect((name, value): &(&str, &str)) -> bool {
+    *name != "log.flush.interval.messages" && !(name.starts_with("feature ") && *value == "0")
 }
 
 fn pairs(map: &BTreeMap<String, String>) -> impl Iterator<Item = (&str, &str)> {

@@ -5,6 +5,8 @@
 
 use std::fmt::{self, Display, Write};
 
+use millrace_engine::text::is_control;
+
 /// An element with what is in it.
 #[derive(Clone, Debug)]
 pub struct Element {
@@ -108,7 +110,7 @@ impl Write for Escaping<'_> {
                 '"' => self.0.push_str("&quot;"),
                 '\'' => self.0.push_str("&#39;"),
                 '\n' | '\t' => self.0.push(letter),
-                letter if letter.is_control() => self.0.push(char::REPLACEMENT_CHARACTER),
+                letter if is_control(letter) => self.0.push(char::REPLACEMENT_CHARACTER),
                 letter => self.0.push(letter),
             }
         }

@@ -1,5 +1,7 @@
 //! A run in one line, for a terminal or a log.
 
+use millrace_engine::text::escape_controls;
+
 use super::{target_view::TargetView, units};
 use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, RunResult};
 
@@ -15,7 +17,8 @@ pub fn summary(run: &RunResult) -> String {
     }
     lines.extend(clocks(run).map(|(name, value)| format!("{name}: {value}")));
     // It may end up in files that know no other spaces than plain ones.
-    lines.iter().map(|it| it.replace(['\u{a0}', '\n'], " ")).collect::<Vec<_>>().join("\n")
+    let plain = |line: &String| escape_controls(line).replace('\u{a0}', " ");
+    lines.iter().map(plain).collect::<Vec<_>>().join("\n")
 }
 
 /// What a search found, a sentence for each target.

@@ -25,6 +25,9 @@ pub const VERSION: u32 = 1;
 /// What a note says where the figures are those of the load generator.
 pub const DRIVER_BOUND: &str = "the driver, not the broker";
 
+/// The entry of [`TargetResult::broker`] with the product and its version, if they are known.
+pub const PRODUCT: &str = "product";
+
 /// Everything about one `millrace bench run`: `result.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunResult {

@@ -1,7 +1,9 @@
 //! What was asked for beside a scenario, and what a sweep or a search made of it.
 
-use clap::{Args, value_parser};
+use clap::Args;
 use serde::{Deserialize, Serialize};
+
+use crate::quantity::{self, Parsed};
 
 /// How a knee is searched, for whoever reads of one.
 pub const KNEE_RULE: &str = "The search doubles or halves the rate until one rate passes and one \
@@ -16,14 +18,13 @@ pub struct Lineup {
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "targets")]
     pub bootstrap_server: Option<String>,
     /// Comma-separated targets to measure one after another: HOST:PORT, or `millrace` or `kafka` to
-    /// start a broker for the run; add settings as in `millrace+shards=1` or
-    /// `kafka+num.io.threads=2`
+    /// start a broker for the run, or `millrace-3` or `kafka-3` to start three nodes; add settings
+    /// as in `millrace+shards=1` or `kafka+num.io.threads=2`
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
     pub targets: Vec<String>,
     /// Seconds of unmeasured load on each target before the run [default: 60 for a `kafka` started
     /// for the run, otherwise 0]
-    #[arg(long = "preheat", value_name = "SECONDS")]
-    #[arg(value_parser = value_parser!(u64).range(..86_400))]
+    #[arg(long = "preheat", value_name = "SECONDS", value_parser = under_a_day)]
     pub preheat_s: Option<u64>,
     /// Comma-separated addresses of `millrace bench worker` processes that run the producers and
     /// consumers
@@ -35,6 +36,11 @@ pub struct Lineup {
     /// A metric from that endpoint to record and plot; may be repeated
     #[arg(long = "metric", value_name = "NAME", requires = "prometheus")]
     pub metrics: Vec<String>,
+}
+
+fn under_a_day(text: &str) -> Parsed<u64> {
+    let seconds = quantity::seconds(text)?;
+    if seconds < 86_400 { Ok(seconds) } else { Err("expected less than a day".to_owned()) }
 }
 
 impl Lineup {

@@ -1,5 +1,8 @@
 //! `result.json` as text, and read back.
 
+use std::path::Path;
+
+use millrace_engine::text::{self, FileKind, escape_controls};
 use serde::Deserialize;
 
 use super::{RunResult, VERSION};
@@ -19,6 +22,17 @@ impl RunResult {
     pub fn to_json(&self) -> String {
         let text = serde_json::to_string_pretty(self);
         text.expect("names and numbers can always be written") + "\n"
+    }
+
+    /// Reads the result in this file, or the `result.json` in this directory.
+    ///
+    /// # Errors
+    /// One line for people, with the file and the cause.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let path = if path.is_dir() { path.join("result.json") } else { path.to_owned() };
+        let text = text::read(&path, FileKind::Json).map_err(|error| error.to_string())?;
+        Self::from_json(&text)
+            .map_err(|cause| escape_controls(&format!("{}: {cause}", path.display())).into_owned())
     }
 
     /// Reads the text of a `result.json`.

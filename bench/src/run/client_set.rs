@@ -23,6 +23,7 @@ use super::{
     consumers::Read,
     driver::{self, Consuming, Process, Processes},
     job::{Clock, Job, SetPosition, wake_on_time},
+    layout::TopicPart,
     producers::{Handed, Share},
 };
 use crate::{accounting::process::Usage, recording::Acknowledgements, result::WorkerClock};
@@ -141,8 +142,8 @@ impl ClientSet for Local {
             load.producers.push(thread);
             client = name;
         }
-        for (subscription, starts) in job.consumers(place) {
-            let (thread, _) = load.spawn(move |shared, ready| shared.consume(&starts, &ready))?;
+        for (subscription, parts) in job.consumers(place) {
+            let (thread, _) = load.spawn(move |shared, ready| shared.consume(&parts, &ready))?;
             load.readers.push((subscription, thread));
         }
         self.load = Some(load);
@@ -257,8 +258,8 @@ impl Shared {
         Some(share.handed)
     }
 
-    fn consume(&self, starts: &[(i32, i64)], ready: &Ready) -> Option<Read> {
-        let consumer = driver::consumer(&self.job, self.process.as_deref(), starts);
+    fn consume(&self, parts: &[TopicPart], ready: &Ready) -> Option<Read> {
+        let consumer = driver::consumer(&self.job, self.process.as_deref(), parts);
         ready.send(consumer.as_ref().map(|_| None).map_err(Clone::clone)).ok()?;
         let (mut consumer, clock) = (consumer.ok()?, (*self.clock.wait())?);
         self.may_read.wait();

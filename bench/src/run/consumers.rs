@@ -1,11 +1,11 @@
 //! The consuming side: what a subscription got, and when.
 //!
-//! Owns when a record counts as delivered: when its reader sees it whole, with the key and the
-//! length that it was sent with. Knows no client.
+//! Owns when a record counts as delivered: when its reader sees it whole, with the topic, key
+//! and length that it was sent with. Knows no client.
 
 use serde::{Deserialize, Serialize};
 
-use super::driver::Arrival;
+use super::{driver::Arrival, layout::topic_of};
 use crate::{delivery::Received, latency::Distribution, recording::Moments, scenario::Scenario};
 
 /// What one subscription got, or one of its readers.
@@ -28,8 +28,10 @@ pub struct Read {
 impl Read {
     /// Notes a record; says whether it is sound and new.
     pub fn take(&mut self, arrival: &Arrival, scenario: &Scenario) -> bool {
-        let Arrival { partition, stamp, key, bytes, readable, delivered } = *arrival;
-        let is_sound = bytes == scenario.record_size_bytes && key == stamp.key(scenario.keys);
+        let Arrival { topic, partition, stamp, key, bytes, readable, delivered } = *arrival;
+        let is_sound = bytes == scenario.record_size_bytes
+            && key == stamp.key(scenario.keys)
+            && topic as u64 == topic_of(stamp, scenario);
         let counts = stamp.due >= scenario.warmup();
         if !is_sound || !self.received.take(partition, stamp, counts) {
             return false;
@@ -65,18 +67,28 @@ mod tests {
     use crate::payload::Stamp;
 
     #[test]
-    fn a_record_that_is_cut_or_has_another_key_was_not_delivered() {
-        let scenario = Scenario { keys: 5, record_size_bytes: 99, ..Scenario::default() };
+    fn a_record_that_is_cut_or_has_another_key_or_topic_was_not_delivered() {
+        let scenario =
+            Scenario { keys: 5, topics: 2, record_size_bytes: 99, ..Scenario::default() };
         let delivered = Duration::from_secs(9);
         let stamp = Stamp { producer: 0, sequence: 7, due: delivered };
         let mut read = Read::default();
         let taken =
-            [(Some(2), 98), (Some(3), 99), (None, 99), (Some(2), 99)].map(|(key, bytes)| {
-                read.take(
-                    &Arrival { partition: 0, stamp, key, bytes, readable: None, delivered },
-                    &scenario,
-                )
-            });
-        assert_eq!((taken, read.bytes), ([false, false, false, true], 99));
+            [(1, Some(2), 98), (1, Some(3), 99), (1, None, 99), (0, Some(2), 99), (1, Some(2), 99)]
+                .map(|(topic, key, bytes)| {
+                    read.take(
+                        &Arrival {
+                            topic,
+                            partition: 0,
+                            stamp,
+                            key,
+                            bytes,
+                            readable: None,
+                            delivered,
+                        },
+                        &scenario,
+                    )
+                });
+        assert_eq!((taken, read.bytes), ([false, false, false, false, true], 99));
     }
 }

@@ -1,4 +1,4 @@
-//! What all threads of one load share, in whichever process: the load, the topic and the clock.
+//! What all threads of one load share, in whichever process: the load, the topics and the clock.
 
 use std::{
     fs, thread,
@@ -8,7 +8,12 @@ use std::{
 use millrace_net::client::error::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::{arrivals::Arrivals, payload::new_run, scenario::Scenario};
+use super::layout::{self, TopicPart};
+use crate::{
+    arrivals::Arrivals,
+    payload::new_run,
+    scenario::{Driver, Scenario},
+};
 
 /// One load on one target.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -20,9 +25,7 @@ pub struct Job {
     /// Addresses to ask first.
     pub servers: String,
     /// Where the records go.
-    pub topic: String,
-    /// The partitions to read, each with its end before the load; none of a null sink.
-    pub starts: Vec<(i32, i64)>,
+    pub topics: Vec<TopicPart>,
     /// Number that its records bear.
     pub run: u32,
 }
@@ -44,26 +47,42 @@ impl SetPosition {
 
 impl Job {
     /// With a number of its own; fails when the scenario's trace cannot be read.
-    pub fn new(
-        scenario: &Scenario,
-        servers: &str,
-        topic: &str,
-        starts: Vec<(i32, i64)>,
-    ) -> Result<Self> {
+    pub fn new(scenario: &Scenario, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
         Ok(Self {
             scenario: scenario.clone(),
             arrivals: scenario.schedule()?,
             servers: servers.to_owned(),
-            topic: topic.to_owned(),
-            starts,
+            topics,
             run: new_run(),
         })
+    }
+
+    /// The same for a load with one topic, which is read from `starts` on.
+    pub fn on_topic(
+        scenario: &Scenario,
+        servers: &str,
+        name: &str,
+        starts: Vec<(i32, i64)>,
+    ) -> Result<Self> {
+        Self::new(scenario, servers, vec![TopicPart { number: 0, name: name.to_owned(), starts }])
+    }
+
+    /// The number of partitions to read.
+    fn partitions(&self) -> usize {
+        self.topics.iter().map(|topic| topic.starts.len()).sum()
+    }
+
+    /// The names of the topics that producer `number` sends to in turn.
+    pub fn topics_of(&self, number: u32) -> Vec<&str> {
+        let own =
+            layout::topics_of(&self.topics, number as usize, self.scenario.producers as usize);
+        own.map(|topic| topic.name.as_str()).collect()
     }
 
     /// How often every record is read: once, afterwards, where nobody asked for consumers.
     pub fn subscriptions(&self) -> usize {
         match self.scenario.consumers {
-            _ if self.starts.is_empty() => 0,
+            _ if self.partitions() == 0 => 0,
             0 => 1,
             _ => self.scenario.subscriptions as usize,
         }
@@ -74,14 +93,16 @@ impl Job {
         (0..self.scenario.producers).filter(move |number| place.has(*number as usize))
     }
 
-    /// Subscription and starts of each of a client set's consumers; there is none without a
+    /// Subscription and partitions of each of a client set's consumers; there is none without a
     /// partition.
-    pub fn consumers(&self, place: SetPosition) -> impl Iterator<Item = (usize, Vec<(i32, i64)>)> {
-        let each = (self.scenario.consumers.max(1) as usize).min(self.starts.len());
-        let starts = move |first| self.starts.iter().copied().skip(first).step_by(each).collect();
+    pub fn consumers(&self, place: SetPosition) -> impl Iterator<Item = (usize, Vec<TopicPart>)> {
+        // A consumer of another client library reads only one topic.
+        let least = if self.scenario.driver == Driver::Native { 1 } else { self.topics.len() };
+        let each = (self.scenario.consumers as usize).max(least).min(self.partitions());
         (0..self.subscriptions() * each)
             .filter(move |number| place.has(self.scenario.producers as usize + number))
-            .map(move |number| (number / each, starts(number % each)))
+            .map(move |number| (number / each, layout::parts_of(&self.topics, number % each, each)))
+            .filter(|(_, parts)| !parts.is_empty())
     }
 }
 

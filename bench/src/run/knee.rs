@@ -121,7 +121,7 @@ fn least_rate(scenario: &Scenario, goal: Goal) -> f64 {
 }
 
 /// The highest rate that `holds`; `None` if none does from `least` up.
-fn search(
+pub(super) fn search(
     first: f64,
     least: f64,
     mut holds: impl FnMut(f64) -> Result<bool>,

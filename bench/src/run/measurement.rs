@@ -1,4 +1,4 @@
-//! One load on one target, from the topic to the last record read.
+//! One load on one target, from the topics to the last record read.
 
 use std::{
     collections::BTreeMap,
@@ -17,6 +17,7 @@ use super::{
     client_set::{ClientSet, Status},
     consumers::Read,
     job::{Clock, Job, SetPosition},
+    layout::TopicPart,
     producers::Handed,
 };
 use crate::{
@@ -55,7 +56,7 @@ pub struct Measurement {
     pub samples: Vec<Sample>,
     /// What was scraped at the end of each second.
     pub metrics: Vec<Metrics>,
-    /// The topic in use.
+    /// The first topic; the others have the same settings.
     pub topic: Topic,
     /// What the broker says of itself.
     pub broker: BTreeMap<String, String>,
@@ -81,9 +82,19 @@ pub fn measure(
     let mut admin = Admin::connect(ClientConfig::new(&target.servers))?;
     let broker = broker::facts(&mut admin, target.broker_pid)?;
     let round_trip = broker::round_trip(&target.servers);
-    let topic = Topic::prepare(&mut admin, &wanted(scenario)?)?;
-    let measured = starts(&topic, &target.servers)
-        .and_then(|starts| Job::new(scenario, &target.servers, &topic.name, starts))
+    check_replication(scenario, &mut admin)?;
+    let prefix = match scenario.topic.as_str() {
+        "" => format!("millrace-bench-{:08x}", new_run()),
+        name => name.to_owned(),
+    };
+    let mut topics = Vec::new();
+    let prepared = (0..scenario.topics).try_for_each(|number| {
+        topics.push(Topic::prepare(&mut admin, &wanted(scenario, &prefix, number)?)?);
+        if told(Duration::ZERO, 0) { Ok(()) } else { Err(interrupted()) }
+    });
+    let measured = prepared
+        .and_then(|()| starts(&topics, &target.servers))
+        .and_then(|starts| Job::new(scenario, &target.servers, starts))
         .and_then(|job| load(&job, client_sets, Some(target), told));
     if measured.is_err() {
         // A client that went on would have the topic made again.
@@ -91,22 +102,39 @@ pub fn measure(
     }
     // Asked once: a broker that the same signal has ended would be waited for.
     let is_there = || Admin::connect(ClientConfig::new(&target.servers)).is_ok();
-    // It holds nothing but this load; one that stays harms no figure.
-    if topic.is_new
-        && scenario.topic.is_empty()
-        && is_there()
-        && admin.delete_topics(&[&topic.name]).is_ok()
-    {
-        target.wait_until_idle(&topic.name);
+    // They hold nothing but this load; one that stays harms no figure.
+    let temporary = topics.iter().filter(|topic| topic.is_new && scenario.topic.is_empty());
+    let temporary: Vec<&str> = temporary.map(|topic| topic.name.as_str()).collect();
+    if !temporary.is_empty() && is_there() && admin.delete_topics(&temporary).is_ok() {
+        target.wait_until_idle(&prefix);
     }
+    let topic = topics.into_iter().next().unwrap_or_default();
     Ok(Measurement { topic, broker, round_trip, ..measured? })
 }
 
-fn wanted(scenario: &Scenario) -> Result<NewTopic> {
-    let name = match scenario.topic.as_str() {
-        "" => format!("millrace-bench-{:08x}", new_run()),
-        name => name.to_owned(),
-    };
+fn interrupted() -> ClientError {
+    ClientError::new(Kind::Closed, "interrupted")
+}
+
+/// Names the flag to use, because the factor often comes from a file that was written for a larger
+/// cluster. A topic that is kept may exist already, so the broker decides about it.
+fn check_replication(scenario: &Scenario, admin: &mut Admin) -> Result<()> {
+    let factor = usize::try_from(scenario.replication_factor).unwrap_or(0);
+    if factor <= 1 || !scenario.topic.is_empty() {
+        return Ok(());
+    }
+    let brokers = admin.describe_cluster()?.brokers.len();
+    if factor <= brokers {
+        return Ok(());
+    }
+    Err(ClientError::invalid(format!(
+        "a replication factor of {factor} needs {factor} brokers, but the cluster has {brokers}; \
+         pass --replication-factor {brokers}"
+    )))
+}
+
+fn wanted(scenario: &Scenario, prefix: &str, number: u32) -> Result<NewTopic> {
+    let name = if scenario.topics == 1 { prefix.to_owned() } else { format!("{prefix}-{number}") };
     Ok(NewTopic {
         partitions: scenario.partitions,
         replication_factor: scenario.replication_factor,
@@ -116,12 +144,15 @@ fn wanted(scenario: &Scenario) -> Result<NewTopic> {
 }
 
 /// Where each partition ends. Also of a new topic: Apache Kafka names leaders before they serve.
-fn starts(topic: &Topic, servers: &str) -> Result<Vec<(i32, i64)>> {
+fn starts(topics: &[Topic], servers: &str) -> Result<Vec<TopicPart>> {
     let mut consumer = Consumer::connect(ConsumerConfig::new(servers))?;
-    let start = |index: &i32| {
-        Ok((*index, consumer.offset(&topic.name, *index, OffsetSpec::Latest)?.offset))
+    let part = |(number, Topic { name, partitions, .. }): (usize, &Topic)| {
+        let start =
+            |index: &i32| Ok((*index, consumer.offset(name, *index, OffsetSpec::Latest)?.offset));
+        let starts = partitions.iter().map(start).collect::<Result<_>>()?;
+        Ok(TopicPart { number, name: name.clone(), starts })
     };
-    topic.partitions.iter().map(start).collect()
+    topics.iter().enumerate().map(part).collect()
 }
 
 /// Has `client_sets` do `job`, and takes account of the broker of `target`; fails as [`measure`].
@@ -136,7 +167,8 @@ pub fn load(
         seen.client =
             client_set.prepare(job, SetPosition { number, count })?.unwrap_or(seen.client);
     }
-    let brokers = target.and_then(|it| it.broker_pid).map(process::tree).unwrap_or_default();
+    let brokers = target.into_iter().flat_map(Target::broker_pids).flat_map(process::tree);
+    let brokers: Vec<u32> = brokers.collect();
     let lead: Duration = client_sets.iter().map(|_| LEAD).sum();
     let clock = Clock::new(Instant::now() + lead);
     seen.started = Some((SystemTime::now() + lead, clock.start()));
@@ -183,7 +215,7 @@ fn watch(
         }
         if now >= second {
             if !told(second, status.acknowledged.saturating_sub(acknowledged)) {
-                return Err(ClientError::new(Kind::Closed, "interrupted"));
+                return Err(interrupted());
             }
             acknowledged = status.acknowledged;
         }

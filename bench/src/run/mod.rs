@@ -12,11 +12,13 @@ mod driver;
 mod files;
 mod job;
 mod knee;
+mod layout;
 mod measurement;
 mod note;
 mod producers;
 pub mod self_test;
 mod summary;
+mod sustain;
 mod verdict;
 mod worker;
 
@@ -30,6 +32,7 @@ pub use files::Findings;
 pub use knee::check_knee;
 use measurement::Measurement;
 use millrace_net::client::error::Result;
+use sustain::Measured;
 use worker::Remote;
 pub use worker::serve;
 
@@ -38,7 +41,7 @@ use crate::{
     calendar,
     report::units,
     result::{Lineup, Manifest, RunResult, VERSION},
-    scenario::{Driver, Scenario},
+    scenario::{Driver, Mode, Scenario},
     target::Target,
 };
 
@@ -116,13 +119,14 @@ impl<'r> Runner<'r> {
     pub fn run(&mut self, scenario: &Scenario) -> Result<Findings> {
         let points = scenario.points()?;
         let each: Duration = points.iter().map(|(_, it)| it.end() * it.repetitions).sum();
-        let mut found = self.begin(scenario, Some(self.targets.iter().map(|_| each).sum()))?;
+        let is_known = points.iter().all(|(_, it)| it.mode != Mode::Sustainable);
+        let planned = is_known.then(|| self.targets.iter().map(|_| each).sum());
+        let mut found = self.begin(scenario, planned)?;
         for (number, (settings, point)) in points.iter().enumerate() {
             // Not in turn: that would go in step with a field that varies.
             match self.repeat(point, number.count_ones() as usize) {
-                Ok(loads) => self.targets.iter().zip(&loads).for_each(|(target, loads)| {
-                    let result = summary::target(&target.name, point, loads);
-                    found.add(result.at_point(settings), point, loads);
+                Ok(targets) => targets.into_iter().for_each(|it| {
+                    found.add(it.result.at_point(settings), &it.scenario, &it.loads);
                 }),
                 Err(error) if number == 0 => return Err(error),
                 Err(error) => {
@@ -137,19 +141,29 @@ impl<'r> Runner<'r> {
     }
 
     /// The loads of each target; the one at `first`, counted in a circle, begins.
-    fn repeat(&mut self, scenario: &Scenario, first: usize) -> Result<Vec<Vec<Measurement>>> {
+    fn repeat(&mut self, scenario: &Scenario, first: usize) -> Result<Vec<Measured>> {
+        let targets = self.targets;
+        if scenario.mode == Mode::Sustainable {
+            let search = |(at, target): (usize, &Target)| {
+                sustain::sustained(&target.name, scenario, &mut |load| self.measure(load, at))
+            };
+            return targets.iter().enumerate().map(search).collect();
+        }
         let mut loads: Vec<Vec<Measurement>> = self.targets.iter().map(|_| Vec::new()).collect();
         for index in order(loads.len(), scenario.repetitions) {
             let at = (first + index) % loads.len();
             loads[at].push(self.measure(scenario, at)?);
         }
-        Ok(loads)
+        let measured =
+            |(target, loads): (&Target, _)| Measured::new(&target.name, scenario.clone(), loads);
+        Ok(targets.iter().zip(loads).map(measured).collect())
     }
 
     /// Loads that count for nothing: short ones, so that no disk fills, and of all points in turn,
     /// so that a JVM has seen each kind.
     fn preheat(&mut self, points: &[(Vec<String>, Scenario)]) -> Result<()> {
         let short = |(_, point): &(_, Scenario)| Scenario {
+            mode: if point.mode == Mode::Sustainable { Mode::Paced } else { point.mode },
             warmup_s: 0,
             duration_s: PREHEAT_S,
             consumer_delay_s: 0,
@@ -199,6 +213,7 @@ impl<'r> Runner<'r> {
     fn end(&self, mut found: Findings) -> Findings {
         found.result.manifest.clocks =
             self.client_sets.iter().filter_map(|client_set| client_set.clock()).collect();
+        found.result.hide_secrets();
         found
     }
 }

@@ -36,7 +36,7 @@ pub fn note(result: &TargetResult, load: &Measurement, scenario: &Scenario) -> S
         Mode::Saturate => {
             return format!("the bottleneck was {DRIVER_BOUND}; add producers or workers");
         }
-        Mode::Paced => {}
+        Mode::Paced | Mode::Sustainable => {}
     }
     let stages = &result.stages;
     let Some(all_us) = result.ack_latency_us.mean.filter(|us| *us > 0.0) else {

@@ -142,7 +142,7 @@ fn against(options: SinkOptions, scenario: &Scenario, cpu: Option<usize>) -> Res
     let starts = if options.keeps_records { vec![(0, 0)] } else { Vec::new() };
     let failed = |error: io::Error| ClientError::from_io("the sink", &error);
     let address = sink::start(0, options).map_err(failed)?.to_string();
-    let job = Job::new(scenario, &address, "self-test", starts)?;
+    let job = Job::on_topic(scenario, &address, "self-test", starts)?;
     load(&job, &mut [Box::new(Local::producing_on(cpu))], None, &mut |_, _| true)
 }
 
@@ -167,7 +167,7 @@ pub fn cost(sink: &Target, drivers: &[Driver], repetitions: u32) -> Result<Vec<C
                 duration_s: 2,
                 ..small()
             };
-            let job = Job::new(&scenario, &sink.servers, "self-test", Vec::new())?;
+            let job = Job::on_topic(&scenario, &sink.servers, "self-test", Vec::new())?;
             let seen = load(&job, &mut client_sets, None, &mut |_, _| true)?;
             if let Some(reason) = verdict::invalid(&seen, &verdict::fate(&seen), &scenario) {
                 return Err(ClientError::invalid(reason).during(&seen.client));

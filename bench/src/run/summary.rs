@@ -112,7 +112,9 @@ fn durability(scenario: &Scenario, load: &Measurement) -> String {
 fn worked(loads: &[Measurement], scenario: &Scenario) -> u64 {
     let seconds = loads.iter().flat_map(|load| (0..).zip(&load.acks.seconds));
     match scenario.mode {
-        Mode::Paced => loads.iter().map(|load| load.acks.times.ack.count()).sum(),
+        Mode::Paced | Mode::Sustainable => {
+            loads.iter().map(|load| load.acks.times.ack.count()).sum()
+        }
         Mode::Saturate => {
             seconds.filter(|(at, _)| *at >= scenario.warmup_s).map(|(_, it)| it.acknowledged).sum()
         }

@@ -224,7 +224,7 @@ mod tests {
             SinkOptions { partitions: 1, keeps_records: true, ..SinkOptions::default() },
         );
         let scenario = Scenario { warmup_s: 0, duration_s: 1, ..Scenario::default() };
-        let job = Job::new(&scenario, &sink.expect("a port").to_string(), "t", vec![(0, 0)]);
+        let job = Job::on_topic(&scenario, &sink.expect("a port").to_string(), "t", vec![(0, 0)]);
         let mut client_sets = [HOUR_NS, -HOUR_NS].map(|ahead_ns| {
             Box::new(worker(ahead_ns, "right").expect("greeted")) as Box<dyn ClientSet>
         });

@@ -14,6 +14,9 @@ use crate::{
 /// Beyond it, records in flight take more room in an answer than a record is long.
 const REQUEST_MARGIN_BYTES: usize = 1_024;
 
+/// The most topics of a load, as in the largest workloads of the OpenMessaging Benchmark.
+const TOPICS_MAX: u32 = 1_000_000;
+
 /// `client.id` of the load.
 const CLIENT_ID: &str = "millrace-bench";
 
@@ -47,6 +50,7 @@ impl Scenario {
                 (1..=4_096).contains(&self.subscriptions),
                 "--subscriptions must be 1 to 4096; use --consumers 0 to run without consumers",
             ),
+            (i32::try_from(self.linger_ms).is_ok(), "--linger-ms must be below 2^31"),
             (self.partitions > 0, "--partitions must be at least 1"),
             (
                 self.consumer_delay_s < self.end().as_secs(),
@@ -54,12 +58,26 @@ impl Scenario {
             ),
         ];
         first_broken(&rules)?;
-        if self.mode == Mode::Paced {
+        self.validate_topics()?;
+        if self.mode != Mode::Saturate {
             self.validate_schedule()?;
         }
         self.producer("")?;
         self.consumer("")?;
         self.topic_configs().map(drop)
+    }
+
+    fn validate_topics(&self) -> Result<()> {
+        let has_own_clients =
+            self.producers >= self.topics && (self.consumers == 0 || self.consumers >= self.topics);
+        first_broken(&[
+            ((1..=TOPICS_MAX).contains(&self.topics), "--topics must be 1 to 1000000"),
+            (
+                self.driver == Driver::Native || has_own_clients,
+                "only the native driver lets a client use several topics; raise --producers and \
+                 --consumers to --topics, or use --driver native",
+            ),
+        ])
     }
 
     fn validate_schedule(&self) -> Result<()> {
@@ -83,6 +101,13 @@ impl Scenario {
             (
                 self.arrivals != Pattern::Trace || !self.trace.is_empty(),
                 "--arrivals trace needs --trace FILE",
+            ),
+            (
+                self.mode != Mode::Sustainable
+                    || self.consumer_delay_s == 0
+                        && ![Pattern::Ramp, Pattern::Trace].contains(&self.arrivals),
+                "--mode sustainable needs a steady load; remove --consumer-delay, the ramp or the \
+                 trace",
             ),
         ];
         first_broken(&rules)
@@ -109,6 +134,11 @@ impl Scenario {
                 Driver::Native => config.set(name, value)?,
                 _ => drop(config.set_if_known(name, value)),
             }
+        }
+        // As in Kafka, the default makes room for a long linger or request timeout.
+        if !self.producer_property.iter().any(|it| it.starts_with("delivery.timeout.ms=")) {
+            let least_ms = config.linger_ms.saturating_add(config.client.request_timeout_ms);
+            config.delivery_timeout_ms = config.delivery_timeout_ms.max(least_ms);
         }
         config.validate()?;
         Ok(config)

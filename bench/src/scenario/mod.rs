@@ -5,21 +5,32 @@
 //! that contradicts another is one line of error before anything is sent.
 
 mod check;
+mod describe;
+mod driver_file;
+mod inputs;
 mod library;
 mod openmessaging;
 mod overrides;
 mod sweep;
+mod yaml;
 
 use std::{fmt, time::Duration};
 
 use clap::{Args, ValueEnum};
+pub(crate) use describe::effective_settings;
+pub use inputs::Inputs;
 pub use library::names;
+use millrace_engine::text::escape_controls;
 use millrace_net::client::error::{ClientError, Result};
 pub use overrides::Overrides;
 use serde::{Deserialize, Serialize};
 pub use sweep::Design;
 
-use crate::arrivals::{Arrivals, Pattern, Shape, read_trace};
+use crate::{
+    arrivals::{Arrivals, Pattern, Shape, read_trace},
+    quantity::{self, field},
+    secrets,
+};
 
 /// How the load is put on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
@@ -31,6 +42,8 @@ pub enum Mode {
     /// As fast as the broker accepts records (closed loop); measures maximum throughput, not
     /// latency
     Saturate,
+    /// Search from --rate for the highest rate that builds no backlog, then measure at that rate
+    Sustainable,
 }
 
 /// What an acknowledgement is to mean.
@@ -97,40 +110,51 @@ pub struct Scenario {
     /// How to generate the load
     #[arg(long, value_enum)]
     pub mode: Mode,
-    /// Total records per second across all producers
-    #[arg(long, value_name = "RECORDS/S")]
+    /// Total records per second across all producers, such as 500 or 20k
+    #[arg(long, value_name = "RECORDS/S", value_parser = quantity::rate)]
+    #[serde(deserialize_with = "field::rate")]
     pub rate: f64,
     /// How send times are distributed
     #[arg(long, value_enum)]
     pub arrivals: Pattern,
     /// Interval between bursts in ms, for --arrivals bursts
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
+    #[serde(deserialize_with = "field::milliseconds")]
     pub burst_period_ms: u64,
     /// Initial records per second for --arrivals ramp; the ramp ends at --rate
-    #[arg(long, value_name = "RECORDS/S")]
+    #[arg(long, value_name = "RECORDS/S", value_parser = quantity::rate)]
+    #[serde(deserialize_with = "field::rate")]
     pub ramp_from: f64,
     /// File with one send time per line, in seconds since the start, for --arrivals trace
     #[arg(long, value_name = "FILE")]
     pub trace: String,
-    /// Length of the measurement after the warm-up, in seconds
-    #[arg(long = "duration", value_name = "SECONDS")]
+    /// Length of the measurement after the warm-up, in seconds or with a unit, such as 5m
+    #[arg(long = "duration", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[serde(deserialize_with = "field::seconds")]
     pub duration_s: u64,
     /// Length of the unmeasured warm-up, in seconds
-    #[arg(long = "warmup", value_name = "SECONDS")]
+    #[arg(long = "warmup", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[serde(deserialize_with = "field::seconds")]
     pub warmup_s: u64,
     /// Number of measurements per target; several targets run in rotating order
     #[arg(long, value_name = "N")]
     pub repetitions: u32,
-    /// Size of each record's value, in bytes
-    #[arg(long = "record-size", value_name = "BYTES")]
+    /// Size of each record's value, in bytes or with a unit, such as 16k or 1MiB
+    #[arg(long = "record-size", value_name = "BYTES", value_parser = quantity::bytes)]
+    #[serde(deserialize_with = "field::bytes")]
     pub record_size_bytes: usize,
     /// Number of distinct keys; 0 sends records without a key
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = quantity::count)]
+    #[serde(deserialize_with = "field::count")]
     pub keys: u64,
     /// Topic to use and keep; if empty, each run creates and deletes a temporary topic
     #[arg(long, value_name = "NAME")]
     pub topic: String,
-    /// Partition count if the topic is created
+    /// Number of topics, which share the rate, the producers and the consumers; with --topic, they
+    /// are named NAME-0, NAME-1 and so on
+    #[arg(long, value_name = "N")]
+    pub topics: u32,
+    /// Partition count of each topic that is created
     #[arg(long, value_name = "N")]
     pub partitions: i32,
     /// Replication factor if the topic is created; -1 uses the broker's default
@@ -153,16 +177,20 @@ pub struct Scenario {
     #[arg(long, value_name = "N")]
     pub consumers: u32,
     /// Start the consumers this many seconds late, so that they must catch up
-    #[arg(long = "consumer-delay", value_name = "SECONDS")]
+    #[arg(long = "consumer-delay", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[serde(deserialize_with = "field::seconds")]
     pub consumer_delay_s: u64,
-    /// Required acknowledgements: 0, 1 or all
-    #[arg(long)]
+    /// Required acknowledgements: 0, 1, or all (-1)
+    #[arg(long, allow_negative_numbers = true, value_parser = quantity::acks)]
+    #[serde(deserialize_with = "field::acks")]
     pub acks: String,
     /// How long a batch waits for more records, in ms (linger.ms)
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
+    #[serde(deserialize_with = "field::milliseconds")]
     pub linger_ms: u64,
     /// Maximum batch size in bytes (batch.size)
-    #[arg(long = "batch-size", value_name = "BYTES")]
+    #[arg(long = "batch-size", value_name = "BYTES", value_parser = quantity::bytes)]
+    #[serde(deserialize_with = "field::bytes")]
     pub batch_size_bytes: usize,
     /// Maximum unacknowledged requests per connection (max.in.flight.requests.per.connection)
     #[arg(long, value_name = "N")]
@@ -211,6 +239,7 @@ impl Default for Scenario {
             record_size_bytes: 1_024,
             keys: 0,
             topic: String::new(),
+            topics: 1,
             partitions: 12,
             replication_factor: -1,
             durability: Durability::Broker,
@@ -236,23 +265,13 @@ impl Default for Scenario {
 }
 
 impl Scenario {
-    /// The scenario of this name, or in this file: TOML, or where its name ends in `.yaml` a
-    /// workload of the OpenMessaging Benchmark.
+    /// The scenario of this name, or in this file: TOML, or a workload of the OpenMessaging
+    /// Benchmark if its name ends in `.yaml`. [`Inputs`] also has the notices about the file.
     ///
     /// # Errors
     /// When there is none, or with the line that says nothing known.
     pub fn find(word: &str) -> Result<Self> {
-        if let Some(text) = library::text(word) {
-            return Self::parse(word, text);
-        }
-        let text = std::fs::read_to_string(word).map_err(|error| {
-            let names = names().collect::<Vec<_>>().join(", ");
-            ClientError::invalid(format!(
-                "{word} is neither a built-in scenario ({names}) nor a readable file: {error}"
-            ))
-        })?;
-        let is_yaml = [".yaml", ".yml"].iter().any(|end| word.ends_with(end));
-        if is_yaml { openmessaging::parse(word, &text) } else { Self::parse(word, &text) }
+        Ok(Inputs::read(&[word], None)?.scenario().clone())
     }
 
     /// Reads a scenario file; `origin` is its name, for errors.
@@ -262,8 +281,9 @@ impl Scenario {
     pub fn parse(origin: &str, text: &str) -> Result<Self> {
         toml::from_str(text).map_err(|error| {
             let at = error.span().map_or(0, |span| span.start);
-            let line = 1 + text[..at].matches('\n').count();
-            ClientError::invalid(format!("{origin}:{line}: {}", error.message()))
+            let line = 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
+            let cause = secrets::hidden(error.message());
+            ClientError::invalid(escape_controls(&format!("{origin}:{line}: {cause}")))
         })
     }
 
@@ -301,43 +321,6 @@ impl Scenario {
             Pattern::Trace => Shape::Trace { instants: read_trace(&self.trace)? },
         };
         Ok(Arrivals { end: self.end(), producers: self.producers, shape })
-    }
-}
-
-impl fmt::Display for Scenario {
-    /// What is put on a broker, in one line for people.
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.mode {
-            Mode::Saturate => write!(out, "records")?,
-            Mode::Paced => write!(out, "{} records/s", self.rate)?,
-        }
-        write!(out, " of {} B", self.record_size_bytes)?;
-        if self.mode == Mode::Saturate {
-            write!(out, " at maximum throughput")?;
-        } else if self.arrivals != Pattern::Constant {
-            let pattern = self.arrivals.to_possible_value();
-            write!(out, " ({})", pattern.as_ref().map_or("", |it| it.get_name()))?;
-        }
-        write!(
-            out,
-            " for {} s after {} s of warm-up, acks={}, linger.ms={}, batch.size={}, {} partitions, \
-             {} producers, {} x {} consumers, {} driver{}",
-            self.duration_s,
-            self.warmup_s,
-            self.acks,
-            self.linger_ms,
-            self.batch_size_bytes,
-            self.partitions,
-            self.producers,
-            self.subscriptions,
-            self.consumers,
-            self.driver,
-            if self.pacer == Pacer::Spin { ", spinning pacer" } else { "" },
-        )?;
-        if !self.vary.is_empty() {
-            write!(out, "; varying {}", self.vary.join(" and "))?;
-        }
-        Ok(())
     }
 }
 

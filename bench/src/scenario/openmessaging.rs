@@ -1,70 +1,166 @@
-//! Workload files of the OpenMessaging Benchmark: flat YAML, one `name: value` a line.
+//! Workload files of the OpenMessaging Benchmark.
 //!
-//! Names keep their meaning. What this bench cannot do is refused, never passed over; what would
-//! only change the bytes of records is.
+//! Keys keep their meaning. A notice names each key that is ignored and each load that is run in a
+//! different way than upstream runs it.
 
 use millrace_net::client::error::{ClientError, Result};
 
-use super::{Mode, Scenario};
+use super::{
+    Mode, Scenario,
+    yaml::{Document, Entry},
+};
+use crate::{
+    payload::PRODUCERS_MAX,
+    quantity::{self, Parsed},
+};
 
 /// Keys that the benchmark's distributors draw from.
 const KEYS: u64 = 10_000;
+
+/// Where upstream's search for the sustainable rate starts, in records/s.
+const FIRST_SEARCHED_RATE: f64 = 10_000.0;
+
+/// The clients that share the topics if there are too many topics for clients of their own.
+const SHARED_CLIENTS: u32 = 1_000;
 
 /// Names that say what records are filled with; ours hold noise.
 const PAYLOAD_SETTINGS: [&str; 4] =
     ["payloadFile", "useRandomizedPayloads", "randomBytesRatio", "randomizedPayloadPoolSize"];
 
-/// The scenario that a workload file asks for; `origin` is its name, for errors.
-pub(super) fn parse(origin: &str, text: &str) -> Result<Scenario> {
-    let mut scenario = Scenario { warmup_s: 60, ..Scenario::default() };
-    for (number, line) in (1..).zip(text.lines()) {
-        let line = line.split(" #").next().unwrap_or(line).trim();
-        if line.is_empty() || line.starts_with('#') || line == "---" {
-            continue;
-        }
-        let pair = line.split_once(':').map(|(name, value)| (name.trim(), unquoted(value)));
-        let taken = pair.and_then(|(name, value)| take(&mut scenario, name, value));
-        if taken.is_none() {
-            return Err(ClientError::invalid(format!(
-                "{origin}:{number}: {line}: unsupported workload setting"
-            )));
-        }
-    }
-    Ok(scenario)
+/// A workload as its file gives it: `producers` and `consumers` of the scenario are per topic.
+struct Workload {
+    scenario: Scenario,
+    backlog_gib: u64,
 }
 
-fn unquoted(value: &str) -> &str {
-    value.trim().trim_matches(['"', '\''])
+/// The scenario that a workload file asks for. Adds to `notices` what the user should know.
+pub(super) fn scenario(file: &Document, notices: &mut Vec<String>) -> Result<Scenario> {
+    let scenario = Scenario { warmup_s: 60, ..Scenario::default() };
+    let mut workload = Workload { scenario, backlog_gib: 0 };
+    let mut ignored = Vec::new();
+    for entry in file.entries() {
+        if !workload.take(entry).map_err(|cause| file.error(entry, cause))? {
+            ignored.push(entry.name());
+        }
+    }
+    if file.entries().iter().all(|it| it.name() == "name" || ignored.contains(&it.name())) {
+        return Err(ClientError::invalid(file.about(
+            "not an OpenMessaging Benchmark workload: it has no key such as topics or producerRate",
+        )));
+    }
+    let (payload, others): (Vec<_>, Vec<_>) =
+        ignored.into_iter().partition(|name| PAYLOAD_SETTINGS.contains(name));
+    let mut notes = Vec::new();
+    if !payload.is_empty() {
+        let names = payload.join(", ");
+        notes.push(format!("ignoring {names}: records hold random bytes that do not compress"));
+    }
+    if !others.is_empty() {
+        notes.push(format!(
+            "ignoring keys that are unknown or change no load: {}",
+            others.join(", ")
+        ));
+    }
+    notes.extend(workload.count_clients());
+    notes.extend(workload.build_backlog().map_err(|it| ClientError::invalid(file.about(it)))?);
+    notices.extend(notes.iter().map(|note| file.about(note)));
+    Ok(workload.scenario)
 }
 
-/// Sets one field; none when the name or the value is not known.
-fn take(scenario: &mut Scenario, name: &str, value: &str) -> Option<()> {
-    let minutes = || value.parse::<u64>().ok()?.checked_mul(60);
-    match name {
-        "name" => value.clone_into(&mut scenario.name),
-        "topics" if value == "1" => {}
-        "consumerBacklogSizeGB" if value == "0" => {}
-        "partitionsPerTopic" => scenario.partitions = value.parse().ok()?,
-        "messageSize" => scenario.record_size_bytes = value.parse().ok()?,
-        "subscriptionsPerTopic" => scenario.subscriptions = value.parse().ok()?,
-        "consumerPerSubscription" => scenario.consumers = value.parse().ok()?,
-        "producersPerTopic" => scenario.producers = value.parse().ok()?,
-        "producerRate" => {
-            scenario.rate = value.parse().ok()?;
-            // There it means: as fast as possible.
-            scenario.mode = if scenario.rate > 0.0 { Mode::Paced } else { Mode::Saturate };
+impl Workload {
+    /// Sets one field. Returns false if the key sets none.
+    fn take(&mut self, entry: &Entry) -> Parsed<bool> {
+        let scenario = &mut self.scenario;
+        let minutes = || Ok::<_, String>(u64::from(whole::<u32>(entry, 0)?) * 60);
+        match entry.name() {
+            "name" if entry.text()?.is_empty() => {}
+            "name" => entry.text()?.trim().clone_into(&mut scenario.name),
+            "topics" => scenario.topics = whole(entry, 1)?,
+            "partitionsPerTopic" => scenario.partitions = whole(entry, 1)?,
+            "messageSize" => scenario.record_size_bytes = number(entry, quantity::bytes)?,
+            "subscriptionsPerTopic" => scenario.subscriptions = whole(entry, 0)?,
+            "consumerPerSubscription" => scenario.consumers = whole(entry, 0)?,
+            "producersPerTopic" => scenario.producers = whole(entry, 1)?,
+            "consumerBacklogSizeGB" => self.backlog_gib = whole(entry, 0)?,
+            "testDurationMinutes" => scenario.duration_s = minutes()?,
+            "warmupDurationMinutes" => scenario.warmup_s = minutes()?,
+            "producerRate" => match number(entry, quantity::rate)? {
+                rate if rate > 0.0 => scenario.rate = rate,
+                _ => (scenario.mode, scenario.rate) = (Mode::Sustainable, FIRST_SEARCHED_RATE),
+            },
+            "keyDistributor" => {
+                scenario.keys = match entry.text()?.to_ascii_uppercase().as_str() {
+                    "NO_KEY" => 0,
+                    "KEY_ROUND_ROBIN" | "RANDOM_NANO" => KEYS,
+                    _ => return Err("expected NO_KEY, KEY_ROUND_ROBIN or RANDOM_NANO".into()),
+                };
+            }
+            _ => return Ok(false),
         }
-        "testDurationMinutes" => scenario.duration_s = minutes()?,
-        "warmupDurationMinutes" => scenario.warmup_s = minutes()?,
-        "keyDistributor" => {
-            scenario.keys = match value {
-                "NO_KEY" => 0,
-                "KEY_ROUND_ROBIN" | "RANDOM_NANO" => KEYS,
-                _ => return None,
-            };
-        }
-        _ if PAYLOAD_SETTINGS.contains(&name) => {}
-        _ => return None,
+        Ok(true)
     }
-    Some(())
+
+    /// Turns clients per topic into totals. Returns a notice if topics have to share clients.
+    fn count_clients(&mut self) -> Option<String> {
+        let Scenario { topics, partitions, producers, consumers, subscriptions, .. } =
+            &mut self.scenario;
+        if *subscriptions == 0 {
+            (*subscriptions, *consumers) = (1, 0);
+        }
+        if *topics == 1 {
+            return None;
+        }
+        // A consumer without a partition would read nothing.
+        *consumers = partitions.unsigned_abs().min(*consumers);
+        let mut shared = Vec::new();
+        for (clients, name) in [(producers, "producers"), (consumers, "consumers")] {
+            let asked = u64::from(*clients) * u64::from(*topics);
+            *clients =
+                u32::try_from(asked).ok().filter(|it| *it <= PRODUCERS_MAX).unwrap_or_else(|| {
+                    shared.push(format!("{SHARED_CLIENTS} {name} instead of {asked}"));
+                    SHARED_CLIENTS
+                });
+        }
+        let shared = shared.join(" and ");
+        (!shared.is_empty())
+            .then(|| format!("each client needs a thread, so the {topics} topics share {shared}"))
+    }
+
+    /// Delays the consumers until the backlog is built, and lengthens the run by that time.
+    fn build_backlog(&mut self) -> Parsed<Option<String>> {
+        let (scenario, gib) = (&mut self.scenario, self.backlog_gib);
+        if gib == 0 {
+            return Ok(None);
+        }
+        if scenario.mode == Mode::Sustainable {
+            return Err("consumerBacklogSizeGB needs a producerRate above 0".into());
+        }
+        // Upstream counts a record once for each subscription that has not read it.
+        let bytes_per_s =
+            scenario.rate * scenario.record_size_bytes as f64 * f64::from(scenario.subscriptions);
+        let seconds = (gib as f64 * f64::from(1 << 30) / bytes_per_s).ceil();
+        let build_s = std::time::Duration::try_from_secs_f64(seconds)
+            .map_err(|_| "consumerBacklogSizeGB is too large for this producerRate")?
+            .as_secs();
+        scenario.consumer_delay_s = scenario.warmup_s.saturating_add(build_s);
+        scenario.duration_s = scenario.duration_s.saturating_add(build_s);
+        Ok(Some(format!(
+            "a backlog of {gib} GB takes {build_s} s to build, so this runs as --consumer-delay {} \
+             --duration {}",
+            scenario.consumer_delay_s, scenario.duration_s
+        )))
+    }
+}
+
+/// Upstream reads YAML 1.1, in which underscores may group digits.
+fn number<T>(entry: &Entry, parse: fn(&str) -> Parsed<T>) -> Parsed<T> {
+    let text = entry.text()?;
+    parse(&text.replace('_', "")).map_err(|expected| format!("{text:?}: {expected}"))
+}
+
+fn whole<T: TryFrom<u64>>(entry: &Entry, least: u64) -> Parsed<T> {
+    match number(entry, quantity::count)? {
+        count if count < least => Err(format!("must be at least {least}")),
+        count => T::try_from(count).map_err(|_| format!("{count} is too large")),
+    }
 }

@@ -70,6 +70,13 @@ impl Scenario {
         Ok(factors)
     }
 
+    /// Whether the sweep gives the field `key` its values.
+    pub(super) fn varies(&self, key: &str) -> bool {
+        let mut pinned = self.clone();
+        pinned.pin(|field| field == key);
+        pinned.vary.len() < self.vary.len()
+    }
+
     /// Ends the variation of the fields that are `given` one value.
     pub(super) fn pin(&mut self, given: impl Fn(&str) -> bool) {
         let fields = Table::try_from(Self::default()).unwrap_or_default();

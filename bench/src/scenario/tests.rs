@@ -75,6 +75,9 @@ fn contradictions_are_refused_before_anything_is_sent() {
         &["--record-size", "15"],
         &["--arrivals", "trace"],
         &["--acks", "2"],
+        &["--topics", "0"],
+        &["--topics", "2", "--driver", "java"],
+        &["--mode", "sustainable", "--consumer-delay", "1"],
         &["--producer-property", "lingerms=3"],
         &["--topic-config", "none"],
     ] {
@@ -89,7 +92,11 @@ fn a_workload_of_the_openmessaging_benchmark_reads() {
                 messageSize: 100\npayloadFile: \"payload/payload-100b.data\"\n\
                 subscriptionsPerTopic: 2\nconsumerPerSubscription: 1\nproducersPerTopic: 4\n\
                 producerRate: 50000\nconsumerBacklogSizeGB: 0\ntestDurationMinutes: 15\n";
-    let scenario = openmessaging::parse("w.yaml", text).expect("a workload");
+    let read = |text| {
+        let file = yaml::Document::parse("w.yaml", text).expect("it is YAML");
+        openmessaging::scenario(&file, &mut Vec::new())
+    };
+    let scenario = read(text).expect("a workload");
     let expected = Scenario {
         name: "1 topic / 3 partitions".to_owned(),
         partitions: 3,
@@ -102,8 +109,7 @@ fn a_workload_of_the_openmessaging_benchmark_reads() {
         ..Scenario::default()
     };
     assert_eq!(scenario, expected);
-    let fastest = openmessaging::parse("w.yaml", "producerRate: 0").expect("as fast as possible");
-    assert_eq!(fastest.mode, Mode::Saturate);
-    let error = openmessaging::parse("w.yaml", "name: a\ntopics: 10\n").expect_err("one topic");
-    assert!(error.to_string().starts_with("w.yaml:2: topics: 10"), "{error}");
+    assert_eq!(read("producerRate: 0").expect("a search").mode, Mode::Sustainable);
+    let error = read("name: a\ntopics: ten\n").expect_err("not a number");
+    assert!(error.to_string().starts_with("w.yaml:2: topics: \"ten\""), "{error}");
 }

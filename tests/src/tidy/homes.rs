@@ -40,6 +40,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("signal_hook", &["tools/src/signal.rs"]),
     ("nix", &["tools/src/daemon/"]),
     ("toml", &["bench/src/scenario/"]),
+    ("saphyr_parser", &["bench/src/scenario/yaml.rs"]),
     ("hdrhistogram", &["bench/src/latency/"]),
     ("minreq", &["bench/src/accounting/prometheus.rs"]),
     (

@@ -5,18 +5,14 @@
 
 use super::{Finding, Source, source};
 
-/// Crates and the crates of this workspace they may depend on, in any section of `Cargo.toml` but
-/// `dev-dependencies`.
+/// Crates and the crates of this workspace they may depend on, in any section of `Cargo.toml`.
 const CRATES: [(&str, &[&str]); 5] = [
     ("engine", &[]),
     ("net", &["engine"]),
-    ("bench", &["net"]),
+    ("bench", &["engine", "net"]),
     ("tools", &["engine", "net", "bench"]),
     ("tests", &["engine", "net", "bench", "tools"]),
 ];
-
-/// Crates that may be named in `dev-dependencies` beyond [`CRATES`].
-const DEV_CRATES: [(&str, &[&str]); 1] = [("bench", &["engine"])];
 
 /// Modules of `engine` and the modules of it that each may name.
 const ENGINE: [(&str, &[&str]); 21] = [
@@ -71,6 +67,9 @@ const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
 /// What the sources of `bench` may name of `net`: a broker is seen through the protocol only.
 const BENCH_TO_NET: [&str; 2] = ["client", "sink"];
 
+/// What they may name of `engine`: the readers of users' files, and the table of settings.
+const BENCH_TO_ENGINE: [&str; 2] = ["config", "text"];
+
 /// Modules of `engine` that are only for what runs below its `shard`, and for the composition root.
 const ENGINE_INNER: [&str; 1] = ["log"];
 
@@ -90,9 +89,7 @@ pub(super) fn crates(path: &str, text: &str, findings: &mut Vec<Finding>) {
         let Some(dependency) = dependency else { continue };
         let dependency = dependency.split(['.', ' ', '=']).next().unwrap_or("");
         let dependency = if dependency.is_empty() { "tools" } else { &dependency[1..] };
-        let dev = DEV_CRATES.iter().find(|(krate, _)| krate == name).map_or(&[][..], |(_, to)| to);
-        let dev = section == "dev-dependencies" && dev.contains(&dependency);
-        if !dev && !allowed.contains(&dependency) {
+        if !allowed.contains(&dependency) {
             let text = format!("{name} must not depend on {dependency}");
             findings.push(Finding { path: path.to_owned(), line: at + 1, rule: "import", text });
         }
@@ -125,7 +122,7 @@ pub(super) fn modules(source: &Source, findings: &mut Vec<Finding>) {
             (_, "crate") => named == module || is_allowed(own, &named),
             ("net", "millrace_engine") => engine_from_net(module, &named),
             ("bench", "millrace_net") => is_allowed(&BENCH_TO_NET, &named),
-            ("bench", "millrace_engine") => false,
+            ("bench", "millrace_engine") => is_allowed(&BENCH_TO_ENGINE, &named),
             _ => true,
         };
         if !allowed {

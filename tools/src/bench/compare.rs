@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use millrace_bench::compare::Comparison;
+use millrace_bench::{compare::Comparison, result::RunResult};
+use millrace_engine::text::escape_controls;
 
-use super::report::read;
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
@@ -37,6 +37,7 @@ pub struct Compare {
 impl Compare {
     pub fn run(&self) -> Outcome {
         let comparison = self.compare().map_err(|reason| {
+            let reason = escape_controls(&reason);
             Failure::Coded(format!("cannot compare the runs: {reason}"), NOT_COMPARABLE)
         })?;
         let mut output = Output::new();
@@ -44,7 +45,7 @@ impl Compare {
         output.flush()?;
         let worse: Vec<String> = comparison
             .worse()
-            .map(|it| format!("{} {} {}", it.target, it.figure, it.percent()))
+            .map(|it| format!("{} {} {}", escape_controls(&it.target), it.figure, it.percent()))
             .collect();
         if worse.is_empty() {
             return Ok(());
@@ -57,10 +58,9 @@ impl Compare {
             return Err("--threshold must be a percentage of 0 or more".to_owned());
         }
         let read = |path: &Path| {
-            read(path).map_err(|failure| match failure {
-                Failure::Line(reason) | Failure::Coded(reason, _) => reason,
-                Failure::ReaderGone => "standard output was closed".to_owned(),
-            })
+            let mut result = RunResult::read(path)?;
+            result.hide_secrets();
+            Ok::<_, String>(result)
         };
         Comparison::of(&read(&self.earlier)?, &read(&self.later)?, self.threshold / 100.0)
     }
@@ -70,7 +70,7 @@ impl Compare {
 mod tests {
     use std::fs;
 
-    use millrace_bench::result::{RunResult, TargetResult};
+    use millrace_bench::result::TargetResult;
 
     use super::*;
 

@@ -39,7 +39,9 @@ enum Format {
 
 impl Report {
     pub fn run(&self) -> Outcome {
-        let runs = self.results.iter().map(|it| read(it)).collect::<Outcome<Vec<_>>>()?;
+        let mut runs = self.results.iter().map(|it| read(it)).collect::<Outcome<Vec<_>>>()?;
+        // Version 0.1.0 stored them.
+        runs.iter_mut().for_each(RunResult::hide_secrets);
         let text = match self.format {
             Format::Html => report::html(&runs),
             Format::Csv => report::csv(&runs),
@@ -60,8 +62,5 @@ impl Report {
 
 /// Reads the result in this file, or in this folder.
 pub fn read(path: &Path) -> Outcome<RunResult> {
-    let path = if path.is_dir() { path.join("result.json") } else { path.to_owned() };
-    let failed = |reason: String| Failure::line(format!("{}: {reason}", path.display()));
-    let text = fs::read_to_string(&path).map_err(|error| failed(error.to_string()))?;
-    RunResult::from_json(&text).map_err(failed)
+    RunResult::read(path).map_err(Failure::Line)
 }

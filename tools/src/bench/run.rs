@@ -13,8 +13,12 @@ use millrace_bench::{
     report,
     result::{Goal, Lineup, Manifest},
     run::{Findings, Progress, Runner, check_knee},
-    scenario::{self, Driver, Overrides, Scenario},
+    scenario::{self, Driver, Inputs, Overrides, Scenario},
     target::{BrokerLauncher, Target},
+};
+use millrace_engine::{
+    notice,
+    text::{HIDDEN, escape_controls},
 };
 
 use super::{INVALID_RUN, report::read, worker::Secret};
@@ -29,8 +33,15 @@ use crate::{
 #[command(after_help = after_help())]
 pub struct Run {
     /// Name of a built-in scenario (see below), a TOML scenario file, or an OpenMessaging Benchmark
-    /// YAML workload
-    scenario: String,
+    /// YAML workload [default: 1,000 records/s of 1 KiB for 30 s, as changed by the flags]
+    scenario: Option<String>,
+    /// A Kafka driver file of the OpenMessaging Benchmark, with the address and the topic and
+    /// client settings; flags override it
+    #[arg(value_name = "DRIVER_FILE")]
+    driver_yaml: Option<String>,
+    /// The same as DRIVER_FILE
+    #[arg(long, alias = "drivers", value_name = "FILE", conflicts_with = "driver_yaml")]
+    driver_file: Option<String>,
     #[command(flatten)]
     setup: Setup,
 }
@@ -83,12 +94,13 @@ fn after_help() -> String {
 
 impl Run {
     /// Measures the scenario, at each of its points if it has several.
-    pub fn run(self) -> Outcome {
-        self.setup.measure(&self.scenario()?, None)
+    pub fn run(mut self) -> Outcome {
+        let scenario = self.scenario()?;
+        self.setup.measure(&scenario, None)
     }
 
     /// The same, of one that must have them.
-    pub fn sweep(self) -> Outcome {
+    pub fn sweep(mut self) -> Outcome {
         let scenario = self.scenario()?;
         if scenario.vary.is_empty() {
             return Err(Failure::line(
@@ -98,15 +110,27 @@ impl Run {
         self.setup.measure(&scenario, None)
     }
 
-    fn scenario(&self) -> Outcome<Scenario> {
-        self.setup.changed(Scenario::find(&self.scenario)?)
+    /// Reads the files, and takes the driver file's address unless a flag names a target.
+    fn scenario(&mut self) -> Outcome<Scenario> {
+        let words = [&self.scenario, &self.driver_yaml, &self.driver_file];
+        let words: Vec<&str> = words.into_iter().filter_map(Option::as_deref).collect();
+        let inputs = Inputs::read(&words, Some(&self.setup.overrides))?;
+        for line in inputs.notices() {
+            notice!("millrace: {line}");
+        }
+        let lineup = &mut self.setup.lineup;
+        if lineup.bootstrap_server.is_none() && lineup.targets.is_empty() {
+            lineup.bootstrap_server = inputs.bootstrap_servers().map(str::to_owned);
+        }
+        Ok(inputs.scenario().clone())
     }
 }
 
 impl Knee {
     /// Searches.
-    pub fn run(self) -> Outcome {
-        self.run.setup.measure(&self.run.scenario()?, Some(self.goal))
+    pub fn run(mut self) -> Outcome {
+        let scenario = self.run.scenario()?;
+        self.run.setup.measure(&scenario, Some(self.goal))
     }
 }
 
@@ -121,17 +145,29 @@ impl Replay {
             ));
         }
         self.setup.lineup = self.setup.lineup.or(lineup);
-        let scenario = Scenario::parse("the scenario in the manifest", &scenario_toml)?;
-        self.setup.measure(&self.setup.changed(scenario)?, goal)
+        let Lineup { targets, prometheus, .. } = &self.setup.lineup;
+        if let Some(word) = targets.iter().chain(prometheus).find(|it| it.contains(HIDDEN)) {
+            return Err(Failure::line(format!(
+                "{}: results do not store secrets; pass --targets or --prometheus again",
+                escape_controls(word)
+            )));
+        }
+        let mut scenario = Scenario::parse("the scenario in the manifest", &scenario_toml)?;
+        let applied = self.setup.overrides.apply(&mut scenario);
+        applied.map_err(|error| Failure::line(error.to_string()))?;
+        let missing = scenario.remove_hidden_settings().join(", ");
+        if !missing.is_empty() {
+            notice!(
+                "millrace: results do not store secrets, so this run lacks {}; pass them as flags \
+                 if it needs them",
+                escape_controls(&missing)
+            );
+        }
+        self.setup.measure(&scenario, goal)
     }
 }
 
 impl Setup {
-    fn changed(&self, mut scenario: Scenario) -> Outcome<Scenario> {
-        self.overrides.apply(&mut scenario).map_err(|error| Failure::line(error.to_string()))?;
-        Ok(scenario)
-    }
-
     fn measure(&self, scenario: &Scenario, goal: Option<Goal>) -> Outcome {
         // Whatever can be refused is refused before a broker is started or an hour is spent.
         goal.map_or_else(|| scenario.points().map(drop), |goal| check_knee(scenario, goal))?;
@@ -186,6 +222,6 @@ pub fn launcher(folder: PathBuf) -> Outcome<BrokerLauncher> {
 pub fn show(text: &str) {
     if io::stderr().is_terminal() {
         // Nobody misses a line that cannot be shown.
-        let _ = write!(io::stderr(), "\r\x1b[K{text}");
+        let _ = write!(io::stderr(), "\r\x1b[K{}", escape_controls(text));
     }
 }

@@ -1,9 +1,10 @@
 //! `millrace bench worker`: producers and consumers for a run that is led from elsewhere.
 
-use std::{fs, net::TcpListener, path::PathBuf};
+use std::{net::TcpListener, path::PathBuf};
 
 use clap::Args;
 use millrace_bench::run::serve;
+use millrace_engine::text::{self, FileKind};
 
 use crate::{
     failure::{Failure, Outcome},
@@ -36,8 +37,9 @@ impl Secret {
     /// Empty where none is given.
     pub fn read(&self) -> Outcome<String> {
         let Some(path) = &self.secret_file else { return Ok(String::new()) };
-        let failed = |error| Failure::line(format!("--secret-file {}: {error}", path.display()));
-        Ok(fs::read_to_string(path).map_err(failed)?.trim().to_owned())
+        // Like a properties file, it may be empty or hold bytes that are not UTF-8.
+        let text = text::read(path, FileKind::Properties);
+        Ok(text.map_err(|error| Failure::line(format!("--secret-file {error}")))?.trim().to_owned())
     }
 }
 

@@ -20,6 +20,7 @@ use crate::{
     run::{
         clock_anchor::ClockAnchor,
         job::{Clock, Job},
+        layout::TopicPart,
         producers::Share,
     },
     scenario::Mode,
@@ -41,6 +42,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(120);
 pub struct Client {
     name: String,
     run: u32,
+    /// The number of the topic that a consumer reads.
+    topic: usize,
     events: BufReader<TcpStream>,
     has_started: bool,
 }
@@ -60,24 +63,33 @@ impl Client {
         ];
         let mut settings = producer_settings(scenario)?;
         settings.extend(own.map(|(name, value)| (name.to_owned(), value.to_string())));
-        Self::connect(job, process, settings)
+        let [topic] = job.topics_of(number)[..] else { return Err(several_topics()) };
+        Self::connect(job, process, topic, settings)
     }
 
     /// Has a consumer of these partitions, from these offsets on, connect.
-    pub fn consumer(job: &Job, process: &Process, starts: &[(i32, i64)]) -> Result<Self> {
+    pub fn consumer(job: &Job, process: &Process, parts: &[TopicPart]) -> Result<Self> {
+        let [TopicPart { number, name, starts }] = parts else { return Err(several_topics()) };
         let places: Vec<_> = starts.iter().map(|(index, at)| format!("{index}:{at}")).collect();
         let mut settings = consumer_settings(&job.scenario)?;
         settings.insert(".assign".to_owned(), places.join(","));
-        Self::connect(job, process, settings)
+        let mut client = Self::connect(job, process, name, settings)?;
+        client.topic = *number;
+        Ok(client)
     }
 
-    fn connect(job: &Job, process: &Process, mut settings: Settings) -> Result<Self> {
-        settings.insert(".topic".to_owned(), job.topic.clone());
+    fn connect(job: &Job, process: &Process, topic: &str, mut settings: Settings) -> Result<Self> {
+        settings.insert(".topic".to_owned(), topic.to_owned());
         settings.insert("bootstrap.servers".to_owned(), job.servers.clone());
         let events =
             BufReader::with_capacity(BUFFER_BYTES, process.open_client(&settings).map_err(gone)?);
-        let mut client =
-            Self { name: process.client.clone(), run: job.run, events, has_started: false };
+        let mut client = Self {
+            name: process.client.clone(),
+            run: job.run,
+            topic: 0,
+            events,
+            has_started: false,
+        };
         client.events.get_ref().set_read_timeout(Some(READ_TIMEOUT)).map_err(gone)?;
         client.event()?;
         Ok(client)
@@ -172,6 +184,7 @@ impl Consuming for Client {
         let [DELIVERED, place, first, second, key, at_ns] = self.event()? else { return Ok(()) };
         let head = [first, second].map(u64::to_be_bytes);
         arrivals.extend(Stamp::read(self.run, head.as_flattened()).map(|stamp| Arrival {
+            topic: self.topic,
             partition: i32::try_from(place >> 32).unwrap_or(0),
             stamp,
             key: (key != u64::MAX).then_some(key),
@@ -201,6 +214,10 @@ fn send_schedule(socket: &TcpStream, instants: impl Iterator<Item = Duration>) -
     }
     out.flush()?;
     socket.shutdown(Shutdown::Write)
+}
+
+fn several_topics() -> ClientError {
+    ClientError::invalid("only the native driver lets a client use several topics")
 }
 
 fn gone(error: io::Error) -> ClientError {

@@ -16,6 +16,7 @@ pub use settings::producer_settings;
 
 use super::{
     job::{Clock, Job},
+    layout::TopicPart,
     producers::Share,
 };
 use crate::payload::Stamp;
@@ -37,7 +38,9 @@ pub trait Consuming {
 /// A record as a consumer got it; times are since the start of the load.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
-    /// Where it came from.
+    /// The number of the topic that it came from.
+    pub topic: usize,
+    /// The partition that it came from, numbered through all topics of its consumer.
     pub partition: i32,
     /// What it says of itself.
     pub stamp: Stamp,
@@ -55,7 +58,7 @@ pub struct Arrival {
 pub fn producer(job: &Job, process: Option<&Process>, number: u32) -> Result<Box<dyn Producing>> {
     Ok(match process {
         Some(process) => Box::new(foreign::Client::producer(job, process, number)?),
-        None => Box::new(native::producer(job)?),
+        None => Box::new(native::producer(job, number)?),
     })
 }
 
@@ -63,10 +66,10 @@ pub fn producer(job: &Job, process: Option<&Process>, number: u32) -> Result<Box
 pub fn consumer(
     job: &Job,
     process: Option<&Process>,
-    starts: &[(i32, i64)],
+    parts: &[TopicPart],
 ) -> Result<Box<dyn Consuming>> {
     Ok(match process {
-        Some(process) => Box::new(foreign::Client::consumer(job, process, starts)?),
-        None => Box::new(native::Reader::connect(job, starts)?),
+        Some(process) => Box::new(foreign::Client::consumer(job, process, parts)?),
+        None => Box::new(native::Reader::connect(job, parts)?),
     })
 }

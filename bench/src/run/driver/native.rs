@@ -1,7 +1,10 @@
 //! Our own client. One thread waits for the next record's instant and for answers in the same call
 //! of the kernel, so that nobody is woken between a record and its socket.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use millrace_net::client::{consumer::Consumer, error::Result, producer::DirectProducer};
 
@@ -11,6 +14,7 @@ use crate::{
     recording::Way,
     run::{
         job::{Clock, Job},
+        layout::TopicPart,
         producers::Share,
     },
     scenario::Mode,
@@ -29,10 +33,11 @@ pub struct Writer {
     polled_at: Instant,
 }
 
-/// Connects one.
-pub fn producer(job: &Job) -> Result<Writer> {
+/// Connects producer `number`.
+pub fn producer(job: &Job, number: u32) -> Result<Writer> {
+    let config = job.scenario.producer(&job.servers)?;
     Ok(Writer {
-        producer: DirectProducer::connect(job.scenario.producer(&job.servers)?, &job.topic)?,
+        producer: DirectProducer::connect_to_all(config, &job.topics_of(number))?,
         payload: Payload::new(job.run, job.scenario.record_size_bytes),
         polled_at: Instant::now(),
     })
@@ -107,28 +112,38 @@ impl Writer {
 /// Our consumer.
 pub struct Reader {
     consumer: Consumer,
+    /// By name, the number of each topic and the number that its partition 0 has in an arrival.
+    topics: BTreeMap<String, (usize, i32)>,
     run: u32,
 }
 
 impl Reader {
     /// Connects one that reads these partitions from these offsets on.
-    pub fn connect(job: &Job, starts: &[(i32, i64)]) -> Result<Self> {
+    pub fn connect(job: &Job, parts: &[TopicPart]) -> Result<Self> {
         let mut consumer = Consumer::connect(job.scenario.consumer(&job.servers)?)?;
-        let own: Vec<_> = starts.iter().map(|(partition, _)| (&*job.topic, *partition)).collect();
+        let starts = parts.iter().flat_map(|it| it.starts.iter().map(|start| (&*it.name, *start)));
+        let own: Vec<_> = starts.clone().map(|(topic, (index, _))| (topic, index)).collect();
         consumer.assign(&own);
-        for (partition, offset) in starts {
-            consumer.seek(&job.topic, *partition, *offset)?;
+        for (topic, (partition, offset)) in starts {
+            consumer.seek(topic, partition, offset)?;
         }
-        Ok(Self { consumer, run: job.run })
+        let (mut topics, mut first) = (BTreeMap::new(), 0);
+        for part in parts {
+            topics.insert(part.name.clone(), (part.number, first));
+            first += part.starts.iter().map(|(partition, _)| partition + 1).max().unwrap_or(0);
+        }
+        Ok(Self { consumer, topics, run: job.run })
     }
 }
 
 impl Consuming for Reader {
     fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()> {
         self.consumer.poll_each(POLL, &mut |record| {
+            let Some(&(topic, first)) = self.topics.get(record.topic) else { return };
             let value = record.value.unwrap_or_default();
             arrivals.extend(Stamp::read(self.run, value).map(|stamp| Arrival {
-                partition: record.partition,
+                topic,
+                partition: first + record.partition,
                 stamp,
                 key: record.key.and_then(|key| key.try_into().ok()).map(u64::from_be_bytes),
                 bytes: value.len(),

@@ -1,7 +1,9 @@
-//! What is measured: brokers at an address, or one that is started for the run.
+//! What is measured: brokers at an address, or ones that are started for the run.
 //!
-//! Owns the process of a broker that it started: it ends, and its data goes, with the [`Target`].
+//! Owns the processes that it started: they end, and their data goes, with the [`Target`].
 //! Knows a broker by its address and its process id only.
+
+mod cluster;
 
 use std::{
     fs::{self, File},
@@ -14,6 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use cluster::Product;
 use millrace_net::client::{
     admin::Admin,
     config::ClientConfig,
@@ -25,6 +28,7 @@ use crate::{
     kafka::{self, Installation, Node},
     payload::new_run,
     result::Lineup,
+    secrets::{hidden, hidden_in_target},
     settings::setting,
 };
 
@@ -46,6 +50,9 @@ const PORTS_IN_A_ROW: u16 = 8;
 
 /// How long a new JVM is under load until its figures are steady, in seconds.
 const JVM_PREHEAT_S: u64 = 60;
+
+/// Names and values, as in `kafka+name=value`.
+type Settings<'s> = &'s [(&'s str, &'s str)];
 
 /// A broker or cluster to be measured.
 #[derive(Debug)]
@@ -74,13 +81,17 @@ pub struct BrokerLauncher {
 
 #[derive(Debug)]
 struct Started {
-    process: Option<Child>,
+    /// One for each node.
+    processes: Vec<Child>,
     folder: PathBuf,
 }
 
 impl Target {
     fn at(servers: &str) -> Self {
-        let (name, broker_pid) = (servers.to_owned(), process_behind(servers));
+        // Kafka's clients ignore a listener name in front of an address.
+        let addresses = servers.split(',').map(|it| it.split_once("://").map_or(it, |it| it.1));
+        let name = addresses.collect::<Vec<_>>().join(",");
+        let broker_pid = process_behind(&name);
         Self {
             servers: name.clone(),
             name,
@@ -103,9 +114,10 @@ impl Target {
             let servers = lineup.bootstrap_server.as_deref().unwrap_or(DEFAULT_SERVERS);
             targets.push(Self { prometheus: prometheus.transpose()?, ..Self::at(servers) });
         }
+        let names: Vec<String> = targets.iter().map(|target| target.name.clone()).collect();
         for (at, target) in targets.iter_mut().enumerate() {
             target.preheat_s = lineup.preheat_s.unwrap_or(target.preheat_s);
-            if lineup.targets[..at].contains(&target.name) {
+            if names[..at].contains(&target.name) {
                 target.name += &format!(" ({})", at + 1);
             }
         }
@@ -116,15 +128,31 @@ impl Target {
         let mut parts = word.split('+');
         let kind = parts.next();
         let settings = parts.map(|part| setting("--targets", part)).collect::<Result<Vec<_>>>()?;
+        let name = hidden_in_target(word);
+        let three =
+            |product| launcher.start(&name, |it| cluster::nodes(launcher, product, it, &settings));
+        let on_a_jvm = |target| Self { preheat_s: JVM_PREHEAT_S, ..target };
         match kind {
             Some("millrace") => {
-                launcher.start(word, |port, folder| Ok(millrace(launcher, port, folder, &settings)))
+                launcher.start_one(&name, |port, it| Ok(millrace(launcher, port, it, &settings)))
             }
             Some("kafka") => {
-                let target = launcher.start(word, |port, folder| kafka(port, folder, &settings))?;
-                Ok(Self { preheat_s: JVM_PREHEAT_S, ..target })
+                launcher.start_one(&name, |port, it| kafka(port, it, &settings)).map(on_a_jvm)
             }
-            _ => Ok(Self::at(word)),
+            Some("millrace-3") => three(Product::Millrace),
+            Some("kafka-3") => three(Product::Kafka).map(on_a_jvm),
+            _ => Ok(Self::at(&name)),
+        }
+    }
+
+    /// The processes whose CPU time and memory are added up: all nodes of a cluster that was
+    /// started here, or else [`Target::broker_pid`].
+    pub(crate) fn broker_pids(&self) -> Vec<u32> {
+        match &self.started {
+            Some(Started { processes, .. }) if processes.len() > 1 => {
+                processes.iter().map(Child::id).collect()
+            }
+            _ => self.broker_pid.into_iter().collect(),
         }
     }
 
@@ -133,7 +161,7 @@ impl Target {
     /// # Errors
     /// When it does not start.
     pub fn sink(launcher: &BrokerLauncher) -> Result<Self> {
-        launcher.start("sink", |port, _| {
+        launcher.start_one("sink", |port, _| {
             let mut command = Command::new(&launcher.millrace);
             command.args(["bench", "sink", &format!("--port={port}")]);
             Ok(command)
@@ -145,7 +173,9 @@ impl Target {
     pub(crate) fn wait_until_idle(&self, topic: &str) {
         let Some(Started { folder, .. }) = &self.started else { return };
         let deadline = Instant::now() + IDLE_LIMIT;
-        let entries = || fs::read_dir(folder.join("data")).into_iter().flatten().flatten();
+        let list = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
+        let nodes = || list(folder.clone()).map(|it| it.path()).chain([folder.clone()]);
+        let entries = || nodes().flat_map(|node| list(node.join("data")));
         while entries().any(|it| it.file_name().to_string_lossy().starts_with(topic))
             && Instant::now() < deadline
         {
@@ -156,30 +186,30 @@ impl Target {
 }
 
 fn endpoint(url: &str, names: &[String]) -> Result<Endpoint> {
-    let failed = |reason: String| ClientError::invalid(format!("--prometheus {url}: {reason}"));
+    let failed =
+        |reason: String| ClientError::invalid(format!("--prometheus {}: {reason}", hidden(url)));
     let endpoint = Endpoint { url: url.to_owned(), names: names.to_vec() };
     let found = endpoint.scrape().map_err(|error| failed(error.to_string()))?;
     let missing = names.iter().find(|name| !found.contains_key(*name));
     missing.map_or(Ok(endpoint), |name| Err(failed(format!("the endpoint has no metric {name}"))))
 }
 
-/// A name with a dot is a setting, any other a flag of `serve`.
-fn millrace(
-    launcher: &BrokerLauncher,
-    port: u16,
-    folder: &Path,
-    settings: &[(&str, &str)],
-) -> Command {
+fn millrace(launcher: &BrokerLauncher, port: u16, folder: &Path, given: Settings<'_>) -> Command {
     let mut command = Command::new(&launcher.millrace);
     command.args(["serve", &format!("--listen=127.0.0.1:{port}"), "--data-dir"]);
-    command.arg(folder.join("data")).args(settings.iter().map(|(name, value)| {
-        format!("--{}{name}={value}", if name.contains('.') { "set=" } else { "" })
-    }));
+    command.arg(folder.join("data")).args(millrace_flags(given));
     command
 }
 
+/// A name with a dot is a setting, any other a flag of `serve`.
+fn millrace_flags(settings: Settings<'_>) -> impl Iterator<Item = String> {
+    settings.iter().map(|(name, value)| {
+        format!("--{}{name}={value}", if name.contains('.') { "set=" } else { "" })
+    })
+}
+
 /// It removes the files of a deleted topic at once, not a minute later in another's load.
-fn kafka(port: u16, folder: &Path, settings: &[(&str, &str)]) -> io::Result<Command> {
+fn kafka(port: u16, folder: &Path, settings: Settings<'_>) -> io::Result<Command> {
     let soon = [("log.segment.delete.delay.ms", "500"), ("log.initial.task.delay.ms", "500")];
     let settings = soon.iter().chain(settings);
     let settings: Vec<_> = settings.map(|(name, it)| ((*name).into(), (*it).into())).collect();
@@ -190,19 +220,35 @@ fn kafka(port: u16, folder: &Path, settings: &[(&str, &str)]) -> io::Result<Comm
 }
 
 impl BrokerLauncher {
-    fn start(
+    fn start_one(
         &self,
         name: &str,
         command: impl FnOnce(u16, &Path) -> io::Result<Command>,
     ) -> Result<Target> {
+        self.start(name, |folder| {
+            let port = free_port(&[])?;
+            Ok(vec![(command(port, folder)?, port)])
+        })
+    }
+
+    /// Starts the `nodes`, each a command with its client port, and waits until they are a cluster.
+    fn start(
+        &self,
+        name: &str,
+        nodes: impl FnOnce(&Path) -> io::Result<Vec<(Command, u16)>>,
+    ) -> Result<Target> {
         let start = || {
             let folder = std::path::absolute(self.folder.join(format!("{:08x}", new_run())))?;
             fs::create_dir_all(&folder)?;
-            let mut started = Started { process: None, folder };
-            let port = free_port()?;
-            let servers = format!("127.0.0.1:{port}");
-            started.run(command(port, &started.folder)?, &servers)?;
-            Ok(Target { name: name.to_owned(), started: Some(started), ..Target::at(&servers) })
+            let mut started = Started { processes: Vec::new(), folder };
+            let mut addresses = Vec::new();
+            for (command, port) in nodes(&started.folder)? {
+                started.spawn(command)?;
+                addresses.push(format!("127.0.0.1:{port}"));
+            }
+            addresses.iter().try_for_each(|address| started.wait_for(address))?;
+            let at = Target::at(&addresses.join(","));
+            Ok(Target { name: name.to_owned(), started: Some(started), ..at })
         };
         start().map_err(|error: io::Error| {
             ClientError::invalid(format!("cannot start {name}: {error}"))
@@ -210,9 +256,10 @@ impl BrokerLauncher {
     }
 }
 
-/// One with free ones behind it, for a broker with a port for each core.
-fn free_port() -> io::Result<u16> {
-    let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+/// One with free ones behind it, for a broker with a port for each core. It is none of `taken`.
+fn free_port(taken: &[u16]) -> io::Result<u16> {
+    let is_free =
+        |port| !taken.contains(&port) && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
     let firsts = PORTS.step_by(PORTS_IN_A_ROW.into());
     let mut firsts =
         firsts.clone().cycle().skip(new_run() as usize % firsts.len()).take(firsts.len());
@@ -221,19 +268,31 @@ fn free_port() -> io::Result<u16> {
 }
 
 impl Started {
-    /// Returns once it answers at `servers`.
-    fn run(&mut self, mut command: Command, servers: &str) -> io::Result<()> {
-        let log = File::create(self.folder.join("log"))?;
+    fn log(&self, node: usize) -> PathBuf {
+        self.folder.join(format!("log-{node}"))
+    }
+
+    fn spawn(&mut self, mut command: Command) -> io::Result<()> {
+        let log = File::create(self.log(self.processes.len()))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        let process = self.process.insert(command.spawn()?);
-        let deadline = Instant::now() + START_LIMIT;
-        while Admin::connect(ClientConfig::new(servers)).is_err() {
-            if process.try_wait()?.is_some() || Instant::now() >= deadline {
-                let log = fs::read_to_string(self.folder.join("log"))?;
+        self.processes.push(command.spawn()?);
+        Ok(())
+    }
+
+    /// Returns once the node at `address` answers and knows all other nodes.
+    fn wait_for(&mut self, address: &str) -> io::Result<()> {
+        let (deadline, nodes) = (Instant::now() + START_LIMIT, self.processes.len());
+        let is_complete = |mut admin: Admin| {
+            nodes == 1 || admin.metadata(Some(&[])).is_ok_and(|it| it.brokers.len() >= nodes)
+        };
+        while !Admin::connect(ClientConfig::new(address)).is_ok_and(is_complete) {
+            let ended = self.processes.iter_mut().position(|it| !matches!(it.try_wait(), Ok(None)));
+            if ended.is_some() || Instant::now() >= deadline {
+                let log = fs::read_to_string(self.log(ended.unwrap_or(0)))?;
                 let said = log.lines().rfind(|line| line.starts_with(char::is_alphanumeric));
-                return Err(io::Error::other(
-                    said.unwrap_or("the process printed no error message"),
-                ));
+                let said = said.unwrap_or("the process printed no error message");
+                let late = if ended.is_none() { "timed out; its last log line is: " } else { "" };
+                return Err(io::Error::other(format!("{late}{said}")));
             }
             thread::sleep(POLL_INTERVAL);
         }
@@ -244,7 +303,7 @@ impl Started {
 impl Drop for Started {
     /// Its data goes too, so there is nothing that it would have to bring in order first.
     fn drop(&mut self) {
-        if let Some(process) = &mut self.process {
+        for process in &mut self.processes {
             let _gone_already = process.kill().and_then(|()| process.wait());
         }
         // Whoever is not allowed to remove it sees it: it is in the folder of the results.

@@ -1,0 +1,58 @@
+//! Which product a broker is, and its version.
+//!
+//! Kafka's protocol tells neither. Millrace is recognized by the names of its settings. A version,
+//! and Apache Kafka, are recognized only by the files of a process on this host.
+
+use std::{fs, os::unix::fs::MetadataExt};
+
+use millrace_net::client::admin::ConfigEntry;
+
+/// Whether the broker with these settings is Millrace.
+pub fn is_millrace(settings: &[ConfigEntry]) -> bool {
+    // Kafka lists an unknown name from its properties file too, but without a value.
+    settings.iter().any(|it| it.name.starts_with("millrace.") && it.value.is_some())
+}
+
+/// Such as `Apache Kafka 4.4.0`, for the broker with these settings that runs as the process `pid`.
+pub fn name(settings: &[ConfigEntry], pid: Option<u32>) -> Option<String> {
+    if !is_millrace(settings) {
+        return kafka_jar(pid?);
+    }
+    Some(match pid.filter(|pid| is_this_program(*pid)) {
+        Some(_) => format!("Millrace {}", env!("CARGO_PKG_VERSION")),
+        None => "Millrace".to_owned(),
+    })
+}
+
+fn is_this_program(pid: u32) -> bool {
+    let file = |process: &str| {
+        fs::metadata(format!("/proc/{process}/exe")).ok().map(|it| (it.dev(), it.ino()))
+    };
+    file(&pid.to_string()).is_some_and(|theirs| Some(theirs) == file("self"))
+}
+
+/// A JVM keeps the jars open from which it has loaded classes.
+fn kafka_jar(pid: u32) -> Option<String> {
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten();
+    let mut files = descriptors.filter_map(|entry| fs::read_link(entry.path()).ok());
+    files.find_map(|file| from_jar_name(file.file_name()?.to_str()?))
+}
+
+/// The broker's jar is `kafka_SCALA-VERSION.jar`. Vendors add a suffix to the version.
+fn from_jar_name(name: &str) -> Option<String> {
+    let (_scala, version) = name.strip_prefix("kafka_")?.strip_suffix(".jar")?.split_once('-')?;
+    let is_apache = version.chars().all(|it| it.is_ascii_digit() || it == '.');
+    Some(format!("{}Kafka {version}", if is_apache { "Apache " } else { "" }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_jar_of_the_broker_names_it() {
+        let names = ["kafka_2.13-4.4.0.jar", "kafka_2.13-8.0.0-ccs.jar", "kafka-clients-4.4.0.jar"];
+        let expected = [Some("Apache Kafka 4.4.0"), Some("Kafka 8.0.0-ccs"), None];
+        assert_eq!(names.map(from_jar_name), expected.map(|it| it.map(str::to_owned)));
+    }
+}

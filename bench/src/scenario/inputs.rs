@@ -1,0 +1,126 @@
+//! From the names and files on a command line to the scenario that they describe.
+
+use std::{io::ErrorKind, path::Path};
+
+use millrace_engine::text::{self, FileKind, escape_controls, has_extension};
+use millrace_net::client::error::{ClientError, Result};
+
+use super::{Overrides, Pattern, Scenario, driver_file, library, openmessaging, yaml::Document};
+use crate::arrivals::read_trace;
+
+/// A scenario with what else its files say.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Inputs {
+    scenario: Scenario,
+    bootstrap_servers: Option<String>,
+    notices: Vec<String>,
+}
+
+impl Inputs {
+    /// Reads at most one scenario and one OpenMessaging Benchmark driver file, in any order. The
+    /// driver file overrides the scenario, and `flags` override both. Without a scenario, the load
+    /// is the default one.
+    ///
+    /// A scenario is a built-in name, a TOML file or an OpenMessaging Benchmark workload.
+    ///
+    /// # Errors
+    /// With the file, the line and the cause.
+    pub fn read(words: &[&str], flags: Option<&Overrides>) -> Result<Self> {
+        let (mut scenarios, mut drivers, mut notices) = (Vec::new(), Vec::new(), Vec::new());
+        for word in words {
+            if !has_extension(word, "yaml") && !has_extension(word, "yml") {
+                scenarios.push(built_in_or_toml(word)?);
+                continue;
+            }
+            let file = Document::parse(word, &read(word, FileKind::Yaml)?)?;
+            if driver_file::is_one(&file) {
+                drivers.push(file);
+            } else {
+                scenarios.push(openmessaging::scenario(&file, &mut notices)?);
+            }
+        }
+        if scenarios.len() > 1 || drivers.len() > 1 {
+            let words = escape_controls(&words.join(", ")).into_owned();
+            return Err(ClientError::invalid(format!(
+                "{words}: give at most one scenario or workload and one driver file"
+            )));
+        }
+        let with_flags = |mut scenario: Scenario| {
+            let applied = flags.map_or(Ok(()), |flags| flags.apply(&mut scenario));
+            applied.map(|()| scenario).map_err(|error| ClientError::invalid(error.to_string()))
+        };
+        let mut scenario = scenarios.pop().unwrap_or_default();
+        let driver = with_flags(scenario.clone())?.driver;
+        let bootstrap_servers = match drivers.first() {
+            Some(file) => driver_file::apply(file, driver, &mut scenario, &mut notices)?,
+            None => None,
+        };
+        let scenario = with_flags(scenario)?;
+        notices.extend(check_trace(&scenario)?);
+        Ok(Self { scenario, bootstrap_servers, notices })
+    }
+
+    /// The load.
+    #[must_use]
+    pub fn scenario(&self) -> &Scenario {
+        &self.scenario
+    }
+
+    /// The `bootstrap.servers` of the driver file.
+    #[must_use]
+    pub fn bootstrap_servers(&self) -> Option<&str> {
+        self.bootstrap_servers.as_deref()
+    }
+
+    /// One line for each part of the files that is ignored or adapted.
+    #[must_use]
+    pub fn notices(&self) -> &[String] {
+        &self.notices
+    }
+}
+
+fn built_in_or_toml(word: &str) -> Result<Scenario> {
+    if let Some(text) = library::text(word) {
+        return Scenario::parse(word, text);
+    }
+    let text = read(word, FileKind::Toml)?;
+    let scenario = Scenario::parse(word, &text)?;
+    if text.parse::<toml::Table>().is_ok_and(|table| table.is_empty()) {
+        let file = escape_controls(word);
+        return Err(ClientError::invalid(format!("{file}: the file has no settings")));
+    }
+    Ok(scenario)
+}
+
+fn read(word: &str, kind: FileKind) -> Result<String> {
+    text::read(Path::new(word), kind).map_err(|error| {
+        if error.io_kind() != Some(ErrorKind::NotFound) {
+            return ClientError::invalid(error.to_string());
+        }
+        let names = library::names().collect::<Vec<_>>().join(", ");
+        ClientError::invalid(format!(
+            "{} is neither a built-in scenario ({names}) nor a readable file: {}",
+            escape_controls(word),
+            error.cause()
+        ))
+    })
+}
+
+/// Reads the trace before a broker is started. Returns a notice if the run ends before the trace.
+fn check_trace(scenario: &Scenario) -> Result<Option<String>> {
+    // A pipe can be read only once.
+    if scenario.arrivals != Pattern::Trace || !Path::new(&scenario.trace).is_file() {
+        return Ok(None);
+    }
+    let instants = read_trace(&scenario.trace)?;
+    let unsent = instants.iter().filter(|at| **at >= scenario.end()).count();
+    Ok((unsent > 0).then(|| {
+        format!(
+            "{}: the run ends after {} s, before {unsent} of the {} send times; raise --duration \
+             to send them",
+            escape_controls(&scenario.trace),
+            scenario.end().as_secs(),
+            instants.len()
+        )
+    }))
+}

@@ -1,0 +1,122 @@
+//! Keeps passwords and other secrets out of results, which people share.
+
+use millrace_engine::text::{HIDDEN, is_secret};
+
+use crate::{result::RunResult, scenario::Scenario};
+
+/// `text` without the value of a secret `name=value` in it. A secret may hold any character, so
+/// everything after its name is hidden.
+pub fn hidden(text: &str) -> String {
+    let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+    let mut signs = text.match_indices('=').map(|(at, _)| at);
+    let secret = signs.find(|at| {
+        let name = text[..*at].trim_end().rsplit(|it| !is_in_name(it)).next().unwrap_or_default();
+        // A flag such as --secret-file names a file.
+        !name.starts_with("--") && is_secret(name)
+    });
+    secret.map_or_else(|| without_login(text), |at| format!("{}={HIDDEN}", &text[..at]))
+}
+
+/// A target of `--targets` with each of its settings [`hidden`].
+pub fn hidden_in_target(target: &str) -> String {
+    target.split('+').map(hidden).collect::<Vec<_>>().join("+")
+}
+
+/// Hides the user and password of a URL.
+fn without_login(text: &str) -> String {
+    let login = text.split_once("://").and_then(|(scheme, rest)| {
+        let (_, address) = rest.rsplit_once('@')?;
+        Some(format!("{scheme}://{HIDDEN}@{address}"))
+    });
+    login.unwrap_or_else(|| text.to_owned())
+}
+
+impl Scenario {
+    fn setting_lists(&mut self) -> [&mut Vec<String>; 3] {
+        [&mut self.topic_config, &mut self.producer_property, &mut self.consumer_property]
+    }
+
+    /// Removes the settings whose values a result has hidden. Returns the names of those that no
+    /// other entry gives a value.
+    pub fn remove_hidden_settings(&mut self) -> Vec<String> {
+        let suffix = format!("={HIDDEN}");
+        let mut missing = Vec::new();
+        for list in self.setting_lists() {
+            let removed: Vec<String> = list.extract_if(.., |it| it.ends_with(&suffix)).collect();
+            let is_given = |name: &&str| list.iter().any(|it| it.split('=').next() == Some(name));
+            let names = removed.iter().filter_map(|it| it.split('=').next());
+            missing.extend(names.filter(|name| !is_given(name)).map(str::to_owned));
+        }
+        missing
+    }
+}
+
+impl RunResult {
+    /// Replaces every secret with `[hidden]`: in the command line, the scenario, the targets, and
+    /// the settings and error messages of clients and brokers.
+    pub fn hide_secrets(&mut self) {
+        let manifest = &mut self.manifest;
+        let values = hide_in_scenario(&mut manifest.scenario_toml);
+        for word in manifest.command.iter_mut().chain(&mut manifest.lineup.prometheus) {
+            *word = hidden(word);
+        }
+        let names = manifest.lineup.targets.iter_mut();
+        for name in names.chain(self.knees.iter_mut().map(|knee| &mut knee.name)) {
+            *name = hidden_in_target(name);
+        }
+        for target in &mut self.targets {
+            let point = target.point.as_mut().map(|point| &mut point.target);
+            // A name that was hidden before the run may have a point's settings after it.
+            let names = point.into_iter().chain([&mut target.name]);
+            names.filter(|it| !it.contains(HIDDEN)).for_each(|it| *it = hidden_in_target(it));
+            let settings = target.client.iter_mut().chain(&mut target.broker);
+            settings.filter(|(name, _)| is_secret(name)).for_each(|(_, it)| HIDDEN.clone_into(it));
+        }
+        // Another client library may quote a value that it refuses.
+        let reasons = self.targets.iter_mut().flat_map(|it| &mut it.invalid_reason);
+        let limits = self.knees.iter_mut().map(|knee| &mut knee.limit);
+        for reason in reasons.chain(&mut self.invalid_reason).chain(limits) {
+            *reason = values.iter().fold(reason.clone(), |text, it| text.replace(it, HIDDEN));
+        }
+    }
+}
+
+/// Hides the secrets of a scenario's TOML, and returns their values.
+fn hide_in_scenario(toml: &mut String) -> Vec<String> {
+    let Ok(mut scenario) = Scenario::parse("", toml) else {
+        *toml = toml.split('\n').map(hidden).collect::<Vec<_>>().join("\n");
+        return Vec::new();
+    };
+    let mut values = Vec::new();
+    for setting in scenario.setting_lists().into_iter().flatten() {
+        let given = std::mem::replace(setting, hidden(setting));
+        if given != *setting {
+            values.extend(given.split_once('=').map(|(_, value)| value.to_owned()));
+        }
+    }
+    if !values.is_empty() {
+        *toml = scenario.to_toml();
+    }
+    values.retain(|value| !value.is_empty());
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_values_of_secrets_are_hidden() {
+        for (text, shown) in [
+            ("ssl.key.password=a=b c", "ssl.key.password=[hidden]"),
+            ("--topic-config=a.secret = x", "--topic-config=a.secret =[hidden]"),
+            ("sasl.jaas.config=Login user=\"a\";", "sasl.jaas.config=[hidden]"),
+            ("--prometheus=http://me:p@ss@host/", "--prometheus=http://[hidden]@host/"),
+            ("--secret-file=path", "--secret-file=path"),
+            ("--vary=linger.ms=0,5", "--vary=linger.ms=0,5"),
+        ] {
+            assert_eq!(hidden(text), shown);
+        }
+        assert_eq!(hidden_in_target("kafka+a.password=x+b.c=1"), "kafka+a.password=[hidden]+b.c=1");
+    }
+}
