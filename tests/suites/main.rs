@@ -2,6 +2,7 @@
 
 mod bench_files;
 mod bench_run;
+mod bench_workloads;
 mod cgroup_limits;
 mod changed_files;
 mod compaction;

@@ -2,7 +2,7 @@
 
 use super::{
     markup::{Element, element},
-    target_view::TargetView,
+    target_view::{TargetView, durability},
     units,
 };
 use crate::result::{RunResult, TargetResult};
@@ -70,7 +70,8 @@ pub fn card(view: &TargetView<'_>) -> Element {
     element("article")
         .with("class", format!("card {}{class}", view.tint))
         .child(element("h2").text(&view.name))
-        .child(element("p").with("class", "soft").text(&target.durability))
+        .children(view.product().map(|it| element("p").with("class", "product").text(it)))
+        .child(element("p").with("class", "soft").text(durability(target)))
         .children(invalid.map(|reason| warning("Invalid result:", reason)))
         .child(element("p").with("class", "large").text(p99))
         .child(element("p").with("class", "soft").text("p99 ack latency"))

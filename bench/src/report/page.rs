@@ -21,8 +21,10 @@ const NOTHING_FROM_OUTSIDE: &str = "default-src 'none'; style-src 'unsafe-inline
 /// One page about these runs. Those of one scenario stand side by side; each scenario has a part of
 /// its own.
 pub fn html(runs: &[RunResult]) -> String {
+    let mut runs = runs.to_vec();
+    runs.iter_mut().flat_map(|run| &mut run.targets).for_each(timeline::drop_partial_seconds);
     let mut parts: Vec<Vec<&RunResult>> = Vec::new();
-    for run in runs {
+    for run in &runs {
         match parts.iter_mut().find(|part| part[0].scenario == run.scenario) {
             Some(part) => part.push(run),
             None => parts.push(vec![run]),

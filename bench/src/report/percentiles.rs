@@ -24,8 +24,9 @@ const MARKS: [(f64, &str); 7] = [
 /// Records beyond a percentile from which on it is more than the word of a few.
 const SUPPORT: f64 = 10.0;
 
-/// Least distance of two names at the right edge: each has two lines.
-const NAME_PX: f64 = 2.0 * LINE_PX + 4.0;
+/// The longest line of a name at the right edge, and the room that a letter of it needs.
+const NAME_LETTERS: usize = 24;
+const LETTER_PX: f64 = 8.5;
 
 /// A line of the plot.
 struct Curve<'e> {
@@ -42,7 +43,11 @@ pub fn plot<'e>(
     size: Size,
 ) -> Element {
     let is_wide = size == Size::Wide;
-    let (height, right) = if is_wide { (400.0, 130.0) } else { (280.0, 14.0) };
+    let lines = views.iter().flat_map(|it| it.name_lines(NAME_LETTERS));
+    let letters = lines.map(|line| line.chars().count()).max().unwrap_or(0);
+    let names_px = (16.0 + letters as f64 * LETTER_PX).max(130.0);
+    let tall = (views.len() as f64 * name_height(views.iter()) + 42.0).max(400.0);
+    let (height, right) = if is_wide { (tall, names_px) } else { (280.0, 14.0) };
     let (width, left) = (size.width(), 58.0);
     let frame = Frame { width, height, left, right, top: 12.0, bottom: 30.0 };
     let found: Vec<_> =
@@ -133,31 +138,41 @@ fn names(curves: &[Curve<'_>], frame: &Frame) -> Vec<Element> {
     let mut ends: Vec<_> =
         curves.iter().filter_map(|it| it.points.last().map(|end| (it, end.0, end.1))).collect();
     ends.sort_by(|one, other| one.2.total_cmp(&other.2));
-    let places = spread(ends.iter().map(|it| it.2).collect(), (top + 4.0, bottom - 20.0));
+    let height = name_height(curves.iter().map(|it| it.view));
+    let room = (top + 4.0, bottom + LINE_PX - height);
+    let places = spread(ends.iter().map(|it| it.2).collect(), room, height);
     let x = frame.across().1 + 16.0;
     let name = |((curve, end_x, end_y), y): ((&Curve<'_>, f64, f64), f64)| {
         let max = format!("max {}", units::or_missing(curve.latency.max, units::duration));
         let said = if curve.view.invalid().is_some() { "invalid".to_owned() } else { max };
+        let lines = curve.view.name_lines(NAME_LETTERS);
+        let text = |row: usize, text: &str| label(x, y + 4.0 + row as f64 * LINE_PX, "start", text);
         element("g")
             .with("class", curve.view.tint)
             .child(line("leader", (end_x, end_y), (x - 4.0, y)))
-            .child(label(x, y + 4.0, "start", curve.view.short_name()).with("class", "name"))
-            .child(label(x, y + 4.0 + LINE_PX, "start", said))
+            .children((0..).zip(&lines).map(|(row, it)| text(row, it).with("class", "name")))
+            .child(text(lines.len(), &said))
     };
     ends.into_iter().zip(places).map(name).collect()
 }
 
-/// Moves ascending places apart, and back up where the last would leave the room.
-fn spread(mut places: Vec<f64>, (top, bottom): (f64, f64)) -> Vec<f64> {
+/// The room for the longest of the names, with its maximum below it.
+fn name_height<'e>(views: impl Iterator<Item = &'e TargetView<'e>>) -> f64 {
+    let lines = views.map(|it| it.name_lines(NAME_LETTERS).len()).max().unwrap_or(1);
+    (lines + 1) as f64 * LINE_PX + 4.0
+}
+
+/// Moves ascending places `gap` apart, and back up where the last would leave the room.
+fn spread(mut places: Vec<f64>, (top, bottom): (f64, f64), gap: f64) -> Vec<f64> {
     let mut free = top;
     for place in &mut places {
         *place = place.max(free);
-        free = *place + NAME_PX;
+        free = *place + gap;
     }
     let mut free = bottom;
     for place in places.iter_mut().rev() {
         *place = place.min(free);
-        free = *place - NAME_PX;
+        free = *place - gap;
     }
     places
 }
@@ -169,8 +184,8 @@ mod tests {
     #[test]
     fn names_never_lie_on_one_another() {
         for places in [vec![10.0, 11.0, 12.0], vec![290.0, 295.0, 300.0], vec![5.0, 150.0, 152.0]] {
-            let spread = spread(places, (0.0, 300.0));
-            assert!(spread.windows(2).all(|pair| pair[1] - pair[0] > NAME_PX - 1e-9), "{spread:?}");
+            let spread = spread(places, (0.0, 300.0), 36.0);
+            assert!(spread.windows(2).all(|pair| pair[1] - pair[0] > 36.0 - 1e-9), "{spread:?}");
             assert!(spread[0] >= 0.0 && spread[2] <= 300.0, "{spread:?}");
         }
     }

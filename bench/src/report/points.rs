@@ -4,7 +4,7 @@ use super::{
     axis::Axis,
     chart::{Frame, Size, figure, key, label, line, trace},
     markup::{Element, element},
-    target_view::{TINTS, TargetView},
+    target_view::{TINTS, TargetView, durability},
     units,
 };
 use crate::result::{RunResult, TargetResult};
@@ -64,7 +64,9 @@ impl<'r> Series<'r> {
 /// The chart of all targets.
 pub fn pareto(series: &[Series<'_>]) -> Element {
     let views: Vec<_> = series.iter().map(|it| it.view.clone()).collect();
-    figure(Some(key(&views, |_| Some(String::new()))), |size| plot(series, size))
+    figure(Some(key(&views, |it| Some(it.product().unwrap_or_default().to_owned()))), |size| {
+        plot(series, size)
+    })
 }
 
 fn plot(series: &[Series<'_>], size: Size) -> Element {
@@ -156,14 +158,14 @@ pub fn table(series: &Series<'_>) -> Element {
         let name = element("th").with("scope", "row").text(format!("{number}. {settings}"));
         let cells =
             COLUMNS.map(|(_, of, format)| element("td").text(units::or_missing(of(point), format)));
-        let name = name.with("title", &point.durability).child(element("small").text(note));
+        let name = name.with("title", durability(point)).child(element("small").text(note));
         element("tr").with("class", class).child(name).children(cells)
     };
-    let mut meanings: Vec<&str> = series.points.iter().map(|it| &*it.durability).collect();
+    let mut meanings: Vec<String> = series.points.iter().map(|it| durability(it)).collect();
     meanings.dedup();
     let table = element("table")
         .with("class", format!("points {}", series.view.tint))
-        .children((meanings.len() == 1).then(|| element("caption").text(meanings[0])))
+        .children((meanings.len() == 1).then(|| element("caption").text(&meanings[0])))
         .child(element("thead").child(head))
         .child(element("tbody").children((1..).zip(&series.points).map(row)));
     element("div").with("class", "scroll").child(table)

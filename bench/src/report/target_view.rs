@@ -1,6 +1,6 @@
 //! A target with the name and colour that identify it throughout a report.
 
-use crate::result::{RunResult, TargetResult};
+use crate::result::{PRODUCT, RunResult, TargetResult};
 
 /// Classes of the style sheet that carry the colours, which stay apart for colour-blind eyes.
 pub const TINTS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
@@ -58,14 +58,34 @@ impl<'r> TargetView<'r> {
         }
     }
 
-    /// Its name where room is short.
-    pub fn short_name(&self) -> String {
-        let letters = self.name.chars().count();
-        if letters <= 16 {
-            return self.name.clone();
+    /// The broker's product and version, if they are known.
+    pub fn product(&self) -> Option<&'r str> {
+        self.target.broker.get(PRODUCT).map(String::as_str)
+    }
+
+    /// Its name in lines of at most `letters`, broken after a separator if there is one.
+    pub fn name_lines(&self, letters: usize) -> Vec<String> {
+        let mut lines: Vec<String> = Vec::new();
+        for word in self.name.split_inclusive(['+', ',', ' ', '=', '.', ':']) {
+            for piece in word.chars().collect::<Vec<_>>().chunks(letters) {
+                match lines.last_mut() {
+                    Some(line) if line.chars().count() + piece.len() <= letters => {
+                        line.extend(piece)
+                    }
+                    _ => lines.push(piece.iter().collect()),
+                }
+            }
         }
-        let kept: String = self.name.chars().take(15).collect();
-        kept + "\u{2026}"
+        lines
+    }
+}
+
+/// What an acknowledgement of `target` meant, without the number that stands for "never".
+pub fn durability(target: &TargetResult) -> String {
+    let never = format!("flush.messages={}", i64::MAX);
+    match target.durability.split_once(&never) {
+        Some((acks, _)) => format!("{acks}not flushed"),
+        None => target.durability.clone(),
     }
 }
 

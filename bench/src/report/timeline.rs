@@ -11,7 +11,7 @@ use super::{
     target_view::TargetView,
     units,
 };
-use crate::result::Second;
+use crate::result::{Second, TargetResult};
 
 /// Points of a line that can still be told apart.
 const POINTS: usize = 320;
@@ -86,6 +86,23 @@ const PANELS: [Panel<'static>; 10] = [
         format: units::number,
     },
 ];
+
+/// Removes the second after each load, in which only the last acknowledgements arrived. It would
+/// look like a collapse of throughput, and lower the mean.
+pub fn drop_partial_seconds(target: &mut TargetResult) {
+    let seconds = &target.seconds;
+    let is_partial = |at: &usize| {
+        let is_last = seconds.get(at + 1).is_none_or(|next| next.at_s == 0);
+        is_last && seconds[*at].at_s > 0 && seconds[*at].due_records == 0
+    };
+    let partial: Vec<usize> = (0..seconds.len()).filter(is_partial).collect();
+    for at in partial.into_iter().rev() {
+        target.seconds.remove(at);
+        if at < target.ack_heat_map.columns.len() {
+            target.ack_heat_map.columns.remove(at);
+        }
+    }
+}
 
 /// The drawings of all figures that at least one target has.
 pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {

@@ -7,7 +7,7 @@ use std::{fs, path::Path};
 
 use millrace_bench::{
     report,
-    result::{Latency, RunResult, TargetResult},
+    result::{Latency, RunResult, Second, TargetResult},
 };
 
 /// Leaves a page, and its result beside it, where it can be looked at.
@@ -107,4 +107,37 @@ fn the_summary_is_one_line_of_plain_spaces() {
     let line = report::summary(&sample::run(9, &[sample::STEADY, sample::SPIKY]));
     assert!(line.starts_with("sample-data: steady 2,000 records/s, ack p50 3"), "{line}");
     assert!(!line.contains(['\n', '\u{a0}']), "{line}");
+}
+
+#[test]
+fn the_partial_second_after_each_load_changes_no_chart() {
+    let whole = sample::run(10, &[sample::STEADY]);
+    let twice = |extra: Option<Second>| {
+        let mut run = whole.clone();
+        let target = &mut run.targets[0];
+        let column = vec![0; target.ack_heat_map.rows_us.len()];
+        target.ack_heat_map.columns.extend(extra.as_ref().map(|_| column));
+        target.seconds.extend(extra);
+        target.seconds.extend_from_within(..);
+        target.ack_heat_map.columns.extend_from_within(..);
+        report::html(&[run])
+    };
+    let partial = Second { at_s: 1_000, acknowledged_records: 3, ..Second::default() };
+    assert!(twice(Some(partial.clone())) == twice(None));
+    assert!(
+        twice(Some(Second { due_records: 3, ..partial })) != twice(None),
+        "a slow second stays"
+    );
+}
+
+#[test]
+fn a_long_name_is_wrapped_and_not_cut() {
+    let mut run = sample::run(11, &[sample::STEADY, sample::SPIKY]);
+    run.targets[0].name = "millrace+listeners=per-core+shards=16".to_owned();
+    run.targets[1].name = "kafka-1.brokers.example.com:9092".to_owned();
+    let page = keep("long-names", &[run]);
+    assert!(
+        page.contains(">millrace+listeners=</text>") && page.contains(">per-core+shards=16</text>")
+    );
+    assert!(!page.contains('\u{2026}'));
 }
