@@ -10,6 +10,9 @@ use crate::result::{Latency, TargetResult};
 /// A line of a table: its name, and the cell that it has of each target or latency.
 type Figure<Of = TargetResult> = (&'static str, fn(&Of) -> String);
 
+/// The longest name that fits above one of two columns in half a page.
+const HALF_PAGE_NAME_LETTERS: usize = 11;
+
 /// The same lines for each latency.
 const LATENCY: [Figure<Latency>; 8] = [
     ("p50", |it| units::or_missing(it.p50, units::duration)),
@@ -74,8 +77,11 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
     let end_to_end = has_consumer
         .then(|| latency("End-to-end latency", views, |it| it.end_to_end_latency_us.as_ref()));
     let service = latency("Service time", views, |it| Some(&it.service_latency_us));
+    let fits = views.len() == 1
+        || views.len() == 2
+            && views.iter().all(|it| it.name.chars().count() <= HALF_PAGE_NAME_LETTERS);
     element("div")
-        .with("class", if views.len() <= 2 { "pair" } else { "scroll" })
+        .with("class", if fits { "pair" } else { "scroll" })
         .child(ack)
         .children(end_to_end)
         .child(service)

@@ -110,7 +110,9 @@ fn marks(frame: &Frame, across: &Rarity) -> Element {
     for (quantile, name) in MARKS {
         let x = across.place(quantile);
         let half = 3.6 * name.len() as f64;
-        if x - half < free_from || x + half > frame.width {
+        // A rarer percentile than the records allow would be drawn at the end of the axis.
+        let is_beyond = -(1.0 - quantile).log10() > across.decades + 1e-6;
+        if is_beyond || x - half < free_from || x + half > frame.width {
             continue;
         }
         free_from = x + half;
@@ -188,6 +190,15 @@ mod tests {
             assert!(spread.windows(2).all(|pair| pair[1] - pair[0] > 36.0 - 1e-9), "{spread:?}");
             assert!(spread[0] >= 0.0 && spread[2] <= 300.0, "{spread:?}");
         }
+    }
+
+    #[test]
+    fn no_percentile_is_marked_that_the_records_do_not_reach() {
+        let frame =
+            Frame { width: 880.0, height: 99.0, left: 0.0, right: 99.0, top: 0.0, bottom: 0.0 };
+        let drawn = |records| marks(&frame, &Rarity::new(records, frame.across())).to_string();
+        assert!(drawn(2_400).contains(">p99.9<") && !drawn(2_400).contains("p99.99"));
+        assert!(drawn(10_000).contains("p99.99"));
     }
 
     #[test]

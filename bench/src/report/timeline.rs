@@ -123,7 +123,7 @@ fn draw(panel: &Panel<'_>, views: &[TargetView<'_>]) -> Element {
     let width = Size::Narrow.width();
     let frame = Frame { width, height: 170.0, left: 58.0, right: 14.0, top: 8.0, bottom: 30.0 };
     let values = || views.iter().flat_map(|it| &it.target.seconds).filter_map(panel.value);
-    let up = Axis::from_zero(values().fold(0.0, f64::max), frame.upwards(), 26.0);
+    let up = value_axis(values().fold(0.0, f64::max), &frame, panel.format);
     let longest = views.iter().map(|it| it.target.seconds.len()).max().unwrap_or(0);
     let across = Axis::time(longest as f64, frame.across(), 52.0);
     let longest = views.iter().find(|it| it.target.seconds.len() == longest);
@@ -139,6 +139,14 @@ fn draw(panel: &Panel<'_>, views: &[TargetView<'_>]) -> Element {
         .children(longest.map(|it| warm_up(it, &frame, &across)).unwrap_or_default())
         .children(lines);
     half(panel.title, panel.note, key(views, |it| mean(it, panel)), drawing)
+}
+
+/// An axis up to `largest`, or higher if two marks would otherwise be rounded to the same label.
+fn value_axis(largest: f64, frame: &Frame, format: fn(f64) -> String) -> Axis {
+    let axis = |top| Axis::from_zero(top, frame.upwards(), 26.0);
+    let is_clear = |it: &Axis| it.ticks.windows(2).all(|two| format(two[0]) != format(two[1]));
+    let tops = [0.0, 0.05, 5.0].map(|least| largest.max(least));
+    tops.into_iter().map(axis).find(is_clear).unwrap_or_else(|| axis(largest))
 }
 
 /// The mean after the warm-up.
@@ -172,6 +180,17 @@ mod tests {
         let seconds = [second(Some(1.0)), second(None), second(Some(3.0))];
         let points = points(&seconds, &|it| it.broker_cpu_cores);
         assert_eq!(points, [(0.5, Some(1.0)), (1.5, None), (2.5, Some(3.0))]);
+    }
+
+    #[test]
+    fn small_values_get_marks_with_different_labels() {
+        let frame =
+            Frame { width: 99.0, height: 132.0, left: 0.0, right: 0.0, top: 0.0, bottom: 0.0 };
+        let labels = |largest, format: fn(f64) -> String| {
+            value_axis(largest, &frame, format).ticks.into_iter().map(format).collect::<Vec<_>>()
+        };
+        assert_eq!(labels(0.011, units::number)[..3], ["0", "0.01", "0.02"]);
+        assert_eq!(labels(1.0, units::short)[..3], ["0", "1", "2"]);
     }
 
     #[test]
