@@ -6,6 +6,7 @@
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
 pub mod batch;
+pub mod cluster;
 pub mod config;
 #[cfg(test)]
 #[path = "../tests/memory/counting.rs"]
@@ -22,8 +23,13 @@ pub mod log;
 pub mod meta;
 pub mod metrics;
 pub mod notice;
+mod peer;
+#[cfg(not(feature = "fake-io"))]
 mod planted;
+#[cfg(feature = "fake-io")]
+pub mod planted;
 pub mod quota;
+mod replica;
 pub mod shard;
 #[cfg(test)]
 #[path = "../../tests/src/speed.rs"]

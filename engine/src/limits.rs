@@ -2,12 +2,13 @@
 //!
 //! A queue, cache, buffer or wait without a limit from here does not pass review.
 
+mod cluster;
 mod log;
 mod renamed;
 
 use std::time::Duration;
 
-pub use self::{log::*, renamed::*};
+pub use self::{cluster::*, log::*, renamed::*};
 
 /// The largest properties, TOML or YAML file that is read, in bytes.
 pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;

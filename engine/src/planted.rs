@@ -6,7 +6,7 @@ pub(crate) mod seeds;
 
 /// A bug that the model test must catch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Bug {
+pub enum Bug {
     /// Acknowledge once the device has taken the write, before any flush.
     AcknowledgeAtWrite,
     /// Let a flush cover a write that was still in flight when it was submitted.
@@ -33,27 +33,39 @@ pub(crate) enum Bug {
     BelieveFoundNames,
     /// Make an imported topic before the names of its copies are durable.
     ImportUnsyncedNames,
+    /// Raise the high watermark without waiting for the followers (replication rule 1).
+    CommitWithoutFollowers,
+    /// Stop waiting for a follower as soon as its removal is proposed (rule 2).
+    TrustOwnProposal,
+    /// Let a follower go on copying from its old leader after a new epoch (rule 3).
+    FollowOldLeader,
+    /// Let a restarted broker lead in its old epoch (rule 4).
+    KeepEpochAfterRestart,
+    /// Let a follower keep batches that its leader does not have (rule 5).
+    SkipTruncation,
+    /// Let a replica whose directory is missing stay eligible (rule 6).
+    TrustMissingReplica,
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "fake-io"))]
 thread_local! {
     static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
 }
 
 /// Plants a bug on this thread, or takes it away.
-#[cfg(test)]
-pub(crate) fn plant(bug: Option<Bug>) {
+#[cfg(any(test, feature = "fake-io"))]
+pub fn plant(bug: Option<Bug>) {
     PLANTED.set(bug);
 }
 
 /// Whether this bug is planted.
-#[cfg(test)]
+#[cfg(any(test, feature = "fake-io"))]
 pub(crate) fn is_planted(bug: Bug) -> bool {
     PLANTED.get() == Some(bug)
 }
 
 /// Whether this bug is planted: never.
-#[cfg(not(test))]
+#[cfg(not(any(test, feature = "fake-io")))]
 pub(crate) const fn is_planted(_bug: Bug) -> bool {
     false
 }

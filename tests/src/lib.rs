@@ -7,6 +7,7 @@
 pub mod broker;
 pub mod bystander;
 pub mod cgroup;
+pub mod cluster;
 pub mod command;
 pub mod corpus;
 pub mod exchange;

@@ -13,6 +13,7 @@ mod configs;
 mod consume;
 mod csv_rows;
 mod daemon;
+mod dev_cluster;
 mod failure;
 mod groups;
 mod json;
@@ -51,6 +52,7 @@ struct Millrace {
 enum Command {
     Serve(serve::Serve),
     Stop(daemon::Stop),
+    DevCluster(dev_cluster::DevCluster),
     #[command(subcommand)]
     Config(serve::Config),
     /// Format log directories (optional: the broker formats them at startup)
@@ -95,6 +97,7 @@ impl Command {
         match self {
             Self::Serve(command) => command.run(),
             Self::Stop(command) => command.run(),
+            Self::DevCluster(command) => command.run(),
             Self::Config(command) => command.run(),
             Self::Storage(command) => command.run(),
             Self::Log(command) => command.run(),

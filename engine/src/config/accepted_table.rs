@@ -20,8 +20,8 @@ const STREAMS: &str = "Millrace does not support streams groups.";
 const GROUPS: &str = "Millrace does not delay the assignments of a group.";
 const TXN: &str = "Millrace does not support transactions yet.";
 const TIERED: &str = "Millrace does not support tiered storage.";
-const REPL: &str = "Replication and leader election do not apply to a single node.";
-const QUORUM: &str = "The metadata quorum does not apply to a single node.";
+const REPL: &str = "Millrace's own replication protocol does not need or support this setting.";
+const QUORUM: &str = "Millrace's own metadata quorum does not need or support this setting.";
 const LOG: &str = "Millrace does not need or does not support this log maintenance setting.";
 const METRICS: &str = "This setting applies to the metrics of the JVM broker.";
 const QUOTA: &str = "Millrace does not enforce this quota or limit yet.";
@@ -59,7 +59,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("alter.log.dirs.replication.quota.window.size.seconds",
         Rule::Integer(Int, 1, INT_MAX), Some("1"), REPL),
     refused("authorizer.class.name", "authorization is not supported yet"),
-    row("auto.leader.rebalance.enable", Rule::Boolean, Some("true"), REPL),
     row("background.threads", Rule::Integer(Int, 1, INT_MAX), Some("10"), OTHER),
     row("broker.heartbeat.interval.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("2000"), REPL),
     row("broker.session.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("9000"), REPL),
@@ -71,7 +70,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("controlled.shutdown.enable", Rule::Boolean, Some("true"), REPL),
     row("controller.quorum.append.linger.ms", Rule::Integer(Int, 0, INT_MAX), Some("25"), QUORUM),
     row("controller.quorum.auto.join.enable", Rule::Boolean, Some("false"), QUORUM),
-    row("controller.quorum.bootstrap.servers", Rule::List, Some(""), QUORUM),
     row("controller.quorum.election.backoff.max.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("1000"), QUORUM),
     row("controller.quorum.election.timeout.ms",
@@ -84,7 +82,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("controller.quorum.request.timeout.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("2000"), QUORUM),
     row("controller.quorum.retry.backoff.ms", Rule::Integer(Int, 0, INT_MAX), Some("20"), QUORUM),
-    row("controller.quorum.voters", Rule::List, Some(""), QUORUM),
     row("controller.socket.timeout.ms",
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("30000"), QUORUM),
     row("cordoned.log.dirs", Rule::List, Some(""), REPL),
@@ -173,10 +170,8 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("group.streams.topology.description.plugin.class", Rule::Class, None, STREAMS),
     row("initial.broker.registration.timeout.ms",
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("60000"), REPL),
-    row("inter.broker.listener.name", Rule::Text, None, REPL),
     row("kafka.metrics.polling.interval.secs", Rule::Integer(Int, 1, INT_MAX), Some("10"), METRICS),
     row("kafka.metrics.reporters", Rule::List, Some(""), METRICS),
-    row("leader.imbalance.check.interval.seconds", Rule::Integer(Long, 1, MAX), Some("300"), REPL),
     row("leader.replication.throttled.rate",
         Rule::Integer(Long, 0, MAX), Some("9223372036854775807"), REPL),
     row("log.cleaner.io.buffer.size", Rule::Integer(Int, 0, INT_MAX), Some("524288"), LOG),
@@ -220,11 +215,9 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("offsets.commit.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("5000"), OTHER),
     row("offsets.load.buffer.size", Rule::Integer(Int, 1, INT_MAX), Some("5242880"), OTHER),
     row("offsets.topic.compression.codec", Rule::Integer(Int, INT_MIN, INT_MAX), Some("0"), OTHER),
-    row("offsets.topic.replication.factor", Rule::Integer(Short, 1, 32_767), Some("3"), REPL),
     row("principal.builder.class", Rule::Class,
         Some("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
         SECURITY),
-    row("process.roles", Rule::ListOf(&["broker", "controller"]), None, QUORUM),
     row("producer.purgatory.purge.interval.requests",
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("1000"), OTHER),
     row("queued.max.request.bytes", Rule::Integer(Long, MIN, MAX), Some("-1"), QUOTA),
@@ -276,7 +269,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("replica.fetch.wait.max.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("500"), REPL),
     row("replica.high.watermark.checkpoint.interval.ms",
         Rule::Integer(Long, MIN, MAX), Some("5000"), REPL),
-    row("replica.lag.time.max.ms", Rule::Integer(Long, MIN, MAX), Some("30000"), REPL),
     row("replica.selector.class", Rule::Text, None, REPL),
     row("replica.socket.receive.buffer.bytes",
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("65536"), REPL),
@@ -420,5 +412,4 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Int, 1, INT_MAX), Some("104857600"), TXN),
     row("transaction.two.phase.commit.enable", Rule::Boolean, Some("false"), TXN),
     row("transactional.id.expiration.ms", Rule::Integer(Int, 1, INT_MAX), Some("604800000"), TXN),
-    row("unclean.leader.election.enable", Rule::Boolean, Some("false"), REPL),
 ];

@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use super::{
     ConfigError, CpuList, DynamicSettings, GroupConfig, QuotaConfig, TopicConfig,
+    cluster::{self, ClusterConfig},
     definition::{Usage, Value},
     dynamic,
     environment::KafkaVariables,
@@ -31,8 +32,10 @@ pub struct BrokerConfig {
     pub node_id: Option<NodeId>,
     /// `broker.rack`.
     pub broker_rack: Option<String>,
-    /// `listeners` with `advertised.listeners`; at least one.
+    /// `listeners` with `advertised.listeners`; at least one, and none on a pure controller.
     pub listeners: Vec<Listener>,
+    /// `process.roles`, the quorum and replication.
+    pub cluster: ClusterConfig,
     /// `millrace.listeners.mode`: whether each core is a node of its own to clients.
     pub listeners_per_core: bool,
     /// `log.dirs`, else `log.dir`; at least one, none twice.
@@ -170,6 +173,7 @@ impl BrokerConfig {
             node_id: node_id(&reader)?,
             broker_rack: reader.text("broker.rack").filter(|rack| !rack.is_empty()),
             listeners: listeners(&reader)?,
+            cluster: cluster::read(&reader),
             listeners_per_core: reader.text("millrace.listeners.mode").as_deref()
                 == Some("per-core"),
             logging_json: reader.text("millrace.logging.format").as_deref() == Some("json"),
@@ -376,6 +380,10 @@ fn node_id(reader: &Reader<'_>) -> Result<Option<NodeId>, ConfigError> {
 }
 
 fn listeners(reader: &Reader<'_>) -> Result<Vec<Listener>, ConfigError> {
+    let cluster = cluster::read(reader);
+    if !cluster.is_broker && cluster.names_other_nodes() {
+        return Ok(Vec::new());
+    }
     listener::parse(&listener::Texts {
         listeners: &reader.list("listeners"),
         advertised: &reader.list("advertised.listeners"),

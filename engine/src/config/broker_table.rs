@@ -3,7 +3,7 @@
 //! Kafka's other broker settings, known but not acted on, are in `accepted_table`.
 
 use super::{
-    definition::{Definition, Rule, Usage, ValueType::Int, ValueType::Long},
+    definition::{Definition, Rule, Usage, ValueType::Int, ValueType::Long, ValueType::Short},
     topic_table::{
         CLEANUP_POLICIES, COMPRESSION_TYPES, DECOMPRESSED_MAX, SEGMENT_BYTES_MIN, TIMESTAMP_TYPES,
     },
@@ -34,6 +34,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          listener binds all interfaces. By default the bound address is advertised."),
     row("auto.create.topics.enable", Rule::Boolean, Some("true"),
         "Whether a topic is created when a client requests its metadata and it does not exist."),
+    row("auto.leader.rebalance.enable", Rule::Boolean, Some("true"),
+        "Whether the controller returns leadership to preferred replicas that are in sync."),
     row("broker.id", Rule::Integer(Int, -1, INT_MAX), Some("-1"),
         "The old name of `node.id`, used if `node.id` is not set."),
     row("broker.rack", Rule::Text, None,
@@ -51,8 +53,13 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The broker closes a connection that sends no request for this long. A negative value \
          disables the timeout."),
     row("controller.listener.names", Rule::List, Some(""),
-        "The names of controller listeners. Millrace has no controller port and does not bind \
-         them."),
+        "The names of controller listeners. A cluster member binds the first for its peers, \
+         and a single node binds none."),
+    row("controller.quorum.bootstrap.servers", Rule::List, Some(""),
+        "The controllers as `HOST:PORT`, used if `controller.quorum.voters` is not set. A new \
+         cluster starts when all of them are up."),
+    row("controller.quorum.voters", Rule::List, Some(""),
+        "The controllers as `ID@HOST:PORT`. A new cluster starts when all of them are up."),
     row("controller.quota.window.num", Rule::Integer(Int, 1, INT_MAX), Some("11"),
         "The number of windows of `controller_mutation_rate` that a client may use in one burst."),
     row("controller.quota.window.size.seconds", Rule::Integer(Int, 1, INT_MAX), Some("1"),
@@ -97,6 +104,11 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The maximum number of members in a classic group."),
     row("group.min.session.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("6000"),
         "The minimum `session.timeout.ms` for members of classic groups."),
+    row("inter.broker.listener.name", Rule::Text, None,
+        "The listener whose host other nodes use to reach the peer port of a broker without a \
+         controller listener. By default it is the first one."),
+    row("leader.imbalance.check.interval.seconds", Rule::Integer(Long, 1, MAX), Some("300"),
+        "How often the controller returns leadership to preferred replicas."),
     row("listener.security.protocol.map",
         Rule::Text,
         Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"),
@@ -191,6 +203,9 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.ballast.bytes", Rule::Integer(Long, 0, MAX), Some("0"),
         "The size of a file named `ballast` in each data directory. Delete the file to free space \
          on a full disk. The broker recreates it at startup if twice its size is free."),
+    row("millrace.broker.silence.max.ms", Rule::Integer(Long, 500, 3_600_000), Some("2500"),
+        "The controller fences a broker that answers no heartbeat for this long. A broker whose \
+         process has ended is fenced at once."),
     row("millrace.buffer.bytes", Rule::Integer(Long, 4 << 20, 1 << 40), Some("268435456"),
         "The memory of each shard for receive, append, tail-cache and disk-read buffers, in \
          bytes. A batch may take at most half of it. If this is not set, a cgroup memory limit \
@@ -200,6 +215,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "Validate every record of every produced batch, as Apache Kafka does, and refuse a batch \
          that a standard consumer cannot read. With false, the broker saves the CPU time for \
          decompression, but a faulty producer can store a batch that stops every consumer."),
+    row("millrace.cluster.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
+        "Whether new log directories become those of a cluster member. With `auto` they do if \
+         the settings name several controllers or a single role. `true` also converts the \
+         directories of a single node, which cannot be undone."),
     row("millrace.config.strict", Rule::Boolean, Some("false"),
         "Whether a setting that is unknown or has no effect stops the startup. By default it \
          causes a warning."),
@@ -220,6 +239,17 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.metrics.listener", Rule::Text, None,
         "The `HOST:PORT` that serves Prometheus metrics at `/metrics`, over HTTP without \
          authentication. An empty host binds all interfaces. By default no metrics are served."),
+    row("millrace.peer.listener", Rule::Text, None,
+        "The `HOST:PORT` on which other nodes reach this one. By default it is the controller \
+         listener, or a free port on a node without one."),
+    row("millrace.quorum.snapshot.entries", Rule::Integer(Int, 1, 100_000), Some("1000"),
+        "A cluster member replaces its metadata log with a snapshot after this many entries."),
+    row("millrace.replica.blocking.max.ms", Rule::Integer(Long, 200, MAX), Some("2500"),
+        "A follower that holds back the high watermark for this long leaves the ISR, if \
+         `min.insync.replicas` others remain."),
+    row("millrace.replica.catch.up.bytes.per.second",
+        Rule::Integer(Long, 65_536, MAX), Some("268435456"),
+        "The rate at which this broker reads from disk for each follower that is not in sync."),
     row("millrace.scrub.bytes.per.second", Rule::Integer(Long, 0, MAX), Some("8388608"),
         "The rate at which all shards together read sealed segments to detect corruption. 0 \
          disables scrubbing."),
@@ -251,8 +281,14 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("offsets.topic.num.partitions", Rule::Integer(Int, 1, INT_MAX), Some("50"),
         "The number of partitions of `__consumer_offsets`. The topic is created when a group is \
          first used, and its partition count cannot change afterwards."),
+    row("offsets.topic.replication.factor", Rule::Integer(Short, 1, 32_767), Some("3"),
+        "The replication factor of `__consumer_offsets`. It is capped at the number of brokers, \
+         and grows when brokers join."),
     row("offsets.topic.segment.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
         "The `segment.bytes` that `__consumer_offsets` is created with, raised to 1 MiB if lower."),
+    row("process.roles", Rule::ListOf(&["broker", "controller"]), None,
+        "Whether this node stores partitions, votes in the metadata quorum, or both, which is \
+         the default."),
     row("producer.id.expiration.ms", Rule::Integer(Int, 1, INT_MAX), Some("86400000"),
         "The state of an idempotent producer expires after this long without a write."),
     row("quota.window.num", Rule::Integer(Int, 1, INT_MAX), Some("11"),
@@ -262,9 +298,13 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("replica.alter.log.dirs.io.max.bytes.per.second",
         Rule::Integer(Long, 0, MAX), Some("9223372036854775807"),
         "Throttles all moves of partitions between log directories to this many bytes per second."),
+    row("replica.lag.time.max.ms", Rule::Integer(Long, i64::MIN, MAX), Some("30000"),
+        "A follower that has not caught up for this long leaves the ISR."),
     row("socket.listen.backlog.size", Rule::Integer(Int, 1, INT_MAX), Some("4096"),
         "The listen backlog, which the kernel caps at `net.core.somaxconn`. Kafka's default of 50 \
          makes a burst of new connections wait a second for a retry."),
     row("socket.request.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
         "The maximum size of a request. The broker closes a connection that sends a larger one."),
+    row("unclean.leader.election.enable", Rule::Boolean, Some("false"),
+        "The default for the topic setting of the same name."),
 ];

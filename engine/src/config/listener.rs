@@ -51,7 +51,7 @@ pub(super) struct Texts<'a> {
     pub advertised: &'a [String],
     /// `listener.security.protocol.map`.
     pub protocols: &'a str,
-    /// `controller.listener.names`: listeners that are not bound.
+    /// `controller.listener.names`: listeners that clients cannot use.
     pub controllers: &'a [String],
 }
 
@@ -155,19 +155,19 @@ fn protocol(name: &str, map: &str) -> Result<SecurityProtocol, ConfigError> {
 }
 
 /// Whether the host stands for every address of the machine.
-fn is_wildcard(host: &str) -> bool {
+pub(super) fn is_wildcard(host: &str) -> bool {
     host.is_empty()
         || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
-struct Address {
-    name: String,
-    host: String,
-    port: u16,
+pub(super) struct Address {
+    pub(super) name: String,
+    pub(super) host: String,
+    pub(super) port: u16,
 }
 
 impl Address {
-    fn parse(setting: &str, text: &str) -> Result<Self, ConfigError> {
+    pub(super) fn parse(setting: &str, text: &str) -> Result<Self, ConfigError> {
         let wrong = || error(setting, &format!("{text} is not NAME://HOST:PORT"));
         let (name, rest) = text.split_once("://").ok_or_else(wrong)?;
         let (host, port) = host_and_port(rest).ok_or_else(wrong)?;

@@ -361,7 +361,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::Boolean,
         "false",
         &[same("unclean.leader.election.enable")],
-        NO,
+        YES,
         "Whether an out-of-sync replica may become leader as a last resort, which can lose \
          acknowledged records.",
     ),

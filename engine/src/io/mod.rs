@@ -14,6 +14,7 @@ pub mod cgroup;
 pub mod fake;
 pub mod file;
 pub mod health;
+pub mod link;
 mod local;
 pub mod mesh;
 pub(crate) mod meter;

@@ -8,6 +8,7 @@ use std::{
     fs::File,
     io,
     mem::MaybeUninit,
+    net::SocketAddr,
     ops::Range,
     os::{
         fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd},
@@ -95,6 +96,30 @@ pub fn keep_on(cpus: &[usize]) -> io::Result<()> {
 pub(super) fn listen(socket: BorrowedFd<'_>, backlog: i32) -> io::Result<()> {
     // SAFETY: plain numbers on an open descriptor.
     check(unsafe { libc::listen(socket.as_raw_fd(), backlog) }).map(drop)
+}
+
+/// A non-blocking TCP socket that has begun to connect to `address`.
+pub(super) fn start_connect(address: SocketAddr) -> io::Result<OwnedFd> {
+    let family = if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+    // The layouts of `sockaddr_in` and `sockaddr_in6`.
+    let mut raw = u16::try_from(family).expect("a small number").to_ne_bytes().to_vec();
+    raw.extend(address.port().to_be_bytes());
+    match address {
+        SocketAddr::V4(v4) => raw.extend(v4.ip().octets().into_iter().chain([0; 8])),
+        SocketAddr::V6(v6) => {
+            raw.extend([0; 4].into_iter().chain(v6.ip().octets()));
+            raw.extend(v6.scope_id().to_ne_bytes());
+        }
+    }
+    let kind = libc::SOCK_STREAM | libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
+    // SAFETY: the call takes plain numbers, and nobody else owns the descriptor that it returns.
+    let socket = unsafe { OwnedFd::from_raw_fd(check(libc::socket(family, kind, 0))?) };
+    let length = libc::socklen_t::try_from(raw.len()).expect("a few bytes");
+    // SAFETY: `raw` is as long as `length` says, and the kernel copies it before the call returns.
+    match check(unsafe { libc::connect(socket.as_raw_fd(), raw.as_ptr().cast(), length) }) {
+        Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => Err(error),
+        _ => Ok(socket),
+    }
 }
 
 /// Lets the kernel ask now and then whether the other side of a silent connection is still there.

@@ -22,7 +22,7 @@
 //! | `read` | reads from memory and disk; look-ups by timestamp |
 //! | `maintenance` | retention, scrubbing, truncation, deletion |
 //! | `compaction` | `cleanup.policy=compact` |
-//! | `handle` | [`Log`] |
+//! | `handle`, `replica` | [`Log`], and its methods for replicated partitions |
 //! | `transfer`, `inspect` | copying a log to another disk; offline tools |
 
 mod compaction;
@@ -35,6 +35,7 @@ mod pacing;
 mod producers;
 mod read;
 mod recovery;
+mod replica;
 mod settings;
 mod state;
 #[cfg(test)]

@@ -1,9 +1,77 @@
-//! Whether nodes can be the replicas of a partition, as somebody has chosen them by hand.
+//! Chooses the replicas of new partitions, and checks those that a client has chosen.
 
-use super::{command::Refusal, image::Image};
-use crate::types::NodeId;
+use super::{
+    command::Refusal,
+    image::Image,
+    partition::{PartitionState, Replicas},
+};
+use crate::types::{LeaderEpoch, NodeId};
 
-/// Checks the replicas of one partition: exactly this node, as long as it is the only one. What is
+/// Checks that there are enough registered brokers, with Kafka's messages.
+pub(super) fn check_replication_factor(image: &Image, factor: i16) -> Result<usize, Refusal> {
+    let registered = if image.is_replicated() { image.brokers().count() } else { 1 };
+    let unable = format!("Unable to replicate the partition {factor} time(s):");
+    let message = match usize::try_from(factor) {
+        Err(_) | Ok(0) => {
+            "Replication factor must be larger than 0, or -1 to use the default value.".to_owned()
+        }
+        Ok(_) if image.unfenced_brokers().is_empty() => {
+            format!("{unable} All brokers are currently fenced.")
+        }
+        Ok(factor) if factor <= registered => return Ok(factor),
+        Ok(_) => format!(
+            "{unable} The target replication factor of {factor} cannot be reached because only \
+             {registered} broker(s) are registered."
+        ),
+    };
+    Err(Refusal::InvalidReplicationFactor(message))
+}
+
+/// `count` new partitions. Leaders go round the unfenced brokers, continuing from the cluster's
+/// last partition. The followers shift in each round, so that a dead leader's partitions spread
+/// over all others. As in Kafka, a fenced broker gets a replica only if there are too few others.
+pub(super) fn place(
+    image: &Image,
+    count: usize,
+    factor: i16,
+) -> Result<Vec<PartitionState>, Refusal> {
+    let factor = check_replication_factor(image, factor)?;
+    let unfenced = image.unfenced_brokers();
+    let fenced = || image.brokers().filter(|broker| broker.is_fenced).map(|broker| broker.node);
+    let place_one = |number: usize| {
+        let mut ring = unfenced.clone();
+        ring.rotate_left(number % unfenced.len());
+        ring[1..].rotate_left(number / unfenced.len() % (unfenced.len() - 1).max(1));
+        let replicas: Vec<_> = ring.into_iter().chain(fenced()).take(factor).collect();
+        assign(image, &replicas, factor)
+    };
+    (image.partition_count()..).take(count).map(place_one).collect()
+}
+
+/// A new partition on `nodes`, in a topic whose partitions have `factor` replicas.
+pub(super) fn assign(
+    image: &Image,
+    nodes: &[NodeId],
+    factor: usize,
+) -> Result<PartitionState, Refusal> {
+    check_replicas(image, nodes)?;
+    if nodes.len() != factor {
+        return Err(Refusal::InvalidReplicaAssignment(format!(
+            "The manual partition assignment includes a partition with {} replica(s), but this is \
+             not consistent with previous partitions, which have {factor} replica(s).",
+            nodes.len()
+        )));
+    }
+    let is_unfenced = |node: &NodeId| image.broker(*node).is_none_or(|broker| !broker.is_fenced);
+    let isr: Replicas = nodes.iter().copied().filter(is_unfenced).collect();
+    let leader = *isr.first().ok_or_else(|| {
+        let message = "All brokers specified in the manual partition assignment are fenced.";
+        Refusal::InvalidReplicaAssignment(message.to_owned())
+    })?;
+    Ok(PartitionState::new(leader, LeaderEpoch(0), nodes.iter().copied().collect(), isr))
+}
+
+/// Checks the replicas of one partition: each is a registered broker, and is named once. What is
 /// wrong is told in the words of Kafka's controller, which looks at the smallest ids first.
 ///
 /// # Errors
@@ -15,17 +83,17 @@ pub fn check_replicas(image: &Image, nodes: &[NodeId]) -> Result<(), Refusal> {
         let message = "The manual partition assignment includes an empty replica list.";
         return refused(message.to_owned());
     }
-    let NodeId(known) = image.node_id();
     let mut ids: Vec<i32> = nodes.iter().map(|node| node.0).collect();
     ids.sort_unstable();
-    for (before, id) in ids.into_iter().enumerate() {
-        if id != known {
+    let mut previous = None;
+    for id in ids {
+        if !image.has_broker(NodeId(id)) {
             return refused(format!(
                 "The manual partition assignment includes broker {id}, but no such broker is \
                  registered."
             ));
         }
-        if before > 0 {
+        if previous.replace(id) == Some(id) {
             return refused(format!(
                 "The manual partition assignment includes the broker {id} more than once."
             ));

@@ -1,7 +1,7 @@
 //! What can be asked of the metadata, and how it is answered.
 //!
-//! The vocabulary between handlers and the writer, whoever that is: one local writer now, a
-//! quorum's leader later. Knows no Kafka error code; `net` maps each [`Refusal`] to one.
+//! The vocabulary between handlers and the writer, which is a single node's own thread or the
+//! quorum of a cluster. Knows no Kafka error code; `net` maps each [`Refusal`] to one.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -9,7 +9,7 @@ use super::image::Topic;
 use crate::{
     config::{Change, Operation, Overrides},
     quota::{Alteration, Key},
-    types::{NodeId, ProducerId, TopicId},
+    types::{NodeId, ProducerId, TopicId, TopicPartition},
 };
 
 /// A change asked for. With `validate_only` all is checked and answered, and nothing changes.
@@ -64,6 +64,47 @@ pub enum Command {
     },
     /// Takes a block of producer ids that nobody else gets.
     ReserveProducerIds,
+    /// Reassigns partitions or elects their leaders. Each succeeds or fails by itself.
+    ChangePartitions(Vec<(TopicPartition, PartitionChange)>),
+    /// Forgets a broker that has stopped and has no replicas.
+    UnregisterBroker(NodeId),
+}
+
+/// What an operator wants for one partition of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PartitionChange {
+    /// Moves it to other replicas.
+    Reassign {
+        /// The new replicas, the preferred leader first.
+        replicas: Vec<NodeId>,
+        /// Whether their number may differ from the present one.
+        may_resize: bool,
+    },
+    /// Returns it to the replicas that it had before its reassignment.
+    CancelReassignment,
+    /// Makes its first replica the leader.
+    ElectPreferred,
+    /// Makes any live replica the leader if it has none, which may lose records.
+    ElectUnclean,
+}
+
+/// Why a [`PartitionChange`] was not made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PartitionRefusal {
+    /// There is no such partition.
+    UnknownPartition,
+    /// The replica list is invalid, for this reason.
+    InvalidAssignment(String),
+    /// The replication factor would change, which the request forbids.
+    ReplicationFactorChanged,
+    /// No reassignment is in progress.
+    NoReassignment,
+    /// The partition already has the leader that the election would choose.
+    ElectionNotNeeded,
+    /// The preferred leader is not in sync.
+    PreferredLeaderNotAvailable,
+    /// No replica is alive.
+    NoReplicaAvailable,
 }
 
 /// What has settings that are kept in the metadata.
@@ -97,7 +138,10 @@ impl Command {
         let parts = match self {
             Self::CreateTopic(topic) => topic.held_bytes(),
             Self::DeleteTopic(TopicRef::Name(name)) => name.len(),
-            Self::DeleteTopic(TopicRef::Id(_)) | Self::ReserveProducerIds => 0,
+            Self::DeleteTopic(TopicRef::Id(_))
+            | Self::ReserveProducerIds
+            | Self::UnregisterBroker(_) => 0,
+            Self::ChangePartitions(changes) => 2 * size_of_val(&changes[..]),
             Self::CreatePartitions { topic, assignments, .. } => {
                 let nodes = assignments.iter().flatten().map(|nodes| nodes_bytes(nodes));
                 topic.len() + nodes.sum::<usize>()
@@ -237,6 +281,10 @@ pub enum Outcome {
     QuotasAltered,
     /// The features have the levels asked for.
     FeaturesUpdated,
+    /// The result for each partition, in the order of the command.
+    PartitionsChanged(Vec<Result<(), PartitionRefusal>>),
+    /// The broker is no longer registered.
+    BrokerUnregistered,
     /// Producer ids from `first`, `count` of them, belong to the caller.
     ProducerIds {
         /// The first.

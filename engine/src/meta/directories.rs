@@ -55,7 +55,8 @@ pub(super) fn find(
     let mut absent = absent(image, broker, &found);
     let new = found.iter().position(Option::is_none);
     // A metadata log that names no directory is of a time when none did.
-    let suspect = !absent.is_empty() || image.directories().is_empty();
+    // A member's partitions are not in this log. It copies missing ones from its peers.
+    let suspect = !image.is_replicated() && (!absent.is_empty() || image.directories().is_empty());
     let scan = if suspect { PartitionScan::of(image, dirs) } else { PartitionScan::default() };
     match (&scan.lost, new) {
         (Some(lost), Some(at)) => return Err(lost.refuse(&dirs[at], absent.first())),

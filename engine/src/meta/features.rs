@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use super::{
     command::{FeatureUpdate, Refusal, UpgradeType},
-    record::{self, Decoder, Record},
+    decoder::{Decoder, put_text},
+    record::Record,
     state::State,
 };
 use crate::limits;
@@ -86,7 +87,7 @@ impl Levels {
 
 /// Appends a feature and its level.
 pub(super) fn put(out: &mut Vec<u8>, feature: Feature, level: i16) {
-    record::put_text(out, feature.name());
+    put_text(out, feature.name());
     out.extend(level.to_le_bytes());
 }
 

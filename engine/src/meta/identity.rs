@@ -66,7 +66,7 @@ impl Identity {
 
 /// A random UUID (version 4) from 16 random bytes, or `None` where Kafka would not use it: its
 /// text must not start with a dash, which command lines take for a flag.
-pub(super) fn uuid(mut random: [u8; 16]) -> Option<[u8; 16]> {
+pub(crate) fn uuid(mut random: [u8; 16]) -> Option<[u8; 16]> {
     random[6] = (random[6] & 0x0f) | 0x40;
     random[8] = (random[8] & 0x3f) | 0x80;
     (!uuid_text(&random).starts_with('-')).then_some(random)

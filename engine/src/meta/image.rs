@@ -5,17 +5,18 @@
 
 use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc};
 
-use smallvec::SmallVec;
-
 use super::{
+    CLUSTER_FORMAT_LEVEL,
     features::{Feature, Levels},
     name,
+    partition::PartitionState,
+    registration::Registration,
     sorted::Sorted,
 };
 use crate::{
     config::{BrokerConfig, GroupSettings, Overrides, TopicConfig},
     quota::{Entity, Quotas, Values},
-    types::{LeaderEpoch, NodeId, PartitionIndex, TopicId},
+    types::{NodeId, PartitionIndex, TopicId},
 };
 
 /// A data directory and the id that it keeps for ever.
@@ -25,31 +26,6 @@ pub struct Directory {
     pub path: PathBuf,
     /// Kafka's `directory.id`: 22 characters of base64url.
     pub id: String,
-}
-
-/// Replicas of a partition, the preferred leader first.
-pub type Replicas = SmallVec<[NodeId; 4]>;
-
-/// Who keeps and who leads a partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartitionState {
-    /// The leader.
-    pub leader: NodeId,
-    /// Grows with each change of leader.
-    pub leader_epoch: LeaderEpoch,
-    /// All replicas.
-    pub replicas: Replicas,
-    /// The replicas in sync.
-    pub isr: Replicas,
-}
-
-impl PartitionState {
-    /// A new partition that `node` alone keeps.
-    #[must_use]
-    pub fn new_on(node: NodeId) -> Self {
-        let replicas: Replicas = [node].into_iter().collect();
-        Self { leader: node, leader_epoch: LeaderEpoch(0), isr: replicas.clone(), replicas }
-    }
 }
 
 /// One topic.
@@ -87,6 +63,7 @@ pub struct Image {
     format_level: u16,
     next_producer_id: i64,
     directories: Arc<[Directory]>,
+    brokers: Arc<BTreeMap<NodeId, Registration>>,
     quotas: Arc<Quotas>,
     features: Levels,
     partitions: usize,
@@ -114,6 +91,7 @@ impl Image {
             format_level: 0,
             next_producer_id: 0,
             directories: Arc::default(),
+            brokers: Arc::default(),
             quotas: Arc::default(),
             features: Levels::default(),
             partitions: 0,
@@ -148,6 +126,45 @@ impl Image {
     #[must_use]
     pub fn format_level(&self) -> u16 {
         self.format_level
+    }
+
+    /// Whether this is the metadata of a cluster rather than of a single node.
+    #[must_use]
+    pub fn is_replicated(&self) -> bool {
+        self.format_level >= CLUSTER_FORMAT_LEVEL
+    }
+
+    /// The registered brokers by ascending ID. A single node does not register.
+    pub fn brokers(&self) -> impl Iterator<Item = &Registration> {
+        self.brokers.values()
+    }
+
+    /// The registration of `node`.
+    #[must_use]
+    pub fn broker(&self, node: NodeId) -> Option<&Registration> {
+        self.brokers.get(&node)
+    }
+
+    /// Whether `node` can be given replicas.
+    #[must_use]
+    pub fn has_broker(&self, node: NodeId) -> bool {
+        if self.is_replicated() { self.brokers.contains_key(&node) } else { node == self.node_id }
+    }
+
+    /// The brokers that can lead, by ascending ID.
+    #[must_use]
+    pub fn unfenced_brokers(&self) -> Vec<NodeId> {
+        if !self.is_replicated() {
+            return vec![self.node_id];
+        }
+        self.brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.node).collect()
+    }
+
+    /// Replaces the registration of `node`, or removes it.
+    pub(super) fn set_broker(&mut self, node: NodeId, registration: Option<Registration>) {
+        let brokers = Arc::make_mut(&mut self.brokers);
+        brokers.remove(&node);
+        brokers.extend(registration.map(|registration| (node, registration)));
     }
 
     /// The first producer id that has not been handed out.

@@ -5,26 +5,34 @@
 //! the thread that writes it. Knows no socket, no Kafka error code and no record batch.
 //!
 //! A change is a [`Command`] to a [`MetaHandle`]; it becomes records, which are durable before the
-//! [`Image`] that holds them is published, which is before the command is answered. The writer is
-//! one local thread today. A quorum (openraft) will take its place behind the same handle: readers
-//! of images and senders of commands must not notice, so nothing here may promise more than a
-//! quorum can. A failed write or flush is final: commands are refused from then on, reads go on.
+//! [`Image`] that holds them is published, which is before the command is answered. A single node
+//! writes them on a local thread. In a cluster, the quorum (`crate::cluster`) commits the same
+//! records behind the same handle, and `controller` makes its decisions. A failed write or flush is
+//! final: commands are refused from then on, reads go on.
 
 mod assignment;
 mod command;
+pub(crate) mod controller;
+mod decoder;
 mod directories;
 mod features;
 mod identity;
 mod ignored_settings;
 mod image;
 mod journal;
+mod local;
 mod name;
 mod opening;
+mod partition;
 pub(crate) mod partition_metadata;
 mod plan;
+mod plan_partitions;
 mod plan_settings;
 mod quotas;
+mod reassignment;
 mod record;
+mod registration;
+pub(crate) mod replicated;
 mod sorted;
 mod state;
 mod stopped;
@@ -33,17 +41,25 @@ pub mod writer;
 
 pub use assignment::check_replicas;
 pub use command::{
-    Command, ConfigResource, FeatureUpdate, NewTopic, Outcome, Refusal, TopicRef, UpgradeType,
+    Command, ConfigResource, FeatureUpdate, NewTopic, Outcome, PartitionChange, PartitionRefusal,
+    Refusal, TopicRef, UpgradeType,
 };
 pub use features::Feature;
-pub use image::{Directory, Image, PartitionState, Replicas, Topic};
+pub(crate) use identity::uuid;
+pub use image::{Directory, Image, Topic};
+pub use local::LocalMetadata;
 pub use name::{CLUSTER_METADATA, check as check_topic_name};
 pub use opening::{begin, new_cluster_id};
+pub use partition::{NO_LEADER, PartitionState, Replicas};
 pub use plan::Plan;
 pub use record::Record;
+pub use registration::{Endpoint, Registration};
 pub use state::State;
 pub(crate) use stopped::Stopped;
 pub use writer::MetaHandle;
+
+/// The format level of a cluster member's metadata. A single node stays at level 3.
+const CLUSTER_FORMAT_LEVEL: u16 = 4;
 
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use super::{
+    CLUSTER_FORMAT_LEVEL,
     directories::{self, Directories},
     record::Record,
     state::{FORMAT_LEVEL, State},
@@ -13,7 +14,7 @@ use super::{
 };
 use crate::{
     config::BrokerConfig,
-    error::Result,
+    error::{Error, Kind, Result},
     io::health::DiskHealth,
     types::{NodeId, uuid_text},
 };
@@ -47,7 +48,9 @@ pub fn begin(broker: BrokerConfig, cluster_id: &str) -> Result<Option<String>> {
     if let Some(identity) = store::read_identity(first)? {
         return Ok(Some(identity.cluster_id));
     }
-    let opened = open_as(Arc::new(broker), &DiskHealth::new(), Some(cluster_id))?;
+    let level =
+        if broker.cluster.names_other_nodes() { CLUSTER_FORMAT_LEVEL } else { FORMAT_LEVEL };
+    let opened = open_as(Arc::new(broker), &DiskHealth::new(), Some(cluster_id), level)?;
     let found = opened.state.image().cluster_id();
     Ok((found != cluster_id).then(|| found.to_owned()))
 }
@@ -55,15 +58,43 @@ pub fn begin(broker: BrokerConfig, cluster_id: &str) -> Result<Option<String>> {
 /// Locks the directories of `broker`, recovers the metadata from the first of them or begins it
 /// there, and brings what the log says of its format and of directories up to date.
 pub(super) fn open(broker: Arc<BrokerConfig>, health: &DiskHealth) -> Result<Opened> {
-    open_as(broker, health, None)
+    let opened = open_as(broker.clone(), health, None, FORMAT_LEVEL)?;
+    if opened.state.image().is_replicated() {
+        let message = format!(
+            "{} belongs to a member of a cluster; start it with the cluster's \
+             controller.quorum.voters or controller.quorum.bootstrap.servers",
+            broker.log_dirs[0].display()
+        );
+        return Err(Error::new(Kind::Invalid, message));
+    }
+    Ok(opened)
 }
 
-/// The same; a new cluster gets this id, or a random one.
-fn open_as(
+/// The same for a single node or a member. New directories get this format level, and this cluster
+/// ID or a random one.
+pub(super) fn open_as(
     broker: Arc<BrokerConfig>,
     health: &DiskHealth,
     cluster_id: Option<&str>,
+    level: u16,
 ) -> Result<Opened> {
+    let opened = open_or_begin(broker, health, Some((cluster_id, level)))?;
+    Ok(opened.expect("new directories are formatted"))
+}
+
+/// The same, but `None` for new directories, which stay unformatted.
+pub(super) fn open_existing(
+    broker: Arc<BrokerConfig>,
+    health: &DiskHealth,
+) -> Result<Option<Opened>> {
+    open_or_begin(broker, health, None)
+}
+
+fn open_or_begin(
+    broker: Arc<BrokerConfig>,
+    health: &DiskHealth,
+    new: Option<(Option<&str>, u16)>,
+) -> Result<Option<Opened>> {
     let dirs = broker.log_dirs.clone();
     let locks = dirs.iter().map(|dir| store::lock(dir, health)).collect::<Result<Vec<_>>>()?;
     let found = dirs.iter().map(|dir| store::read_identity(dir)).collect::<Result<Vec<_>>>()?;
@@ -73,13 +104,19 @@ fn open_as(
         true => Store::open(first, health, &mut state)?,
         false => {
             directories::refuse_lost_log(&dirs, &found)?;
+            if new.is_none() {
+                return Ok(None);
+            }
             Store::create(first, health)?
         }
     };
     if state.image().version() == 0 {
         directories::refuse_lost_log(&dirs, &found)?;
+        let Some((cluster_id, level)) = new else { return Ok(None) };
         let cluster_id = cluster_id.map_or_else(new_cluster_id, |id| Ok(id.to_owned()))?;
-        format(&mut state, &mut store, broker.node_id, cluster_id)?;
+        let identity =
+            Record::Identity { cluster_id, node_id: broker.node_id.unwrap_or(FIRST_NODE_ID) };
+        commit(&mut state, &mut store, &[Record::FormatLevel(level), identity])?;
     }
     let directories = directories::find(state.image(), &broker, found, health)?;
     // An older program is to refuse what it would not understand by the first of them.
@@ -88,21 +125,7 @@ fn open_as(
     let changes = directories::changes(state.image(), &directories);
     let records: Vec<_> = level.into_iter().chain(changes).collect();
     commit(&mut state, &mut store, &records)?;
-    Ok(Opened { state, store, directories, locks })
-}
-
-/// The first records of a new cluster.
-fn format(
-    state: &mut State,
-    store: &mut Store,
-    node: Option<NodeId>,
-    cluster_id: String,
-) -> Result<()> {
-    let records = [
-        Record::FormatLevel(FORMAT_LEVEL),
-        Record::Identity { cluster_id, node_id: node.unwrap_or(FIRST_NODE_ID) },
-    ];
-    commit(state, store, &records)
+    Ok(Some(Opened { state, store, directories, locks }))
 }
 
 /// Makes `records` durable, then part of `state`.

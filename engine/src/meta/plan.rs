@@ -3,10 +3,11 @@
 //! Owns every rule about what may be asked. Reads the state and changes nothing.
 
 use super::{
-    assignment::check_replicas,
-    command::{Command, NewTopic, Outcome, Refusal, TopicRef},
-    image::{Image, PartitionState, Topic},
+    assignment::{self, check_replicas},
+    command::{Command, NewTopic, Outcome, PartitionRefusal, Refusal, TopicRef},
+    image::{Image, Topic},
     name,
+    partition::PartitionState,
     record::Record,
     state::State,
 };
@@ -37,6 +38,8 @@ pub(super) enum PlanOutcome {
     Quotas,
     Features,
     ProducerIds(i64),
+    Partitions(Vec<Result<(), PartitionRefusal>>),
+    Unregistered,
 }
 
 impl Plan {
@@ -57,6 +60,8 @@ impl Plan {
             PlanOutcome::SettingsAltered => Outcome::SettingsAltered,
             PlanOutcome::Quotas => Outcome::QuotasAltered,
             PlanOutcome::Features => Outcome::FeaturesUpdated,
+            PlanOutcome::Partitions(ref results) => Outcome::PartitionsChanged(results.clone()),
+            PlanOutcome::Unregistered => Outcome::BrokerUnregistered,
             PlanOutcome::ProducerIds(first) => {
                 Outcome::ProducerIds { first: ProducerId(first), count: limits::PRODUCER_ID_BLOCK }
             }
@@ -89,6 +94,8 @@ impl State {
                 Ok(Plan { records, validate_only: *validate_only, answer: PlanOutcome::Features })
             }
             Command::ReserveProducerIds => self.plan_producer_ids(),
+            Command::ChangePartitions(changes) => Ok(self.plan_partitions(changes)),
+            Command::UnregisterBroker(node) => self.plan_unregister(*node),
         }
     }
 
@@ -111,13 +118,28 @@ impl State {
         let count = self.new_partition_count(new)?;
         self.check_partition_limit(count)?;
         self.check_total(count)?;
-        let record = Record::TopicCreated {
-            name: new.name.clone(),
-            id,
-            partitions: vec![PartitionState::new_on(self.image().node_id()); count],
-            overrides,
-        };
+        let partitions = self.new_partitions(new, count)?;
+        let record = Record::TopicCreated { name: new.name.clone(), id, partitions, overrides };
         Ok(Plan::new(record, new.validate_only, PlanOutcome::Created(id)))
+    }
+
+    fn new_partitions(&self, new: &NewTopic, count: usize) -> Result<Vec<PartitionState>, Refusal> {
+        if new.assignments.is_empty() {
+            return assignment::place(self.image(), count, self.replication_factor(new));
+        }
+        let mut assignments: Vec<_> = new.assignments.iter().collect();
+        assignments.sort_by_key(|(partition, _)| *partition);
+        let factor = assignments[0].1.len();
+        let assign =
+            |(_, nodes): &(i32, Vec<NodeId>)| assignment::assign(self.image(), nodes, factor);
+        assignments.into_iter().map(assign).collect()
+    }
+
+    fn replication_factor(&self, new: &NewTopic) -> i16 {
+        match new.replication_factor {
+            -1 => self.broker().default_replication_factor,
+            factor => factor,
+        }
     }
 
     fn new_overrides(&self, new: &NewTopic) -> Result<Overrides, Refusal> {
@@ -146,10 +168,7 @@ impl State {
             let message = "Number of partitions was set to an invalid non-positive value.";
             Refusal::InvalidPartitions(message.to_owned())
         })?;
-        self.check_replication_factor(match new.replication_factor {
-            -1 => self.broker().default_replication_factor,
-            factor => factor,
-        })?;
+        assignment::check_replication_factor(self.image(), self.replication_factor(new))?;
         Ok(count)
     }
 
@@ -175,20 +194,6 @@ impl State {
             check_replicas(self.image(), nodes)?;
         }
         Ok(assignments.len())
-    }
-
-    fn check_replication_factor(&self, factor: i16) -> Result<(), Refusal> {
-        let message = match factor {
-            1 => return Ok(()),
-            i16::MIN..=0 => "Replication factor must be larger than 0, or -1 to use the default \
-                             value."
-                .to_owned(),
-            _ => format!(
-                "Unable to replicate the partition {factor} time(s): The target replication \
-                 factor of {factor} cannot be reached because only 1 broker(s) are registered."
-            ),
-        };
-        Err(Refusal::InvalidReplicationFactor(message))
     }
 
     /// Whether a topic of `count` partitions (or one that grew to it) fits the limits.
@@ -250,17 +255,21 @@ impl State {
         };
         self.check_partition_limit(count)?;
         self.check_total(added)?;
-        if let Some(assignments) = assignments {
-            if assignments.len() != added {
+        let factor = topic.partitions.first().map_or(1, |it| it.replicas.len() - it.removing.len());
+        let partitions = match assignments {
+            None => assignment::place(self.image(), added, i16::try_from(factor).unwrap_or(1))?,
+            Some(assignments) if assignments.len() == added => {
+                let assign = |nodes: &Vec<NodeId>| assignment::assign(self.image(), nodes, factor);
+                assignments.iter().map(assign).collect::<Result<_, _>>()?
+            }
+            Some(assignments) => {
                 return Err(Refusal::InvalidReplicaAssignment(format!(
                     "Attempted to add {added} additional partition(s), but only {} assignment(s) \
                      were specified.",
                     assignments.len()
                 )));
             }
-            assignments.iter().try_for_each(|nodes| check_replicas(self.image(), nodes))?;
-        }
-        let partitions = vec![PartitionState::new_on(self.image().node_id()); added];
+        };
         let record = Record::PartitionsAdded { id: topic.id, partitions };
         Ok(Plan::new(record, validate_only, PlanOutcome::Grown(topic.id)))
     }

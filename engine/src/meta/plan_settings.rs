@@ -63,7 +63,7 @@ impl State {
         overrides: Overrides,
         validate_only: bool,
     ) -> Result<Plan, Refusal> {
-        if let Some(other) = node.filter(|node| *node != self.image().node_id()) {
+        if let Some(other) = node.filter(|node| !self.image().has_broker(*node)) {
             return Err(Refusal::InvalidRequest(format!("Broker {} does not exist.", other.0)));
         }
         check_lengths(&overrides)?;

@@ -2,7 +2,8 @@
 
 use super::{
     command::Refusal,
-    record::{Decoder, Record},
+    decoder::{Decoder, put_text},
+    record::Record,
     state::State,
 };
 use crate::{
@@ -23,7 +24,7 @@ pub(super) fn put(out: &mut Vec<u8>, entity: &Entity, values: &Values) {
             Some(Name::Default) => out.push(DEFAULT),
             Some(Name::Of(name)) => {
                 out.push(NAMED);
-                super::record::put_text(out, name);
+                put_text(out, name);
             }
         }
     }

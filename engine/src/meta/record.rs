@@ -5,15 +5,19 @@
 //! version that is not known is refused, never skipped. `docs/format-metadata.md` has the layouts.
 
 use super::{
+    decoder::{Decoder, put_count, put_text},
     features::{self, Feature},
-    image::{Directory, PartitionState, Replicas},
-    name, quotas,
+    image::Directory,
+    name,
+    partition::PartitionState,
+    quotas,
+    registration::Registration,
 };
 use crate::{
     config::Overrides,
     limits,
     quota::{Entity, Values},
-    types::{LeaderEpoch, NodeId, TopicId},
+    types::{NodeId, TopicId},
 };
 
 /// One change of the metadata.
@@ -98,6 +102,17 @@ pub enum Record {
         /// Its level, one that it can have.
         level: i16,
     },
+    /// Partitions of a replicated topic changed.
+    PartitionsChanged {
+        /// The topic.
+        id: TopicId,
+        /// The index and the whole new state of each.
+        changes: Vec<(u32, PartitionState)>,
+    },
+    /// A broker registered, or was fenced or unfenced.
+    BrokerChanged(Registration),
+    /// A broker was unregistered.
+    BrokerRemoved(NodeId),
 }
 
 const VERSION: u16 = 1;
@@ -114,6 +129,9 @@ const DIRECTORY_REMOVED: u16 = 10;
 const BROKER_CONFIG_CHANGED: u16 = 11;
 const GROUP_CONFIG_CHANGED: u16 = 13;
 const FEATURE_LEVEL_CHANGED: u16 = 14;
+const PARTITIONS_CHANGED: u16 = 15;
+const BROKER_CHANGED: u16 = 16;
+const BROKER_REMOVED: u16 = 17;
 
 /// Stands for all brokers; no node has a negative id.
 const ALL_BROKERS: i32 = -1;
@@ -149,7 +167,7 @@ impl Record {
             Self::PartitionChanged { id, partition, state } => {
                 out.extend(id.0);
                 out.extend(partition.to_le_bytes());
-                put_partition(out, state);
+                state.put_basic(out);
             }
             Self::DirectoryAdded(directory) => {
                 put_text(out, &directory.id);
@@ -167,6 +185,9 @@ impl Record {
             }
             Self::QuotasChanged { entity, values } => quotas::put(out, entity, values),
             Self::FeatureLevelChanged { feature, level } => features::put(out, *feature, *level),
+            Self::PartitionsChanged { id, changes } => put_changes(out, *id, changes),
+            Self::BrokerChanged(registration) => registration.put(out),
+            Self::BrokerRemoved(node) => out.extend(node.0.to_le_bytes()),
         }
     }
 
@@ -186,12 +207,15 @@ impl Record {
             Self::GroupConfigChanged { .. } => GROUP_CONFIG_CHANGED,
             Self::QuotasChanged { .. } => QUOTAS_CHANGED,
             Self::FeatureLevelChanged { .. } => FEATURE_LEVEL_CHANGED,
+            Self::PartitionsChanged { .. } => PARTITIONS_CHANGED,
+            Self::BrokerChanged(_) => BROKER_CHANGED,
+            Self::BrokerRemoved(_) => BROKER_REMOVED,
         }
     }
 
     /// The record that `bytes` are, all of them. The error says what is wrong.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let mut rest = Decoder(bytes);
+        let mut rest = Decoder::new(bytes);
         let kind = rest.u16()?;
         let version = rest.u16()?;
         if version != VERSION {
@@ -221,7 +245,7 @@ impl Record {
             PARTITION_CHANGED => Self::PartitionChanged {
                 id: rest.id()?,
                 partition: rest.u32()?,
-                state: rest.partition()?,
+                state: PartitionState::take_basic(&mut rest)?,
             },
             DIRECTORY_ADDED => Self::DirectoryAdded(rest.directory()?),
             DIRECTORY_REMOVED => Self::DirectoryRemoved(rest.text(limits::METADATA_ID_BYTES_MAX)?),
@@ -235,93 +259,41 @@ impl Record {
             },
             QUOTAS_CHANGED => quotas::take(&mut rest)?,
             FEATURE_LEVEL_CHANGED => features::take(&mut rest)?,
+            PARTITIONS_CHANGED => rest.changes()?,
+            BROKER_CHANGED => Self::BrokerChanged(Registration::take(&mut rest)?),
+            BROKER_REMOVED => Self::BrokerRemoved(rest.node()?),
             other => return Err(format!("unknown record type {other}")),
         };
-        if !rest.0.is_empty() {
-            return Err(format!("{} extra bytes after a record of type {kind}", rest.0.len()));
+        match rest.remaining() {
+            0 => Ok(record),
+            extra => Err(format!("{extra} extra bytes after a record of type {kind}")),
         }
-        Ok(record)
     }
 }
 
-fn length_u16(length: usize) -> [u8; 2] {
-    u16::try_from(length).expect("checked against its limit when planned").to_le_bytes()
-}
-
-pub(super) fn put_text(out: &mut Vec<u8>, text: &str) {
-    out.extend(length_u16(text.len()));
-    out.extend(text.as_bytes());
-}
-
 fn put_partitions(out: &mut Vec<u8>, partitions: &[PartitionState]) {
-    out.extend(length_u16(partitions.len()));
-    partitions.iter().for_each(|state| put_partition(out, state));
+    put_count(out, partitions.len());
+    partitions.iter().for_each(|state| state.put_basic(out));
 }
 
-fn put_partition(out: &mut Vec<u8>, state: &PartitionState) {
-    out.extend(state.leader.0.to_le_bytes());
-    out.extend(state.leader_epoch.0.to_le_bytes());
-    for nodes in [&state.replicas, &state.isr] {
-        out.extend(length_u16(nodes.len()));
-        nodes.iter().for_each(|node| out.extend(node.0.to_le_bytes()));
+fn put_changes(out: &mut Vec<u8>, id: TopicId, changes: &[(u32, PartitionState)]) {
+    out.extend(id.0);
+    put_count(out, changes.len());
+    for (index, state) in changes {
+        out.extend(index.to_le_bytes());
+        state.put_full(out);
     }
 }
 
 fn put_overrides(out: &mut Vec<u8>, overrides: &Overrides) {
-    out.extend(length_u16(overrides.len()));
+    put_count(out, overrides.len());
     for (name, value) in overrides {
         put_text(out, name);
         put_text(out, value);
     }
 }
 
-/// The bytes not yet decoded.
-pub(super) struct Decoder<'a>(&'a [u8]);
-
 impl Decoder<'_> {
-    pub(super) fn take<const N: usize>(&mut self) -> Result<[u8; N], String> {
-        let (head, tail) =
-            self.0.split_first_chunk::<N>().ok_or_else(|| "a record is truncated".to_owned())?;
-        self.0 = tail;
-        Ok(*head)
-    }
-
-    fn u16(&mut self) -> Result<u16, String> {
-        self.take().map(u16::from_le_bytes)
-    }
-
-    fn u32(&mut self) -> Result<u32, String> {
-        self.take().map(u32::from_le_bytes)
-    }
-
-    fn i64(&mut self) -> Result<i64, String> {
-        self.take().map(i64::from_le_bytes)
-    }
-
-    fn node(&mut self) -> Result<NodeId, String> {
-        self.take().map(|bytes| NodeId(i32::from_le_bytes(bytes)))
-    }
-
-    fn id(&mut self) -> Result<TopicId, String> {
-        self.take().map(TopicId)
-    }
-
-    /// A count of items of at least `item_bytes` each, which must be there.
-    fn count(&mut self, item_bytes: usize, most: usize) -> Result<usize, String> {
-        let count = usize::from(self.u16()?);
-        if count > most || count * item_bytes > self.0.len() {
-            return Err(format!("the count {count} exceeds the size of the record"));
-        }
-        Ok(count)
-    }
-
-    pub(super) fn text(&mut self, most: usize) -> Result<String, String> {
-        let length = self.count(1, most)?;
-        let (text, tail) = self.0.split_at(length);
-        self.0 = tail;
-        String::from_utf8(text.to_vec()).map_err(|_| "text is not UTF-8".to_owned())
-    }
-
     fn directory(&mut self) -> Result<Directory, String> {
         let id = self.text(limits::METADATA_ID_BYTES_MAX)?;
         Ok(Directory { id, path: self.text(limits::PATH_BYTES_MAX)?.into() })
@@ -335,21 +307,13 @@ impl Decoder<'_> {
 
     fn partitions(&mut self) -> Result<Vec<PartitionState>, String> {
         let count = self.count(12, limits::TOPIC_PARTITIONS_MAX)?;
-        (0..count).map(|_| self.partition()).collect()
+        (0..count).map(|_| PartitionState::take_basic(self)).collect()
     }
 
-    fn partition(&mut self) -> Result<PartitionState, String> {
-        Ok(PartitionState {
-            leader: self.node()?,
-            leader_epoch: LeaderEpoch(i32::from_le_bytes(self.take()?)),
-            replicas: self.replicas()?,
-            isr: self.replicas()?,
-        })
-    }
-
-    fn replicas(&mut self) -> Result<Replicas, String> {
-        let count = self.count(4, usize::from(u16::MAX))?;
-        (0..count).map(|_| self.node()).collect()
+    fn changes(&mut self) -> Result<Record, String> {
+        let (id, count) = (self.id()?, self.count(32, limits::TOPIC_PARTITIONS_MAX)?);
+        let changes = (0..count).map(|_| Ok((self.u32()?, PartitionState::take_full(self)?)));
+        Ok(Record::PartitionsChanged { id, changes: changes.collect::<Result<_, String>>()? })
     }
 
     fn overrides(&mut self) -> Result<Overrides, String> {

@@ -9,10 +9,13 @@
 use std::sync::Arc;
 
 use super::{
+    CLUSTER_FORMAT_LEVEL,
     command::{Command, Outcome, Refusal},
     features::Feature,
-    image::{BrokerOverrides, Image, PartitionState, Topic},
+    image::{BrokerOverrides, Image, Topic},
+    partition::PartitionState,
     record::Record,
+    registration::Registration,
 };
 use crate::{
     config::{BrokerConfig, DynamicSettings, Overrides, TopicConfig},
@@ -33,6 +36,8 @@ pub struct State {
     started_with: Arc<BrokerConfig>,
     /// Whether settings are only taken down: a log is being read.
     settles_later: bool,
+    /// Whether committed records are being applied, which this node's settings must not refuse.
+    tolerates_conflicts: bool,
 }
 
 impl State {
@@ -41,7 +46,20 @@ impl State {
     pub fn new(broker: Arc<BrokerConfig>) -> Self {
         let mut image = Image::empty();
         image.set_config(broker.clone(), Arc::default());
-        Self { image, started_with: broker, settles_later: false }
+        Self { image, started_with: broker, settles_later: false, tolerates_conflicts: false }
+    }
+
+    /// The settings that this node was started with.
+    pub(super) fn started_with(&self) -> Arc<BrokerConfig> {
+        self.started_with.clone()
+    }
+
+    /// Runs `change` so that settings which contradict this node's own are reported and ignored.
+    pub(super) fn tolerating_conflicts<T>(&mut self, change: impl FnOnce(&mut Self) -> T) -> T {
+        self.tolerates_conflicts = true;
+        let result = change(self);
+        self.tolerates_conflicts = false;
+        result
     }
 
     /// The image as it is now.
@@ -167,10 +185,7 @@ impl State {
                     overrides: overrides.clone(),
                 })
             }
-            Record::TopicRemoved(id) => match self.image.remove(*id) {
-                true => Ok(()),
-                false => Err(corrupt(format!("the metadata log deletes the unknown topic {id}"))),
-            },
+            Record::TopicRemoved(id) => self.remove_topic(*id),
             Record::PartitionsAdded { id, partitions } => {
                 let mut topic = self.topic(*id)?;
                 topic.partitions.extend_from_slice(partitions);
@@ -187,20 +202,18 @@ impl State {
                 self.image.put_directory(directory.clone());
                 Ok(())
             }
-            Record::DirectoryRemoved(id) => match self.image.remove_directory(id) {
-                true => Ok(()),
-                false => {
-                    Err(corrupt(format!("the metadata log removes the unknown directory {id}")))
-                }
-            },
+            Record::DirectoryRemoved(id) => self.remove_directory(id),
+            Record::BrokerChanged(broker) => self.set_broker(broker.node, Some(broker)),
+            Record::BrokerRemoved(node) => self.set_broker(*node, None),
             Record::QuotasChanged { entity, values } => self.set_quotas(entity, *values),
             Record::FeatureLevelChanged { feature, level } => {
                 self.image.set_feature_level(*feature, *level);
                 Ok(())
             }
             Record::PartitionChanged { id, partition, state } => {
-                self.change_partition(*id, *partition, state)
+                self.change_partitions(*id, &[(*partition, state.clone())])
             }
+            Record::PartitionsChanged { id, changes } => self.change_partitions(*id, changes),
             Record::BrokerConfigChanged { node, overrides } => self.change_broker(*node, overrides),
             Record::GroupConfigChanged { group, overrides } => {
                 self.image.set_group(group, overrides.clone());
@@ -232,7 +245,19 @@ impl State {
         let of = |node: Option<NodeId>| changed.get(&node).cloned().unwrap_or_default();
         let dynamic = DynamicSettings { all: of(None), own: of(Some(self.image.node_id())) };
         let config = self.started_with.with_dynamic(dynamic);
-        config.map_err(|error| Error::new(Kind::Invalid, error.to_string()))
+        config.or_else(|error| {
+            self.refuse_conflict(&error.to_string())?;
+            Ok(self.broker().clone())
+        })
+    }
+
+    fn refuse_conflict(&self, message: &str) -> Result<()> {
+        if !self.tolerates_conflicts {
+            return Err(Error::new(Kind::Invalid, message));
+        }
+        crate::notice!(error: "millrace: {message}; the cluster's settings conflict with this \
+                               node's; give all nodes the same defaults");
+        Ok(())
     }
 
     /// Gives each topic the settings that follow from its own and the broker's.
@@ -260,35 +285,44 @@ impl State {
         Ok(())
     }
 
-    fn change_partition(
-        &mut self,
-        id: TopicId,
-        partition: u32,
-        state: &PartitionState,
-    ) -> Result<()> {
+    fn remove_topic(&mut self, id: TopicId) -> Result<()> {
+        let unknown = || corrupt(format!("the metadata log deletes the unknown topic {id}"));
+        self.image.remove(id).then_some(()).ok_or_else(unknown)
+    }
+
+    fn remove_directory(&mut self, id: &str) -> Result<()> {
+        let unknown = || corrupt(format!("the metadata log removes the unknown directory {id}"));
+        self.image.remove_directory(id).then_some(()).ok_or_else(unknown)
+    }
+
+    fn set_broker(&mut self, node: NodeId, registration: Option<&Registration>) -> Result<()> {
+        if !self.image.is_replicated() {
+            return Err(corrupt("the metadata log of a single node registers a broker".to_owned()));
+        }
+        self.image.set_broker(node, registration.cloned());
+        Ok(())
+    }
+
+    fn change_partitions(&mut self, id: TopicId, changes: &[(u32, PartitionState)]) -> Result<()> {
         let mut topic = self.topic(id)?;
-        let slot = usize::try_from(partition).ok();
-        match slot.and_then(|at| topic.partitions.get_mut(at)) {
-            Some(old) if old.leader_epoch <= state.leader_epoch => old.clone_from(state),
-            Some(_) => {
-                return Err(corrupt(format!(
-                    "the metadata log lowers the leader epoch of {id}-{partition}"
-                )));
+        for (partition, state) in changes {
+            let wrong = |what: &str| corrupt(format!("the metadata log {what} {id}-{partition}"));
+            let old = topic.partitions.get_mut(*partition as usize);
+            let old = old.ok_or_else(|| wrong("changes the unknown partition"))?;
+            if state.leader_epoch < old.leader_epoch || state.partition_epoch < old.partition_epoch
+            {
+                return Err(wrong("lowers the leader epoch of"));
             }
-            None => {
-                return Err(corrupt(format!(
-                    "the metadata log changes the unknown partition {id}-{partition}"
-                )));
-            }
+            old.clone_from(state);
         }
         self.put(topic)
     }
 
     fn format(&mut self, level: u16) -> Result<()> {
-        if level > FORMAT_LEVEL {
+        if level > CLUSTER_FORMAT_LEVEL {
             let message = format!(
                 "the metadata has format level {level}, but this release supports only up to \
-                 {FORMAT_LEVEL}; run the newer release that wrote it"
+                 {CLUSTER_FORMAT_LEVEL}; run the newer release that wrote it"
             );
             return Err(Error::new(Kind::Invalid, message));
         }
@@ -326,8 +360,10 @@ impl State {
         if overrides.is_empty() || self.settles_later {
             return Ok(self.broker().topic_defaults.clone());
         }
-        TopicConfig::resolve(self.broker(), overrides).map(Arc::new).map_err(|error| {
-            Error::new(Kind::Invalid, format!("invalid settings for topic {topic}: {error}"))
+        TopicConfig::resolve(self.broker(), overrides).map(Arc::new).or_else(|error| {
+            self.refuse_conflict(&format!("invalid settings for topic {topic}: {error}"))?;
+            let neutral = TopicConfig::resolve(&BrokerConfig::default(), overrides);
+            Ok(neutral.map_or_else(|_| self.broker().topic_defaults.clone(), Arc::new))
         })
     }
 }

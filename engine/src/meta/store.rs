@@ -75,6 +75,11 @@ impl Store {
         Ok(!logs.is_empty() || !snapshots.is_empty())
     }
 
+    /// The directory of the log.
+    pub fn directory(&self) -> &Path {
+        &self.dir
+    }
+
     /// Makes an empty log in `data_dir`, on the file system of this health.
     pub fn create(data_dir: &Path, health: &DiskHealth) -> Result<Self> {
         let dir = data_dir.join(DIRECTORY);

@@ -1,7 +1,7 @@
 //! The one writer of the metadata log, on a thread of its own.
 //!
 //! Owns the order of things: plan, write and flush, publish the image, answer. Commands that wait
-//! together are committed by one flush. A quorum will replace this thread behind [`MetaHandle`].
+//! together are committed by one flush. In a cluster, [`MetaHandle`] leads to the quorum instead.
 //!
 //! Invariant: an image is published only when its records are durable, and a command is answered
 //! only when an image that holds its records is published. But for want of room, a failed write or
@@ -44,6 +44,9 @@ pub type Done = Box<dyn FnOnce(std::result::Result<Outcome, Refusal>) + Send>;
 /// Takes each new image, in order, on the writer's thread; it must not block.
 pub type Publish = Box<dyn Fn(Arc<Image>) + Send>;
 
+/// Gives a command to the quorum of a cluster; it must not block.
+pub type Forward = Arc<dyn Fn(Submission) + Send + Sync>;
+
 /// The monotonic clock, in nanoseconds.
 pub(super) type Now = Box<dyn Fn() -> u64 + Send>;
 
@@ -61,16 +64,27 @@ pub(super) trait Journal {
 /// Sends commands to the writer; cheap to clone, from any thread.
 #[derive(Clone)]
 pub struct MetaHandle {
+    destination: Destination,
+    held_bytes: Arc<AtomicUsize>,
+    directories: Arc<Directories>,
+}
+
+#[derive(Clone)]
+enum Destination {
+    Thread(WriterThread),
+    Quorum(Forward),
+}
+
+#[derive(Clone)]
+struct WriterThread {
     sender: Sender<Message>,
     queue: Arc<Queue>,
-    held_bytes: Arc<AtomicUsize>,
     thread: Arc<Mutex<Option<JoinHandle<()>>>>,
-    directories: Arc<Directories>,
 }
 
 impl fmt::Debug for MetaHandle {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "MetaHandle({} commands wait)", self.sender.len())
+        write!(out, "MetaHandle({} bytes wait)", self.held_bytes.load(Ordering::SeqCst))
     }
 }
 
@@ -105,7 +119,7 @@ enum Message {
 }
 
 /// A command whose sender waits. Dropped without an answer, it answers that the writer stopped.
-struct Submission {
+pub struct Submission {
     command: Command,
     /// When the sender stops waiting, on the monotonic clock.
     deadline_ns: Option<u64>,
@@ -115,7 +129,28 @@ struct Submission {
 }
 
 impl Submission {
-    fn answer(mut self, answer: std::result::Result<Outcome, Refusal>) {
+    /// A command for a quorum that runs on the calling thread.
+    #[must_use]
+    pub fn new(command: Command, deadline_ns: Option<u64>, done: Done) -> Self {
+        Self { command, deadline_ns, done: Some(done), held: None }
+    }
+
+    pub(crate) fn command(&self) -> &Command {
+        &self.command
+    }
+
+    /// The sender's deadline, which becomes `default_ns` if it has none.
+    pub(crate) fn deadline_or(&mut self, default_ns: u64) -> u64 {
+        *self.deadline_ns.get_or_insert(default_ns)
+    }
+
+    /// Answers that too many commands wait.
+    pub fn refuse_as_busy(self) {
+        let message = "Too many metadata changes are queued. Try again later.";
+        self.answer(Err(Refusal::Busy(message.to_owned())));
+    }
+
+    pub(crate) fn answer(mut self, answer: std::result::Result<Outcome, Refusal>) {
         let done = self.done.take();
         // Its memory is free before its sender goes on.
         drop(self);
@@ -166,22 +201,26 @@ impl MetaHandle {
     pub fn submit(&self, command: Command, deadline_ns: Option<u64>, done: Done) {
         let held = Held::take(&self.held_bytes, command.held_bytes());
         let submission = Submission { command, deadline_ns, done: Some(done), held };
-        let refuse = |submission: Submission| {
-            let message = "Too many metadata changes are queued. Try again later.";
-            submission.answer(Err(Refusal::Busy(message.to_owned())));
+        let writer = match &self.destination {
+            _ if submission.held.is_none() => return submission.refuse_as_busy(),
+            Destination::Quorum(forward) => return forward(submission),
+            Destination::Thread(writer) => writer,
         };
-        if submission.held.is_none() {
-            return refuse(submission);
-        }
-        match self.sender.try_send(Message::Submit(submission)) {
+        match writer.sender.try_send(Message::Submit(submission)) {
             Ok(()) => {}
-            Err(TrySendError::Full(Message::Submit(submission))) => refuse(submission),
+            Err(TrySendError::Full(Message::Submit(submission))) => submission.refuse_as_busy(),
             // Dropping the submission answers it.
             Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {}
         }
-        if self.queue.ended.load(Ordering::SeqCst) {
-            self.queue.refuse_all();
+        if writer.queue.ended.load(Ordering::SeqCst) {
+            writer.queue.refuse_all();
         }
+    }
+
+    /// A handle whose commands go to the quorum of a cluster.
+    pub(super) fn forwarding(directories: Directories, forward: Forward) -> Self {
+        let destination = Destination::Quorum(forward);
+        Self { destination, held_bytes: Arc::default(), directories: Arc::new(directories) }
     }
 
     /// [`MetaHandle::submit`] for a thread that can wait for the answer.
@@ -208,11 +247,12 @@ impl MetaHandle {
     /// Answers the commands that wait, flushes, and ends the thread; returns when it has ended.
     /// Later commands are refused. A second call does nothing.
     pub fn stop(&self) {
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Destination::Thread(writer) = &self.destination else { return };
+        let thread = writer.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some(thread) = thread else { return };
         // Where the queue is full, the writer makes room. Where the thread has ended by itself,
         // nobody reads this, and there is room, since the end emptied the queue.
-        drop(self.sender.send(Message::Stop));
+        drop(writer.sender.send(Message::Stop));
         drop(thread.join());
     }
 }
@@ -256,11 +296,10 @@ pub(super) fn run<J: Journal + Send + 'static, H: Send + 'static>(
     });
     let thread =
         thread.map_err(|error| Error::from_io("cannot start the metadata thread", &error))?;
+    let thread = Arc::new(Mutex::new(Some(thread)));
     Ok(MetaHandle {
-        sender,
-        queue,
+        destination: Destination::Thread(WriterThread { sender, queue, thread }),
         held_bytes: Arc::default(),
-        thread: Arc::new(Mutex::new(Some(thread))),
         directories: Arc::new(directories),
     })
 }

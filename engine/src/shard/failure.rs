@@ -34,10 +34,14 @@ pub enum Failure {
     /// The batch got its offsets, and then its write or fsync failed. It may still appear in the
     /// log, once the disk has free space or after a restart.
     PossiblyStored,
+    /// Fewer than `min.insync.replicas` are in sync; nothing was appended.
+    NotEnoughReplicas,
+    /// The batch was appended, and then the in-sync replicas fell below the minimum.
+    NotEnoughReplicasAfterAppend,
 }
 
 impl Failure {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 15] = [
         Self::NotOwner,
         Self::OffsetOutOfRange,
         Self::FencedLeaderEpoch,
@@ -51,6 +55,8 @@ impl Failure {
         Self::Invalid,
         Self::Busy,
         Self::PossiblyStored,
+        Self::NotEnoughReplicas,
+        Self::NotEnoughReplicasAfterAppend,
     ];
 
     /// The code of an outcome: 0 for success.

@@ -3,6 +3,7 @@
 //! - `api`: the operations that request handlers call, such as produce and fetch.
 //! - `groups`: the group coordinators of this shard, and the routing of group requests to them.
 //! - `partition`: one open partition, with the requests that wait for it.
+//! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
 //! - `lifecycle`: startup, shutdown, and opening and deleting partitions as the metadata changes.
 //! - `directories`: finding, placing and moving partition directories.
 //! - `background`: retention, compaction, scrubbing and retries.
@@ -22,12 +23,13 @@ mod groups;
 mod lifecycle;
 mod messaging;
 mod partition;
+mod replication;
 mod sync;
 #[cfg(test)]
 mod tests;
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     collections::{BTreeSet, HashMap, VecDeque},
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     path::PathBuf,
@@ -40,6 +42,7 @@ pub use self::{
     lifecycle::{offline::OfflinePartitions, recovered::Recovered},
     messaging::{frame, message},
     partition::Produced,
+    replication::{ControllerRequests, Replication},
     sync::{join, signal},
 };
 pub use crate::log::ActiveProducer;
@@ -53,6 +56,7 @@ use self::{
     message::Message,
     messaging::pending::Pending,
     partition::{Partition, stalled::StalledMemory},
+    replication::Replicator,
     signal::Signal,
 };
 use crate::{
@@ -152,6 +156,10 @@ enum PendingRequest {
     Query(Slot<query::QueryResponse>),
 }
 
+/// The open partitions. The hash has no random key, so that a simulation is repeatable.
+type PartitionTable<E> =
+    HashMap<TopicPartition, Rc<Partition<E>>, BuildHasherDefault<DefaultHasher>>;
+
 struct Inner<E: Env> {
     id: ShardId,
     count: u16,
@@ -161,7 +169,9 @@ struct Inner<E: Env> {
     directories: Vec<LogDirectory<E>>,
     at_start: AtStart,
     image: RefCell<Arc<Image>>,
-    partitions: RefCell<HashMap<TopicPartition, Rc<Partition<E>>>>,
+    partitions: RefCell<PartitionTable<E>>,
+    /// Set at the start of a cluster member.
+    replicator: OnceCell<Replicator<E>>,
     pending_requests: RefCell<Pending<PendingRequest>>,
     watches: RefCell<HashMap<u64, Rc<Signal>>>,
     last_watch: Cell<u64>,
@@ -234,7 +244,10 @@ impl<E: Env> Shard<E> {
     /// shards, so that one busy topic uses every core; topics start at different ones.
     #[must_use]
     pub fn owner(&self, partition: TopicPartition) -> ShardId {
-        owner_of(partition, self.inner.count)
+        match self.inner.replicator.get() {
+            Some(_) => owner_in_cluster(partition, self.inner.count),
+            None => owner_of(partition, self.inner.count),
+        }
     }
 
     /// Counts partitions that open in the log directory `at`, or close.
@@ -263,6 +276,13 @@ impl<E: Env> Shard<E> {
         self.inner.partitions.borrow().get(&partition).cloned()
     }
 
+    /// The log of an open partition, for a simulator's checks.
+    #[cfg(feature = "fake-io")]
+    #[must_use]
+    pub fn log_of(&self, partition: TopicPartition) -> Option<Rc<crate::log::Log<E>>> {
+        self.find(partition).map(|found| found.log())
+    }
+
     /// Whether the owner of `partition`, whichever shard it is, could not open it.
     #[must_use]
     pub fn is_offline(&self, partition: TopicPartition) -> bool {
@@ -282,6 +302,17 @@ fn owner_of(partition: TopicPartition, count: u16) -> ShardId {
     assert!(count > 0, "there is a shard");
     let shard = (hash % u64::from(count) + index) % u64::from(count);
     ShardId(u16::try_from(shard).expect("a shard number is below the count"))
+}
+
+/// The shard that owns `partition` on a cluster member with `count` shards. Other nodes compute
+/// this too, so it is part of the peer protocol. Each round over the shards starts one further:
+/// a broker that leads every `count`th partition would otherwise lead them all on one shard.
+#[must_use]
+pub fn owner_in_cluster(partition: TopicPartition, count: u16) -> ShardId {
+    let [low, high, ..] = partition.topic.0;
+    let (first, count) = (u64::from(u16::from_le_bytes([low, high])), u64::from(count));
+    let index = u64::from(partition.partition.0.unsigned_abs());
+    ShardId(u16::try_from((first + index + index / count) % count).expect("it is below the count"))
 }
 
 fn key_of(partition: TopicPartition) -> PartitionKey {

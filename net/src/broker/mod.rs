@@ -5,6 +5,8 @@
 //! start is one line that says what to do.
 
 mod accept;
+mod control;
+mod member;
 mod resources;
 mod route;
 mod shard;
@@ -21,6 +23,7 @@ use std::{
 };
 
 use millrace_engine::{
+    cluster::SharedStatus,
     config::{BrokerConfig, QuotaConfig},
     error::{Error, Kind, Result},
     io::{
@@ -39,13 +42,18 @@ use millrace_engine::{
 };
 
 pub use self::resources::Resources;
-use self::route::Route;
+use self::{
+    control::{Control, ControlLink},
+    route::Route,
+};
 use crate::{admin, handler::Nodes};
 
 /// What every shard is started from.
 struct Plan {
     config: Arc<BrokerConfig>,
     meta: MetaHandle,
+    /// In a cluster: the way to the control thread, and what it knows of the quorum.
+    member: Option<(ControlLink, SharedStatus)>,
     image: Arc<Image>,
     published: Arc<AtomicU64>,
     nodes: Arc<Nodes>,
@@ -79,9 +87,9 @@ struct Ready {
 
 /// A running broker.
 pub struct Running {
-    plan: Arc<Plan>,
-    shards: Shards<Message>,
-    meta: MetaHandle,
+    /// `None` on a node that is only a controller.
+    broker: Option<(Arc<Plan>, Shards<Message>)>,
+    control: Option<Control>,
     addresses: Vec<SocketAddr>,
     metrics: Option<admin::Server>,
     summary: String,
@@ -98,19 +106,35 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let sockets = sockets::bind(&config, options.shards)?;
     let metrics_socket = sockets::bind_metrics(&config)?;
     let addresses: Vec<_> = sockets.iter().flatten().map(Listener::local_address).collect();
-    let route = Arc::<Route<Arc<Image>>>::default();
-    let published = Arc::<AtomicU64>::default();
-    let publish = publisher(route.clone(), published.clone());
+    let (route, published) = (Arc::<Route<Arc<Image>>>::default(), Arc::<AtomicU64>::default());
     let health = DiskHealth::of_directories(&config.log_dirs)?;
-    let (meta, image) = writer::start(config.clone(), &health[0], publish)?;
-    let nodes = sockets::nodes(&config, image.node_id(), &sockets);
-    let nodes = nodes.inspect_err(|_| meta.stop())?;
-    published.store(image.version(), Ordering::Release);
+    let setup = member::prepare(&config, &health[0], &sockets, options.shards, &published)?;
+    let mut running =
+        Running { broker: None, control: None, addresses, metrics: None, summary: String::new() };
+    let (meta, image, member) = match setup {
+        None => {
+            let publish = publisher(route.clone(), published.clone());
+            let (meta, image) = writer::start(config.clone(), &health[0], publish)?;
+            (meta, image, None)
+        }
+        Some(setup) => {
+            let (status, address) = (setup.options.status.clone(), setup.options.address.clone());
+            let (control, image) = Control::start(setup)?;
+            let control = running.control.insert(control);
+            if !config.cluster.is_broker {
+                running.summary = format!("ready on {address} (controller){}", membership(&image));
+                return Ok(running);
+            }
+            (control.meta_handle(), image, Some((control.link(), status)))
+        }
+    };
+    published.fetch_max(image.version(), Ordering::AcqRel);
     for line in image.config().dynamic_warnings() {
         millrace_engine::notice!("millrace: {line}");
     }
     let (ready_sender, ready) = mpsc::sync_channel(options.shards);
-    let plan = Arc::new(Plan {
+    let nodes = sockets::nodes(&config, image.node_id(), &sockets);
+    let plan = nodes.map(|nodes| Plan {
         nodes: Arc::new(nodes),
         health,
         memory_scale: options.memory_scale,
@@ -118,6 +142,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         quotas: quota_settings(&config.quotas),
         config,
         meta: meta.clone(),
+        member,
         image,
         published,
         sockets: Mutex::new(sockets),
@@ -125,29 +150,10 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         unclean: Mutex::new(None),
         hops: AtomicU64::new(0),
     });
-    let shard_plan = plan.clone();
-    let shards = run_shards(&options, move |context| shard::run(context, shard_plan.clone()))
-        .inspect_err(|_| meta.stop())?;
-    let remote = shards.remote();
-    route.open(Box::new(move |image| give_to_all(&remote, &image)));
-    let started = wait_ready(&ready, options.shards)
-        .and_then(|ready| Ok((serve_metrics(metrics_socket, &ready.metrics)?, ready)));
-    let (metrics, ready) = match started {
-        Ok(started) => started,
-        Err(error) => {
-            stop_shards(&shards.remote());
-            let _ = shards.join();
-            meta.stop();
-            return Err(error);
-        }
-    };
-    if let Some(line) = ready.recovered.summary() {
-        millrace_engine::notice!("millrace: {line}");
+    match plan.and_then(|plan| running.serve(plan, &options, &route, &ready, metrics_socket)) {
+        Ok(()) => Ok(running),
+        Err(error) => Err(running.abort(&meta, error)),
     }
-    let mut summary = summarize(&plan, &addresses, options.shards, &ready.disks);
-    summary
-        .extend(metrics.iter().map(|it| format!(", metrics on http://{}/metrics", it.address())));
-    Ok(Running { plan, shards, meta, addresses, metrics, summary })
 }
 
 fn serve_metrics(
@@ -175,6 +181,47 @@ fn prepare_directories(config: &BrokerConfig) -> Result<()> {
 }
 
 impl Running {
+    /// Starts the shards, and returns when they serve.
+    fn serve(
+        &mut self,
+        plan: Plan,
+        options: &RuntimeOptions,
+        route: &Route<Arc<Image>>,
+        reports: &mpsc::Receiver<Result<Ready>>,
+        metrics_socket: Option<TcpListener>,
+    ) -> Result<()> {
+        let plan = Arc::new(plan);
+        let shard_plan = plan.clone();
+        let shards = run_shards(options, move |context| shard::run(context, shard_plan.clone()))?;
+        let remote = shards.remote();
+        self.broker = Some((plan.clone(), shards));
+        match &self.control {
+            Some(control) => control.attach(remote),
+            None => route.open(Box::new(move |image| give_to_all(&remote, &image))),
+        }
+        let ready = wait_ready(reports, options.shards)?;
+        self.metrics = serve_metrics(metrics_socket, &ready.metrics)?;
+        self.control.as_ref().map_or(Ok(()), Control::go_online)?;
+        if let Some(line) = ready.recovered.summary() {
+            millrace_engine::notice!("millrace: {line}");
+        }
+        self.summary = summarize(&plan, &self.addresses, options.shards, &ready.disks);
+        let page = |it: &admin::Server| format!(", metrics on http://{}/metrics", it.address());
+        self.summary.extend(self.metrics.iter().map(page));
+        self.summary.push_str(&membership(&plan.image));
+        Ok(())
+    }
+
+    /// Stops what has been started, and returns `error`.
+    fn abort(self, meta: &MetaHandle, error: Error) -> Error {
+        if let Some((_, shards)) = self.broker {
+            stop_shards(&shards.remote());
+            let _ = shards.join();
+        }
+        meta.stop();
+        self.control.and_then(|control| control.end().err()).unwrap_or(error)
+    }
+
     /// One line: addresses, what the shards are to clients, how many there are, data directories
     /// with the disk path in use, durability mode, the page of metrics if there is one.
     #[must_use]
@@ -195,10 +242,15 @@ impl Running {
         self.metrics.as_ref().map(admin::Server::address)
     }
 
-    /// Asks every shard to stop; [`Running::wait`] returns when they have.
+    /// Asks every shard to stop; [`Running::wait`] returns when they have. A member of a cluster
+    /// first hands its partitions over to other brokers.
     pub fn stopper(&self) -> impl Fn() + Send + 'static {
-        let remote = self.shards.remote();
-        move || stop_shards(&remote)
+        let remote = self.broker.as_ref().map(|(_, shards)| shards.remote());
+        let control = self.control.as_ref().map(Control::link);
+        move || match &control {
+            Some(control) => control.leave(),
+            None => remote.iter().for_each(stop_shards),
+        }
     }
 
     /// Waits until the broker has stopped; every log is flushed and marked clean then. Returns how
@@ -207,11 +259,23 @@ impl Running {
     /// # Errors
     /// The first thing that kept a shard or the metadata log from a clean stop.
     pub fn wait(self) -> Result<u64> {
-        let outcome = self.shards.join();
-        self.meta.stop();
-        let unclean = self.plan.unclean.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Some((plan, shards)) = self.broker else {
+            return self.control.map_or(Ok(()), Control::wait).map(|()| 0);
+        };
+        let outcome = shards.join();
+        plan.meta.stop();
+        self.control.map_or(Ok(()), Control::end)?;
+        let unclean = plan.unclean.lock().unwrap_or_else(PoisonError::into_inner).take();
         unclean.map_or(outcome, Err)?;
-        Ok(self.plan.hops.load(Ordering::Acquire))
+        Ok(plan.hops.load(Ordering::Acquire))
+    }
+}
+
+/// What the ready line adds on a member of a cluster.
+fn membership(image: &Image) -> String {
+    match image.is_replicated() {
+        true => format!(", node {} of cluster {}", image.node_id().0, image.cluster_id()),
+        false => String::new(),
     }
 }
 

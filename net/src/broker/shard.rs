@@ -96,7 +96,7 @@ async fn open(
         let (env, pool) = (&context.env, &context.pool);
         directories.push(LogDirectory::new(env, pool, path.clone(), disk, health.clone()));
     }
-    let shard = Shard::start(Parts {
+    let parts = Parts {
         id: context.id,
         count: u16::try_from(context.count).expect("shards are bounded"),
         env: context.env,
@@ -108,8 +108,12 @@ async fn open(
         image: plan.image.clone(),
         groups: plan.config.groups.coordinator,
         quotas: plan.quotas,
-    })
-    .await;
+    };
+    let shard = match &plan.member {
+        Some((control, _)) => Box::pin(Shard::start_replicated(parts, control.replication())).await,
+        None => Shard::start(parts).await,
+    };
+    race(shard.faults_reported(), shard.stopped()).await;
     Ok((shard, disks))
 }
 
@@ -143,6 +147,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>) -> Broker {
         shard,
         meta: plan.meta.clone(),
         published: plan.published.clone(),
+        quorum: plan.member.as_ref().map(|(_, status)| status.clone()),
         config: config.clone(),
         settings,
         encoder: RefCell::new(Encoder::for_answers(responses)),

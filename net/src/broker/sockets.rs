@@ -9,6 +9,7 @@ use millrace_engine::{
     config::BrokerConfig,
     error::{Error, Kind, Result},
     io::{net::Listener, probe},
+    meta::Endpoint,
     types::NodeId,
 };
 
@@ -48,6 +49,23 @@ pub(super) fn nodes(
 ) -> Result<Nodes> {
     let nodes = (0..).zip(sockets).map(|(node, sockets)| advertised(config, node, sockets));
     Nodes::new(host, nodes.collect::<Result<_>>()?)
+}
+
+/// The same as a registration has it.
+pub(super) fn endpoints(
+    config: &BrokerConfig,
+    sockets: &[Vec<Listener>],
+) -> Result<Vec<Vec<Endpoint>>> {
+    let endpoint = |Advertised { listener, host, port }| Endpoint { listener, host, port };
+    let of_node = |(node, sockets): (u16, &Vec<Listener>)| {
+        Ok(advertised(config, node, sockets)?.into_iter().map(endpoint).collect())
+    };
+    (0..).zip(sockets).map(of_node).collect()
+}
+
+/// Listens for the other nodes of a cluster.
+pub(super) fn bind_peers(config: &BrokerConfig, (host, port): &(String, u16)) -> Result<Listener> {
+    bind_one(host, *port, config.socket_listen_backlog_size)
 }
 
 /// What clients are told; a listener on port 0 advertises the port that the system chose.

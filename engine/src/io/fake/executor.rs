@@ -50,6 +50,8 @@ pub(super) struct World {
     ready: Ready,
     timers: RefCell<BTreeMap<(u64, u64), Waker>>,
     pub(super) operations: RefCell<Vec<Box<dyn FnOnce()>>>,
+    /// How many more of them may complete.
+    operations_left: Cell<usize>,
 }
 
 impl World {
@@ -78,6 +80,7 @@ impl World {
         self.tasks.borrow_mut().extend(self.spawned.borrow_mut().drain(..));
         self.now_ns.set(self.now_ns.get() + 1_000);
         let (ready, operations) = (self.lock_ready().len(), self.operations.borrow().len());
+        let operations = if self.operations_left.get() == 0 { 0 } else { operations };
         let due = self.timers.borrow().first_key_value().map(|(key, _)| key.0);
         let due = usize::from(due.is_some_and(|at_ns| at_ns <= self.now_ns.get()));
         if ready + operations + due == 0 {
@@ -91,6 +94,7 @@ impl World {
             self.poll(id);
         } else {
             let operation = self.operations.borrow_mut().swap_remove(choice - ready);
+            self.operations_left.set(self.operations_left.get() - 1);
             operation();
         }
         true
@@ -144,6 +148,7 @@ impl Sim {
             ready: Arc::default(),
             timers: RefCell::default(),
             operations: RefCell::default(),
+            operations_left: Cell::new(usize::MAX),
         });
         Self { disk: disk(world.clone()), world }
     }
@@ -199,6 +204,19 @@ impl Sim {
             }
         }
         self.world.now_ns.set(self.world.now_ns.get().max(until_ns));
+    }
+
+    /// As [`Sim::advance`] on a slow disk, which completes at most so many operations meanwhile.
+    pub fn advance_slowly(&self, duration: Duration, operations: usize) {
+        self.world.operations_left.set(operations);
+        self.advance(duration);
+        self.world.operations_left.set(usize::MAX);
+    }
+
+    /// Lets time pass in which nothing runs, as in a process that is stopped.
+    pub fn stall(&self, duration: Duration) {
+        let passed = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
+        self.world.now_ns.set(self.world.now_ns.get().saturating_add(passed));
     }
 
     /// How many operations of the disks have been asked for and have not happened.

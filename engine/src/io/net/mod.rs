@@ -5,12 +5,14 @@
 //! other connection.
 
 mod listener;
+mod peer;
 mod poller;
 mod stream;
 
 pub(super) use self::listener::Acceptors;
 pub use self::{
     listener::{Accepted, Listener, remedy},
+    peer::TcpNetwork,
     poller::{Poller, wait_readable},
     stream::Stream,
 };

@@ -126,6 +126,14 @@ impl Ring {
         })
     }
 
+    /// Completes when one of the poll `events` occurs on a socket.
+    pub(in crate::io) fn poll_socket(self: &Rc<Self>, fd: &Arc<OwnedFd>, events: i16) -> Op {
+        self.start(|hold| {
+            hold.fd = Some(fd.clone());
+            opcode::PollAdd::new(Fd(fd.as_raw_fd()), events.cast_unsigned().into()).build()
+        })
+    }
+
     /// Takes the count of an eventfd, which outlives the ring's operations, once it is not 0.
     pub(super) fn read_count(self: &Rc<Self>, eventfd: &impl AsRawFd) -> Op {
         self.start(|hold| {

@@ -202,6 +202,25 @@ pub fn remove_later<E: Env>(volume: &Volume<E>, target: PathBuf) {
 /// Deletes the whole log: no append is taken any more, and its directory is given up once no task
 /// of the log can name a file in it, since the next log of that name may be there at once.
 pub(crate) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+    stop_all_tasks(shared).await;
+    let deleted = delete_directory(&shared.volume, &shared.dir).await;
+    deleted.map_err(|error| Error::from_io(&shared.dir.display().to_string(), &error))
+}
+
+/// As [`delete`], but the files stay, in a directory whose name ends in `-corrupt`.
+pub(crate) async fn set_aside<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+    stop_all_tasks(shared).await;
+    let (disk, dir) = (shared.disk(), &shared.dir);
+    let name = dir.file_name().unwrap_or_default().to_string_lossy();
+    let aside = name_aside(&name, &format!(".{:016x}-corrupt", shared.env.next_u64()));
+    let renamed = async {
+        disk.rename(dir, &dir.with_file_name(aside)).await?;
+        disk.sync_dir(dir.parent().unwrap_or(dir)).await
+    };
+    renamed.await.map_err(|error| Error::from_io(&dir.display().to_string(), &error))
+}
+
+async fn stop_all_tasks<E: Env>(shared: &Rc<Shared<E>>) {
     shared.state.borrow_mut().status.mark_deleted();
     let text = format!("{}: the partition was deleted", shared.dir.display());
     shared.fail(Error::new(Kind::NotOwner, text));
@@ -215,8 +234,6 @@ pub(crate) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
         })
         .await;
     abandon(shared);
-    let deleted = delete_directory(&shared.volume, &shared.dir).await;
-    deleted.map_err(|error| Error::from_io(&shared.dir.display().to_string(), &error))
 }
 
 /// Gives all memory of a log back, none of whose tasks is at work: its files are others' now.

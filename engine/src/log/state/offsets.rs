@@ -2,7 +2,7 @@
 //!
 //! Invariant, asserted at every change: `log_start <= last_stable_offset <= high_watermark <=
 //! ack_end <= log_end` and `durable_end <= log_end`. The offsets only move forward. A truncation
-//! replaces them all.
+//! replaces them all, and a replicated log lowers its high watermark once, when it is opened.
 
 use crate::types::Offset;
 
@@ -15,6 +15,8 @@ pub struct LogOffsets {
     ack_end: Offset,
     durable_end: Offset,
     log_end: Offset,
+    /// How far the other replicas let the high watermark rise.
+    commit_limit: Offset,
 }
 
 impl LogOffsets {
@@ -30,6 +32,7 @@ impl LogOffsets {
             ack_end: log_end,
             durable_end: log_end,
             log_end,
+            commit_limit: Offset(i64::MAX),
         };
         offsets.assert_order();
         offsets
@@ -84,12 +87,23 @@ impl LogOffsets {
         self.assert_order();
     }
 
-    /// Moves the acknowledged end, never back, and with it the offsets of a sole replica.
+    /// Moves the acknowledged end, never back, and with it the high watermark up to its limit.
     pub(in crate::log) fn acknowledge(&mut self, ack_end: Offset) {
         self.ack_end = self.ack_end.max(ack_end);
-        self.high_watermark = self.ack_end;
-        self.last_stable_offset = self.ack_end;
+        self.set_commit_limit(self.commit_limit);
+    }
+
+    pub(in crate::log) fn set_commit_limit(&mut self, limit: Offset) {
+        self.commit_limit = limit;
+        self.high_watermark = self.high_watermark.max(self.ack_end.min(limit));
+        self.last_stable_offset = self.high_watermark;
         self.assert_order();
+    }
+
+    /// Takes back what [`LogOffsets::recovered`] assumed about a log that has other replicas.
+    pub(in crate::log) fn hold_high_watermark(&mut self) {
+        self.high_watermark = self.log_start;
+        self.set_commit_limit(self.log_start);
     }
 
     pub(in crate::log) fn set_log_start(&mut self, log_start: Offset) {

@@ -88,7 +88,7 @@ pub(crate) fn append<E: Env>(
 
 /// Starts the tasks that an append gives work to. The caller must not borrow the state.
 #[inline]
-fn wake<E: Env>(shared: &Rc<Shared<E>>) {
+pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>) {
     let (opened, new_producers, needs_check) = {
         let mut state = shared.state.borrow_mut();
         let needs_check = state.tasks.periodic_check.try_enqueue();
@@ -158,7 +158,7 @@ fn append_time(header: &Header, stored_ms: i64) -> i64 {
 }
 
 /// Reserves memory for the batch and, if it is due, starts the next segment.
-fn reserve<E: Env>(
+pub(super) fn reserve<E: Env>(
     shared: &Shared<E>,
     state: &mut State<E>,
     header: &Header,
@@ -183,7 +183,7 @@ fn reserve<E: Env>(
 
 /// Kafka's rule (`LogSegment.shouldRoll`): size, age by record timestamps, full index, or an offset
 /// too far from the base. And those of a recycled file.
-fn is_roll_due<E: Env>(state: &mut State<E>, header: &Header, now_ms: i64) -> bool {
+pub(super) fn is_roll_due<E: Env>(state: &mut State<E>, header: &Header, now_ms: i64) -> bool {
     let settings = state.settings.clone();
     let segment: &Segment<FileOf<E>> = state.active();
     if segment.size == 0 {
@@ -213,9 +213,10 @@ pub(crate) fn roll_segment<E: Env>(state: &mut State<E>, now_ms: i64) {
     state.segments.push_back(Segment::empty(base, origin, now_ms));
 }
 
-fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Chain, now_ms: i64) {
+pub(super) fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Chain, now_ms: i64) {
     let size = header.size_bytes();
-    assert!(header.base_offset == state.offsets.log_end(), "offsets are dense");
+    let is_dense = header.base_offset == state.offsets.log_end();
+    assert!(is_dense || header.base_offset <= state.dense_from, "only compaction leaves gaps");
     assert!(header.last_offset() >= header.base_offset, "a batch holds at least one record");
     let bytes = header.encode();
     assert!(size == bytes.len() + payload.len(), "a checked batch is as long as it says");

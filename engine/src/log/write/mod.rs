@@ -16,5 +16,6 @@ pub(crate) mod preallocate;
 pub(crate) mod producer_limit;
 pub(crate) mod recovery_point;
 pub(crate) mod recycle;
+pub(crate) mod replicate;
 pub(crate) mod seal;
 pub(crate) mod writer;

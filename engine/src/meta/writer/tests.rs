@@ -116,7 +116,7 @@ impl Rig {
 fn commands_that_wait_share_a_flush_and_are_answered_in_order() {
     let rig = rig();
     rig.submit(0, create("first"));
-    while !rig.handle.queue.receiver.is_empty() {
+    while !rig.handle.writer().queue.receiver.is_empty() {
         thread::yield_now();
     }
     for number in 1..=100 {
@@ -182,7 +182,7 @@ fn a_full_queue_and_a_stop_are_answered() {
     let extra = limits::METADATA_COMMANDS_QUEUED + 10;
     let sent = limits::METADATA_COMMANDS_QUEUED + extra;
     rig.submit(0, create("topic-0"));
-    while !rig.handle.queue.receiver.is_empty() {
+    while !rig.handle.writer().queue.receiver.is_empty() {
         thread::yield_now();
     }
     for number in 1..sent {
@@ -248,7 +248,7 @@ fn commands_that_wait_are_bounded_in_bytes() {
 #[test]
 fn a_stop_answers_what_was_sent_behind_it() {
     let rig = rig();
-    rig.handle.sender.send(Message::Stop).expect("runs");
+    rig.handle.writer().sender.send(Message::Stop).expect("runs");
     rig.submit(1, create("late"));
     assert!(matches!(rig.answers.recv().expect("answered").1, Err(Refusal::Stopping(_))));
     rig.handle.stop();
@@ -386,4 +386,11 @@ fn a_node_id_given_first_stays() {
         start(broker(&[("log.dirs", &dir)]), &DiskHealth::new(), silent()).expect("starts");
     assert_eq!(image.node_id(), NodeId(42));
     handle.stop();
+}
+
+impl MetaHandle {
+    fn writer(&self) -> &WriterThread {
+        let Destination::Thread(writer) = &self.destination else { panic!("it has no thread") };
+        writer
+    }
 }

@@ -122,6 +122,17 @@ impl<E: Env> Partition<E> {
             leader_epoch: self.epoch().0,
         };
         match call {
+            _ if !self.leads() => Err(Failure::NotOwner),
+            // KIP-207: an offset must not go back after an election.
+            Call::Latest
+            | Call::LatestStable
+            | Call::AtTimestamp
+            | Call::MaxTimestamp
+            | Call::DeleteRecords
+                if !self.knows_high_watermark() =>
+            {
+                Err(Failure::Busy)
+            }
             Call::Earliest => Ok(CallResponse {
                 leader_epoch: self.log().epoch_at(marks.log_start()).unwrap_or(self.epoch()).0,
                 ..at(marks.log_start())
@@ -170,8 +181,10 @@ impl<E: Env> Partition<E> {
         if to < Offset(0) || to > high_watermark {
             return Err(Failure::OffsetOutOfRange);
         }
-        let _change = self.append_pause.change().await;
+        let change = self.append_pause.change().await;
         let start = self.log().delete_records(to).await.map_err(|e| Failure::from(e.kind()))?;
+        drop(change);
+        self.deleted_everywhere(start).await?;
         Ok(CallResponse { offset: start.0, ..CallResponse::NONE })
     }
 }

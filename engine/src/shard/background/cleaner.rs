@@ -12,6 +12,7 @@ use crate::{
     io::{Env, race},
     limits::{CLEAN_BACKOFF_MIN_MS, CLEAN_BACKOFF_PIECE},
     log::{CleanerLimits, DirtyRatio},
+    replica::Leader,
     shard::{Shard, partition::Partition},
     types::TopicPartition,
 };
@@ -60,6 +61,10 @@ impl<E: Env> Shard<E> {
             }
             // Those before it took their time.
             if partition.log().dirty_ratio(partition.log().guarded_wall_ms()).is_none() {
+                continue;
+            }
+            // A follower that has copied a key must also get its tombstone.
+            if partition.ask_leader(Leader::is_being_copied) == Some(true) {
                 continue;
             }
             match partition.log().compact(limits).await {

@@ -34,6 +34,7 @@ impl<E: Env> Shard<E> {
             let Some(partition) = partition else { continue };
             for damage in partition.log().scrub(bytes_per_second).await {
                 crate::notice!(error: "millrace: scrubbing found corruption: {damage}; {REMEDY}");
+                self.report_damage(&partition, &damage);
             }
             self.inner.env.yield_now().await;
         }

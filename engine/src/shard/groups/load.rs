@@ -57,7 +57,7 @@ pub(super) async fn load<E: Env>(shard: &Shard<E>, partition: TopicPartition) ->
     let coordinator = shard.inner.coordinators.make();
     let (mut loaded, mut next) = (Loaded::new(coordinator), Offset(0));
     loop {
-        let found = shard.find(partition).filter(|_| !shard.is_stopping());
+        let found = shard.find(partition).filter(|it| it.leads() && !shard.is_stopping());
         let found = found.ok_or_else(|| {
             Error::new(Kind::NotOwner, "the partition is no longer open on this shard")
         })?;

@@ -67,7 +67,7 @@ impl<E: Env> Coordinators<E> {
     }
 
     /// Drops them all, as a kill does.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "fake-io"))]
     pub(super) fn forget(&self) {
         self.drivers.take();
     }
@@ -79,8 +79,11 @@ impl<E: Env> Coordinators<E> {
 
     /// The metadata is `image` now. The first one is remembered: offsets that a log holds for
     /// topics made later were committed for others of their names.
+    /// In a cluster, other nodes commit offsets for later topics, so none is remembered.
     pub(super) fn see(&self, image: &Arc<Image>) {
-        self.first_image.get_or_init(|| image.clone());
+        if !image.is_replicated() {
+            self.first_image.get_or_init(|| image.clone());
+        }
     }
 
     fn find(&self, partition: TopicPartition) -> Option<Rc<Driver<E>>> {
@@ -185,6 +188,10 @@ impl<E: Env> Shard<E> {
         {
             slot.fulfil(outcome);
         }
+    }
+
+    pub(super) fn has_coordinator(&self, partition: TopicPartition) -> bool {
+        self.inner.coordinators.find(partition).is_some()
     }
 
     /// Begins to read the coordinator of a partition that has just been opened, if it has one.

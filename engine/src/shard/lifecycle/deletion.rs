@@ -15,13 +15,13 @@ use crate::{
     error::Error,
     io::{Disk, Env},
     limits::REOPEN_ROUND,
-    log::{delete_directory, is_deleted_name, remove_later},
+    log::{delete_directory, inspect::partition_named, is_deleted_name, remove_later},
     meta::Topic,
     shard::{
         Shard,
         directories::{identity, moving::LeftCopy, strays},
     },
-    types::{TopicId, TopicPartition},
+    types::{PartitionIndex, TopicId, TopicPartition},
 };
 
 /// A deleted partition whose directories are still to be given up.
@@ -74,10 +74,26 @@ impl<E: Env> Shard<E> {
         for at in 0..self.inner.directories.len() {
             if let Some(names) = self.remove_deleted(at).await {
                 copies.extend(LeftCopy::among(at, &names));
+                self.delete_unassigned(&names).await;
                 self.set_strays_aside(at, names).await;
             }
         }
         self.remove_copies(copies).await;
+    }
+
+    /// Deletes the replicas among `names` that were reassigned while this node was down.
+    async fn delete_unassigned(&self, names: &[String]) {
+        let image = self.image();
+        for name in names.iter().filter(|_| image.is_replicated()) {
+            let Some((topic, index)) = partition_named(name) else { continue };
+            let Some(topic) = image.topic(topic) else { continue };
+            let state = topic.partition(PartitionIndex(index));
+            if state.is_some_and(|state| !state.replicas.contains(&image.node_id())) {
+                let leftover = Leftover { name: name.clone(), topic: topic.id };
+                let errors = self.delete_directories(&leftover, std::slice::from_ref(name)).await;
+                errors.iter().for_each(|error| report_failure(name, error));
+            }
+        }
     }
 
     /// Looks again where an earlier look was short of something, and for what was renamed alone:

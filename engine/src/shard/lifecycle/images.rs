@@ -41,6 +41,8 @@ pub(in crate::shard) enum Work<E: Env> {
     Image(Arc<Image>),
     /// Partitions that could not be opened or deleted are to be tried again.
     Reopen,
+    /// Followers are to truncate their logs or to start them again.
+    Repair,
     /// A partition goes on in another log directory, where its copy is nearly complete.
     Switch(Rc<Move<E>>),
 }
@@ -102,6 +104,11 @@ impl<E: Env> Shard<E> {
         self.inner.applied.served.everywhere(version).await;
     }
 
+    /// The version of the last image that this shard has applied completely.
+    pub(in crate::shard) fn applied_version(&self) -> u64 {
+        self.inner.applied.served.of(self.id())
+    }
+
     pub(in crate::shard) fn other_retired(&self, shard: ShardId, version: u64) {
         self.inner.applied.retired.set(shard, version);
     }
@@ -125,6 +132,7 @@ impl<E: Env> Shard<E> {
             match next {
                 None => break,
                 Some(Work::Reopen) => self.reopen().await,
+                Some(Work::Repair) => self.repair_all().await,
                 Some(Work::Switch(moving)) => self.switch(&moving).await,
                 Some(Work::Image(image)) => {
                     if let Err(error) = self.apply(image).await {
@@ -150,6 +158,7 @@ impl<E: Env> Shard<E> {
         let gone: Vec<_> = gone.cloned().collect();
         // Whatever a coordinator decides from now on, it has heard of all of them.
         self.forget_committed(&gone);
+        self.start_coordinators();
         for topic in &gone {
             self.retire(topic).await;
         }
@@ -175,6 +184,7 @@ impl<E: Env> Shard<E> {
                 outcome = outcome.and(self.serve(topic).await);
             }
         }
+        self.admit_waiting_followers();
         self.inner.applied.served.set(self.id(), version);
         self.broadcast(&Header::Applied { shard: self.id().0, version });
         outcome
@@ -187,11 +197,22 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    fn owned<'a>(&'a self, topic: &'a Topic) -> impl Iterator<Item = TopicPartition> + 'a {
+    /// The partitions of `topic` that are this shard's if they have a replica on this node.
+    pub(in crate::shard) fn owned<'a>(
+        &'a self,
+        topic: &'a Topic,
+    ) -> impl Iterator<Item = TopicPartition> + 'a {
         let indexes = 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         indexes
             .map(|index| TopicPartition { topic: topic.id, partition: PartitionIndex(index) })
             .filter(|partition| self.owner(*partition) == self.id())
+    }
+
+    fn hosts(&self, topic: &Topic, partition: TopicPartition) -> bool {
+        let own = self.inner.image.borrow().node_id();
+        let state =
+            topic.partition(partition.partition).filter(|_| self.inner.replicator.get().is_some());
+        state.is_none_or(|state| state.replicas.contains(&own))
     }
 
     async fn retire(&self, topic: &Topic) {
@@ -205,6 +226,7 @@ impl<E: Env> Shard<E> {
     /// other; from there on no log touches what is another's.
     async fn open_together(&self, topics: &[&Arc<Topic>]) -> Result<()> {
         let owned = topics.iter().flat_map(|topic| self.owned(topic).map(move |it| (*topic, it)));
+        let owned = owned.filter(|(topic, partition)| self.hosts(topic, *partition));
         let at_once = self.inner.pool.budget_bytes() / OPENING_BUFFER_BYTES;
         let mut outcome = Ok(());
         for round in owned.collect::<Vec<_>>().chunks(at_once.clamp(1, OPENED_AT_ONCE)) {
@@ -227,6 +249,10 @@ impl<E: Env> Shard<E> {
         let mut outcome = Ok(());
         let owned: Vec<_> = self.owned(topic).collect();
         for partition in owned {
+            if !self.hosts(topic, partition) {
+                self.give_up(topic, partition).await;
+                continue;
+            }
             if let Some(found) = self.find(partition) {
                 if let Err(error) = found.log().set_settings(self.settings_of(topic)) {
                     crate::notice!(
@@ -278,9 +304,12 @@ impl<E: Env> Shard<E> {
         let index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
         let epoch = topic.partitions.get(index).map(|state| state.leader_epoch).unwrap_or_default();
         let opened = Partition::new(partition, log, epoch, at, self.clone());
-        let other = self.inner.partitions.borrow_mut().insert(partition, opened);
+        let other = self.inner.partitions.borrow_mut().insert(partition, opened.clone());
         assert!(other.is_none(), "a partition is opened once");
-        self.begin_groups(topic, partition);
+        match opened.is_replicated() {
+            true => self.replica_opened(&opened),
+            false => self.begin_groups(topic, partition),
+        }
         Ok(())
     }
 
@@ -301,6 +330,9 @@ impl<E: Env> Shard<E> {
             self.settings_of(topic),
         )
         .await?;
+        if self.inner.replicator.get().is_some() {
+            log.hold_high_watermark();
+        }
         let mut recovered = self.inner.recovered.get();
         recovered += Recovered::of(&report);
         self.inner.recovered.set(recovered);

@@ -17,7 +17,9 @@ use crate::{
     io::{Env, race},
     limits::{REOPEN_PAUSE_MAX_MS, REOPEN_PAUSE_MIN_MS, REOPEN_ROUND},
     meta::Topic,
-    shard::{OfflinePartitions, Shard, failure::Failure, lifecycle::images::Work},
+    shard::{
+        OfflinePartitions, Shard, failure::Failure, lifecycle::images::Work, replication::FaultKind,
+    },
     types::TopicPartition,
 };
 
@@ -174,6 +176,7 @@ impl<E: Env> Shard<E> {
         match &opened {
             Ok(()) => self.inner.unopened.forget(partition),
             Err(error) => {
+                self.raise_fault(partition, FaultKind::Offline);
                 let noted_before = self.inner.unopened.note(partition, error);
                 if error.kind() == Kind::Corrupt && !noted_before {
                     let name = format!("{}-{}", topic.name, partition.partition.0);

@@ -103,6 +103,7 @@ impl<E: Env> Shard<E> {
 async fn close_remaining<E: Env>(closing: Rc<Closing<E>>) {
     loop {
         let Some(partition) = closing.waiting.borrow_mut().pop() else { return };
+        partition.resign();
         if let Err(error) = partition.log().close().await {
             let mut first = closing.outcome.borrow_mut();
             if first.is_ok() {

@@ -1,7 +1,7 @@
 //! Startup of a shard: builds its state, opens its partitions and starts its mailbox.
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     collections::VecDeque,
     rc::Rc,
 };
@@ -10,12 +10,13 @@ use crate::{
     io::Env,
     limits,
     shard::{
-        Inner, Parts, Shard,
+        Inner, Parts, Replication, Shard,
         api::quotas::Accounts,
         directories::{moving::Moves, placement::AtStart},
         groups::Coordinators,
         lifecycle::{images::Applied, reopen::Unopened},
         partition::stalled::StalledMemory,
+        replication::Replicator,
         sync::signal::Signal,
     },
     types::ShardId,
@@ -32,6 +33,33 @@ impl<E: Env> Shard<E> {
         shard
     }
 
+    /// As [`Shard::start`] on a cluster member. The image must show this incarnation's
+    /// registration, so that it is not older than anything on disk.
+    pub async fn start_replicated(parts: Parts<E>, replication: Replication) -> Self {
+        let shard = Self::open_replicated(parts, replication).await;
+        shard.inner.env.spawn(shard.clone().run_mailbox());
+        shard
+    }
+
+    /// The same without a mailbox, for a simulation with one shard per node.
+    #[cfg(feature = "fake-io")]
+    pub async fn start_simulated(parts: Parts<E>, replication: Replication) -> Self {
+        Self::open_replicated(parts, replication).await
+    }
+
+    async fn open_replicated(parts: Parts<E>, replication: Replication) -> Self {
+        assert!(parts.image.is_replicated(), "a member has the metadata of a cluster");
+        let shard = Self::without_partitions(parts);
+        shard.inner.replicator.get_or_init(|| Replicator::new(replication, shard.image()));
+        #[cfg(feature = "fake-io")]
+        shard.end_with_its_tasks();
+        shard.expect_replicas();
+        shard.open_partitions().await;
+        shard.inner.env.spawn(shard.clone().run_unstall());
+        shard.inner.env.spawn(shard.clone().run_replication());
+        shard
+    }
+
     /// As [`Shard::start`] in a world without other shards, which has no messages to take.
     #[cfg(test)]
     pub(crate) async fn start_alone(parts: Parts<E>) -> Self {
@@ -42,13 +70,14 @@ impl<E: Env> Shard<E> {
     }
 
     /// Has it let go of what holds it in turn, when a simulation kills its tasks.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "fake-io"))]
     pub(in crate::shard) fn end_with_its_tasks(&self) {
         struct ShardGuard<E: Env>(Shard<E>);
         impl<E: Env> Drop for ShardGuard<E> {
             fn drop(&mut self) {
                 self.0.inner.partitions.take();
                 self.0.inner.coordinators.forget();
+                self.0.inner.replicator.get().into_iter().for_each(Replicator::forget);
             }
         }
         let guard = ShardGuard(self.clone());
@@ -88,6 +117,7 @@ impl<E: Env> Shard<E> {
             at_start: AtStart::new(parts.absent, &parts.image),
             image: RefCell::new(parts.image),
             partitions: RefCell::default(),
+            replicator: OnceCell::new(),
             pending_requests: RefCell::default(),
             watches: RefCell::default(),
             last_watch: Cell::new(0),

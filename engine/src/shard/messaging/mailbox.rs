@@ -1,12 +1,13 @@
 //! Receives the messages of a shard in order and dispatches each to its handler.
 
+use std::rc::Rc;
+
 use crate::{
     batch::{self, Accepted},
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, net::Stream},
     shard::{
         Shard,
         groups::Requester,
-        lifecycle::images::Work,
         messaging::{frame::Header, message::Message},
         partition::{Partition, ProduceReply},
         partition_of,
@@ -23,7 +24,8 @@ impl<E: Env> Shard<E> {
                     let header = frame.decode().expect("frames are made in this process");
                     self.take(from, header, payload);
                 }
-                Message::Image(image) => self.queue_work(Work::Image(image)),
+                Message::Image(image) => self.receive_image(image),
+                Message::Follower(socket) => self.serve_follower(Rc::new(Stream::attach(socket))),
                 Message::Connection(arrival) => self.connection_came(arrival),
                 Message::GroupCall { from, token, partition, call } => {
                     self.take_group_call(partition, *call, Requester::There(from, token));

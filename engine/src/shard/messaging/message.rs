@@ -38,6 +38,8 @@ pub enum Message {
     Image(Arc<Image>),
     /// A connection to serve, from the shard that accepted it.
     Connection(Arrival),
+    /// A replication link that a follower has opened, from the control thread.
+    Follower(Accepted),
     /// A request to a group coordinator. It and its response are not frames, because they are off
     /// the hot path.
     GroupCall {

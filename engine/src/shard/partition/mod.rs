@@ -1,10 +1,12 @@
 //! One open partition on its owning shard: its log, and the produce and fetch requests that wait.
 //!
 //! Invariant: producers get their responses in offset order, each after `ack_end` has passed its
-//! batch. None is acknowledged after the log has failed. If the log runs out of disk space, the
+//! batch, or with `acks=all` the high watermark.
+//! None is acknowledged after the log has failed. If the log runs out of disk space, the
 //! batches that it has not written fail, and the others still become durable.
 
 mod append_pause;
+pub(super) mod role;
 pub(super) mod settings;
 pub(super) mod stalled;
 
@@ -16,15 +18,17 @@ use std::{
     rc::Rc,
 };
 
-use self::{append_pause::AppendPause, stalled::Reserved};
+use self::{append_pause::AppendPause, role::Role, stalled::Reserved};
 use crate::{
     batch::Accepted,
+    error::Kind,
     io::Env,
     log::{Appended, ColdRead, Log, LogOffsets, Read},
     shard::{
         Shard,
         api::reads::{Fetched, ReadSpec, Reading},
         failure::Failure,
+        replication::FaultKind,
         sync::join::Slot,
     },
     types::{LeaderEpoch, Offset, ShardId, TopicPartition},
@@ -48,6 +52,9 @@ pub(in crate::shard) enum ProduceReply {
 /// there. Each comes and goes once per fetch, so it is found without a look at the others.
 type Watchers = HashSet<(ShardId, u64), BuildHasherDefault<DefaultHasher>>;
 
+/// Appended batches, each with its end, in the order of their ends.
+type Waiters = RefCell<VecDeque<(Offset, Appended, ProduceReply)>>;
+
 /// A batch to be appended.
 struct Wanted {
     batch: Accepted,
@@ -64,7 +71,11 @@ pub(in crate::shard) struct Partition<E: Env> {
     directory: Cell<usize>,
     pub(in crate::shard) append_pause: AppendPause,
     epoch: Cell<LeaderEpoch>,
-    unanswered: RefCell<VecDeque<(Offset, Appended, ProduceReply)>>,
+    role: RefCell<Role<E>>,
+    /// Batches that wait for this replica's `ack_end`.
+    unanswered: Waiters,
+    /// Batches with `acks=all`, which wait for the high watermark.
+    uncommitted: Waiters,
     /// Batches that found no room, in their order, with the memory that they hold.
     stalled: RefCell<VecDeque<(Wanted, Reserved)>>,
     watchers: RefCell<Watchers>,
@@ -82,13 +93,16 @@ impl<E: Env> Partition<E> {
     ) -> Rc<Self> {
         assert_eq!(shard.owner(id), shard.id(), "a partition lives on its owner");
         shard.count_partition(directory, 1);
+        let role = if shard.inner.replicator.get().is_some() { Role::Idle } else { Role::Alone };
         let partition = Rc::new(Self {
             id,
             log: RefCell::new(Rc::new(log)),
             directory: Cell::new(directory),
             append_pause: AppendPause::default(),
             epoch: Cell::new(epoch),
+            role: RefCell::new(role),
             unanswered: RefCell::default(),
+            uncommitted: RefCell::default(),
             stalled: RefCell::default(),
             watchers: RefCell::default(),
             notified: Cell::default(),
@@ -126,7 +140,10 @@ impl<E: Env> Partition<E> {
         directory: usize,
     ) -> Rc<Log<E>> {
         assert!(self.append_pause.is_on(), "nothing is appended between the two");
-        if log.may_have_lost_its_end() {
+        if self.is_replicated() {
+            self.take_over_commit(&log);
+        }
+        if log.may_have_lost_its_end() || self.is_replicated() {
             self.notified.set(log.offsets().high_watermark());
         }
         let before = self.log.replace(Rc::new(log));
@@ -134,8 +151,19 @@ impl<E: Env> Partition<E> {
         self.shard.count_partition(self.directory.replace(directory), -1);
         self.shard.count_partition(directory, 1);
         self.follow_log();
+        self.update_leader(|_, _| ());
         self.advanced(&self.log().offsets());
         before
+    }
+
+    /// Gives `log` the high watermark of the one it replaces. If it is shorter, the replica has
+    /// lost batches that it has sent or reported.
+    fn take_over_commit(&self, log: &Log<E>) {
+        let before = self.log().offsets();
+        log.set_commit_limit(before.high_watermark());
+        if log.offsets().log_end() < before.log_end() {
+            self.shard.raise_fault(self.id, FaultKind::Stale);
+        }
     }
 
     pub(in crate::shard) fn epoch(&self) -> LeaderEpoch {
@@ -161,6 +189,10 @@ impl<E: Env> Partition<E> {
 
     /// Appends a batch, or answers why not; gives back one for which there is no room now.
     fn append(&self, wanted: Wanted) -> Option<Wanted> {
+        if let Some(failure) = self.refusal(wanted.acks) {
+            self.answer(wanted.reply, Err(failure));
+            return None;
+        }
         if self.append_pause.is_on() {
             return Some(wanted);
         }
@@ -191,10 +223,15 @@ impl<E: Env> Partition<E> {
         let end = appended.last_offset.plus(1);
         assert!(appended.base_offset <= appended.last_offset, "a batch has a record");
         assert!(end <= self.log().offsets().log_end(), "what was appended is in the log");
-        if acks == 0 || end <= self.log().offsets().ack_end() {
+        self.wake_feeds();
+        let (waiters, reached) = match acks < 0 && self.is_replicated() {
+            true => (&self.uncommitted, self.log().offsets().high_watermark()),
+            false => (&self.unanswered, self.log().offsets().ack_end()),
+        };
+        if acks == 0 || end <= reached {
             return self.answer(reply, Ok(appended));
         }
-        let mut unanswered = self.unanswered.borrow_mut();
+        let mut unanswered = waiters.borrow_mut();
         // A duplicate of a batch still in flight has an earlier end than those behind it.
         let at = unanswered.partition_point(|(other, _, _)| *other <= end);
         unanswered.insert(at, (end, appended, reply));
@@ -212,16 +249,10 @@ impl<E: Env> Partition<E> {
         if let Some((end, error)) = self.log().failure_behind() {
             self.fail_behind(end, error.kind().into());
         }
-        loop {
-            let mut unanswered = self.unanswered.borrow_mut();
-            match unanswered.front() {
-                Some((end, _, _)) if *end <= marks.ack_end() => {}
-                _ => break,
-            }
-            let (_, appended, reply) = unanswered.pop_front().expect("the front was there");
-            drop(unanswered);
-            assert!(appended.last_offset < marks.ack_end(), "an answer follows the acks rule");
-            self.answer(reply, Ok(appended));
+        self.answer_up_to(&self.unanswered, marks.ack_end());
+        self.answer_up_to(&self.uncommitted, marks.high_watermark());
+        if let Some(subscription) = self.subscription() {
+            subscription.wake();
         }
         // Only readable records are news to a fetch; a failure must reach it as well.
         let readable = marks.high_watermark();
@@ -230,6 +261,15 @@ impl<E: Env> Partition<E> {
             self.notify_watchers();
         }
         self.retry_stalled();
+    }
+
+    fn answer_up_to(&self, waiters: &Waiters, reached: Offset) {
+        loop {
+            let next = waiters.borrow_mut().pop_front_if(|(end, _, _)| *end <= reached);
+            let Some((_, appended, reply)) = next else { return };
+            assert!(appended.last_offset < reached, "an answer follows the acks rule");
+            self.answer(reply, Ok(appended));
+        }
     }
 
     fn retry_stalled(&self) {
@@ -244,16 +284,16 @@ impl<E: Env> Partition<E> {
 
     /// Fails the batches that end after `end`, and those that have no offsets yet.
     fn fail_behind(&self, end: Offset, failure: Failure) {
-        let unanswered = {
-            let mut unanswered = self.unanswered.borrow_mut();
-            let kept = unanswered.partition_point(|(other, _, _)| *other <= end);
-            unanswered.split_off(kept)
-        };
+        let unanswered = [&self.unanswered, &self.uncommitted].map(|waiters| {
+            let mut waiters = waiters.borrow_mut();
+            let kept = waiters.partition_point(|(other, _, _)| *other <= end);
+            waiters.split_off(kept)
+        });
         let stalled = self.stalled.take();
         // A producer of a partition that is gone must refresh its metadata instead.
         let after_append =
             if failure == Failure::NotOwner { failure } else { Failure::PossiblyStored };
-        for (_, _, reply) in unanswered {
+        for (_, _, reply) in unanswered.into_iter().flatten() {
             self.answer(reply, Err(after_append));
         }
         for (wanted, _) in stalled {
@@ -263,6 +303,7 @@ impl<E: Env> Partition<E> {
 
     /// Answers everyone who waits: the partition is served here no more.
     pub(in crate::shard) fn retire(&self) {
+        self.resign();
         self.fail_behind(Offset(0), Failure::NotOwner);
         self.notify_watchers();
     }
@@ -272,11 +313,11 @@ impl<E: Env> Partition<E> {
         self.retry_stalled();
     }
 
-    /// Whether all that was ever to be appended is acknowledged or gone. Else a batch may yet
+    /// Whether all that was ever to be appended is committed or gone. Else a batch may yet
     /// appear that was refused for want of room.
     pub(in crate::shard) fn is_settled(&self) -> bool {
         let marks = self.log().offsets();
-        self.stalled.borrow().is_empty() && marks.ack_end() == marks.log_end()
+        self.stalled.borrow().is_empty() && marks.high_watermark() == marks.log_end()
     }
 
     /// Tells the fetch that `shard` calls `token` of the next move, once.
@@ -346,7 +387,14 @@ impl<E: Env> Partition<E> {
             Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
                 return begun.failed(Failure::OffsetOutOfRange);
             }
-            Err(error) => return begun.failed(error.kind().into()),
+            Err(error) => {
+                if error.kind() == Kind::Corrupt {
+                    self.shard.report_damage(self, &error);
+                }
+                // Clients retry at the new leader, whose copy is probably intact.
+                let failure = if self.leads() { error.kind().into() } else { Failure::NotOwner };
+                return begun.failed(failure);
+            }
         }
         begun
     }
@@ -373,6 +421,9 @@ impl<E: Env> Partition<E> {
         let mut fetched = Fetched::empty(&marks);
         if let Err(failure) = self.check_epoch(read.leader_epoch) {
             return fetched.failed(failure);
+        }
+        if !self.leads() {
+            return fetched.failed(Failure::NotOwner);
         }
         let from = Offset(read.offset);
         // Who was further must not be told that there is no such offset: `auto.offset.reset` would

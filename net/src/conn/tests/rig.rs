@@ -114,6 +114,7 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
     Broker {
         shard: shard.await,
         meta: start.meta,
+        quorum: None,
         published: Arc::new(AtomicU64::new(0)),
         config: start.config,
         settings,

@@ -82,7 +82,7 @@ async fn create(
     deadline: Deadline,
 ) -> CreatableTopicResult {
     let assignments = topic.assignments.iter().map(|assignment| {
-        let hosts = assignment.broker_ids.iter().map(|id| broker.nodes.host_of(*id)).collect();
+        let hosts = assignment.broker_ids.iter().map(|id| broker.host_of(*id)).collect();
         (assignment.partition_index, hosts)
     });
     let configs = topic
@@ -220,7 +220,7 @@ async fn grow(
     deadline: Deadline,
 ) -> CreatePartitionsTopicResult {
     let assignments = topic.assignments.as_ref().map(|all| {
-        let host = |id: &i32| broker.nodes.host_of(*id);
+        let host = |id: &i32| broker.host_of(*id);
         all.iter().map(|one| one.broker_ids.iter().map(host).collect::<Vec<_>>()).collect()
     });
     let is_spent = quota.mutations.is_spent(broker);

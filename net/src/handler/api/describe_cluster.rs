@@ -10,7 +10,7 @@ use crate::{
     },
 };
 
-/// KIP-919's types of endpoints. Controllers have no listener of their own here.
+/// KIP-919's types of endpoints. Controller listeners do not speak the Kafka protocol here.
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
@@ -33,18 +33,21 @@ pub(in crate::handler) async fn describe_cluster(
             return refused(ErrorCode::UnsupportedEndpointType, text);
         }
     }
-    let brokers = broker.nodes.all(peer.listener).map(|node| {
+    let mut nodes = broker.registered_nodes(peer);
+    nodes.retain(|node| !node.is_fenced || request.include_fenced_brokers);
+    let brokers = nodes.into_iter().map(|node| {
         filled!(DescribeClusterBroker {
             broker_id: node.id,
-            host: node.at.host.as_str().into(),
-            port: i32::from(node.at.port),
-            rack: broker.config.broker_rack.as_deref().map(Into::into),
+            host: node.host.into(),
+            port: node.port,
+            rack: node.rack.map(Into::into),
+            is_fenced: node.is_fenced,
         })
     });
     filled!(DescribeClusterResponse {
         endpoint_type: BROKERS,
         cluster_id: image.cluster_id().into(),
-        controller_id: image.node_id().0,
+        controller_id: broker.controller_id(),
         brokers: brokers.collect(),
         cluster_authorized_operations: Resource::Cluster
             .authorized_operations(request.include_cluster_authorized_operations),

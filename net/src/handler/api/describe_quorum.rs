@@ -1,7 +1,11 @@
 //! DescribeQuorum (key 55): the leader, the voters and the end offset of the metadata log
 //! (KIP-595).
 
-use millrace_engine::{io::Clock, meta::CLUSTER_METADATA};
+use millrace_engine::{
+    cluster::{MemberStatus, QuorumStatus},
+    io::Clock,
+    meta::CLUSTER_METADATA,
+};
 
 use crate::{
     handler::shared::{Broker, Peer, filled},
@@ -17,7 +21,7 @@ use crate::{
 /// From this version on an answer has the addresses of the nodes, and texts (KIP-853).
 const NODES_SINCE: i16 = 2;
 
-/// Epoch of the only leader that there ever is.
+/// The epoch of a single node, which always leads.
 const LEADER_EPOCH: i32 = 0;
 
 pub(in crate::handler) async fn describe_quorum(
@@ -28,6 +32,9 @@ pub(in crate::handler) async fn describe_quorum(
 ) -> DescribeQuorumResponse {
     if !names_the_metadata(&request) {
         return unknown(version, request);
+    }
+    if let Some(status) = &broker.quorum {
+        return of_cluster(broker, version, &status.quorum());
     }
     let image = broker.image();
     let node = broker.nodes.first(peer.listener);
@@ -58,6 +65,46 @@ pub(in crate::handler) async fn describe_quorum(
         response.nodes = vec![filled!(Node { node_id: node.id, listeners: vec![listener] })];
     }
     response
+}
+
+/// The quorum as this node knows it from Raft and from the members' heartbeats.
+fn of_cluster(broker: &Broker, version: i16, status: &QuorumStatus) -> DescribeQuorumResponse {
+    let (now_ms, signed) =
+        (broker.shard.env().wall_ms(), |it: u64| i64::try_from(it).unwrap_or(-1));
+    let state = |member: &MemberStatus| {
+        let heard_ms = member.last_heard.map_or(-1, |(_, ago_ms)| now_ms - signed(ago_ms));
+        let log_end = member.last_heard.map_or(-1, |(log_end, _)| signed(log_end));
+        filled!(ReplicaState {
+            replica_id: member.node.0,
+            log_end_offset: log_end,
+            last_fetch_timestamp: heard_ms,
+            last_caught_up_timestamp: if log_end >= signed(status.committed) {
+                heard_ms
+            } else {
+                -1
+            },
+        })
+    };
+    let members = |are_voters| status.members.iter().filter(move |it| it.is_voter == are_voters);
+    let error =
+        if status.leader.is_some() { ErrorCode::None } else { ErrorCode::NotLeaderOrFollower };
+    let partition = filled!(PartitionData {
+        error_code: error.code(),
+        leader_id: status.leader.map_or(-1, |leader| leader.0),
+        leader_epoch: i32::try_from(status.term).unwrap_or(i32::MAX),
+        high_watermark: signed(status.committed),
+        current_voters: members(true).map(state).collect(),
+        observers: members(false).map(state).collect(),
+    });
+    let nodes = members(true).filter(|_| version >= NODES_SINCE).filter_map(|member| {
+        let (host, port) = member.address.rsplit_once(':')?;
+        let (host, port) = (host.trim_matches(['[', ']']).into(), port.parse().ok()?);
+        let listener = filled!(Listener { name: "CONTROLLER".into(), host: host, port: port });
+        Some(filled!(Node { node_id: member.node.0, listeners: vec![listener] }))
+    });
+    let topic =
+        filled!(TopicData { topic_name: CLUSTER_METADATA.into(), partitions: vec![partition] });
+    filled!(DescribeQuorumResponse { topics: vec![topic], nodes: nodes.collect() })
 }
 
 /// Whether a request asks for the one partition of the one log that has a quorum, and nothing else.

@@ -9,9 +9,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{
-        Broker, Peer, Resource, filled, internal_topics::is_internal, leader_hints::NO_LEADER,
-    },
+    handler::shared::{Broker, Peer, Resource, filled, internal_topics::is_internal},
     wire::{
         ErrorCode,
         typed::{
@@ -142,18 +140,18 @@ fn describe_partition(
     partition: TopicPartition,
     state: &PartitionState,
 ) -> DescribeTopicPartitionsResponsePartition {
-    let (owner, is_offline) = (broker.shard.owner(partition), broker.shard.is_offline(partition));
-    let id = |host: &NodeId| broker.nodes.id_on(*host, owner);
+    let image = broker.image();
+    let id = |host: &NodeId| broker.replica_id(&image, *host, partition);
     let ids = |hosts: &Replicas| hosts.iter().map(id).collect();
     filled!(DescribeTopicPartitionsResponsePartition {
         partition_index: partition.partition.0,
-        leader_id: if is_offline { NO_LEADER } else { id(&state.leader) },
+        leader_id: broker.leader_id(&image, partition, state),
         leader_epoch: state.leader_epoch.0,
         replica_nodes: ids(&state.replicas),
         isr_nodes: ids(&state.isr),
-        eligible_leader_replicas: Some(Vec::new()),
+        eligible_leader_replicas: Some(ids(&state.eligible)),
         last_known_elr: Some(Vec::new()),
-        offline_replicas: if is_offline { vec![id(&state.leader)] } else { Vec::new() },
+        offline_replicas: broker.offline_replicas(&image, partition, state),
     })
 }
 

@@ -1,15 +1,15 @@
 //! ElectLeaders (key 43): preferred and unclean leader elections (KIP-183, KIP-460).
 //!
-//! On a single host, each partition has one replica. That replica is the leader, or it failed to
+//! In a cluster the controller elects. On a single node, each partition has one replica. That replica is the leader, or it failed to
 //! open and no other replica can be elected.
 
 use millrace_engine::{
-    meta::Topic,
+    meta::{NO_LEADER, PartitionChange, PartitionState, Topic},
     types::{PartitionIndex, TopicPartition},
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled, partition_changes::change_partitions},
     wire::{
         ErrorCode,
         typed::{
@@ -44,7 +44,7 @@ impl Election {
     }
 }
 
-/// Why there is no new leader: there always is a reason.
+/// The result of one election.
 type Reason = (ErrorCode, Option<StrBytes>);
 
 pub(in crate::handler) async fn elect_leaders(
@@ -68,6 +68,9 @@ pub(in crate::handler) async fn elect_leaders(
             let results = each(named.unwrap_or_default(), |_, _| reason.clone());
             (reason.0, results)
         }
+        (Ok(election), named) if broker.image().is_replicated() => {
+            (ErrorCode::None, in_cluster(broker, election, named, request.timeout_ms).await)
+        }
         (Ok(election), Some(named)) => {
             let reasons = Reasons::default();
             let elect = |topic: &str, index| reasons.of(broker, election, topic, index);
@@ -82,10 +85,44 @@ pub(in crate::handler) async fn elect_leaders(
     response
 }
 
+/// Holds the election for the partitions that are `named`, or for all that need it.
+async fn in_cluster(
+    broker: &Broker,
+    election: Election,
+    named: Option<&[TopicPartitions]>,
+    timeout_ms: i32,
+) -> Vec<ReplicaElectionResult> {
+    let image = broker.image();
+    let (change, is_needed): (_, fn(&PartitionState) -> bool) = match election {
+        Election::Preferred => {
+            (PartitionChange::ElectPreferred, |it| it.replicas.first() != Some(&it.leader))
+        }
+        Election::Unclean => (PartitionChange::ElectUnclean, |it| it.leader == NO_LEADER),
+    };
+    let needy = image.topics().map(|topic| {
+        let indexes =
+            (0..).zip(&topic.partitions).filter(|(_, it)| is_needed(it)).map(|(at, _)| at);
+        filled!(TopicPartitions { topic: (&*topic.name).into(), partitions: indexes.collect() })
+    });
+    let topics = named.map_or_else(|| needy.collect(), <[_]>::to_vec);
+    let wanted = topics.iter().flat_map(|it| it.partitions.iter().map(|at| (&*it.topic, *at)));
+    let wanted = wanted.map(|(name, index)| {
+        let unknown =
+            || (ErrorCode::UnknownTopicOrPartition, Some(format!("No such topic as {name}")));
+        let topic = image.topic(name).ok_or_else(unknown)?.id;
+        Ok((TopicPartition { topic, partition: PartitionIndex(index) }, change.clone()))
+    });
+    let mut results = change_partitions(broker, wanted.collect(), timeout_ms).await.into_iter();
+    each(&topics, |_, _| {
+        let (error, text) = results.next().and_then(Result::err).unwrap_or((ErrorCode::None, None));
+        (error, text.map(Into::into))
+    })
+}
+
 /// An answer for each partition that the request names.
 fn each(
     topics: &[TopicPartitions],
-    elect: impl Fn(&str, i32) -> Reason,
+    mut elect: impl FnMut(&str, i32) -> Reason,
 ) -> Vec<ReplicaElectionResult> {
     let results = topics.iter().map(|topic| {
         let indexes = topic.partitions.iter();

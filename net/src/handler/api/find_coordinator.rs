@@ -39,6 +39,7 @@ pub(in crate::handler) async fn find_coordinator(
     version: i16,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
+    broker.wait_for_election().await;
     let ready = prepare(broker, request.key_type).await;
     if version < MANY_KEYS_SINCE {
         let answer = answer(broker, peer, ready, &request.key);
@@ -76,8 +77,12 @@ async fn prepare(broker: &Broker, key_type: i8) -> Result<(), Missing> {
 async fn has_offsets_topic(broker: &Broker) -> bool {
     let is_there = || broker.image().topic(OFFSETS_TOPIC).is_some();
     if !is_there() {
-        let command =
-            Command::CreateTopic(internal_topics::new_topic(&broker.config, OFFSETS_TOPIC));
+        let brokers = broker.image().unfenced_brokers().len();
+        let command = Command::CreateTopic(internal_topics::new_topic(
+            &broker.config,
+            brokers,
+            OFFSETS_TOPIC,
+        ));
         let deadline = Deadline::after(broker, limits::OFFSETS_TOPIC_WAIT_MS);
         // Another client may have made it meanwhile, which is as good.
         let _ = submit_within(broker, command, deadline).await;
@@ -87,15 +92,15 @@ async fn has_offsets_topic(broker: &Broker) -> bool {
 
 /// The node of the shard that coordinates the group `key`, once there can be any.
 fn answer(broker: &Broker, peer: &Peer, ready: Result<(), Missing>, key: &str) -> Coordinator {
-    let found = ready.and_then(|()| broker.shard.coordinator_of(key).ok_or(NOT_READY));
-    match found {
-        Ok(partition) => {
-            let node = broker.nodes.serving(broker.shard.owner(partition), peer.listener);
-            filled!(Coordinator {
-                node_id: node.id,
-                host: node.at.host.as_str().into(),
-                port: i32::from(node.at.port),
-            })
+    let coordinator = || {
+        let (image, partition) = (broker.image(), broker.shard.coordinator_of(key)?);
+        let state = image.topic_by_id(partition.topic)?.partition(partition.partition)?;
+        let id = broker.replica_id(&image, state.leader, partition);
+        broker.online_nodes(peer).into_iter().find(|node| node.id == id)
+    };
+    match ready.and_then(|()| coordinator().ok_or(NOT_READY)) {
+        Ok(node) => {
+            filled!(Coordinator { node_id: node.id, host: node.host.into(), port: node.port })
         }
         Err((error, text)) => filled!(Coordinator {
             node_id: -1,

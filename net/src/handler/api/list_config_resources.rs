@@ -24,7 +24,7 @@ const TYPES: [i8; 5] = [BROKER, BROKER_LOGGER, TOPIC, GROUP, CLIENT_METRICS];
 
 pub(in crate::handler) async fn list_config_resources(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     version: i16,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
@@ -46,7 +46,9 @@ pub(in crate::handler) async fn list_config_resources(
     };
     let mut resources = Vec::new();
     for of_node in [BROKER, BROKER_LOGGER].into_iter().filter(|it| types.contains(it)) {
-        resources.extend(broker.nodes.ids().map(|id| resource(of_node, &id.to_string())));
+        resources.extend(
+            broker.online_nodes(peer).iter().map(|it| resource(of_node, &it.id.to_string())),
+        );
     }
     if types.contains(&TOPIC) {
         resources.extend(image.topics().map(|topic| resource(TOPIC, &topic.name)));

@@ -6,7 +6,7 @@ use std::{
 };
 
 use millrace_engine::{
-    meta::{Command, Image, Outcome, PartitionState, Topic, check_topic_name},
+    meta::{Command, Image, Outcome, PartitionState, Refusal, Topic, check_topic_name},
     types::{NodeId, PartitionIndex, TopicId, TopicPartition},
 };
 
@@ -46,6 +46,7 @@ pub(in crate::handler) async fn metadata(
     if version < TOPIC_IDS_SINCE && names_an_id(&request) {
         return refused(request);
     }
+    broker.wait_for_election().await;
     let mut image = broker.image();
     // A topic that there is not has the same: nobody may learn from them which there are.
     let operations =
@@ -74,7 +75,7 @@ pub(in crate::handler) async fn metadata(
     filled!(MetadataResponse {
         brokers: brokers(broker, peer),
         cluster_id: Some(image.cluster_id().into()),
-        controller_id: image.node_id().0,
+        controller_id: broker.controller_id(),
         topics: topics.into_iter().map(with_operations).collect(),
         cluster_authorized_operations: Resource::Cluster
             .authorized_operations(request.include_cluster_authorized_operations),
@@ -125,12 +126,12 @@ fn wanted(version: i16, request: &MetadataRequest) -> Option<Vec<Wanted>> {
 }
 
 fn brokers(broker: &Broker, peer: &Peer) -> Vec<MetadataResponseBroker> {
-    let brokers = broker.nodes.all(peer.listener).map(|node| {
+    let brokers = broker.online_nodes(peer).into_iter().map(|node| {
         filled!(MetadataResponseBroker {
             node_id: node.id,
-            host: node.at.host.as_str().into(),
-            port: i32::from(node.at.port),
-            rack: broker.config.broker_rack.as_deref().map(Into::into),
+            host: node.host.into(),
+            port: node.port,
+            rack: node.rack.map(Into::into),
         })
     });
     brokers.collect()
@@ -183,7 +184,8 @@ async fn create(
     image: &mut Arc<Image>,
     name: String,
 ) -> Result<Arc<Topic>, Missing> {
-    let command = Command::CreateTopic(new_topic(&broker.config, &name));
+    let command =
+        Command::CreateTopic(new_topic(&broker.config, image.unfenced_brokers().len(), &name));
     let outcome = submit(broker, command).await;
     if let Ok(Outcome::TopicCreated(made)) = &outcome {
         quota.mutations.count(broker, made.partitions.len());
@@ -192,15 +194,20 @@ async fn create(
     match (image.topic(&name), outcome) {
         // Another client may have made it meanwhile, which is as good.
         (Some(topic), _) => Ok(topic.clone()),
+        // In a cluster the topic may be on its way, and the client must ask again.
+        (None, Err(Refusal::Busy(_))) if image.is_replicated() => {
+            Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable))
+        }
         (None, Err(refusal)) => Err((Wanted::Name(name), code_of_refusal(&refusal))),
         (None, Ok(_)) => Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable)),
     }
 }
 
 fn describe(broker: &Broker, topic: &Topic) -> MetadataResponseTopic {
+    let image = broker.image();
     let partitions = (0..).zip(&topic.partitions).map(|(index, state)| {
         let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
-        describe_partition(broker, partition, state)
+        describe_partition(broker, &image, partition, state)
     });
     filled!(MetadataResponseTopic {
         name: Some((&*topic.name).into()),
@@ -214,22 +221,21 @@ fn describe(broker: &Broker, topic: &Topic) -> MetadataResponseTopic {
 /// what has no key elsewhere, and consumers look again for who serves it.
 fn describe_partition(
     broker: &Broker,
+    image: &Image,
     partition: TopicPartition,
     state: &PartitionState,
 ) -> MetadataResponsePartition {
-    let owner = broker.shard.owner(partition);
-    let id = |host: &NodeId| broker.nodes.id_on(*host, owner);
+    let id = |host: &NodeId| broker.replica_id(image, *host, partition);
     let mut described = filled!(MetadataResponsePartition {
         partition_index: partition.partition.0,
-        leader_id: id(&state.leader),
+        leader_id: broker.leader_id(image, partition, state),
+        offline_replicas: broker.offline_replicas(image, partition, state),
         leader_epoch: state.leader_epoch.0,
         replica_nodes: state.replicas.iter().map(id).collect(),
         isr_nodes: state.isr.iter().map(id).collect(),
     });
-    if broker.shard.is_offline(partition) {
+    if described.leader_id == NO_LEADER {
         described.error_code = ErrorCode::LeaderNotAvailable.code();
-        described.leader_id = NO_LEADER;
-        described.offline_replicas = vec![id(&state.leader)];
     }
     described
 }

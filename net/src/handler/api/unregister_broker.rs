@@ -1,15 +1,17 @@
 //! UnregisterBroker (key 64): removes a decommissioned broker from the cluster (KIP-631).
 
+use millrace_engine::{meta::Command, types::NodeId};
+
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, errors::code_of_refusal, filled, metadata_commands::submit},
     wire::{
         ErrorCode,
         typed::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
     },
 };
 
-/// The only brokers are the nodes of this host. Kafka forgets the one that is asked as well, which
-/// leaves all of its partitions without a leader until it is started again; here it stays.
+/// Only a broker that has stopped and has no replicas is removed. Kafka removes any, which leaves
+/// its partitions without a leader until it is started again.
 pub(in crate::handler) async fn unregister_broker(
     broker: &Broker,
     _peer: &Peer,
@@ -20,6 +22,11 @@ pub(in crate::handler) async fn unregister_broker(
     let (error, text) = if broker.nodes.ids().any(|own| own == id) {
         let text = format!("Broker {id} is running and cannot be unregistered.");
         (ErrorCode::InvalidRequest, text)
+    } else if broker.image().broker(NodeId(id)).is_some() {
+        match submit(broker, Command::UnregisterBroker(NodeId(id))).await {
+            Ok(_) => return filled!(UnregisterBrokerResponse { error_message: None }),
+            Err(refusal) => (code_of_refusal(&refusal), refusal.message().to_owned()),
+        }
     } else {
         (ErrorCode::BrokerIdNotRegistered, format!("Broker ID {id} is not currently registered"))
     };

@@ -9,6 +9,7 @@ use std::{
 };
 
 use millrace_engine::{
+    cluster::SharedStatus,
     config::BrokerConfig,
     io::runtime::RealEnv,
     meta::{Image, MetaHandle},
@@ -29,6 +30,8 @@ pub struct Broker {
     pub meta: MetaHandle,
     /// Version of the newest image given to the shards.
     pub published: Arc<AtomicU64>,
+    /// In a cluster, what the control thread knows of the quorum.
+    pub quorum: Option<SharedStatus>,
     /// The settings that the broker was started with. Those that can change since are in the image.
     pub config: Arc<BrokerConfig>,
     /// Settings that every request asks for, resolved once.

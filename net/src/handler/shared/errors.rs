@@ -29,7 +29,10 @@ pub fn code_of_failure(failure: Failure) -> ErrorCode {
         }
         // Clients retry this code and report the batch as possibly persisted. librdkafka reports
         // KAFKA_STORAGE_ERROR as not persisted.
-        Failure::PossiblyStored => ErrorCode::NotEnoughReplicasAfterAppend,
+        Failure::PossiblyStored | Failure::NotEnoughReplicasAfterAppend => {
+            ErrorCode::NotEnoughReplicasAfterAppend
+        }
+        Failure::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
         Failure::Invalid => ErrorCode::InvalidRequest,
     }
 }

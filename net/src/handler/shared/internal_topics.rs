@@ -22,13 +22,14 @@ pub(in crate::handler) fn may_write(client_id: Option<&str>) -> bool {
     client_id == Some(ADMIN_CLIENT)
 }
 
-/// A topic that is made because somebody asks for it.
-pub(in crate::handler) fn new_topic(config: &BrokerConfig, name: &str) -> NewTopic {
+/// A topic that is made because somebody asks for it, while so many `brokers` are online.
+pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name: &str) -> NewTopic {
     let mut topic = NewTopic::with_defaults(name);
     if name == OFFSETS_TOPIC {
         topic.partitions = config.groups.offsets_topic_num_partitions;
-        // As many as there are nodes.
-        topic.replication_factor = 1;
+        // The controller adds replicas when more brokers come online.
+        let factor = config.cluster.offsets_replication_factor.min(brokers).max(1);
+        topic.replication_factor = i16::try_from(factor).unwrap_or(1);
         let segment_bytes = config.groups.offsets_topic_segment_bytes.to_string();
         let configs = [
             ("cleanup.policy", "compact"),
@@ -55,12 +56,12 @@ mod tests {
             ["num.partitions=3", "offsets.topic.num.partitions=7", "log.cleanup.policy=delete"];
         let set = set.map(str::to_owned).into();
         let config = BrokerConfig::load(&Sources { set, ..Sources::default() }).expect("valid");
-        let topic = new_topic(&config, OFFSETS_TOPIC);
+        let topic = new_topic(&config, 1, OFFSETS_TOPIC);
         assert_eq!((topic.partitions, topic.replication_factor), (7, 1));
         assert_eq!(topic.configs["cleanup.policy"].as_deref(), Some("compact"));
         assert_eq!(topic.configs["flush.messages"].as_deref(), Some("1"));
         assert_eq!(topic.configs["segment.bytes"].as_deref(), Some("104857600"));
-        assert_eq!(new_topic(&config, "orders"), NewTopic::with_defaults("orders"));
+        assert_eq!(new_topic(&config, 1, "orders"), NewTopic::with_defaults("orders"));
     }
 
     /// Kafka starts with such a setting, and so did whoever comes from there.
@@ -68,7 +69,7 @@ mod tests {
     fn segments_of_the_offsets_topic_are_not_shorter_than_a_topic_may_have_them() {
         let set = vec!["offsets.topic.segment.bytes=100".to_owned()];
         let config = BrokerConfig::load(&Sources { set, ..Sources::default() }).expect("valid");
-        let topic = new_topic(&config, OFFSETS_TOPIC);
+        let topic = new_topic(&config, 1, OFFSETS_TOPIC);
         assert_eq!(topic.configs["segment.bytes"].as_deref(), Some("1048576"));
     }
 }

@@ -21,9 +21,7 @@ pub(in crate::handler) fn leader_of(
     match topic.and_then(|topic| topic.partition(partition.partition)) {
         None => LeaderIdAndEpoch { leader_id: NO_LEADER, leader_epoch: -1 },
         Some(state) => {
-            let is_led = !broker.shard.is_offline(partition);
-            let leader = broker.nodes.id_on(state.leader, broker.shard.owner(partition));
-            let leader_id = if is_led { leader } else { NO_LEADER };
+            let leader_id = broker.leader_id(&image, partition, state);
             LeaderIdAndEpoch { leader_id, leader_epoch: state.leader_epoch.0 }
         }
     }
@@ -41,12 +39,12 @@ pub(in crate::handler) fn endpoints_of<'a>(
         if endpoints.iter().any(|known| known.node_id == leader_id) {
             continue;
         }
-        let node = broker.nodes.all(peer.listener).find(|node| node.id == leader_id);
+        let node = broker.online_nodes(peer).into_iter().find(|node| node.id == leader_id);
         endpoints.extend(node.map(|node| NodeEndpoint {
             node_id: node.id,
-            host: Cow::Borrowed(&node.at.host),
-            port: i32::from(node.at.port),
-            rack: broker.config.broker_rack.as_deref().map(Cow::Borrowed),
+            host: Cow::Owned(node.host),
+            port: node.port,
+            rack: node.rack.map(Cow::Owned),
         }));
     }
     endpoints

@@ -1,6 +1,7 @@
 //! The machinery that the API handlers share. Nothing here imports an API handler.
 
 pub(super) mod call;
+pub(super) mod cluster;
 pub(super) mod context;
 pub(super) mod decode_budget;
 pub(super) mod duplicates;
@@ -11,6 +12,7 @@ pub(super) mod leader_hints;
 pub(super) mod metadata_commands;
 pub(super) mod mutation_quota;
 pub(super) mod nodes;
+pub(super) mod partition_changes;
 pub(super) mod permission;
 pub(super) mod produce_timeout;
 pub(super) mod producer_ids;

@@ -137,8 +137,8 @@ impl Nodes {
     }
 }
 
-fn id_at(NodeId(host): NodeId, index: u16) -> i32 {
-    host + i32::from(index) * NODE_ID_STEP
+pub(super) fn id_at(NodeId(host): NodeId, index: u16) -> i32 {
+    host.saturating_add(i32::from(index).saturating_mul(NODE_ID_STEP))
 }
 
 impl Broker {

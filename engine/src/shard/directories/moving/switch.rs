@@ -23,7 +23,7 @@ use crate::{
     limits::MOVE_READERS_MS,
     log::{Log, transfer::moved::CopyId},
     meta::Topic,
-    shard::{Shard, partition::Partition, sync::signal::Signal},
+    shard::{Shard, partition::Partition, replication::FaultKind, sync::signal::Signal},
 };
 
 /// What has become of a switch, for who waits for it.
@@ -156,6 +156,7 @@ impl<E: Env> Shard<E> {
     async fn close_for_now(&self, handover: &Handover<'_, E>, error: &Error) {
         let id = handover.moving.partition;
         crate::notice!("millrace: cannot reopen partition {} for a move: {error}", handover.name);
+        self.raise_fault(id, FaultKind::Stale);
         self.inner.partitions.borrow_mut().remove(&id);
         self.end_groups(id);
         handover.partition.retire();
@@ -194,7 +195,7 @@ impl<E: Env> Shard<E> {
 /// Opening reads what has no seal, and may meet damage that nobody knew of `before`. Offsets that
 /// readers have seen are not given out again then.
 fn fail_if_shorter<E: Env>(name: &str, opened: &Log<E>, before: &Log<E>) {
-    let (end, seen) = (opened.offsets().high_watermark(), before.offsets().high_watermark());
+    let (end, seen) = (opened.offsets().ack_end(), before.offsets().high_watermark());
     if end < seen {
         let text = format!(
             "partition {name} was reopened for a move and is readable only up to offset {end} \

@@ -312,7 +312,11 @@ fn find_partition(started: &Started, index: i32) -> Result<&Topic, ErrorCode> {
     if !started.may_write_internal && internal_topics::is_internal(&topic.name) {
         return Err(ErrorCode::InvalidTopicException);
     }
-    if started.acks == Some(-1) && !are_enough_in_sync(state, topic.config.min_insync_replicas) {
+    // A partition without a leader is refused by its shard, so that the client looks for one.
+    if started.acks == Some(-1)
+        && !state.isr.is_empty()
+        && !are_enough_in_sync(state, topic.config.min_insync_replicas)
+    {
         return Err(ErrorCode::NotEnoughReplicas);
     }
     Ok(topic)
@@ -322,7 +326,7 @@ fn find_partition(started: &Started, index: i32) -> Result<&Topic, ErrorCode> {
 /// (`Partition.effectiveMinIsr`), a topic of one replica takes writes whatever
 /// `min.insync.replicas` says.
 fn are_enough_in_sync(state: &PartitionState, wanted: usize) -> bool {
-    state.isr.len() >= wanted.min(state.replicas.len())
+    state.isr.len() >= state.min_isr(wanted)
 }
 
 /// What a batch still needs.

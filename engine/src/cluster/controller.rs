@@ -1,0 +1,191 @@
+//! What the quorum's leader does: it admits members, commits the admin changes of all nodes, and
+//! commits the decisions of `meta::controller`.
+//!
+//! Each change names the version that it was planned on. A new leader that has not yet applied all
+//! committed entries, or a deposed one, can therefore do no harm.
+
+use std::{cell::Cell, rc::Rc, time::Duration};
+
+use super::{metadata::Metadata, node::Shared, quorum::Quorum};
+use crate::{
+    group::OFFSETS_TOPIC,
+    limits::{COMMAND_TIMEOUT, HEARTBEAT_INTERVAL},
+    meta::{
+        Image, Record, Registration,
+        controller::{Decisions, Liveness},
+        replicated::decode_records,
+    },
+    peer::control::{Change, ControllerRequest, MemberId, PartitionAction, PartitionRequest},
+    types::{LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition},
+};
+
+pub(super) struct Controller {
+    node: Rc<Shared>,
+    quorum: Rc<Quorum>,
+    metadata: Rc<Metadata>,
+    /// The first metadata of a cluster that this node founds.
+    converted: Vec<Record>,
+    /// The version and the liveness on which the last round found nothing to do.
+    settled: Option<(u64, Vec<Liveness>)>,
+    rebalanced_at: Duration,
+    is_admitting: Rc<Cell<bool>>,
+}
+
+impl Controller {
+    pub(super) fn new(
+        node: Rc<Shared>,
+        quorum: Rc<Quorum>,
+        metadata: Rc<Metadata>,
+        converted: Vec<Record>,
+    ) -> Self {
+        let (rebalanced_at, is_admitting) = (node.runtime().now(), Rc::default());
+        Self { node, quorum, metadata, converted, settled: None, rebalanced_at, is_admitting }
+    }
+
+    pub(super) async fn run(mut self) {
+        let (runtime, mut seen) = (self.node.runtime().clone(), 0);
+        loop {
+            runtime.wait_for(|| self.quorum.is_leader().then_some(())).await;
+            let mut requests = Vec::new();
+            let mut changes = Vec::new();
+            for request in self.node.take_requests() {
+                match request {
+                    ControllerRequest::Join { member, address, is_controller } => {
+                        self.admit(member, address, is_controller);
+                    }
+                    ControllerRequest::Commit(change) => changes.push(change),
+                    other => requests.push(other),
+                }
+            }
+            if self.is_founded().await {
+                self.decide(&requests).await;
+                for change in changes {
+                    self.commit(change).await;
+                }
+            }
+            runtime.next_change(&mut seen, HEARTBEAT_INTERVAL).await;
+        }
+    }
+
+    /// A new cluster stores nothing until all its voters have joined, so that the founder's disk
+    /// is never the only copy.
+    async fn is_founded(&self) -> bool {
+        if self.metadata.image().version() > 0 {
+            return true;
+        }
+        let voters = self.quorum.view().members.iter().filter(|it| it.is_voter).count();
+        if self.converted.is_empty() {
+            return voters >= self.node.options().member.seeds.len();
+        }
+        self.commit(self.metadata.change(&self.converted)).await;
+        false
+    }
+
+    /// Changes the quorum's members on a task of its own, one change at a time.
+    fn admit(&self, member: MemberId, address: String, is_controller: bool) {
+        if self.quorum.has_admitted(member, &address, is_controller) {
+            return;
+        }
+        if self.is_admitting.replace(true) {
+            return;
+        }
+        let (quorum, is_admitting) = (self.quorum.clone(), self.is_admitting.clone());
+        let runtime = self.node.runtime().clone();
+        self.node.runtime().spawn(async move {
+            runtime.within(COMMAND_TIMEOUT, quorum.admit(member, address, is_controller)).await;
+            is_admitting.set(false);
+        });
+    }
+
+    async fn commit(&self, change: Change) {
+        match self.metadata.after(&change) {
+            None => {}
+            Some(Err(error)) => crate::notice!(error: "millrace: refusing a change: {error}"),
+            Some(Ok(_)) => {
+                let deposed =
+                    self.node.runtime().wait_for(|| (!self.quorum.is_leader()).then_some(()));
+                crate::io::race(self.quorum.write(change), deposed).await;
+            }
+        }
+    }
+
+    async fn decide(&mut self, requests: &[ControllerRequest]) {
+        let (image, peers) = (self.metadata.image(), self.node.peers().clone());
+        let liveness = |it: &Registration| peers.liveness(&it.peer_address, it.incarnation);
+        let inputs = Some((image.version(), image.brokers().map(liveness).collect()));
+        let rebalance = self.is_rebalance_due();
+        if requests.is_empty() && inputs == self.settled && !rebalance {
+            return;
+        }
+        let mut decisions = Decisions::new(&image, &liveness);
+        requests.iter().for_each(|request| consider(&mut decisions, request));
+        if let Some(topic) = image.topic(OFFSETS_TOPIC) {
+            decisions.grow(topic, self.node.options().config.cluster.offsets_replication_factor);
+        }
+        let records = decisions.finish(rebalance);
+        self.settled = inputs.filter(|_| records.is_empty());
+        if !records.is_empty() {
+            self.commit(self.metadata.change(&records)).await;
+            report_unclean_elections(&image, &self.metadata.image());
+        }
+    }
+
+    fn is_rebalance_due(&mut self) -> bool {
+        let (now, cluster) = (self.node.runtime().now(), &self.node.options().config.cluster);
+        let elapsed_s = (now - self.rebalanced_at).as_secs();
+        let is_due = cluster.rebalance_interval_s.is_some_and(|interval_s| elapsed_s >= interval_s);
+        if is_due {
+            self.rebalanced_at = now;
+        }
+        is_due
+    }
+}
+
+fn consider(decisions: &mut Decisions<'_>, request: &ControllerRequest) {
+    match *request {
+        ControllerRequest::Register(ref bytes) => {
+            if let Ok([Record::BrokerChanged(broker)]) = decode_records(bytes).as_deref() {
+                decisions.register(broker.clone());
+            }
+        }
+        ControllerRequest::Unfence { node, incarnation, boot_id } => {
+            decisions.unfence(NodeId(node), incarnation, boot_id);
+        }
+        ControllerRequest::Fence { node, incarnation } => {
+            decisions.fence(NodeId(node), incarnation)
+        }
+        ControllerRequest::Partitions { node, incarnation, ref requests } => {
+            if decisions.is_registered(NodeId(node), incarnation) {
+                requests.iter().for_each(|it| consider_partition(decisions, NodeId(node), it));
+            }
+        }
+        ControllerRequest::Join { .. } | ControllerRequest::Commit(_) => {}
+    }
+}
+
+fn consider_partition(decisions: &mut Decisions<'_>, node: NodeId, request: &PartitionRequest) {
+    let (topic, partition) = (TopicId(request.topic), PartitionIndex(request.partition));
+    let id = TopicPartition { topic, partition };
+    match request.action {
+        PartitionAction::AlterIsr { partition_epoch, ref isr } => {
+            let followers: Vec<_> = isr.iter().map(|(node, it)| (NodeId(*node), *it)).collect();
+            decisions.alter_isr(id, node, partition_epoch, &followers);
+        }
+        PartitionAction::Disqualify { leader_epoch, is_empty } => {
+            decisions.disqualify(id, node, LeaderEpoch(leader_epoch), is_empty);
+        }
+    }
+}
+
+fn report_unclean_elections(before: &Image, after: &Image) {
+    for topic in after.topics() {
+        let Some(old) = before.topic_by_id(topic.id) else { continue };
+        for (index, (old, new)) in old.partitions.iter().zip(&topic.partitions).enumerate() {
+            if new.unclean_epoch != old.unclean_epoch {
+                crate::notice!(error: "millrace: unclean election: broker {} leads {}-{index} \
+                                       although it was not in sync, so records may be lost",
+                               new.leader.0, topic.name);
+            }
+        }
+    }
+}

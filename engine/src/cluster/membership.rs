@@ -1,0 +1,320 @@
+//! How a node founds or joins the cluster, registers, replaces a dead controller, and leaves.
+//!
+//! The voter with the lowest ID founds a quorum of one, but only if every voter answers that it has
+//! no log. All other nodes join as learners, and the controller promotes those with the controller
+//! role. A node repeats each request until the metadata shows its effect.
+
+use std::{collections::BTreeSet, mem::Discriminant, rc::Rc, time::Duration};
+
+use super::{
+    node::{Phase, Shared},
+    peers::Contact,
+    quorum::{Quorum, QuorumView},
+    status::{MemberStatus, QuorumStatus},
+};
+use crate::{
+    error::{Error, Kind},
+    limits::{
+        CAMPAIGN_DELAY, CONTROLLER_RETRY, ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL, RECENTLY_HEARD,
+    },
+    meta::{self, Record, replicated::encode_records},
+    peer::control::{ControllerRequest, Heartbeat, Objection},
+    types::{NodeId, uuid_text},
+};
+
+/// How long other nodes must refuse a starting node before it gives up. A node that restarts at
+/// once may look like a duplicate of itself for a moment.
+const REFUSAL_PATIENCE: Duration = Duration::from_secs(3);
+
+/// The first and the further intervals at which a node says what it is waiting for.
+const REPORT_AFTER: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(30));
+
+pub(super) struct Membership {
+    node: Rc<Shared>,
+    refused_since: Option<Duration>,
+    report_at: Duration,
+    joined_at: Duration,
+    /// The kind of the last registration request, and when it was sent.
+    asked: Option<(Discriminant<ControllerRequest>, Duration)>,
+    /// The term and the incarnation of the quorum's leader, and whether it is known to be dead.
+    watched: (u64, Option<u64>, bool),
+}
+
+impl Membership {
+    pub(super) fn new(node: Rc<Shared>) -> Self {
+        Self {
+            report_at: node.runtime().now() + REPORT_AFTER.0,
+            node,
+            refused_since: None,
+            joined_at: Duration::ZERO,
+            asked: None,
+            watched: (0, None, false),
+        }
+    }
+
+    pub(super) async fn run(mut self) {
+        let (runtime, mut seen) = (self.node.runtime().clone(), 0);
+        loop {
+            let quorum = self.node.quorum();
+            let view = quorum.as_ref().map(|quorum| quorum.view()).unwrap_or_default();
+            self.keep_links(&view);
+            self.check_peers(&view);
+            match quorum {
+                None => self.learn_cluster_id(),
+                Some(quorum) => self.take_part(&quorum, &view).await,
+            }
+            runtime.next_change(&mut seen, HEARTBEAT_INTERVAL).await;
+        }
+    }
+
+    /// Voters watch every node, and other nodes only the voters.
+    fn keep_links(&self, view: &QuorumView) {
+        let options = self.node.options();
+        let watches_all = options.config.cluster.is_controller;
+        let image = self.node.metadata().map(|metadata| metadata.image());
+        let brokers = image.iter().flat_map(|image| image.brokers()).filter(|_| watches_all);
+        let members = view.members.iter().filter(|member| watches_all || member.is_voter);
+        let mut addresses: BTreeSet<&str> =
+            options.member.seeds.iter().map(String::as_str).collect();
+        addresses.extend(members.map(|member| member.address.as_str()));
+        addresses.extend(brokers.map(|broker| broker.peer_address.as_str()));
+        self.node.peers().keep(&addresses);
+    }
+
+    fn seeds(&self) -> Vec<(&str, Contact)> {
+        let seeds = self.node.options().member.seeds.iter();
+        seeds.map(|it| (it.as_str(), self.node.peers().contact(it).unwrap_or_default())).collect()
+    }
+
+    /// The heartbeats of all seeds, if this node is to found the cluster.
+    fn founders(&self) -> Option<Vec<Heartbeat>> {
+        let own = self.node.peers().own();
+        let usable = |(_, contact): (_, Contact)| contact.heartbeat.filter(|_| contact.is_usable);
+        let seeds: Vec<_> = self.seeds().into_iter().map(usable).collect::<Option<_>>()?;
+        let first = seeds.iter().min_by_key(|seed| seed.node)?;
+        let are_empty = seeds.iter().all(|seed| seed.log_end == 0);
+        (own.is_controller && are_empty && first.incarnation == own.incarnation).then_some(seeds)
+    }
+
+    fn learn_cluster_id(&self) {
+        let runtime = self.node.runtime();
+        let seeds = self.seeds().into_iter().filter(|(_, contact)| contact.is_usable);
+        let mut members = seeds.filter_map(|(_, it)| it.heartbeat).filter(|it| it.log_end > 0);
+        let random = || u128::from(runtime.random());
+        let new_id = || meta::uuid((random() << 64 | random()).to_be_bytes());
+        let found = |seeds: Vec<Heartbeat>| {
+            let formatted = seeds.into_iter().find_map(|seed| seed.cluster_id);
+            formatted
+                .or_else(|| std::iter::repeat_with(new_id).find_map(|id| Some(uuid_text(&id?))))
+        };
+        let is_refused = self.refused_since.is_some();
+        if self.node.peers().own().cluster_id.is_none()
+            && !is_refused
+            && let Some(id) =
+                members.find_map(|it| it.cluster_id).or_else(|| found(self.founders()?))
+        {
+            self.node.peers().update_own(|own| own.cluster_id = Some(id));
+            runtime.notify();
+        }
+    }
+
+    /// Ends a starting node that the others refuse, and says what a node is waiting for.
+    fn check_peers(&mut self, view: &QuorumView) {
+        let (now, own, seeds) = (self.node.runtime().now(), self.node.peers().own(), self.seeds());
+        let objections = seeds.iter().filter(|(_, contact)| contact.objection.is_some()).count();
+        let is_twin = seeds.iter().any(|(_, it)| it.objection == Some(Objection::DuplicateNodeId));
+        let is_refused = !has_joined(&self.node) && (is_twin || objections * 2 > seeds.len());
+        let problems = || {
+            let problems = seeds.iter().filter_map(|(address, it)| problem(&own, address, it));
+            problems.map(|problem| format!("; {problem}")).collect::<String>()
+        };
+        let refused_since = is_refused.then(|| self.refused_since.unwrap_or(now));
+        if refused_since.is_some_and(|since| now - since >= REFUSAL_PATIENCE) {
+            self.node
+                .fail(Error::new(Kind::Invalid, format!("cannot join the cluster{}", problems())));
+        }
+        let has_controller = view.leader.is_some() && has_majority(&self.node);
+        let mut report_at = self.report_at;
+        if has_controller && has_joined(&self.node) {
+            report_at = now + REPORT_AFTER.0;
+        } else if now >= report_at && !is_refused {
+            report_at = now + REPORT_AFTER.1;
+            let needed =
+                if view.log_end == 0 { "a new cluster needs all" } else { "it needs most" };
+            crate::notice!(
+                "millrace: waiting for the quorum; {needed} of its voters{}",
+                problems()
+            );
+        }
+        (self.refused_since, self.report_at) = (refused_since, report_at);
+    }
+
+    async fn take_part(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
+        self.node.peers().update_own(|own| own.log_end = view.log_end);
+        if let Some(error) = &view.failure {
+            let text = format!("the metadata quorum has stopped: {error}");
+            return self.node.fail(Error::new(Kind::Fatal, text));
+        }
+        if view.log_end == 0 && self.founders().is_some() {
+            quorum.found(self.node.peers().own_address()).await;
+        }
+        self.join(quorum);
+        self.register();
+        self.watch_leader(quorum, view);
+        self.publish_status(view);
+    }
+
+    /// A member that was replaced is not told, so even a settled node repeats this now and then.
+    fn join(&mut self, quorum: &Quorum) {
+        let (now, options) = (self.node.runtime().now(), self.node.options());
+        let (member, is_controller) = (quorum.member(), options.config.cluster.is_controller);
+        let is_settled = quorum.has_admitted(member, &options.address, is_controller);
+        let pause = if is_settled { RECENTLY_HEARD } else { HEARTBEAT_INTERVAL / 2 };
+        if now >= self.joined_at + pause {
+            self.joined_at = now;
+            let address = options.address.clone();
+            self.node.ask_controller(ControllerRequest::Join { member, address, is_controller });
+        }
+    }
+
+    fn register(&mut self) {
+        let Some(own) = &self.node.options().registration else { return };
+        let (node, incarnation) = (own.node.0, own.incarnation);
+        let request = match (self.node.registration().map(|it| it.is_fenced), self.node.phase()) {
+            (None, Phase::Starting | Phase::Serving) => {
+                ControllerRequest::Register(encode_records(&[Record::BrokerChanged(own.clone())]))
+            }
+            (Some(true), Phase::Serving) => {
+                ControllerRequest::Unfence { node, incarnation, boot_id: own.boot_id }
+            }
+            (Some(false), Phase::Leaving) => ControllerRequest::Fence { node, incarnation },
+            _ => return,
+        };
+        let (now, kind) = (self.node.runtime().now(), std::mem::discriminant(&request));
+        if self.asked.is_none_or(|(last, at)| last != kind || now >= at + CONTROLLER_RETRY / 2) {
+            self.asked = Some((kind, now));
+            self.node.ask_controller(request);
+        }
+    }
+
+    /// Starts an election as soon as the leader's process is known to have ended. The voters would
+    /// otherwise wait for its lease and then for their election timeout.
+    fn watch_leader(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
+        let leader = view.members.iter().find(|member| Some(member.id) == view.leader);
+        let Some(contact) = leader.and_then(|it| self.node.peers().contact(&it.address)) else {
+            return;
+        };
+        if self.watched.0 != view.term {
+            self.watched = (view.term, None, false);
+        }
+        let answering = contact.heartbeat.filter(|_| contact.is_usable).map(|it| it.incarnation);
+        let has_restarted = self.watched.1.zip(answering).is_some_and(|(old, new)| old != new);
+        self.watched.1 = self.watched.1.or(answering);
+        // A refusal counts only if this term's leader has answered before it.
+        let has_ended = self.watched.1.is_some() && (contact.is_refused || has_restarted);
+        if !has_ended || std::mem::replace(&mut self.watched.2, true) {
+            return;
+        }
+        let mut voters = view.members.iter().filter(|it| it.is_voter && Some(it.id) != view.leader);
+        if let Some(rank) = voters.position(|voter| voter.id == quorum.member()) {
+            self.node.runtime().skip(Duration::from_millis(ELECTION_TIMEOUT_MS.1));
+            self.node.runtime().spawn(campaign(self.node.clone(), quorum.clone(), view.term, rank));
+        }
+    }
+
+    fn publish_status(&self, view: &QuorumView) {
+        let (peers, now) = (self.node.peers(), self.node.runtime().now());
+        let members = view.members.iter().map(|member| MemberStatus {
+            node: NodeId(member.id.node),
+            disk: member.id.disk,
+            address: member.address.clone(),
+            is_voter: member.is_voter,
+            last_heard: peers.contact(&member.address).and_then(|contact| {
+                let silence = now.saturating_sub(contact.heard_at).as_millis();
+                Some((contact.heartbeat?.log_end, u64::try_from(silence).unwrap_or(u64::MAX)))
+            }),
+        });
+        let leader = view.leader.filter(|_| !self.watched.2 && has_majority(&self.node));
+        let status = QuorumStatus {
+            leader: leader.map(|leader| NodeId(leader.node)),
+            term: view.term,
+            committed: view.committed,
+            members: members.collect(),
+        };
+        let image = self.node.metadata().map(|metadata| metadata.image());
+        let mut online = image.iter().flat_map(|it| it.brokers()).filter(|it| !it.is_fenced);
+        let is_imminent = online.any(|it| peers.has_just_gone(&it.peer_address, it.incarnation));
+        self.node.options().status.set(status, is_imminent);
+    }
+}
+
+/// Asks for pre-votes until a new term begins. Voters start in the order of their IDs. One whose
+/// log is too short, or that is wrong about the leader's death, fails the pre-vote.
+async fn campaign(node: Rc<Shared>, quorum: Rc<Quorum>, term: u64, rank: usize) {
+    node.runtime().sleep(CAMPAIGN_DELAY * u32::try_from(rank).unwrap_or(0)).await;
+    for _ in 0..20 {
+        if quorum.view().term != term {
+            return;
+        }
+        quorum.campaign().await;
+        node.runtime().sleep(CAMPAIGN_DELAY * 3 / 10).await;
+    }
+}
+
+/// Why the seed at `address` is of no use, for the operator.
+fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> {
+    let Some((objection, theirs)) = contact.objection.zip(contact.heartbeat.as_ref()) else {
+        return (!contact.is_usable)
+            .then(|| format!("cannot reach {address}: {}", contact.failure));
+    };
+    let id = |heartbeat: &Heartbeat| heartbeat.cluster_id.clone().unwrap_or_default();
+    Some(match objection {
+        Objection::OtherCluster => format!(
+            "{address} is in cluster {}, but this node's log.dirs belong to cluster {}",
+            id(theirs),
+            id(own)
+        ),
+        Objection::OtherVoters => format!(
+            "controller.quorum.voters has the nodes {:?} at {address}, but {:?} here",
+            theirs.voters, own.voters
+        ),
+        Objection::DuplicateNodeId => {
+            format!("{address} knows another running node with node.id={}", own.node)
+        }
+    })
+}
+
+/// Whether the node is registered or, without the broker role, is a voter and knows the leader.
+pub(super) fn has_joined(node: &Shared) -> bool {
+    if node.options().registration.is_some() {
+        return node.registration().is_some();
+    }
+    node.quorum().is_some_and(|quorum| {
+        let is_voter = quorum.has_admitted(quorum.member(), &node.options().address, true);
+        is_voter && quorum.view().leader.is_some()
+    })
+}
+
+fn is_reachable(node: &Shared, address: &str) -> bool {
+    let is_fresh =
+        |it: &Contact| node.runtime().now().saturating_sub(it.heard_at) <= RECENTLY_HEARD;
+    node.peers().contact(address).is_some_and(|contact| contact.is_usable && is_fresh(&contact))
+}
+
+/// Whether this node reaches most of the voters.
+pub(super) fn has_majority(node: &Shared) -> bool {
+    let members = node.quorum().map(|quorum| quorum.view().members).unwrap_or_default();
+    let voters: Vec<_> = members.iter().filter(|member| member.is_voter).collect();
+    voters.iter().filter(|voter| is_reachable(node, &voter.address)).count() * 2 > voters.len()
+}
+
+/// If this node leads the quorum, makes another voter lead it, and waits until that one does.
+pub(super) async fn hand_over_quorum(node: &Shared) {
+    let Some(quorum) = node.quorum().filter(|quorum| quorum.is_leader()) else { return };
+    let (own, members) = (quorum.member(), quorum.view().members);
+    let mut others = members.iter().filter(|member| member.is_voter && member.id != own);
+    let Some(successor) = others.find(|member| is_reachable(node, &member.address)) else { return };
+    quorum.transfer_to(successor.id).await;
+    let has_moved = || quorum.view().leader.is_some_and(|leader| leader != own);
+    node.runtime().wait_for(|| (has_moved() || !has_majority(node)).then_some(())).await;
+}

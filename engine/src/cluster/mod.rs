@@ -1,0 +1,30 @@
+//! The control plane of a cluster member: heartbeats, the metadata quorum and the controller.
+//!
+//! One [`Node`] runs on the control thread of each process. It publishes metadata images to the
+//! shards and forwards their requests to the controller, which is the quorum's leader. It never
+//! touches records. Time, the network and the disk come from outside, so a simulator can run it.
+//!
+//! | part | contents |
+//! |---|---|
+//! | `runtime` | tasks, and a clock that stands still while the node is stalled |
+//! | `peers`, `server` | outgoing and incoming control links, and the failure detector |
+//! | `metadata` | the replicated state machine |
+//! | `quorum` | Raft; the only part that names the library |
+//! | `controller` | what the quorum's leader does |
+//! | `commands` | admin commands, from any node |
+//! | `membership` | founding, joining, registering and leaving |
+
+mod commands;
+mod controller;
+mod membership;
+mod metadata;
+mod node;
+mod outbox;
+mod peers;
+mod quorum;
+mod runtime;
+mod server;
+mod status;
+
+pub use node::{Node, NodeOptions, Storage};
+pub use status::{MemberStatus, QuorumStatus, SharedStatus};

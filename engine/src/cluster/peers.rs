@@ -1,0 +1,295 @@
+//! The control links that this node opens, and the failure detector that their heartbeats feed.
+//!
+//! A peer is *dead* at once if its host refuses a connection or another incarnation answers. A
+//! stalled process keeps its sockets, so load cannot look like that. Otherwise it is dead only
+//! after a silence. A link that merely breaks is opened again.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::{BTreeMap, BTreeSet},
+    io,
+    rc::Rc,
+    time::Duration,
+};
+
+use super::{outbox::Outbox, runtime::Runtime};
+use crate::{
+    io::{
+        link::{Destination, Link, Network},
+        race,
+    },
+    limits::{
+        HEARTBEAT_INTERVAL, METADATA_HOLD, PEER_CONNECT_TIMEOUT, PEER_IDLE_MS,
+        PEER_RECONNECT_PAUSE, RECENTLY_HEARD,
+    },
+    log::Event,
+    meta::controller::Liveness,
+    peer::{
+        control::{
+            ControllerRequest, Heartbeat, MemberId, Objection, RaftRequest, RaftResponse, Request,
+            RequestBody, Response, ResponseBody,
+        },
+        frame::{FrameError, FrameReader},
+    },
+};
+
+const IDLE: Duration = Duration::from_millis(PEER_IDLE_MS);
+
+/// What is known about the node at one address.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Contact {
+    /// Its last heartbeat.
+    pub(super) heartbeat: Option<Heartbeat>,
+    /// Why it does not work with this node.
+    pub(super) objection: Option<Objection>,
+    /// Whether it has answered on the current connection, and neither side objects.
+    pub(super) is_usable: bool,
+    /// Whether its host refused the last connection.
+    pub(super) is_refused: bool,
+    /// When it last answered without an objection, or when it was first tried.
+    pub(super) heard_at: Duration,
+    /// Why the last connection failed or ended.
+    pub(super) failure: String,
+}
+
+#[derive(Default)]
+struct Peer {
+    contact: RefCell<Contact>,
+    outbox: Outbox,
+    /// The Raft requests that wait, each with its response once that has come.
+    calls: RefCell<BTreeMap<u64, Option<Option<RaftResponse>>>>,
+    is_dropped: Cell<bool>,
+    changed: Event,
+}
+
+/// Forgets a request when its caller stops waiting.
+struct Call<'a>(&'a Peer, u64);
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        self.0.calls.borrow_mut().remove(&self.1);
+    }
+}
+
+/// See the module.
+pub(super) struct Peers {
+    runtime: Rc<Runtime>,
+    network: Rc<dyn Network>,
+    silence_max: Duration,
+    own_address: String,
+    own: RefCell<Heartbeat>,
+    by_address: RefCell<BTreeMap<String, Rc<Peer>>>,
+    last_call: Cell<u64>,
+}
+
+impl Peers {
+    pub(super) fn new(
+        runtime: Rc<Runtime>,
+        network: Rc<dyn Network>,
+        silence_max: Duration,
+        own_address: String,
+        own: Heartbeat,
+    ) -> Rc<Self> {
+        let (own, by_address) = (RefCell::new(own), RefCell::default());
+        let last_call = Cell::new(0);
+        Rc::new(Self { runtime, network, silence_max, own_address, own, by_address, last_call })
+    }
+
+    pub(super) fn own_address(&self) -> &str {
+        &self.own_address
+    }
+
+    /// What this node says about itself.
+    pub(super) fn own(&self) -> Heartbeat {
+        self.own.borrow().clone()
+    }
+
+    pub(super) fn update_own(&self, change: impl FnOnce(&mut Heartbeat)) {
+        change(&mut self.own.borrow_mut());
+    }
+
+    /// Keeps links to these addresses, and to no others.
+    pub(super) fn keep(self: &Rc<Self>, addresses: &BTreeSet<&str>) {
+        self.by_address.borrow_mut().retain(|address, peer| {
+            peer.is_dropped.set(!addresses.contains(address.as_str()));
+            !peer.is_dropped.get()
+        });
+        for address in addresses.iter().filter(|address| **address != self.own_address) {
+            self.peer(address);
+        }
+    }
+
+    fn peer(self: &Rc<Self>, address: &str) -> Rc<Peer> {
+        if let Some(peer) = self.by_address.borrow().get(address) {
+            return peer.clone();
+        }
+        let peer = Rc::new(Peer::default());
+        peer.contact.borrow_mut().heard_at = self.runtime.now();
+        self.by_address.borrow_mut().insert(address.to_owned(), peer.clone());
+        self.runtime.spawn(self.clone().maintain(address.to_owned(), peer.clone()));
+        peer
+    }
+
+    /// What is known about the node at `address`, which may be this one.
+    pub(super) fn contact(&self, address: &str) -> Option<Contact> {
+        if address == self.own_address {
+            let (heartbeat, heard_at) = (Some(self.own()), self.runtime.now());
+            return Some(Contact { heartbeat, is_usable: true, heard_at, ..Contact::default() });
+        }
+        self.by_address.borrow().get(address).map(|peer| peer.contact.borrow().clone())
+    }
+
+    /// Whether this incarnation runs at `address`.
+    pub(super) fn liveness(&self, address: &str, incarnation: u64) -> Liveness {
+        let Some(contact) = self.contact(address) else { return Liveness::Unknown };
+        let silence = self.runtime.now().saturating_sub(contact.heard_at);
+        let is_other = contact.heartbeat.is_some_and(|it| it.incarnation != incarnation);
+        if contact.is_refused || (is_other && contact.is_usable) || silence > self.silence_max {
+            Liveness::Dead
+        } else if contact.is_usable && silence <= RECENTLY_HEARD {
+            Liveness::Alive
+        } else {
+            Liveness::Unknown
+        }
+    }
+
+    /// Whether this incarnation was there a moment ago, and its link has broken since.
+    pub(super) fn has_just_gone(&self, address: &str, incarnation: u64) -> bool {
+        self.contact(address).is_some_and(|contact| {
+            let was_it = contact.heartbeat.is_some_and(|it| it.incarnation == incarnation);
+            let silence = self.runtime.now().saturating_sub(contact.heard_at);
+            was_it && !contact.is_usable && silence < METADATA_HOLD + HEARTBEAT_INTERVAL
+        })
+    }
+
+    /// Why this node does not work with the one that sent `theirs`.
+    pub(super) fn objection_to(&self, theirs: &Heartbeat) -> Option<Objection> {
+        let own = self.own.borrow();
+        let is_twin =
+            |it: &Heartbeat| it.node == theirs.node && it.incarnation != theirs.incarnation;
+        let has_twin = self.by_address.borrow().values().any(|peer| {
+            let contact = peer.contact.borrow();
+            let is_fresh = self.runtime.now().saturating_sub(contact.heard_at) <= RECENTLY_HEARD;
+            contact.is_usable && is_fresh && contact.heartbeat.as_ref().is_some_and(is_twin)
+        });
+        let ids = own.cluster_id.as_ref().zip(theirs.cluster_id.as_ref());
+        // Once both have joined, the quorum's own membership counts instead of the setting.
+        let is_joining = own.log_end == 0 || theirs.log_end == 0;
+        let have_voters = !own.voters.is_empty() && !theirs.voters.is_empty();
+        if ids.is_some_and(|(ours, theirs)| ours != theirs) {
+            Some(Objection::OtherCluster)
+        } else if is_joining && have_voters && own.voters != theirs.voters {
+            Some(Objection::OtherVoters)
+        } else {
+            (is_twin(&own) || has_twin).then_some(Objection::DuplicateNodeId)
+        }
+    }
+
+    /// Sends a request to every peer. All but the controller ignore it.
+    pub(super) fn broadcast(&self, request: &ControllerRequest) {
+        let request = Request { id: 0, body: RequestBody::Controller(request.clone()) };
+        for peer in self.by_address.borrow().values() {
+            let contact = peer.contact.borrow();
+            if contact.is_usable && contact.heartbeat.as_ref().is_some_and(|it| it.is_controller) {
+                peer.outbox.push(&request);
+            }
+        }
+    }
+
+    /// Sends a Raft request to a member. `None` if it cannot be reached.
+    pub(super) async fn call(
+        self: &Rc<Self>,
+        address: &str,
+        to: MemberId,
+        request: RaftRequest,
+    ) -> Option<RaftResponse> {
+        let peer = self.peer(address);
+        let is_usable = || peer.contact.borrow().is_usable.then_some(());
+        self.runtime.within(HEARTBEAT_INTERVAL, peer.changed.wait_for(is_usable)).await?;
+        let call = Call(&peer, self.last_call.get() + 1);
+        self.last_call.set(call.1);
+        peer.calls.borrow_mut().insert(call.1, None);
+        peer.outbox.push(&Request { id: call.1, body: RequestBody::Raft(to, request) });
+        // The requests of a link that breaks are removed.
+        let response = || peer.calls.borrow().get(&call.1).copied().unwrap_or(Some(None));
+        peer.changed.wait_for(response).await
+    }
+
+    async fn maintain(self: Rc<Self>, address: String, peer: Rc<Peer>) {
+        while !peer.is_dropped.get() {
+            let connecting = self.network.connect(&address, Destination::Control);
+            let connected = self.runtime.within(PEER_CONNECT_TIMEOUT, connecting).await;
+            let (failure, is_refused) = match connected {
+                Some(Ok(link)) => (self.converse(&peer, link).await, false),
+                Some(Err(e)) => (e.to_string(), e.kind() == io::ErrorKind::ConnectionRefused),
+                None => ("the connection timed out".to_owned(), false),
+            };
+            let (is_news, heard_at) = {
+                let mut contact = peer.contact.borrow_mut();
+                let is_news = contact.is_usable || contact.is_refused != is_refused;
+                (contact.is_usable, contact.is_refused) = (false, is_refused);
+                (contact.failure, contact.objection) = (failure, None);
+                (is_news, contact.heard_at)
+            };
+            peer.calls.borrow_mut().clear();
+            peer.outbox.clear();
+            peer.changed.notify();
+            if is_news {
+                self.runtime.notify();
+            }
+            // The listener of a dying process may outlive its connections by a moment.
+            let is_urgent = !is_refused && self.runtime.now() < heard_at + METADATA_HOLD;
+            self.runtime.sleep(PEER_RECONNECT_PAUSE / if is_urgent { 10 } else { 1 }).await;
+        }
+    }
+
+    /// Exchanges heartbeats and responses until the link ends. Returns why it ended.
+    async fn converse(&self, peer: &Peer, link: Rc<dyn Link>) -> String {
+        let last_frame_at = Cell::new(self.runtime.now());
+        let beat = async {
+            while !peer.is_dropped.get() && self.runtime.now() < last_frame_at.get() + IDLE {
+                // An objection counts only as long as the peer repeats it.
+                if self.runtime.now() > last_frame_at.get() + RECENTLY_HEARD {
+                    peer.contact.borrow_mut().objection = None;
+                }
+                peer.outbox.push(&Request { id: 0, body: RequestBody::Heartbeat(self.own()) });
+                self.runtime.sleep(HEARTBEAT_INTERVAL).await;
+            }
+        };
+        let mut reader = FrameReader::new(link.clone());
+        let read = async {
+            loop {
+                match reader.next::<Response>().await {
+                    Ok((response, _)) => self.receive(peer, response),
+                    Err(error) => return error,
+                }
+                last_frame_at.set(self.runtime.now());
+            }
+        };
+        let write = async { race(beat, peer.outbox.send_on(&*link)).await.unwrap_or_default() };
+        let error = race(read, write).await;
+        link.close();
+        error.unwrap_or(FrameError::Closed).to_string()
+    }
+
+    fn receive(&self, peer: &Peer, response: Response) {
+        match response.body {
+            ResponseBody::Raft(body) => {
+                peer.calls.borrow_mut().entry(response.id).and_modify(|it| *it = Some(body));
+            }
+            ResponseBody::Heartbeat(heartbeat, objection) => {
+                let now = self.runtime.now();
+                let mut contact = peer.contact.borrow_mut();
+                let is_usable = objection.is_none();
+                let was_silent = now.saturating_sub(contact.heard_at) > RECENTLY_HEARD;
+                if is_usable != contact.is_usable || (is_usable && was_silent) {
+                    self.runtime.notify();
+                }
+                (contact.is_usable, contact.is_refused) = (is_usable, false);
+                (contact.heartbeat, contact.objection) = (Some(heartbeat), objection);
+                contact.heard_at = if is_usable { now } else { contact.heard_at };
+            }
+        }
+        peer.changed.notify();
+    }
+}

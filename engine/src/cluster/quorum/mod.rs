@@ -1,0 +1,216 @@
+//! The metadata quorum: Raft by the openraft library, which no other module names.
+//!
+//! The library runs on the node's own executor (`runtime`, `channels`), stores its log in one file
+//! (`file`, `store`), and sends its messages over the control links (`network`, `convert`).
+
+mod channels;
+mod convert;
+mod file;
+mod network;
+mod runtime;
+mod store;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+};
+
+use openraft::{
+    ChangeMembers, Config, Raft, ServerState, SnapshotPolicy, async_runtime::WatchReceiver,
+    impls::leader_id_std::LeaderId,
+};
+
+pub(super) use self::file::DiskQuorumFile;
+use self::{file::QuorumFile, network::RaftLinks, runtime::RaftRuntime, store::Store};
+use super::{metadata::Metadata, peers::Peers, runtime::Runtime};
+use crate::{
+    error::{Error, Kind, Result},
+    limits::{ELECTION_TIMEOUT_MS, QUORUM_HEARTBEAT_MS},
+    peer::control::{Change, MemberId, RaftRequest, RaftResponse},
+    types::NodeId,
+};
+
+openraft::declare_raft_types!(
+    pub(crate) Types:
+        D = Change,
+        R = (),
+        NodeId = MemberId,
+        Node = String,
+        LeaderId = LeaderId<u64, MemberId>,
+        AsyncRuntime = RaftRuntime,
+);
+
+/// How many entries a learner may lack when it becomes a voter.
+const PROMOTION_LAG_MAX: u64 = 16;
+
+/// A voter or a learner.
+#[derive(Clone, Debug)]
+pub(super) struct Member {
+    pub(super) id: MemberId,
+    pub(super) address: String,
+    pub(super) is_voter: bool,
+}
+
+/// The quorum as this node sees it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct QuorumView {
+    pub(super) leader: Option<MemberId>,
+    pub(super) term: u64,
+    /// The numbers of entries that this node has had, and that it knows to be committed.
+    pub(super) log_end: u64,
+    pub(super) committed: u64,
+    pub(super) members: Vec<Member>,
+    /// Why Raft has stopped.
+    pub(super) failure: Option<String>,
+}
+
+/// This node's part in the quorum.
+pub(super) struct Quorum {
+    member: MemberId,
+    raft: Raft<Types, Store>,
+}
+
+fn config(snapshot_entries: u64) -> Config {
+    Config {
+        election_timeout_min: ELECTION_TIMEOUT_MS.0,
+        election_timeout_max: ELECTION_TIMEOUT_MS.1,
+        heartbeat_interval: QUORUM_HEARTBEAT_MS,
+        install_snapshot_timeout: 60_000,
+        max_payload_entries: 32,
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries),
+        max_in_snapshot_log_to_keep: 0,
+        enable_pre_vote: Some(true),
+        // A leader that resumed its old term after a restart could use a log ID twice.
+        enable_leader_restore: Some(false),
+        backoff: "20ms 50ms 100ms 100ms 100ms".to_owned(),
+        ..Config::default()
+    }
+}
+
+impl Quorum {
+    /// Recovers the quorum's file, or begins one for a new member, and starts Raft.
+    pub(super) async fn start(
+        node: NodeId,
+        file: Box<dyn QuorumFile>,
+        peers: Rc<Peers>,
+        metadata: Rc<Metadata>,
+    ) -> Result<Self> {
+        let config = config(metadata.image().config().cluster.snapshot_entries);
+        let store = Store::open(node, file, metadata).await?;
+        let (member, links) = (store.member(), RaftLinks::new(peers));
+        let config = Arc::new(config.validate().expect("the constants are valid together"));
+        let raft = Raft::new(member, config, links, store.clone(), store).await;
+        let raft = raft.map_err(|e| Error::new(Kind::Fatal, format!("cannot start Raft: {e}")))?;
+        let (runtime, mut metrics) = (Runtime::current(), raft.server_metrics());
+        runtime.clone().spawn(async move {
+            while metrics.changed().await.is_ok() {
+                runtime.notify();
+            }
+        });
+        // The first metrics come from Raft's task, and until then the log would look empty.
+        let _failure_is_in_the_view = raft.is_initialized().await;
+        Ok(Self { member, raft })
+    }
+
+    pub(super) fn member(&self) -> MemberId {
+        self.member
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.raft.server_metrics().borrow_watched().state == ServerState::Leader
+    }
+
+    pub(super) fn view(&self) -> QuorumView {
+        let receiver = self.raft.metrics();
+        let metrics = receiver.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let members = membership.nodes().map(|(id, address)| Member {
+            id: *id,
+            address: address.clone(),
+            is_voter: membership.get_joint_config().iter().any(|voters| voters.contains(id)),
+        });
+        QuorumView {
+            leader: metrics.current_leader,
+            term: metrics.current_term,
+            log_end: metrics.last_log_index.map_or(0, |index| index + 1),
+            committed: metrics.local_committed.as_ref().map_or(0, |id| id.index + 1),
+            members: members.collect(),
+            failure: metrics.running_state.as_ref().err().map(ToString::to_string),
+        }
+    }
+
+    /// Founds a quorum whose only voter is this node.
+    pub(super) async fn found(&self, address: &str) {
+        let members = BTreeMap::from([(self.member, address.to_owned())]);
+        let _refused_if_there_is_a_log = self.raft.initialize(members).await;
+    }
+
+    /// Appends a change, and waits until it is applied or this node is known not to lead.
+    pub(super) async fn write(&self, change: Change) {
+        let _the_metadata_shows_the_result = self.raft.client_write(change).await;
+    }
+
+    /// Whether `member` is the only one with its node ID, and has this address and role.
+    pub(super) fn has_admitted(&self, member: MemberId, address: &str, is_voter: bool) -> bool {
+        let receiver = self.raft.metrics();
+        let metrics = receiver.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let mut same_node = membership.nodes().filter(|(id, _)| id.node == member.node);
+        let is_there =
+            same_node.next().is_some_and(|it| (*it.0, it.1.as_str()) == (member, address));
+        let votes =
+            matches!(&membership.get_joint_config()[..], [voters] if voters.contains(&member));
+        is_there && same_node.next().is_none() && (votes || !is_voter)
+    }
+
+    /// Takes the next step that brings `member` into the quorum. It replaces an older member with
+    /// its node ID, which is the same node before its disk was wiped.
+    pub(super) async fn admit(&self, member: MemberId, address: String, is_controller: bool) {
+        let view = self.view();
+        let node = BTreeMap::from([(member, address.clone())]);
+        let same_node = || view.members.iter().filter(|it| it.id.node == member.node);
+        let old: BTreeSet<_> = same_node().map(|it| it.id).filter(|id| *id != member).collect();
+        let change = match same_node().find(|it| it.id == member) {
+            None => ChangeMembers::AddNodes(node),
+            Some(known) if known.address != address => ChangeMembers::SetNodes(node),
+            Some(_) if !is_controller => ChangeMembers::RemoveNodes(old),
+            Some(_) if !self.has_caught_up(member, view.log_end) => return,
+            Some(_) if self.is_sole_voter_of_its_node(member) => ChangeMembers::RemoveNodes(old),
+            Some(_) => {
+                let others =
+                    view.members.iter().filter(|it| it.is_voter && it.id.node != member.node);
+                ChangeMembers::ReplaceAllVoters(others.map(|it| it.id).chain([member]).collect())
+            }
+        };
+        let _the_member_asks_again = self.raft.change_membership(change, false).await;
+    }
+
+    fn is_sole_voter_of_its_node(&self, member: MemberId) -> bool {
+        let receiver = self.raft.metrics();
+        let metrics = receiver.borrow_watched();
+        let [voters] = &metrics.membership_config.get_joint_config()[..] else { return false };
+        voters.iter().filter(|id| id.node == member.node).eq([&member])
+    }
+
+    fn has_caught_up(&self, member: MemberId, log_end: u64) -> bool {
+        let receiver = self.raft.metrics();
+        let metrics = receiver.borrow_watched();
+        let matched = metrics.replication.as_ref().and_then(|all| all.get(&member)?.as_ref());
+        matched.is_some_and(|id| id.index + PROMOTION_LAG_MAX >= log_end)
+    }
+
+    /// Asks for pre-votes now.
+    pub(super) async fn campaign(&self) {
+        let _failure_is_in_the_view = self.raft.trigger().elect(true).await;
+    }
+
+    pub(super) async fn transfer_to(&self, member: MemberId) {
+        let _failure_is_in_the_view = self.raft.trigger().transfer_leader(member).await;
+    }
+
+    /// Answers another member. `None` if the request is invalid or Raft has stopped.
+    pub(super) async fn handle(&self, request: RaftRequest) -> Option<RaftResponse> {
+        network::handle(&self.raft, request).await
+    }
+}

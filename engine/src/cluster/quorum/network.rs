@@ -1,0 +1,205 @@
+//! Sends the library's requests over the control links, and answers those of other members.
+
+use std::{future::Future, rc::Rc, time::Duration};
+
+use openraft::{
+    Raft, RaftNetworkFactory, RaftNetworkV2,
+    errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
+    network::RPCOption,
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
+    },
+    type_config::alias::{SnapshotOf, VoteOf},
+};
+
+use super::{
+    Types,
+    convert::{from_entry, from_id, from_vote, to_entry, to_id, to_meta, to_vote},
+    store::Store,
+};
+use crate::{
+    cluster::{peers::Peers, runtime::Runtime},
+    io::race,
+    limits::PEER_IDLE_MS,
+    peer::control::{MemberId, RaftRequest, RaftResponse, Snapshot},
+};
+
+pub(super) struct RaftLinks(Rc<Peers>);
+
+impl RaftLinks {
+    pub(super) fn new(peers: Rc<Peers>) -> Self {
+        Self(peers)
+    }
+}
+
+impl RaftNetworkFactory<Types> for RaftLinks {
+    type Network = RaftLink;
+
+    async fn new_client(&mut self, to: MemberId, address: &String) -> RaftLink {
+        RaftLink { peers: self.0.clone(), to, address: address.clone() }
+    }
+}
+
+/// The way to one member.
+pub(super) struct RaftLink {
+    peers: Rc<Peers>,
+    to: MemberId,
+    address: String,
+}
+
+impl RaftLink {
+    /// The library's time limit for an append is the heartbeat interval. That would fail a member
+    /// with a slow disk, so the limit is at least that of an idle link.
+    async fn call(&self, request: RaftRequest, option: &RPCOption) -> Option<RaftResponse> {
+        let limit = option.hard_ttl().max(Duration::from_millis(PEER_IDLE_MS));
+        Runtime::current().within(limit, self.peers.call(&self.address, self.to, request)).await?
+    }
+
+    fn unreachable(&self) -> Unreachable<Types> {
+        Unreachable::from_string(&self.address)
+    }
+
+    async fn ask_for_vote(
+        &self,
+        request: VoteRequest<Types>,
+        is_pre_vote: bool,
+        option: &RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let (vote, last) = (from_vote(&request.vote), request.last_log_id.as_ref().map(from_id));
+        let is_transfer = request.leadership_transfer;
+        match self.call(RaftRequest::Vote { vote, last, is_pre_vote, is_transfer }, option).await {
+            Some(RaftResponse::Voted { vote, is_granted, last }) => Ok(VoteResponse {
+                vote: to_vote(vote),
+                vote_granted: is_granted,
+                last_log_id: last.map(to_id),
+            }),
+            _ => Err(self.unreachable().into()),
+        }
+    }
+}
+
+impl RaftNetworkV2<Types> for RaftLink {
+    type SnapshotData = Rc<Snapshot>;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let request = RaftRequest::Append {
+            vote: from_vote(&request.vote),
+            previous: request.prev_log_id.as_ref().map(from_id),
+            commit: request.leader_commit.as_ref().map(from_id),
+            entries: request.entries.into_iter().map(from_entry).collect(),
+        };
+        Ok(match self.call(request, &option).await {
+            Some(RaftResponse::Done) => AppendEntriesResponse::Success,
+            Some(RaftResponse::AppendedUpTo(id)) => {
+                AppendEntriesResponse::PartialSuccess(id.map(to_id))
+            }
+            Some(RaftResponse::Conflict) => AppendEntriesResponse::Conflict,
+            Some(RaftResponse::CurrentVote(vote)) => {
+                AppendEntriesResponse::HigherVote(to_vote(vote))
+            }
+            Some(RaftResponse::Voted { .. }) | None => return Err(self.unreachable().into()),
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_for_vote(request, false, &option).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_for_vote(request, true, &option).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: VoteOf<Types>,
+        snapshot: SnapshotOf<Types, Rc<Snapshot>>,
+        cancel: impl Future<Output = ReplicationClosed> + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let snapshot = Rc::unwrap_or_clone(snapshot.snapshot);
+        let request = RaftRequest::Snapshot { vote: from_vote(&vote), snapshot };
+        let mut response = None;
+        let closed = race(cancel, async { response = self.call(request, &option).await }).await;
+        match (closed, response) {
+            (Some(closed), _) => Err(closed.into()),
+            (_, Some(RaftResponse::CurrentVote(vote))) => {
+                Ok(SnapshotResponse { vote: to_vote(vote) })
+            }
+            _ => Err(self.unreachable().into()),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        let request = RaftRequest::TransferLeader {
+            vote: from_vote(request.from_leader()),
+            to: *request.to_node_id(),
+            last: request.last_log_id().map(from_id),
+        };
+        self.call(request, &option).await.map(|_| Ok(())).ok_or_else(|| self.unreachable().into())
+    }
+}
+
+pub(super) async fn handle(
+    raft: &Raft<Types, Store>,
+    request: RaftRequest,
+) -> Option<RaftResponse> {
+    Some(match request {
+        RaftRequest::Append { vote, previous, entries, commit } => {
+            let request = AppendEntriesRequest {
+                vote: to_vote(vote),
+                prev_log_id: previous.map(to_id),
+                entries: entries.into_iter().map(to_entry).collect::<Option<_>>()?,
+                leader_commit: commit.map(to_id),
+            };
+            match raft.append_entries(request).await.ok()? {
+                AppendEntriesResponse::Success => RaftResponse::Done,
+                AppendEntriesResponse::PartialSuccess(id) => {
+                    RaftResponse::AppendedUpTo(id.as_ref().map(from_id))
+                }
+                AppendEntriesResponse::Conflict => RaftResponse::Conflict,
+                AppendEntriesResponse::HigherVote(it) => RaftResponse::CurrentVote(from_vote(&it)),
+            }
+        }
+        RaftRequest::Vote { vote, last, is_pre_vote, is_transfer } => {
+            let (vote, last_log_id) = (to_vote(vote), last.map(to_id));
+            let request = VoteRequest { vote, last_log_id, leadership_transfer: is_transfer };
+            let response = match is_pre_vote {
+                true => raft.pre_vote(request).await.ok()?,
+                false => raft.vote(request).await.ok()?,
+            };
+            RaftResponse::Voted {
+                vote: from_vote(&response.vote),
+                is_granted: response.vote_granted,
+                last: response.last_log_id.as_ref().map(from_id),
+            }
+        }
+        RaftRequest::Snapshot { vote, snapshot } => {
+            let snapshot =
+                openraft::Snapshot { meta: to_meta(&snapshot)?, snapshot: Rc::new(snapshot) };
+            let response = raft.install_full_snapshot(to_vote(vote), snapshot).await.ok()?;
+            RaftResponse::CurrentVote(from_vote(&response.vote))
+        }
+        RaftRequest::TransferLeader { vote, to, last } => {
+            let request = TransferLeaderRequest::new(to_vote(vote), to, last.map(to_id));
+            raft.handle_transfer_leader(request).await.ok()?.ok()?;
+            RaftResponse::Done
+        }
+    })
+}

@@ -1,0 +1,274 @@
+//! The library's log storage and state machine: the log in memory, backed by the quorum's file.
+//!
+//! Invariant: a vote or an entry is durable before the library is told so. The state machine is
+//! not stored. A start loads the last snapshot, and the leader says what is committed after it.
+
+use std::{cell::RefCell, collections::BTreeMap, fmt::Debug, io, ops::RangeBounds, rc::Rc};
+
+use futures_util::{Stream, StreamExt};
+use openraft::{
+    EntryPayload, LogState, RaftLogReader, RaftSnapshotBuilder, StoredMembership,
+    async_runtime::Mutex,
+    storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine},
+    type_config::alias::{
+        EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
+    },
+};
+
+use super::{
+    Types,
+    channels::Lock,
+    convert::{from_entry, from_id, from_members, from_vote, to_entry, to_id, to_meta, to_vote},
+    file::QuorumFile,
+};
+use crate::{
+    cluster::{metadata::Metadata, runtime::Runtime},
+    error::{Error, Kind, Result},
+    peer::control::{Entry, EntryId, MemberId, Snapshot, Stored, Vote},
+    types::NodeId,
+};
+
+/// What the file holds.
+#[derive(Default)]
+struct Contents {
+    member: Option<MemberId>,
+    vote: Option<Vote>,
+    snapshot: Option<Rc<Snapshot>>,
+    entries: BTreeMap<u64, Entry>,
+    purged: Option<EntryId>,
+}
+
+impl Contents {
+    fn apply(&mut self, record: Stored) {
+        match record {
+            Stored::Member(member) => self.member = Some(member),
+            Stored::Vote(vote) => self.vote = Some(vote),
+            Stored::Snapshot(snapshot) => {
+                self.purged = snapshot.last;
+                self.snapshot = Some(Rc::new(snapshot));
+            }
+            Stored::Entry(entry) => drop(self.entries.insert(entry.id.index, entry)),
+            Stored::Truncate(from) => drop(self.entries.split_off(&from)),
+        }
+    }
+
+    fn snapshot_end(&self) -> u64 {
+        self.snapshot.as_ref().and_then(|snapshot| snapshot.last).map_or(0, |id| id.index + 1)
+    }
+
+    fn records(&self) -> Vec<Stored> {
+        let mut records: Vec<_> = self.member.map(Stored::Member).into_iter().collect();
+        records.extend(self.vote.map(Stored::Vote));
+        records.extend(self.snapshot.as_deref().cloned().map(Stored::Snapshot));
+        let entries = self.entries.range(self.snapshot_end()..);
+        records.extend(entries.map(|(_, entry)| Stored::Entry(entry.clone())));
+        records
+    }
+}
+
+struct Inner {
+    file: Lock<Box<dyn QuorumFile>>,
+    contents: RefCell<Contents>,
+    metadata: Rc<Metadata>,
+    applied: RefCell<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)>,
+}
+
+/// See the module; clones share everything.
+#[derive(Clone)]
+pub(super) struct Store(Rc<Inner>);
+
+fn invalid(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("{what} has invalid members"))
+}
+
+impl Store {
+    /// Reads the file and rewrites it, which drops a torn end and makes the rest durable.
+    pub(super) async fn open(
+        node: NodeId,
+        file: Box<dyn QuorumFile>,
+        metadata: Rc<Metadata>,
+    ) -> Result<Self> {
+        let path = file.path().display().to_string();
+        let records = file.read().await.map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => {
+                let remedy = "if most other voters are intact, delete it to copy it from them";
+                Error::new(Kind::Corrupt, format!("{path}: {error}; {remedy}"))
+            }
+            _ => Error::from_io(&path, &error),
+        })?;
+        let mut contents = Contents::default();
+        records.into_iter().for_each(|record| contents.apply(record));
+        contents.entries = contents.entries.split_off(&contents.snapshot_end());
+        contents.member.get_or_insert(MemberId { node: node.0, disk: Runtime::current().random() });
+        file.replace(contents.records()).await.map_err(|error| Error::from_io(&path, &error))?;
+        let (snapshot, contents) = (contents.snapshot.clone(), RefCell::new(contents));
+        let applied = RefCell::default();
+        let store = Self(Rc::new(Inner { file: Lock::new(file), contents, metadata, applied }));
+        let loaded = snapshot.map_or(Ok(()), |snapshot| store.load(&snapshot));
+        loaded.map_err(|error| Error::from_io(&path, &error))?;
+        Ok(store)
+    }
+
+    pub(super) fn member(&self) -> MemberId {
+        self.0.contents.borrow().member.expect("it was set when the file was opened")
+    }
+
+    async fn persist(&self, records: Vec<Stored>) -> io::Result<()> {
+        let file = self.0.file.lock().await;
+        records.iter().for_each(|record| self.0.contents.borrow_mut().apply(record.clone()));
+        file.append(records).await
+    }
+
+    fn load(&self, snapshot: &Snapshot) -> io::Result<()> {
+        let meta = to_meta(snapshot).ok_or_else(|| invalid("a snapshot"))?;
+        self.0.metadata.install(snapshot.version, &snapshot.records).map_err(io::Error::other)?;
+        self.0.applied.replace((meta.last_log_id, meta.last_membership));
+        Ok(())
+    }
+
+    async fn save(&self, snapshot: Rc<Snapshot>) -> io::Result<()> {
+        let file = self.0.file.lock().await;
+        let records = {
+            let mut contents = self.0.contents.borrow_mut();
+            if snapshot.last.map_or(0, |id| id.index + 1) < contents.snapshot_end() {
+                return Ok(());
+            }
+            contents.snapshot = Some(snapshot);
+            contents.records()
+        };
+        file.replace(records).await
+    }
+}
+
+fn wrap(snapshot: Rc<Snapshot>) -> io::Result<SnapshotOf<Types, Rc<Snapshot>>> {
+    let meta = to_meta(&snapshot).ok_or_else(|| invalid("a snapshot"))?;
+    Ok(openraft::Snapshot { meta, snapshot })
+}
+
+impl RaftLogReader<Types> for Store {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug>(
+        &mut self,
+        range: R,
+    ) -> io::Result<Vec<EntryOf<Types>>> {
+        let contents = self.0.contents.borrow();
+        let entries = contents.entries.range(range).map(|(_, entry)| to_entry(entry.clone()));
+        entries.collect::<Option<_>>().ok_or_else(|| invalid("an entry"))
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
+        Ok(self.0.contents.borrow().vote.map(to_vote))
+    }
+}
+
+impl RaftLogStorage<Types> for Store {
+    type LogReader = Self;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
+        let contents = self.0.contents.borrow();
+        let last = contents.entries.last_key_value().map(|(_, entry)| entry.id).or(contents.purged);
+        Ok(LogState {
+            last_purged_log_id: contents.purged.map(to_id),
+            last_log_id: last.map(to_id),
+        })
+    }
+
+    async fn get_log_reader(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
+        self.persist(vec![Stored::Vote(from_vote(vote))]).await
+    }
+
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = EntryOf<Types>>,
+    {
+        self.persist(entries.into_iter().map(from_entry).map(Stored::Entry).collect()).await?;
+        flushed.io_completed(Ok(()));
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
+        self.persist(vec![Stored::Truncate(last.map_or(0, |id| id.index + 1))]).await
+    }
+
+    /// Only memory is freed. The file lost these entries when the snapshot was saved.
+    async fn purge(&mut self, last: LogIdOf<Types>) -> io::Result<()> {
+        let mut contents = self.0.contents.borrow_mut();
+        contents.entries = contents.entries.split_off(&(last.index + 1));
+        contents.purged = Some(from_id(&last));
+        Ok(())
+    }
+}
+
+/// A snapshot that has been taken and is still to be saved.
+pub(super) struct SnapshotWriter(Store, Rc<Snapshot>);
+
+impl RaftSnapshotBuilder<Types> for SnapshotWriter {
+    type SnapshotData = Rc<Snapshot>;
+
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Rc<Snapshot>>> {
+        self.0.save(self.1.clone()).await?;
+        wrap(self.1.clone())
+    }
+}
+
+impl RaftStateMachine<Types> for Store {
+    type SnapshotData = Rc<Snapshot>;
+    type SnapshotBuilder = SnapshotWriter;
+
+    async fn applied_state(
+        &mut self,
+    ) -> io::Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)> {
+        Ok(self.0.applied.borrow().clone())
+    }
+
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin,
+    {
+        for item in entries.collect::<Vec<_>>().await {
+            let (entry, responder) = item?;
+            let mut applied = self.0.applied.borrow_mut();
+            match entry.payload {
+                EntryPayload::Blank => {}
+                EntryPayload::Normal(it) => self.0.metadata.apply(&it).map_err(io::Error::other)?,
+                EntryPayload::Membership(it) => {
+                    applied.1 = StoredMembership::new(Some(entry.log_id), it);
+                }
+            }
+            applied.0 = Some(entry.log_id);
+            responder.into_iter().for_each(|responder| responder.send(()));
+        }
+        self.0.metadata.publish();
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> SnapshotWriter {
+        let ((version, records), applied) = (self.0.metadata.snapshot(), self.0.applied.borrow());
+        let snapshot = Snapshot {
+            last: applied.0.as_ref().map(from_id),
+            members_entry: applied.1.log_id().as_ref().map(from_id),
+            members: from_members(applied.1.membership()),
+            version,
+            records,
+        };
+        SnapshotWriter(self.clone(), Rc::new(snapshot))
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        _meta: &SnapshotMetaOf<Types>,
+        snapshot: Rc<Snapshot>,
+    ) -> io::Result<()> {
+        self.load(&snapshot)?;
+        self.save(snapshot).await
+    }
+
+    async fn get_current_snapshot(
+        &mut self,
+    ) -> io::Result<Option<SnapshotOf<Types, Rc<Snapshot>>>> {
+        self.0.contents.borrow().snapshot.clone().map(wrap).transpose()
+    }
+}

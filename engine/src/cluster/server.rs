@@ -1,0 +1,69 @@
+//! Serves the control links that other nodes open.
+//!
+//! Only heartbeats are answered until one has shown that both nodes are in the same cluster. A
+//! corrupt frame closes its link and nothing else.
+
+use std::{cell::Cell, rc::Rc, time::Duration};
+
+use super::{node::Shared, outbox::Outbox};
+use crate::{
+    io::{link::Link, race},
+    limits::{PEER_IDLE_MS, PEER_REQUESTS_MAX},
+    peer::{
+        control::{Request, RequestBody, Response, ResponseBody},
+        frame::{FrameError, FrameReader},
+    },
+};
+
+struct Connection {
+    outbox: Outbox,
+    is_trusted: Cell<bool>,
+    /// The Raft requests in progress.
+    requests: Cell<usize>,
+}
+
+pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
+    let (outbox, is_trusted, requests) = Default::default();
+    let connection = Rc::new(Connection { outbox, is_trusted, requests });
+    let (mut reader, idle) = (FrameReader::new(link.clone()), Duration::from_millis(PEER_IDLE_MS));
+    let read = async {
+        loop {
+            match node.runtime().within(idle, reader.next::<Request>()).await {
+                Some(Ok((request, _))) => handle(&node, &connection, request),
+                None | Some(Err(FrameError::Closed)) => return,
+                Some(Err(error)) => {
+                    return crate::notice!("millrace: closing a peer link: {error}");
+                }
+            }
+        }
+    };
+    race(read, connection.outbox.send_on(&*link)).await;
+    link.close();
+}
+
+fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: Request) {
+    match body {
+        RequestBody::Heartbeat(theirs) => {
+            let (own, objection) = (node.peers().own(), node.peers().objection_to(&theirs));
+            let is_known = own.cluster_id.is_some() && own.cluster_id == theirs.cluster_id;
+            connection.is_trusted.set(is_known && objection.is_none());
+            connection.outbox.push(&Response { id, body: ResponseBody::Heartbeat(own, objection) });
+        }
+        RequestBody::Controller(request) if connection.is_trusted.get() => node.enqueue(request),
+        RequestBody::Controller(_) => {}
+        RequestBody::Raft(to, request) => {
+            let admits =
+                connection.is_trusted.get() && connection.requests.get() < PEER_REQUESTS_MAX;
+            let Some(quorum) = node.quorum().filter(|it| admits && it.member() == to) else {
+                return connection.outbox.push(&Response { id, body: ResponseBody::Raft(None) });
+            };
+            let connection = connection.clone();
+            connection.requests.set(connection.requests.get() + 1);
+            node.runtime().spawn(async move {
+                let body = ResponseBody::Raft(quorum.handle(request).await);
+                connection.requests.set(connection.requests.get() - 1);
+                connection.outbox.push(&Response { id, body });
+            });
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! What the control thread tells request handlers about the quorum, off the data path.
+
+use std::sync::{
+    Arc, Mutex, PoisonError,
+    atomic::{AtomicBool, Ordering},
+};
+
+use crate::types::NodeId;
+
+/// The quorum as this node sees it.
+#[derive(Clone, Debug, Default)]
+pub struct QuorumStatus {
+    /// The controller, if this node knows a live one.
+    pub leader: Option<NodeId>,
+    /// The Raft term.
+    pub term: u64,
+    /// The number of committed entries.
+    pub committed: u64,
+    /// Voters and observers, by ascending node ID.
+    pub members: Vec<MemberStatus>,
+}
+
+/// A voter or an observer.
+#[derive(Clone, Debug)]
+pub struct MemberStatus {
+    /// Its `node.id`.
+    pub node: NodeId,
+    /// A random number that changes when its disk is wiped.
+    pub disk: u64,
+    /// Its peer listener, as `HOST:PORT`.
+    pub address: String,
+    /// Whether it votes.
+    pub is_voter: bool,
+    /// The number of entries in its log at its last heartbeat, and the milliseconds since then.
+    pub last_heard: Option<(u64, u64)>,
+}
+
+/// The latest status; clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct SharedStatus(Arc<(Mutex<QuorumStatus>, AtomicBool)>);
+
+impl SharedStatus {
+    /// The quorum as of the last heartbeat interval.
+    #[must_use]
+    pub fn quorum(&self) -> QuorumStatus {
+        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Whether a broker has just died that the metadata still shows as online.
+    #[must_use]
+    pub fn is_election_imminent(&self) -> bool {
+        self.0.1.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set(&self, quorum: QuorumStatus, is_election_imminent: bool) {
+        *self.0.0.lock().unwrap_or_else(PoisonError::into_inner) = quorum;
+        self.0.1.store(is_election_imminent, Ordering::Release);
+    }
+}

@@ -1,0 +1,251 @@
+//! The settings that make a node part of a cluster: its roles, the quorum and the peer listener.
+//!
+//! They are checked only when a node starts as a member. A directory that a single node created
+//! keeps starting with any values here, as it did when they had no effect.
+
+use super::{
+    BrokerConfig, ConfigError,
+    broker::Reader,
+    listener::{self, Address},
+};
+use crate::types::NodeId;
+
+const VOTERS: &str = "controller.quorum.voters";
+const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
+const PEER_LISTENER: &str = "millrace.peer.listener";
+
+/// The cluster settings as they were given.
+#[derive(Clone, Debug)]
+pub struct ClusterConfig {
+    /// `millrace.cluster.enable`; `None` decides by the other settings.
+    pub enable: Option<bool>,
+    /// Whether `process.roles` has `broker` or is not set.
+    pub is_broker: bool,
+    /// Whether `process.roles` has `controller` or is not set.
+    pub is_controller: bool,
+    /// `auto.leader.rebalance.enable` with `leader.imbalance.check.interval.seconds`.
+    pub rebalance_interval_s: Option<u64>,
+    /// `offsets.topic.replication.factor`.
+    pub offsets_replication_factor: usize,
+    /// `replica.lag.time.max.ms`.
+    pub lag_max_ms: u64,
+    /// `millrace.replica.blocking.max.ms`.
+    pub blocking_max_ms: u64,
+    /// `millrace.replica.catch.up.bytes.per.second`, of all shards together.
+    pub catch_up_bytes_per_second: u64,
+    /// `millrace.broker.silence.max.ms`.
+    pub silence_max_ms: u64,
+    /// `millrace.quorum.snapshot.entries`.
+    pub snapshot_entries: u64,
+    voters: Vec<String>,
+    bootstrap: Vec<String>,
+    peer_listener: Option<String>,
+    inter_broker_listener: Option<String>,
+    controller_listeners: Vec<String>,
+    listeners: Vec<String>,
+    advertised: Vec<String>,
+    protocols: String,
+}
+
+/// The checked settings of a member of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberConfig {
+    /// `node.id`.
+    pub node: NodeId,
+    /// The node IDs of `controller.quorum.voters`, ascending.
+    pub voters: Vec<NodeId>,
+    /// The addresses of the voters or bootstrap servers, as `HOST:PORT`.
+    pub seeds: Vec<String>,
+    /// The host and port that the peer listener binds. An empty host is every address.
+    pub bind: (String, u16),
+    /// The host and port that peers connect to. Port 0 stands for the bound one.
+    pub advertised: (String, u16),
+}
+
+pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
+    let roles = reader.list("process.roles");
+    let has_role = |role: &str| roles.is_empty() || roles.iter().any(|it| it == role);
+    let text = |name: &str| reader.text(name).filter(|text| !text.is_empty());
+    let rebalances = text("auto.leader.rebalance.enable").is_some_and(|it| it == "true");
+    ClusterConfig {
+        enable: text("millrace.cluster.enable").and_then(|it| it.parse().ok()),
+        is_broker: has_role("broker"),
+        is_controller: has_role("controller"),
+        rebalance_interval_s: rebalances
+            .then(|| reader.number("leader.imbalance.check.interval.seconds")),
+        offsets_replication_factor: reader.number("offsets.topic.replication.factor"),
+        lag_max_ms: reader.integer("replica.lag.time.max.ms").try_into().unwrap_or(0),
+        blocking_max_ms: reader.number("millrace.replica.blocking.max.ms"),
+        catch_up_bytes_per_second: reader.number("millrace.replica.catch.up.bytes.per.second"),
+        silence_max_ms: reader.number("millrace.broker.silence.max.ms"),
+        snapshot_entries: reader.number("millrace.quorum.snapshot.entries"),
+        voters: reader.list(VOTERS),
+        bootstrap: reader.list(BOOTSTRAP),
+        peer_listener: text(PEER_LISTENER),
+        inter_broker_listener: text("inter.broker.listener.name"),
+        controller_listeners: reader.list("controller.listener.names"),
+        listeners: reader.list("listeners"),
+        advertised: reader.list("advertised.listeners"),
+        protocols: text("listener.security.protocol.map").unwrap_or_default(),
+    }
+}
+
+impl ClusterConfig {
+    /// Whether the settings describe more than one node.
+    #[must_use]
+    pub fn names_other_nodes(&self) -> bool {
+        let seeds = if self.voters.is_empty() { &self.bootstrap } else { &self.voters };
+        let has_one_role = self.is_broker != self.is_controller;
+        self.enable.unwrap_or(seeds.len() > 1 || (has_one_role && !seeds.is_empty()))
+    }
+
+    /// Whether the settings name any voter, as those of a cluster member must.
+    #[must_use]
+    pub fn names_a_quorum(&self) -> bool {
+        !self.voters.is_empty() || !self.bootstrap.is_empty()
+    }
+
+    fn parse_voters(&self) -> Result<Vec<(NodeId, (String, u16))>, ConfigError> {
+        let mut voters = Vec::new();
+        for text in &self.voters {
+            let parsed = text.split_once('@').and_then(|(id, address)| {
+                let id = id.trim().parse().ok().filter(|id| *id >= 0)?;
+                Some((NodeId(id), reachable(address)?))
+            });
+            voters
+                .push(parsed.ok_or_else(|| error(VOTERS, &format!("{text} is not ID@HOST:PORT")))?);
+        }
+        voters.sort();
+        match voters.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+            Some(pair) => Err(error(VOTERS, &format!("node {} is listed twice", pair[0].0.0))),
+            None => Ok(voters),
+        }
+    }
+
+    fn parse_bootstrap(&self) -> Result<Vec<(String, u16)>, ConfigError> {
+        let parse = |text: &String| {
+            let address = text.split_once("://").map_or(text.as_str(), |(_, address)| address);
+            reachable(address).ok_or_else(|| error(BOOTSTRAP, &format!("{text} is not HOST:PORT")))
+        };
+        self.bootstrap.iter().map(parse).collect()
+    }
+
+    /// The host and port of the controller listener among `texts`.
+    fn controller_address(&self, texts: &[String]) -> Option<(String, u16)> {
+        let name = self.controller_listeners.first()?;
+        let mut addresses = texts.iter().filter_map(|text| Address::parse("listeners", text).ok());
+        addresses.find(|it| it.name.eq_ignore_ascii_case(name)).map(|it| (it.host, it.port))
+    }
+
+    /// Peers talk in plain text, so a listener that asks for more must not carry their traffic.
+    fn refuse_protected_controller_listener(&self) -> Result<(), ConfigError> {
+        let Some(name) = self.controller_listeners.first() else { return Ok(()) };
+        let mut pairs = self.protocols.split(',').filter_map(|pair| pair.split_once(':'));
+        let mapped = pairs.find(|(key, _)| key.trim().eq_ignore_ascii_case(name));
+        match mapped.map(|(_, protocol)| protocol.trim()) {
+            Some(protocol) if !protocol.eq_ignore_ascii_case("PLAINTEXT") => {
+                let reason = format!("{name} uses {protocol}, but only PLAINTEXT is supported");
+                Err(error("controller.listener.names", &reason))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl BrokerConfig {
+    /// The settings of this node as a member of a cluster.
+    ///
+    /// # Errors
+    /// One line that names the setting that is missing or wrong.
+    pub fn member(&self) -> Result<MemberConfig, ConfigError> {
+        let cluster = &self.cluster;
+        let node = self.node_id.ok_or_else(|| error("node.id", "a cluster member needs an ID"))?;
+        cluster.refuse_protected_controller_listener()?;
+        let voters = cluster.parse_voters()?;
+        let own = voters.iter().find(|(id, _)| *id == node).map(|(_, address)| address.clone());
+        if !voters.is_empty() && own.is_some() != cluster.is_controller {
+            let reason = format!(
+                "node {} must be listed if process.roles includes controller, and only then",
+                node.0
+            );
+            return Err(error(VOTERS, &reason));
+        }
+        let seeds = match voters.is_empty() {
+            true => cluster.parse_bootstrap()?,
+            false => voters.iter().map(|(_, address)| address.clone()).collect(),
+        };
+        if seeds.is_empty() {
+            return Err(error(VOTERS, &format!("a cluster member needs it, or {BOOTSTRAP}")));
+        }
+        let bind = self.peer_bind_address(own.as_ref())?;
+        Ok(MemberConfig {
+            node,
+            voters: voters.iter().map(|(id, _)| *id).collect(),
+            seeds: seeds.iter().map(|(host, port)| address_text(host, *port)).collect(),
+            advertised: own.map_or_else(|| self.peer_advertised_address(&bind), Ok)?,
+            bind,
+        })
+    }
+
+    fn inter_broker_listener(&self) -> Result<Option<&listener::Listener>, ConfigError> {
+        let Some(name) = &self.cluster.inter_broker_listener else {
+            return Ok(self.listeners.first());
+        };
+        match self.listeners.iter().find(|it| it.name.eq_ignore_ascii_case(name)) {
+            None if self.cluster.is_broker => {
+                Err(error("inter.broker.listener.name", &format!("{name} is not in listeners")))
+            }
+            found => Ok(found),
+        }
+    }
+
+    fn peer_bind_address(&self, own: Option<&(String, u16)>) -> Result<(String, u16), ConfigError> {
+        let cluster = &self.cluster;
+        if let Some(text) = &cluster.peer_listener {
+            let wrong = || error(PEER_LISTENER, &format!("{text} is not HOST:PORT"));
+            return listener::host_and_port(text).ok_or_else(wrong);
+        }
+        if let Some(address) = cluster.controller_address(&cluster.listeners).or(own.cloned()) {
+            return Ok(address);
+        }
+        match self.inter_broker_listener()?.filter(|_| !cluster.is_controller) {
+            Some(listener) => Ok((listener.host.clone(), 0)),
+            None => {
+                let reason = "a controller needs a listener that controller.listener.names names";
+                Err(error("listeners", reason))
+            }
+        }
+    }
+
+    fn peer_advertised_address(&self, bind: &(String, u16)) -> Result<(String, u16), ConfigError> {
+        let cluster = &self.cluster;
+        let advertised = cluster.controller_address(&cluster.advertised);
+        if let Some(address) = advertised.filter(|_| cluster.peer_listener.is_none()) {
+            return Ok(address);
+        }
+        match self.inter_broker_listener()? {
+            Some(listener) if bind.1 == 0 || listener::is_wildcard(&bind.0) => {
+                Ok((listener.advertised_host.clone(), bind.1))
+            }
+            _ if !listener::is_wildcard(&bind.0) => Ok(bind.clone()),
+            _ => {
+                let reason = "add the controller listener with a host that the other nodes reach";
+                Err(error("advertised.listeners", reason))
+            }
+        }
+    }
+}
+
+/// `HOST:PORT`, with an IPv6 address in brackets.
+#[must_use]
+pub fn address_text(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+fn reachable(text: &str) -> Option<(String, u16)> {
+    listener::host_and_port(text.trim()).filter(|(host, port)| !host.is_empty() && *port != 0)
+}
+
+fn error(setting: &str, reason: &str) -> ConfigError {
+    ConfigError::new(setting, format!("{setting}: {reason}"))
+}

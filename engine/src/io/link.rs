@@ -1,0 +1,38 @@
+//! Connections between nodes, as traits, so that a simulator can replace the network.
+
+use std::{future::Future, io, pin::Pin, rc::Rc};
+
+use super::buf::{Chain, Slice};
+
+/// A boxed future that stays on its thread.
+pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// The thread of another node that a link leads to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Destination {
+    /// The control thread, for heartbeats and the metadata quorum.
+    Control,
+    /// A shard, for replication.
+    Shard(u16),
+}
+
+/// An ordered stream of bytes in both directions. Dropping it closes it.
+pub trait Link {
+    /// The next received bytes, or `None` once the link is closed. One task receives at a time.
+    fn receive(&self) -> LocalFuture<'_, Option<Slice>>;
+    /// Sends all of `bytes`. One task sends at a time.
+    fn send<'a>(&'a self, bytes: &'a Chain) -> LocalFuture<'a, io::Result<()>>;
+    /// Closes both directions.
+    fn close(&self);
+}
+
+/// Opens links to other nodes.
+pub trait Network {
+    /// Connects to the peer listener at `address`, which is `HOST:PORT`. The error is
+    /// `ConnectionRefused` if the host answers that nothing listens there.
+    fn connect<'a>(
+        &'a self,
+        address: &'a str,
+        destination: Destination,
+    ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>>;
+}

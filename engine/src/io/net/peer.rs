@@ -1,0 +1,118 @@
+//! Links between nodes over TCP.
+//!
+//! A connection starts with six bytes that name its destination. The listener reads them before
+//! the socket is attached to a ring, so that it can hand the socket to any thread.
+
+use std::{
+    io::{self, Read},
+    net::{SocketAddr, TcpStream, ToSocketAddrs},
+    os::fd::OwnedFd,
+    rc::Rc,
+    sync::Arc,
+};
+
+use super::{Accepted, Stream};
+use crate::io::{
+    buf::{Chain, Slice},
+    link::{Destination, Link, LocalFuture, Network},
+    local::Local,
+    sys,
+};
+
+const MAGIC: [u8; 4] = *b"MRPL";
+const CONTROL: u16 = u16::MAX;
+
+/// The real network, for the calling shard or control thread.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TcpNetwork;
+
+impl Network for TcpNetwork {
+    fn connect<'a>(
+        &'a self,
+        address: &'a str,
+        destination: Destination,
+    ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>> {
+        Box::pin(async move {
+            let socket = Arc::new(sys::start_connect(resolve(address).await?)?);
+            let socket = TcpStream::from(wait_until(socket, libc::POLLOUT).await?);
+            socket.take_error()?.map_or(Ok(()), Err)?;
+            socket.set_nonblocking(false)?;
+            // A connection to a closed local port can be given that very port as its own.
+            if socket.local_addr()? == socket.peer_addr()? {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
+            let stream = Stream::attach(Accepted::try_from(socket)?);
+            let number = match destination {
+                Destination::Control => CONTROL,
+                Destination::Shard(shard) => shard,
+            };
+            let preamble = [&MAGIC[..], &number.to_le_bytes()].concat();
+            stream.send(&Chain::from(Slice::copy_of(&preamble))).await?;
+            Ok(Rc::new(stream) as Rc<dyn Link>)
+        })
+    }
+}
+
+/// Prefers IPv4, as listeners do.
+async fn resolve(address: &str) -> io::Result<SocketAddr> {
+    if let Ok(literal) = address.parse() {
+        return Ok(literal);
+    }
+    let address = address.to_owned();
+    let look_up = move || {
+        let first = address.to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
+        first.ok_or_else(|| io::Error::other("the host has no address"))
+    };
+    // Not on the pool for files: a slow name server must not delay the disks.
+    Local::current().blocking.run_long(look_up).await
+}
+
+/// Returns the socket once one of the poll `events` has occurred.
+async fn wait_until(socket: Arc<OwnedFd>, events: i16) -> io::Result<OwnedFd> {
+    Local::current().ring.poll_socket(&socket, events).await.0?;
+    Arc::try_unwrap(socket).or_else(|shared| shared.try_clone())
+}
+
+impl Accepted {
+    /// Reads the first bytes of a connection to the peer listener.
+    ///
+    /// # Errors
+    /// `InvalidData` if the other side is not a Millrace node, or the error of the socket.
+    pub async fn read_destination(self) -> io::Result<(Self, Destination)> {
+        let Self { mut socket, peer, local } = self;
+        let (mut preamble, mut length) = ([0; 6], 0);
+        while length < preamble.len() {
+            let mut stream = TcpStream::from(wait_until(Arc::new(socket), libc::POLLIN).await?);
+            match stream.read(&mut preamble[length..])? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                count => length += count,
+            }
+            socket = stream.into();
+        }
+        if preamble[..4] != MAGIC {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        let destination = match u16::from_le_bytes([preamble[4], preamble[5]]) {
+            CONTROL => Destination::Control,
+            shard => Destination::Shard(shard),
+        };
+        Ok((Self { socket, peer, local }, destination))
+    }
+}
+
+impl Link for Stream {
+    fn receive(&self) -> LocalFuture<'_, Option<Slice>> {
+        Box::pin(async {
+            let piece = self.recv().await.ok()??;
+            Some(if self.pool_pressure() { Slice::copy_of(&piece) } else { piece })
+        })
+    }
+
+    fn send<'a>(&'a self, bytes: &'a Chain) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(Stream::send(self, bytes))
+    }
+
+    fn close(&self) {
+        self.shutdown();
+    }
+}

@@ -1,0 +1,67 @@
+//! Limits and intervals of the metadata quorum and of replication.
+
+use std::time::Duration;
+
+/// The largest frame between nodes. A metadata snapshot travels in one frame.
+pub const PEER_FRAME_BYTES_MAX: usize = 256 << 20;
+
+/// The bytes of an incomplete frame that may stay in the shared receive buffers.
+pub const PEER_PINNED_BYTES_MAX: usize = 256 << 10;
+
+/// How long a node waits for a connection to a peer, and for the first bytes of one from a peer.
+pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The pause before a node connects to a peer again.
+pub const PEER_RECONNECT_PAUSE: Duration = Duration::from_millis(50);
+
+/// A link that delivers no frame for this long is closed.
+pub const PEER_IDLE_MS: u64 = 5_000;
+
+/// Connections that the peer listener serves at a time, per thread.
+pub const PEER_CONNECTIONS_MAX: usize = 4_096;
+
+/// Requests that may be in progress or queued on one control link.
+pub const PEER_REQUESTS_MAX: usize = 256;
+
+/// The interval of heartbeats between nodes, and of the replication checks of a shard.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The controller gives leadership only to a node that answered a heartbeat within this time.
+pub const RECENTLY_HEARD: Duration = Duration::from_secs(1);
+
+/// The most time that counts between two readings of the failure detector's clock. A stall of the
+/// node itself therefore makes no peer look silent.
+pub const CLOCK_STEP_MAX: Duration = Duration::from_millis(150);
+
+/// The range of the quorum's election timeout in milliseconds. The upper end is also the lease.
+pub const ELECTION_TIMEOUT_MS: (u64, u64) = (1_100, 1_400);
+
+/// The interval of the quorum leader's heartbeats, in milliseconds.
+pub const QUORUM_HEARTBEAT_MS: u64 = 250;
+
+/// The delay between the campaigns of two voters after the death of the quorum's leader.
+pub const CAMPAIGN_DELAY: Duration = Duration::from_millis(100);
+
+/// The pause before a request to the controller is repeated.
+pub const CONTROLLER_RETRY: Duration = Duration::from_millis(200);
+
+/// Requests that may wait for the controller. Further ones are dropped, and their senders retry.
+pub const CONTROLLER_QUEUE_MAX: usize = 1_024;
+
+/// How long a command without a deadline waits for the controller.
+pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a stopping node waits for its partitions to get other leaders.
+pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long Metadata and FindCoordinator responses wait for the election after a broker's death.
+pub const METADATA_HOLD: Duration = Duration::from_millis(750);
+
+/// The record bytes that a leader may send on one link before the follower has appended them.
+pub const REPLICATION_WINDOW_BYTES: usize = 4 << 20;
+
+/// The record bytes that a leader reads from one partition at a time.
+pub const REPLICATION_READ_BYTES: usize = 512 << 10;
+
+/// Partitions that a shard truncates or recreates at a time.
+pub const REPAIRS_AT_ONCE: usize = 16;

@@ -1,0 +1,68 @@
+//! The part of [`Log`] that only replicated partitions use.
+
+use crate::{
+    batch::Header,
+    error::Result,
+    io::{Env, buf::Chain},
+    log::{
+        handle::Log,
+        maintenance::delete,
+        write::{append::AppendError, replicate},
+    },
+    types::Offset,
+};
+
+impl<E: Env> Log<E> {
+    /// Lowers the high watermark of a log that was just opened to its start. From now on it rises
+    /// only up to [`Log::set_commit_limit`], because the end of the log may be uncommitted.
+    pub(crate) fn hold_high_watermark(&self) {
+        self.shared.state.borrow_mut().offsets.hold_high_watermark();
+    }
+
+    /// Lets the high watermark rise up to `limit`. It never falls.
+    pub(crate) fn set_commit_limit(&self, limit: Offset) {
+        let (before, after) = {
+            let offsets = &mut self.shared.state.borrow_mut().offsets;
+            let before = offsets.high_watermark();
+            offsets.set_commit_limit(limit);
+            (before, *offsets)
+        };
+        if after.high_watermark() > before {
+            self.shared.notify_listener(&after);
+        }
+    }
+
+    /// Appends a batch of the leader's log with its offsets and leader epoch.
+    pub(crate) fn append_replicated(
+        &self,
+        header: &Header,
+        payload: &Chain,
+    ) -> std::result::Result<(), AppendError> {
+        replicate::append(&self.shared, header, payload, self.shared.env.wall_ms())
+    }
+
+    /// Compaction may have removed records below this offset, here or on an earlier leader.
+    pub(crate) fn compacted_end(&self) -> Offset {
+        self.shared.state.borrow().dense_from
+    }
+
+    /// Raises [`Log::compacted_end`] durably.
+    pub(crate) async fn adopt_compacted_end(&self, end: Offset) -> Result<()> {
+        replicate::allow_gaps(&self.shared, end).await
+    }
+
+    /// Whether a compaction is running, which prevents a truncation.
+    pub(crate) fn is_compacting(&self) -> bool {
+        self.shared.state.borrow().tasks.cleaner.is_running()
+    }
+
+    /// As [`Log::delete`], but keeps the files under another name.
+    pub(crate) async fn set_aside(&self) -> Result<()> {
+        delete::set_aside(&self.shared).await
+    }
+
+    /// Whether recovery found corruption.
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.shared.state.borrow().status.is_corrupt()
+    }
+}

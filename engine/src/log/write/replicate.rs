@@ -1,0 +1,93 @@
+//! Appends the batches of a follower, which keep the offsets and leader epochs of the leader.
+//!
+//! A follower remembers producers but never judges their sequence numbers, because each node
+//! forgets producers at a different time. Invariant: a refused append changes nothing.
+
+use std::rc::Rc;
+
+use super::{
+    append::{self, AppendError},
+    checkpoint, flush,
+};
+use crate::{
+    batch::Header,
+    error::{Error, Kind, Result},
+    io::{Env, buf::Chain},
+    limits::{OFFSETS, TAIL_CHUNK_MAX_BYTES},
+    log::{
+        format::scan::DenseFrom,
+        state::{Shared, State},
+    },
+    types::Offset,
+};
+
+/// Appends one batch of the leader's log. Its checksum was verified on the way here.
+pub(crate) fn append<E: Env>(
+    shared: &Rc<Shared<E>>,
+    header: &Header,
+    payload: &Chain,
+    now_ms: i64,
+) -> std::result::Result<(), AppendError> {
+    if let Some(error) = shared.failure() {
+        return Err(AppendError::Failed(error));
+    }
+    if admit(&mut shared.state.borrow_mut(), header, now_ms)? == Admission::AfterFlush {
+        flush::request(shared);
+        return Err(AppendError::Busy);
+    }
+    let reserve = || append::reserve(shared, &mut shared.state.borrow_mut(), header, now_ms);
+    reserve().or_else(|_| {
+        shared.volume.evict(header.size_bytes().max(TAIL_CHUNK_MAX_BYTES));
+        reserve()
+    })?;
+    append::store(&mut shared.state.borrow_mut(), header, payload, now_ms);
+    append::wake(shared);
+    Ok(())
+}
+
+#[derive(PartialEq, Eq)]
+enum Admission {
+    Now,
+    AfterFlush,
+}
+
+fn admit<E: Env>(
+    state: &mut State<E>,
+    header: &Header,
+    now_ms: i64,
+) -> std::result::Result<Admission, AppendError> {
+    if let Some(error) = state.status.refusal() {
+        return Err(AppendError::Failed(error.clone()));
+    }
+    let end = state.offsets.log_end();
+    let latest_epoch = state.epochs.entries().latest();
+    let continues = header.is_plausible()
+        && DenseFrom(state.dense_from).continues(end, header.base_offset)
+        && OFFSETS.contains(&header.last_offset().0.saturating_add(1))
+        && header.last_offset().distance_from(end) <= i64::from(i32::MAX)
+        && latest_epoch.is_none_or(|latest| header.partition_leader_epoch >= latest);
+    if !continues {
+        let text = format!(
+            "the leader's batch at offset {} does not continue this log, which ends at {end}",
+            header.base_offset
+        );
+        return Err(AppendError::Failed(Error::new(Kind::Invalid, text)));
+    }
+    // Where gaps are legal, recovery would take the lost end of the previous segment for one.
+    let is_exposed = end <= state.dense_from && state.offsets.durable_end() < end;
+    let must_wait = is_exposed && append::is_roll_due(state, header, now_ms);
+    Ok(if must_wait { Admission::AfterFlush } else { Admission::Now })
+}
+
+/// Makes gaps below `end` legal, durably, before the follower copies a compacted part of the log.
+pub(crate) async fn allow_gaps<E: Env>(shared: &Rc<Shared<E>>, end: Offset) -> Result<()> {
+    {
+        let mut state = shared.state.borrow_mut();
+        if let Some(error) = state.status.refusal() {
+            return Err(error.clone());
+        }
+        state.dense_from = state.dense_from.max(end);
+    }
+    let written = checkpoint::write_both(shared).await;
+    written.map_err(|error| Error::from_io(&shared.dir.display().to_string(), &error))
+}

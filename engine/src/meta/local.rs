@@ -1,0 +1,75 @@
+//! The local metadata log of a cluster member. It holds the node's identity and log directories,
+//! and its format level makes a single node, or an older release, refuse the directory.
+
+use std::{path::PathBuf, sync::Arc};
+
+use super::{
+    CLUSTER_FORMAT_LEVEL, MetaHandle,
+    opening::{self, Opened},
+    record::Record,
+    writer::Forward,
+};
+use crate::{config::BrokerConfig, error::Result, io::health::DiskHealth};
+
+/// The opened log. It holds the locks of the log directories.
+pub struct LocalMetadata(Opened);
+
+impl LocalMetadata {
+    /// Opens the metadata in the directories of `config`; `None` if they are new.
+    ///
+    /// # Errors
+    /// As for a start: a directory in use, of another node, or unusable.
+    pub fn open(config: &Arc<BrokerConfig>, health: &DiskHealth) -> Result<Option<Self>> {
+        opening::open_existing(config.clone(), health).map(|opened| opened.map(Self))
+    }
+
+    /// Begins the metadata of a new member of the cluster with this ID.
+    ///
+    /// # Errors
+    /// As [`LocalMetadata::open`].
+    pub fn create(config: &Arc<BrokerConfig>, health: &DiskHealth, id: &str) -> Result<Self> {
+        opening::open_as(config.clone(), health, Some(id), CLUSTER_FORMAT_LEVEL).map(Self)
+    }
+
+    /// Whether the directories belong to a cluster member rather than to a single node.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.0.state.image().is_replicated()
+    }
+
+    /// Turns a single node's directories into a member's, by one durable record.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn convert(&mut self) -> Result<()> {
+        let level = [Record::FormatLevel(CLUSTER_FORMAT_LEVEL)];
+        opening::commit(&mut self.0.state, &mut self.0.store, &level)
+    }
+
+    /// The ID of the cluster.
+    #[must_use]
+    pub fn cluster_id(&self) -> &str {
+        self.0.state.image().cluster_id()
+    }
+
+    /// What the node had when it was converted, if that is anything. It becomes the first metadata
+    /// of the quorum that the node founds.
+    #[must_use]
+    pub fn converted_records(&self) -> Vec<Record> {
+        let mut records = self.0.state.replicated_snapshot();
+        records.retain(|record| *record != Record::ProducerIdsReserved(0));
+        records
+    }
+
+    /// The directory that the quorum's file belongs in.
+    #[must_use]
+    pub fn directory(&self) -> PathBuf {
+        self.0.store.directory().to_owned()
+    }
+
+    /// A handle that gives each command to `forward`.
+    #[must_use]
+    pub fn handle(&self, forward: Forward) -> MetaHandle {
+        MetaHandle::forwarding(self.0.directories.clone(), forward)
+    }
+}

@@ -1,0 +1,89 @@
+//! What the cluster knows about a broker, and its record.
+
+use super::decoder::{Decoder, put_count, put_text};
+use crate::{limits, types::NodeId};
+
+/// Where clients of one listener reach a broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    /// Kafka's listener name, such as `PLAINTEXT`.
+    pub listener: String,
+    /// The advertised host.
+    pub host: String,
+    /// The advertised port.
+    pub port: u16,
+}
+
+/// A broker of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Registration {
+    /// Its `node.id`.
+    pub node: NodeId,
+    /// A random number that is new at every start of its process.
+    pub incarnation: u64,
+    /// Identifies the boot of its host when it was last unfenced; 0 if it never was.
+    pub boot_id: u64,
+    /// A fenced broker leads nothing, is in no ISR and is hidden from clients.
+    pub is_fenced: bool,
+    /// Its peer listener, as `HOST:PORT`.
+    pub peer_address: String,
+    /// Its `broker.rack`.
+    pub rack: Option<String>,
+    /// How many shards it has; at least one.
+    pub shards: u16,
+    /// The listeners of each node that it presents to clients; more than one node if it has
+    /// per-core listeners.
+    pub endpoints: Vec<Vec<Endpoint>>,
+}
+
+impl Registration {
+    pub(super) fn put(&self, out: &mut Vec<u8>) {
+        out.extend(self.node.0.to_le_bytes());
+        out.extend(self.incarnation.to_le_bytes());
+        out.extend(self.boot_id.to_le_bytes());
+        out.push(self.is_fenced.into());
+        put_text(out, &self.peer_address);
+        put_text(out, self.rack.as_deref().unwrap_or_default());
+        out.extend(self.shards.to_le_bytes());
+        put_count(out, self.endpoints.len());
+        for listeners in &self.endpoints {
+            put_count(out, listeners.len());
+            for endpoint in listeners {
+                put_text(out, &endpoint.listener);
+                put_text(out, &endpoint.host);
+                out.extend(endpoint.port.to_le_bytes());
+            }
+        }
+    }
+
+    pub(super) fn take(rest: &mut Decoder<'_>) -> Result<Self, String> {
+        let registration = Self {
+            node: rest.node()?,
+            incarnation: rest.take().map(u64::from_le_bytes)?,
+            boot_id: rest.take().map(u64::from_le_bytes)?,
+            is_fenced: rest.take()? != [0],
+            peer_address: text(rest)?,
+            rack: Some(text(rest)?).filter(|rack| !rack.is_empty()),
+            shards: rest.u16()?,
+            endpoints: {
+                let count = rest.count(2, limits::SHARDS_MAX)?;
+                (0..count).map(|_| listeners(rest)).collect::<Result<_, _>>()?
+            },
+        };
+        let Self { node, shards, endpoints, .. } = &registration;
+        if node.0 < 0 || *shards == 0 || endpoints.is_empty() {
+            return Err(format!("the registration of broker {} is incomplete", node.0));
+        }
+        Ok(registration)
+    }
+}
+
+fn text(rest: &mut Decoder<'_>) -> Result<String, String> {
+    rest.text(limits::METADATA_VALUE_BYTES_MAX)
+}
+
+fn listeners(rest: &mut Decoder<'_>) -> Result<Vec<Endpoint>, String> {
+    let count = rest.count(6, usize::from(u16::MAX))?;
+    let endpoint = |_| Ok(Endpoint { listener: text(rest)?, host: text(rest)?, port: rest.u16()? });
+    (0..count).map(endpoint).collect()
+}

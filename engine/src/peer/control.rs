@@ -1,0 +1,215 @@
+//! The messages of a control link. The node that connects sends requests, and the other responds.
+//!
+//! The quorum's messages have types of their own here, so that an upgrade of the Raft library
+//! changes neither the protocol nor the quorum's file.
+
+use std::fmt;
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+/// A member of the quorum. A node whose disk was wiped is a new member with the same node ID.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Archive, Serialize, Deserialize,
+)]
+pub(crate) struct MemberId {
+    pub(crate) node: i32,
+    /// A random number that is stored in the quorum's file.
+    pub(crate) disk: u64,
+}
+
+impl fmt::Display for MemberId {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}/{:016x}", self.node, self.disk)
+    }
+}
+
+/// What a node says about itself in each heartbeat and in each response to one.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) struct Heartbeat {
+    pub(crate) node: i32,
+    /// A random number that is new at every start.
+    pub(crate) incarnation: u64,
+    /// `None` until an empty node has learned it.
+    pub(crate) cluster_id: Option<String>,
+    /// The node IDs of its `controller.quorum.voters`, ascending.
+    pub(crate) voters: Vec<i32>,
+    pub(crate) is_controller: bool,
+    /// The number of entries that its quorum log has had. It is 0 until the node has joined.
+    pub(crate) log_end: u64,
+}
+
+/// A request with the number that its response repeats.
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) id: u64,
+    pub(crate) body: RequestBody,
+}
+
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) enum RequestBody {
+    Heartbeat(Heartbeat),
+    Raft(MemberId, RaftRequest),
+    /// It has no response. The sender repeats it until the metadata shows its effect.
+    Controller(ControllerRequest),
+}
+
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Response {
+    pub(crate) id: u64,
+    pub(crate) body: ResponseBody,
+}
+
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) enum ResponseBody {
+    /// The responder's own heartbeat, and its objection to the requester's, if it has one.
+    Heartbeat(Heartbeat, Option<Objection>),
+    /// `None` if the member that was addressed does not run here.
+    Raft(Option<RaftResponse>),
+}
+
+/// Why two nodes do not work together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) enum Objection {
+    OtherCluster,
+    OtherVoters,
+    DuplicateNodeId,
+}
+
+/// What a node asks of the controller.
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) enum ControllerRequest {
+    /// Adds the member to the quorum, as a voter if it has the controller role.
+    Join {
+        member: MemberId,
+        address: String,
+        is_controller: bool,
+    },
+    /// One encoded broker registration record.
+    Register(Vec<u8>),
+    /// The broker has opened its logs and can lead.
+    Unfence {
+        node: i32,
+        incarnation: u64,
+        boot_id: u64,
+    },
+    /// The broker is about to stop.
+    Fence {
+        node: i32,
+        incarnation: u64,
+    },
+    Partitions {
+        node: i32,
+        incarnation: u64,
+        requests: Vec<PartitionRequest>,
+    },
+    /// The records of admin commands.
+    Commit(Change),
+}
+
+/// What a shard asks of the controller about one partition.
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct PartitionRequest {
+    pub(crate) topic: [u8; 16],
+    pub(crate) partition: i32,
+    pub(crate) action: PartitionAction,
+}
+
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) enum PartitionAction {
+    /// The leader proposes these in-sync replicas, each with its incarnation.
+    AlterIsr { partition_epoch: i32, isr: Vec<(i32, u64)> },
+    /// The replica may lack committed records, or has none at all.
+    Disqualify { leader_epoch: i32, is_empty: bool },
+}
+
+/// Metadata records that take effect only if the metadata still has the version they were planned
+/// on. A repeated or delayed change is therefore harmless.
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Change {
+    /// A random number by which the author recognizes the change in the log.
+    pub(crate) id: u64,
+    pub(crate) base_version: u64,
+    pub(crate) records: Vec<u8>,
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} bytes on version {}", self.records.len(), self.base_version)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) struct Vote {
+    pub(crate) term: u64,
+    pub(crate) candidate: MemberId,
+    pub(crate) is_committed: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) struct EntryId {
+    pub(crate) term: u64,
+    pub(crate) index: u64,
+}
+
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Members {
+    /// One set of voters, or two during a change.
+    pub(crate) voters: Vec<Vec<MemberId>>,
+    pub(crate) addresses: Vec<(MemberId, String)>,
+}
+
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    pub(crate) id: EntryId,
+    pub(crate) payload: Payload,
+}
+
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) enum Payload {
+    Blank,
+    Change(Change),
+    Members(Members),
+}
+
+/// The metadata as of one entry.
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Snapshot {
+    pub(crate) last: Option<EntryId>,
+    pub(crate) members_entry: Option<EntryId>,
+    pub(crate) members: Members,
+    pub(crate) version: u64,
+    pub(crate) records: Vec<u8>,
+}
+
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) enum RaftRequest {
+    Append { vote: Vote, previous: Option<EntryId>, entries: Vec<Entry>, commit: Option<EntryId> },
+    Vote { vote: Vote, last: Option<EntryId>, is_pre_vote: bool, is_transfer: bool },
+    Snapshot { vote: Vote, snapshot: Snapshot },
+    TransferLeader { vote: Vote, to: MemberId, last: Option<EntryId> },
+}
+
+#[derive(Clone, Copy, Debug, Archive, Serialize, Deserialize)]
+pub(crate) enum RaftResponse {
+    Done,
+    AppendedUpTo(Option<EntryId>),
+    Conflict,
+    /// The responder's vote, after an append that it refused or after a snapshot.
+    CurrentVote(Vote),
+    Voted {
+        vote: Vote,
+        is_granted: bool,
+        last: Option<EntryId>,
+    },
+}
+
+/// A record of the quorum's file. A frame's header is a list of them.
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) enum Stored {
+    Member(MemberId),
+    Vote(Vote),
+    Snapshot(Snapshot),
+    Entry(Entry),
+    /// Removes the entries from this index on.
+    Truncate(u64),
+}

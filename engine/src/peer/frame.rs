@@ -1,0 +1,172 @@
+//! Frames between nodes: a version, two lengths, a checksum, an rkyv header and a payload.
+//!
+//! The checksum covers everything, so it also protects the offset and leader epoch of each record
+//! batch, which a batch's own CRC does not. Memory grows only with the bytes that have arrived.
+
+use std::{fmt, rc::Rc};
+
+use rkyv::{
+    Archive, Deserialize, Serialize,
+    api::high::{HighDeserializer, HighSerializer, HighValidator},
+    bytecheck::CheckBytes,
+    rancor::Failure,
+    ser::allocator::ArenaHandle,
+    util::AlignedVec,
+};
+
+use crate::{
+    crc::{crc32c, crc32c_append},
+    io::{
+        buf::{Chain, Slice},
+        link::Link,
+    },
+    limits::{PEER_FRAME_BYTES_MAX, PEER_PINNED_BYTES_MAX},
+};
+
+/// The version of the frame layout and of all headers.
+const VERSION: u32 = 1;
+const PREFIX_BYTES: usize = 16;
+const CHECKSUM_AT: usize = 12;
+
+/// A type that can be the header of a frame.
+pub(crate) trait Message: Sized {
+    fn encode(&self) -> AlignedVec;
+    fn decode(bytes: &AlignedVec) -> Option<Self>;
+}
+
+impl<T> Message for T
+where
+    T: Archive + for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Failure>>,
+    T::Archived:
+        for<'a> CheckBytes<HighValidator<'a, Failure>> + Deserialize<T, HighDeserializer<Failure>>,
+{
+    fn encode(&self) -> AlignedVec {
+        rkyv::to_bytes::<Failure>(self).expect("plain data can be serialized")
+    }
+
+    fn decode(bytes: &AlignedVec) -> Option<Self> {
+        rkyv::from_bytes::<T, Failure>(bytes).ok()
+    }
+}
+
+/// Why no frame could be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FrameError {
+    Closed,
+    Version(u32),
+    Corrupt,
+}
+
+impl fmt::Display for FrameError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Closed => out.write_str("the connection was closed"),
+            Self::Version(other) => {
+                write!(out, "the peer uses protocol version {other}, and this node {VERSION}")
+            }
+            Self::Corrupt => out.write_str("the peer sent a corrupt frame"),
+        }
+    }
+}
+
+/// The bytes of one frame. The payload is not copied.
+pub(crate) fn encode(header: &impl Message, payload: &Chain) -> Chain {
+    let header = header.encode();
+    let length = |bytes: usize| u32::try_from(bytes).expect("limits bound a frame").to_le_bytes();
+    let mut start = [VERSION.to_le_bytes(), length(header.len()), length(payload.len())].concat();
+    let crc = crc32c_append(crc32c(&start), &header);
+    let crc = payload.slices().iter().fold(crc, |crc, slice| crc32c_append(crc, slice));
+    start.extend(crc.to_le_bytes());
+    start.extend_from_slice(&header);
+    let mut frame = Chain::from(Slice::copy_of(&start));
+    payload.slices().iter().for_each(|slice| frame.push(slice.clone()));
+    frame
+}
+
+/// The length of the frame at the start of `bytes`, or `None` while its prefix is incomplete.
+pub(crate) fn length_of(bytes: &Chain) -> Result<Option<usize>, FrameError> {
+    let Some([version, header, payload, _]) = prefix_of(bytes) else { return Ok(None) };
+    if version != VERSION {
+        return Err(FrameError::Version(version));
+    }
+    let length = PREFIX_BYTES + header as usize + payload as usize;
+    if length > PEER_FRAME_BYTES_MAX { Err(FrameError::Corrupt) } else { Ok(Some(length)) }
+}
+
+fn prefix_of(bytes: &Chain) -> Option<[u32; 4]> {
+    let mut prefix = [0; PREFIX_BYTES];
+    (bytes.len() >= PREFIX_BYTES).then(|| bytes.copy_to(0, &mut prefix))?;
+    let (words, _) = prefix.as_chunks::<4>();
+    Some(std::array::from_fn(|at| u32::from_le_bytes(words[at])))
+}
+
+/// Checks one whole frame, and returns its header and payload.
+pub(crate) fn decode<T: Message>(frame: &Chain) -> Result<(T, Chain), FrameError> {
+    let prefix = prefix_of(frame).filter(|_| length_of(frame) == Ok(Some(frame.len())));
+    let [_, header_bytes, _, stored_crc] = prefix.ok_or(FrameError::Corrupt)?;
+    let covered = [frame.sub(0..CHECKSUM_AT), frame.sub(PREFIX_BYTES..frame.len())];
+    let slices = covered.iter().flat_map(Chain::slices);
+    if slices.fold(0, |crc, slice| crc32c_append(crc, slice)) != stored_crc {
+        return Err(FrameError::Corrupt);
+    }
+    let payload_at = PREFIX_BYTES + header_bytes as usize;
+    let mut header = AlignedVec::with_capacity(header_bytes as usize);
+    for slice in frame.sub(PREFIX_BYTES..payload_at).slices() {
+        header.extend_from_slice(slice);
+    }
+    let header = T::decode(&header).ok_or(FrameError::Corrupt)?;
+    Ok((header, frame.sub(payload_at..frame.len())))
+}
+
+/// Reads the frames of a link.
+pub(crate) struct FrameReader {
+    link: Rc<dyn Link>,
+    unread: Chain,
+}
+
+impl FrameReader {
+    pub(crate) fn new(link: Rc<dyn Link>) -> Self {
+        Self { link, unread: Chain::new() }
+    }
+
+    /// The next frame. Dropping the future loses no bytes. After an error the link is useless.
+    pub(crate) async fn next<T: Message>(&mut self) -> Result<(T, Chain), FrameError> {
+        loop {
+            let available = self.unread.len();
+            if let Some(length) = length_of(&self.unread)?.filter(|length| *length <= available) {
+                let frame = self.unread.sub(0..length);
+                self.unread = self.unread.sub(length..available);
+                return decode(&frame);
+            }
+            let piece = self.link.receive().await.ok_or(FrameError::Closed)?;
+            let may_pin = self.unread.slices().len() < 8 && available < PEER_PINNED_BYTES_MAX;
+            self.unread.push(if may_pin { piece } else { Slice::copy_of(&piece) });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::replication::ToFollower;
+
+    fn chain(bytes: &[u8]) -> Chain {
+        Chain::from(Slice::copy_of(bytes))
+    }
+
+    #[test]
+    fn a_frame_with_any_flipped_bit_or_missing_byte_is_refused() {
+        let header = vec![ToFollower::Restart { session: 7, log_start: 9 }];
+        let bytes = encode(&header, &chain(b"records")).to_vec();
+        let (decoded, payload) = decode::<Vec<ToFollower>>(&chain(&bytes)).expect("intact");
+        assert_eq!((decoded, payload.to_vec()), (header, b"records".to_vec()));
+        for bit in 0..bytes.len() * 8 {
+            let mut flipped = bytes.clone();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert!(decode::<Vec<ToFollower>>(&chain(&flipped)).is_err(), "bit {bit}");
+        }
+        for length in 1..bytes.len() {
+            assert!(decode::<Vec<ToFollower>>(&chain(&bytes[..length])).is_err(), "{length}");
+        }
+    }
+}

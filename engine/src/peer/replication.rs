@@ -1,0 +1,54 @@
+//! The messages of a replication link. A frame's header is a list of them.
+//!
+//! A *session* is one subscription of one partition under one leader epoch. The follower numbers
+//! its sessions, and both sides ignore messages of a session that they have ended.
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+/// A follower's request for the records of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) struct Subscribe {
+    pub(crate) session: u64,
+    pub(crate) topic: [u8; 16],
+    pub(crate) partition: i32,
+    pub(crate) leader_epoch: i32,
+    pub(crate) node: i32,
+    pub(crate) incarnation: u64,
+    pub(crate) log_start: i64,
+    pub(crate) log_end: i64,
+    /// The leader epoch of the follower's last batch, or -1.
+    pub(crate) last_epoch: i32,
+}
+
+/// What a follower sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) enum ToLeader {
+    Subscribe(Subscribe),
+    Unsubscribe {
+        session: u64,
+    },
+    /// The follower has stored everything below `ack_end`, and has deleted what is below
+    /// `log_start`.
+    Ack {
+        session: u64,
+        ack_end: i64,
+        log_start: i64,
+    },
+    /// The leader may send this many more record bytes.
+    Credit {
+        bytes: u32,
+    },
+}
+
+/// What a leader sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) enum ToFollower {
+    /// The logs match. Compaction may have removed records below `compacted_end`.
+    Accepted { session: u64, compacted_end: i64 },
+    /// The logs differ. `epoch` is the last one that they may share, and it ends at `end`.
+    Truncate { session: u64, epoch: i32, end: i64, log_start: i64 },
+    /// The follower must discard its log and copy from `log_start`.
+    Restart { session: u64, log_start: i64 },
+    /// The next `bytes` of the payload are whole batches. There may be none.
+    Records { session: u64, bytes: u32, high_watermark: i64, log_start: i64 },
+}

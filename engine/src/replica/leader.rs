@@ -1,0 +1,310 @@
+//! The leader of one partition in one leader epoch: how far it may commit, and which changes of the
+//! in-sync replicas (ISR) it proposes to the controller.
+//!
+//! Invariants: the high watermark waits for every replica that is in the ISR or may get there
+//! without another proposal (rules 1 and 2). A proposal stands until the partition epoch changes.
+//! The controller raises that epoch when it refuses a proposal too, so a delayed copy is void.
+
+use crate::{
+    planted::{Bug, is_planted},
+    types::{NodeId, Offset},
+};
+
+/// A follower's acknowledged end before its first report.
+const UNKNOWN: Offset = Offset(-1);
+
+/// What the controller has decided about a partition.
+#[derive(Clone, Debug)]
+pub(crate) struct Assignment {
+    pub(crate) partition_epoch: i32,
+    /// The other replicas: ID, whether it is in the ISR, and its incarnation unless it is fenced.
+    pub(crate) followers: Vec<(NodeId, bool, Option<u64>)>,
+    pub(crate) min_isr: usize,
+    /// Whether replicas outside the ISR may be elected, which relies on nothing being committed.
+    pub(crate) has_eligible: bool,
+}
+
+/// How long a follower may lag, in milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LagLimits {
+    /// While it holds back the high watermark and enough other replicas remain.
+    pub(crate) blocking_ms: u64,
+    /// In any case.
+    pub(crate) any_ms: u64,
+}
+
+/// The followers that the leader wants in the ISR, each with its incarnation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Proposal {
+    pub(crate) partition_epoch: i32,
+    pub(crate) followers: Vec<(NodeId, u64)>,
+}
+
+#[derive(Debug)]
+struct Follower {
+    node: NodeId,
+    is_in_isr: bool,
+    /// Its incarnation in the metadata, unless it is fenced.
+    registered: Option<u64>,
+    /// The incarnation that is subscribed.
+    subscribed: Option<u64>,
+    /// It has nearly caught up, and the high watermark waits for it so that it can close the gap.
+    is_joining: bool,
+    ack_end: Offset,
+    log_start: Offset,
+    /// The leader's end when the follower was last seen to keep up.
+    target: Offset,
+    lag_ms: u64,
+}
+
+impl Follower {
+    fn new(node: NodeId) -> Self {
+        Self {
+            node,
+            is_in_isr: false,
+            registered: None,
+            subscribed: None,
+            is_joining: false,
+            ack_end: UNKNOWN,
+            log_start: UNKNOWN,
+            target: UNKNOWN,
+            lag_ms: 0,
+        }
+    }
+
+    fn may_join(&self) -> bool {
+        !self.is_in_isr && self.subscribed.is_some() && self.subscribed == self.registered
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Leader {
+    /// The end of the log when this epoch began. Earlier leaders may have committed up to here.
+    epoch_start: Offset,
+    partition_epoch: i32,
+    min_isr: usize,
+    has_eligible: bool,
+    followers: Vec<Follower>,
+    proposal: Option<Proposal>,
+}
+
+impl Leader {
+    /// A leader whose epoch begins at `epoch_start`.
+    pub(crate) fn new(epoch_start: Offset, assignment: &Assignment) -> Self {
+        let mut leader = Self {
+            epoch_start,
+            partition_epoch: assignment.partition_epoch,
+            min_isr: 1,
+            has_eligible: false,
+            followers: Vec::new(),
+            proposal: None,
+        };
+        leader.assign(assignment);
+        leader
+    }
+
+    /// Takes over the controller's latest decision.
+    pub(crate) fn assign(&mut self, assignment: &Assignment) {
+        assert!(assignment.partition_epoch >= self.partition_epoch, "metadata only moves forward");
+        assert!(assignment.min_isr >= 1, "the leader itself counts");
+        if assignment.partition_epoch > self.partition_epoch {
+            self.proposal = None;
+        }
+        self.partition_epoch = assignment.partition_epoch;
+        (self.min_isr, self.has_eligible) = (assignment.min_isr, assignment.has_eligible);
+        let mut before = std::mem::take(&mut self.followers);
+        for &(node, is_in_isr, registered) in &assignment.followers {
+            assert!(self.followers.iter().all(|it| it.node != node), "a replica is named once");
+            let known = before.iter().position(|it| it.node == node);
+            let mut follower = known.map_or_else(|| Follower::new(node), |at| before.remove(at));
+            (follower.is_in_isr, follower.registered) = (is_in_isr, registered);
+            follower.is_joining &= follower.may_join();
+            self.followers.push(follower);
+        }
+    }
+
+    /// Whether a client may be told the high watermark: an earlier leader's was not higher.
+    pub(crate) fn knows_high_watermark(&self, high_watermark: Offset) -> bool {
+        high_watermark >= self.epoch_start
+    }
+
+    /// Whether `node` is another replica of the partition.
+    pub(crate) fn has_follower(&self, node: NodeId) -> bool {
+        self.followers.iter().any(|follower| follower.node == node)
+    }
+
+    /// Whether `node` is an in-sync follower.
+    pub(crate) fn is_in_isr(&self, node: NodeId) -> bool {
+        self.followers.iter().any(|follower| follower.node == node && follower.is_in_isr)
+    }
+
+    /// Whether enough replicas are in sync for `acks=all`.
+    pub(crate) fn has_min_isr(&self) -> bool {
+        let in_sync = 1 + self.followers.iter().filter(|follower| follower.is_in_isr).count();
+        in_sync >= self.min_isr && !self.has_eligible
+    }
+
+    /// Whether a follower outside the ISR is copying the log.
+    pub(crate) fn is_being_copied(&self) -> bool {
+        self.followers.iter().any(|follower| follower.subscribed.is_some() && !follower.is_in_isr)
+    }
+
+    /// The offset up to which the other replicas allow the high watermark to rise.
+    pub(crate) fn commit_limit(&self) -> Offset {
+        if !self.has_min_isr() {
+            return UNKNOWN;
+        }
+        let awaited = self.followers.iter().filter(|follower| self.awaits(follower));
+        let limit = awaited.map(|follower| follower.ack_end).min();
+        limit.filter(|_| !is_planted(Bug::CommitWithoutFollowers)).unwrap_or(Offset(i64::MAX))
+    }
+
+    fn awaits(&self, follower: &Follower) -> bool {
+        let proposed = self.proposal.as_ref().map(|it| &it.followers[..]).unwrap_or_default();
+        let is_proposed = proposed.iter().any(|(node, _)| *node == follower.node);
+        if is_planted(Bug::TrustOwnProposal) && self.proposal.is_some() {
+            return is_proposed;
+        }
+        follower.is_in_isr || follower.is_joining || is_proposed
+    }
+
+    /// Whether enough replicas are in sync, and all of them have deleted what is below `offset`.
+    pub(crate) fn is_deleted_below(&self, offset: Offset) -> bool {
+        let mut awaited = self.followers.iter().filter(|follower| self.awaits(follower));
+        self.has_min_isr() && awaited.all(|follower| follower.log_start >= offset)
+    }
+
+    fn follower(&mut self, node: NodeId) -> Option<&mut Follower> {
+        self.followers.iter_mut().find(|follower| follower.node == node)
+    }
+
+    /// A follower with a matching log has subscribed. What it reported before no longer counts.
+    pub(crate) fn subscribed(&mut self, node: NodeId, incarnation: u64) {
+        if let Some(follower) = self.follower(node) {
+            (follower.subscribed, follower.ack_end) = (Some(incarnation), UNKNOWN);
+            follower.is_joining = false;
+        }
+    }
+
+    /// A follower's subscription has ended.
+    pub(crate) fn unsubscribed(&mut self, node: NodeId) {
+        if let Some(follower) = self.follower(node) {
+            (follower.subscribed, follower.is_joining) = (None, false);
+        }
+    }
+
+    /// A subscribed follower has stored the log from `log_start` to `ack_end`.
+    pub(crate) fn acknowledged(&mut self, node: NodeId, ack_end: Offset, log_start: Offset) {
+        if let Some(follower) = self.follower(node) {
+            assert!(follower.subscribed.is_some(), "only a session acknowledges");
+            follower.ack_end = follower.ack_end.max(ack_end);
+            follower.log_start = log_start;
+        }
+    }
+
+    /// Lets `elapsed_ms` pass, and returns the proposal that is waiting for the controller.
+    pub(crate) fn tick(
+        &mut self,
+        elapsed_ms: u64,
+        high_watermark: Offset,
+        ack_end: Offset,
+        limits: LagLimits,
+    ) -> Option<&Proposal> {
+        assert!(high_watermark <= ack_end, "the leader is a member of the ISR");
+        for follower in &mut self.followers {
+            let is_heard = follower.subscribed.is_some() && follower.ack_end != UNKNOWN;
+            if is_heard && follower.ack_end >= follower.target {
+                // Within one tick it has stored all that the leader had at the tick before.
+                let keeps_up = follower.lag_ms == 0 && follower.target != UNKNOWN;
+                follower.is_joining |= follower.may_join() && keeps_up;
+                (follower.target, follower.lag_ms) = (ack_end, 0);
+            } else {
+                follower.lag_ms = follower.lag_ms.saturating_add(elapsed_ms);
+                follower.is_joining &= follower.lag_ms <= limits.blocking_ms;
+            }
+        }
+        if self.proposal.is_none() {
+            self.proposal = self.propose(high_watermark, ack_end, limits);
+        }
+        self.proposal.as_ref()
+    }
+
+    fn propose(&self, committed: Offset, ack_end: Offset, limits: LagLimits) -> Option<Proposal> {
+        let needed = committed.max(self.epoch_start);
+        let joins = |it: &Follower| it.may_join() && it.ack_end >= needed;
+        let stays = |it: &Follower| it.is_in_isr && it.lag_ms <= limits.any_ms;
+        let mut wanted: Vec<_> =
+            self.followers.iter().filter(|it| joins(it) || stays(it)).collect();
+        let mut spare = (1 + wanted.len()).saturating_sub(self.min_isr);
+        wanted.retain(|it| {
+            let blocks = it.is_in_isr && it.lag_ms > limits.blocking_ms && it.ack_end < ack_end;
+            let leaves = blocks && spare > 0;
+            spare -= usize::from(leaves);
+            !leaves
+        });
+        let current = self.followers.iter().filter(|it| it.is_in_isr).map(|it| it.node);
+        if wanted.iter().map(|it| it.node).eq(current) {
+            return None;
+        }
+        assert!(wanted.iter().all(|it| it.is_in_isr || it.ack_end >= committed), "rule 1");
+        let followers = wanted.iter().map(|it| (it.node, it.subscribed.unwrap_or(0))).collect();
+        Some(Proposal { partition_epoch: self.partition_epoch, followers })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMITS: LagLimits = LagLimits { blocking_ms: 250, any_ms: 1_000 };
+    const TWO: NodeId = NodeId(2);
+    const THREE: NodeId = NodeId(3);
+
+    fn assignment(partition_epoch: i32, three_is_in_isr: bool, min_isr: usize) -> Assignment {
+        let followers = vec![(TWO, true, Some(22)), (THREE, three_is_in_isr, Some(33))];
+        Assignment { partition_epoch, followers, min_isr, has_eligible: false }
+    }
+
+    /// A leader at offset 10 whose follower 2 has everything, and whose follower 3 is at 5.
+    fn leader(assignment: &Assignment) -> Leader {
+        let mut leader = Leader::new(Offset(0), assignment);
+        for (node, incarnation, end) in [(TWO, 22, 10), (THREE, 33, 5)] {
+            leader.subscribed(node, incarnation);
+            leader.acknowledged(node, Offset(end), Offset(0));
+        }
+        leader
+    }
+
+    fn ticks_until_proposal(leader: &mut Leader, committed: i64) -> Option<usize> {
+        (0..50).find(|_| leader.tick(100, Offset(committed), Offset(10), LIMITS).is_some())
+    }
+
+    #[test]
+    fn a_blocking_follower_is_awaited_until_the_controller_removes_it() {
+        let mut leader = leader(&assignment(0, true, 2));
+        assert_eq!(ticks_until_proposal(&mut leader, 5), Some(3));
+        assert_eq!(leader.commit_limit(), Offset(5));
+        leader.assign(&assignment(1, false, 2));
+        assert_eq!(leader.commit_limit(), Offset(10));
+    }
+
+    #[test]
+    fn a_follower_that_the_minimum_needs_gets_the_longer_limit() {
+        let mut leader = leader(&assignment(0, true, 3));
+        assert_eq!(ticks_until_proposal(&mut leader, 5), Some(11));
+        leader.assign(&assignment(1, false, 3));
+        assert!(!leader.has_min_isr() && leader.commit_limit() < Offset(0));
+    }
+
+    #[test]
+    fn a_proposed_follower_is_awaited_even_after_it_disconnects() {
+        let mut leader = leader(&assignment(0, false, 1));
+        assert_eq!(ticks_until_proposal(&mut leader, 10), None);
+        leader.acknowledged(THREE, Offset(10), Offset(0));
+        assert_eq!(ticks_until_proposal(&mut leader, 10), Some(0));
+        leader.unsubscribed(THREE);
+        leader.acknowledged(TWO, Offset(20), Offset(0));
+        assert_eq!(leader.commit_limit(), Offset(10));
+    }
+}

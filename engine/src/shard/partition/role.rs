@@ -1,0 +1,142 @@
+//! What a replica is to its partition at the moment, and what follows for its requests.
+
+use std::{rc::Rc, time::Duration};
+
+use super::Partition;
+use crate::{
+    io::Env,
+    planted::{Bug, is_planted},
+    replica::Leader,
+    shard::{
+        failure::Failure,
+        replication::{feed::Feed, subscription::Subscription},
+    },
+    types::{LeaderEpoch, Offset},
+};
+
+/// How often DeleteRecords checks whether the followers have deleted the records too.
+const DELETION_POLL: Duration = Duration::from_millis(5);
+
+pub(in crate::shard) enum Role<E: Env> {
+    /// The only replica, on a single node.
+    Alone,
+    /// It neither serves clients nor copies.
+    Idle,
+    /// It leads, and feeds these followers.
+    Leader(Box<Leader>, Vec<Rc<Feed<E>>>),
+    Follower(Rc<Subscription<E>>),
+}
+
+impl<E: Env> Partition<E> {
+    /// Ends the current role and takes another. Requests that wait for a leader are refused.
+    pub(in crate::shard) fn set_role(&self, role: Role<E>, epoch: LeaderEpoch) {
+        assert!(epoch >= self.epoch(), "a replica never returns to an older leader epoch");
+        match self.role.replace(Role::Idle) {
+            Role::Alone => unreachable!("a single node has no roles"),
+            Role::Idle => {}
+            Role::Leader(_, feeds) => {
+                feeds.iter().for_each(|feed| feed.end());
+                self.shard.end_groups(self.id);
+                self.fail_behind(Offset(0), Failure::NotOwner);
+                self.notify_watchers();
+            }
+            Role::Follower(_) if is_planted(Bug::FollowOldLeader) => {}
+            Role::Follower(subscription) => subscription.end(),
+        }
+        self.epoch.set(epoch);
+        self.log().set_commit_limit(Offset(0));
+        self.role.replace(role);
+        self.update_leader(|_, _| ());
+    }
+
+    /// Ends the current role in a cluster.
+    pub(in crate::shard) fn resign(&self) {
+        if self.is_replicated() {
+            self.set_role(Role::Idle, self.epoch());
+        }
+    }
+
+    pub(in crate::shard) fn is_replicated(&self) -> bool {
+        !matches!(*self.role.borrow(), Role::Alone)
+    }
+
+    /// Whether it serves clients.
+    pub(in crate::shard) fn leads(&self) -> bool {
+        matches!(*self.role.borrow(), Role::Alone | Role::Leader(..))
+    }
+
+    pub(in crate::shard) fn subscription(&self) -> Option<Rc<Subscription<E>>> {
+        match &*self.role.borrow() {
+            Role::Follower(subscription) => Some(subscription.clone()),
+            _ => None,
+        }
+    }
+
+    /// Asks the leader's state; `None` unless this replica leads in a cluster.
+    pub(in crate::shard) fn ask_leader<T>(&self, ask: impl FnOnce(&Leader) -> T) -> Option<T> {
+        match &*self.role.borrow() {
+            Role::Leader(leader, _) => Some(ask(leader)),
+            _ => None,
+        }
+    }
+
+    /// Changes the leader's state, and at once the high watermark's limit, which follows from it.
+    pub(in crate::shard) fn update_leader<T>(
+        &self,
+        change: impl FnOnce(&mut Leader, &mut Vec<Rc<Feed<E>>>) -> T,
+    ) -> Option<T> {
+        let (result, limit, has_min_isr) = match &mut *self.role.borrow_mut() {
+            Role::Leader(leader, feeds) => {
+                (change(leader, feeds), leader.commit_limit(), leader.has_min_isr())
+            }
+            _ => return None,
+        };
+        self.log().set_commit_limit(limit);
+        if !has_min_isr {
+            for (_, _, reply) in self.uncommitted.take() {
+                self.answer(reply, Err(Failure::NotEnoughReplicasAfterAppend));
+            }
+        }
+        Some(result)
+    }
+
+    /// Why this replica takes no batch with these `acks` now.
+    pub(super) fn refusal(&self, acks: i8) -> Option<Failure> {
+        match &*self.role.borrow() {
+            Role::Alone => None,
+            Role::Leader(leader, _) => {
+                (acks < 0 && !leader.has_min_isr()).then_some(Failure::NotEnoughReplicas)
+            }
+            Role::Idle | Role::Follower(_) => Some(Failure::NotOwner),
+        }
+    }
+
+    /// Has the followers sent what is new. That happens before the leader's own write completes.
+    pub(in crate::shard) fn wake_feeds(&self) {
+        if let Role::Leader(_, feeds) = &*self.role.borrow() {
+            feeds.iter().for_each(Feed::wake);
+        }
+    }
+
+    /// Whether the high watermark is at least as high as any that a client has seen.
+    pub(in crate::shard) fn knows_high_watermark(&self) -> bool {
+        let high_watermark = self.log().offsets().high_watermark();
+        self.ask_leader(|leader| leader.knows_high_watermark(high_watermark)).unwrap_or(true)
+    }
+
+    /// Completes when the in-sync replicas have deleted the records below `start`.
+    pub(in crate::shard) async fn deleted_everywhere(&self, start: Offset) -> Result<(), Failure> {
+        let epoch = self.epoch();
+        self.wake_feeds();
+        while self.is_replicated() {
+            let progress = self.ask_leader(|it| (it.is_deleted_below(start), it.has_min_isr()));
+            match progress.filter(|_| self.epoch() == epoch) {
+                None => return Err(Failure::NotOwner),
+                Some((true, _)) => break,
+                Some((_, false)) => return Err(Failure::NotEnoughReplicas),
+                Some(_) => self.shard.env().sleep(DELETION_POLL).await,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,252 @@
+//! A leader shard's side of one replication link.
+//!
+//! One task sends all that the feeds of the link have, in one frame per round. Reads from disk run
+//! beside it, one at a time and throttled, so a follower that catches up does not delay the tail.
+//! The follower's credit bounds what is in flight. A subscription that this shard cannot serve yet
+//! waits, because the follower may have heard of an election first.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::{BTreeMap, VecDeque},
+    rc::Rc,
+    time::Duration,
+};
+
+use super::feed::Feed;
+use crate::{
+    error::Kind,
+    io::{Env, buf::Chain, link::Link, race},
+    limits::{PARTITIONS_MAX, PEER_IDLE_MS, REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES},
+    log::{ColdRead, Event},
+    peer::{
+        frame::{self, FrameError, FrameReader},
+        replication::{Subscribe, ToFollower, ToLeader},
+    },
+    replica::{self, FollowerLog, LeaderLog, Verdict},
+    shard::{Shard, partition::Partition, sync::signal::Signal},
+    types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition},
+};
+
+/// See the module.
+pub(super) struct Downstream<E: Env> {
+    shard: Shard<E>,
+    link: Rc<dyn Link>,
+    feeds: RefCell<BTreeMap<u64, Rc<Feed<E>>>>,
+    waiting: RefCell<BTreeMap<u64, Subscribe>>,
+    ready: RefCell<VecDeque<Rc<Feed<E>>>>,
+    cold: RefCell<VecDeque<(Rc<Feed<E>>, ColdRead)>>,
+    /// The header and the payload of the next frame.
+    frame: RefCell<(Vec<ToFollower>, Chain)>,
+    /// Record bytes for which the follower has not returned credit.
+    in_flight: Cell<usize>,
+    /// Whether the follower has sent an empty frame, which asks for a sign of life.
+    owes_frame: Cell<bool>,
+    silent_ms: Cell<u64>,
+    has_work: Signal,
+    cold_changed: Event,
+}
+
+impl<E: Env> Downstream<E> {
+    pub(super) fn new(shard: Shard<E>, link: Rc<dyn Link>) -> Rc<Self> {
+        Rc::new(Self {
+            shard,
+            link,
+            feeds: RefCell::default(),
+            waiting: RefCell::default(),
+            ready: RefCell::default(),
+            cold: RefCell::default(),
+            frame: RefCell::default(),
+            in_flight: Cell::new(0),
+            owes_frame: Cell::new(false),
+            silent_ms: Cell::new(0),
+            has_work: Signal::default(),
+            cold_changed: Event::default(),
+        })
+    }
+
+    /// Serves the link until it ends.
+    pub(super) async fn run(self: &Rc<Self>) {
+        let sending =
+            async { race(self.send(), Box::pin(self.read_disk())).await.unwrap_or_default() };
+        if let Some(error) =
+            race(self.receive(), sending).await.filter(|it| *it != FrameError::Closed)
+        {
+            crate::notice!("millrace: closing a follower's link: {error}");
+        }
+        self.link.close();
+        self.feeds.take().values().for_each(Feed::unsubscribe);
+    }
+
+    pub(super) fn tick(self: &Rc<Self>, elapsed_ms: u64) {
+        self.silent_ms.set(self.silent_ms.get() + elapsed_ms);
+        if self.silent_ms.get() > PEER_IDLE_MS {
+            self.link.close();
+        }
+        self.admit_waiting();
+    }
+
+    pub(super) fn queue(&self, feed: Rc<Feed<E>>) {
+        self.ready.borrow_mut().push_back(feed);
+        self.has_work.fire();
+    }
+
+    pub(super) fn forget(&self, session: u64) {
+        self.feeds.borrow_mut().remove(&session);
+    }
+
+    /// Adds a message to the next frame.
+    pub(super) fn push(&self, message: ToFollower, batches: &Chain) {
+        let (messages, payload) = &mut *self.frame.borrow_mut();
+        messages.push(message);
+        batches.slices().iter().for_each(|slice| payload.push(slice.clone()));
+        self.in_flight.set(self.in_flight.get() + batches.len());
+        self.has_work.fire();
+    }
+
+    async fn receive(self: &Rc<Self>) -> FrameError {
+        let mut reader = FrameReader::new(self.link.clone());
+        loop {
+            let messages = match reader.next::<Vec<ToLeader>>().await {
+                Ok((messages, _)) => messages,
+                Err(error) => return error,
+            };
+            self.silent_ms.set(0);
+            if messages.is_empty() {
+                self.owes_frame.set(true);
+                self.has_work.fire();
+            }
+            if !messages.into_iter().all(|message| self.take(message)) {
+                return FrameError::Corrupt;
+            }
+        }
+    }
+
+    /// Returns `false` if the message breaks the protocol.
+    fn take(self: &Rc<Self>, message: ToLeader) -> bool {
+        let feed = |session| self.feeds.borrow().get(&session).cloned();
+        match message {
+            ToLeader::Subscribe(request) => {
+                let is_new = feed(request.session).is_none();
+                if is_new && !self.admit(&request) {
+                    self.waiting.borrow_mut().insert(request.session, request);
+                }
+                return is_new && self.waiting.borrow().len() <= PARTITIONS_MAX;
+            }
+            ToLeader::Unsubscribe { session } => {
+                self.waiting.borrow_mut().remove(&session);
+                feed(session).iter().for_each(Feed::unsubscribe);
+            }
+            ToLeader::Ack { session, ack_end, log_start } => {
+                return feed(session)
+                    .is_none_or(|it| it.acknowledge(Offset(ack_end), Offset(log_start)));
+            }
+            ToLeader::Credit { bytes } => {
+                if self.in_flight.get() >= REPLICATION_WINDOW_BYTES / 2 {
+                    self.has_work.fire();
+                    self.cold_changed.notify();
+                }
+                self.in_flight.set(self.in_flight.get().saturating_sub(bytes as usize));
+            }
+        }
+        true
+    }
+
+    pub(super) fn admit_waiting(self: &Rc<Self>) {
+        let mut waiting = self.waiting.take();
+        waiting.retain(|_, request| !self.admit(request));
+        self.waiting.replace(waiting);
+    }
+
+    /// The partition of a request, if this shard leads it in the follower's epoch.
+    fn leading(&self, request: &Subscribe) -> Option<Rc<Partition<E>>> {
+        let (topic, partition) = (TopicId(request.topic), PartitionIndex(request.partition));
+        let partition = self.shard.find(TopicPartition { topic, partition })?;
+        let is_follower =
+            partition.ask_leader(|leader| leader.has_follower(NodeId(request.node)))?;
+        // Followers must not truncate to a log that has lost records.
+        let is_whole = !partition.log().may_have_lost_its_end();
+        (is_follower && is_whole && partition.epoch().0 == request.leader_epoch)
+            .then_some(partition)
+    }
+
+    /// Answers a subscription. Returns `false` if it must wait.
+    fn admit(self: &Rc<Self>, request: &Subscribe) -> bool {
+        let Some(partition) = self.leading(request) else { return false };
+        let (log, session, node) = (partition.log(), request.session, NodeId(request.node));
+        let (start, end) = (Offset(request.log_start), Offset(request.log_end));
+        let follower = FollowerLog { start, end, last_epoch: LeaderEpoch(request.last_epoch) };
+        let leader = LeaderLog {
+            start: log.offsets().log_start(),
+            end: log.offsets().log_end(),
+            compacted_end: log.compacted_end(),
+            shared_epoch: log.epoch_end(follower.last_epoch),
+        };
+        let (verdict, log_start) = (replica::compare(follower, leader), leader.start.0);
+        let answer = match verdict {
+            Verdict::Continue => {
+                ToFollower::Accepted { session, compacted_end: leader.compacted_end.0 }
+            }
+            Verdict::Restart => ToFollower::Restart { session, log_start },
+            Verdict::Truncate(epoch, end) => {
+                ToFollower::Truncate { session, epoch: epoch.0, end: end.0, log_start }
+            }
+        };
+        self.push(answer, &Chain::new());
+        if verdict == Verdict::Continue {
+            let feed = Feed::new(session, node, end, &partition, self);
+            partition.update_leader(|leader, feeds| {
+                feeds.extract_if(.., |old| old.follower() == node).for_each(|old| old.end());
+                feeds.push(feed.clone());
+                leader.subscribed(node, request.incarnation);
+            });
+            self.feeds.borrow_mut().insert(session, feed.clone());
+            feed.wake();
+        }
+        true
+    }
+
+    async fn send(&self) {
+        loop {
+            self.has_work.wait().await;
+            while self.in_flight.get() < REPLICATION_WINDOW_BYTES
+                && self.frame.borrow().1.len() < REPLICATION_READ_BYTES
+            {
+                let Some(feed) = self.ready.borrow_mut().pop_front() else { break };
+                if let Some(read) = feed.take_turn() {
+                    self.cold.borrow_mut().push_back((feed, read));
+                    self.cold_changed.notify();
+                }
+            }
+            if self.ready.borrow().is_empty() || self.in_flight.get() >= REPLICATION_WINDOW_BYTES {
+                self.has_work.rearm();
+            }
+            let (messages, payload) = self.frame.take();
+            let is_due = self.owes_frame.take() || !messages.is_empty();
+            if is_due && self.link.send(&frame::encode(&messages, &payload)).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Reads for followers that are behind the tail. It leaves half of the credit to the others.
+    async fn read_disk(&self) {
+        loop {
+            let has_credit = || self.in_flight.get() < REPLICATION_WINDOW_BYTES / 2;
+            let next = || has_credit().then(|| self.cold.borrow_mut().pop_front())?;
+            let (feed, read) = self.cold_changed.wait_for(next).await;
+            let Some(partition) = feed.partition() else { continue };
+            let batches = partition.log().read_cold(read).await.unwrap_or_else(|error| {
+                if error.kind() == Kind::Corrupt {
+                    self.shard.report_damage(&partition, &error);
+                }
+                Chain::new()
+            });
+            feed.deliver(&batches);
+            if partition.ask_leader(|leader| leader.is_in_isr(feed.follower())) == Some(false) {
+                let rate = self.shard.image().config().cluster.catch_up_bytes_per_second;
+                let share = rate as f64 / f64::from(self.shard.count());
+                self.shard.env().sleep(Duration::from_secs_f64(batches.len() as f64 / share)).await;
+            }
+        }
+    }
+}

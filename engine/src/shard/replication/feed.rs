@@ -1,0 +1,155 @@
+//! A leader's side of one subscription: where the follower is, and what it is sent next.
+
+use std::{
+    cell::Cell,
+    rc::{Rc, Weak},
+};
+
+use super::downstream::Downstream;
+use crate::{
+    batch::Header,
+    io::{Env, buf::Chain},
+    limits::REPLICATION_READ_BYTES,
+    log::{ColdRead, LogOffsets, Read},
+    peer::replication::ToFollower,
+    shard::partition::Partition,
+    types::{NodeId, Offset},
+};
+
+/// See the module.
+pub(in crate::shard) struct Feed<E: Env> {
+    session: u64,
+    follower: NodeId,
+    partition: Weak<Partition<E>>,
+    downstream: Weak<Downstream<E>>,
+    /// The end of the follower's log once it has appended all that was sent.
+    next: Cell<Offset>,
+    /// The high watermark and the log start that were sent last.
+    sent: Cell<(Offset, Offset)>,
+    /// Whether it is in a queue of its link, or being read for.
+    is_queued: Cell<bool>,
+    has_ended: Cell<bool>,
+}
+
+impl<E: Env> Feed<E> {
+    pub(super) fn new(
+        session: u64,
+        follower: NodeId,
+        next: Offset,
+        partition: &Rc<Partition<E>>,
+        downstream: &Rc<Downstream<E>>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            session,
+            follower,
+            partition: Rc::downgrade(partition),
+            downstream: Rc::downgrade(downstream),
+            next: Cell::new(next),
+            sent: Cell::new((Offset(-1), Offset(-1))),
+            is_queued: Cell::new(false),
+            has_ended: Cell::new(false),
+        })
+    }
+
+    pub(super) fn follower(&self) -> NodeId {
+        self.follower
+    }
+
+    /// Its partition, as long as the feed lasts.
+    pub(super) fn partition(&self) -> Option<Rc<Partition<E>>> {
+        self.partition.upgrade().filter(|_| !self.has_ended.get())
+    }
+
+    /// The high watermark alone is no reason for a frame, so it is sent with records or at a tick.
+    pub(super) fn has_news(&self, offsets: &LogOffsets) -> bool {
+        self.next.get() < offsets.log_end()
+            || self.sent.get() != (offsets.high_watermark(), offsets.log_start())
+    }
+
+    /// Asks its link for a turn.
+    pub(in crate::shard) fn wake(self: &Rc<Self>) {
+        if let Some(downstream) =
+            self.downstream.upgrade().filter(|_| !self.is_queued.replace(true))
+        {
+            downstream.queue(self.clone());
+        }
+    }
+
+    /// The leader's role has ended.
+    pub(in crate::shard) fn end(&self) {
+        self.has_ended.set(true);
+        if let Some(downstream) = self.downstream.upgrade() {
+            downstream.forget(self.session);
+        }
+    }
+
+    /// The follower has gone, or must start again.
+    pub(super) fn unsubscribe(self: &Rc<Self>) {
+        if let Some(partition) = self.partition() {
+            partition.update_leader(|leader, feeds| {
+                feeds.retain(|feed| !Rc::ptr_eq(feed, self));
+                leader.unsubscribed(self.follower);
+            });
+            self.end();
+        }
+    }
+
+    /// Returns `false` if the follower claims what it was never sent.
+    pub(super) fn acknowledge(&self, ack_end: Offset, log_start: Offset) -> bool {
+        let is_plausible = ack_end <= self.next.get();
+        if let Some(partition) = self.partition().filter(|_| is_plausible) {
+            partition
+                .update_leader(|leader, _| leader.acknowledged(self.follower, ack_end, log_start));
+        }
+        is_plausible
+    }
+
+    /// Sends what is in memory. Returns the read that is needed if the next batch is on disk; the
+    /// feed then keeps its turn until [`Feed::deliver`].
+    pub(super) fn take_turn(self: &Rc<Self>) -> Option<ColdRead> {
+        let log = self.partition()?.log();
+        let offsets = log.offsets();
+        let from = self.next.get().max(offsets.log_start());
+        match log.read(from, REPLICATION_READ_BYTES, offsets.log_end()) {
+            Read::Cold(cold) => return Some(cold),
+            Read::Ready(batches) => self.deliver(&batches),
+            Read::Empty | Read::OutOfRange => self.deliver(&Chain::new()),
+        }
+        None
+    }
+
+    /// Sends the next batches, which may be none, and asks for another turn if more are left.
+    pub(super) fn deliver(self: &Rc<Self>, batches: &Chain) {
+        self.is_queued.set(false);
+        let Some((partition, downstream)) = self.partition().zip(self.downstream.upgrade()) else {
+            return;
+        };
+        let (session, offsets, next) = (self.session, partition.log().offsets(), self.next.get());
+        let first = Header::from_chain(batches, 0).map(|header| header.base_offset);
+        // The log may start inside a batch, and the follower needs the whole batch.
+        let start = first.or((offsets.log_start() == offsets.log_end()).then(|| offsets.log_end()));
+        if let Some(start) =
+            start.filter(|it| *it < next || (*it > next && next < offsets.log_start()))
+        {
+            downstream.push(ToFollower::Restart { session, log_start: start.0 }, &Chain::new());
+            return self.unsubscribe();
+        }
+        let marks = (offsets.high_watermark(), offsets.log_start());
+        if self.sent.replace(marks) == marks && batches.is_empty() {
+            return;
+        }
+        let mut at = 0;
+        while let Some(header) = Header::from_chain(batches, at) {
+            at += header.size_bytes();
+            self.next.set(header.next_offset());
+        }
+        assert_eq!(at, batches.len(), "a read returns whole batches");
+        assert!(self.next.get() <= offsets.log_end(), "only the log is sent");
+        let bytes = u32::try_from(at).expect("a batch is smaller than 2 GiB");
+        let (high_watermark, log_start) = (marks.0.0, marks.1.0);
+        downstream.push(ToFollower::Records { session, bytes, high_watermark, log_start }, batches);
+        if at > 0 && self.next.get() < offsets.log_end() {
+            self.wake();
+        }
+    }
+}

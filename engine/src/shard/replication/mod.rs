@@ -1,0 +1,189 @@
+//! Replication on one shard: the roles of its replicas, and its links to other nodes' shards.
+//!
+//! - `roles`: makes each replica a leader or a follower, as the newest metadata says.
+//! - `feed`, `downstream`: a leader's side of one subscription, and of one link.
+//! - `subscription`, `upstream`: a follower's side of the same.
+//! - `faults`: replicas that must not be elected, until the controller knows.
+//! - `repair`: truncating a follower's log, or starting it again.
+//!
+//! The decisions are in `crate::replica`. Roles change as soon as an image arrives, ahead of the
+//! queue that opens and deletes partitions, because that queue waits for disks.
+
+mod downstream;
+mod faults;
+pub(in crate::shard) mod feed;
+mod repair;
+mod roles;
+pub(in crate::shard) mod subscription;
+mod upstream;
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+    sync::Arc,
+};
+
+pub(in crate::shard) use self::faults::FaultKind;
+use self::{downstream::Downstream, faults::Faults, repair::Repair, upstream::Upstream};
+use super::{Shard, lifecycle::images::Work};
+use crate::{
+    io::{
+        Env,
+        link::{Link, Network},
+    },
+    limits::{CLOCK_STEP_MAX, HEARTBEAT_INTERVAL, PEER_CONNECTIONS_MAX},
+    meta::{Image, PartitionState},
+    peer::control::{PartitionAction, PartitionRequest},
+    replica::LagLimits,
+    types::TopicPartition,
+};
+
+/// What a shard of a cluster member needs beyond [`super::Parts`].
+pub struct Replication {
+    /// Opens links to leaders.
+    pub network: Rc<dyn Network>,
+    /// Gives requests to the control thread. It may drop them, and must not block.
+    pub controller: Box<dyn Fn(ControllerRequests)>,
+    /// The random number that names this run of the process.
+    pub incarnation: u64,
+    /// Identifies this boot of the host.
+    pub boot_id: u64,
+}
+
+/// What a shard asks of the controller.
+#[derive(Default)]
+pub struct ControllerRequests(Vec<PartitionRequest>);
+
+impl ControllerRequests {
+    fn push(&mut self, id: TopicPartition, action: PartitionAction) {
+        self.0.push(PartitionRequest { topic: id.topic.0, partition: id.partition.0, action });
+    }
+
+    pub(crate) fn into_inner(self) -> Vec<PartitionRequest> {
+        self.0
+    }
+}
+
+/// The replication state of one shard.
+pub(super) struct Replicator<E: Env> {
+    options: Replication,
+    /// The newest image that has arrived, which the shard may not have applied yet.
+    image: RefCell<Arc<Image>>,
+    /// The links to leaders, by address and shard.
+    upstreams: RefCell<BTreeMap<(String, u16), Rc<Upstream<E>>>>,
+    downstreams: RefCell<Vec<Rc<Downstream<E>>>>,
+    last_session: Cell<u64>,
+    faults: Faults,
+    repairs: RefCell<BTreeMap<TopicPartition, Repair>>,
+    /// Replicas that the image of this version has removed. Their logs are about to be deleted.
+    removed: RefCell<BTreeMap<TopicPartition, u64>>,
+}
+
+impl<E: Env> Replicator<E> {
+    pub(super) fn new(options: Replication, image: Arc<Image>) -> Self {
+        Self {
+            options,
+            image: RefCell::new(image),
+            upstreams: RefCell::default(),
+            downstreams: RefCell::default(),
+            last_session: Cell::new(0),
+            faults: Faults::default(),
+            repairs: RefCell::default(),
+            removed: RefCell::default(),
+        }
+    }
+
+    fn image(&self) -> Arc<Image> {
+        self.image.borrow().clone()
+    }
+
+    /// Drops the links, which refer back to the shard.
+    #[cfg(any(test, feature = "fake-io"))]
+    pub(super) fn forget(&self) {
+        drop((self.upstreams.take(), self.downstreams.take()));
+    }
+}
+
+/// The state of a partition that has a replica on the node of `image`.
+fn hosted(image: &Image, id: TopicPartition) -> Option<&PartitionState> {
+    let state = image.topic_by_id(id.topic)?.partition(id.partition)?;
+    state.replicas.contains(&image.node_id()).then_some(state)
+}
+
+impl<E: Env> Shard<E> {
+    /// Panics on a single node, which never gets here.
+    fn replicator(&self) -> &Replicator<E> {
+        self.inner.replicator.get().expect("only a cluster member replicates")
+    }
+
+    /// Takes a new image. The roles of the open replicas follow it at once.
+    pub fn receive_image(&self, image: Arc<Image>) {
+        if let Some(replicator) = self.inner.replicator.get() {
+            let before = replicator.image.replace(image.clone());
+            self.update_roles(&before, &image);
+        }
+        self.queue_work(Work::Image(image));
+    }
+
+    /// Serves a replication link that a follower has opened.
+    pub fn serve_follower(&self, link: Rc<dyn Link>) {
+        let Some(replicator) = self.inner.replicator.get() else { return };
+        if replicator.downstreams.borrow().len() >= PEER_CONNECTIONS_MAX {
+            return;
+        }
+        let (shard, downstream) = (self.clone(), Downstream::new(self.clone(), link));
+        replicator.downstreams.borrow_mut().push(downstream.clone());
+        self.env().spawn(async move {
+            downstream.run().await;
+            shard.replicator().downstreams.borrow_mut().retain(|it| !Rc::ptr_eq(it, &downstream));
+        });
+    }
+
+    /// Checks replicas and links at every heartbeat interval, for as long as the shard lives.
+    pub(super) async fn run_replication(self) {
+        let mut before_ns = self.env().monotonic_ns();
+        loop {
+            let now_ns = self.env().monotonic_ns();
+            // A stall of this shard is not the followers' lag.
+            let elapsed_ms =
+                ((now_ns - before_ns) / 1_000_000).min(CLOCK_STEP_MAX.subsec_millis().into());
+            before_ns = now_ns;
+            self.tick(elapsed_ms);
+            self.env().sleep(HEARTBEAT_INTERVAL).await;
+        }
+    }
+
+    fn tick(&self, elapsed_ms: u64) {
+        let (replicator, mut requests) = (self.replicator(), ControllerRequests::default());
+        let (image, applied) = (replicator.image(), self.applied_version());
+        replicator.removed.borrow_mut().retain(|_, version| *version > applied);
+        let cluster = &image.config().cluster;
+        let limits = LagLimits { blocking_ms: cluster.blocking_max_ms, any_ms: cluster.lag_max_ms };
+        let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
+        for partition in &partitions {
+            self.check_log(partition);
+            if !partition.leads() && partition.subscription().is_none() {
+                self.update_role(partition, &image);
+            }
+            let offsets = partition.log().offsets();
+            let proposal = partition.update_leader(|leader, feeds| {
+                feeds.iter().filter(|feed| feed.has_news(&offsets)).for_each(feed::Feed::wake);
+                leader
+                    .tick(elapsed_ms, offsets.high_watermark(), offsets.ack_end(), limits)
+                    .cloned()
+            });
+            if let Some(proposal) = proposal.flatten() {
+                let isr = proposal.followers.iter().map(|(node, it)| (node.0, *it)).collect();
+                let partition_epoch = proposal.partition_epoch;
+                requests.push(partition.id, PartitionAction::AlterIsr { partition_epoch, isr });
+            }
+        }
+        self.check_faults(&image, &mut requests);
+        replicator.upstreams.borrow_mut().retain(|_, upstream| upstream.tick(elapsed_ms));
+        replicator.downstreams.borrow().clone().iter().for_each(|it| it.tick(elapsed_ms));
+        if !requests.0.is_empty() {
+            (replicator.options.controller)(requests);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Truncates a follower's log, or starts it again empty (rule 5).
+//!
+//! Repairs run in the queue of changes to the partition table, so none overlaps a deletion or a
+//! move. The partition is off the table meanwhile, and subscribes again when it is reopened.
+
+use std::rc::Rc;
+
+use super::{FaultKind, hosted};
+use crate::{
+    error::{Error, Result},
+    io::{Disk, Env},
+    limits::REPAIRS_AT_ONCE,
+    log::{Log, adoption},
+    meta::Topic,
+    shard::{Shard, lifecycle::images::Work, partition::Partition, sync::join::Join},
+    types::{LeaderEpoch, Offset, TopicPartition},
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RepairKind {
+    /// Removes the records from this offset on.
+    Truncate(Offset),
+    /// Deletes the log, and begins an empty one at this offset.
+    Restart(Offset),
+    /// Sets a corrupt log aside, and begins an empty one.
+    Rebuild,
+}
+
+/// A repair, and the leader epoch in which it was decided. Another leader may decide otherwise.
+#[derive(Clone, Copy)]
+pub(super) struct Repair(RepairKind, LeaderEpoch);
+
+impl<E: Env> Shard<E> {
+    pub(super) fn schedule_repair(&self, partition: &Partition<E>, kind: RepairKind) {
+        let (replicator, id, offsets) =
+            (self.replicator(), partition.id, partition.log().offsets());
+        let image = replicator.image();
+        let Some(state) = hosted(&image, id) else { return };
+        partition.resign();
+        let discards =
+            matches!(kind, RepairKind::Restart(_)) && offsets.log_start() < offsets.log_end();
+        if discards && state.is_electable(image.node_id()) {
+            return self.raise_fault(id, FaultKind::Stale);
+        }
+        let mut repairs = replicator.repairs.borrow_mut();
+        if repairs.is_empty() {
+            self.queue_work(Work::Repair);
+        }
+        repairs.insert(id, Repair(kind, state.leader_epoch));
+    }
+
+    /// Carries out all repairs that wait, several at a time.
+    pub(in crate::shard) async fn repair_all(&self) {
+        let repairs = &self.replicator().repairs;
+        while !repairs.borrow().is_empty() {
+            let round: Vec<_> = repairs.borrow().keys().take(REPAIRS_AT_ONCE).copied().collect();
+            let join = Join::new(round.len());
+            for (index, id) in round.into_iter().enumerate() {
+                let (shard, slot) = (self.clone(), join.slot(index));
+                self.env().spawn(async move { slot.fulfil(Box::pin(shard.repair(id)).await) });
+            }
+            join.wait().await;
+        }
+    }
+
+    async fn repair(&self, id: TopicPartition) {
+        let (replicator, image) = (self.replicator(), self.image());
+        let Some(Repair(kind, epoch)) = replicator.repairs.borrow_mut().remove(&id) else { return };
+        let is_current = hosted(&replicator.image(), id).is_some_and(|it| it.leader_epoch == epoch);
+        let Some((topic, partition)) = image.topic_by_id(id.topic).zip(self.find(id)) else {
+            return;
+        };
+        let log = partition.log();
+        let is_blocked = matches!(kind, RepairKind::Truncate(_)) && log.is_compacting();
+        if !is_current || is_blocked || self.is_stopping() {
+            return;
+        }
+        self.report_repair(&partition, kind);
+        self.inner.partitions.borrow_mut().remove(&id);
+        partition.retire();
+        let (at, name) = (partition.directory(), self.name_of(id));
+        drop(partition);
+        let directory = match self.repair_files(topic, id, &log, kind).await {
+            Ok(moved_to) => Ok(moved_to.unwrap_or(at)),
+            // What is on disk is unknown, and the old log may still write there.
+            Err(error) => Err(Error::until_restart(format!("cannot repair {name}: {error}"))),
+        };
+        if kind == RepairKind::Rebuild {
+            replicator.faults.clear(id);
+        }
+        if let Err(error) = self.open_in_or_note(topic, id, directory).await {
+            self.report_unopened(&error);
+        }
+    }
+
+    /// Returns the log directory of the new log, if there is one.
+    async fn repair_files(
+        &self,
+        topic: &Topic,
+        id: TopicPartition,
+        log: &Rc<Log<E>>,
+        kind: RepairKind,
+    ) -> Result<Option<usize>> {
+        let start = match kind {
+            RepairKind::Truncate(to) => return log.close_and_truncate(to).await.map(|()| None),
+            RepairKind::Restart(start) => log.delete().await.map(|()| start)?,
+            RepairKind::Rebuild => log.set_aside().await.map(|()| Offset(0))?,
+        };
+        let at = self.locate(topic, id).await?;
+        if start > Offset(0) {
+            let (directory, [(file, bytes), ..]) =
+                (&self.inner.directories[at], adoption(start, start));
+            let path = directory.path.join(self.name_of(id)).join(file);
+            let written = directory.disk.write_file(&path, &bytes).await;
+            written.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
+        }
+        Ok(Some(at))
+    }
+
+    fn report_repair(&self, partition: &Partition<E>, kind: RepairKind) {
+        let (name, log) = (self.name_of(partition.id), partition.log());
+        let (start, end) = (log.offsets().log_start(), log.offsets().log_end());
+        let unclean_epoch =
+            hosted(&self.replicator().image(), partition.id).and_then(|it| it.unclean_epoch);
+        let (from, last) =
+            (if let RepairKind::Truncate(to) = kind { to } else { start }, end.plus(-1));
+        match kind {
+            RepairKind::Rebuild => crate::notice!(
+                "millrace: copying {name} from its leader; the corrupt log stays in a directory \
+                 that ends in -corrupt until you delete it"
+            ),
+            _ if from == end => {}
+            _ if unclean_epoch > log.latest_epoch() => crate::notice!(
+                error: "millrace: {name} loses the offsets {from} to {last} of this replica, because \
+                        of an unclean election"
+            ),
+            RepairKind::Truncate(_) => crate::notice!(
+                info: "millrace: {name} drops the offsets {from} to {last}, which were never committed"
+            ),
+            RepairKind::Restart(_) => crate::notice!(
+                info: "millrace: {name} is too far behind, and is copied from its leader again"
+            ),
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! A follower's side of one subscription: it appends what the leader sends, and reports how far it
+//! has stored the log.
+//!
+//! Batches that the log cannot take yet wait here and keep their credit. If the log is out of
+//! space, the subscription ends, so that it does not hold up the other partitions of the link.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::VecDeque,
+    rc::{Rc, Weak},
+};
+
+use super::{repair::RepairKind, upstream::Upstream};
+use crate::{
+    batch::{HEADER_BYTES, Header},
+    error::Kind,
+    io::{
+        Env,
+        buf::{Chain, TailBuf},
+    },
+    log::AppendError,
+    peer::replication::{Subscribe, ToFollower, ToLeader},
+    replica,
+    shard::{Shard, partition::Partition},
+    types::{LeaderEpoch, Offset},
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The request is still to be sent on the current connection.
+    New,
+    Requested,
+    /// The log is being prepared for gaps.
+    Preparing,
+    Copying,
+    Ended,
+}
+
+/// See the module.
+pub(in crate::shard) struct Subscription<E: Env> {
+    session: u64,
+    partition: Weak<Partition<E>>,
+    upstream: Weak<Upstream<E>>,
+    phase: Cell<Phase>,
+    unappended: RefCell<VecDeque<Chain>>,
+    /// The acknowledged end and the log start that were reported last.
+    reported: Cell<Option<(Offset, Offset)>>,
+    leader_start: Cell<Offset>,
+    /// The log start that is durable, while a higher one is being stored.
+    stored_start: Cell<Option<Offset>>,
+    is_queued: Cell<bool>,
+}
+
+impl<E: Env> Subscription<E> {
+    pub(super) fn start(
+        session: u64,
+        partition: &Rc<Partition<E>>,
+        upstream: &Rc<Upstream<E>>,
+    ) -> Rc<Self> {
+        let subscription = Rc::new(Self {
+            session,
+            partition: Rc::downgrade(partition),
+            upstream: Rc::downgrade(upstream),
+            phase: Cell::new(Phase::New),
+            unappended: RefCell::default(),
+            reported: Cell::new(None),
+            leader_start: Cell::default(),
+            stored_start: Cell::new(None),
+            is_queued: Cell::new(false),
+        });
+        upstream.add(session, subscription.clone());
+        subscription.wake();
+        subscription
+    }
+
+    fn partition(&self) -> Option<Rc<Partition<E>>> {
+        self.partition.upgrade().filter(|_| self.phase.get() != Phase::Ended)
+    }
+
+    /// Asks its link for a turn.
+    pub(in crate::shard) fn wake(self: &Rc<Self>) {
+        if let Some(upstream) = self.upstream.upgrade().filter(|_| !self.is_queued.replace(true)) {
+            upstream.queue(self.clone());
+        }
+    }
+
+    /// Ends it for good. Nothing is appended or reported afterwards.
+    pub(in crate::shard) fn end(&self) {
+        self.phase.set(Phase::Ended);
+        if let Some(upstream) = self.upstream.upgrade() {
+            upstream.remove(self.session, self.unappended.take().iter().map(Chain::len).sum());
+        }
+    }
+
+    /// The connection has broken.
+    pub(super) fn disconnect(self: &Rc<Self>) {
+        match self.phase.get() {
+            // The task that prepares the log must not find the next connection's phase.
+            Phase::Preparing => self.partition().iter().for_each(|partition| partition.resign()),
+            _ => {
+                self.phase.set(Phase::New);
+                self.unappended.take();
+                self.reported.set(None);
+                self.wake();
+            }
+        }
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        !self.unappended.borrow().is_empty()
+    }
+
+    /// Appends what waits, and returns what the leader is to be told.
+    pub(super) fn take_turn(self: &Rc<Self>, shard: &Shard<E>) -> Option<ToLeader> {
+        self.is_queued.set(false);
+        self.append_waiting(shard);
+        let (partition, session) = (self.partition()?, self.session);
+        let (log, id) = (partition.log(), partition.id);
+        let offsets = log.offsets();
+        if self.phase.get() == Phase::New {
+            self.phase.set(Phase::Requested);
+            return Some(ToLeader::Subscribe(Subscribe {
+                session,
+                topic: id.topic.0,
+                partition: id.partition.0,
+                leader_epoch: partition.epoch().0,
+                node: shard.image().node_id().0,
+                incarnation: shard.replicator().options.incarnation,
+                log_start: offsets.log_start().0,
+                log_end: offsets.log_end().0,
+                last_epoch: log.latest_epoch().map_or(-1, |epoch| epoch.0),
+            }));
+        }
+        (self.phase.get() == Phase::Copying).then(|| self.adopt_start(shard, &partition))?;
+        let report = (offsets.ack_end(), self.stored_start.get().unwrap_or(offsets.log_start()));
+        let is_news = self.reported.replace(Some(report)) != Some(report);
+        is_news.then_some(ToLeader::Ack { session, ack_end: report.0.0, log_start: report.1.0 })
+    }
+
+    /// Takes a message of the leader. `batches` are those of a `Records` message.
+    pub(super) fn take(self: &Rc<Self>, shard: &Shard<E>, message: ToFollower, batches: Chain) {
+        let Some(partition) = self.partition() else { return };
+        let log = partition.log();
+        match message {
+            ToFollower::Accepted { compacted_end, .. } => self.accept(shard, Offset(compacted_end)),
+            ToFollower::Restart { log_start, .. } => {
+                shard.schedule_repair(&partition, RepairKind::Restart(Offset(log_start)));
+            }
+            ToFollower::Truncate { epoch, end, log_start, .. } => {
+                let own_end = log.epoch_end(LeaderEpoch(epoch)).map(|(_, end)| end);
+                let first = log.offsets().log_start().max(log.compacted_end());
+                let point =
+                    replica::truncation_point(Offset(end), own_end, first..log.offsets().log_end());
+                let restart = RepairKind::Restart(Offset(log_start));
+                shard.schedule_repair(&partition, point.map_or(restart, RepairKind::Truncate));
+            }
+            ToFollower::Records { high_watermark, log_start, .. } => {
+                self.unappended.borrow_mut().push_back(batches);
+                self.append_waiting(shard);
+                // What waits must not keep the shared receive buffers.
+                self.unappended.borrow_mut().back_mut().into_iter().for_each(copy_out);
+                if self.partition().is_some() {
+                    log.set_commit_limit(Offset(high_watermark));
+                    self.leader_start.set(Offset(log_start));
+                    self.adopt_start(shard, &partition);
+                }
+            }
+        }
+    }
+
+    fn accept(self: &Rc<Self>, shard: &Shard<E>, compacted_end: Offset) {
+        let Some(partition) = self.partition() else { return };
+        let is_dense = compacted_end <= partition.log().offsets().log_end();
+        self.phase.set(if is_dense { Phase::Copying } else { Phase::Preparing });
+        if is_dense {
+            return self.wake();
+        }
+        let subscription = self.clone();
+        shard.env().spawn(async move {
+            let adopted = partition.log().adopt_compacted_end(compacted_end).await;
+            match (subscription.phase.get(), adopted) {
+                (Phase::Preparing, Ok(())) => subscription.phase.set(Phase::Copying),
+                (Phase::Preparing, Err(_)) => partition.resign(),
+                _ => {}
+            }
+            subscription.wake();
+        });
+    }
+
+    fn append_waiting(&self, shard: &Shard<E>) {
+        let Some((partition, upstream)) = self.partition().zip(self.upstream.upgrade()) else {
+            return;
+        };
+        while self.phase.get() == Phase::Copying && !partition.append_pause.is_on() {
+            let Some(batches) = self.unappended.borrow_mut().pop_front() else { return };
+            let (appended, refusal) = append_all(shard, &partition, &batches);
+            upstream.return_credit(appended);
+            let Some(refusal) = refusal else { continue };
+            self.unappended.borrow_mut().push_front(batches.sub(appended..batches.len()));
+            match refusal {
+                AppendError::Busy => {}
+                AppendError::Failed(error) if error.kind() == Kind::Invalid => {
+                    crate::notice!("millrace: {}: {error}", shard.name_of(partition.id));
+                    shard.schedule_repair(&partition, RepairKind::Restart(self.leader_start.get()));
+                }
+                _ => partition.resign(),
+            }
+            return;
+        }
+    }
+
+    /// Deletes the records that the leader has deleted, as far as they are committed here.
+    fn adopt_start(self: &Rc<Self>, shard: &Shard<E>, partition: &Rc<Partition<E>>) {
+        let offsets = partition.log().offsets();
+        let start = self.leader_start.get().min(offsets.high_watermark());
+        if start <= offsets.log_start() || self.stored_start.get().is_some() {
+            return;
+        }
+        self.stored_start.set(Some(offsets.log_start()));
+        let (subscription, partition) = (self.clone(), partition.clone());
+        shard.env().spawn_background(async move {
+            let _change = partition.append_pause.change().await;
+            if subscription.partition().is_some() {
+                let _a_failure_ends_the_log = partition.log().delete_records(start).await;
+            }
+            subscription.stored_start.set(None);
+            subscription.wake();
+        });
+    }
+}
+
+/// Returns how many bytes were appended, and why the rest was not.
+fn append_all<E: Env>(
+    shard: &Shard<E>,
+    partition: &Partition<E>,
+    batches: &Chain,
+) -> (usize, Option<AppendError>) {
+    let (log, mut at) = (partition.log(), 0);
+    while let Some(header) = Header::from_chain(batches, at) {
+        let end = at + header.size_bytes();
+        shard.pool().grow_for_batch(header.size_bytes());
+        if let Err(refusal) = log.append_replicated(&header, &batches.sub(at + HEADER_BYTES..end)) {
+            return (at, Some(refusal));
+        }
+        at = end;
+    }
+    (at, None)
+}
+
+fn copy_out(batches: &mut Chain) {
+    let mut own = TailBuf::unpooled(batches.len());
+    own.append_all(batches);
+    *batches = Chain::from(own.freeze());
+}

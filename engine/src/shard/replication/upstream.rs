@@ -1,0 +1,208 @@
+//! A follower shard's side of one replication link. It connects for as long as it has
+//! subscriptions, and sends their reports in one frame per round.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+};
+
+use super::subscription::Subscription;
+use crate::{
+    batch::Header,
+    io::{
+        Env,
+        buf::Chain,
+        link::{Destination, Link},
+        race,
+    },
+    limits::{PEER_CONNECT_TIMEOUT, PEER_IDLE_MS, PEER_RECONNECT_PAUSE, REPLICATION_READ_BYTES},
+    peer::{
+        frame::{self, FrameError, FrameReader},
+        replication::{ToFollower, ToLeader},
+    },
+    shard::{Shard, sync::signal::Signal},
+};
+
+/// The interval of the empty frames with which both sides show that they are there.
+const KEEPALIVE_MS: u64 = PEER_IDLE_MS / 5;
+
+/// See the module.
+pub(super) struct Upstream<E: Env> {
+    subscriptions: RefCell<BTreeMap<u64, Rc<Subscription<E>>>>,
+    ready: RefCell<Vec<Rc<Subscription<E>>>>,
+    unsubscribed: RefCell<Vec<u64>>,
+    /// Record bytes that have been appended or dropped since the last frame.
+    credit: Cell<usize>,
+    /// The time since the last frame came, since the last keepalive, and without a subscription.
+    silent_ms: Cell<u64>,
+    keepalive_ms: Cell<u64>,
+    unused_ms: Cell<u64>,
+    has_work: Signal,
+    /// Ends the current connection.
+    must_close: Signal,
+}
+
+impl<E: Env> Upstream<E> {
+    /// Begins to connect to the shard with this number at this address.
+    pub(super) fn start(shard: &Shard<E>, (address, number): (String, u16)) -> Rc<Self> {
+        let upstream = Rc::new(Self {
+            subscriptions: RefCell::default(),
+            ready: RefCell::default(),
+            unsubscribed: RefCell::default(),
+            credit: Cell::new(0),
+            silent_ms: Cell::new(0),
+            keepalive_ms: Cell::new(0),
+            unused_ms: Cell::new(0),
+            has_work: Signal::default(),
+            must_close: Signal::default(),
+        });
+        let (running, owner) = (upstream.clone(), shard.clone());
+        shard.env().spawn(async move { running.run(&owner, &address, number).await });
+        upstream
+    }
+
+    pub(super) fn add(&self, session: u64, subscription: Rc<Subscription<E>>) {
+        let other = self.subscriptions.borrow_mut().insert(session, subscription);
+        assert!(other.is_none(), "a session number is used once");
+    }
+
+    /// Ends a subscription that had not appended `dropped_bytes`.
+    pub(super) fn remove(&self, session: u64, dropped_bytes: usize) {
+        self.subscriptions.borrow_mut().remove(&session);
+        self.unsubscribed.borrow_mut().push(session);
+        self.return_credit(dropped_bytes);
+        self.has_work.fire();
+    }
+
+    pub(super) fn queue(&self, subscription: Rc<Subscription<E>>) {
+        self.ready.borrow_mut().push(subscription);
+        self.has_work.fire();
+    }
+
+    /// Small amounts go with the next acknowledgement.
+    pub(super) fn return_credit(&self, bytes: usize) {
+        self.credit.set(self.credit.get() + bytes);
+        if self.credit.get() >= REPLICATION_READ_BYTES {
+            self.has_work.fire();
+        }
+    }
+
+    /// Lets time pass. Returns whether the link is still needed.
+    pub(super) fn tick(&self, elapsed_ms: u64) -> bool {
+        let subscriptions = self.subscriptions.borrow();
+        subscriptions.values().filter(|it| it.is_stalled()).for_each(Subscription::wake);
+        let unused_ms =
+            if subscriptions.is_empty() { self.unused_ms.get() + elapsed_ms } else { 0 };
+        self.unused_ms.set(unused_ms);
+        self.silent_ms.set(self.silent_ms.get() + elapsed_ms);
+        self.keepalive_ms.set(self.keepalive_ms.get() + elapsed_ms);
+        if self.keepalive_ms.get() >= KEEPALIVE_MS {
+            self.has_work.fire();
+        }
+        if self.silent_ms.get() > PEER_IDLE_MS || !self.is_needed() {
+            self.must_close.fire();
+        }
+        self.is_needed()
+    }
+
+    fn is_needed(&self) -> bool {
+        self.unused_ms.get() < KEEPALIVE_MS
+    }
+
+    async fn run(&self, shard: &Shard<E>, address: &str, number: u16) {
+        let (network, env) = (&shard.replicator().options.network, shard.env());
+        while self.is_needed() {
+            let connecting = network.connect(address, Destination::Shard(number));
+            if let Some(Ok(link)) = race(connecting, env.sleep(PEER_CONNECT_TIMEOUT)).await {
+                self.converse(shard, address, link).await;
+            }
+            self.unsubscribed.take();
+            env.sleep(PEER_RECONNECT_PAUSE).await;
+        }
+    }
+
+    async fn converse(&self, shard: &Shard<E>, address: &str, link: Rc<dyn Link>) {
+        self.silent_ms.set(0);
+        self.credit.set(0);
+        self.must_close.rearm();
+        let sending = async {
+            if self.is_needed() {
+                race(self.send(shard, &*link), self.must_close.wait()).await;
+            }
+        };
+        let error = race(self.receive(shard, link.clone()), sending).await;
+        if let Some(error) = error.filter(|error| *error != FrameError::Closed) {
+            crate::notice!("millrace: closing the replication link to {address}: {error}");
+        }
+        link.close();
+        self.subscriptions.borrow().clone().values().for_each(Subscription::disconnect);
+    }
+
+    async fn send(&self, shard: &Shard<E>, link: &dyn Link) {
+        loop {
+            self.has_work.wait().await;
+            self.has_work.rearm();
+            let ended = self.unsubscribed.take().into_iter();
+            let mut messages: Vec<_> =
+                ended.map(|session| ToLeader::Unsubscribe { session }).collect();
+            messages.extend(self.ready.take().iter().filter_map(|it| it.take_turn(shard)));
+            if self.credit.get() >= if messages.is_empty() { REPLICATION_READ_BYTES } else { 1 } {
+                let bytes = u32::try_from(self.credit.take()).unwrap_or(u32::MAX);
+                messages.push(ToLeader::Credit { bytes });
+            }
+            let keepalive = (self.keepalive_ms.get() >= KEEPALIVE_MS).then(|| {
+                self.keepalive_ms.set(0);
+                Vec::new()
+            });
+            for header in Some(messages).filter(|it| !it.is_empty()).into_iter().chain(keepalive) {
+                if link.send(&frame::encode(&header, &Chain::new())).await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+
+    async fn receive(&self, shard: &Shard<E>, link: Rc<dyn Link>) -> FrameError {
+        let mut reader = FrameReader::new(link);
+        loop {
+            let (messages, payload) = match reader.next::<Vec<ToFollower>>().await {
+                Ok(frame) => frame,
+                Err(error) => return error,
+            };
+            self.silent_ms.set(0);
+            let mut at = 0;
+            for message in messages {
+                let Some((session, batches)) = checked(message, &payload, at) else {
+                    return FrameError::Corrupt;
+                };
+                at += batches.len();
+                let subscription = self.subscriptions.borrow().get(&session).cloned();
+                match subscription {
+                    Some(subscription) => subscription.take(shard, message, batches),
+                    None => self.return_credit(batches.len()),
+                }
+            }
+        }
+    }
+}
+
+/// The session of a message and its batches, which start at byte `at` of the payload. `None` unless
+/// they are whole and its offsets are in range.
+fn checked(message: ToFollower, payload: &Chain, at: usize) -> Option<(u64, Chain)> {
+    let (session, bytes, offset) = match message {
+        ToFollower::Accepted { session, compacted_end } => (session, 0, compacted_end),
+        ToFollower::Truncate { session, log_start, .. }
+        | ToFollower::Restart { session, log_start } => (session, 0, log_start),
+        ToFollower::Records { session, bytes, log_start, .. } => {
+            (session, bytes as usize, log_start)
+        }
+    };
+    let is_in_range = crate::limits::SEGMENT_BASES.contains(&offset) && at + bytes <= payload.len();
+    let batches = is_in_range.then(|| payload.sub(at..at + bytes))?;
+    let mut end = 0;
+    while end < bytes {
+        end += Header::from_chain(&batches, end).filter(Header::is_plausible)?.size_bytes();
+    }
+    (end == bytes).then_some((session, batches))
+}

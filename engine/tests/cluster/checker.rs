@@ -1,0 +1,117 @@
+//! What clients were told, and the safety rules that follow from it.
+
+use std::{
+    collections::BTreeMap,
+    hash::{DefaultHasher, Hash, Hasher},
+};
+
+use millrace_engine::{
+    batch::Header,
+    io::buf::Chain,
+    log::LogOffsets,
+    meta::PartitionState,
+    types::{NodeId, Offset},
+};
+
+/// A batch: its producer and its sequence number. Each batch has one record.
+pub type BatchName = (i64, i32);
+
+/// The batches of a read, each with its offset and leader epoch.
+pub fn batches_of(chain: &Chain) -> Vec<(Offset, i32, BatchName)> {
+    let (mut batches, mut at) = (Vec::new(), 0);
+    while let Some(header) = Header::from_chain(chain, at) {
+        let name = (header.producer_id.0, header.base_sequence);
+        batches.push((header.base_offset, header.partition_leader_epoch.0, name));
+        at += header.size_bytes();
+    }
+    batches
+}
+
+/// The history of one partition.
+#[derive(Default)]
+pub struct History {
+    /// What was acknowledged with `acks=all`, or given to a consumer.
+    committed: BTreeMap<Offset, BatchName>,
+    offsets: BTreeMap<BatchName, Offset>,
+    /// The highest high watermark of any replica.
+    committed_end: Offset,
+    /// The highest offset up to which a client has asked for deletion.
+    deletable: Offset,
+    violation: Option<String>,
+}
+
+impl History {
+    fn require(&mut self, holds: bool, violation: impl FnOnce() -> String) {
+        if !holds {
+            self.violation.get_or_insert_with(violation);
+        }
+    }
+
+    pub fn verdict(&self) -> Result<(), String> {
+        self.violation.clone().map_or(Ok(()), Err)
+    }
+
+    pub fn committed_end(&self) -> Offset {
+        self.committed_end
+    }
+
+    pub fn allow_deletion(&mut self, below: Offset) {
+        self.deletable = self.deletable.max(below);
+    }
+
+    /// A client was told that `batch` is committed at `offset`.
+    pub fn commit(&mut self, offset: Offset, batch: BatchName) {
+        let (known, at) = (
+            *self.committed.entry(offset).or_insert(batch),
+            *self.offsets.entry(batch).or_insert(offset),
+        );
+        self.require(known == batch, || format!("offset {offset} was {known:?} and is {batch:?}"));
+        self.require(at == offset, || format!("{batch:?} is at the offsets {at} and {offset}"));
+        self.committed_end = self.committed_end.max(offset.plus(1));
+    }
+
+    /// Every replica that may be elected has stored every committed record.
+    pub fn check_replicas(&mut self, state: &PartitionState, replicas: &[(NodeId, LogOffsets)]) {
+        for (_, offsets) in replicas {
+            self.committed_end = self.committed_end.max(offsets.high_watermark());
+        }
+        let (end, deletable) = (self.committed_end, self.deletable);
+        for (node, offsets) in replicas.iter().filter(|(node, _)| state.is_electable(*node)) {
+            self.require(offsets.durable_end() >= end && offsets.log_start() <= deletable, || {
+                format!(
+                    "{end} is committed, but {node:?} has {offsets:?} and is electable: {state:?}"
+                )
+            });
+        }
+        self.require(state.unclean_epoch.is_none(), || format!("an unclean election: {state:?}"));
+    }
+
+    /// At the end, the replicas are equal, have all that was committed, and have each producer's
+    /// batches once and in order.
+    pub fn check_logs(&mut self, logs: &[Vec<(Offset, i32, BatchName)>]) {
+        let from = self.deletable;
+        let kept =
+            |log: &Vec<_>| log.iter().copied().filter(|(at, _, _)| *at >= from).collect::<Vec<_>>();
+        let first = kept(&logs[0]);
+        for other in logs.iter().map(kept) {
+            let difference = first.iter().zip(&other).find(|(one, other)| one != other);
+            self.require(first == other, || format!("the replicas differ: {difference:?}"));
+        }
+        let mut last = BTreeMap::new();
+        for &(offset, _, (producer, sequence)) in &first {
+            self.commit(offset, (producer, sequence));
+            let before = last.insert(producer, sequence);
+            self.require(before.is_none_or(|it| it + 1 == sequence), || {
+                format!("producer {producer} has sequence {sequence} after {before:?}")
+            });
+        }
+        let (found, expected) = (first.len(), self.committed.range(from..).count());
+        self.require(found == expected, || format!("{found} of {expected} batches are left"));
+    }
+
+    pub fn digest(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        self.committed.hash(&mut hasher);
+        hasher.finish()
+    }
+}

@@ -1,0 +1,114 @@
+//! Producers and consumers that call the shards directly, and sometimes at a stale leader.
+
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+};
+
+use millrace_engine::{
+    batch::{Accepted, HEADER_BYTES, Header, MAGIC, checksum},
+    io::{
+        Clock,
+        buf::{Chain, Slice},
+    },
+    shard::{
+        join::Join,
+        reads::{FetchPartition, FetchRules, ReadSpec},
+    },
+    types::{LeaderEpoch, Offset, ProducerId, TopicPartition},
+};
+
+use crate::{
+    checker::{BatchName, History, batches_of},
+    node::Machine,
+};
+
+/// A shard never looks into the records, so a few bytes stand for one.
+fn batch((producer, sequence): BatchName, now_ms: i64) -> Accepted {
+    let payload = [7; 40];
+    let mut header = Header {
+        base_offset: Offset(0),
+        batch_length: i32::try_from(HEADER_BYTES - 12 + payload.len()).expect("small"),
+        partition_leader_epoch: LeaderEpoch(0),
+        magic: MAGIC,
+        crc: 0,
+        attributes: 0,
+        last_offset_delta: 0,
+        base_timestamp_ms: now_ms,
+        max_timestamp_ms: now_ms,
+        producer_id: ProducerId(producer),
+        producer_epoch: 0,
+        base_sequence: sequence,
+        record_count: 1,
+    };
+    header.crc = checksum(&header.encode(), [&payload[..]]);
+    Accepted { header, payload: Chain::from(Slice::copy_of(&payload)) }
+}
+
+/// An idempotent producer with `acks=all`. It repeats a batch until that is acknowledged.
+pub struct Producer {
+    id: i64,
+    acknowledged: Rc<Cell<i32>>,
+}
+
+impl Producer {
+    pub fn new(id: i64) -> Self {
+        Self { id, acknowledged: Rc::default() }
+    }
+
+    pub fn acknowledged(&self) -> i32 {
+        self.acknowledged.get()
+    }
+
+    pub fn send(
+        &self,
+        machine: &Machine,
+        partition: TopicPartition,
+        history: &Rc<RefCell<History>>,
+    ) {
+        let (name, acknowledged) = ((self.id, self.acknowledged.get()), self.acknowledged.clone());
+        let history = history.clone();
+        produce(machine, partition, name, -1, move |offset| {
+            history.borrow_mut().commit(offset, name);
+            acknowledged.set(acknowledged.get().max(name.1 + 1));
+        });
+    }
+}
+
+/// Sends one batch, and calls `acknowledged` with its offset if it is.
+pub fn produce(
+    machine: &Machine,
+    partition: TopicPartition,
+    name: BatchName,
+    acks: i8,
+    acknowledged: impl FnOnce(Offset) + 'static,
+) {
+    let Some(shard) = machine.shard() else { return };
+    machine.spawn(async move {
+        let (join, now_ms) = (Join::new(1), shard.env().wall_ms());
+        shard.produce(partition, batch(name, now_ms), acks, now_ms, join.slot(0)).await;
+        if let Some(Ok(appended)) = join.wait().await.pop().flatten() {
+            acknowledged(appended.base_offset);
+        }
+    });
+}
+
+/// Reads the last committed records and what follows them.
+pub fn consume(machine: &Machine, partition: TopicPartition, history: &Rc<RefCell<History>>) {
+    let Some(shard) = machine.shard() else { return };
+    let (offset, history) = ((history.borrow().committed_end().0 - 5).max(0), history.clone());
+    let read = ReadSpec {
+        offset,
+        max_bytes: 1 << 16,
+        leader_epoch: -1,
+        last_epoch: -1,
+        read_committed: false,
+    };
+    let rules = FetchRules { max_wait_ms: 0, min_bytes: 1, max_bytes: 1 << 16 };
+    machine.spawn(async move {
+        let fetched = Box::pin(shard.fetch(&[FetchPartition { partition, read }], rules)).await;
+        for (offset, _, name) in batches_of(&fetched[0].records) {
+            history.borrow_mut().commit(offset, name);
+        }
+    });
+}

@@ -1,0 +1,181 @@
+//! A network of byte streams that are delayed, split, corrupted and cut as the seed says.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    future::{pending, poll_fn},
+    io,
+    rc::Rc,
+    task::{Poll, Waker},
+};
+
+use millrace_engine::io::{
+    buf::{Chain, Slice},
+    fake::Random,
+    link::{Destination, Link, LocalFuture, Network},
+};
+
+/// A queue that one task waits for.
+pub struct Inbox<T>(RefCell<(VecDeque<T>, Option<Waker>)>);
+
+impl<T> Default for Inbox<T> {
+    fn default() -> Self {
+        Self(RefCell::new((VecDeque::new(), None)))
+    }
+}
+
+impl<T> Inbox<T> {
+    fn push(&self, item: T) {
+        let (queue, waker) = &mut *self.0.borrow_mut();
+        queue.push_back(item);
+        waker.take().into_iter().for_each(Waker::wake);
+    }
+
+    pub async fn next(&self) -> T {
+        poll_fn(|context| {
+            let (queue, waker) = &mut *self.0.borrow_mut();
+            *waker = Some(context.waker().clone());
+            queue.pop_front().map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+}
+
+/// One direction of a connection. `None` is its end.
+#[derive(Default)]
+struct Pipe {
+    from: usize,
+    to: usize,
+    in_flight: RefCell<VecDeque<Option<Vec<u8>>>>,
+    arrived: Inbox<Option<Slice>>,
+    is_closed: Cell<bool>,
+}
+
+struct SimLink {
+    outgoing: Rc<Pipe>,
+    incoming: Rc<Pipe>,
+}
+
+impl Link for SimLink {
+    fn receive(&self) -> LocalFuture<'_, Option<Slice>> {
+        Box::pin(self.incoming.arrived.next())
+    }
+
+    fn send<'a>(&'a self, bytes: &'a Chain) -> LocalFuture<'a, io::Result<()>> {
+        Box::pin(async {
+            if self.outgoing.is_closed.get() {
+                return Err(io::ErrorKind::BrokenPipe.into());
+            }
+            self.outgoing.in_flight.borrow_mut().push_back(Some(bytes.to_vec()));
+            Ok(())
+        })
+    }
+
+    fn close(&self) {
+        if !self.outgoing.is_closed.replace(true) {
+            self.outgoing.in_flight.borrow_mut().push_back(None);
+            self.incoming.arrived.push(None);
+        }
+    }
+}
+
+impl Drop for SimLink {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+pub type Backlog = Rc<Inbox<(Rc<dyn Link>, Destination)>>;
+
+#[derive(Default)]
+pub struct Wires {
+    pipes: RefCell<Vec<Rc<Pipe>>>,
+    listeners: RefCell<BTreeMap<usize, Backlog>>,
+    powered_off: RefCell<BTreeSet<usize>>,
+    blocked: RefCell<BTreeSet<(usize, usize)>>,
+    must_corrupt: Cell<bool>,
+}
+
+pub fn address_of(node: usize) -> String {
+    format!("node:{}", node + 1)
+}
+
+impl Wires {
+    pub fn listen(&self, node: usize) -> Backlog {
+        self.powered_off.borrow_mut().remove(&node);
+        self.listeners.borrow_mut().entry(node).or_default().clone()
+    }
+
+    /// The node's process has ended. Without power, its peers are not told.
+    pub fn disconnect(&self, node: usize, has_power: bool) {
+        self.listeners.borrow_mut().remove(&node);
+        if !has_power {
+            self.powered_off.borrow_mut().insert(node);
+            self.pipes.borrow_mut().retain(|pipe| pipe.from != node && pipe.to != node);
+        }
+    }
+
+    pub fn block(&self, from: usize, to: usize) {
+        self.blocked.borrow_mut().insert((from, to));
+    }
+
+    pub fn heal(&self) {
+        self.blocked.borrow_mut().clear();
+    }
+
+    pub fn corrupt_next(&self) {
+        self.must_corrupt.set(true);
+    }
+
+    /// Delivers some of what is in flight.
+    pub fn deliver(&self, random: &mut Random) {
+        self.pipes.borrow_mut().retain(|pipe| {
+            let mut in_flight = pipe.in_flight.borrow_mut();
+            let is_blocked = || self.blocked.borrow().contains(&(pipe.from, pipe.to));
+            while !in_flight.is_empty() && !is_blocked() && random.chance(75) {
+                let Some(mut bytes) = in_flight.pop_front().flatten() else {
+                    pipe.arrived.push(None);
+                    return false;
+                };
+                if self.must_corrupt.take() {
+                    let at = random.below(bytes.len());
+                    bytes[at] ^= 1 << random.below(8);
+                }
+                if bytes.len() > 1 && random.chance(5) {
+                    in_flight.push_front(Some(bytes.split_off(1 + random.below(bytes.len() - 1))));
+                }
+                pipe.arrived.push(Some(Slice::copy_of(&bytes)));
+            }
+            true
+        });
+    }
+}
+
+/// The network as one node sees it.
+pub struct Interface(pub Rc<Wires>, pub usize);
+
+impl Network for Interface {
+    fn connect<'a>(
+        &'a self,
+        address: &'a str,
+        destination: Destination,
+    ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>> {
+        let (wires, from) = (&self.0, self.1);
+        Box::pin(async move {
+            let to = (0..).find(|node| address_of(*node) == address).expect("a node's address");
+            let is_blocked =
+                [(from, to), (to, from)].iter().any(|it| wires.blocked.borrow().contains(it));
+            if is_blocked || wires.powered_off.borrow().contains(&to) {
+                return pending().await;
+            }
+            let backlog = wires.listeners.borrow().get(&to).cloned();
+            let backlog = backlog.ok_or(io::ErrorKind::ConnectionRefused)?;
+            let pipe = |from, to| Rc::new(Pipe { from, to, ..Pipe::default() });
+            let (there, back) = (pipe(from, to), pipe(to, from));
+            wires.pipes.borrow_mut().extend([there.clone(), back.clone()]);
+            let accepted = SimLink { outgoing: back.clone(), incoming: there.clone() };
+            backlog.push((Rc::new(accepted), destination));
+            Ok(Rc::new(SimLink { outgoing: there, incoming: back }) as Rc<dyn Link>)
+        })
+    }
+}

@@ -1,0 +1,315 @@
+//! The control thread of a cluster member: it runs the node's control plane, accepts the
+//! connections of peers, and passes images and replication links on to the shards.
+//!
+//! It never waits for a shard. A shard whose queue is full gets the newest image later.
+
+use std::{
+    cell::{Cell, RefCell},
+    hash::{BuildHasher, RandomState},
+    rc::Rc,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+        mpsc,
+    },
+};
+
+use millrace_engine::{
+    cluster::{Node, NodeOptions, Storage},
+    error::{Error, Kind, Result},
+    io::{
+        Clock, Spawn,
+        file::RealDisk,
+        health::DiskHealth,
+        link::Destination,
+        mesh::{Mesh, Remote},
+        net::{Listener, Stream, TcpNetwork},
+        race,
+        runtime::{RealEnv, RuntimeOptions, ShardContext, Shards, run_shards},
+    },
+    limits::{HEARTBEAT_INTERVAL, PEER_CONNECT_TIMEOUT, SCALED_BUDGET_MIN_BYTES},
+    meta::{Image, LocalMetadata, MetaHandle, writer::Submission},
+    shard::{ControllerRequests, Replication, message::Message},
+    types::ShardId,
+};
+
+use crate::limits::ACCEPT_PAUSE;
+
+/// The only thread of the control plane's runtime.
+const THREAD: ShardId = ShardId(0);
+
+enum Order {
+    Submit(Submission),
+    Forward(ControllerRequests),
+    /// The shards have started.
+    Attach(Remote<Message>),
+    GoOnline,
+    /// Hand everything over, and then stop the shards.
+    Leave,
+    End,
+}
+
+/// What the control thread is started from.
+pub(super) struct Setup {
+    pub(super) options: NodeOptions,
+    pub(super) listener: Listener,
+    /// `None` if the log directories are new.
+    pub(super) local: Option<LocalMetadata>,
+    pub(super) health: DiskHealth,
+    /// The version of the newest image given to the shards.
+    pub(super) published: Arc<AtomicU64>,
+}
+
+enum Report {
+    Joined(Box<LocalMetadata>, Arc<Image>),
+    Online,
+    Failed(Error),
+}
+
+/// How shards reach the control thread.
+#[derive(Clone)]
+pub(super) struct ControlLink {
+    remote: Remote<Order>,
+    incarnation: u64,
+    boot_id: u64,
+}
+
+impl ControlLink {
+    pub(super) fn replication(&self) -> Replication {
+        let remote = self.remote.clone();
+        let forward = move |requests| drop(remote.try_send(THREAD, Order::Forward(requests)));
+        Replication {
+            network: Rc::new(TcpNetwork),
+            controller: Box::new(forward),
+            incarnation: self.incarnation,
+            boot_id: self.boot_id,
+        }
+    }
+
+    /// Starts a controlled shutdown.
+    pub(super) fn leave(&self) {
+        self.order(Order::Leave);
+    }
+
+    fn order(&self, order: Order) {
+        // A thread that has ended has reported why.
+        drop(self.remote.send(THREAD, order));
+    }
+}
+
+/// A control thread that has joined its cluster.
+pub(super) struct Control {
+    thread: Shards<Order>,
+    link: ControlLink,
+    reports: mpsc::Receiver<Report>,
+    /// It holds the locks of the log directories.
+    local: Box<LocalMetadata>,
+}
+
+/// A number for this run of the process.
+pub(super) fn new_incarnation() -> u64 {
+    RandomState::new().hash_one(std::process::id())
+}
+
+/// A number for this boot of the host. If the kernel does not tell, every start counts as a reboot.
+pub(super) fn boot_id() -> u64 {
+    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    let digits: String = text.chars().filter(char::is_ascii_hexdigit).take(16).collect();
+    u64::from_str_radix(&digits, 16).unwrap_or_else(|_| new_incarnation()).max(1)
+}
+
+fn failure_of(report: Option<Report>) -> Error {
+    match report {
+        Some(Report::Failed(error)) => error,
+        _ => Error::new(Kind::Fatal, "the control thread exited during startup"),
+    }
+}
+
+impl Control {
+    /// Starts the thread, and waits until the node has joined. Returns the metadata of that moment.
+    pub(super) fn start(setup: Setup) -> Result<(Self, Arc<Image>)> {
+        let incarnation = setup.options.incarnation;
+        let boot_id = setup.options.registration.as_ref().map_or(0, |it| it.boot_id);
+        let (sender, reports) = mpsc::sync_channel(3);
+        let handed = Mutex::new(Some((setup, sender)));
+        let buffer_budget_bytes = SCALED_BUDGET_MIN_BYTES;
+        let options = RuntimeOptions {
+            shards: 1,
+            buffer_budget_bytes,
+            pin: false,
+            spin_us: 0,
+            ..RuntimeOptions::default()
+        };
+        let thread = run_shards(&options, move |context| {
+            let taken = handed.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let (setup, sender) = taken.expect("there is one control thread");
+            Box::pin(run(context, setup, sender))
+        })?;
+        let link = ControlLink { remote: thread.remote(), incarnation, boot_id };
+        match reports.recv().ok() {
+            Some(Report::Joined(local, image)) => {
+                Ok((Self { thread, link, reports, local }, image))
+            }
+            other => thread.join().and(Err(failure_of(other))),
+        }
+    }
+
+    pub(super) fn link(&self) -> ControlLink {
+        self.link.clone()
+    }
+
+    pub(super) fn meta_handle(&self) -> MetaHandle {
+        let remote = self.link.remote.clone();
+        self.local.handle(Arc::new(move |submission| {
+            if let Err(Order::Submit(back)) = remote.try_send(THREAD, Order::Submit(submission)) {
+                back.refuse_as_busy();
+            }
+        }))
+    }
+
+    pub(super) fn attach(&self, shards: Remote<Message>) {
+        self.link.order(Order::Attach(shards));
+    }
+
+    /// Waits until the controller has unfenced this broker.
+    pub(super) fn go_online(&self) -> Result<()> {
+        self.link.order(Order::GoOnline);
+        match self.reports.recv().ok() {
+            Some(Report::Online) => Ok(()),
+            other => Err(failure_of(other)),
+        }
+    }
+
+    /// Ends the thread, after the shards have ended.
+    pub(super) fn end(self) -> Result<()> {
+        self.link.order(Order::End);
+        self.wait()
+    }
+
+    /// Waits until the thread has ended. Returns the failure that ended the node, if one did.
+    pub(super) fn wait(self) -> Result<()> {
+        self.thread.join()?;
+        let failed = |report| if let Report::Failed(error) = report { Some(error) } else { None };
+        self.reports.try_iter().find_map(failed).map_or(Ok(()), Err)
+    }
+}
+
+/// The way from the control thread to the shards.
+#[derive(Default)]
+struct ShardFeed {
+    /// The shards, and the version that each has been given.
+    shards: RefCell<Option<(Remote<Message>, Vec<u64>)>>,
+    newest: RefCell<Option<Arc<Image>>>,
+    must_stop: Cell<bool>,
+}
+
+impl ShardFeed {
+    fn flush(&self) {
+        let (Some((remote, given)), Some(image)) =
+            (&mut *self.shards.borrow_mut(), &*self.newest.borrow())
+        else {
+            return;
+        };
+        for (shard, given) in (0..).map(ShardId).zip(given) {
+            if *given < image.version()
+                && remote.try_send(shard, Message::Image(image.clone())).is_ok()
+            {
+                *given = image.version();
+            }
+        }
+    }
+
+    fn remote(&self) -> Option<Remote<Message>> {
+        self.shards.borrow().as_ref().map(|(remote, _)| remote.clone())
+    }
+}
+
+async fn run(context: ShardContext<Order>, setup: Setup, reports: mpsc::SyncSender<Report>) {
+    let Setup { options, listener, local, health, published } = setup;
+    let (env, config, feed) = (context.env, options.config.clone(), Rc::<ShardFeed>::default());
+    let node = Node::new(env.clone(), Rc::new(TcpNetwork), options);
+    env.spawn(accept(env.clone(), listener, node.clone(), feed.clone()));
+    let publishing = feed.clone();
+    let publish = Box::new(move |image: Arc<Image>| {
+        published.store(image.version(), Ordering::Release);
+        publishing.newest.replace(Some(image));
+        publishing.flush();
+    });
+    let joining = async {
+        let id = node.cluster_id().await?;
+        let local = local.map_or_else(|| LocalMetadata::create(&config, &health, &id), Ok)?;
+        let disk = RealDisk::open(&config.log_dirs[0]).await;
+        let disk =
+            disk.map_err(|e| Error::from_io(&config.log_dirs[0].display().to_string(), &e))?;
+        let (directory, converted) = (local.directory(), local.converted_records());
+        node.start(Storage { disk, directory, converted, publish }).await?;
+        Ok(Report::Joined(Box::new(local), node.joined().await?))
+    };
+    match Box::pin(joining).await {
+        Ok(joined) => drop(reports.send(joined)),
+        Err(error) => return drop(reports.send(Report::Failed(error))),
+    }
+    let obeying = obey(&env, &context.mesh, &node, &feed, &reports);
+    if let Some(error) = race(node.failure(), obeying).await {
+        drop(reports.send(Report::Failed(error)));
+        feed.remote().iter().for_each(super::stop_shards);
+    }
+}
+
+async fn obey(
+    env: &RealEnv,
+    orders: &Mesh<Order>,
+    node: &Node,
+    feed: &Rc<ShardFeed>,
+    reports: &mpsc::SyncSender<Report>,
+) {
+    while !feed.must_stop.get() {
+        let (node, feed, reports) = (node.clone(), feed.clone(), reports.clone());
+        feed.flush();
+        match race(orders.recv(), env.sleep(HEARTBEAT_INTERVAL * 2)).await {
+            None => {}
+            Some(Order::Submit(submission)) => node.submit(submission),
+            Some(Order::Forward(requests)) => node.forward(requests),
+            Some(Order::Attach(shards)) => {
+                let given = vec![0; shards.shards()];
+                feed.shards.replace(Some((shards, given)));
+            }
+            Some(Order::GoOnline) => env.spawn(async move {
+                if node.go_online().await.is_ok() {
+                    drop(reports.send(Report::Online));
+                }
+            }),
+            Some(Order::Leave) => env.spawn(async move {
+                Box::pin(node.leave()).await;
+                feed.remote().as_ref().map_or_else(|| feed.must_stop.set(true), super::stop_shards);
+            }),
+            Some(Order::End) => return,
+        }
+    }
+}
+
+async fn accept(env: RealEnv, listener: Listener, node: Node, feed: Rc<ShardFeed>) {
+    loop {
+        let Ok(accepted) = listener.accept().await else {
+            env.sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let (waiting, node, feed) = (env.clone(), node.clone(), feed.clone());
+        env.spawn(async move {
+            let limit = waiting.sleep(PEER_CONNECT_TIMEOUT * 5);
+            match race(accepted.read_destination(), limit).await {
+                Some(Ok((socket, Destination::Control))) => {
+                    node.accept(Rc::new(Stream::attach(socket)))
+                }
+                Some(Ok((socket, Destination::Shard(shard)))) => {
+                    let remote =
+                        feed.remote().filter(|remote| usize::from(shard) < remote.shards());
+                    // A follower whose link is dropped connects again.
+                    drop(remote.map(|it| it.try_send(ShardId(shard), Message::Follower(socket))));
+                }
+                // A Kafka client, a port scanner or a health check.
+                Some(Err(_)) | None => {}
+            }
+        });
+    }
+}

@@ -1,0 +1,153 @@
+//! The brokers of the whole cluster as clients see them, and who leads a partition.
+//!
+//! A single node answers from its own listeners, and a member from the registrations in the image.
+
+use std::{sync::atomic::Ordering, time::Duration};
+
+use millrace_engine::{
+    io::{Clock, race},
+    limits::METADATA_HOLD,
+    meta::{self, Image, PartitionState, Registration},
+    shard::owner_in_cluster,
+    types::{NodeId, TopicPartition},
+};
+
+use super::{Broker, Peer, leader_hints::NO_LEADER, nodes::id_at};
+use crate::limits::NODE_ID_STEP;
+
+/// How often a held response checks whether the election has happened.
+const HOLD_POLL: Duration = Duration::from_millis(2);
+
+/// A broker that clients of one listener can connect to.
+pub(in crate::handler) struct ClientNode {
+    pub(in crate::handler) id: i32,
+    pub(in crate::handler) host: String,
+    pub(in crate::handler) port: i32,
+    pub(in crate::handler) rack: Option<String>,
+    pub(in crate::handler) is_fenced: bool,
+}
+
+fn node_count(broker: &Registration) -> u16 {
+    u16::try_from(broker.endpoints.len()).unwrap_or(1)
+}
+
+impl Broker {
+    /// All registered brokers that have the client's listener, the fenced ones too.
+    pub(in crate::handler) fn registered_nodes(&self, peer: &Peer) -> Vec<ClientNode> {
+        let image = self.image();
+        if !image.is_replicated() {
+            let nodes = self.nodes.all(peer.listener).map(|node| ClientNode {
+                id: node.id,
+                host: node.at.host.clone(),
+                port: node.at.port.into(),
+                rack: self.config.broker_rack.clone(),
+                is_fenced: false,
+            });
+            return nodes.collect();
+        }
+        let (name, mut nodes) = (&self.nodes.first(peer.listener).at.listener, Vec::new());
+        for broker in image.brokers() {
+            for (index, endpoints) in (0..).zip(&broker.endpoints) {
+                nodes.extend(endpoints.iter().filter(|it| it.listener == *name).map(|it| {
+                    ClientNode {
+                        id: id_at(broker.node, index),
+                        host: it.host.clone(),
+                        port: it.port.into(),
+                        rack: broker.rack.clone(),
+                        is_fenced: broker.is_fenced,
+                    }
+                }));
+            }
+        }
+        nodes
+    }
+
+    /// The brokers that a client can be sent to.
+    pub(in crate::handler) fn online_nodes(&self, peer: &Peer) -> Vec<ClientNode> {
+        let mut nodes = self.registered_nodes(peer);
+        nodes.retain(|node| !node.is_fenced);
+        nodes
+    }
+
+    /// The broker that clients send admin requests to. Every broker takes them.
+    pub(in crate::handler) fn controller_id(&self) -> i32 {
+        let image = self.image();
+        let online = image.unfenced_brokers();
+        online.iter().find(|it| **it == image.node_id()).or(online.first()).map_or(-1, |it| it.0)
+    }
+
+    /// The ID by which clients know the replica of `partition` on `host`.
+    pub(in crate::handler) fn replica_id(
+        &self,
+        image: &Image,
+        host: NodeId,
+        partition: TopicPartition,
+    ) -> i32 {
+        match image.broker(host) {
+            Some(broker) => {
+                id_at(host, owner_in_cluster(partition, broker.shards).0 % node_count(broker))
+            }
+            None if image.is_replicated() => host.0,
+            None => self.nodes.id_on(host, self.shard.owner(partition)),
+        }
+    }
+
+    /// The ID of the partition's leader, or -1. A replica that did not open leads nothing.
+    pub(in crate::handler) fn leader_id(
+        &self,
+        image: &Image,
+        partition: TopicPartition,
+        state: &PartitionState,
+    ) -> i32 {
+        let is_offline = state.leader == image.node_id() && self.shard.is_offline(partition);
+        if is_offline || state.leader == meta::NO_LEADER {
+            return NO_LEADER;
+        }
+        self.replica_id(image, state.leader, partition)
+    }
+
+    /// The replicas on fenced brokers, and this node's if it did not open.
+    pub(in crate::handler) fn offline_replicas(
+        &self,
+        image: &Image,
+        partition: TopicPartition,
+        state: &PartitionState,
+    ) -> Vec<i32> {
+        let is_offline = |host: &&NodeId| {
+            image.broker(**host).is_some_and(|broker| broker.is_fenced)
+                || (**host == image.node_id() && self.shard.is_offline(partition))
+        };
+        state
+            .replicas
+            .iter()
+            .filter(is_offline)
+            .map(|it| self.replica_id(image, *it, partition))
+            .collect()
+    }
+
+    /// The host that a client means by the ID of a node, which may be a per-core one.
+    pub(in crate::handler) fn host_of(&self, id: i32) -> NodeId {
+        let (image, host) = (self.image(), NodeId(id % NODE_ID_STEP));
+        match image.broker(host).filter(|_| !image.has_broker(NodeId(id))) {
+            Some(broker) if id / NODE_ID_STEP < i32::from(node_count(broker)) => host,
+            _ => self.nodes.host_of(id),
+        }
+    }
+
+    /// Waits briefly if a broker has just died and its partitions have no new leaders yet. A stale
+    /// response would make the client back off for longer than the election takes.
+    pub(in crate::handler) async fn wait_for_election(&self) {
+        let Some(status) = self.quorum.as_ref().filter(|it| it.is_election_imminent()) else {
+            return;
+        };
+        let env = self.shard.env();
+        let elected = async {
+            while status.is_election_imminent()
+                || self.image().version() < self.published.load(Ordering::Acquire)
+            {
+                env.sleep(HOLD_POLL).await;
+            }
+        };
+        race(elected, env.sleep(METADATA_HOLD)).await;
+    }
+}
