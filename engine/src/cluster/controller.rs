@@ -12,7 +12,7 @@ use crate::{
     limits::{COMMAND_TIMEOUT, HEARTBEAT_INTERVAL},
     meta::{
         Image, Record, Registration,
-        controller::{Decisions, Liveness},
+        controller::{Decisions, Liveness, upgrade},
         replicated::decode_records,
     },
     peer::control::{Change, ControllerRequest, MemberId, PartitionAction, PartitionRequest},
@@ -122,7 +122,13 @@ impl Controller {
         if let Some(topic) = image.topic(OFFSETS_TOPIC) {
             decisions.grow(topic, self.node.options().config.cluster.offsets_replication_factor);
         }
-        let records = decisions.finish(rebalance);
+        let mut records = decisions.finish(rebalance);
+        let members = self.quorum.view().members;
+        let levels = members.iter().map(|member| {
+            let contact = peers.contact(&member.address).filter(|contact| contact.is_usable)?;
+            Some(contact.heartbeat?.max_level)
+        });
+        records.extend(upgrade(&image, levels));
         self.settled = inputs.filter(|_| records.is_empty());
         if !records.is_empty() {
             self.commit(self.metadata.change(&records)).await;

@@ -28,7 +28,7 @@ use crate::{
         link::{Link, Network},
     },
     limits::{CONTROLLER_QUEUE_MAX, HANDOVER_TIMEOUT, PEER_CONNECTIONS_MAX},
-    meta::{Image, Record, Registration, State, writer::Submission},
+    meta::{Image, PROTOCOL_LEVEL_MAX, Record, Registration, State, writer::Submission},
     peer::control::{ControllerRequest, Heartbeat},
     shard::ControllerRequests,
 };
@@ -173,6 +173,7 @@ impl Node {
             cluster_id: options.cluster_id.clone(),
             voters: options.member.voters.iter().map(|node| node.0).collect(),
             is_controller: cluster.is_controller,
+            max_level: PROTOCOL_LEVEL_MAX,
             // A node with a cluster ID may have a log, which is known only once that is opened.
             log_end: options.cluster_id.is_some().into(),
         };

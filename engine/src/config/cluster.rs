@@ -14,6 +14,8 @@ const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 const PEER_LISTENER: &str = "millrace.peer.listener";
 
+type HostAndPort = (String, u16);
+
 /// The cluster settings as they were given.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
@@ -105,7 +107,7 @@ impl ClusterConfig {
         !self.voters.is_empty() || !self.bootstrap.is_empty()
     }
 
-    fn parse_voters(&self) -> Result<Vec<(NodeId, (String, u16))>, ConfigError> {
+    fn parse_voters(&self) -> Result<Vec<(NodeId, HostAndPort)>, ConfigError> {
         let mut voters = Vec::new();
         for text in &self.voters {
             let parsed = text.split_once('@').and_then(|(id, address)| {

@@ -61,6 +61,7 @@ pub struct Image {
     cluster_id: Arc<str>,
     node_id: NodeId,
     format_level: u16,
+    protocol_level: u16,
     next_producer_id: i64,
     directories: Arc<[Directory]>,
     brokers: Arc<BTreeMap<NodeId, Registration>>,
@@ -89,6 +90,7 @@ impl Image {
             cluster_id: Arc::from(""),
             node_id: NodeId(0),
             format_level: 0,
+            protocol_level: 1,
             next_producer_id: 0,
             directories: Arc::default(),
             brokers: Arc::default(),
@@ -132,6 +134,16 @@ impl Image {
     #[must_use]
     pub fn is_replicated(&self) -> bool {
         self.format_level >= CLUSTER_FORMAT_LEVEL
+    }
+
+    /// The level of the peer protocol and the replicated records that the cluster uses.
+    #[must_use]
+    pub fn protocol_level(&self) -> u16 {
+        self.protocol_level
+    }
+
+    pub(super) fn raise_protocol_level(&mut self, level: u16) {
+        self.protocol_level = self.protocol_level.max(level);
     }
 
     /// The registered brokers by ascending ID. A single node does not register.

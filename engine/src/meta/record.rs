@@ -113,6 +113,8 @@ pub enum Record {
     BrokerChanged(Registration),
     /// A broker was unregistered.
     BrokerRemoved(NodeId),
+    /// Every member of the cluster supports this protocol level, so it takes effect.
+    ProtocolLevel(u16),
 }
 
 const VERSION: u16 = 1;
@@ -132,6 +134,7 @@ const FEATURE_LEVEL_CHANGED: u16 = 14;
 const PARTITIONS_CHANGED: u16 = 15;
 const BROKER_CHANGED: u16 = 16;
 const BROKER_REMOVED: u16 = 17;
+const PROTOCOL_LEVEL: u16 = 18;
 
 /// Stands for all brokers; no node has a negative id.
 const ALL_BROKERS: i32 = -1;
@@ -143,7 +146,9 @@ impl Record {
         out.extend(self.kind().to_le_bytes());
         out.extend(VERSION.to_le_bytes());
         match self {
-            Self::FormatLevel(level) => out.extend(level.to_le_bytes()),
+            Self::FormatLevel(level) | Self::ProtocolLevel(level) => {
+                out.extend(level.to_le_bytes())
+            }
             Self::Identity { cluster_id, node_id } => {
                 put_text(out, cluster_id);
                 out.extend(node_id.0.to_le_bytes());
@@ -210,6 +215,7 @@ impl Record {
             Self::PartitionsChanged { .. } => PARTITIONS_CHANGED,
             Self::BrokerChanged(_) => BROKER_CHANGED,
             Self::BrokerRemoved(_) => BROKER_REMOVED,
+            Self::ProtocolLevel(_) => PROTOCOL_LEVEL,
         }
     }
 
@@ -261,6 +267,7 @@ impl Record {
             FEATURE_LEVEL_CHANGED => features::take(&mut rest)?,
             PARTITIONS_CHANGED => rest.changes()?,
             BROKER_CHANGED => Self::BrokerChanged(Registration::take(&mut rest)?),
+            PROTOCOL_LEVEL => Self::ProtocolLevel(rest.u16()?),
             BROKER_REMOVED => Self::BrokerRemoved(rest.node()?),
             other => return Err(format!("unknown record type {other}")),
         };

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use super::{
-    CLUSTER_FORMAT_LEVEL,
+    CLUSTER_FORMAT_LEVEL, PROTOCOL_LEVEL_MAX,
     command::{Command, Outcome, Refusal},
     features::Feature,
     image::{BrokerOverrides, Image, Topic},
@@ -204,6 +204,7 @@ impl State {
             }
             Record::DirectoryRemoved(id) => self.remove_directory(id),
             Record::BrokerChanged(broker) => self.set_broker(broker.node, Some(broker)),
+            Record::ProtocolLevel(level) => self.raise_protocol_level(*level),
             Record::BrokerRemoved(node) => self.set_broker(*node, None),
             Record::QuotasChanged { entity, values } => self.set_quotas(entity, *values),
             Record::FeatureLevelChanged { feature, level } => {
@@ -293,6 +294,18 @@ impl State {
     fn remove_directory(&mut self, id: &str) -> Result<()> {
         let unknown = || corrupt(format!("the metadata log removes the unknown directory {id}"));
         self.image.remove_directory(id).then_some(()).ok_or_else(unknown)
+    }
+
+    fn raise_protocol_level(&mut self, level: u16) -> Result<()> {
+        if level > PROTOCOL_LEVEL_MAX {
+            let message = format!(
+                "the cluster uses protocol level {level}, but this release supports only up to \
+                 {PROTOCOL_LEVEL_MAX}; run the newer release that the other nodes run"
+            );
+            return Err(Error::new(Kind::Invalid, message));
+        }
+        self.image.raise_protocol_level(level);
+        Ok(())
     }
 
     fn set_broker(&mut self, node: NodeId, registration: Option<&Registration>) -> Result<()> {

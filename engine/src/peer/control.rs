@@ -34,6 +34,8 @@ pub(crate) struct Heartbeat {
     /// The node IDs of its `controller.quorum.voters`, ascending.
     pub(crate) voters: Vec<i32>,
     pub(crate) is_controller: bool,
+    /// The highest protocol level that its release supports.
+    pub(crate) max_level: u16,
     /// The number of entries that its quorum log has had. It is 0 until the node has joined.
     pub(crate) log_end: u64,
 }

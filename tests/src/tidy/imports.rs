@@ -15,7 +15,7 @@ const CRATES: [(&str, &[&str]); 5] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 21] = [
+const ENGINE: [(&str, &[&str]); 23] = [
     ("crc", &[]),
     ("notice", &[]),
     ("planted", &[]),
@@ -28,7 +28,15 @@ const ENGINE: [(&str, &[&str]); 21] = [
     ("text", &["limits"]),
     ("config", &["text", "types", "limits", "error"]),
     ("log", &["batch", "crc", "io", "config", "types", "limits", "error", "notice", "planted"]),
-    ("replica", &["batch", "config", "types", "limits", "error"]),
+    ("replica", &["types", "planted"]),
+    ("peer", &["crc", "io", "limits"]),
+    (
+        "cluster",
+        &[
+            "shard", "group", "meta", "log", "peer", "io", "config", "types", "limits", "error",
+            "notice",
+        ],
+    ),
     ("quota", &["limits"]),
     ("meta", &["crc", "io", "config", "quota", "types", "limits", "error", "notice", "planted"]),
     ("group", &["log", "batch", "config", "types", "limits", "error"]),

@@ -9,7 +9,7 @@ use super::{Finding, Source, source};
 const LOG: &str = "engine/src/log/";
 
 /// Each part may import only from the parts before it.
-const PARTS: [&str; 14] = [
+const PARTS: [&str; 15] = [
     "event",
     "settings",
     "producers",
@@ -22,6 +22,7 @@ const PARTS: [&str; 14] = [
     "maintenance",
     "compaction",
     "handle",
+    "replica",
     "transfer",
     "inspect",
 ];

@@ -118,7 +118,6 @@ impl<D: Disk> QuorumFile for DiskQuorumFile<D> {
     }
 }
 
-#[expect(clippy::ptr_arg, reason = "the header of a frame is a `Vec`")]
 fn blocks(prefix: &[u8], records: &Vec<Stored>) -> Vec<u8> {
     let mut bytes = [prefix, &frame::encode(records, &Chain::new()).to_vec()].concat();
     bytes.resize(bytes.len().next_multiple_of(DIRECT_ALIGNMENT_BYTES), 0);

@@ -4,10 +4,7 @@ use super::*;
 use crate::{
     config::Overrides,
     fuzz::{damage, runs},
-    meta::{
-        features::Feature,
-        image::{Directory, PartitionState},
-    },
+    meta::{PartitionState, features::Feature, image::Directory},
     types::{LeaderEpoch, NodeId, TopicId},
 };
 

@@ -8,7 +8,7 @@ use super::*;
 use crate::{
     config::BrokerConfig,
     limits::METADATA_PREALLOCATE_BYTES,
-    meta::{image::PartitionState, writer::Journal},
+    meta::{PartitionState, writer::Journal},
     types::{NodeId, TopicId},
 };
 

@@ -111,6 +111,9 @@ impl Model {
         let before = self.clone();
         let (done, keep) = match command {
             Command::CreateTopic(new) => (self.create(new, id), !new.validate_only),
+            Command::ChangePartitions(_) | Command::UnregisterBroker(_) => {
+                unreachable!("a single node is never asked for this")
+            }
             Command::DeleteTopic(TopicRef::Name(name)) => {
                 (self.topics.remove(name).is_some(), true)
             }

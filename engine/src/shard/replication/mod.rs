@@ -65,13 +65,15 @@ impl ControllerRequests {
     }
 }
 
+/// The peer address of a broker, and the number of one of its shards.
+type LeaderShard = (String, u16);
+
 /// The replication state of one shard.
 pub(super) struct Replicator<E: Env> {
     options: Replication,
     /// The newest image that has arrived, which the shard may not have applied yet.
     image: RefCell<Arc<Image>>,
-    /// The links to leaders, by address and shard.
-    upstreams: RefCell<BTreeMap<(String, u16), Rc<Upstream<E>>>>,
+    upstreams: RefCell<BTreeMap<LeaderShard, Rc<Upstream<E>>>>,
     downstreams: RefCell<Vec<Rc<Downstream<E>>>>,
     last_session: Cell<u64>,
     faults: Faults,

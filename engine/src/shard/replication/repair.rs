@@ -57,7 +57,10 @@ impl<E: Env> Shard<E> {
             let join = Join::new(round.len());
             for (index, id) in round.into_iter().enumerate() {
                 let (shard, slot) = (self.clone(), join.slot(index));
-                self.env().spawn(async move { slot.fulfil(Box::pin(shard.repair(id)).await) });
+                self.env().spawn(async move {
+                    Box::pin(shard.repair(id)).await;
+                    slot.fulfil(());
+                });
             }
             join.wait().await;
         }
