@@ -6,7 +6,11 @@
 
 use std::{cell::Cell, rc::Rc, time::Duration};
 
-use super::{metadata::Metadata, node::Shared, quorum::Quorum};
+use super::{
+    metadata::Metadata,
+    node::Shared,
+    quorum::{Member, Quorum},
+};
 use crate::{
     group::OFFSETS_TOPIC,
     limits::{COMMAND_TIMEOUT, HEARTBEAT_INTERVAL},
@@ -28,7 +32,7 @@ pub(super) struct Controller {
     /// The version and the liveness on which the last round found nothing to do.
     settled: Option<(u64, Vec<Liveness>)>,
     rebalanced_at: Duration,
-    is_admitting: Rc<Cell<bool>>,
+    is_changing_members: Rc<Cell<bool>>,
 }
 
 impl Controller {
@@ -38,8 +42,16 @@ impl Controller {
         metadata: Rc<Metadata>,
         converted: Vec<Record>,
     ) -> Self {
-        let (rebalanced_at, is_admitting) = (node.runtime().now(), Rc::default());
-        Self { node, quorum, metadata, converted, settled: None, rebalanced_at, is_admitting }
+        let (rebalanced_at, is_changing_members) = (node.runtime().now(), Rc::default());
+        Self {
+            node,
+            quorum,
+            metadata,
+            converted,
+            settled: None,
+            rebalanced_at,
+            is_changing_members,
+        }
     }
 
     pub(super) async fn run(mut self) {
@@ -81,19 +93,38 @@ impl Controller {
         false
     }
 
-    /// Changes the quorum's members on a task of its own, one change at a time.
     fn admit(&self, member: MemberId, address: String, is_controller: bool) {
-        if self.quorum.has_admitted(member, &address, is_controller) {
+        if !self.quorum.has_admitted(member, &address, is_controller) {
+            let quorum = self.quorum.clone();
+            self.change_members(async move { quorum.admit(member, address, is_controller).await });
+        }
+    }
+
+    /// Removes a learner that has gone and is not a registered broker.
+    fn retire_learner(&self, image: &Image, members: &[Member]) {
+        let has_gone = |member: &&Member| {
+            let contact = self.node.peers().contact(&member.address);
+            let silence = contact.map(|it| self.node.runtime().now().saturating_sub(it.heard_at));
+            silence.is_some_and(|silence| silence > COMMAND_TIMEOUT)
+        };
+        let mut learners =
+            members.iter().filter(|it| !it.is_voter && !image.has_broker(NodeId(it.id.node)));
+        if let Some(&Member { id, .. }) = learners.find(has_gone) {
+            let quorum = self.quorum.clone();
+            self.change_members(async move { quorum.remove_learner(id).await });
+        }
+    }
+
+    /// Runs `change` on a task of its own, unless another change is in progress.
+    fn change_members(&self, change: impl Future<Output = ()> + 'static) {
+        if self.is_changing_members.replace(true) {
             return;
         }
-        if self.is_admitting.replace(true) {
-            return;
-        }
-        let (quorum, is_admitting) = (self.quorum.clone(), self.is_admitting.clone());
-        let runtime = self.node.runtime().clone();
+        let (runtime, is_changing) =
+            (self.node.runtime().clone(), self.is_changing_members.clone());
         self.node.runtime().spawn(async move {
-            runtime.within(COMMAND_TIMEOUT, quorum.admit(member, address, is_controller)).await;
-            is_admitting.set(false);
+            runtime.within(COMMAND_TIMEOUT, Box::pin(change)).await;
+            is_changing.set(false);
         });
     }
 
@@ -124,6 +155,7 @@ impl Controller {
         }
         let mut records = decisions.finish(rebalance);
         let members = self.quorum.view().members;
+        self.retire_learner(&image, &members);
         let levels = members.iter().map(|member| {
             let contact = peers.contact(&member.address).filter(|contact| contact.is_usable)?;
             Some(contact.heartbeat?.max_level)
@@ -154,8 +186,8 @@ fn consider(decisions: &mut Decisions<'_>, request: &ControllerRequest) {
                 decisions.register(broker.clone());
             }
         }
-        ControllerRequest::Unfence { node, incarnation, boot_id } => {
-            decisions.unfence(NodeId(node), incarnation, boot_id);
+        ControllerRequest::Unfence { node, incarnation, run } => {
+            decisions.unfence(NodeId(node), incarnation, run);
         }
         ControllerRequest::Fence { node, incarnation } => {
             decisions.fence(NodeId(node), incarnation)

@@ -32,6 +32,7 @@ const REPORT_AFTER: (Duration, Duration) = (Duration::from_secs(3), Duration::fr
 pub(super) struct Membership {
     node: Rc<Shared>,
     refused_since: Option<Duration>,
+    may_found_alone_at: Duration,
     report_at: Duration,
     joined_at: Duration,
     /// The kind of the last registration request, and when it was sent.
@@ -43,6 +44,7 @@ pub(super) struct Membership {
 impl Membership {
     pub(super) fn new(node: Rc<Shared>) -> Self {
         Self {
+            may_found_alone_at: node.runtime().now() + HEARTBEAT_INTERVAL * 5,
             report_at: node.runtime().now() + REPORT_AFTER.0,
             node,
             refused_since: None,
@@ -92,7 +94,11 @@ impl Membership {
         let usable = |(_, contact): (_, Contact)| contact.heartbeat.filter(|_| contact.is_usable);
         let seeds: Vec<_> = self.seeds().into_iter().map(usable).collect::<Option<_>>()?;
         let first = seeds.iter().min_by_key(|seed| seed.node)?;
-        let are_empty = seeds.iter().all(|seed| seed.log_end == 0);
+        // A sole seed may be a wiped node of a cluster that has grown, whose members call it.
+        let has_listened = seeds.len() > 1 || self.node.runtime().now() >= self.may_found_alone_at;
+        let are_empty = seeds.iter().all(|seed| seed.log_end == 0)
+            && has_listened
+            && self.node.peers().calling_member().is_none();
         (own.is_controller && are_empty && first.incarnation == own.incarnation).then_some(seeds)
     }
 
@@ -126,7 +132,10 @@ impl Membership {
         let is_refused = !has_joined(&self.node) && (is_twin || objections * 2 > seeds.len());
         let problems = || {
             let problems = seeds.iter().filter_map(|(address, it)| problem(&own, address, it));
-            problems.map(|problem| format!("; {problem}")).collect::<String>()
+            let caller = self.node.peers().calling_member().filter(|_| seeds.len() == 1).map(|node| {
+                format!("node {node} of an existing cluster calls this empty node, so list it as a controller")
+            });
+            problems.chain(caller).map(|problem| format!("; {problem}")).collect::<String>()
         };
         let refused_since = is_refused.then(|| self.refused_since.unwrap_or(now));
         if refused_since.is_some_and(|since| now - since >= REFUSAL_PATIENCE) {
@@ -155,7 +164,8 @@ impl Membership {
             let text = format!("the metadata quorum has stopped: {error}");
             return self.node.fail(Error::new(Kind::Fatal, text));
         }
-        if view.log_end == 0 && self.founders().is_some() {
+        // Directories that have been online belong to a cluster that exists already.
+        if view.log_end == 0 && !self.node.runs().has_been_online() && self.founders().is_some() {
             quorum.found(self.node.peers().own_address()).await;
         }
         self.join(quorum);
@@ -185,7 +195,8 @@ impl Membership {
                 ControllerRequest::Register(encode_records(&[Record::BrokerChanged(own.clone())]))
             }
             (Some(true), Phase::Serving) => {
-                ControllerRequest::Unfence { node, incarnation, boot_id: own.boot_id }
+                let run = self.node.runs().number().unwrap_or(0);
+                ControllerRequest::Unfence { node, incarnation, run }
             }
             (Some(false), Phase::Leaving) => ControllerRequest::Fence { node, incarnation },
             _ => return,

@@ -9,6 +9,7 @@
 //! | `runtime` | tasks, and a clock that stands still while the node is stalled |
 //! | `peers`, `server` | outgoing and incoming control links, and the failure detector |
 //! | `metadata` | the replicated state machine |
+//! | `runs` | what the logs may have lost since the node was last online |
 //! | `quorum` | Raft; the only part that names the library |
 //! | `controller` | what the quorum's leader does |
 //! | `commands` | admin commands, from any node |
@@ -22,6 +23,7 @@ mod node;
 mod outbox;
 mod peers;
 mod quorum;
+mod runs;
 mod runtime;
 mod server;
 mod status;

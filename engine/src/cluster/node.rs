@@ -16,6 +16,7 @@ use super::{
     metadata::Metadata,
     peers::Peers,
     quorum::{DiskQuorumFile, Quorum},
+    runs::Runs,
     runtime::Runtime,
     server,
     status::SharedStatus,
@@ -30,7 +31,7 @@ use crate::{
     limits::{CONTROLLER_QUEUE_MAX, HANDOVER_TIMEOUT, PEER_CONNECTIONS_MAX},
     meta::{Image, PROTOCOL_LEVEL_MAX, Record, Registration, State, writer::Submission},
     peer::control::{ControllerRequest, Heartbeat},
-    shard::ControllerRequests,
+    shard::{ControllerRequests, History},
 };
 
 /// What a member is started with.
@@ -43,6 +44,8 @@ pub struct NodeOptions {
     pub address: String,
     /// A random number that is new at every start.
     pub incarnation: u64,
+    /// Identifies this boot of the host.
+    pub boot_id: u64,
     /// The cluster that its directories belong to; `None` if they are new.
     pub cluster_id: Option<String>,
     /// What it registers as; `None` without the broker role.
@@ -77,6 +80,7 @@ pub(super) struct Shared {
     runtime: Rc<Runtime>,
     peers: Rc<Peers>,
     started: OnceCell<(Rc<Quorum>, Rc<Metadata>)>,
+    runs: OnceCell<Runs>,
     phase: Cell<Phase>,
     /// What waits for this node, if it is the controller.
     requests: RefCell<VecDeque<ControllerRequest>>,
@@ -104,6 +108,11 @@ impl Shared {
 
     pub(super) fn metadata(&self) -> Option<&Rc<Metadata>> {
         self.started.get().map(|(_, metadata)| metadata)
+    }
+
+    /// Panics before the node has started.
+    pub(super) fn runs(&self) -> &Runs {
+        self.runs.get().expect("it is read before the quorum starts")
     }
 
     pub(super) fn phase(&self) -> Phase {
@@ -183,6 +192,7 @@ impl Node {
             options,
             runtime,
             started: OnceCell::new(),
+            runs: OnceCell::new(),
             phase: Cell::new(Phase::Starting),
             requests: RefCell::default(),
             commands: RefCell::default(),
@@ -223,6 +233,9 @@ impl Node {
         let (config, node) = (shared.options.config.clone(), shared.options.member.node);
         let state = State::replicated(config, &self.cluster_id().await?, node);
         let metadata = Rc::new(Metadata::new(runtime.clone(), state, publish));
+        let (dirs, boot_id) = (&shared.options.config.log_dirs, shared.options.boot_id);
+        let runs = Runs::read(disk.clone(), dirs, boot_id).await?;
+        shared.runs.get_or_init(|| runs);
         let file = Box::new(DiskQuorumFile::new(disk, &directory));
         let starting = Quorum::start(node, file, shared.peers.clone(), metadata.clone());
         let quorum = Rc::new(runtime.clone().enter(Box::pin(starting)).await?);
@@ -234,16 +247,17 @@ impl Node {
     }
 
     /// Waits until this node is in the quorum and, if it is a broker, registered. Returns metadata
-    /// that is at least as new as its registration.
+    /// that is at least as new as its registration, and what follows for its logs.
     ///
     /// # Errors
     /// The other nodes refuse this one, or the quorum's file has failed.
-    pub async fn joined(&self) -> Result<Arc<Image>> {
+    pub async fn joined(&self) -> Result<(Arc<Image>, History)> {
         let metadata =
             self.0.until(|| self.0.metadata().filter(|_| membership::has_joined(&self.0)));
         let metadata = metadata.await?;
         metadata.mark_current();
-        Ok(metadata.image())
+        let history = self.0.runs().history(self.0.registration().map_or(0, |it| it.run));
+        Ok((metadata.image(), history))
     }
 
     /// Declares that the broker's logs are open, and waits until it is unfenced.
@@ -251,11 +265,21 @@ impl Node {
     /// # Errors
     /// As [`Node::joined`].
     pub async fn go_online(&self) -> Result<()> {
+        let begun = self.0.runs().begin(self.0.registration().map_or(0, |it| it.run)).await;
+        begun.inspect_err(|error| self.0.fail(error.clone()))?;
         self.0.phase.set(Phase::Serving);
         self.0.runtime.notify();
         let is_broker = self.0.options.registration.is_some();
         let is_online = || !is_broker || self.0.registration().is_some_and(|it| !it.is_fenced);
         self.0.until(|| is_online().then_some(())).await
+    }
+
+    /// Records that every log has been flushed and closed, so that a reboot costs nothing.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub async fn mark_clean_stop(&self) -> Result<()> {
+        self.0.runs().end().await
     }
 
     /// Completes only if the node cannot go on.

@@ -80,6 +80,8 @@ pub(super) struct Peers {
     own: RefCell<Heartbeat>,
     by_address: RefCell<BTreeMap<String, Rc<Peer>>>,
     last_call: Cell<u64>,
+    /// A node that has sent a heartbeat as a member of a cluster, and when it last did.
+    caller: Cell<Option<(i32, Duration)>>,
 }
 
 impl Peers {
@@ -91,8 +93,17 @@ impl Peers {
         own: Heartbeat,
     ) -> Rc<Self> {
         let (own, by_address) = (RefCell::new(own), RefCell::default());
-        let last_call = Cell::new(0);
-        Rc::new(Self { runtime, network, silence_max, own_address, own, by_address, last_call })
+        let (last_call, caller) = Default::default();
+        Rc::new(Self {
+            runtime,
+            network,
+            silence_max,
+            own_address,
+            own,
+            by_address,
+            last_call,
+            caller,
+        })
     }
 
     pub(super) fn own_address(&self) -> &str {
@@ -160,6 +171,19 @@ impl Peers {
             let silence = self.runtime.now().saturating_sub(contact.heard_at);
             was_it && !contact.is_usable && silence < METADATA_HOLD + HEARTBEAT_INTERVAL
         })
+    }
+
+    /// Notes a heartbeat that another node has sent.
+    pub(super) fn note_caller(&self, theirs: &Heartbeat) {
+        if theirs.log_end > 0 && theirs.incarnation != self.own.borrow().incarnation {
+            self.caller.set(Some((theirs.node, self.runtime.now())));
+        }
+    }
+
+    /// A member of some cluster that is sending heartbeats to this node while it has no log.
+    pub(super) fn calling_member(&self) -> Option<i32> {
+        let (node, at) = self.caller.get().filter(|_| self.own.borrow().log_end == 0)?;
+        (self.runtime.now() < at + RECENTLY_HEARD).then_some(node)
     }
 
     /// Why this node does not work with the one that sent `theirs`.

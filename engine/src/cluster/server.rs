@@ -44,6 +44,7 @@ pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
 fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: Request) {
     match body {
         RequestBody::Heartbeat(theirs) => {
+            node.peers().note_caller(&theirs);
             let (own, objection) = (node.peers().own(), node.peers().objection_to(&theirs));
             let is_known = own.cluster_id.is_some() && own.cluster_id == theirs.cluster_id;
             connection.is_trusted.set(is_known && objection.is_none());

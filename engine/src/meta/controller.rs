@@ -53,18 +53,18 @@ impl<'a> Decisions<'a> {
         if old.is_some_and(|old| old.incarnation == new.incarnation || is_taken(old)) {
             return;
         }
-        (new.is_fenced, new.boot_id) = (true, old.map_or(0, |old| old.boot_id));
+        (new.is_fenced, new.run) = (true, old.map_or(0, |old| old.run));
         self.brokers.insert(new.node, new);
     }
 
     /// Lets a broker lead and join ISRs, if the controller can reach it.
-    pub(crate) fn unfence(&mut self, node: NodeId, incarnation: u64, boot_id: u64) {
+    pub(crate) fn unfence(&mut self, node: NodeId, incarnation: u64, run: u64) {
         let Some(broker) = self.brokers.get_mut(&node) else { return };
         // The partitions of an earlier incarnation are taken away in a round of their own.
         let is_settled = self.image.broker(node).is_some_and(|it| it.incarnation == incarnation);
         let is_reachable = (self.liveness)(broker) == Liveness::Alive;
         if is_settled && is_reachable && broker.incarnation == incarnation {
-            (broker.is_fenced, broker.boot_id) = (false, boot_id);
+            (broker.is_fenced, broker.run) = (false, run);
         }
     }
 

@@ -21,8 +21,8 @@ pub struct Registration {
     pub node: NodeId,
     /// A random number that is new at every start of its process.
     pub incarnation: u64,
-    /// Identifies the boot of its host when it was last unfenced; 0 if it never was.
-    pub boot_id: u64,
+    /// The number of the run in which it was last unfenced; 0 if it never was.
+    pub run: u64,
     /// A fenced broker leads nothing, is in no ISR and is hidden from clients.
     pub is_fenced: bool,
     /// Its peer listener, as `HOST:PORT`.
@@ -40,7 +40,7 @@ impl Registration {
     pub(super) fn put(&self, out: &mut Vec<u8>) {
         out.extend(self.node.0.to_le_bytes());
         out.extend(self.incarnation.to_le_bytes());
-        out.extend(self.boot_id.to_le_bytes());
+        out.extend(self.run.to_le_bytes());
         out.push(self.is_fenced.into());
         put_text(out, &self.peer_address);
         put_text(out, self.rack.as_deref().unwrap_or_default());
@@ -60,7 +60,7 @@ impl Registration {
         let registration = Self {
             node: rest.node()?,
             incarnation: rest.take().map(u64::from_le_bytes)?,
-            boot_id: rest.take().map(u64::from_le_bytes)?,
+            run: rest.take().map(u64::from_le_bytes)?,
             is_fenced: rest.take()? != [0],
             peer_address: text(rest)?,
             rack: Some(text(rest)?).filter(|rack| !rack.is_empty()),

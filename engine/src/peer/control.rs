@@ -92,7 +92,7 @@ pub(crate) enum ControllerRequest {
     Unfence {
         node: i32,
         incarnation: u64,
-        boot_id: u64,
+        run: u64,
     },
     /// The broker is about to stop.
     Fence {
@@ -214,4 +214,12 @@ pub(crate) enum Stored {
     Entry(Entry),
     /// Removes the entries from this index on.
     Truncate(u64),
+}
+
+/// The contents of `millrace.run`.
+#[derive(Clone, Copy, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Run {
+    pub(crate) number: u64,
+    pub(crate) boot_id: u64,
+    pub(crate) has_stopped_cleanly: bool,
 }

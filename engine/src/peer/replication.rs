@@ -18,6 +18,8 @@ pub(crate) struct Subscribe {
     pub(crate) log_end: i64,
     /// The leader epoch of the follower's last batch, or -1.
     pub(crate) last_epoch: i32,
+    /// The `compacted_end` under which this run of the leader began the follower's copy, or -1.
+    pub(crate) copied_under: i64,
 }
 
 /// What a follower sends.

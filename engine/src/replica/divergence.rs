@@ -11,6 +11,8 @@ pub(crate) struct FollowerLog {
     pub(crate) start: Offset,
     pub(crate) end: Offset,
     pub(crate) last_epoch: LeaderEpoch,
+    /// The leader's `compacted_end` when the follower began to copy from it into an empty log.
+    pub(crate) copied_under: Offset,
 }
 
 /// What the leader knows about its own log.
@@ -41,7 +43,8 @@ pub(crate) fn compare(follower: FollowerLog, leader: LeaderLog) -> Verdict {
         return if follower.end <= leader.end { Verdict::Continue } else { Verdict::Restart };
     }
     // The follower may hold a key whose tombstone compaction has removed on the leader.
-    if follower.end < leader.compacted_end.max(leader.start) {
+    let is_same_copy = follower.copied_under == leader.compacted_end;
+    if follower.end < leader.start || (follower.end < leader.compacted_end && !is_same_copy) {
         return Verdict::Restart;
     }
     match leader.shared_epoch {
@@ -73,8 +76,12 @@ mod tests {
 
     fn verdict(follower: (i64, i64, i32), compacted: i64, shared: Option<(i32, i64)>) -> Verdict {
         let (start, end, epoch) = follower;
-        let follower =
-            FollowerLog { start: Offset(start), end: Offset(end), last_epoch: LeaderEpoch(epoch) };
+        let follower = FollowerLog {
+            start: Offset(start),
+            end: Offset(end),
+            last_epoch: LeaderEpoch(epoch),
+            copied_under: Offset(60),
+        };
         let shared_epoch = shared.map(|(epoch, end)| (LeaderEpoch(epoch), Offset(end)));
         let (start, end, compacted_end) = (Offset(10), Offset(100), Offset(compacted));
         compare(follower, LeaderLog { start, end, compacted_end, shared_epoch })
@@ -94,6 +101,7 @@ mod tests {
     #[test]
     fn a_follower_that_may_have_missed_a_tombstone_starts_again() {
         assert_eq!(verdict((0, 40, 2), 41, Some((2, 50))), Verdict::Restart);
+        assert_eq!(verdict((0, 40, 2), 60, Some((2, 50))), Verdict::Continue);
         assert_eq!(verdict((0, 41, 2), 41, Some((2, 50))), Verdict::Continue);
         assert_eq!(verdict((10, 10, -1), 41, None), Verdict::Continue);
     }

@@ -87,6 +87,8 @@ pub(crate) struct Leader {
     has_eligible: bool,
     followers: Vec<Follower>,
     proposal: Option<Proposal>,
+    /// The leader's own acknowledged end, and for how long followers have been ahead of it.
+    stalled: (Offset, u64),
 }
 
 impl Leader {
@@ -99,6 +101,7 @@ impl Leader {
             has_eligible: false,
             followers: Vec::new(),
             proposal: None,
+            stalled: (UNKNOWN, 0),
         };
         leader.assign(assignment);
         leader
@@ -143,6 +146,13 @@ impl Leader {
     pub(crate) fn has_min_isr(&self) -> bool {
         let in_sync = 1 + self.followers.iter().filter(|follower| follower.is_in_isr).count();
         in_sync >= self.min_isr && !self.has_eligible
+    }
+
+    /// Whether the leader should leave the ISR because of its own disk, which `is_full` or has
+    /// stored nothing for twice as long as a follower may block. Enough others must remain.
+    pub(crate) fn should_resign(&self, is_full: bool, limits: LagLimits) -> bool {
+        let others = self.followers.iter().filter(|it| it.is_in_isr && it.lag_ms == 0).count();
+        others >= self.min_isr && (is_full || self.stalled.1 > limits.blocking_ms.saturating_mul(2))
     }
 
     /// Whether a follower outside the ISR is copying the log.
@@ -224,6 +234,9 @@ impl Leader {
                 follower.is_joining &= follower.lag_ms <= limits.blocking_ms;
             }
         }
+        let is_behind = self.followers.iter().any(|it| it.is_in_isr && it.ack_end > ack_end);
+        let is_stalled = is_behind && self.stalled.0 == ack_end;
+        self.stalled = (ack_end, if is_stalled { self.stalled.1 + elapsed_ms } else { 0 });
         if self.proposal.is_none() {
             self.proposal = self.propose(high_watermark, ack_end, limits);
         }
@@ -295,6 +308,18 @@ mod tests {
         assert_eq!(ticks_until_proposal(&mut leader, 5), Some(11));
         leader.assign(&assignment(1, false, 3));
         assert!(!leader.has_min_isr() && leader.commit_limit() < Offset(0));
+    }
+
+    #[test]
+    fn a_leader_whose_own_disk_hangs_resigns_if_enough_others_remain() {
+        for (min_isr, resigns) in [(2, true), (3, false)] {
+            let mut leader = leader(&assignment(0, true, min_isr));
+            leader.tick(100, Offset(4), Offset(4), LIMITS);
+            assert!(!leader.should_resign(false, LIMITS));
+            assert_eq!(leader.should_resign(true, LIMITS), resigns);
+            assert!(leader.tick(501, Offset(4), Offset(4), LIMITS).is_none());
+            assert_eq!(leader.should_resign(false, LIMITS), resigns);
+        }
     }
 
     #[test]

@@ -42,7 +42,7 @@ pub use self::{
     lifecycle::{offline::OfflinePartitions, recovered::Recovered},
     messaging::{frame, message},
     partition::Produced,
-    replication::{ControllerRequests, Replication},
+    replication::{ControllerRequests, History, Loss, Replication},
     sync::{join, signal},
 };
 pub use crate::log::ActiveProducer;

@@ -19,7 +19,7 @@ use millrace_engine::{
         link::Destination,
     },
     meta::{Image, Registration},
-    shard::{LogDirectory, Parts, Replication, Shard},
+    shard::{History, LogDirectory, Parts, Replication, Shard},
     types::ShardId,
 };
 
@@ -62,6 +62,7 @@ impl Machine {
         let voters: Vec<_> =
             (0..VOTERS).map(|it| format!("{}@{}", it + 1, address_of(it))).collect();
         let mut set = settings.to_vec();
+        set.push("log.dirs=/data".to_owned());
         set.push(format!("node.id={}", index + 1));
         set.push(format!("controller.quorum.voters={}", voters.join(",")));
         set.push(format!(
@@ -128,13 +129,13 @@ impl Machine {
         let (process, env) = (Rc::<Process>::default(), self.sim().env());
         let network = Rc::new(Interface(self.wires.clone(), self.index));
         let options = self.options(random.bits());
-        let (incarnation, boot_id) = (options.incarnation, self.boot_id);
+        let incarnation = options.incarnation;
         let node = Node::new(env.clone(), network.clone(), options);
         process.control.replace(Some(node.clone()));
         env.spawn(accept(self.wires.listen(self.index), node.clone(), process.clone()));
         let forwarding = node.clone();
         let controller = Box::new(move |requests| forwarding.forward(requests));
-        let replication = Replication { network, controller, incarnation, boot_id };
+        let replication = move |history| Replication { network, controller, incarnation, history };
         let (disk, id, running) = (self.sim().disk(), self.cluster_id.clone(), process.clone());
         self.spawn(async move {
             let started = Box::pin(boot(env, disk, &node, &running, id, replication)).await;
@@ -152,7 +153,7 @@ impl Machine {
         let registration = Registration {
             node: member.node,
             incarnation,
-            boot_id: self.boot_id,
+            run: 0,
             is_fenced: true,
             peer_address: address.clone(),
             rack: None,
@@ -164,6 +165,7 @@ impl Machine {
             member,
             address,
             incarnation,
+            boot_id: self.boot_id,
             cluster_id: self.cluster_id.borrow().clone(),
             registration: Some(registration),
             status: Default::default(),
@@ -195,7 +197,7 @@ async fn boot(
     node: &Node,
     process: &Rc<Process>,
     stored_id: Rc<RefCell<Option<String>>>,
-    replication: Replication,
+    replication: impl FnOnce(History) -> Replication,
 ) -> millrace_engine::error::Result<()> {
     stored_id.replace(Some(node.cluster_id().await?));
     let (root, directory) = (PathBuf::from("/data"), PathBuf::from("/data/__cluster_metadata"));
@@ -207,7 +209,7 @@ async fn boot(
         process.image.replace(Some(image));
     });
     node.start(Storage { disk: disk.clone(), directory, converted: Vec::new(), publish }).await?;
-    let (image, pool) = (node.joined().await?, Pool::new(8 << 20));
+    let ((image, history), pool) = (node.joined().await?, Pool::new(8 << 20));
     let parts = Parts {
         id: ShardId(0),
         count: 1,
@@ -221,7 +223,7 @@ async fn boot(
         groups: Default::default(),
         quotas: Default::default(),
     };
-    let shard = Box::pin(Shard::start_simulated(parts, replication)).await;
+    let shard = Box::pin(Shard::start_simulated(parts, replication(history))).await;
     shard.receive_image(process.image.borrow().clone().expect("the node has registered"));
     process.shard.replace(Some(shard.clone()));
     shard.faults_reported().await;

@@ -29,7 +29,7 @@ use millrace_engine::{
     },
     limits::{HEARTBEAT_INTERVAL, PEER_CONNECT_TIMEOUT, SCALED_BUDGET_MIN_BYTES},
     meta::{Image, LocalMetadata, MetaHandle, writer::Submission},
-    shard::{ControllerRequests, Replication, message::Message},
+    shard::{ControllerRequests, History, Replication, message::Message},
     types::ShardId,
 };
 
@@ -46,7 +46,10 @@ enum Order {
     GoOnline,
     /// Hand everything over, and then stop the shards.
     Leave,
-    End,
+    /// The shards have ended, and have closed every log if this says so.
+    End {
+        is_clean: bool,
+    },
 }
 
 /// What the control thread is started from.
@@ -61,7 +64,7 @@ pub(super) struct Setup {
 }
 
 enum Report {
-    Joined(Box<LocalMetadata>, Arc<Image>),
+    Joined(Box<LocalMetadata>, (Arc<Image>, History)),
     Online,
     Failed(Error),
 }
@@ -71,7 +74,7 @@ enum Report {
 pub(super) struct ControlLink {
     remote: Remote<Order>,
     incarnation: u64,
-    boot_id: u64,
+    history: History,
 }
 
 impl ControlLink {
@@ -82,7 +85,7 @@ impl ControlLink {
             network: Rc::new(TcpNetwork),
             controller: Box::new(forward),
             incarnation: self.incarnation,
-            boot_id: self.boot_id,
+            history: self.history,
         }
     }
 
@@ -129,7 +132,6 @@ impl Control {
     /// Starts the thread, and waits until the node has joined. Returns the metadata of that moment.
     pub(super) fn start(setup: Setup) -> Result<(Self, Arc<Image>)> {
         let incarnation = setup.options.incarnation;
-        let boot_id = setup.options.registration.as_ref().map_or(0, |it| it.boot_id);
         let (sender, reports) = mpsc::sync_channel(3);
         let handed = Mutex::new(Some((setup, sender)));
         let buffer_budget_bytes = SCALED_BUDGET_MIN_BYTES;
@@ -145,9 +147,9 @@ impl Control {
             let (setup, sender) = taken.expect("there is one control thread");
             Box::pin(run(context, setup, sender))
         })?;
-        let link = ControlLink { remote: thread.remote(), incarnation, boot_id };
         match reports.recv().ok() {
-            Some(Report::Joined(local, image)) => {
+            Some(Report::Joined(local, (image, history))) => {
+                let link = ControlLink { remote: thread.remote(), incarnation, history };
                 Ok((Self { thread, link, reports, local }, image))
             }
             other => thread.join().and(Err(failure_of(other))),
@@ -181,8 +183,8 @@ impl Control {
     }
 
     /// Ends the thread, after the shards have ended.
-    pub(super) fn end(self) -> Result<()> {
-        self.link.order(Order::End);
+    pub(super) fn end(self, is_clean: bool) -> Result<()> {
+        self.link.order(Order::End { is_clean });
         self.wait()
     }
 
@@ -283,7 +285,12 @@ async fn obey(
                 Box::pin(node.leave()).await;
                 feed.remote().as_ref().map_or_else(|| feed.must_stop.set(true), super::stop_shards);
             }),
-            Some(Order::End) => return,
+            Some(Order::End { is_clean }) => {
+                if is_clean && let Err(error) = node.mark_clean_stop().await {
+                    millrace_engine::notice!("millrace: cannot record the clean shutdown: {error}");
+                }
+                return;
+            }
         }
     }
 }
@@ -302,10 +309,10 @@ async fn accept(env: RealEnv, listener: Listener, node: Node, feed: Rc<ShardFeed
                     node.accept(Rc::new(Stream::attach(socket)))
                 }
                 Some(Ok((socket, Destination::Shard(shard)))) => {
-                    let remote =
-                        feed.remote().filter(|remote| usize::from(shard) < remote.shards());
                     // A follower whose link is dropped connects again.
-                    drop(remote.map(|it| it.try_send(ShardId(shard), Message::Follower(socket))));
+                    if let Some(to) = feed.remote().filter(|it| usize::from(shard) < it.shards()) {
+                        drop(to.try_send(ShardId(shard), Message::Follower(socket)));
+                    }
                 }
                 // A Kafka client, a port scanner or a health check.
                 Some(Err(_)) | None => {}

@@ -52,7 +52,7 @@ pub(super) fn prepare(
     let registration = cluster.is_broker.then_some(Registration {
         node: member.node,
         incarnation,
-        boot_id: control::boot_id(),
+        run: 0,
         is_fenced: true,
         peer_address: address.clone(),
         rack: config.broker_rack.clone(),
@@ -61,8 +61,16 @@ pub(super) fn prepare(
     });
     let cluster_id = local.as_ref().map(|local| local.cluster_id().to_owned());
     let (config, status) = (config.clone(), SharedStatus::default());
-    let options =
-        NodeOptions { config, member, address, incarnation, cluster_id, registration, status };
+    let options = NodeOptions {
+        config,
+        member,
+        address,
+        incarnation,
+        boot_id: control::boot_id(),
+        cluster_id,
+        registration,
+        status,
+    };
     Ok(Some(Setup {
         options,
         listener,

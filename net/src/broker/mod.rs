@@ -219,7 +219,7 @@ impl Running {
             let _ = shards.join();
         }
         meta.stop();
-        self.control.and_then(|control| control.end().err()).unwrap_or(error)
+        self.control.and_then(|control| control.end(false).err()).unwrap_or(error)
     }
 
     /// One line: addresses, what the shards are to clients, how many there are, data directories
@@ -264,9 +264,9 @@ impl Running {
         };
         let outcome = shards.join();
         plan.meta.stop();
-        self.control.map_or(Ok(()), Control::end)?;
         let unclean = plan.unclean.lock().unwrap_or_else(PoisonError::into_inner).take();
-        unclean.map_or(outcome, Err)?;
+        let outcome = unclean.map_or(outcome, Err);
+        self.control.map_or(Ok(()), |control| control.end(outcome.is_ok())).and(outcome)?;
         Ok(plan.hops.load(Ordering::Acquire))
     }
 }

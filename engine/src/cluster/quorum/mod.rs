@@ -83,6 +83,8 @@ fn config(snapshot_entries: u64) -> Config {
         enable_pre_vote: Some(true),
         // A leader that resumed its old term after a restart could use a log ID twice.
         enable_leader_restore: Some(false),
+        // Otherwise a member that was restored from a backup would stop the leader.
+        allow_log_reversion: Some(true),
         backoff: "20ms 50ms 100ms 100ms 100ms".to_owned(),
         ..Config::default()
     }
@@ -184,6 +186,12 @@ impl Quorum {
             }
         };
         let _the_member_asks_again = self.raft.change_membership(change, false).await;
+    }
+
+    /// Removes a learner. It joins again if it still runs.
+    pub(super) async fn remove_learner(&self, member: MemberId) {
+        let change = ChangeMembers::RemoveNodes([member].into());
+        let _the_next_round_tries_again = self.raft.change_membership(change, false).await;
     }
 
     fn is_sole_voter_of_its_node(&self, member: MemberId) -> bool {

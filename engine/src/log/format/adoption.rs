@@ -15,8 +15,14 @@ use crate::{limits::DIRECT_ALIGNMENT_BYTES, log::producers::Producers, types::Of
 pub(crate) fn adoption(log_start: Offset, end: Offset) -> [(String, Vec<u8>); 3] {
     assert!(log_start <= end, "a log does not end before it begins");
     let slots = [0, 1].map(|sequence| {
-        let mut slot =
-            Checkpoint { sequence, durable_end: end, log_start, dense_from: end }.encode();
+        let mut slot = Checkpoint {
+            sequence,
+            durable_end: end,
+            log_start,
+            dense_from: end,
+            high_watermark: None,
+        }
+        .encode();
         slot.resize(DIRECT_ALIGNMENT_BYTES, 0);
         slot
     });

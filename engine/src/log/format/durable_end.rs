@@ -23,6 +23,8 @@ pub(crate) struct Checkpoint {
     pub(crate) log_start: Offset,
     /// Gaps between the offsets of batches are legal below this one.
     pub(crate) dense_from: Offset,
+    /// A lower bound of the high watermark. Only a cluster member stores it.
+    pub(crate) high_watermark: Option<Offset>,
 }
 
 impl Checkpoint {
@@ -32,6 +34,7 @@ impl Checkpoint {
         content.extend_from_slice(&self.durable_end.0.to_be_bytes());
         content.extend_from_slice(&self.log_start.0.to_be_bytes());
         content.extend_from_slice(&self.dense_from.0.to_be_bytes());
+        content.extend(self.high_watermark.iter().flat_map(|offset| offset.0.to_be_bytes()));
         FORMAT.encode(&content)
     }
 
@@ -42,6 +45,7 @@ impl Checkpoint {
             durable_end: Offset(fields.i64()?),
             log_start: Offset(fields.i64()?),
             dense_from: Offset(fields.i64()?),
+            high_watermark: fields.i64().map(Offset),
         };
         record.is_plausible().then_some(record)
     }

@@ -196,7 +196,7 @@ fn producers(bytes: &[u8], out: &mut dyn Write) -> io::Result<()> {
 fn durable_end(bytes: &[u8], out: &mut dyn Write) -> io::Result<()> {
     for (slot, bytes) in bytes.chunks(DIRECT_ALIGNMENT_BYTES).enumerate() {
         match Checkpoint::decode(bytes) {
-            Some(Checkpoint { sequence, durable_end, log_start, dense_from }) => writeln!(
+            Some(Checkpoint { sequence, durable_end, log_start, dense_from, .. }) => writeln!(
                 out,
                 "slot: {slot} sequence: {sequence} durableEnd: {durable_end} logStart: {log_start} \
                  denseFrom: {dense_from}"

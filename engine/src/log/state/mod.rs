@@ -164,7 +164,9 @@ impl<E: Env> State<E> {
     pub(crate) fn rewind(&mut self, end: Offset) {
         assert!(end <= self.offsets.log_end(), "a truncation does not extend the log");
         let (start, end) = (self.offsets.log_start(), end.max(self.offsets.log_start()));
+        let committed = self.offsets.durable_commit();
         self.offsets = LogOffsets::recovered(start, end);
+        committed.inspect(|committed| self.offsets.hold_high_watermark(*committed));
         self.writer.rewind(end);
         self.tasks.flusher.rewind(end);
     }

@@ -15,8 +15,8 @@ pub struct LogOffsets {
     ack_end: Offset,
     durable_end: Offset,
     log_end: Offset,
-    /// How far the other replicas let the high watermark rise.
-    commit_limit: Offset,
+    /// How far the other replicas let the high watermark rise; `None` on a single node.
+    commit_limit: Option<Offset>,
 }
 
 impl LogOffsets {
@@ -32,7 +32,7 @@ impl LogOffsets {
             ack_end: log_end,
             durable_end: log_end,
             log_end,
-            commit_limit: Offset(i64::MAX),
+            commit_limit: None,
         };
         offsets.assert_order();
         offsets
@@ -90,20 +90,31 @@ impl LogOffsets {
     /// Moves the acknowledged end, never back, and with it the high watermark up to its limit.
     pub(in crate::log) fn acknowledge(&mut self, ack_end: Offset) {
         self.ack_end = self.ack_end.max(ack_end);
-        self.set_commit_limit(self.commit_limit);
+        self.advance_high_watermark();
     }
 
     pub(in crate::log) fn set_commit_limit(&mut self, limit: Offset) {
-        self.commit_limit = limit;
-        self.high_watermark = self.high_watermark.max(self.ack_end.min(limit));
+        self.commit_limit = Some(limit);
+        self.advance_high_watermark();
+    }
+
+    fn advance_high_watermark(&mut self) {
+        let allowed = self.commit_limit.map_or(self.ack_end, |limit| limit.min(self.ack_end));
+        self.high_watermark = self.high_watermark.max(allowed);
         self.last_stable_offset = self.high_watermark;
         self.assert_order();
     }
 
-    /// Takes back what [`LogOffsets::recovered`] assumed about a log that has other replicas.
-    pub(in crate::log) fn hold_high_watermark(&mut self) {
-        self.high_watermark = self.log_start;
-        self.set_commit_limit(self.log_start);
+    /// Takes back what [`LogOffsets::recovered`] assumed about a log that has other replicas: only
+    /// the records below `committed` are known to be committed.
+    pub(in crate::log) fn hold_high_watermark(&mut self, committed: Offset) {
+        self.high_watermark = committed.clamp(self.log_start, self.ack_end);
+        self.set_commit_limit(self.high_watermark);
+    }
+
+    /// The end of what is both committed and durable, if the log has other replicas.
+    pub(in crate::log) fn durable_commit(&self) -> Option<Offset> {
+        self.commit_limit.map(|_| self.high_watermark.min(self.durable_end))
     }
 
     pub(in crate::log) fn set_log_start(&mut self, log_start: Offset) {

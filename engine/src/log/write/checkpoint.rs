@@ -102,6 +102,7 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
             durable_end: state.offsets.durable_end(),
             log_start: state.offsets.log_start(),
             dense_from: state.dense_from,
+            high_watermark: state.offsets.durable_commit(),
         };
         (record, state.writer.position())
     };

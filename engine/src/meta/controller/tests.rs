@@ -16,7 +16,7 @@ fn cluster(name: &str, value: &str) -> State {
         Record::BrokerChanged(Registration {
             node: NodeId(node),
             incarnation: 7,
-            boot_id: 1,
+            run: 1,
             is_fenced: false,
             peer_address: "host:1".to_owned(),
             rack: None,

@@ -2,7 +2,8 @@
 //! renamed to `<topic>-<partition>.<topic id>-stray` and kept. A stray gets its name back if its
 //! topic returns, for example after the metadata log is restored from a backup.
 //!
-//! Nothing is deleted here, because missing metadata does not prove that a topic was deleted.
+//! A single node deletes nothing here, because missing metadata does not prove that a topic was
+//! deleted. A cluster member does: it has caught up with the quorum that it belonged to before.
 
 use std::path::Path;
 
@@ -10,7 +11,7 @@ use crate::{
     error::{Error, Result},
     io::{Disk, Env},
     limits::STRAYS_NAMED_MAX,
-    log::{inspect::partition_named, stray_name},
+    log::{delete_directory, inspect::partition_named, stray_name},
     meta::Image,
     shard::{
         Shard,
@@ -36,6 +37,9 @@ impl<E: Env> Shard<E> {
     ) -> Result<()> {
         let directory = &self.inner.directories[at];
         let path = directory.path.join(name);
+        if self.may_delete_strays() && self.image().topic_by_id(topic).is_none() {
+            return self.delete_stray(at, &path).await;
+        }
         let aside = directory.path.join(stray_name(name, topic));
         crate::notice!(
             "millrace: {} belongs to another topic with the same name; renaming it to {}; delete \
@@ -44,6 +48,11 @@ impl<E: Env> Shard<E> {
             aside.display()
         );
         rename(&directory.disk, &path, &aside).await
+    }
+
+    async fn delete_stray(&self, at: usize, path: &Path) -> Result<()> {
+        let deleted = delete_directory(&self.inner.directories[at].volume, path).await;
+        deleted.map_err(|error| Error::from_io(&path.display().to_string(), &error))
     }
 
     /// Gives the partition `name` the directory back that was set aside, if there is one; one that
@@ -106,6 +115,9 @@ impl<E: Env> Shard<E> {
                 Ok(Found::Identified(topic) | Found::Moved(topic, _))
                     if image.topic_by_id(topic).is_none() =>
                 {
+                    if self.may_delete_strays() && self.delete_stray(at, &path).await.is_ok() {
+                        continue;
+                    }
                     let aside = directory.path.join(stray_name(&name, topic));
                     rename(&directory.disk, &path, &aside).await
                 }

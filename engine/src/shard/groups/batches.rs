@@ -8,10 +8,23 @@ use smallvec::SmallVec;
 
 use crate::{
     batch::{Accepted, BatchBuilder, BatchOptions, HEADER_BYTES, NewRecord},
-    group::record::Record,
+    group::record::{self, Record, Stored},
     io::buf::Slice,
     limits::GROUP_BATCH_BYTES,
+    meta::Image,
+    types::TopicId,
 };
+
+/// The record header with the ID of the topic that an offset was committed for. By it, the next
+/// coordinator tells offsets of a deleted topic from those of a new one with the same name.
+pub(super) const TOPIC_ID_HEADER: &[u8] = b"topic.id";
+
+fn topic_of(record: &Record, image: &Image) -> Option<TopicId> {
+    match record::parse(&record.key, None).ok().filter(|_| record.value.is_some())? {
+        Stored::Offset { topic, .. } => image.topic(&topic).map(|topic| topic.id),
+        _ => None,
+    }
+}
 
 /// What is to be appended for one decision.
 #[derive(Default)]
@@ -24,15 +37,22 @@ pub(super) struct Batches {
 
 impl Batches {
     /// The batches of `records`, written at `now_ms` (wall time). A record that alone would make
-    /// one longer than `longest_bytes` is left out.
-    pub(super) fn of(records: &[Record], now_ms: i64, longest_bytes: usize) -> Self {
+    /// one longer than `longest_bytes` is left out. With an `image`, offsets carry their topic IDs.
+    pub(super) fn of(
+        records: &[Record],
+        now_ms: i64,
+        longest_bytes: usize,
+        image: Option<&Image>,
+    ) -> Self {
         let (mut batches, mut builder) = (Self::default(), BatchBuilder::new());
         for record in records {
+            let id = image.and_then(|image| topic_of(record, image));
+            let header = id.as_ref().map(|id| (TOPIC_ID_HEADER, Some(&id.0[..])));
             let record = NewRecord {
                 timestamp_ms: now_ms,
                 key: Some(&record.key),
                 value: record.value.as_deref(),
-                headers: &[],
+                headers: header.as_slice(),
             };
             if builder.size_with_bytes(&record) > GROUP_BATCH_BYTES {
                 batches.end(&mut builder);
@@ -81,12 +101,12 @@ mod tests {
 
     #[test]
     fn records_that_fit_are_one_batch_and_more_are_several_in_order() {
-        assert!(Batches::of(&[], 1, 1 << 20).all.is_empty());
+        assert!(Batches::of(&[], 1, 1 << 20, None).all.is_empty());
         let few = [record(1, 10), record(2, 10), Record { key: vec![3], value: None }];
-        assert_eq!(keys(&Batches::of(&few, 1, 1 << 20)), [[1, 2, 3]]);
+        assert_eq!(keys(&Batches::of(&few, 1, 1 << 20, None)), [[1, 2, 3]]);
         let half = GROUP_BATCH_BYTES / 2 - 100;
         let many = [record(1, half), record(2, half), record(3, half), record(4, 2 * half + 1000)];
-        let batches = Batches::of(&many, 1, usize::MAX);
+        let batches = Batches::of(&many, 1, usize::MAX, None);
         assert_eq!(keys(&batches), [&[1, 2][..], &[3], &[4]]);
         assert!(!batches.is_short);
     }
@@ -94,7 +114,8 @@ mod tests {
     #[test]
     fn a_record_that_is_too_long_goes_missing_alone() {
         let longest = 2 * GROUP_BATCH_BYTES;
-        let batches = Batches::of(&[record(1, 1), record(2, longest), record(3, 1)], 1, longest);
+        let batches =
+            Batches::of(&[record(1, 1), record(2, longest), record(3, 1)], 1, longest, None);
         assert_eq!(keys(&batches), [[1], [3]]);
         assert!(batches.is_short);
     }

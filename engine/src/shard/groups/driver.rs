@@ -36,7 +36,7 @@ use crate::{
         Shard,
         partition::{ProduceReply, Produced},
     },
-    types::TopicPartition,
+    types::{TopicId, TopicPartition},
 };
 
 /// Acknowledged by all replicas in sync.
@@ -256,11 +256,11 @@ impl<E: Env> Driver<E> {
             unreachable!("who reads the log was not told to leave it")
         };
         let (before, image) = (self.image_written.borrow().clone(), self.shard.image());
-        let is_there = |topic: &&Arc<str>| {
+        let is_gone = |(topic, stored): &(&Arc<str>, &Option<TopicId>)| {
             let known = image.topic(topic).map(|topic| topic.id);
-            known.is_some() && known == before.topic(topic).map(|topic| topic.id)
+            known.is_none() || known != stored.or(before.topic(topic).map(|topic| topic.id))
         };
-        self.forget_topics(loaded.topics.iter().filter(|topic| !is_there(topic)));
+        self.forget_topics(loaded.topics.iter().filter(is_gone).map(|(topic, _)| topic));
         self.set_alarm();
         for Waiting { call, requester, .. } in waiting {
             self.call(call, requester);
@@ -285,7 +285,8 @@ impl<E: Env> Driver<E> {
             let Actions { records, answers, withdrawn, work } = decide(serving);
             work.into_iter().for_each(|work| self.do_elsewhere(life, work));
             let longest_bytes = self.shard.inner.coordinators.batch_bytes_max;
-            let batches = Batches::of(&records, now.wall_ms, longest_bytes);
+            let image = Some(self.shard.image()).filter(|image| image.is_replicated());
+            let batches = Batches::of(&records, now.wall_ms, longest_bytes, image.as_deref());
             if answers.iter().any(|(_, outcome)| *outcome == Err(Refusal::GroupTooLarge)) {
                 self.report(
                     "a group's metadata exceeds the maximum record size, so its members were \

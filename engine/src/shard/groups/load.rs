@@ -5,14 +5,9 @@
 //! consumers so. Failure behaviour: what cannot be read fails the whole, since without it consumers
 //! could be sent back to where they were long ago.
 
-use std::{
-    borrow::Cow,
-    collections::{BTreeMap, BTreeSet},
-    fmt::Display,
-    sync::Arc,
-    time::Duration,
-};
+use std::{borrow::Cow, collections::BTreeMap, fmt::Display, sync::Arc, time::Duration};
 
+use super::batches::TOPIC_ID_HEADER;
 use crate::{
     batch::{
         Codec, HEADER_BYTES, Header, Record as BatchRecord, RecordError, Records, checksum,
@@ -30,7 +25,7 @@ use crate::{
     },
     log::{Log, Read},
     shard::Shard,
-    types::{Offset, ProducerId, TopicPartition},
+    types::{Offset, ProducerId, TopicId, TopicPartition},
 };
 
 /// The second field of a control record's key, for the end of a committed transaction.
@@ -39,8 +34,9 @@ const COMMIT: [u8; 2] = [0, 1];
 /// What a log has said so far.
 pub(super) struct Loaded {
     pub(super) coordinator: Coordinator,
-    /// Topics that offsets were committed for; those of some may be gone again.
-    pub(super) topics: BTreeSet<Arc<str>>,
+    /// Topics that offsets were committed for; those of some may be gone again. Each has the ID
+    /// that its last offset was committed for, if the record says.
+    pub(super) topics: BTreeMap<Arc<str>, Option<TopicId>>,
     /// Records of transactions that have not ended.
     open: BTreeMap<ProducerId, Vec<Record>>,
     /// Bytes of records since other tasks had their turn.
@@ -69,7 +65,11 @@ pub(super) async fn load<E: Env>(shard: &Shard<E>, partition: TopicPartition) ->
         if next == up_to && found.is_settled() {
             return Ok(loaded);
         }
-        match read(&found.log(), next, up_to).await? {
+        let batches = read(&found.log(), next, up_to).await;
+        if let Some(error) = batches.as_ref().err().filter(|it| it.kind() == Kind::Corrupt) {
+            shard.report_damage(&found, error);
+        }
+        match batches? {
             Some(batches) if batches.is_empty() => next = up_to,
             Some(batches) => next = loaded.take(shard.env(), &batches).await?,
             None => shard.env().sleep(Duration::from_millis(GROUP_LOAD_PAUSE_MS)).await,
@@ -112,7 +112,7 @@ async fn read<E: Env>(log: &Log<E>, from: Offset, up_to: Offset) -> Result<Optio
 impl Loaded {
     /// Nothing yet, for a coordinator that knows of no group.
     fn new(coordinator: Coordinator) -> Self {
-        Self { coordinator, topics: BTreeSet::new(), open: BTreeMap::new(), turn_bytes: 0 }
+        Self { coordinator, topics: BTreeMap::new(), open: BTreeMap::new(), turn_bytes: 0 }
     }
 
     /// Takes in whole batches; returns the offset behind them.
@@ -163,7 +163,8 @@ impl Loaded {
             self.open.entry(header.producer_id).or_default().push(record);
             return Ok(());
         }
-        self.replay(key, record.value)
+        let id = record.headers.clone().find(|(name, _)| *name == TOPIC_ID_HEADER);
+        self.replay(key, record.value, id.and_then(|(_, id)| id?.try_into().ok()).map(TopicId))
     }
 
     /// A marker with this key ends the producer's transaction, well or not.
@@ -176,16 +177,20 @@ impl Loaded {
         if key.get(2..4) != Some(&COMMIT) {
             return Ok(());
         }
-        records.iter().try_for_each(|record| self.replay(&record.key, record.value.as_deref()))
+        records
+            .iter()
+            .try_for_each(|record| self.replay(&record.key, record.value.as_deref(), None))
     }
 
     fn replay(
         &mut self,
         key: &[u8],
         value: Option<&[u8]>,
+        topic_id: Option<TopicId>,
     ) -> std::result::Result<(), record::RecordError> {
         if let Stored::Offset { topic, .. } = record::parse(key, None)? {
-            self.topics.insert(topic);
+            let known = self.topics.entry(topic).or_default();
+            *known = if value.is_some() { topic_id } else { *known };
         }
         self.coordinator.replay(key, value)
     }

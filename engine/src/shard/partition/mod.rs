@@ -72,6 +72,8 @@ pub(in crate::shard) struct Partition<E: Env> {
     pub(in crate::shard) append_pause: AppendPause,
     epoch: Cell<LeaderEpoch>,
     role: RefCell<Role<E>>,
+    /// While it copies a compacted log: the leader's incarnation and its compacted end.
+    copy: Cell<Option<(u64, Offset)>>,
     /// Batches that wait for this replica's `ack_end`.
     unanswered: Waiters,
     /// Batches with `acks=all`, which wait for the high watermark.
@@ -101,6 +103,7 @@ impl<E: Env> Partition<E> {
             append_pause: AppendPause::default(),
             epoch: Cell::new(epoch),
             role: RefCell::new(role),
+            copy: Cell::new(None),
             unanswered: RefCell::default(),
             uncommitted: RefCell::default(),
             stalled: RefCell::default(),

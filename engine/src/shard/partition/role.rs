@@ -72,6 +72,15 @@ impl<E: Env> Partition<E> {
         }
     }
 
+    pub(in crate::shard) fn note_copy(&self, copy: Option<(u64, Offset)>) {
+        self.copy.set(copy);
+    }
+
+    /// The compacted end under which it has been copying from this incarnation of a leader.
+    pub(in crate::shard) fn copied_under(&self, leader: u64) -> Option<Offset> {
+        self.copy.get().filter(|(source, _)| *source == leader).map(|(_, end)| end)
+    }
+
     /// Asks the leader's state; `None` unless this replica leads in a cluster.
     pub(in crate::shard) fn ask_leader<T>(&self, ask: impl FnOnce(&Leader) -> T) -> Option<T> {
         match &*self.role.borrow() {

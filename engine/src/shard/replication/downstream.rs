@@ -85,6 +85,10 @@ impl<E: Env> Downstream<E> {
         self.admit_waiting();
     }
 
+    pub(super) fn close(&self) {
+        self.link.close();
+    }
+
     pub(super) fn queue(&self, feed: Rc<Feed<E>>) {
         self.ready.borrow_mut().push_back(feed);
         self.has_work.fire();
@@ -174,7 +178,12 @@ impl<E: Env> Downstream<E> {
         let Some(partition) = self.leading(request) else { return false };
         let (log, session, node) = (partition.log(), request.session, NodeId(request.node));
         let (start, end) = (Offset(request.log_start), Offset(request.log_end));
-        let follower = FollowerLog { start, end, last_epoch: LeaderEpoch(request.last_epoch) };
+        let follower = FollowerLog {
+            start,
+            end,
+            last_epoch: LeaderEpoch(request.last_epoch),
+            copied_under: Offset(request.copied_under),
+        };
         let leader = LeaderLog {
             start: log.offsets().log_start(),
             end: log.offsets().log_end(),
@@ -195,7 +204,9 @@ impl<E: Env> Downstream<E> {
         if verdict == Verdict::Continue {
             let feed = Feed::new(session, node, end, &partition, self);
             partition.update_leader(|leader, feeds| {
-                feeds.extract_if(.., |old| old.follower() == node).for_each(|old| old.end());
+                feeds
+                    .extract_if(.., |old| old.follower() == node)
+                    .for_each(|old| old.supersede(self));
                 feeds.push(feed.clone());
                 leader.subscribed(node, request.incarnation);
             });
@@ -242,7 +253,10 @@ impl<E: Env> Downstream<E> {
                 Chain::new()
             });
             feed.deliver(&batches);
-            if partition.ask_leader(|leader| leader.is_in_isr(feed.follower())) == Some(false) {
+            // The limit must not keep a follower behind producers that are faster.
+            let is_gaining = feed.is_gaining(partition.log().offsets().log_end());
+            if is_gaining && partition.ask_leader(|it| it.is_in_isr(feed.follower())) == Some(false)
+            {
                 let rate = self.shard.image().config().cluster.catch_up_bytes_per_second;
                 let share = rate as f64 / f64::from(self.shard.count());
                 self.shard.env().sleep(Duration::from_secs_f64(batches.len() as f64 / share)).await;

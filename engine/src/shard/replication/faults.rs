@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use super::{ControllerRequests, hosted, repair::RepairKind};
+use super::{ControllerRequests, Loss, hosted, repair::RepairKind};
 use crate::{
     error::{Error, Kind, Result},
     io::Env,
@@ -44,7 +44,9 @@ struct Fault {
 
 impl Fault {
     fn is_unreported(self, state: &PartitionState, own: NodeId) -> bool {
-        let can_be_spared = self.kind == FaultKind::Missing || !state.depends_on(own);
+        // If every replica is empty, the controller elects one of them all the same.
+        let is_missing = self.kind == FaultKind::Missing && state.unclean_epoch <= Some(self.epoch);
+        let can_be_spared = is_missing || !state.depends_on(own);
         state.leader_epoch == self.epoch || (state.is_electable(own) && can_be_spared)
     }
 }
@@ -77,18 +79,23 @@ impl Faults {
 }
 
 impl<E: Env> Shard<E> {
-    /// Notes which replicas must be on disk. After a reboot, topics that acknowledge without fsync
-    /// may have lost records.
+    /// Notes which replicas must be on disk, and which may have lost records.
     pub(in crate::shard) fn expect_replicas(&self) {
         let (replicator, image) = (self.replicator(), self.image());
-        let last_boot = image.broker(image.node_id()).map_or(0, |broker| broker.boot_id);
-        let has_rebooted = last_boot != 0 && last_boot != replicator.options.boot_id;
+        let loss = replicator.options.history.loss;
+        if loss == Loss::Any && self.id().0 == 0 {
+            crate::notice!(
+                "millrace: log.dirs are a copy from an earlier run, so their replicas lead only \
+                 after they have caught up, or if no other replica can"
+            );
+        }
         for topic in image.topics() {
             let is_electable =
                 |id: &_| hosted(&image, *id).is_some_and(|it| it.is_electable(image.node_id()));
             for id in self.owned(topic).filter(is_electable) {
                 replicator.faults.expected.borrow_mut().insert(id);
-                if has_rebooted && topic.config.flush_messages > 1 {
+                if loss == Loss::Any || (loss == Loss::Unflushed && topic.config.flush_messages > 1)
+                {
                     self.raise_fault(id, FaultKind::Stale);
                 }
             }
@@ -107,7 +114,9 @@ impl<E: Env> Shard<E> {
             return Ok(());
         }
         self.raise_fault(id, FaultKind::Missing);
-        let text = format!("{name} is not in log.dirs, and will be copied from its leader");
+        let text = format!(
+            "{name} is not in log.dirs, so it is created empty and copied from its leader, if another replica has it"
+        );
         Err(Error::new(Kind::Retry, text))
     }
 
@@ -119,7 +128,9 @@ impl<E: Env> Shard<E> {
         let mut known = replicator.faults.known.borrow_mut();
         let is_new = !known.contains_key(&id);
         let fault = known.entry(id).or_insert(Fault { kind, epoch: state.leader_epoch });
-        fault.kind = fault.kind.max(kind);
+        if kind > fault.kind {
+            *fault = Fault { kind, epoch: state.leader_epoch };
+        }
         drop(known);
         if let Some(partition) = self.find(id).filter(|_| is_new) {
             partition.resign();

@@ -29,6 +29,8 @@ pub(in crate::shard) struct Feed<E: Env> {
     /// Whether it is in a queue of its link, or being read for.
     is_queued: Cell<bool>,
     has_ended: Cell<bool>,
+    /// How many offsets the follower lacked after the last read from disk.
+    lag: Cell<i64>,
 }
 
 impl<E: Env> Feed<E> {
@@ -48,6 +50,7 @@ impl<E: Env> Feed<E> {
             sent: Cell::new((Offset(-1), Offset(-1))),
             is_queued: Cell::new(false),
             has_ended: Cell::new(false),
+            lag: Cell::new(i64::MAX),
         })
     }
 
@@ -64,6 +67,19 @@ impl<E: Env> Feed<E> {
     pub(super) fn has_news(&self, offsets: &LogOffsets) -> bool {
         self.next.get() < offsets.log_end()
             || self.sent.get() != (offsets.high_watermark(), offsets.log_start())
+    }
+
+    /// Whether the follower is closer to `log_end` than when this was last asked.
+    pub(super) fn is_gaining(&self, log_end: Offset) -> bool {
+        let lag = log_end.distance_from(self.next.get());
+        lag < self.lag.replace(lag)
+    }
+
+    /// Ends a feed that the follower has replaced over `link`. If this one's link is another, the
+    /// follower may still be using that instead, and must notice.
+    pub(super) fn supersede(&self, link: &Rc<Downstream<E>>) {
+        self.end();
+        self.downstream.upgrade().filter(|own| !Rc::ptr_eq(own, link)).inspect(|own| own.close());
     }
 
     /// Asks its link for a turn.

@@ -47,8 +47,28 @@ pub struct Replication {
     pub controller: Box<dyn Fn(ControllerRequests)>,
     /// The random number that names this run of the process.
     pub incarnation: u64,
-    /// Identifies this boot of the host.
-    pub boot_id: u64,
+    /// What is known about the log directories.
+    pub history: History,
+}
+
+/// What the start of a member has found out about its log directories.
+#[derive(Clone, Copy, Debug)]
+pub struct History {
+    /// What the logs may have lost.
+    pub loss: Loss,
+    /// Whether the metadata has been this node's before, so that a topic which it lacks was deleted.
+    pub is_known_to_cluster: bool,
+}
+
+/// What the logs may have lost since the node was last online.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// Nothing that was acknowledged.
+    None,
+    /// Records that were acknowledged without fsync: the host has rebooted without a clean stop.
+    Unflushed,
+    /// Anything: a directory is a copy from an earlier run.
+    Any,
 }
 
 /// What a shard asks of the controller.
@@ -119,6 +139,11 @@ impl<E: Env> Shard<E> {
         self.inner.replicator.get().expect("only a cluster member replicates")
     }
 
+    /// Whether the directory of a topic that the metadata lacks is certainly a deleted topic's.
+    pub(super) fn may_delete_strays(&self) -> bool {
+        self.inner.replicator.get().is_some_and(|it| it.options.history.is_known_to_cluster)
+    }
+
     /// Takes a new image. The roles of the open replicas follow it at once.
     pub fn receive_image(&self, image: Arc<Image>) {
         if let Some(replicator) = self.inner.replicator.get() {
@@ -175,7 +200,14 @@ impl<E: Env> Shard<E> {
                     .tick(elapsed_ms, offsets.high_watermark(), offsets.ack_end(), limits)
                     .cloned()
             });
-            if let Some(proposal) = proposal.flatten() {
+            let is_full = partition.log().failure().is_some();
+            if partition.ask_leader(|leader| leader.should_resign(is_full, limits)) == Some(true) {
+                let name = self.name_of(partition.id);
+                crate::notice!(
+                    "millrace: handing {name} over, because its disk is full or stalled"
+                );
+                self.raise_fault(partition.id, FaultKind::Stale);
+            } else if let Some(proposal) = proposal.flatten() {
                 let isr = proposal.followers.iter().map(|(node, it)| (node.0, *it)).collect();
                 let partition_epoch = proposal.partition_epoch;
                 requests.push(partition.id, PartitionAction::AlterIsr { partition_epoch, isr });

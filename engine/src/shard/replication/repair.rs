@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::{FaultKind, hosted};
 use crate::{
-    error::{Error, Result},
+    error::{Error, Kind, Result},
     io::{Disk, Env},
     limits::REPAIRS_AT_ONCE,
     log::{Log, adoption},
@@ -41,6 +41,14 @@ impl<E: Env> Shard<E> {
             matches!(kind, RepairKind::Restart(_)) && offsets.log_start() < offsets.log_end();
         if discards && state.is_electable(image.node_id()) {
             return self.raise_fault(id, FaultKind::Stale);
+        }
+        let is_flushed =
+            image.topic_by_id(id.topic).is_some_and(|it| it.config.flush_messages <= 1);
+        let is_committed =
+            matches!(kind, RepairKind::Truncate(to) if to < offsets.high_watermark());
+        if is_committed && is_flushed && state.unclean_epoch <= partition.log().latest_epoch() {
+            let text = "its leader lacks committed records although no unclean election took place";
+            return self.report_damage(partition, &Error::new(Kind::Corrupt, text));
         }
         let mut repairs = replicator.repairs.borrow_mut();
         if repairs.is_empty() {

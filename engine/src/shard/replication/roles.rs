@@ -74,7 +74,8 @@ impl<E: Env> Shard<E> {
             let upstream =
                 upstreams.entry(key.clone()).or_insert_with(|| Upstream::start(self, key));
             let session = replicator.last_session.replace(replicator.last_session.get() + 1);
-            let subscription = Subscription::start(session, partition, upstream);
+            let subscription =
+                Subscription::start(session, leader.incarnation, partition, upstream);
             drop(upstreams);
             partition.set_role(Role::Follower(subscription), epoch);
         }

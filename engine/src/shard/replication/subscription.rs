@@ -39,6 +39,8 @@ enum Phase {
 /// See the module.
 pub(in crate::shard) struct Subscription<E: Env> {
     session: u64,
+    /// The incarnation of the leader.
+    leader: u64,
     partition: Weak<Partition<E>>,
     upstream: Weak<Upstream<E>>,
     phase: Cell<Phase>,
@@ -54,11 +56,13 @@ pub(in crate::shard) struct Subscription<E: Env> {
 impl<E: Env> Subscription<E> {
     pub(super) fn start(
         session: u64,
+        leader: u64,
         partition: &Rc<Partition<E>>,
         upstream: &Rc<Upstream<E>>,
     ) -> Rc<Self> {
         let subscription = Rc::new(Self {
             session,
+            leader,
             partition: Rc::downgrade(partition),
             upstream: Rc::downgrade(upstream),
             phase: Cell::new(Phase::New),
@@ -129,6 +133,7 @@ impl<E: Env> Subscription<E> {
                 log_start: offsets.log_start().0,
                 log_end: offsets.log_end().0,
                 last_epoch: log.latest_epoch().map_or(-1, |epoch| epoch.0),
+                copied_under: partition.copied_under(self.leader).map_or(-1, |end| end.0),
             }));
         }
         (self.phase.get() == Phase::Copying).then(|| self.adopt_start(shard, &partition))?;
@@ -171,6 +176,7 @@ impl<E: Env> Subscription<E> {
     fn accept(self: &Rc<Self>, shard: &Shard<E>, compacted_end: Offset) {
         let Some(partition) = self.partition() else { return };
         let is_dense = compacted_end <= partition.log().offsets().log_end();
+        partition.note_copy((!is_dense).then_some((self.leader, compacted_end)));
         self.phase.set(if is_dense { Phase::Copying } else { Phase::Preparing });
         if is_dense {
             return self.wake();

@@ -136,7 +136,8 @@ impl<E: Env> Upstream<E> {
             crate::notice!("millrace: closing the replication link to {address}: {error}");
         }
         link.close();
-        self.subscriptions.borrow().clone().values().for_each(Subscription::disconnect);
+        let subscriptions = self.subscriptions.borrow().clone();
+        subscriptions.values().for_each(Subscription::disconnect);
     }
 
     async fn send(&self, shard: &Shard<E>, link: &dyn Link) {

@@ -1,0 +1,135 @@
+//! The file `millrace.run` in each log directory, which tells a start what the logs may have lost
+//! since the node was last online (rule 6).
+//!
+//! Each run gets a higher number. The node stores it here before the controller stores it in the
+//! registration, so a directory with a lower number is a copy from an earlier run.
+
+use std::{cell::Cell, io, path::PathBuf};
+
+use crate::{
+    error::{Error, Result},
+    io::{
+        Disk,
+        buf::{Chain, Slice},
+        link::LocalFuture,
+    },
+    limits::IDENTITY_FILE_CAP_BYTES,
+    peer::{control::Run, frame},
+    shard::{History, Loss},
+};
+
+const FILE_NAME: &str = "millrace.run";
+const MAGIC: &[u8] = b"MRRUNREC";
+
+/// What a corrupt file counts as: a copy from before the first run.
+const UNKNOWN: Run = Run { number: 0, boot_id: 0, has_stopped_cleanly: false };
+
+type Write = Box<dyn Fn(Vec<u8>) -> LocalFuture<'static, Result<()>>>;
+
+pub(super) struct Runs {
+    /// What the directories had at the start. A new directory has nothing.
+    found: Vec<Run>,
+    boot_id: u64,
+    /// The number of this run, once it is stored.
+    number: Cell<Option<u64>>,
+    write: Write,
+}
+
+impl Runs {
+    pub(super) async fn read<D: Disk>(disk: D, dirs: &[PathBuf], boot_id: u64) -> Result<Self> {
+        let paths: Vec<_> = dirs.iter().map(|dir| dir.join(FILE_NAME)).collect();
+        let failed = |path: &PathBuf, error| Error::from_io(&path.display().to_string(), &error);
+        let mut found = Vec::new();
+        for path in &paths {
+            match disk.read_file(path, IDENTITY_FILE_CAP_BYTES).await {
+                Ok(bytes) => found.push(decode(&bytes).unwrap_or(UNKNOWN)),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(failed(path, error)),
+            }
+        }
+        let write: Write = Box::new(move |bytes| {
+            let (disk, paths) = (disk.clone(), paths.clone());
+            Box::pin(async move {
+                for path in &paths {
+                    disk.write_file(path, &bytes).await.map_err(|error| failed(path, error))?;
+                }
+                Ok(())
+            })
+        });
+        Ok(Self { found, boot_id, number: Cell::new(None), write })
+    }
+
+    /// Whether these directories have been online in a cluster.
+    pub(super) fn has_been_online(&self) -> bool {
+        !self.found.is_empty()
+    }
+
+    /// What follows for the logs if the controller knows the run with the number `registered`.
+    pub(super) fn history(&self, registered: u64) -> History {
+        let lost_cache = |run: &Run| run.boot_id != self.boot_id && !run.has_stopped_cleanly;
+        let loss = if self.found.iter().any(|run| run.number < registered) {
+            Loss::Any
+        } else if self.found.iter().any(lost_cache) {
+            Loss::Unflushed
+        } else {
+            Loss::None
+        };
+        History { loss, is_known_to_cluster: registered > 0 && self.has_been_online() }
+    }
+
+    pub(super) fn number(&self) -> Option<u64> {
+        self.number.get()
+    }
+
+    /// Stores the number of this run, durably.
+    pub(super) async fn begin(&self, registered: u64) -> Result<()> {
+        let last = self.found.iter().map(|run| run.number).fold(registered, u64::max);
+        self.store(last.saturating_add(1), false).await
+    }
+
+    /// Stores that every log has been flushed and closed.
+    pub(super) async fn end(&self) -> Result<()> {
+        match self.number.get() {
+            Some(number) => self.store(number, true).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn store(&self, number: u64, has_stopped_cleanly: bool) -> Result<()> {
+        let run = Run { number, boot_id: self.boot_id, has_stopped_cleanly };
+        (self.write)([MAGIC, &frame::encode(&run, &Chain::new()).to_vec()].concat()).await?;
+        self.number.set(Some(number));
+        Ok(())
+    }
+}
+
+fn decode(bytes: &[u8]) -> Option<Run> {
+    let frame = Chain::from(Slice::copy_of(bytes.strip_prefix(MAGIC)?));
+    Some(frame::decode(&frame).ok()?.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::fake::Sim;
+
+    #[test]
+    fn a_copy_or_a_reboot_without_a_clean_stop_may_have_lost_records() {
+        let sim = Sim::new(0);
+        let disk = sim.disk();
+        sim.block_on(async move {
+            let dirs = [PathBuf::from("/data")];
+            disk.create_dir(&dirs[0]).await.expect("made");
+            let start =
+                async |boot_id| Runs::read(disk.clone(), &dirs, boot_id).await.expect("read");
+            let first = start(1).await;
+            assert_eq!(first.history(7).loss, Loss::None, "a wiped disk has nothing to distrust");
+            first.begin(7).await.expect("stored");
+            assert_eq!(start(1).await.history(8).loss, Loss::None);
+            assert_eq!(start(1).await.history(9).loss, Loss::Any);
+            assert_eq!(start(2).await.history(8).loss, Loss::Unflushed);
+            first.end().await.expect("stored");
+            assert_eq!(start(2).await.history(8).loss, Loss::None);
+        });
+    }
+}
