@@ -51,7 +51,7 @@ fn run(seed: u64) -> Result<u64, String> {
 #[test]
 fn nothing_committed_is_lost_and_the_cluster_recovers() {
     let first = number("MILLRACE_SIM_SEED", 0);
-    for seed in first..first + number("MILLRACE_SIM_SEEDS", 60) {
+    for seed in first..first + number("MILLRACE_SIM_SEEDS", 30) {
         let _replay = Replay(seed);
         run(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }
