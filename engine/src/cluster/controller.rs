@@ -135,7 +135,9 @@ impl Controller {
             Some(Ok(_)) => {
                 let deposed =
                     self.node.runtime().wait_for(|| (!self.quorum.is_leader()).then_some(()));
+                let before = self.metadata.image();
                 crate::io::race(self.quorum.write(change), deposed).await;
+                report_unclean_elections(&before, &self.metadata.image());
             }
         }
     }
@@ -164,7 +166,6 @@ impl Controller {
         self.settled = inputs.filter(|_| records.is_empty());
         if !records.is_empty() {
             self.commit(self.metadata.change(&records)).await;
-            report_unclean_elections(&image, &self.metadata.image());
         }
     }
 
