@@ -102,10 +102,22 @@ impl Membership {
         (own.is_controller && are_empty && first.incarnation == own.incarnation).then_some(seeds)
     }
 
+    /// The cluster that most answering seeds are in, once every seed has been tried. The ID is
+    /// stored for good, and the first seed to answer may have another cluster's directory.
+    fn cluster_of_seeds(&self) -> Option<String> {
+        let seeds: Vec<_> = self.seeds().into_iter().map(|(_, contact)| contact).collect();
+        if seeds.iter().any(|it| it.heartbeat.is_none() && it.failure.is_empty()) {
+            return None;
+        }
+        let id = |it: &Contact| it.heartbeat.clone().filter(|it| it.log_end > 0)?.cluster_id;
+        let answering = seeds.iter().filter(|it| it.is_usable || it.objection.is_some());
+        let ids: Vec<_> = answering.filter_map(id).collect();
+        let is_most = |id: &String| ids.iter().filter(|it| *it == id).count() * 2 > ids.len();
+        seeds.iter().filter(|it| it.is_usable).filter_map(id).find(is_most)
+    }
+
     fn learn_cluster_id(&self) {
         let runtime = self.node.runtime();
-        let seeds = self.seeds().into_iter().filter(|(_, contact)| contact.is_usable);
-        let mut members = seeds.filter_map(|(_, it)| it.heartbeat).filter(|it| it.log_end > 0);
         let random = || u128::from(runtime.random());
         let new_id = || meta::uuid((random() << 64 | random()).to_be_bytes());
         let found = |seeds: Vec<Heartbeat>| {
@@ -116,8 +128,7 @@ impl Membership {
         let is_refused = self.refused_since.is_some();
         if self.node.peers().own().cluster_id.is_none()
             && !is_refused
-            && let Some(id) =
-                members.find_map(|it| it.cluster_id).or_else(|| found(self.founders()?))
+            && let Some(id) = self.cluster_of_seeds().or_else(|| found(self.founders()?))
         {
             self.node.peers().update_own(|own| own.cluster_id = Some(id));
             runtime.notify();
