@@ -88,6 +88,12 @@ impl Node {
         self.process.as_ref().expect("the node runs").id()
     }
 
+    /// Whether it runs as a broker, unless it has ended by itself.
+    #[must_use]
+    pub fn serves_clients(&self) -> bool {
+        self.process.is_some() && self.setting("process.roles").contains("broker")
+    }
+
     /// What it has logged in all its runs.
     #[must_use]
     pub fn log(&self) -> String {

@@ -8,6 +8,8 @@ pub mod broker;
 pub mod bystander;
 pub mod cgroup;
 pub mod cluster;
+pub mod cluster_admin;
+pub mod cluster_records;
 pub mod command;
 pub mod corpus;
 pub mod exchange;

@@ -26,7 +26,7 @@ macro_rules! filled {
         message
     }};
 }
-use filled;
+pub(crate) use filled;
 
 /// One API.
 pub struct Exchange {
