@@ -47,7 +47,13 @@ const HOMES: &[(&str, &[&str])] = &[
     ("minreq", &["bench/src/accounting/prometheus.rs"]),
     (
         "rdkafka",
-        &["bench/drivers/", "tests/suites/", "tests/src/bin/clients/", "tests/src/bin/churn/"],
+        &[
+            "bench/drivers/",
+            "tests/suites/",
+            "tests/src/cluster_records.rs",
+            "tests/src/bin/clients/",
+            "tests/src/bin/churn/",
+        ],
     ),
     ("fuser", &["tests/src/bin/faults/device.rs"]),
     ("criterion", &["bench/benches/"]),
