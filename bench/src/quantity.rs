@@ -30,6 +30,9 @@ const SIZES: [(&str, u64); 13] = [
 /// Multipliers of counts and rates, in lower case.
 const COUNTS: [(&str, u64); 2] = [("k", 1_000), ("m", 1_000_000)];
 
+/// The most digits of a time with units. With more, a sum can overflow, and humantime panics.
+const TIME_DIGITS_MAX: usize = 13;
+
 /// A time in whole seconds.
 pub fn seconds(text: &str) -> Parsed<u64> {
     time(text, Duration::from_secs(1))
@@ -68,9 +71,20 @@ pub fn acks(text: &str) -> Parsed<String> {
 
 fn time(text: &str, unit: Duration) -> Option<u64> {
     text.trim().parse().ok().or_else(|| {
-        let (nanos, unit) = (humantime::parse_duration(text).ok()?.as_nanos(), unit.as_nanos());
+        let (nanos, unit) = (with_units(text)?.as_nanos(), unit.as_nanos());
         u64::try_from(nanos / unit).ok().filter(|_| nanos.is_multiple_of(unit))
     })
+}
+
+/// Months and years are refused: they have no fixed length, and `5M` is easily meant as minutes.
+fn with_units(text: &str) -> Option<Duration> {
+    let mut units = text.split(|letter: char| !letter.is_alphabetic());
+    let is_of_calendar =
+        units.any(|it| ["M", "month", "y"].iter().any(|unit| it.starts_with(unit)));
+    if is_of_calendar || text.bytes().filter(u8::is_ascii_digit).count() > TIME_DIGITS_MAX {
+        return None;
+    }
+    humantime::parse_duration(text).ok()
 }
 
 fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {

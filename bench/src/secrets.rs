@@ -1,8 +1,21 @@
 //! Keeps passwords and other secrets out of results, which people share.
 
-use millrace_engine::text::{HIDDEN, is_secret};
+use millrace_engine::text::{HIDDEN, hide_login, is_secret, shown_value};
 
 use crate::{result::RunResult, scenario::Scenario};
+
+/// The names without a dot that a target may set: the flags of `millrace serve` that take a value.
+const SERVE_FLAGS: [&str; 9] = [
+    "advertise",
+    "config",
+    "cpu-list",
+    "data-dir",
+    "listen",
+    "listeners",
+    "override",
+    "set",
+    "shards",
+];
 
 /// `text` without the value of a secret `name=value` in it. A secret may hold any character, so
 /// everything after its name is hidden.
@@ -14,21 +27,38 @@ pub fn hidden(text: &str) -> String {
         // A flag such as --secret-file names a file.
         !name.starts_with("--") && is_secret(name)
     });
-    secret.map_or_else(|| without_login(text), |at| format!("{}={HIDDEN}", &text[..at]))
+    secret.map_or_else(|| hide_login(text), |at| format!("{}={HIDDEN}", &text[..at]))
 }
 
 /// A target of `--targets` with each of its settings [`hidden`].
 pub fn hidden_in_target(target: &str) -> String {
-    target.split('+').map(hidden).collect::<Vec<_>>().join("+")
+    target_parts(target).iter().map(|part| hidden(part)).collect::<Vec<_>>().join("+")
 }
 
-/// Hides the user and password of a URL.
-fn without_login(text: &str) -> String {
-    let login = text.split_once("://").and_then(|(scheme, rest)| {
-        let (_, address) = rest.rsplit_once('@')?;
-        Some(format!("{scheme}://{HIDDEN}@{address}"))
-    });
-    login.unwrap_or_else(|| text.to_owned())
+/// Splits a target at each `+`. After a secret, text that is no setting is the rest of that secret.
+pub fn target_parts(target: &str) -> Vec<String> {
+    let mut parts: Vec<String> = Vec::new();
+    for piece in target.split('+') {
+        match parts.last_mut() {
+            Some(last) if starts_a_secret(last) && !is_setting(piece) => {
+                last.push('+');
+                last.push_str(piece);
+            }
+            _ => parts.push(piece.to_owned()),
+        }
+    }
+    parts
+}
+
+fn starts_a_secret(part: &str) -> bool {
+    part.split_once('=').is_some_and(|(name, value)| is_secret(name) || value.contains("://"))
+}
+
+fn is_setting(piece: &str) -> bool {
+    let is_plain = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '.' | '_' | '-');
+    piece.split_once('=').is_some_and(|(name, _)| {
+        SERVE_FLAGS.contains(&name) || name.contains('.') && name.chars().all(is_plain)
+    })
 }
 
 impl Scenario {
@@ -70,7 +100,7 @@ impl RunResult {
             let names = point.into_iter().chain([&mut target.name]);
             names.filter(|it| !it.contains(HIDDEN)).for_each(|it| *it = hidden_in_target(it));
             let settings = target.client.iter_mut().chain(&mut target.broker);
-            settings.filter(|(name, _)| is_secret(name)).for_each(|(_, it)| HIDDEN.clone_into(it));
+            settings.for_each(|(name, value)| *value = shown_value(name, value));
         }
         // Another client library may quote a value that it refuses.
         let reasons = self.targets.iter_mut().flat_map(|it| &mut it.invalid_reason);

@@ -1,11 +1,14 @@
 //! Settings as flags and scenario files take them.
 
+use millrace_engine::text::{hide_if_secret, hide_login, split_setting};
 use millrace_net::client::error::{ClientError, Result};
 
 /// Splits `name=value`, given to `flag`.
 pub(crate) fn setting<'t>(flag: &str, text: &'t str) -> Result<(&'t str, &'t str)> {
-    text.split_once('=')
-        .ok_or_else(|| ClientError::invalid(format!("{flag} {text}: expected name=value")))
+    split_setting(text).ok_or_else(|| {
+        let shown = hide_login(hide_if_secret(text));
+        ClientError::invalid(format!("{flag} {shown}: expected name=value"))
+    })
 }
 
 /// Fails with the text of the first rule that does not hold.

@@ -13,7 +13,7 @@ pub use self::{cluster::*, log::*, renamed::*};
 /// The largest properties, TOML or YAML file that is read, in bytes.
 pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// The largest JSON or CSV file that is read, in bytes.
+/// The largest JSON, CSV or payload file that is read, in bytes.
 pub const DATA_FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// The largest trace of arrival times that is read, in bytes.

@@ -284,6 +284,13 @@ pub fn serve_until_exit<A: AsRef<OsStr>>(
     FailedStart { code: output.status.code(), stderr }
 }
 
+/// Copies the binary to `program`. Another process writes the copy: a child that another test forks
+/// meanwhile would inherit our descriptor, and running the copy would fail with "Text file busy".
+pub fn copy_binary(program: &Path) {
+    let status = Command::new("install").arg("-m755").arg(binary()).arg(program).status();
+    assert!(status.expect("install starts").success(), "cannot write {}", program.display());
+}
+
 /// The binary at `program` without this process's own `MILLRACE_*` variables, which are settings to
 /// a broker.
 #[must_use]

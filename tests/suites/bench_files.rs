@@ -283,3 +283,35 @@ fn a_scenario_file_takes_units_as_the_flags_do() {
     let points: Vec<_> = points.iter().map(|(_, it)| (&*it.acks, it.batch_size_bytes)).collect();
     assert_eq!(points, [("all", 16 << 10), ("all", 1 << 20)]);
 }
+
+#[test]
+fn a_key_or_rate_that_would_change_the_load_unnoticed_is_refused() {
+    for (line, cause) in [
+        ("producerrate: 5", "did you mean producerRate?"),
+        ("partitionsPerTopics: 5", "did you mean partitionsPerTopic?"),
+        ("message_size: 5", "did you mean messageSize?"),
+        ("messageSizeDistribution: {0-256: 1}", "changes the load"),
+        ("producerRateList: [[0, 5]]", "changes the load"),
+        ("producerRate: -1", "must be above 0"),
+        ("producerRate: NaN", "must be above 0"),
+    ] {
+        let refusal = scenario("a.yaml", format!("topics: 1\n{line}\n")).expect_err(line);
+        assert!(refusal.contains("a.yaml:2: ") && refusal.contains(cause), "{refusal}");
+    }
+}
+
+#[test]
+fn the_lines_of_a_key_in_a_driver_file_are_not_shown() {
+    let text = "commonConfig: |\n  ssl.keystore.key=-----BEGIN KEY-----\n  MIIhunter2\n  \
+                hunter2Ag==\n  -----END KEY-----\n";
+    let notices = inputs("driver.yaml", text).expect("a driver file").notices().concat();
+    assert!(
+        notices.contains("a line without a value") && !notices.contains("hunter2"),
+        "{notices}"
+    );
+    let refusal = with_file("driver.yaml", text, |path| {
+        with_file("java.toml", "driver = \"java\"", |java| Inputs::read(&[java, path], None))
+    });
+    let refusal = refusal.expect_err("the lines would be stored").to_string();
+    assert!(refusal.contains("line 2 has no value") && !refusal.contains("hunter2"), "{refusal}");
+}

@@ -193,9 +193,9 @@ fn a_secret_in_a_stored_result_reaches_no_report_and_no_replay() {
 #[test]
 fn a_secret_on_the_command_line_reaches_no_file_and_no_output() {
     let bench = Bench::start();
-    let target = "--targets=millrace+shards=1+ssl.keystore.password=hunter2";
+    let target = "--targets=millrace+ssl.keystore.password=a+hunter2+hunter2==+shards=1";
     let (result, output) = bench.command("out", &["run", target, "--rate=50", SHORT[0], SHORT[1]]);
-    assert_eq!(result.targets[0].name, "millrace+shards=1+ssl.keystore.password=[hidden]");
+    assert_eq!(result.targets[0].name, "millrace+ssl.keystore.password=[hidden]+shards=1");
     assert!(!String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).contains("hunter2"));
     for file in fs::read_dir(bench.path("out")).expect("the results") {
         let name = format!("out/{}", file.expect("a file").file_name().display());
@@ -217,4 +217,17 @@ fn the_java_driver_runs_several_topics_on_three_kafka_nodes_and_hides_its_passwo
     assert_eq!((&*broker["brokers"], &*broker["default.replication.factor"]), ("3", "3"));
     assert_eq!(broker["product"], format!("Apache Kafka {}", millrace_bench::kafka::VERSION));
     assert!(!(bench.text("out/result.json") + &bench.text("out/report.html")).contains("hunter2"));
+}
+
+#[test]
+fn an_unknown_setting_of_a_millrace_target_is_refused() {
+    let folder = fresh_folder("bench");
+    let out = format!("--out={}", folder.path().display());
+    for start in ["millrace+", "millrace-3+", "millrace+num.io.threads=2+set="] {
+        let target = format!("--targets={start}log.flush.interval.mesages=5");
+        let output = run(&["bench", "run", &target, &out, SHORT[0], SHORT[1]], "");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{said}");
+        assert!(said.contains("mesages; did you mean log.flush.interval.messages?"), "{said}");
+    }
 }

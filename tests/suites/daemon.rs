@@ -10,7 +10,7 @@ use std::{
 };
 
 use millrace_tests::{
-    broker::{binary, fresh_folder, millrace},
+    broker::{binary, copy_binary, fresh_folder, millrace},
     command::finish,
     kernel,
     port::free_port,
@@ -31,9 +31,7 @@ impl Installation {
         let folder = fresh_folder("daemon");
         let program = folder.path().join("millrace");
         let original = binary().canonicalize().expect("the binary exists");
-        fs::hard_link(&original, &program)
-            .or_else(|_| fs::copy(&original, &program).map(drop))
-            .expect("our own folder");
+        fs::hard_link(&original, &program).unwrap_or_else(|_| copy_binary(&program));
         Self { folder, program }
     }
 
@@ -120,4 +118,43 @@ fn a_daemon_with_a_bad_setting_fails_in_the_foreground() {
     assert_eq!(failed.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&failed.stderr).contains("num.partitions"), "{failed:?}");
     assert!(!installed.folder.path().join("logs").exists());
+}
+
+#[test]
+fn a_daemon_refuses_settings_from_a_pipe() {
+    let installed = Installation::new();
+    let pipe = installed.folder.path().join("pipe");
+    std::os::unix::fs::symlink("/dev/stdin", pipe).expect("our own folder");
+    for file in ["pipe", "/dev/stdin"] {
+        let line = format!("serve --daemon {file} --shards 1 --listen 127.0.0.1:{}", free_port());
+        let failed = finish(installed.command(&line), "log.dirs=data\n");
+        assert_eq!(failed.status.code(), Some(1));
+        assert!(String::from_utf8_lossy(&failed.stderr).contains("not a regular"), "{failed:?}");
+    }
+    assert!(!installed.folder.path().join("logs").exists());
+}
+
+#[test]
+fn stop_finds_a_node_id_wherever_the_broker_got_it() {
+    let installed = Installation::new();
+    // The last broker takes the ID that the one before it stored.
+    for (id, flag, variable) in [
+        (5, "--set=broker.id=5", None),
+        (6, "--kafka-env", Some("KAFKA_NODE_ID")),
+        (7, "--set=num.partitions=1", Some("MILLRACE_NODE_ID")),
+        (7, "--set=num.partitions=1", None),
+    ] {
+        let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
+        let line = format!("serve --daemon --shards 1 --data-dir d{id} --listen {address} {flag}");
+        let mut start = installed.command(&line);
+        start.envs(variable.map(|name| (name, id.to_string())));
+        let started = finish(start, "");
+        assert!(started.status.success(), "{started:?}");
+        wait_for_answer(address);
+        let mut other = installed.command("stop --node-id 1");
+        other.env("MILLRACE_NODE_ID", "1");
+        assert_eq!(finish(other, "").status.code(), Some(1), "{line}");
+        let stopped = installed.run(&format!("stop --node-id {id}"));
+        assert!(stopped.status.success(), "{line}: {stopped:?}");
+    }
 }

@@ -1,7 +1,8 @@
 //! Commands as users of Kafka type them, and names that must stay text in what the tools print.
 
-use std::process::Output;
+use std::{fs::File, process::Output};
 
+use millrace_engine::text::FileKind;
 use millrace_tests::command::{CONSUME_TIMEOUT, done, failed, run};
 
 use crate::shims::Day;
@@ -29,15 +30,15 @@ fn values(day: &Day, topic: &str) -> String {
 }
 
 #[test]
-fn line_ends_of_other_systems_are_not_part_of_a_record() {
+fn only_the_script_strips_line_ends_of_other_systems_by_default() {
     let day = Day::begin();
     let input = "one\r\ntwo\r\n\r\na\rb\nlast\r";
     day.done(PRODUCER, &["--topic", "script"], input);
     assert_eq!(values(&day, "script"), "one|two||a|b|last|");
     done(&day.broker, &words("produce --topic default"), input);
-    assert_eq!(values(&day, "default"), "one|two||a\rb|last\r|");
-    done(&day.broker, &words("produce --topic exact --line-end lf"), input);
-    assert_eq!(values(&day, "exact"), "one\r|two\r|\r|a\rb|last\r|");
+    assert_eq!(values(&day, "default"), "one\r|two\r|\r|a\rb|last\r|");
+    done(&day.broker, &words("produce --topic crlf --line-end crlf"), input);
+    assert_eq!(values(&day, "crlf"), "one|two||a\rb|last\r|");
 }
 
 #[test]
@@ -79,8 +80,13 @@ fn minus_one_and_units_are_understood() {
     done(&day.broker, &words(send), "only\n");
     let read = "consume --topic t --from-beginning -e --max-messages -1 --timeout-ms -1";
     assert_eq!(done(&day.broker, &words(read), ""), "only\n");
-    let read = "--topic t --partition 0 --offset earliest --max-messages -1 --timeout-ms 3s";
-    assert_eq!(day.done(CONSUMER, &words(read), ""), "only\n");
+    // The record that is no integer ends the consumer, so that nothing waits for the timeout.
+    day.done(PRODUCER, &["--topic", "t"], "ABCD\nthe end\n");
+    let read = "--topic t --partition 0 --offset earliest --max-messages -1 --timeout-ms 2m";
+    let read = format!("{read} --value-deserializer {INTEGER}");
+    let (printed, said) = texts(&day.call(CONSUMER, &words(&read), ""));
+    assert_eq!(printed, "1869507705\n1094861636\n", "{said}");
+    assert!(said.contains("cannot print offset 2 of t-0"), "{said}");
     let complaint = failed(&words("consume --topic t --max-messages -2"), "");
     assert!(complaint.contains("or -1 for no limit"), "{complaint}");
 }
@@ -187,5 +193,59 @@ fn names_cannot_forge_rows_or_control_the_terminal() {
         let all = printed + &said;
         assert!(all.contains(r"a\nforged\u{1b}[2J\u{9b}"), "{line}: {all:?}");
         assert!(!all.contains("\nforged") && !all.contains(['\u{1b}', '\u{9b}']), "{all:?}");
+    }
+}
+
+#[test]
+fn the_consumer_perf_test_warns_if_records_are_missing() {
+    let day = Day::begin();
+    day.done(PRODUCER, &["--topic", "t"], "a\n");
+    let warning = "\nWARNING: Exiting before consuming the expected number of messages: timeout (1";
+    for more in ["", " --show-detailed-stats"] {
+        let load = format!("--topic t --num-records 2 --timeout 100{more}");
+        let printed = texts(&day.call(CONSUMER_PERF, &words(&load), "")).0;
+        assert_eq!(printed.matches(warning).count(), 1, "{printed}");
+    }
+}
+
+#[test]
+fn a_payload_file_is_read_like_any_text_file() {
+    let day = Day::begin();
+    let file = day.file("values", "\u{feff}ab\r\nab\r\n");
+    for (topic, delimiter) in [("lf", r"\n"), ("crlf", r"\r\n")] {
+        let load = format!("--topic {topic} --num-records 9 --payload-delimiter {delimiter}");
+        day.done(PRODUCER_PERF, &[words(&load), vec!["--payload-file", &file]].concat(), "");
+        assert_eq!(values(&day, topic), "ab|".repeat(9));
+    }
+    let large = File::create(&file).expect("it is ours");
+    large.set_len(FileKind::Payload.max_bytes() + 1).expect("a hole needs no space");
+    let load = [words("--topic t --num-records 1 --payload-file"), vec![&file]].concat();
+    let said = texts(&day.call(PRODUCER_PERF, &load, "")).1;
+    assert!(said.contains("values: the file is larger than 256 MiB"), "{said}");
+}
+
+#[test]
+fn bad_values_are_refused_with_their_cause_and_without_their_secrets() {
+    let day = Day::begin();
+    let server = ["--bootstrap-server", &day.broker.bootstrap()];
+    for (line, cause) in [
+        ("bench load --record-size 100g", "--record-size must be at most 1 GiB"),
+        ("bench load --batch-size 100g", "--batch-size must be below 2 GiB"),
+        ("bench load --duration 18446744073709551615", "must be below 2^32 s"),
+        ("bench load --duration 18446744073709551615s1000000000ns", "expected whole seconds"),
+        ("bench load --duration 5M", "expected whole seconds"),
+        ("bench load --warmup 1h2months", "expected whole seconds"),
+        ("consume --topic t --timeout-ms 1y", "expected whole milliseconds"),
+        ("consume --topic t --property basic.auth.user.info=me:hunter2", "info=[hidden] is not"),
+        ("consume --topic t --property schema.registry.url=http://me:hunter2@a", "//[hidden]@a"),
+        ("consume --topic t --consumer-property ssl.key.password=hunter2", "support TLS or SASL"),
+        ("produce --topic t --producer-property sasl.mechanism=PLAIN", "support TLS or SASL"),
+        ("produce --topic t --property basic.auth.user.info=me:hunter2", "basic.auth.user.info"),
+        ("produce --topic t --producer-property ssl.key.password:hunter2==", "[hidden]: expected"),
+        ("bench load --producer-property ssl.keystore.password:hunter2", "[hidden]: expected"),
+        ("bench load --producer-property ssl.keystore.password:hunter2==", "[hidden]: expected"),
+    ] {
+        let said = failed(&[&words(line)[..], &server].concat(), "");
+        assert!(said.contains(cause) && !said.contains("hunter2"), "{line}: {said}");
     }
 }

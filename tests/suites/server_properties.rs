@@ -319,3 +319,28 @@ fn the_warning_has_a_limit() {
     let warnings = BrokerConfig::load(&sources).expect("only a warning").warnings();
     assert!(warnings[0].ends_with("zookeeper.499; and 1500 more"), "{warnings:?}");
 }
+
+#[test]
+fn a_near_miss_of_a_refused_or_millrace_setting_stops_the_startup() {
+    for line in [
+        "Authorizer.Class.Name=a.B",
+        "authorizer.class.name\u{a0}=a.B",
+        "authorizer.class.name\u{a0}a.B",
+        "authoriser_class_name=a.B",
+    ] {
+        explain(line).assert_says(false, &["looks like authorizer.class.name", "authorization"]);
+    }
+    let variable = [("MILLRACE_AUTHORIZER_CLASSNAME", "a.B")];
+    explain_with(b"#", &[], &variable).assert_says(false, &["authorization"]);
+    explain("millrace_shards").assert_says(false, &["did you mean millrace.shards?"]);
+    explain("kafka.authorizer.class.name=a.B").assert_says(true, &["no effect"]);
+}
+
+#[test]
+fn the_login_of_a_url_is_not_shown() {
+    let name = "sasl.oauthbearer.jwks.endpoint.url";
+    let explained = explain(format!("{name}=https://me:hunter2@host/"));
+    assert_eq!(explained.value(name), "https://[hidden]@host/");
+    let invalid = explain("num.partitions=https://me:hunter2@host/");
+    invalid.assert_says(false, &["=https://[hidden]@host/"]);
+}

@@ -148,8 +148,8 @@ fn loads_and_the_cluster_are_looked_at() {
     let quiet = ["--reporting-interval", "3600000"];
     let sent = day.done("kafka-producer-perf-test.sh", &[&load[..], &send, &quiet].concat(), "");
     assert!(sent.starts_with("1000 records sent, ") && sent.lines().count() == 1, "{sent}");
-    let read =
-        day.done("kafka-consumer-perf-test.sh", &[&load[..], &["--hide-header"]].concat(), "");
+    let patient = ["--hide-header", "--timeout", "120000"];
+    let read = day.done("kafka-consumer-perf-test.sh", &[&load[..], &patient].concat(), "");
     assert_eq!(read.split(", ").nth(4), Some("1000"), "{read}");
     let dirs = day.done("kafka-log-dirs.sh", &["--describe", "--topic-list", "load"], "");
     let json = dirs.lines().nth(2).expect("behind two lines of words");

@@ -162,7 +162,7 @@ fn public_folder() -> (TempDir, PathBuf) {
     let folder = folder.expect("/var/tmp is writable");
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).expect("our own folder");
     let program = folder.path().join("millrace");
-    fs::copy(broker::binary(), &program).expect("room for a copy");
+    broker::copy_binary(&program);
     (folder, program)
 }
 

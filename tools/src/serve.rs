@@ -1,6 +1,9 @@
 //! `millrace serve` and `millrace config explain`: the broker's settings from a command line.
 
-use std::{io::IsTerminal, path::PathBuf};
+use std::{
+    io::IsTerminal,
+    path::{Path, PathBuf},
+};
 
 use clap::{Args, Subcommand};
 use millrace_engine::{
@@ -85,22 +88,35 @@ pub enum Config {
 impl SettingsOrFile {
     /// All settings, checked.
     pub fn load(&self) -> Outcome<BrokerConfig> {
-        let config = self.flags.config.clone().or_else(|| self.file.clone());
-        Settings { config, ..self.flags.clone() }.load()
+        self.load_with(own_environment())
+    }
+
+    /// The same for a process with these environment variables.
+    pub fn load_with(&self, environment: Vec<(String, String)>) -> Outcome<BrokerConfig> {
+        let config = self.path().map(Path::to_path_buf);
+        Settings { config, ..self.flags.clone() }.load_with(environment)
+    }
+
+    fn path(&self) -> Option<&Path> {
+        self.flags.config.as_deref().or(self.file.as_deref())
     }
 }
 
 impl Settings {
     /// All settings, checked.
     pub fn load(&self) -> Outcome<BrokerConfig> {
+        self.load_with(own_environment())
+    }
+
+    fn load_with(&self, environment: Vec<(String, String)>) -> Outcome<BrokerConfig> {
         let load = match self.kafka_env {
             true => BrokerConfig::load_with_kafka_variables,
             false => BrokerConfig::load,
         };
-        load(&self.sources()?).map_err(|error| Failure::line(error.to_string()))
+        load(&self.sources(environment)?).map_err(|error| Failure::line(error.to_string()))
     }
 
-    fn sources(&self) -> Outcome<Sources> {
+    fn sources(&self, environment: Vec<(String, String)>) -> Outcome<Sources> {
         let flags = [
             ("--data-dir", "log.dirs", self.data_dir.clone()),
             ("--listen", "listeners", self.listen.as_deref().map(listener)),
@@ -119,15 +135,17 @@ impl Settings {
         });
         Ok(Sources {
             file: self.config.as_deref().map(|it| settings::read("--config", it)).transpose()?,
-            environment: std::env::vars_os()
-                .filter_map(|(name, value)| {
-                    Some((name.into_string().ok()?, value.into_string().ok()?))
-                })
-                .collect(),
+            environment,
             set: self.set.clone(),
             flags: given.collect(),
         })
     }
+}
+
+fn own_environment() -> Vec<(String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
 }
 
 /// An address as a value of `listeners`, which it may already be.
@@ -148,6 +166,9 @@ impl Serve {
 
     /// Runs a broker until SIGTERM or SIGINT.
     pub fn run(self) -> Outcome {
+        if let Some(path) = self.settings.path().filter(|_| self.daemon) {
+            daemon::check_settings_file(path)?;
+        }
         let config = self.settings.load()?;
         if self.daemon && daemon::detach()? == Role::Launcher {
             return Ok(());

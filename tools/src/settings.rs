@@ -4,7 +4,7 @@ use std::path::Path;
 
 use millrace_engine::{
     config::{Property, parse_properties},
-    text::{self, FileKind, escape_controls, hide_if_secret},
+    text::{self, FileKind, escape_controls, hide_if_secret, split_setting},
 };
 use millrace_net::client::error::ClientError;
 
@@ -12,7 +12,7 @@ use crate::failure::{Failure, Outcome};
 
 /// Splits `name=value`, given to `flag`; a value may be empty and may hold `=`.
 pub fn parse(flag: &str, setting: &str) -> Outcome<(String, String)> {
-    match setting.split_once('=') {
+    match split_setting(setting) {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err(Failure::line(format!("{flag} {}: expected name=value", hide_if_secret(setting)))),
     }

@@ -25,10 +25,24 @@ impl Report {
             (Mode::Consume, _) | (_, None) => {
                 let names = if with_names { format!("{CONSUMER_FIELDS}\n") } else { String::new() };
                 let end = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-                format!("{names}{}\n", self.consumed(end))
+                let warning = self.timeout_warning().unwrap_or_default();
+                format!("{names}{warning}{}\n", self.consumed(end))
             }
             (_, Some(latency)) => format!("{}\n", self.produced(&latency)),
         }
+    }
+
+    /// The line that `kafka-consumer-perf-test.sh` prints if it gave up waiting for records.
+    #[must_use]
+    pub fn timeout_warning(&self) -> Option<String> {
+        let (wanted, timeout_ms) = (self.load.records?, self.load.wait_ms?);
+        (self.load.mode == Mode::Consume && self.records < wanted).then(|| {
+            format!(
+                "WARNING: Exiting before consuming the expected number of messages: timeout \
+                 ({timeout_ms} ms) exceeded. You can use the --timeout option to increase the \
+                 timeout.\n"
+            )
+        })
     }
 
     /// The table of `--print-metrics`, with those metrics of Java's client that a run measures too.

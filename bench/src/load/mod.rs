@@ -26,7 +26,11 @@ use millrace_net::client::{
 pub use progress::Progress;
 pub use report::Report;
 
-use crate::{payload, quantity, settings::setting, topic::Topic};
+use crate::{
+    payload, quantity,
+    settings::{first_broken, setting},
+    topic::Topic,
+};
 
 /// Whom a load is put on that is told of no server.
 const DEFAULT_SERVERS: &str = "localhost:9092";
@@ -144,6 +148,12 @@ impl Load {
     }
 
     fn validate(&self) -> Result<()> {
+        let longest_s = self.warmup.max(self.duration.unwrap_or(0));
+        first_broken(&[
+            (self.record_size <= 1 << 30, "--record-size must be at most 1 GiB"),
+            (i32::try_from(self.batch_size).is_ok(), "--batch-size must be below 2 GiB"),
+            (u32::try_from(longest_s).is_ok(), "--duration and --warmup must be below 2^32 s"),
+        ])?;
         if self.mode == Mode::Both && self.record_size < payload::MIN_BYTES {
             return Err(ClientError::invalid(format!(
                 "--record-size {} is too small for --mode both; a record needs {} bytes to hold \

@@ -1,7 +1,8 @@
 //! What the records of a load hold.
 
-use std::fs;
+use std::ops::Range;
 
+use millrace_engine::text::{self, FileKind};
 use millrace_net::client::error::{ClientError, Result};
 
 use super::Load;
@@ -17,8 +18,8 @@ pub enum Values {
     Stamped(Payload),
     /// Random capital letters, as Kafka's tool sends, in a value that is too short for a stamp.
     Letters(Vec<u8>, Random),
-    /// Any of these, of which there is at least one.
-    Drawn(Vec<String>, Random),
+    /// Any of these parts of the text, of which there is at least one.
+    Drawn(String, Vec<Range<usize>>, Random),
     /// The number of the record; this is the last.
     Counted(String),
 }
@@ -35,18 +36,21 @@ impl Values {
             }
             return Ok(Self::Stamped(Payload::new(run, load.record_size)));
         };
-        let wrong = |reason: &str| {
-            ClientError::invalid(format!("--payload-file {}: {reason}", path.display()))
-        };
-        let text = fs::read_to_string(path).map_err(|error| wrong(&error.to_string()))?;
+        let text = text::read(path, FileKind::Payload)
+            .map_err(|error| ClientError::invalid(format!("--payload-file {error}")))?;
         let delimiter = unescaped(&load.payload_delimiter).ok_or_else(|| {
             ClientError::invalid("--payload-delimiter must be plain text, not a regular expression")
         })?;
-        let values: Vec<String> = text.split_terminator(&delimiter).map(str::to_owned).collect();
-        if values.is_empty() {
-            return Err(wrong("the file is empty"));
-        }
-        Ok(Self::Drawn(values, Random::new(run.into())))
+        // Every line end of the text is an LF by now.
+        let delimiter = delimiter.replace("\r\n", "\n").replace('\r', "\n");
+        let mut start = 0;
+        let parts = text.split_terminator(&delimiter).map(|value| {
+            let part = start..start + value.len();
+            start = part.end + delimiter.len();
+            part
+        });
+        let parts = parts.collect();
+        Ok(Self::Drawn(text, parts, Random::new(run.into())))
     }
 
     /// The value of the record that `stamp` describes.
@@ -57,9 +61,9 @@ impl Values {
                 value.fill_with(|| b'A' + u8::try_from(random.draw() % 26).expect("below 26"));
                 value
             }
-            Self::Drawn(values, random) => {
-                let at = usize::try_from(random.draw() % values.len() as u64);
-                values[at.expect("below a length")].as_bytes()
+            Self::Drawn(text, parts, random) => {
+                let at = usize::try_from(random.draw() % parts.len() as u64);
+                &text.as_bytes()[parts[at.expect("below a length")].clone()]
             }
             Self::Counted(text) => {
                 *text = stamp.sequence.to_string();

@@ -53,6 +53,7 @@ pub(super) fn apply(
             .push(file.about(format!("ignoring keys that are unknown or change no load: {names}")));
     }
     if !settings.unknown.is_empty() {
+        settings.unknown.dedup();
         let names = settings.unknown.join(", ");
         notices.push(file.about(format!(
             "ignoring settings that the native client lacks: {names}; --driver java applies them"
@@ -81,6 +82,14 @@ impl Settings<'_> {
         let properties = parse_properties(text).map_err(|(_, cause)| cause)?;
         for property in properties {
             let (name, value) = (property.name.as_str(), property.value.trim());
+            // Such a line may be a piece of a key, which must not be stored in a result.
+            let is_passed_on = self.driver != Driver::Native || entry.name() == "topicConfig";
+            if is_passed_on && property.printable_name() != name {
+                return Err(format!(
+                    "its line {} has no value; join the lines of one value with backslashes",
+                    property.line
+                ));
+            }
             let is_known = match entry.name() {
                 "topicConfig" => {
                     self.scenario.topic_config.push(format!("{name}={value}"));
@@ -95,7 +104,7 @@ impl Settings<'_> {
                 _ => self.set_producer(name, value)? | self.set_consumer(name, value)?,
             };
             if !is_known {
-                self.unknown.push(property.name);
+                self.unknown.push(property.printable_name().to_owned());
             }
         }
         Ok(())

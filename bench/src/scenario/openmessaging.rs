@@ -3,6 +3,7 @@
 //! Keys keep their meaning. A notice names each key that is ignored and each load that is run in a
 //! different way than upstream runs it.
 
+use millrace_engine::config::nearest;
 use millrace_net::client::error::{ClientError, Result};
 
 use super::{
@@ -26,6 +27,25 @@ const SHARED_CLIENTS: u32 = 1_000;
 /// Names that say what records are filled with; ours hold noise.
 const PAYLOAD_SETTINGS: [&str; 4] =
     ["payloadFile", "useRandomizedPayloads", "randomBytesRatio", "randomizedPayloadPoolSize"];
+
+/// The keys that set the load.
+const LOAD_KEYS: [&str; 11] = [
+    "topics",
+    "partitionsPerTopic",
+    "messageSize",
+    "subscriptionsPerTopic",
+    "consumerPerSubscription",
+    "producersPerTopic",
+    "consumerBacklogSizeGB",
+    "testDurationMinutes",
+    "warmupDurationMinutes",
+    "producerRate",
+    "keyDistributor",
+];
+
+/// Endings of keys, in lower case, that replace one of those with several values or name existing
+/// topics, as `messageSizeDistribution` and `existingTopicList` do.
+const UNSUPPORTED_ENDINGS: [&str; 2] = ["distribution", "list"];
 
 /// A workload as its file gives it: `producers` and `consumers` of the scenario are per topic.
 struct Workload {
@@ -85,8 +105,9 @@ impl Workload {
             "testDurationMinutes" => scenario.duration_s = minutes()?,
             "warmupDurationMinutes" => scenario.warmup_s = minutes()?,
             "producerRate" => match number(entry, quantity::rate)? {
-                rate if rate > 0.0 => scenario.rate = rate,
-                _ => (scenario.mode, scenario.rate) = (Mode::Sustainable, FIRST_SEARCHED_RATE),
+                rate if rate > 0.0 && rate.is_finite() => scenario.rate = rate,
+                0.0 => (scenario.mode, scenario.rate) = (Mode::Sustainable, FIRST_SEARCHED_RATE),
+                _ => return Err("must be above 0, or 0 to search for the sustainable rate".into()),
             },
             "keyDistributor" => {
                 scenario.keys = match entry.text()?.to_ascii_uppercase().as_str() {
@@ -95,7 +116,7 @@ impl Workload {
                     _ => return Err("expected NO_KEY, KEY_ROUND_ROBIN or RANDOM_NANO".into()),
                 };
             }
-            _ => return Ok(false),
+            other => return check_ignorable(other).map(|()| false),
         }
         Ok(true)
     }
@@ -149,6 +170,20 @@ impl Workload {
              --duration {}",
             scenario.consumer_delay_s, scenario.duration_s
         )))
+    }
+}
+
+/// Fails if ignoring the key `name` would run another load than the file asks for.
+fn check_ignorable(name: &str) -> Parsed<()> {
+    let word = name.to_ascii_lowercase().replace(['_', '-', '.', ' '], "");
+    if UNSUPPORTED_ENDINGS.iter().any(|ending| word.ends_with(ending)) {
+        return Err("this key changes the load and is not supported; remove it".into());
+    }
+    let known = LOAD_KEYS.map(str::to_ascii_lowercase);
+    let meant = nearest(&word, known.iter().map(String::as_str));
+    match LOAD_KEYS.iter().find(|key| meant.is_some_and(|it| key.eq_ignore_ascii_case(it))) {
+        Some(key) => Err(format!("unknown key; did you mean {key}?")),
+        None => Ok(()),
     }
 }
 

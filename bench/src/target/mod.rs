@@ -17,6 +17,7 @@ use std::{
 };
 
 use cluster::Product;
+use millrace_engine::{config::check_setting_name, text::split_setting};
 use millrace_net::client::{
     admin::Admin,
     config::ClientConfig,
@@ -28,7 +29,7 @@ use crate::{
     kafka::{self, Installation, Node},
     payload::new_run,
     result::Lineup,
-    secrets::{hidden, hidden_in_target},
+    secrets::{hidden, hidden_in_target, target_parts},
     settings::setting,
 };
 
@@ -125,9 +126,13 @@ impl Target {
     }
 
     fn open(word: &str, launcher: &BrokerLauncher) -> Result<Self> {
-        let mut parts = word.split('+');
+        let parts = target_parts(word);
+        let mut parts = parts.iter().map(String::as_str);
         let kind = parts.next();
         let settings = parts.map(|part| setting("--targets", part)).collect::<Result<Vec<_>>>()?;
+        if matches!(kind, Some("millrace" | "millrace-3")) {
+            check_names(&settings)?;
+        }
         let name = hidden_in_target(word);
         let three =
             |product| launcher.start(&name, |it| cluster::nodes(launcher, product, it, &settings));
@@ -199,6 +204,16 @@ fn millrace(launcher: &BrokerLauncher, port: u16, folder: &Path, given: Settings
     command.args(["serve", &format!("--listen=127.0.0.1:{port}"), "--data-dir"]);
     command.arg(folder.join("data")).args(millrace_flags(given));
     command
+}
+
+/// The broker only warns about an unknown setting, in a log that nobody would see.
+fn check_names(settings: Settings<'_>) -> Result<()> {
+    let mut names = settings.iter().filter_map(|(name, value)| match *name {
+        "set" | "override" => split_setting(value).map(|(name, _)| name),
+        name => name.contains('.').then_some(name),
+    });
+    let checked = names.try_for_each(check_setting_name);
+    checked.map_err(|error| ClientError::invalid(format!("--targets: {error}")))
 }
 
 /// A name with a dot is a setting, any other a flag of `serve`.

@@ -19,11 +19,7 @@ use super::{
     source::{Origin, Settings, Sources, broker_definition},
     startup::Startup,
 };
-use crate::{
-    limits::BATCH_SHARE,
-    text::{HIDDEN, is_secret},
-    types::NodeId,
-};
+use crate::{limits::BATCH_SHARE, text::shown_value, types::NodeId};
 
 /// The settings of this broker that Millrace acts on. Field names are Kafka's, the unit last.
 #[derive(Clone, Debug)]
@@ -281,10 +277,9 @@ impl BrokerConfig {
             let given = self.settings.get(definition.name);
             let text = given.map(|it| it.value.to_string());
             let text = text.or_else(|| definition.default.map(str::to_owned));
-            let is_hidden = is_secret(definition.name);
             let row = Explained {
                 name: definition.name,
-                value: text.map(|text| if is_hidden { HIDDEN.to_owned() } else { text }),
+                value: text.map(|text| shown_value(definition.name, &text)),
                 origin: given.map_or(Origin::Default, |it| it.origin.clone()),
                 usage: definition.usage,
                 doc: definition.doc,

@@ -1,8 +1,9 @@
 //! The settings that were given at startup and have no effect, and the one line that lists them.
 
 use super::{
-    ConfigError, Origin, TOPIC_DEFINITIONS, dynamic::ruling_definition, environment_name,
-    layers::Written, nearest::nearest, source::all_names,
+    ACCEPTED_DEFINITIONS, ConfigError, Origin, TOPIC_DEFINITIONS, Usage, broker_definition,
+    dynamic::ruling_definition, environment_name, layers::Written, nearest::nearest,
+    source::all_names,
 };
 use crate::limits::IGNORED_SETTINGS_NAMED_MAX;
 
@@ -64,14 +65,19 @@ pub(super) struct Ignored {
 }
 
 impl Ignored {
-    /// Adds a setting that has no effect. Fails if it was meant to be one of Millrace's own.
+    /// Adds a setting that has no effect. Fails if it was meant to be one of Millrace's own,
+    /// or a security setting that is refused.
     pub(super) fn add(&mut self, written: &Written) -> Result<(), ConfigError> {
         let Written { name, origin, .. } = written;
         let is_variable = matches!(origin, Origin::Environment(variable) if variable == name);
-        if !is_variable && is_meant_for_millrace(name) {
-            let hint = correction(name).map(|it| format!("; did you mean {it}?"));
-            let message = format!("{origin}: unknown setting {name}{}", hint.unwrap_or_default());
+        let setting = name.strip_prefix("MILLRACE_").filter(|_| is_variable).unwrap_or(name);
+        if let Some((meant, reason)) = resembled_refusal(setting) {
+            let message =
+                format!("{origin}: {name} looks like {meant}: {reason}; remove this setting");
             return Err(ConfigError::new(name, message));
+        }
+        if !is_variable && is_meant_for_millrace(name) {
+            return Err(ConfigError::new(name, format!("{origin}: {}", unknown_setting(name))));
         }
         if self.known.len() + self.unknown.len() == IGNORED_SETTINGS_NAMED_MAX {
             self.unnamed += 1;
@@ -102,6 +108,38 @@ impl Ignored {
         }
         (!parts.is_empty()).then(|| parts.join("; "))
     }
+}
+
+/// Fails, with the likely correction, if neither Millrace nor Kafka knows the broker setting
+/// `name`. A setting that merely has no effect passes.
+pub fn check_setting_name(name: &str) -> Result<(), ConfigError> {
+    let is_known = broker_definition(name).is_some()
+        || name.starts_with("config.providers.")
+        || is_known_elsewhere(name);
+    if is_known { Ok(()) } else { Err(ConfigError::new(name, unknown_setting(name))) }
+}
+
+fn unknown_setting(name: &str) -> String {
+    let hint = correction(name).map(|it| format!("; did you mean {it}?"));
+    format!("unknown setting {name}{}", hint.unwrap_or_default())
+}
+
+/// Whether an unknown setting of this name is an error instead of a warning.
+pub(super) fn stops_startup(name: &str) -> bool {
+    is_meant_for_millrace(name) || resembled_refusal(name).is_some()
+}
+
+/// The refused setting that `name` is a typing error away from, and why it is refused.
+fn resembled_refusal(name: &str) -> Option<(&'static str, &'static str)> {
+    // A no-break space does not end a name in a properties file.
+    let word = name.split_whitespace().next()?.to_ascii_lowercase().replace(['_', '-'], ".");
+    ACCEPTED_DEFINITIONS.iter().find_map(|definition| {
+        let Usage::Refused(reason) = definition.usage else { return None };
+        let resembles = word.len() < 2 * definition.name.len()
+            && nearest(&word, [definition.name].into_iter()).is_some()
+            && !is_known_elsewhere(name);
+        resembles.then_some((definition.name, reason))
+    })
 }
 
 /// Whether the first word is `millrace`, or a typing error away from it.

@@ -6,7 +6,7 @@ use super::{
     environment::{self, KafkaVariables},
     properties,
 };
-use crate::text::hide_if_secret;
+use crate::text::{hide_if_secret, split_setting};
 
 /// A setting as it was written.
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ pub(super) fn collect(
     }
     all.extend(environment::millrace_settings(&variables));
     for pair in &sources.set {
-        let (name, text) = pair.split_once('=').ok_or_else(|| {
+        let (name, text) = split_setting(pair).ok_or_else(|| {
             let shown = hide_if_secret(pair);
             ConfigError::new(shown, format!("--set {shown}: expected name=value"))
         })?;

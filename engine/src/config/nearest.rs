@@ -1,10 +1,7 @@
 //! Finds the known name that a mistyped one most likely meant.
 
 /// The candidate nearest to `word` by edit distance, unless all are too far off to be meant.
-pub(super) fn nearest<'a>(
-    word: &str,
-    candidates: impl Iterator<Item = &'a str>,
-) -> Option<&'a str> {
+pub fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     // A third of the letters wrong is a typing error; more is another word.
     let limit = (word.len() / 3).max(2);
     candidates

@@ -30,7 +30,8 @@ impl Property {
     pub fn printable_name(&self) -> &str {
         let is_plain = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '.' | '_' | '-');
         let is_setting = self.name.contains('.') && self.name.chars().all(is_plain)
-            || super::broker_definition(&self.name).is_some();
+            || super::broker_definition(&self.name).is_some()
+            || super::ignored::stops_startup(&self.name);
         let has_value = !self.value.trim_matches(['=', ' ']).is_empty();
         if is_setting || has_value { &self.name } else { UNPRINTABLE_NAME }
     }

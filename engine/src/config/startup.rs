@@ -12,7 +12,7 @@ use super::{
     providers::Providers,
     source::{Given, Settings},
 };
-use crate::text::{HIDDEN, escape_controls, is_secret};
+use crate::text::{escape_controls, shown_value};
 
 const STRICT: &str = "millrace.config.strict";
 
@@ -99,7 +99,7 @@ fn check(
     let resolved = providers.resolve(text);
     let value = resolved.and_then(|text| definition.rule.check(&respelled(definition, text)));
     let value = value.map_err(|reason| {
-        let shown = if is_secret(name) { HIDDEN } else { text.trim() };
+        let shown = shown_value(name, text.trim());
         ConfigError::new(name, format!("{origin}: {name}={shown}: {reason}"))
     })?;
     Ok(Given { definition, value, origin: origin.clone() })

@@ -20,6 +20,8 @@ pub enum FileKind {
     Csv,
     /// Arrival times, one on each line.
     Trace,
+    /// Values of records for a load.
+    Payload,
 }
 
 impl FileKind {
@@ -28,7 +30,7 @@ impl FileKind {
     pub const fn max_bytes(self) -> u64 {
         match self {
             Self::Properties | Self::Toml | Self::Yaml => SETTINGS_FILE_BYTES_MAX,
-            Self::Json | Self::Csv => DATA_FILE_BYTES_MAX,
+            Self::Json | Self::Csv | Self::Payload => DATA_FILE_BYTES_MAX,
             Self::Trace => TRACE_FILE_BYTES_MAX,
         }
     }
@@ -45,6 +47,7 @@ impl FileKind {
             Self::Json => "JSON",
             Self::Csv => "CSV",
             Self::Trace => "trace",
+            Self::Payload => "payload",
         };
         let limit = self.max_bytes() >> 20;
         let cause = format!("the file is larger than {limit} MiB, the limit for {name} files");

@@ -28,6 +28,35 @@ pub fn is_secret(setting_name: &str) -> bool {
 /// argument, in which the value cannot be told from the name.
 #[must_use]
 pub fn hide_if_secret(argument: &str) -> &str {
-    let is_separator = |it: char| !it.is_ascii_alphanumeric() && !matches!(it, '.' | '_' | '-');
     if argument.split(is_separator).any(is_secret) { HIDDEN } else { argument }
+}
+
+/// `text` without the user and password of any URL in it. A password may hold any character, so
+/// everything up to the last `@` is hidden.
+#[must_use]
+pub fn hide_login(text: &str) -> String {
+    let hidden = text.split_once("://").and_then(|(scheme, rest)| {
+        let (_, address) = rest.rsplit_once('@')?;
+        Some(format!("{scheme}://{HIDDEN}@{address}"))
+    });
+    hidden.unwrap_or_else(|| text.to_owned())
+}
+
+/// The value of a setting as a message or a report may show it.
+#[must_use]
+pub fn shown_value(setting_name: &str, value: &str) -> String {
+    if is_secret(setting_name) { HIDDEN.to_owned() } else { hide_login(value) }
+}
+
+/// Splits `name=value`. `None` if there is no `=`, or if the first one is part of a secret, as in
+/// `ssl.key.password:abc==`. Quote such an argument only through [`hide_if_secret`].
+#[must_use]
+pub fn split_setting(argument: &str) -> Option<(&str, &str)> {
+    let (name, value) = argument.split_once('=')?;
+    let holds_secret = name.trim().contains(is_separator) && hide_if_secret(name) == HIDDEN;
+    (!holds_secret).then_some((name, value))
+}
+
+fn is_separator(letter: char) -> bool {
+    !letter.is_ascii_alphanumeric() && !matches!(letter, '.' | '_' | '-')
 }

@@ -359,6 +359,12 @@ fn known(found: bool, name: &str) -> Result<()> {
     if found {
         return Ok(());
     }
+    if ["ssl.", "sasl.", "security.providers"].iter().any(|prefix| name.starts_with(prefix)) {
+        return Err(ClientError::invalid(format!(
+            "{name}: this client does not support TLS or SASL; remove the setting and connect to a \
+             PLAINTEXT listener"
+        )));
+    }
     Err(ClientError::invalid(format!(
         "{name} is not a setting that this client supports; check its spelling"
     )))

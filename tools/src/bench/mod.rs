@@ -123,6 +123,8 @@ impl Single {
         let mut output = Output::new();
         if self.load.mode != Mode::Consume || progress.is_none() {
             output.bytes(text.as_bytes())?;
+        } else if let Some(warning) = report.timeout_warning() {
+            output.bytes(warning.as_bytes())?;
         }
         if self.print_metrics {
             output.bytes(report.metrics().as_bytes())?;

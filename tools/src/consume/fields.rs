@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use millrace_engine::text::shown_value;
 
 use super::{
     deserializer::Deserializer,
@@ -119,6 +120,7 @@ impl Line {
             "value.deserializer" => self.deserializers.value = class()?,
             "headers.deserializer" => self.deserializers.headers = class()?,
             _ => {
+                let value = shown_value(name, &value);
                 let message =
                     format!("--property {name}={value} is not supported; use --format instead");
                 return Err(Failure::line(message));

@@ -7,5 +7,5 @@ mod process;
 mod start;
 mod stop;
 
-pub use start::{Role, detach};
+pub use start::{Role, check_settings_file, detach};
 pub use stop::Stop;

@@ -51,6 +51,14 @@ impl Process {
         &self.arguments
     }
 
+    /// The environment variables that it was started with, except those that are not UTF-8.
+    pub fn environment(&self) -> io::Result<Vec<(String, String)>> {
+        let bytes = fs::read(self.dir.join("environ"))?;
+        let entries = bytes.split(|byte| *byte == 0);
+        let pairs = entries.filter_map(|entry| str::from_utf8(entry).ok()?.split_once('='));
+        Ok(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    }
+
     /// A path to its working directory.
     pub fn working_dir(&self) -> PathBuf {
         self.dir.join("cwd")

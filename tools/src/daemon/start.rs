@@ -29,6 +29,22 @@ pub enum Role {
     Broker,
 }
 
+/// Fails if the background process could not read the same settings from `path` again.
+pub fn check_settings_file(path: &Path) -> Outcome {
+    let is_any = |names: &[&str]| names.iter().any(|name| path == Path::new(name));
+    // The background process has no standard input, even if ours is a regular file.
+    let is_input = is_any(&["/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"]);
+    let is_special = fs::metadata(path).is_ok_and(|it| !it.is_file()) && !is_any(&["/dev/null"]);
+    if is_input || is_special {
+        return Err(Failure::line(format!(
+            "{} is not a regular file, so a broker in the background cannot read it; save the \
+             settings in a file, or use --set",
+            path.display()
+        )));
+    }
+    Ok(())
+}
+
 /// Starts the background process, or leaves the terminal's session if this is that process.
 pub fn detach() -> Outcome<Role> {
     if env::var_os(IN_BACKGROUND).is_some() {

@@ -1,11 +1,17 @@
 //! `millrace stop`.
 
 use std::{
-    env, thread,
+    env,
+    path::PathBuf,
+    thread,
     time::{Duration, Instant},
 };
 
 use clap::{Args, Parser};
+use millrace_engine::{
+    config::{BrokerConfig, parse_properties},
+    text::{self, FileKind},
+};
 use nix::sys::signal::Signal;
 
 use super::process::Process;
@@ -20,6 +26,11 @@ use crate::{
 const STOP_WAIT: Duration = Duration::from_secs(60);
 
 const POLL: Duration = Duration::from_millis(10);
+
+const NODE_ID: &str = "node.id";
+
+/// The file in each log directory that has a line with the node's ID.
+const IDENTITY_FILE: &str = "millrace.meta";
 
 /// Stop the brokers that this binary runs for `serve --daemon` or kafka-server-start
 #[derive(Debug, Args)]
@@ -69,7 +80,7 @@ impl Stop {
     fn selects(&self, process: &Process) -> bool {
         let Some(serve) = serve_command(process.arguments()) else { return false };
         let (name, wanted) = match (self.node_id, &self.process_role) {
-            (Some(node_id), _) => ("node.id", node_id.to_string()),
+            (Some(node_id), _) => (NODE_ID, node_id.to_string()),
             (None, Some(roles)) => ("process.roles", roles.clone()),
             (None, None) => return true,
         };
@@ -97,15 +108,31 @@ fn serve_command(arguments: &[String]) -> Option<Serve> {
     }
 }
 
-/// A broker's setting, from its flags and the present content of its file.
+/// A broker's setting, from its flags, its environment and the present content of its file.
 fn setting(process: &Process, serve: &Serve, name: &str) -> Result<Option<String>, String> {
     // The broker's paths are relative to its working directory.
     env::set_current_dir(process.working_dir()).map_err(|error| error.to_string())?;
-    let config = serve.settings().load().map_err(|failure| match failure {
+    let environment = process.environment().map_err(|error| error.to_string())?;
+    let config = serve.settings().load_with(environment).map_err(|failure| match failure {
         Failure::Line(message) | Failure::Coded(message, _) => message,
         Failure::ReaderGone => String::new(),
     })?;
+    if name == NODE_ID
+        && let Some(id) = node_id(&config)
+    {
+        return Ok(Some(id));
+    }
     Ok(config.explain().into_iter().find(|row| row.name == name).and_then(|row| row.value))
+}
+
+/// The ID from `node.id` or `broker.id`, or else the one that a log directory has stored.
+fn node_id(config: &BrokerConfig) -> Option<String> {
+    let stored = |dir: &PathBuf| {
+        let text = text::read(&dir.join(IDENTITY_FILE), FileKind::Properties).ok()?;
+        let properties = parse_properties(&text).ok()?;
+        properties.into_iter().find(|it| it.name == NODE_ID).map(|it| it.value)
+    };
+    config.node_id.map(|id| id.0.to_string()).or_else(|| config.log_dirs.iter().find_map(stored))
 }
 
 fn signal() -> Outcome<Signal> {

@@ -52,7 +52,7 @@ pub struct Produce {
     #[arg(long, value_name = "TEXT")]
     null_marker: Option<String>,
     /// What ends a line
-    #[arg(long, value_enum, default_value = "crlf")]
+    #[arg(long, value_enum, default_value = "lf")]
     line_end: LineEnd,
     /// Required acknowledgements: 0, 1, or all or -1 [default: all]
     #[arg(long, allow_negative_numbers = true, visible_alias = "request-required-acks")]

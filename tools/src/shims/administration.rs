@@ -226,7 +226,7 @@ const CLUSTER_ACTIONS: &[Flag] = &[
     chooses("cluster-id", &["id"]),
     chooses("list-endpoints", &["nodes"]),
     chooses("api-versions", &["api-versions"]),
-    refused("unregister", "stop the broker instead; the cluster has only one node"),
+    refused("unregister", "use Kafka's own kafka-cluster.sh, or Admin.unregisterBroker"),
 ];
 
 const CLUSTER: Tool = Tool {
@@ -247,8 +247,14 @@ const CLUSTER: Tool = Tool {
 
 const QUORUM_ACTIONS: &[Flag] = &[
     chooses("describe", &["quorum"]),
-    refused("add-controller", "the cluster has only one node, which is the controller"),
-    refused("remove-controller", "the cluster has only one node, which is the controller"),
+    refused(
+        "add-controller",
+        "start the node with the controller role; it becomes a voter when it joins",
+    ),
+    refused(
+        "remove-controller",
+        "replace the node under the same node.id; a voter cannot be removed",
+    ),
 ];
 
 const METADATA_QUORUM: Tool = Tool {

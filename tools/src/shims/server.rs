@@ -31,6 +31,8 @@ const SERVER_STOP: Tool = Tool {
     ..PLAIN
 };
 
+const VOTERS: &str = "omit it and set controller.quorum.voters; a cluster needs no format step";
+
 /// Flags that are known by a letter as well.
 const FORMAT: &[Flag] = &[
     same("config"),
@@ -43,8 +45,8 @@ const FORMAT: &[Flag] = &[
     holds("s"),
     holds("no-initial-controllers"),
     holds("N"),
-    refused_value("initial-controllers", "use --standalone; the cluster has only one node"),
-    refused_value("I", "use --standalone; the cluster has only one node"),
+    refused_value("initial-controllers", VOTERS),
+    refused_value("I", VOTERS),
     refused_value("add-scram", "omit it; Millrace has no authentication yet"),
     refused_value("S", "omit it; Millrace has no authentication yet"),
     refused_value("release-version", "omit it; Millrace uses its own storage format"),
