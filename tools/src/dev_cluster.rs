@@ -12,10 +12,6 @@ use std::{
 };
 
 use clap::Args;
-use nix::{
-    sys::signal::{Signal, kill},
-    unistd::Pid,
-};
 
 use crate::{
     failure::{Failure, Outcome},
@@ -71,9 +67,7 @@ impl DevCluster {
         let started = (1..=self.nodes).try_for_each(|id| self.start(id).map(|it| nodes.push(it)));
         let outcome = started.and_then(|()| self.supervise(&mut nodes, &stop));
         let processes: Vec<_> = nodes.into_iter().filter_map(|node| node.process).collect();
-        for process in &processes {
-            let _may_have_ended = kill(Pid::from_raw(process.id().cast_signed()), Signal::SIGTERM);
-        }
+        processes.iter().for_each(crate::daemon::terminate);
         processes.into_iter().for_each(|mut process| drop(process.wait()));
         outcome
     }

@@ -143,8 +143,9 @@ impl Membership {
         let is_refused = !has_joined(&self.node) && (is_twin || objections * 2 > seeds.len());
         let problems = || {
             let problems = seeds.iter().filter_map(|(address, it)| problem(&own, address, it));
-            let caller = self.node.peers().calling_member().filter(|_| seeds.len() == 1).map(|node| {
-                format!("node {node} of an existing cluster calls this empty node, so list it as a controller")
+            let caller = self.node.peers().calling_member().filter(|_| seeds.len() == 1);
+            let caller = caller.map(|node| {
+                format!("node {node} of a cluster calls this one, so list it as a controller")
             });
             problems.chain(caller).map(|problem| format!("; {problem}")).collect::<String>()
         };

@@ -46,6 +46,7 @@ impl<T> Inbox<T> {
 struct Pipe {
     from: usize,
     to: usize,
+    is_control: bool,
     in_flight: RefCell<VecDeque<Option<Vec<u8>>>>,
     arrived: Inbox<Option<Slice>>,
     is_closed: Cell<bool>,
@@ -93,6 +94,8 @@ pub struct Wires {
     listeners: RefCell<BTreeMap<usize, Backlog>>,
     powered_off: RefCell<BTreeSet<usize>>,
     blocked: RefCell<BTreeSet<(usize, usize)>>,
+    /// Nodes whose control links carry nothing, while their replication links work.
+    stranded: RefCell<BTreeSet<usize>>,
     must_corrupt: Cell<bool>,
 }
 
@@ -119,7 +122,17 @@ impl Wires {
         self.blocked.borrow_mut().insert((from, to));
     }
 
+    pub fn strand(&self, node: usize) {
+        self.stranded.borrow_mut().insert(node);
+    }
+
+    fn is_blocked(&self, pipe: &Pipe) -> bool {
+        let is_stranded = [pipe.from, pipe.to].iter().any(|it| self.stranded.borrow().contains(it));
+        (pipe.is_control && is_stranded) || self.blocked.borrow().contains(&(pipe.from, pipe.to))
+    }
+
     pub fn heal(&self) {
+        self.stranded.borrow_mut().clear();
         self.blocked.borrow_mut().clear();
     }
 
@@ -131,8 +144,7 @@ impl Wires {
     pub fn deliver(&self, random: &mut Random) {
         self.pipes.borrow_mut().retain(|pipe| {
             let mut in_flight = pipe.in_flight.borrow_mut();
-            let is_blocked = || self.blocked.borrow().contains(&(pipe.from, pipe.to));
-            while !in_flight.is_empty() && !is_blocked() && random.chance(75) {
+            while !in_flight.is_empty() && !self.is_blocked(pipe) && random.chance(75) {
                 let Some(mut bytes) = in_flight.pop_front().flatten() else {
                     pipe.arrived.push(None);
                     return false;
@@ -170,7 +182,8 @@ impl Network for Interface {
             }
             let backlog = wires.listeners.borrow().get(&to).cloned();
             let backlog = backlog.ok_or(io::ErrorKind::ConnectionRefused)?;
-            let pipe = |from, to| Rc::new(Pipe { from, to, ..Pipe::default() });
+            let is_control = matches!(destination, Destination::Control);
+            let pipe = |from, to| Rc::new(Pipe { from, to, is_control, ..Pipe::default() });
             let (there, back) = (pipe(from, to), pipe(to, from));
             wires.pipes.borrow_mut().extend([there.clone(), back.clone()]);
             let accepted = SimLink { outgoing: back.clone(), incoming: there.clone() };

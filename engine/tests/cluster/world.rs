@@ -289,7 +289,7 @@ impl World {
         let count = self.machines.len();
         let (at, other) = (self.random.below(count), self.random.below(count));
         let (seed, node) = (self.random.bits(), at + 1);
-        match self.random.below(20) {
+        match self.random.below(22) {
             0..5 => {
                 let ending = self.random.pick(&[Ending::Kill, Ending::PowerCut]);
                 self.say(format_args!("{ending:?} of node {node}"));
@@ -322,6 +322,11 @@ impl World {
             12 => self.wipe(at, seed),
             13 => self.restart_gracefully(at),
             14 | 15 => self.administer(at),
+            // A leader is replaced without learning of it, and still reaches its followers.
+            16 | 17 => {
+                self.say(format_args!("node {node} loses its control links"));
+                self.wires.strand(at);
+            }
             _ => self.heal(),
         }
     }

@@ -38,12 +38,7 @@ pub(super) fn prepare(
     let member = config.member().map_err(|error| Error::new(Kind::Invalid, error.to_string()))?;
     let listener = sockets::bind_peers(config, &member.bind)?;
     if let Some(local) = local.as_mut().filter(|local| !local.is_member()) {
-        if member.seeds.len() > 1 || !cluster.is_controller || !cluster.is_broker {
-            let text = "a single node's log.dirs can only begin a cluster: give it both roles, and \
-                        list only this node as a voter; the other nodes join it afterwards";
-            return Err(Error::new(Kind::Invalid, text));
-        }
-        local.convert()?;
+        convert(local, member.seeds.len() <= 1 && cluster.is_controller && cluster.is_broker)?;
     }
     let (host, port) = &member.advertised;
     let address =
@@ -78,6 +73,15 @@ pub(super) fn prepare(
         health: health.clone(),
         published: published.clone(),
     }))
+}
+
+fn convert(local: &mut LocalMetadata, is_only_voter: bool) -> Result<()> {
+    if !is_only_voter {
+        let text = "a single node's log.dirs can only begin a cluster: give it both roles, and \
+                    list only this node as a voter; the other nodes join it afterwards";
+        return Err(Error::new(Kind::Invalid, text));
+    }
+    local.convert()
 }
 
 fn warn_if_alone(config: &BrokerConfig) -> Result<()> {

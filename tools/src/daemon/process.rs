@@ -12,6 +12,11 @@ use nix::{
     unistd::Pid,
 };
 
+/// Sends SIGTERM to a child that has not been reaped.
+pub fn terminate(child: &std::process::Child) {
+    let _may_have_ended = kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM);
+}
+
 /// A process that runs the same binary as this one.
 #[derive(Debug)]
 pub struct Process {

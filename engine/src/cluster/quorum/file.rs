@@ -69,8 +69,9 @@ impl<D: Disk> DiskQuorumFile<D> {
             match attempt().await {
                 Err(error) if Error::is_out_of_resources(&error) && !FlushFailed::is(&error) => {
                     if !std::mem::replace(&mut is_reported, true) {
-                        crate::notice!(error: "millrace: cannot write {}: {error}; this node gets \
-                                               no metadata until that is fixed", self.path.display());
+                        let path = self.path.display();
+                        crate::notice!(error: "millrace: cannot write {path}: {error}; this node \
+                                               gets no metadata until that is fixed");
                     }
                     Runtime::current().sleep(Duration::from_secs(1)).await;
                 }

@@ -115,7 +115,8 @@ impl<E: Env> Shard<E> {
         }
         self.raise_fault(id, FaultKind::Missing);
         let text = format!(
-            "{name} is not in log.dirs, so it is created empty and copied from its leader, if another replica has it"
+            "{name} is not in log.dirs, so it is created empty and copied from its leader, if \
+             another replica has it"
         );
         Err(Error::new(Kind::Retry, text))
     }
@@ -144,7 +145,8 @@ impl<E: Env> Shard<E> {
         let Some(replicator) = self.inner.replicator.get().filter(|_| is_served) else { return };
         if !replicator.faults.has(partition.id) {
             let name = self.name_of(partition.id);
-            crate::notice!(error: "millrace: {name} will be rebuilt if another replica is in sync: {error}");
+            crate::notice!(error: "millrace: {name} will be rebuilt if another replica is in \
+                                   sync: {error}");
         }
         self.raise_fault(partition.id, FaultKind::Damaged);
     }

@@ -41,6 +41,7 @@ impl<E: Env> Feed<E> {
         partition: &Rc<Partition<E>>,
         downstream: &Rc<Downstream<E>>,
     ) -> Rc<Self> {
+        assert!(next <= partition.log().offsets().log_end(), "a follower ahead must truncate");
         Rc::new(Self {
             session,
             follower,

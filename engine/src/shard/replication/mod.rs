@@ -56,7 +56,7 @@ pub struct Replication {
 pub struct History {
     /// What the logs may have lost.
     pub loss: Loss,
-    /// Whether the metadata has been this node's before, so that a topic which it lacks was deleted.
+    /// Whether this node has had this metadata before, so that a missing topic was deleted.
     pub is_known_to_cluster: bool,
 }
 

@@ -86,6 +86,7 @@ impl<E: Env> Shard<E> {
         if !is_current || is_blocked || self.is_stopping() {
             return;
         }
+        assert!(!partition.leads(), "only a follower's log is repaired (rule 4)");
         self.report_repair(&partition, kind);
         self.inner.partitions.borrow_mut().remove(&id);
         partition.retire();
@@ -142,11 +143,12 @@ impl<E: Env> Shard<E> {
             ),
             _ if from == end => {}
             _ if unclean_epoch > log.latest_epoch() => crate::notice!(
-                error: "millrace: {name} loses the offsets {from} to {last} of this replica, because \
-                        of an unclean election"
+                error: "millrace: {name} loses the offsets {from} to {last} of this replica, \
+                        because of an unclean election"
             ),
             RepairKind::Truncate(_) => crate::notice!(
-                info: "millrace: {name} drops the offsets {from} to {last}, which were never committed"
+                info: "millrace: {name} drops the offsets {from} to {last}, which were never \
+                       committed"
             ),
             RepairKind::Restart(_) => crate::notice!(
                 info: "millrace: {name} is too far behind, and is copied from its leader again"

@@ -20,6 +20,7 @@ use crate::{
     },
     log::AppendError,
     peer::replication::{Subscribe, ToFollower, ToLeader},
+    planted::{Bug, is_planted},
     replica,
     shard::{Shard, partition::Partition},
     types::{LeaderEpoch, Offset},
@@ -60,6 +61,7 @@ impl<E: Env> Subscription<E> {
         partition: &Rc<Partition<E>>,
         upstream: &Rc<Upstream<E>>,
     ) -> Rc<Self> {
+        assert!(partition.is_replicated(), "only a cluster member follows");
         let subscription = Rc::new(Self {
             session,
             leader,
@@ -138,6 +140,7 @@ impl<E: Env> Subscription<E> {
         }
         (self.phase.get() == Phase::Copying).then(|| self.adopt_start(shard, &partition))?;
         let report = (offsets.ack_end(), self.stored_start.get().unwrap_or(offsets.log_start()));
+        assert!(report.0 <= offsets.log_end(), "only the log is acknowledged");
         let is_news = self.reported.replace(Some(report)) != Some(report);
         is_news.then_some(ToLeader::Ack { session, ack_end: report.0.0, log_start: report.1.0 })
     }
@@ -168,6 +171,9 @@ impl<E: Env> Subscription<E> {
                     log.set_commit_limit(Offset(high_watermark));
                     self.leader_start.set(Offset(log_start));
                     self.adopt_start(shard, &partition);
+                }
+                if is_planted(Bug::FollowOldLeader) {
+                    self.wake();
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! ElectLeaders (key 43): preferred and unclean leader elections (KIP-183, KIP-460).
 //!
-//! In a cluster the controller elects. On a single node, each partition has one replica. That replica is the leader, or it failed to
-//! open and no other replica can be elected.
+//! In a cluster the controller elects. On a single node, each partition has one replica. That
+//! replica is the leader, or it failed to open and no other replica can be elected.
 
 use millrace_engine::{
     meta::{NO_LEADER, PartitionChange, PartitionState, Topic},
