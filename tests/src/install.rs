@@ -101,6 +101,25 @@ fn go_is_new_enough() -> bool {
     }
 }
 
+/// The jars of one version of Kafka's Java client; returns their directory.
+///
+/// # Errors
+/// The package managers'.
+pub fn java_client(kafka_version: &str) -> Outcome<PathBuf> {
+    let home = cache("clients")?.join(format!("java-{kafka_version}"));
+    let pom = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/java/pom.xml");
+    debian("javac", &["default-jdk-headless"])?;
+    once(&home, &fs::read_to_string(&pom)?, |home| {
+        debian("mvn", &["maven"])?;
+        run(Command::new("mvn")
+            .args(["-q", "-B", "dependency:copy-dependencies", "-f"])
+            .arg(&pom)
+            .arg(format!("-Dkafka.version={kafka_version}"))
+            .arg(format!("-DoutputDirectory={}", home.display())))
+    })?;
+    Ok(home)
+}
+
 /// Cargo: the one that started this program, if one did.
 #[must_use]
 pub fn cargo() -> Command {

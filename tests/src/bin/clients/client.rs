@@ -217,7 +217,7 @@ fn this_program(client: Client) -> Outcome<Command> {
 }
 
 fn java(places: &Places, version: &str) -> Outcome<Command> {
-    let jars = places.java(version)?;
+    let jars = millrace_tests::install::java_client(version)?;
     let mut command = Command::new("java");
     // One source file, compiled by the launcher: no build step and no class files to keep.
     command.args(["-Xmx512m", "-cp"]).arg(jars.join("*"));

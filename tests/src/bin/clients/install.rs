@@ -85,25 +85,6 @@ impl Places {
         run(Command::new(go).args(["build", "-o"]).arg(&program).arg(".").current_dir(sources))?;
         Ok(program)
     }
-
-    /// The jars of one version of the Java client; returns their directory.
-    ///
-    /// # Errors
-    /// The package managers'.
-    pub fn java(&self, kafka_version: &str) -> Outcome<PathBuf> {
-        let home = self.cache.join(format!("java-{kafka_version}"));
-        let pom = self.sources.join("java/pom.xml");
-        debian("javac", &["default-jdk-headless"])?;
-        install_once(&home, &[&pom], |home| {
-            debian("mvn", &["maven"])?;
-            run(Command::new("mvn")
-                .args(["-q", "-B", "dependency:copy-dependencies", "-f"])
-                .arg(&pom)
-                .arg(format!("-Dkafka.version={kafka_version}"))
-                .arg(format!("-DoutputDirectory={}", home.display())))
-        })?;
-        Ok(home)
-    }
 }
 
 /// As [`install::once`], for the contents of `locks`.

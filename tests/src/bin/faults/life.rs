@@ -18,19 +18,18 @@ use std::{
 use millrace_tests::{
     broker::{self, Broker, Options},
     install::Outcome,
+    power::{Cut, Disk, Medium},
     random::Random,
+    timeouts,
     wire::Connection,
 };
 
 use crate::{
     check,
     clients::{Producer, Reader, TOPIC},
-    disk::Disk,
-    medium::{Cut, Medium},
     other_programs,
     suite::{Bug, Space, Suite},
     tally::Tally,
-    timeouts,
 };
 
 const PARTITIONS: i32 = 4;

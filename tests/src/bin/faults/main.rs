@@ -6,15 +6,11 @@
 
 mod check;
 mod clients;
-mod device;
-mod disk;
 mod life;
-mod medium;
 mod other_programs;
 mod steps;
 mod suite;
 mod tally;
-mod timeouts;
 
 use std::{
     path::Path,
@@ -25,7 +21,7 @@ use std::{
 use check::Harm;
 use clap::{Parser, ValueEnum};
 use life::Plan;
-use millrace_tests::{broker, install::Outcome, kernel, port::free_port};
+use millrace_tests::{broker, install::Outcome, kernel, port::free_port, timeouts};
 use suite::{Bug, Suite};
 use tally::Tally;
 

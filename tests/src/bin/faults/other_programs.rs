@@ -4,9 +4,9 @@
 
 use std::{path::Path, process::Command};
 
-use millrace_tests::install::Outcome;
+use millrace_tests::{install::Outcome, power::run, timeouts};
 
-use crate::{clients::TOPIC, disk::run, timeouts};
+use crate::clients::TOPIC;
 
 /// Reflinks cannot cross file systems, so the copy lies in the data directory until the next start.
 const COPY: &str = "copy";

@@ -13,7 +13,7 @@
 //! Not in the model: half a sector, damage to what was flushed, reads that fail. Nor a torn write
 //! at the start of the disk: ext4 has one checksum there for the two sectors of its superblock.
 
-use millrace_tests::random::Random;
+use crate::random::Random;
 
 /// What a power cut does to writes that are not flushed.
 #[derive(Clone, Copy, Debug)]

@@ -17,7 +17,7 @@ use fuser::{
     Request, WriteFlags,
 };
 
-use crate::medium::{Medium, Refused};
+use super::medium::{Medium, Refused};
 
 /// The file, which a thread serves until this is dropped.
 pub struct Device {

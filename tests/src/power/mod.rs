@@ -1,8 +1,11 @@
-//! A real file system on a loop device on a [`Device`]. Knows no broker.
+//! A real file system on a loop device on a FUSE file. Knows no broker.
 //!
 //! Invariant: this process opens nothing on either. It serves the device, and would wait for itself
 //! beyond any signal if it died meanwhile. Failure behaviour: however it ends, a process of its own
 //! takes both mounts away, and the loop device goes with its mount.
+
+mod device;
+mod medium;
 
 use std::{
     os::unix::process::CommandExt,
@@ -11,13 +14,9 @@ use std::{
     sync::MutexGuard,
 };
 
-use millrace_tests::{install::Outcome, random::Random};
-
-use crate::{
-    device::Device,
-    medium::{Cut, Medium},
-    timeouts,
-};
+use self::device::Device;
+pub use self::medium::{Cut, Medium, Refused};
+use crate::{install::Outcome, random::Random, timeouts};
 
 /// `mkfs.xfs` refuses less than 300 MiB.
 const SIZE_BYTES: usize = 320 << 20;

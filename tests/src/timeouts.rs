@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_tests::{install::Outcome, speed};
+use crate::{install::Outcome, speed};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 

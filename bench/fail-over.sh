@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# Measures how long writes pause after kill -9 of a leader and during a rolling restart, on three
+# nodes of Millrace and of Apache Kafka, with 6 and with 1,000 partitions. Writes every round to
+# OUT/rounds.tsv and the medians to OUT/summary.tsv. Needs Java, Maven, and `millrace` and
+# `fail_over` of `cargo build --release --workspace` on the PATH.
+# KILLS (50) and KAFKA_KILLS (5) set the number of rounds.
+set -euo pipefail
+out=${1:?usage: fail-over.sh OUT}
+mkdir -p "$out"
+MILLRACE_BIN=$(command -v millrace)
+export MILLRACE_BIN
+
+for partitions in 6 1000; do
+  fail_over --partitions $partitions --kills "${KILLS:-50}"
+  fail_over --partitions $partitions --kills "${KAFKA_KILLS:-5}" --rolling-restarts 1 --kafka
+done | awk 'NR == 1 || $1 != "broker" { print; fflush() }' | tee "$out/rounds.tsv"
+
+{
+  printf 'broker\tpartitions\tsignal\tvictims\trounds\tmedian_ms\tworst_ms\tfailed_writes\n'
+  tail -n +2 "$out/rounds.tsv" | sort -n -k 7 | awk -v OFS='\t' '
+    function add(victims, key) {
+      key = $1 OFS $2 OFS $3 OFS victims
+      pause[key, ++rounds[key]] = $7
+      failed[key] += $9
+    }
+    { add("all"); if ($5 == "true") add("controller") }
+    END {
+      for (key in rounds) {
+        n = rounds[key]
+        median = (pause[key, int((n + 1) / 2)] + pause[key, int(n / 2) + 1]) / 2
+        print key, n, median, pause[key, n], failed[key]
+      }
+    }' | sort
+} | tee "$out/summary.tsv"

@@ -1,0 +1,104 @@
+//! A private network in which links between nodes can be cut.
+//!
+//! This process has a network namespace of its own, which holds the clients and routes between the
+//! namespaces of the nodes. No namespace has a name, so all of them end with their processes, and
+//! nothing here can reach or change the host's network.
+
+use std::{
+    fs,
+    process::{Child, Command, Stdio},
+};
+
+use millrace_tests::{install::Outcome, power::run, timeouts};
+
+/// The address of each node. The router is `.1` of the same subnet.
+pub const HOSTS: [&str; 3] = ["10.77.1.2", "10.77.2.2", "10.77.3.2"];
+
+/// The namespaces of the nodes.
+pub struct Network {
+    /// One process in each namespace. It ends when its input closes.
+    holders: Vec<Child>,
+    /// The rules that drop packets now.
+    rules: Vec<String>,
+}
+
+impl Network {
+    /// Connects a new namespace for each node to this process's namespace, which must be empty.
+    pub fn create() -> Outcome<Self> {
+        let own = namespace_of(std::process::id())?;
+        if fs::read_to_string("/proc/self/net/route")?.lines().count() > 1 {
+            return Err("this network namespace has routes, so it is not a new one".into());
+        }
+        shell(&[], "ip link set lo up; echo 1 > /proc/sys/net/ipv4/ip_forward")?;
+        let mut network = Self { holders: Vec::new(), rules: Vec::new() };
+        for (id, host) in (1..).zip(HOSTS) {
+            let mut holder = Command::new("unshare");
+            holder.args(["--net", "sh", "-c", "read -r _"]).stdin(Stdio::piped());
+            let holder = holder.spawn()?;
+            let pid = holder.id();
+            network.holders.push(holder);
+            timeouts::until("a namespace", || namespace_of(pid).is_ok_and(|it| it != own))?;
+            let outside = format!(
+                "ip link add name node{id} type veth peer name eth0 netns {pid}
+                 ip address add 10.77.{id}.1/24 dev node{id}
+                 ip link set node{id} up"
+            );
+            shell(&[], &outside)?;
+            let inside = format!(
+                "ip link set lo up
+                 ip address add {host}/24 dev eth0
+                 ip link set eth0 up
+                 ip route add default via 10.77.{id}.1"
+            );
+            shell(&network.launcher(id), &inside)?;
+        }
+        Ok(network)
+    }
+
+    /// The command that runs a program in the namespace of a node.
+    pub fn launcher(&self, node: i32) -> Vec<String> {
+        let pid = self.holders[index(node)].id();
+        vec!["nsenter".to_owned(), format!("--net=/proc/{pid}/ns/net")]
+    }
+
+    /// Silently drops the packets that node `from` sends to node `to`.
+    pub fn drop_packets(&mut self, from: i32, to: i32) -> Outcome<()> {
+        self.add_rule(format!("from {} to {}", HOSTS[index(from)], HOSTS[index(to)]))
+    }
+
+    /// Drops the packets that clients send to a node.
+    pub fn drop_client_packets(&mut self, to: i32) -> Outcome<()> {
+        self.add_rule(format!("iif lo to {}", HOSTS[index(to)]))
+    }
+
+    /// Lets all packets pass again.
+    pub fn heal(&mut self) -> Outcome<()> {
+        self.rules.drain(..).try_for_each(|it| shell(&[], &format!("ip rule del {it} blackhole")))
+    }
+
+    fn add_rule(&mut self, rule: String) -> Outcome<()> {
+        shell(&[], &format!("ip rule add {rule} blackhole"))?;
+        self.rules.push(rule);
+        Ok(())
+    }
+}
+
+impl Drop for Network {
+    fn drop(&mut self) {
+        for holder in &mut self.holders {
+            let _may_have_ended = holder.wait();
+        }
+    }
+}
+
+fn index(node: i32) -> usize {
+    usize::try_from(node - 1).expect("IDs start at 1")
+}
+
+fn namespace_of(pid: u32) -> std::io::Result<std::path::PathBuf> {
+    fs::read_link(format!("/proc/{pid}/ns/net"))
+}
+
+fn shell(launcher: &[String], script: &str) -> Outcome<()> {
+    run(Command::new("env").args(launcher).args(["sh", "-ec", script]))
+}

@@ -1,0 +1,81 @@
+//! What the nodes of a running cluster, Millrace's or Apache Kafka's, say about its health.
+
+use std::{thread, time::Duration};
+
+use millrace_net::client::{
+    admin::{Admin, NewTopic, Quorum},
+    cluster::PartitionInfo,
+    config::ClientConfig,
+};
+
+use crate::{install::Outcome, timeouts};
+
+/// An admin client that soon gives up on a node that does not respond.
+pub fn admin(bootstrap: &str) -> Outcome<Admin> {
+    let config = ClientConfig {
+        request_timeout_ms: 3000,
+        connection_setup_timeout_ms: 1000,
+        default_api_timeout_ms: 4000,
+        retry_backoff_ms: 20,
+        ..ClientConfig::new(bootstrap)
+    };
+    Ok(Admin::connect(config)?)
+}
+
+/// Creates a topic with a replica of each partition on three nodes.
+pub fn create_topic(bootstrap: &str, name: &str, partitions: i32) -> Outcome<()> {
+    let topic = NewTopic { partitions, replication_factor: 3, ..NewTopic::new(name) };
+    let mut admin = patiently(|| {
+        let mut admin = Admin::connect(ClientConfig::new(bootstrap))?;
+        let count = admin.describe_cluster()?.brokers.len();
+        if count == 3 { Ok(admin) } else { Err(format!("{count} brokers are up").into()) }
+    })?;
+    admin.create_topic(&topic, false)?;
+    Ok(())
+}
+
+/// The state of a cluster.
+#[derive(Debug)]
+pub struct View {
+    /// The metadata quorum, whose leader is the controller.
+    pub quorum: Quorum,
+    /// The partitions of the topic that was asked for.
+    pub partitions: Vec<PartitionInfo>,
+}
+
+impl View {
+    /// Waits until there is a controller and each partition of any topic has a leader.
+    pub fn with_leaders(bootstrap: &str, topic: &str) -> Outcome<Self> {
+        patiently(|| Self::ask(bootstrap, topic, 1))
+    }
+
+    /// Waits until each node reports three voters, and three in-sync replicas of each partition.
+    pub fn in_sync(bootstrap: &str, topic: &str) -> Outcome<Self> {
+        patiently(|| {
+            let views = bootstrap.split(',').map(|node| Self::ask(node, topic, 3));
+            views.collect::<Outcome<Vec<_>>>()?.pop().ok_or_else(|| "no nodes".into())
+        })
+    }
+
+    fn ask(bootstrap: &str, topic: &str, in_sync: usize) -> Outcome<Self> {
+        let mut admin = admin(bootstrap)?;
+        let mut topics = admin.metadata(None)?.topics;
+        for (name, topic) in &topics {
+            let mut partitions = topic.partitions.iter();
+            if let Some(it) = partitions.find(|it| it.leader < 0 || it.isr.len() < in_sync) {
+                return Err(format!("{bootstrap} reports for {name}: {it:?}").into());
+            }
+        }
+        let quorum = admin.describe_quorum()?;
+        if quorum.leader_id < 0 || quorum.voters.len() < in_sync {
+            return Err(format!("{bootstrap} reports {quorum:?}").into());
+        }
+        let partitions = topics.remove(topic).ok_or("the topic is missing")?.partitions;
+        Ok(Self { quorum, partitions })
+    }
+}
+
+/// Repeats `attempt` until it succeeds, slowly enough to leave the CPU to the nodes.
+pub fn patiently<T>(mut attempt: impl FnMut() -> Outcome<T>) -> Outcome<T> {
+    timeouts::retry(|| attempt().inspect_err(|_| thread::sleep(Duration::from_millis(100))))
+}
