@@ -1,7 +1,7 @@
 # Checks of Apache Kafka's own command line tools. Each begins with its name and runs alone, in a
 # shell of its own: `$T` is a topic's name that nobody else has, `$G` a group's, `$BROKER` the
-# address, `$D` an empty folder. `has PATTERN COMMAND...` wants a line like that of what is printed,
-# `lacks` wants none.
+# address, `$NODES` the number of nodes, `$D` an empty folder. `has PATTERN COMMAND...` wants a line
+# like that of what is printed, `lacks` wants none.
 
 ## topics-create
 has "^Created topic $T\.$" topics --create --topic $T --partitions 3 --replication-factor 1
@@ -18,7 +18,8 @@ topics --create --if-not-exists --topic $T
 has "invalid|illegal" topics --create --topic "a/b"
 
 ## topics-create-too-many-replicas-is-refused
-has "eplication factor: 3 larger than available brokers|Unable to replicate the partition 3" topics --create --topic $T --replication-factor 3
+many=$((NODES + 2))
+has "eplication factor: $many larger than available brokers|Unable to replicate the partition $many" topics --create --topic $T --replication-factor $many
 
 ## topics-create-zero-partitions-is-refused
 has "partitions" topics --create --topic $T --partitions 0
@@ -49,8 +50,8 @@ lacks "^__consumer_offsets$" topics --list --exclude-internal
 
 ## topics-describe
 topics --create --topic $T --partitions 2
-has "Topic: $T.*TopicId: .{22}.*PartitionCount: 2.*ReplicationFactor: 1" topics --describe --topic $T
-has "Topic: $T.*Partition: 1.*Leader: 1.*Replicas: 1.*Isr: 1" topics --describe --topic $T
+has "Topic: $T.*TopicId: .{22}.*PartitionCount: 2.*ReplicationFactor: $NODES" topics --describe --topic $T
+has "Topic: $T.*Partition: 1.*Leader: [1-$NODES].*Replicas: [1-$NODES,]{$((2 * NODES - 1))}.*Isr: [1-$NODES,]{$((2 * NODES - 1))}" topics --describe --topic $T
 
 ## topics-describe-by-id
 topics --create --topic $T
@@ -71,7 +72,7 @@ lacks "Partition" topics --describe --unavailable-partitions
 lacks "Partition" topics --describe --under-replicated-partitions
 
 ## topics-describe-under-min-isr
-topics --create --topic $T --config min.insync.replicas=2
+topics --create --topic $T --config min.insync.replicas=$((NODES + 1))
 has "$T" topics --describe --under-min-isr-partitions
 
 ## topics-add-partitions
@@ -331,8 +332,8 @@ has "127.0.0.1" cluster list-endpoints --bootstrap-server $BROKER
 has "Feature: metadata.version" features describe
 
 ## quorum-status
-has "LeaderId: +1" quorum describe --status
-has "^1 .*Leader" quorum describe --replication
+has "LeaderId: +[1-$NODES]" quorum describe --status
+has "^[1-$NODES] .*Leader" quorum describe --replication
 
 ## transactions-list-is-empty
 lacks "Ongoing" transactions list

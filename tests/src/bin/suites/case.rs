@@ -3,6 +3,7 @@
 use std::{
     fmt, fs, io,
     process::{Command, Stdio},
+    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -68,7 +69,7 @@ impl Case {
     pub fn judge(
         &mut self,
         tries: usize,
-        transcript: &mut Transcript,
+        transcript: &Mutex<Transcript>,
     ) -> io::Result<(Verdict, String)> {
         let majority = tries / 2 + 1;
         let (mut passed, mut failed) = (0, 0);
@@ -76,6 +77,7 @@ impl Case {
             let begun = Instant::now();
             let (verdict, said) = self.attempt();
             let (name, seconds) = (&self.name, begun.elapsed().as_secs_f64());
+            let mut transcript = transcript.lock().unwrap_or_else(PoisonError::into_inner);
             transcript.add(&format!("{name}: {verdict}, {seconds:.1} s"), &self.command, &said)?;
             match verdict {
                 Verdict::Skipped => return Ok((verdict, said)),
@@ -120,14 +122,14 @@ mod tests {
 
     fn judge(script: &str, limit_ms: u64, tries: usize) -> (Verdict, String) {
         let folder = tempfile::tempdir().expect("a folder");
-        let mut transcript = Transcript::begin(folder.path().join("said")).expect("writable");
+        let transcript = Transcript::begin(folder.path().join("said")).expect("writable");
         let mut command = Command::new("sh");
         command.args(["-c", script]);
         let limit = Duration::from_millis(limit_ms);
         let read =
             |said: &str| if said.contains("SKIP") { Verdict::Skipped } else { Verdict::Passed };
         let mut case = Case { name: "t".into(), command, limit, read };
-        case.judge(tries, &mut transcript).expect("writable")
+        case.judge(tries, &Mutex::new(transcript)).expect("writable")
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::{
 
 use millrace_tests::install::Outcome;
 
-use crate::{case::Case, go_module::Module, terms::Terms};
+use crate::{brokers::Nodes, case::Case, go_module::Module, terms::Terms};
 
 /// What its own continuous integration gives a broker.
 pub const TERMS: Terms = Terms {
@@ -43,8 +43,8 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// They cannot be listed.
-pub fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+pub fn cases(home: &Path, bootstrap: &str, nodes: Nodes) -> Outcome<Vec<Case>> {
     let environment =
-        [("KGO_SEEDS", bootstrap), ("KGO_TEST_RF", "1"), ("KGO_TEST_RECORDS", RECORDS)];
+        [("KGO_SEEDS", bootstrap), ("KGO_TEST_RF", nodes.count()), ("KGO_TEST_RECORDS", RECORDS)];
     MODULE.cases(home, Duration::from_secs(240), &environment)
 }

@@ -10,6 +10,7 @@ use std::{
 use millrace_tests::{install::Outcome, kafka::Installation};
 
 use crate::{
+    brokers::Nodes,
     case::{Case, Verdict},
     score,
     terms::Terms,
@@ -36,7 +37,7 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// The checks cannot be read.
-pub fn cases(lib: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+pub fn cases(lib: &Path, bootstrap: &str, nodes: Nodes) -> Outcome<Vec<Case>> {
     let folder = score::folder();
     let functions = folder.join("kafka-tools-functions.sh").display().to_string();
     let script = fs::read_to_string(folder.join("kafka-tools.sh"))?;
@@ -44,7 +45,7 @@ pub fn cases(lib: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
     let case = |(name, commands): (&str, &str)| {
         let mut command = Command::new("bash");
         command.args(["-c", &format!("source {functions}\nset -e\n{commands}")]);
-        command.env("KAFKA_LIB", lib).env("BROKER", bootstrap);
+        command.env("KAFKA_LIB", lib).env("BROKER", bootstrap).env("NODES", nodes.count());
         Case { name: name.to_owned(), command, limit: LIMIT, read: |_| Verdict::Passed }
     };
     Ok(checks.map(case).collect())

@@ -16,7 +16,7 @@ use millrace_tests::{
 use crate::{
     case::{Case, Verdict},
     crate_tests,
-    terms::{LeftOut, Terms},
+    terms::{LeftOut, SEVERAL_BROKERS, Terms},
 };
 
 /// What the authors' own clusters are given (`tests/cluster_testing.py`, `tests/README.md`).
@@ -36,12 +36,9 @@ pub const TERMS: Terms = Terms {
             ],
             reason: "an authorizer",
         },
+        LeftOut { tests: &["0101_fetch_from_follower"], reason: SEVERAL_BROKERS },
         LeftOut {
-            tests: &["0101_fetch_from_follower", "0103_transactions"],
-            reason: "several brokers",
-        },
-        LeftOut {
-            tests: &["0098_consumer_txn"],
+            tests: &["0098_consumer_txn", "0103_transactions"],
             reason: "transactions, which Millrace does not have yet",
         },
     ],
@@ -56,7 +53,7 @@ pub const NO_AUTO_CREATE_TERMS: Terms = Terms {
     settings: &[("num.partitions", "4"), ("auto.create.topics.enable", "false")],
     left_out: &[LeftOut {
         tests: &["0107_topic_recreate", "0111_delay_create_topics"],
-        reason: "several brokers",
+        reason: SEVERAL_BROKERS,
     }],
     ..Terms::PLAIN
 };

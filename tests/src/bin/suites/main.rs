@@ -4,6 +4,7 @@
 //! Kafka. Each run writes what it found into `tests/compatibility/`, and `docs/compatibility.md`
 //! out of that. See `tests/compatibility/README.md`.
 
+mod brokers;
 mod case;
 mod crate_tests;
 mod franz_go;
@@ -21,14 +22,19 @@ mod score;
 mod suite;
 mod terms;
 
-use std::process::ExitCode;
+use std::{
+    num::NonZeroUsize,
+    process::ExitCode,
+    sync::{Mutex, mpsc},
+    thread,
+};
 
+use brokers::{Brokers, Nodes};
 use case::{Case, Verdict};
 use clap::{Parser, ValueEnum};
 use millrace_tests::{
     install::{self, Outcome},
     kafka,
-    server::Server,
     transcript::{Transcript, tail},
 };
 use score::Score;
@@ -42,6 +48,15 @@ struct Options {
     /// The broker that is put to the test
     #[arg(long, default_value = "millrace")]
     against: Make,
+    /// How many nodes the broker has
+    #[arg(long, default_value = "1")]
+    nodes: Nodes,
+    /// Only tests with this recorded result for Millrace
+    #[arg(long)]
+    only: Option<Recorded>,
+    /// How many tests run at a time; they share the brokers and may disturb each other
+    #[arg(long, default_value = "1")]
+    jobs: NonZeroUsize,
     /// Only tests with this in their name (repeat)
     #[arg(long, value_name = "PART")]
     test: Vec<String>,
@@ -54,6 +69,15 @@ struct Options {
     /// Install the suites and end
     #[arg(long)]
     install_only: bool,
+}
+
+/// What the file of results says about a test on Millrace.
+#[derive(Clone, Copy, ValueEnum)]
+enum Recorded {
+    /// It failed or skipped itself.
+    NotPassed,
+    /// It has no result yet.
+    NotRun,
 }
 
 /// Whose broker it is.
@@ -94,54 +118,83 @@ fn main() -> ExitCode {
 
 /// Runs one suite; whether each of its tests did as was expected.
 fn run(suite: Suite, options: &Options) -> Outcome<bool> {
-    let home = suite.install()?;
+    let (name, make, nodes) = (suite.name(), options.against, options.nodes);
+    let home = suite.install(nodes)?;
     if options.install_only {
         return Ok(true);
     }
-    let make = options.against;
-    let mut server = suite.terms().broker(make == Make::Kafka)?;
-    let bootstrap = server.bootstrap();
-    let _proxy = suite.proxy(&bootstrap)?;
-    let mut cases = suite.cases(&home, &bootstrap, make.kafka_version())?;
-    if options.test.is_empty() {
-        Score::update(suite.name(), |score| score.keep_only(&cases))?;
-    }
-    cases.retain(|case| {
-        options.test.is_empty() || options.test.iter().any(|part| case.name.contains(part))
-    });
-    let said = install::cache("said")?.join(format!("{}-{make:?}.txt", suite.name()));
-    let mut transcript = Transcript::begin(said)?;
-    let mut is_as_expected = true;
-    for mut case in cases {
-        let verdict = judge(&mut case, &mut server, options, &mut transcript)?;
-        let remark = Score::update(suite.name(), |score| score.note(make, &case.name, verdict))?;
-        println!("{:18} {:60} {verdict:8} {}", suite.name(), case.name, remark.unwrap_or(""));
-        if remark.is_some() {
-            println!("    {:?}", case.command);
+    let mut brokers = Brokers::start(suite.terms(), make, nodes)?;
+    let _proxy = suite.proxy(&brokers.addresses())?;
+    let cases = suite.cases(&home, &brokers.bootstrap(), make.kafka_version(), nodes)?;
+    let mut cases = choose(suite, cases, options)?.into_iter();
+    let said = install::cache("said")?.join(format!("{name}-{make:?}-{}.txt", nodes.count()));
+    let transcript = &Mutex::new(Transcript::begin(said.clone())?);
+    let (sender, results) = mpsc::channel();
+    let is_as_expected = thread::scope(|scope| -> Outcome<bool> {
+        let (mut running, mut is_as_expected) = (0, true);
+        loop {
+            for mut case in cases.by_ref().take(options.jobs.get() - running) {
+                let sender = sender.clone();
+                scope
+                    .spawn(move || sender.send((case.judge(options.tries, transcript), case)).ok());
+                running += 1;
+            }
+            if running == 0 {
+                return Ok(is_as_expected);
+            }
+            let (result, case) = results.recv()?;
+            running -= 1;
+            is_as_expected &= record(suite, &case, result?, &mut brokers, options)?;
         }
-        is_as_expected &= remark.is_none();
-    }
-    let summary = Score::read(suite.name())?.summary();
-    println!("{summary}; all that was said: {}", transcript.path().display());
+    })?;
+    println!("{}; all that was said: {}", Score::read(name, nodes)?.summary(), said.display());
     page::write()?;
     Ok(is_as_expected)
 }
 
-/// Tries one test; a broker that did not outlive it has failed it, and is started again.
-fn judge(
-    case: &mut Case,
-    server: &mut Server,
+/// The tests to run. A test with an accepted reason to fail on one node does not run on three.
+fn choose(suite: Suite, mut cases: Vec<Case>, options: &Options) -> Outcome<Vec<Case>> {
+    if options.nodes == Nodes::Three {
+        let single = Score::read(suite.name(), Nodes::One)?;
+        cases.retain(|case| single.lines.get(&case.name).is_none_or(|it| it.reason.is_empty()));
+    }
+    Score::update(suite.name(), options.nodes, |score| score.keep_only(&cases))?;
+    let score = Score::read(suite.name(), options.nodes)?;
+    cases.retain(|case| {
+        let verdict = score.lines.get(&case.name).and_then(|line| line.millrace);
+        match options.only {
+            Some(Recorded::NotPassed) => verdict.is_some_and(|it| it != Verdict::Passed),
+            Some(Recorded::NotRun) => verdict.is_none(),
+            None => true,
+        }
+    });
+    cases.retain(|case| {
+        options.test.is_empty() || options.test.iter().any(|part| case.name.contains(part))
+    });
+    Ok(cases)
+}
+
+/// Records and prints a test's verdict, and returns whether it was expected. If a broker has
+/// exited, the test fails and the broker is restarted.
+fn record(
+    suite: Suite,
+    case: &Case,
+    (mut verdict, said): (Verdict, String),
+    brokers: &mut Brokers,
     options: &Options,
-    transcript: &mut Transcript,
-) -> Outcome<Verdict> {
-    let (verdict, said) = case.judge(options.tries, transcript)?;
+) -> Outcome<bool> {
     if options.verbose && verdict == Verdict::Failed {
         println!("{}", tail(&said));
     }
-    if server.is_running() {
-        return Ok(verdict);
+    for log in brokers.restart_exited()? {
+        println!("a broker has exited:\n{log}");
+        verdict = Verdict::Failed;
     }
-    println!("the broker has ended:\n{}", tail(&server.log()));
-    server.restart();
-    Ok(Verdict::Failed)
+    let note = |score: &mut Score| score.note(options.against, &case.name, verdict);
+    let remark = Score::update(suite.name(), options.nodes, note)?;
+    println!("{:18} {:60} {verdict:8} {}", suite.name(), case.name, remark.unwrap_or(""));
+    if remark.is_some() {
+        println!("    {:?}", case.command);
+    }
+    Ok(remark.is_none())
 }

@@ -13,6 +13,7 @@ use millrace_net::wire::{API_TABLE, Api};
 use millrace_tests::{install::Outcome, kafka};
 
 use crate::{
+    brokers::Nodes,
     case::Verdict,
     score::{Line, Score},
     suite::Suite,
@@ -34,6 +35,14 @@ const SCORES: &str = "
 Each client's own test suite runs against one node of each broker, with the same settings
 ([how to run them](../tests/compatibility/README.md)). A `differential` test is one request. It
 passes if Millrace's response equals Kafka's in every field, message texts included.
+";
+
+const THREE_NODES: &str = "
+## Test suite scores on three nodes
+
+The same suites run against a cluster of three nodes, with a default replication factor of 3. Tests
+that need several brokers are added. Tests that only Kafka passes on one node are left out. Kafka
+needs to run only the tests that Millrace does not pass, so its counts are not a full score.
 ";
 
 /// The results of `--bin differential`, which are shown beside those of the suites.
@@ -73,14 +82,16 @@ fn path() -> PathBuf {
 
 fn current_page() -> Outcome<String> {
     let suites = Suite::value_variants().iter().map(|suite| suite.name());
-    let scores: Result<Vec<Score>, _> = suites.chain([DIFFERENTIAL]).map(Score::read).collect();
+    let scores: Result<Vec<Score>, _> =
+        suites.clone().chain([DIFFERENTIAL]).map(|it| Score::read(it, Nodes::One)).collect();
     let mut scores = scores?;
     scores.retain(|score| !score.lines.is_empty());
+    let clusters: Result<Vec<Score>, _> = suites.map(|it| Score::read(it, Nodes::Three)).collect();
     let page = fs::read_to_string(path())?;
     let Some((by_hand, _)) = page.split_once(MARKER) else {
         return Err(format!("{} lacks the line {MARKER}", path().display()).into());
     };
-    Ok([by_hand, MARKER, &text(&scores)].concat())
+    Ok([by_hand, MARKER, &text(&scores), &three_nodes(&clusters?)].concat())
 }
 
 fn text(scores: &[Score]) -> String {
@@ -103,10 +114,30 @@ fn text(scores: &[Score]) -> String {
         &failure_table(&failures),
         "\n### Client tests that only Millrace passes\n",
         &table(["Suite", "Test"], more),
-        "\n### Client tests that run against neither broker\n",
+        "\n### Client tests that run against neither broker on one node\n",
         &table(["Suite", "Tests", "They need"], left_out(scores).into_iter()),
         "\n## Differences in responses\n",
         &response_differences(&requests),
+    ]
+    .concat()
+}
+
+fn three_nodes(scores: &[Score]) -> String {
+    let totals = scores.iter().map(|score| {
+        let ([kafka, millrace, all], [kafka_run, millrace_run]) = (score.passed(), score.run());
+        let of = |passed, run| match run {
+            0 => "not run".to_owned(),
+            _ => format!("{passed} of {run} run"),
+        };
+        let all = if all == 0 { String::new() } else { all.to_string() };
+        [score.suite.to_owned(), all, of(millrace, millrace_run), of(kafka, kafka_run)]
+    });
+    let failures: Vec<_> = differences(scores, |line| [line.kafka, line.millrace]).collect();
+    [
+        THREE_NODES,
+        &table(["Suite", "Tests", "Millrace passes", "Kafka passes"], totals),
+        "\n### Client tests that only Kafka passes on three nodes\n",
+        &failure_table(&failures),
     ]
     .concat()
 }
@@ -204,7 +235,7 @@ mod tests {
 
     #[test]
     fn each_difference_is_told_with_its_reason() {
-        let mut score = Score::new(Suite::Rskafka.name());
+        let mut score = Score::new(Suite::Rskafka.name(), Nodes::One);
         let mut add = |test: &str, kafka, millrace, reason: &str| {
             let reason = reason.to_owned();
             score.lines.insert(test.to_owned(), Line { kafka, millrace, reason });
@@ -225,7 +256,7 @@ mod tests {
 
     #[test]
     fn responses_are_grouped_by_reason_and_text_differences_are_counted() {
-        let mut score = Score::new(DIFFERENTIAL);
+        let mut score = Score::new(DIFFERENTIAL, Nodes::One);
         for (test, reason) in [
             ("fetch/a", "Text only: wording"),
             ("fetch/b", "Other code; Text only: wording"),

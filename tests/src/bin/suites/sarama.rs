@@ -15,9 +15,10 @@ use millrace_tests::{
 };
 
 use crate::{
+    brokers::Nodes,
     case::Case,
     go_module::{self, Module},
-    terms::{LeftOut, Terms},
+    terms::{LeftOut, SEVERAL_BROKERS, Terms},
 };
 
 /// What the authors' compose file gives each broker. Clients reach this one by way of the proxy.
@@ -31,7 +32,7 @@ pub const TERMS: Terms = Terms {
                 "TestFuncAdminAlterPartitionReassignments",
                 "TestFuncAdminDescribeLogDirs",
             ],
-            reason: "several brokers",
+            reason: SEVERAL_BROKERS,
         },
         LeftOut {
             tests: &[
@@ -63,6 +64,9 @@ const MODULE: Module = Module {
     tags: "functional",
 };
 
+/// The same tests with the replication factor that the authors wrote.
+const REPLICATED_MODULE: Module = Module { name: "sarama-replicated", ..MODULE };
+
 const PROXY_MODULE: &str = "github.com/Shopify/toxiproxy/v2@v2.12.0";
 
 /// Where the tests look for the proxy's own interface, and for five brokers from this port on.
@@ -75,7 +79,7 @@ const START_LIMIT: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// The package managers' and the compiler's.
-pub fn install() -> Outcome<PathBuf> {
+pub fn install(nodes: Nodes) -> Outcome<PathBuf> {
     let home = install::cache("suites")?.join("toxiproxy");
     let go = install::go()?;
     install::once(&home, PROXY_MODULE, |home| {
@@ -84,6 +88,9 @@ pub fn install() -> Outcome<PathBuf> {
         build.args(["build", "-mod=mod", "-o"]).arg(home.join("toxiproxy")).arg("./cmd/server");
         run(build.current_dir(source))
     })?;
+    if nodes == Nodes::Three {
+        return REPLICATED_MODULE.install(|_| Ok(()));
+    }
     MODULE.install(|source| {
         // Three replicas of each topic are more than one broker can have.
         let file = source.join("functional_test.go");
@@ -124,14 +131,14 @@ fn functions(source: &str) -> impl Iterator<Item = &str> {
 pub struct Proxy(Child);
 
 impl Proxy {
-    /// Starts it before the broker at `bootstrap`, which takes the part of all five.
+    /// Starts it in front of the brokers at `addresses`, which stand in for all five.
     ///
     /// # Errors
     /// It does not start.
-    pub fn start(bootstrap: &str) -> Outcome<Self> {
+    pub fn start(addresses: &[String]) -> Outcome<Self> {
         let home = install::cache("suites/toxiproxy")?;
         let configuration = home.join("proxies.json");
-        fs::write(&configuration, proxies(bootstrap))?;
+        fs::write(&configuration, proxies(addresses))?;
         let (host, port) = PROXY_ADDRESS.split_once(':').ok_or("an address has a port")?;
         let mut command = Command::new(home.join("toxiproxy"));
         command.args(["-host", host, "-port", port, "-config"]).arg(configuration);
@@ -157,15 +164,16 @@ impl Drop for Proxy {
     }
 }
 
-/// The proxy's configuration: each of the five names that the tests use leads to the one broker.
-fn proxies(bootstrap: &str) -> String {
-    let proxy = |number: u16| {
+/// The proxy's configuration: the five names that the tests use lead to the brokers in turn.
+fn proxies(addresses: &[String]) -> String {
+    let proxy = |(number, address): (u16, &String)| {
         let port = FIRST_PROXY - 1 + number;
-        format!(
-            r#"{{"name":"kafka{number}","listen":"127.0.0.1:{port}","upstream":"{bootstrap}"}}"#
-        )
+        format!(r#"{{"name":"kafka{number}","listen":"127.0.0.1:{port}","upstream":"{address}"}}"#)
     };
-    format!("[{}]\n", (1..=5).map(proxy).collect::<Vec<_>>().join(","))
+    format!(
+        "[{}]\n",
+        (1..=5).zip(addresses.iter().cycle()).map(proxy).collect::<Vec<_>>().join(",")
+    )
 }
 
 #[cfg(test)]
@@ -182,7 +190,7 @@ mod tests {
 
     #[test]
     fn each_broker_of_the_tests_is_the_one_there_is() {
-        let text = proxies("127.0.0.1:9092");
+        let text = proxies(&["127.0.0.1:9092".to_owned()]);
         assert_eq!(text.matches(r#""upstream":"127.0.0.1:9092""#).count(), 5);
         assert!(text.starts_with(r#"[{"name":"kafka1","listen":"127.0.0.1:29091","#), "{text}");
     }

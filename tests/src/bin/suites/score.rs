@@ -12,6 +12,7 @@ use millrace_tests::install::Outcome;
 
 use crate::{
     Make,
+    brokers::Nodes,
     case::{Case, Verdict},
 };
 
@@ -46,6 +47,8 @@ impl Line {
 pub struct Score {
     /// Whose it is: the suite's name.
     pub suite: &'static str,
+    /// How many nodes the tests ran against.
+    pub nodes: Nodes,
     /// By the name of the test.
     pub lines: BTreeMap<String, Line>,
 }
@@ -58,24 +61,26 @@ pub fn folder() -> PathBuf {
 impl Score {
     /// One without a line.
     #[must_use]
-    pub fn new(suite: &'static str) -> Self {
-        Self { suite, lines: BTreeMap::new() }
+    pub fn new(suite: &'static str, nodes: Nodes) -> Self {
+        Self { suite, nodes, lines: BTreeMap::new() }
     }
 
     /// Reads what earlier runs of the suite of that name have found.
     ///
     /// # Errors
     /// The file cannot be read, or has a line that is not one of ours.
-    pub fn read(suite: &'static str) -> Outcome<Self> {
-        let text = match fs::read_to_string(path(suite)) {
+    pub fn read(suite: &'static str, nodes: Nodes) -> Outcome<Self> {
+        let text = match fs::read_to_string(path(suite, nodes)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             read => read?,
         };
-        let mut score = Self::new(suite);
+        let mut score = Self::new(suite, nodes);
         for line in text.lines().skip(1) {
             let fields: Vec<&str> = line.split('\t').collect();
             let [name, kafka, millrace, reason] = fields[..] else {
-                return Err(format!("{}: not four fields: {line}", path(suite).display()).into());
+                return Err(
+                    format!("{}: not four fields: {line}", path(suite, nodes).display()).into()
+                );
             };
             let [kafka, millrace] = [kafka, millrace].map(Verdict::from_word);
             let line = Line { kafka, millrace, reason: reason.to_owned() };
@@ -89,10 +94,14 @@ impl Score {
     ///
     /// # Errors
     /// As for [`Self::read`] and [`Self::write`].
-    pub fn update<T>(suite: &'static str, change: impl FnOnce(&mut Self) -> T) -> Outcome<T> {
+    pub fn update<T>(
+        suite: &'static str,
+        nodes: Nodes,
+        change: impl FnOnce(&mut Self) -> T,
+    ) -> Outcome<T> {
         let folder = File::open(folder())?;
         folder.lock()?;
-        let mut score = Self::read(suite)?;
+        let mut score = Self::read(suite, nodes)?;
         let result = change(&mut score);
         score.write()?;
         Ok(result)
@@ -113,9 +122,12 @@ impl Score {
         }
     }
 
-    /// Forgets all tests but these, which are all that the suite has now.
+    /// Keeps a line for each of these tests, which are all that the suite has now, and no other.
     pub fn keep_only(&mut self, tests: &[Case]) {
         self.lines.retain(|name, _| tests.iter().any(|test| test.name == *name));
+        for test in tests {
+            self.lines.entry(test.name.clone()).or_default();
+        }
     }
 
     /// Writes all lines.
@@ -129,7 +141,7 @@ impl Score {
                 [line.kafka, line.millrace].map(|it| it.map_or("", Verdict::word));
             text.push_str(&format!("{name}\t{kafka}\t{millrace}\t{}\n", line.reason));
         }
-        Ok(fs::write(path(self.suite), text)?)
+        Ok(fs::write(path(self.suite, self.nodes), text)?)
     }
 
     /// How many tests Apache Kafka and ours passed, and of how many.
@@ -141,17 +153,30 @@ impl Score {
         [passed(|line| line.kafka), passed(|line| line.millrace), self.lines.len()]
     }
 
+    /// How many tests Apache Kafka and ours have a verdict for.
+    #[must_use]
+    pub fn run(&self) -> [usize; 2] {
+        let lines = || self.lines.values();
+        [lines().filter_map(|it| it.kafka).count(), lines().filter_map(|it| it.millrace).count()]
+    }
+
     /// The same as a line for people.
     #[must_use]
     pub fn summary(&self) -> String {
         let [kafka, millrace, all] = self.passed();
-        let name = self.suite;
-        format!("{name}: of {all} tests Apache Kafka passes {kafka}, Millrace {millrace}")
+        let ([kafka_run, millrace_run], name) = (self.run(), self.suite);
+        format!(
+            "{name}: {all} tests; Apache Kafka passes {kafka} of {kafka_run} run, \
+             Millrace {millrace} of {millrace_run}"
+        )
     }
 }
 
-fn path(suite: &str) -> PathBuf {
-    folder().join(suite).with_extension("tsv")
+fn path(suite: &str, nodes: Nodes) -> PathBuf {
+    folder().join(suite).with_extension(match nodes {
+        Nodes::One => "tsv",
+        Nodes::Three => "three-nodes.tsv",
+    })
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use clap::ValueEnum;
 use millrace_tests::install::Outcome;
 
 use crate::{
-    case::Case, franz_go, kafka_go, kafka_python, kafka_tools, librdkafka, node_rdkafka,
-    rdkafka_crate, rskafka, sarama, terms::Terms,
+    brokers::Nodes, case::Case, franz_go, kafka_go, kafka_python, kafka_tools, librdkafka,
+    node_rdkafka, rdkafka_crate, rskafka, sarama, terms::Terms,
 };
 
 /// Somebody else's suite.
@@ -77,14 +77,14 @@ impl Suite {
     ///
     /// # Errors
     /// The package managers' and compilers'.
-    pub fn install(self) -> Outcome<PathBuf> {
+    pub fn install(self, nodes: Nodes) -> Outcome<PathBuf> {
         match self {
             Self::Librdkafka | Self::LibrdkafkaConsumer | Self::LibrdkafkaNoauto => {
                 librdkafka::install()
             }
             Self::FranzGo => franz_go::install(),
             Self::KafkaGo => kafka_go::install(),
-            Self::Sarama => sarama::install(),
+            Self::Sarama => sarama::install(nodes),
             Self::Rdkafka => rdkafka_crate::install(),
             Self::Rskafka => rskafka::install(),
             Self::KafkaPython => kafka_python::install(),
@@ -93,13 +93,13 @@ impl Suite {
         }
     }
 
-    /// What it needs beside the broker at `bootstrap` while its tests run.
+    /// What it needs beside the brokers at `addresses` while its tests run.
     ///
     /// # Errors
     /// It does not start.
-    pub fn proxy(self, bootstrap: &str) -> Outcome<Option<sarama::Proxy>> {
+    pub fn proxy(self, addresses: &[String]) -> Outcome<Option<sarama::Proxy>> {
         match self {
-            Self::Sarama => sarama::Proxy::start(bootstrap).map(Some),
+            Self::Sarama => sarama::Proxy::start(addresses).map(Some),
             _ => Ok(None),
         }
     }
@@ -109,21 +109,27 @@ impl Suite {
     ///
     /// # Errors
     /// The suite does not say which there are, or has none.
-    pub fn cases(self, home: &Path, bootstrap: &str, kafka_version: &str) -> Outcome<Vec<Case>> {
+    pub fn cases(
+        self,
+        home: &Path,
+        bootstrap: &str,
+        kafka_version: &str,
+        nodes: Nodes,
+    ) -> Outcome<Vec<Case>> {
         let mut cases = match self {
             Self::Librdkafka => librdkafka::cases(home, bootstrap, "classic"),
             Self::LibrdkafkaConsumer => librdkafka::cases(home, bootstrap, "consumer"),
             Self::LibrdkafkaNoauto => librdkafka::no_auto_create_cases(home, bootstrap),
-            Self::FranzGo => franz_go::cases(home, bootstrap),
+            Self::FranzGo => franz_go::cases(home, bootstrap, nodes),
             Self::KafkaGo => kafka_go::cases(home),
             Self::Sarama => sarama::cases(home),
             Self::Rdkafka => rdkafka_crate::cases(home, bootstrap),
             Self::Rskafka => rskafka::cases(home, bootstrap),
             Self::KafkaPython => kafka_python::cases(home, bootstrap, kafka_version),
             Self::NodeRdkafka => node_rdkafka::cases(home, bootstrap),
-            Self::KafkaTools => kafka_tools::cases(home, bootstrap),
+            Self::KafkaTools => kafka_tools::cases(home, bootstrap, nodes),
         }?;
-        cases.retain(|case| self.terms().include(&case.name));
+        cases.retain(|case| self.terms().include(&case.name, nodes));
         if cases.is_empty() { Err("it lists no tests".into()) } else { Ok(cases) }
     }
 }

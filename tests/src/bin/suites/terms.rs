@@ -1,11 +1,12 @@
 //! What a suite takes for granted: of the broker, the same for every make, and of the world around
 //! it, which decides what is run at all.
 
-use millrace_net::client::{
-    admin::{Admin, NewTopic},
-    config::ClientConfig,
-};
-use millrace_tests::{install::Outcome, pattern::matches, port::free_port, server::Server};
+use millrace_tests::{pattern::matches, port::free_port, server::Server};
+
+use crate::brokers::Nodes;
+
+/// The reason for leaving out tests that do run on three nodes.
+pub const SEVERAL_BROKERS: &str = "several brokers";
 
 /// One suite's terms.
 pub struct Terms {
@@ -34,27 +35,28 @@ impl Terms {
     pub const PLAIN: Self =
         Self { port: None, advertised_port: None, settings: &[], topics: &[], left_out: &[] };
 
-    /// A fresh broker on these terms.
-    ///
-    /// # Errors
-    /// A topic cannot be made.
-    pub fn broker(&self, is_kafka: bool) -> Outcome<Server> {
+    /// A fresh single node with these ports and settings.
+    #[must_use]
+    pub fn broker(&self, is_kafka: bool) -> Server {
         let port = self.port.unwrap_or_else(free_port);
         // Always named, as it is to Apache Kafka: a test may read it among the settings.
-        let is_set = self.settings.iter().any(|(name, _)| *name == "advertised.listeners");
+        let is_set = self.setting("advertised.listeners").is_some();
         let advertised_port = (!is_set).then(|| self.advertised_port.unwrap_or(port));
-        let server = Server::start_one(is_kafka, Some(port), advertised_port, self.settings);
-        for name in self.topics {
-            let mut admin = Admin::connect(ClientConfig::new(server.bootstrap()))?;
-            admin.create_topic(&NewTopic { partitions: 1, ..NewTopic::new(*name) }, false)?;
-        }
-        Ok(server)
+        Server::start_one(is_kafka, Some(port), advertised_port, self.settings)
     }
 
-    /// Whether the test is run at all.
+    /// The value of a broker setting, if the suite has one.
     #[must_use]
-    pub fn include(&self, test: &str) -> bool {
-        !self.left_out.iter().flat_map(|it| it.tests).any(|pattern| matches(pattern, test))
+    pub fn setting(&self, name: &str) -> Option<&'static str> {
+        self.settings.iter().find(|(given, _)| *given == name).map(|(_, value)| *value)
+    }
+
+    /// Whether the test is run on this number of nodes.
+    #[must_use]
+    pub fn include(&self, test: &str, nodes: Nodes) -> bool {
+        let applies = |it: &&LeftOut| nodes == Nodes::One || it.reason != SEVERAL_BROKERS;
+        let mut patterns = self.left_out.iter().filter(applies).flat_map(|it| it.tests);
+        !patterns.any(|pattern| matches(pattern, test))
     }
 }
 
@@ -63,16 +65,29 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_test_that_needs_several_brokers_runs_on_three_nodes() {
+        const TERMS: Terms = Terms {
+            left_out: &[
+                LeftOut { tests: &["follower"], reason: SEVERAL_BROKERS },
+                LeftOut { tests: &["tls"], reason: "TLS" },
+            ],
+            ..Terms::PLAIN
+        };
+        assert!(!TERMS.include("follower", Nodes::One) && TERMS.include("follower", Nodes::Three));
+        assert!(!TERMS.include("tls", Nodes::Three));
+    }
+
+    #[test]
     fn what_is_left_out_is_named_whole_or_in_part() {
         const TERMS: Terms = Terms {
             left_out: &[LeftOut { tests: &["TestAcl", "*_tls", "sasl*", "*_java_*"], reason: "" }],
             ..Terms::PLAIN
         };
         for test in ["TestAcl", "client::test_tls", "_tls", "sasl", "sasl::a", "from_java_to_c"] {
-            assert!(!TERMS.include(test), "{test}");
+            assert!(!TERMS.include(test, Nodes::One), "{test}");
         }
         for test in ["TestAcls", "test_tls_again", "a_sasl", "from_java", ""] {
-            assert!(TERMS.include(test), "{test}");
+            assert!(TERMS.include(test, Nodes::One), "{test}");
         }
     }
 }
