@@ -171,7 +171,10 @@ async fn find(
     let made = create(broker, quota, image, name.clone()).await?;
     // Kafka says of every topic that it makes this way that it is not there. Only who looks whether
     // a deletion is done relies on that, and would wait for ever.
-    if peer.has_deleted_topics.get() {
+    // A leader on another node may not have opened its partition yet. With Kafka's response the
+    // client backs off and asks again, instead of being refused by that leader.
+    let is_led_elsewhere = made.partitions.iter().any(|it| it.leader != image.node_id());
+    if peer.has_deleted_topics.get() || (image.is_replicated() && is_led_elsewhere) {
         return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
     }
     Ok(made)
