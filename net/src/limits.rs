@@ -21,6 +21,9 @@ const _: () = assert!(NODE_ID_STEP.checked_mul(NODES_PER_HOST_MAX as i32).is_som
 /// Partitions that one request asks their owners about at a time, off the hot path.
 pub const PARTITIONS_ASKED_AT_ONCE: usize = 64;
 
+/// Topics of one request that a node of a cluster creates, grows or deletes at a time.
+pub const TOPICS_CHANGED_AT_ONCE: usize = 32;
+
 /// Groups that one request asks their coordinators about at a time. The answer about one may tell
 /// of all partitions that there are, so few of them are under way.
 pub const GROUPS_ASKED_AT_ONCE: usize = 16;

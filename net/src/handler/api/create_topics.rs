@@ -15,7 +15,7 @@ use crate::{
         errors::code_of_refusal,
         filled,
         internal_topics::OFFSETS_TOPIC_IS_FIXED,
-        metadata_commands::{Deadline, submit_within},
+        metadata_commands::{Deadline, change_each, submit_within},
         quota_charge::QuotaCharge,
     },
     limits::{DESCRIBED_AT_A_TIME, DESCRIBED_BYTES_MAX},
@@ -64,9 +64,8 @@ pub(in crate::handler) async fn create_topics(
     let twice = repeated(request.topics.iter().map(|topic| &*topic.name));
     let mut topics = refused!(CreatableTopicResult, twice);
     let once = request.topics.iter().filter(|topic| !twice.contains(&*topic.name));
-    for topic in once.clone() {
-        topics.push(create(broker, quota, topic, request.validate_only, deadline).await);
-    }
+    let create = |topic| create(broker, quota, topic, request.validate_only, deadline);
+    topics.extend(change_each(broker, quota, once.clone(), create).await);
     if version >= CONFIGS_SINCE {
         let asked: Vec<_> = once.collect();
         add_settings(broker, &asked, &mut topics[twice.len()..]).await;
@@ -106,12 +105,13 @@ async fn create(
         }
         Ok(Outcome::TopicCreated(made)) => {
             quota.mutations.count(broker, made.partitions.len());
+            let replicas = made.partitions.first().map_or(1, |it| it.replicas.len());
             filled!(CreatableTopicResult {
                 name: topic.name.clone(),
                 topic_id: uuid(made.id),
                 error_message: None,
                 num_partitions: i32::try_from(made.partitions.len()).unwrap_or(i32::MAX),
-                replication_factor: 1,
+                replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
             })
         }
         Ok(_) => created_failure(topic, ErrorCode::UnknownServerError, None),
@@ -206,9 +206,9 @@ pub(in crate::handler) async fn create_partitions(
     let deadline = Deadline::after(broker, request.timeout_ms);
     let twice = repeated(request.topics.iter().map(|topic| &*topic.name));
     let mut results = refused!(CreatePartitionsTopicResult, twice);
-    for topic in request.topics.iter().filter(|topic| !twice.contains(&*topic.name)) {
-        results.push(grow(broker, quota, topic, request.validate_only, deadline).await);
-    }
+    let once = request.topics.iter().filter(|topic| !twice.contains(&*topic.name));
+    let grow = |topic| grow(broker, quota, topic, request.validate_only, deadline);
+    results.extend(change_each(broker, quota, once, grow).await);
     filled!(CreatePartitionsResponse { results: results })
 }
 

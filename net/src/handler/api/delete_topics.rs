@@ -13,7 +13,7 @@ use crate::{
         duplicates::{TOPIC_NAMED_TWICE, repeated},
         errors::code_of_refusal,
         filled,
-        metadata_commands::{Deadline, submit_within},
+        metadata_commands::{Deadline, change_each, submit_within},
         quota_charge::QuotaCharge,
     },
     wire::{
@@ -50,9 +50,8 @@ pub(in crate::handler) async fn delete_topics(
     }
     peer.has_deleted_topics.set(true);
     let Sorted { wanted, refused: mut responses } = sort(&broker.image(), named);
-    for topic in wanted {
-        responses.push(delete(broker, quota, topic, deadline).await);
-    }
+    let delete = |topic| delete(broker, quota, topic, deadline);
+    responses.extend(change_each(broker, quota, wanted, delete).await);
     filled!(DeleteTopicsResponse { responses: responses })
 }
 

@@ -2,12 +2,14 @@
 
 use std::{future::Future, sync::atomic::Ordering, time::Duration};
 
+use futures_util::{StreamExt, stream};
 use millrace_engine::{
     io::{Clock, oneshot, race},
     meta::{Command, Outcome, Refusal},
 };
 
-use super::Broker;
+use super::{Broker, quota_charge::QuotaCharge};
+use crate::limits::TOPICS_CHANGED_AT_ONCE;
 
 /// What became of a command, and the version of the image that this rests on.
 type Carried = (Result<Outcome, Refusal>, u64);
@@ -40,6 +42,21 @@ pub(in crate::handler) async fn submit_within(
     let applied = |version| broker.shard.applied_everywhere(version);
     let carried = carry_out(broker, command, Some(deadline.at_ns));
     in_time(carried, applied, broker.shard.env().sleep(left)).await
+}
+
+/// Runs `change` for each topic of a request, and returns the results in that order.
+///
+/// In a cluster every commit costs a round trip and a flush on the quorum, so several topics share
+/// one. A mutation quota must be charged for one topic before it is checked for the next.
+pub(in crate::handler) async fn change_each<T, F: Future>(
+    broker: &Broker,
+    quota: &QuotaCharge,
+    topics: impl IntoIterator<Item = T>,
+    change: impl FnMut(T) -> F,
+) -> Vec<F::Output> {
+    let may_overlap = broker.image().is_replicated() && !quota.mutations.has_quota();
+    let at_once = if may_overlap { TOPICS_CHANGED_AT_ONCE } else { 1 };
+    stream::iter(topics.into_iter().map(change)).buffered(at_once).collect().await
 }
 
 /// What `carried` comes to once `applied` completes for the version that it rests on, unless `end`

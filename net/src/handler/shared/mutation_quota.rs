@@ -48,6 +48,11 @@ impl Mutations {
         }
     }
 
+    /// Whether the client has such a quota.
+    pub(in crate::handler) fn has_quota(&self) -> bool {
+        self.account.is_some()
+    }
+
     /// Whether nothing more is to be made or deleted, as the quota is used up.
     pub(in crate::handler) fn is_spent(&self, broker: &Broker) -> bool {
         let account = self.account.as_ref().filter(|_| self.is_strict);
