@@ -26,16 +26,11 @@ pub const TERMS: Terms = Terms {
     advertised_port: Some(FIRST_PROXY),
     settings: &[("auto.create.topics.enable", "false"), ("group.initial.rebalance.delay.ms", "0")],
     left_out: &[
+        LeftOut { tests: &["TestFuncAdminAlterPartitionReassignments"], reason: SEVERAL_BROKERS },
+        LeftOut { tests: &["TestFuncAdminDescribeLogDirs"], reason: "five brokers" },
         LeftOut {
             tests: &[
                 "TestConsumerFetchFollowerFailover",
-                "TestFuncAdminAlterPartitionReassignments",
-                "TestFuncAdminDescribeLogDirs",
-            ],
-            reason: SEVERAL_BROKERS,
-        },
-        LeftOut {
-            tests: &[
                 "TestFuncAdminListConsumerGroupOffsets",
                 "TestFuncIdempotentBufferedSequence",
                 "TestFuncJavaInteropCooperativeRebalance",
