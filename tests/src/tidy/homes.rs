@@ -27,7 +27,14 @@ const HOMES: &[(&str, &[&str])] = &[
     ("snap", &["engine/src/batch/snappy.rs"]),
     ("lz4_flex", &["engine/src/batch/"]),
     ("zstd", &["engine/src/batch/compress.rs"]),
-    ("futures_util", &["net/src/handler/shared/fan_out.rs", "engine/src/cluster/quorum/store.rs"]),
+    (
+        "futures_util",
+        &[
+            "net/src/handler/shared/fan_out.rs",
+            "net/src/handler/shared/metadata_commands.rs",
+            "engine/src/cluster/quorum/store.rs",
+        ],
+    ),
     ("httparse", &["net/src/admin/"]),
     ("kafka_wire", &["net/src/wire/typed.rs", DIFFERENTIAL]),
     ("kafka_wire_core", &["net/src/wire/typed.rs", "net/src/wire/encoder.rs", DIFFERENTIAL]),
