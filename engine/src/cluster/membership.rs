@@ -160,8 +160,9 @@ impl Membership {
             report_at = now + REPORT_AFTER.0;
         } else if now >= report_at && !is_refused {
             report_at = now + REPORT_AFTER.1;
-            let needed =
-                if view.log_end == 0 { "a new cluster needs all" } else { "it needs most" };
+            let has_log = |(_, it): &(_, Contact)| it.heartbeat.iter().any(|it| it.log_end > 0);
+            let is_new = view.log_end == 0 && !seeds.iter().any(has_log);
+            let needed = if is_new { "a new cluster needs all" } else { "it needs most" };
             crate::notice!(
                 "millrace: waiting for the quorum; {needed} of its voters{}",
                 problems()
@@ -271,16 +272,25 @@ impl Membership {
     }
 }
 
-/// Asks for pre-votes until a new term begins. Voters start in the order of their IDs. One whose
+/// Asks for pre-votes until a new leader is known. Voters start in the order of their IDs. One whose
 /// log is too short, or that is wrong about the leader's death, fails the pre-vote.
 async fn campaign(node: Rc<Shared>, quorum: Rc<Quorum>, term: u64, rank: usize) {
-    node.runtime().sleep(CAMPAIGN_DELAY * u32::try_from(rank).unwrap_or(0)).await;
-    for _ in 0..20 {
-        if quorum.view().term != term {
+    let rank = u32::try_from(rank).unwrap_or(0);
+    let (mut latest, mut elections) = (term, 0);
+    node.runtime().sleep(CAMPAIGN_DELAY * rank).await;
+    for _ in 0..30 {
+        let view = quorum.view();
+        if view.term != term && view.leader.is_some() {
             return;
         }
-        quorum.campaign().await;
-        node.runtime().sleep(CAMPAIGN_DELAY * 3 / 10).await;
+        if std::mem::replace(&mut latest, view.term) == view.term {
+            quorum.campaign().await;
+            node.runtime().sleep(CAMPAIGN_DELAY * 3 / 10).await;
+        } else {
+            // An election is under way, and its votes may split. Each one gets more time.
+            elections += 1;
+            node.runtime().sleep(CAMPAIGN_DELAY * 2 * elections * (rank + 1)).await;
+        }
     }
 }
 
