@@ -1,6 +1,7 @@
 //! A deterministic simulator of whole clusters. One seed decides the disks, the network, the order
 //! of tasks and the faults: kills, pauses, power cuts, wiped disks, partitions in one or both
-//! directions, corrupt frames, controlled shutdowns, reassignments and DeleteRecords.
+//! directions, lost control links, corrupt frames, controlled shutdowns, reassignments and
+//! DeleteRecords.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -13,11 +14,13 @@ mod network;
 mod node;
 mod world;
 
+use std::ops::Range;
+
 use millrace_engine::{
     notice::{self, Level},
     planted::{Bug, plant},
 };
-use world::World;
+use world::{ALL_FAULTS, CONTROL_LINK_FAULTS, World};
 
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
@@ -43,9 +46,9 @@ impl Drop for Replay {
 }
 
 /// Returns a digest of the history, or the first violation.
-fn run(seed: u64) -> Result<u64, String> {
+fn run(seed: u64, faults: &Range<usize>) -> Result<u64, String> {
     notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
-    World::new(seed).run()
+    World::new(seed).run(faults)
 }
 
 #[test]
@@ -53,22 +56,23 @@ fn nothing_committed_is_lost_and_the_cluster_recovers() {
     let first = number("MILLRACE_SIM_SEED", 0);
     for seed in first..first + number("MILLRACE_SIM_SEEDS", 30) {
         let _replay = Replay(seed);
-        run(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        run(seed, &ALL_FAULTS).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }
 }
 
 #[test]
 fn a_seed_replays_exactly() {
-    assert_eq!(run(3), run(3));
-    assert_ne!(run(3), run(4));
+    let [first, again, other] = [3, 3, 4].map(|seed| run(seed, &ALL_FAULTS));
+    assert_eq!(first, again);
+    assert_ne!(first, other);
 }
 
 /// The search starts at a seed that finds the bug today, and goes on if a change moves it.
-fn assert_caught(bug: Bug, first_seed: u64) {
+fn assert_caught(bug: Bug, first_seed: u64, faults: &Range<usize>) {
     plant(Some(bug));
     let is_unsafe = |violation: &String| !violation.starts_with(world::LIVENESS);
     let mut seeds = first_seed..first_seed + 500;
-    let caught = seeds.find_map(|seed| Some((seed, run(seed).err().filter(is_unsafe)?)));
+    let caught = seeds.find_map(|seed| Some((seed, run(seed, faults).err().filter(is_unsafe)?)));
     plant(None);
     let (seed, violation) = caught.unwrap_or_else(|| panic!("{bug:?} was not caught"));
     println!("{bug:?}: seed {seed}: {violation}");
@@ -76,30 +80,30 @@ fn assert_caught(bug: Bug, first_seed: u64) {
 
 #[test]
 fn rule_1_a_commit_without_the_followers_is_caught() {
-    assert_caught(Bug::CommitWithoutFollowers, 0);
+    assert_caught(Bug::CommitWithoutFollowers, 0, &ALL_FAULTS);
 }
 
 #[test]
 fn rule_2_a_leader_that_shrinks_the_isr_by_itself_is_caught() {
-    assert_caught(Bug::TrustOwnProposal, 0);
+    assert_caught(Bug::TrustOwnProposal, 0, &ALL_FAULTS);
 }
 
 #[test]
 fn rule_3_a_follower_that_stays_with_its_old_leader_is_caught() {
-    assert_caught(Bug::FollowOldLeader, 0);
+    assert_caught(Bug::FollowOldLeader, 0, &CONTROL_LINK_FAULTS);
 }
 
 #[test]
 fn rule_4_a_restarted_leader_in_its_old_epoch_is_caught() {
-    assert_caught(Bug::KeepEpochAfterRestart, 0);
+    assert_caught(Bug::KeepEpochAfterRestart, 0, &ALL_FAULTS);
 }
 
 #[test]
 fn rule_5_a_follower_that_does_not_truncate_is_caught() {
-    assert_caught(Bug::SkipTruncation, 0);
+    assert_caught(Bug::SkipTruncation, 0, &ALL_FAULTS);
 }
 
 #[test]
 fn rule_6_an_electable_replica_without_a_log_is_caught() {
-    assert_caught(Bug::TrustMissingReplica, 0);
+    assert_caught(Bug::TrustMissingReplica, 0, &ALL_FAULTS);
 }

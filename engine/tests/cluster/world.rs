@@ -1,6 +1,6 @@
 //! One run: the cluster forms, suffers faults under load, is healed, and must recover.
 
-use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, ops::Range, rc::Rc, sync::Arc, time::Duration};
 
 use millrace_engine::{
     io::fake::Random,
@@ -19,6 +19,10 @@ use crate::{
 
 /// Begins the text of a violation that loses nothing.
 pub const LIVENESS: &str = "no progress";
+
+/// The numbers of all faults, and of those that cut and restore control links.
+pub const ALL_FAULTS: Range<usize> = 0..22;
+pub const CONTROL_LINK_FAULTS: Range<usize> = 17..19;
 
 const TOPIC: &str = "topic";
 const PARTITIONS: usize = 2;
@@ -77,11 +81,11 @@ impl World {
         }
     }
 
-    pub fn run(mut self) -> Result<u64, String> {
+    pub fn run(mut self, faults: &Range<usize>) -> Result<u64, String> {
         self.form()?;
         let end_ms = self.now_ms + FAULTY_MS;
         while self.now_ms < end_ms {
-            self.inject();
+            self.inject(faults);
             let longest_ms = self.random.pick(&[30, 300, 1_500, 3_000]);
             let until_ms = self.now_ms + self.random.below(longest_ms);
             self.run_until("", |world| world.now_ms >= until_ms)?;
@@ -285,11 +289,11 @@ impl World {
 
 // Faults.
 impl World {
-    fn inject(&mut self) {
+    fn inject(&mut self, faults: &Range<usize>) {
         let count = self.machines.len();
         let (at, other) = (self.random.below(count), self.random.below(count));
         let (seed, node) = (self.random.bits(), at + 1);
-        match self.random.below(22) {
+        match faults.start + self.random.below(faults.len()) {
             0..5 => {
                 let ending = self.random.pick(&[Ending::Kill, Ending::PowerCut]);
                 self.say(format_args!("{ending:?} of node {node}"));
