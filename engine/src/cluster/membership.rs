@@ -312,7 +312,8 @@ fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> 
             theirs.voters, own.voters
         ),
         Objection::DuplicateNodeId => {
-            format!("{address} knows another running node with node.id={}", own.node)
+            let id = own.node;
+            format!("{address} knows another running node with node.id={id}, so choose another ID")
         }
     })
 }

@@ -16,8 +16,7 @@ impl<E: Env> Log<E> {
     /// Lowers the high watermark of a log that was just opened to the stored one, or to its start.
     /// From now on it rises only up to [`Log::set_commit_limit`].
     pub(crate) fn hold_high_watermark(&self) {
-        let offsets = &mut self.shared.state.borrow_mut().offsets;
-        offsets.hold_high_watermark(offsets.durable_commit().unwrap_or_default());
+        self.shared.state.borrow_mut().offsets.hold_stored_high_watermark();
     }
 
     /// Lets the high watermark rise up to `limit`. It never falls.

@@ -317,6 +317,14 @@ pub fn owner_in_cluster(partition: TopicPartition, count: u16) -> ShardId {
     ShardId(u16::try_from((first + index + index / period) % count).expect("it is below the count"))
 }
 
+fn key_of(partition: TopicPartition) -> PartitionKey {
+    PartitionKey { topic: partition.topic.0, partition: partition.partition.0 }
+}
+
+fn partition_of(key: PartitionKey) -> TopicPartition {
+    TopicPartition { topic: TopicId(key.topic), partition: PartitionIndex(key.partition) }
+}
+
 #[cfg(test)]
 mod owner_tests {
     use super::*;
@@ -333,12 +341,4 @@ mod owner_tests {
             assert!(owners.into_iter().eq(0..count), "{count} shards");
         }
     }
-}
-
-fn key_of(partition: TopicPartition) -> PartitionKey {
-    PartitionKey { topic: partition.topic.0, partition: partition.partition.0 }
-}
-
-fn partition_of(key: PartitionKey) -> TopicPartition {
-    TopicPartition { topic: TopicId(key.topic), partition: PartitionIndex(key.partition) }
 }

@@ -92,7 +92,7 @@ fn warn_if_alone(config: &BrokerConfig) -> Result<()> {
     if config.cluster.names_other_nodes() {
         millrace_engine::notice!(
             "millrace: {} was created by a single node, so this node ignores the other voters; to \
-             grow it into a cluster, see docs/cluster.md",
+             grow it into a cluster, see docs/cluster.md; to join one, use empty log.dirs",
             config.log_dirs[0].display()
         );
     }

@@ -266,8 +266,8 @@ impl<E: Env> Recovery<'_, E> {
         active.reopen();
         let tail = self.tail(active, is_corrupt).await?;
         let log_start = inventory.checkpoint.log_start.max(first).min(log_end);
-        let mut offsets = LogOffsets::recovered(log_start, log_end);
-        inventory.checkpoint.high_watermark.inspect(|stored| offsets.hold_high_watermark(*stored));
+        let offsets = LogOffsets::recovered(log_start, log_end)
+            .with_stored_high_watermark(inventory.checkpoint.high_watermark);
         let mut state = State::new(self.settings.clone(), offsets, segments, tail);
         state.producers = inventory.producers;
         state.epochs = EpochCache::recovered(inventory.epochs, log_end);

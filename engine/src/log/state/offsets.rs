@@ -17,6 +17,8 @@ pub struct LogOffsets {
     log_end: Offset,
     /// How far the other replicas let the high watermark rise; `None` on a single node.
     commit_limit: Option<Offset>,
+    /// The high watermark of the checkpoint that was recovered. Only a cluster member uses it.
+    stored_high_watermark: Offset,
 }
 
 impl LogOffsets {
@@ -33,6 +35,7 @@ impl LogOffsets {
             durable_end: log_end,
             log_end,
             commit_limit: None,
+            stored_high_watermark: Offset(0),
         };
         offsets.assert_order();
         offsets
@@ -110,6 +113,14 @@ impl LogOffsets {
     pub(in crate::log) fn hold_high_watermark(&mut self, committed: Offset) {
         self.high_watermark = committed.clamp(self.log_start, self.ack_end);
         self.set_commit_limit(self.high_watermark);
+    }
+
+    pub(in crate::log) fn with_stored_high_watermark(self, stored: Option<Offset>) -> Self {
+        Self { stored_high_watermark: stored.unwrap_or_default(), ..self }
+    }
+
+    pub(in crate::log) fn hold_stored_high_watermark(&mut self) {
+        self.hold_high_watermark(self.stored_high_watermark);
     }
 
     /// The end of what is both committed and durable, if the log has other replicas.

@@ -215,7 +215,7 @@ fn what_cannot_be_understood_stops_the_start() {
     store.append(&[Record::FormatLevel(99)]).expect("appended");
     drop(store);
     let error = reopen(temp.path()).expect_err("newer").to_string();
-    assert!(error.contains("level 99, but this release supports only up to 3"), "{error}");
+    assert!(error.contains("level 99, but this release supports only up to 4"), "{error}");
 }
 
 #[test]
