@@ -272,8 +272,8 @@ impl Membership {
     }
 }
 
-/// Asks for pre-votes until a new leader is known. Voters start in the order of their IDs. One whose
-/// log is too short, or that is wrong about the leader's death, fails the pre-vote.
+/// Asks for pre-votes until a new leader is known. Voters start in the order of their IDs. One
+/// whose log is too short, or that is wrong about the leader's death, fails the pre-vote.
 async fn campaign(node: Rc<Shared>, quorum: Rc<Quorum>, term: u64, rank: usize) {
     let rank = u32::try_from(rank).unwrap_or(0);
     let (mut latest, mut elections) = (term, 0);
@@ -313,7 +313,7 @@ fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> 
         ),
         Objection::DuplicateNodeId => {
             let id = own.node;
-            format!("{address} knows another running node with node.id={id}, so choose another ID")
+            format!("{address} knows another running node with node.id={id}; choose another ID")
         }
     })
 }

@@ -129,7 +129,7 @@ fn run(suite: Suite, options: &Options) -> Outcome<bool> {
     let mut cases = choose(suite, cases, options)?.into_iter();
     let said = install::cache("said")?.join(format!("{name}-{make:?}-{}.txt", nodes.count()));
     let transcript = &Mutex::new(Transcript::begin(said.clone())?);
-    let (sender, results) = mpsc::channel();
+    let (sender, results) = mpsc::sync_channel(options.jobs.get());
     let is_as_expected = thread::scope(|scope| -> Outcome<bool> {
         let (mut running, mut is_as_expected) = (0, true);
         loop {
