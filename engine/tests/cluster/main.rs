@@ -85,17 +85,17 @@ fn rule_1_a_commit_without_the_followers_is_caught() {
 
 #[test]
 fn rule_2_a_leader_that_shrinks_the_isr_by_itself_is_caught() {
-    assert_caught(Bug::TrustOwnProposal, 0, &ALL_FAULTS);
+    assert_caught(Bug::TrustOwnProposal, 2, &ALL_FAULTS);
 }
 
 #[test]
 fn rule_3_a_follower_that_stays_with_its_old_leader_is_caught() {
-    assert_caught(Bug::FollowOldLeader, 0, &CONTROL_LINK_FAULTS);
+    assert_caught(Bug::FollowOldLeader, 51, &CONTROL_LINK_FAULTS);
 }
 
 #[test]
 fn rule_4_a_restarted_leader_in_its_old_epoch_is_caught() {
-    assert_caught(Bug::KeepEpochAfterRestart, 0, &ALL_FAULTS);
+    assert_caught(Bug::KeepEpochAfterRestart, 28, &ALL_FAULTS);
 }
 
 #[test]
