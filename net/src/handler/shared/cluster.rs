@@ -27,6 +27,16 @@ pub(in crate::handler) struct ClientNode {
     pub(in crate::handler) is_fenced: bool,
 }
 
+/// The unfenced nodes, or all if there is none, as for a moment when a whole cluster starts.
+/// librdkafka forgets every broker that a response lacks, including its bootstrap servers, so an
+/// empty list would cut it off for five minutes.
+fn advertised(mut nodes: Vec<ClientNode>) -> Vec<ClientNode> {
+    if nodes.iter().any(|node| !node.is_fenced) {
+        nodes.retain(|node| !node.is_fenced);
+    }
+    nodes
+}
+
 fn node_count(broker: &Registration) -> u16 {
     u16::try_from(broker.endpoints.len()).unwrap_or(1)
 }
@@ -64,9 +74,7 @@ impl Broker {
 
     /// The brokers that a client can be sent to.
     pub(in crate::handler) fn online_nodes(&self, peer: &Peer) -> Vec<ClientNode> {
-        let mut nodes = self.registered_nodes(peer);
-        nodes.retain(|node| !node.is_fenced);
-        nodes
+        advertised(self.registered_nodes(peer))
     }
 
     /// The broker that clients send admin requests to. Every broker takes them.
@@ -149,5 +157,27 @@ impl Broker {
             }
         };
         race(elected, env.sleep(METADATA_HOLD)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_are_never_given_an_empty_list_of_brokers() {
+        let ids = |fenced: [bool; 2]| {
+            let node = |(id, is_fenced)| ClientNode {
+                id,
+                host: String::new(),
+                port: 1,
+                rack: None,
+                is_fenced,
+            };
+            let nodes = advertised((1..).zip(fenced).map(node).collect());
+            nodes.iter().map(|node| node.id).collect::<Vec<_>>()
+        };
+        assert_eq!(ids([true, false]), [2]);
+        assert_eq!(ids([true, true]), [1, 2]);
     }
 }
