@@ -70,7 +70,8 @@ pub fn partition(index: i32, replicas: &[Replica], history: &History) -> Vec<(Vi
     }
     let (mut offsets, mut next) = (HashMap::new(), HashMap::new());
     for (offset, value) in &log.values {
-        if let Some(first) = offsets.insert(value, *offset) {
+        let first = *offsets.entry(value).or_insert(*offset);
+        if first != *offset {
             note(Violation::Duplicated, format!("{value} is at {first} and at {offset}"));
             continue;
         }
