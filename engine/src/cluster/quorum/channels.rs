@@ -152,7 +152,7 @@ impl<T> MpscReceiver<T> for QueueReceiver<T> {
     }
 }
 
-/// Drops the queued messages, so that whoever waits for an answer to one of them is told.
+/// Drops the queued messages, so that a task that waits for a response to one gets an error.
 impl<T> Drop for QueueReceiver<T> {
     fn drop(&mut self) {
         drop(self.0.0.value.take());

@@ -1,8 +1,8 @@
 //! Replicas that may lack committed records (rules 4 and 6).
 //!
 //! Such a replica stops following at once. It asks the controller to take it out of the ISR and the
-//! eligible replicas, and to begin a new leader epoch. Only when an image shows that is its log
-//! created anew or rebuilt, so a crash in between cannot leave an empty replica electable.
+//! eligible replicas, and to begin a new leader epoch. The shard recreates or rebuilds the log only
+//! after the metadata shows that change, so a crash cannot leave an empty replica electable.
 
 use std::{
     cell::RefCell,
