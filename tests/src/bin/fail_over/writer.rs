@@ -6,13 +6,13 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use millrace_tests::{install::Outcome, timeouts};
 use rdkafka::{
     ClientContext,
-    config::ClientConfig,
+    config::{ClientConfig, RDKafkaLogLevel},
     message::DeliveryResult,
     producer::{BaseRecord, Producer, ProducerContext, ThreadedProducer},
 };
@@ -49,7 +49,15 @@ impl Reports {
     }
 }
 
-impl ClientContext for Reports {}
+impl ClientContext for Reports {
+    /// Prints the lines that `--producer-property debug=…` asks for.
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
+        if matches!(level, RDKafkaLogLevel::Debug) {
+            let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+            eprintln!("{:.3} {facility} {message}", now.as_secs_f64());
+        }
+    }
+}
 
 impl ProducerContext for Reports {
     type DeliveryOpaque = Box<Write>;
@@ -80,6 +88,7 @@ impl Writer {
         settings.set("bootstrap.servers", bootstrap).set("enable.idempotence", "true");
         // Java's default. With librdkafka's 10 s, a round would inherit the back-off of the last.
         settings.set("reconnect.backoff.max.ms", "1000");
+        settings.set_log_level(RDKafkaLogLevel::Debug);
         for setting in more {
             let (name, value) = setting.split_once('=').ok_or("a setting is NAME=VALUE")?;
             settings.set(name, value);
