@@ -61,6 +61,16 @@ pub fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, Str
     Ok(facts)
 }
 
+/// The paths of the log directories of the broker `node_id`; none if it does not tell them.
+pub fn log_directories(admin: &mut Admin, node_id: i32) -> Vec<String> {
+    let names = ["log.dirs", "log.dir"];
+    let entries = admin.describe_configs(&Resource::Broker(node_id), Some(&names));
+    let entries = entries.unwrap_or_default();
+    let value = |name| entries.iter().find(|it| it.name == name)?.value.as_deref();
+    let paths = names.into_iter().filter_map(value).find(|it| !it.is_empty());
+    paths.into_iter().flat_map(|it| it.split(',')).map(|it| it.trim().to_owned()).collect()
+}
+
 /// The quickest of a few handshakes with the first of `servers`, which no broker's work is part of.
 pub fn round_trip(servers: &str) -> Option<Duration> {
     let handshake = |address| {

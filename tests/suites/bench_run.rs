@@ -144,6 +144,41 @@ fn a_broker_is_started_for_the_run_and_goes_with_its_data() {
 }
 
 #[test]
+fn the_fsync_floor_follows_the_schedule_in_each_repetition_and_leaves_no_file() {
+    let (out, disk) = (fresh_folder("bench"), fresh_folder("floor"));
+    let flag = format!("--fsync-floor={}", disk.path().display());
+    let arguments = ["--targets=millrace+shards=1", "--repetitions=2", "--producers=2", &flag];
+    let short = ["run", "small-latency", "--rate=1000", "--warmup=0", "--duration=1"];
+    let (result, output) = bench(out.path(), &[&short[..], &arguments].concat());
+    let floor = result.fsync_floor.as_ref().expect("it was asked for");
+    assert_eq!((floor.latency_us.count, floor.repetitions.len()), (2_000, 2));
+    assert!((2..=2_000).contains(&floor.commit_us.count), "{:?}", floor.commit_us);
+    assert!(floor.latency_us.max >= floor.commit_us.max, "a record waits for its commit");
+    assert_eq!(only(&result).delivery.acknowledged, 2_000, "the sink's records do not count");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("times the fsync floor"));
+    assert_eq!(std::fs::read_dir(disk.path()).expect("it is ours").count(), 0);
+    let out = format!("--out={}", out.path().display());
+    let saturated = ["bench", "run", "throughput-1k", "--targets=millrace", &flag, &out];
+    assert!(failed(&saturated, "").contains("--mode paced"));
+}
+
+/// The broker never removes this directory, as Kafka does not for a minute by default.
+#[test]
+fn deleted_files_of_a_broker_given_by_address_are_waited_for_and_reported() {
+    let (broker, out) = (Broker::start(Options::default().with_shards(1)), fresh_folder("bench"));
+    let deleted = broker.data_dir().join("millrace-bench-left-delete");
+    std::fs::create_dir(deleted).expect("the broker is ours");
+    let began = Instant::now();
+    let load = ["run", "small-latency", "--rate=100", "--warmup=0", "--duration=1"];
+    let server = format!("--bootstrap-server={}", broker.bootstrap());
+    let (result, output) = bench(out.path(), &[&load[..], &[&server]].concat());
+    assert!(began.elapsed() > Duration::from_secs(6), "5 s for the files and 1 s of load");
+    assert_eq!(only(&result).repetitions[0].disk_was_idle, Some(false));
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("the disk was not idle before 1 of the loads"), "{said}");
+}
+
+#[test]
 fn a_broker_that_is_killed_and_comes_back_costs_time_and_no_record() {
     let mut broker = Broker::start(Options::default().with_shards(1));
     let (out, bootstrap) = (fresh_folder("bench"), broker.bootstrap());

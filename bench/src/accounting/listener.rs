@@ -13,14 +13,19 @@ const LISTEN: &str = "0A";
 /// that is on this host and ours to look at.
 #[must_use]
 pub fn process_behind(servers: &str) -> Option<u32> {
-    let first = servers.split(',').next()?.trim();
-    let is_here = |address: &SocketAddr| address.ip().is_loopback() || is_own(address.ip());
-    let port = first.to_socket_addrs().ok()?.find(is_here)?.port();
+    let port = local_port(servers)?;
     let inode = ["/proc/net/tcp", "/proc/net/tcp6"]
         .into_iter()
         .filter_map(|table| fs::read_to_string(table).ok())
         .find_map(|table| inode_of(&table, port))?;
     owner(&format!("socket:[{inode}]"))
+}
+
+/// The port of the first of `servers`, if that is on this host.
+pub(crate) fn local_port(servers: &str) -> Option<u16> {
+    let first = servers.split(',').next()?.trim();
+    let is_here = |address: &SocketAddr| address.ip().is_loopback() || is_own(address.ip());
+    Some(first.to_socket_addrs().ok()?.find(is_here)?.port())
 }
 
 /// Only an address of this host can be bound.

@@ -30,8 +30,6 @@ impl Machine {
         let disks = fs::read_to_string("/proc/diskstats").unwrap_or_default();
         let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
         let network = fs::read_to_string("/proc/net/dev").unwrap_or_default();
-        // Partitions and what is stacked on disks would count the same bytes again.
-        let is_disk = |name: &str| Path::new("/sys/block").join(name).join("device").exists();
         Self {
             disk_written_bytes: sum(&disks, 9, is_disk).map(|sectors| sectors * SECTOR_BYTES),
             disk_flushes: sum(&disks, 18, is_disk),
@@ -41,6 +39,46 @@ impl Machine {
             idle: idle(&stat),
         }
     }
+}
+
+/// What this host's disks have done and still have to do; 0 where the kernel does not tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DiskActivity {
+    /// Read, written and discarded so far.
+    pub moved_bytes: u64,
+    /// How long they have had requests, added up.
+    pub busy: Duration,
+    /// Requests that have not completed.
+    pub in_flight: u64,
+    /// Memory that waits for write-back or is under it.
+    pub dirty_bytes: u64,
+}
+
+impl DiskActivity {
+    /// Now.
+    pub fn read() -> Self {
+        let read = |path| fs::read_to_string(path).unwrap_or_default();
+        Self::parse(&read("/proc/diskstats"), &read("/proc/meminfo"), is_disk)
+    }
+
+    fn parse(disks: &str, memory: &str, is_disk: fn(&str) -> bool) -> Self {
+        let column = |column| sum(disks, column, is_disk).unwrap_or(0);
+        let kib = |line: &str| {
+            let value = line.strip_prefix("Dirty:").or_else(|| line.strip_prefix("Writeback:"))?;
+            value.split_whitespace().next()?.parse::<u64>().ok()
+        };
+        Self {
+            moved_bytes: (column(5) + column(9) + column(16)) * SECTOR_BYTES,
+            busy: Duration::from_millis(column(12)),
+            in_flight: column(11),
+            dirty_bytes: memory.lines().filter_map(kib).sum::<u64>() << 10,
+        }
+    }
+}
+
+/// Partitions and what is stacked on disks would count the same bytes again.
+fn is_disk(name: &str) -> bool {
+    Path::new("/sys/block").join(name).join("device").exists()
 }
 
 /// Adds up a column (from 0) of `/proc/diskstats` over real disks; older kernels have fewer.
@@ -86,6 +124,18 @@ mod tests {
         assert_eq!(sum(DISKS, 9, is_disk), Some(1_000));
         assert_eq!(sum(DISKS, 18, is_disk), Some(16), "one disk does not count its flushes");
         assert_eq!(sum(DISKS, 9, |_| false), None);
+    }
+
+    #[test]
+    fn activity_includes_reads_discards_and_write_back() {
+        let memory = "Cached: 1 kB\nDirty:   20 kB\nWriteback: 300 kB\nWritebackTmp: 4000 kB\n";
+        let expected = DiskActivity {
+            moved_bytes: (3 + 700 + 14) * SECTOR_BYTES,
+            busy: Duration::from_millis(10),
+            in_flight: 9,
+            dirty_bytes: 320 << 10,
+        };
+        assert_eq!(DiskActivity::parse(DISKS, memory, |name| name == "vda"), expected);
     }
 
     #[test]

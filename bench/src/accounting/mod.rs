@@ -11,7 +11,9 @@ pub mod prometheus;
 
 use std::{ops::Add, time::Duration};
 
+pub(crate) use listener::local_port;
 pub use listener::process_behind;
+pub(crate) use machine::DiskActivity;
 pub use machine::Machine;
 use process::Usage;
 

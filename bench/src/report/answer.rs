@@ -1,11 +1,12 @@
 //! The top of a page: what was asked, and the answer.
 
 use super::{
+    floor,
     markup::{Element, element},
     target_view::{TargetView, durability},
     units,
 };
-use crate::result::{RunResult, TargetResult};
+use crate::result::RunResult;
 
 /// What was measured, whether it counts, and what came out, in a sentence.
 pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
@@ -75,11 +76,12 @@ pub fn card(view: &TargetView<'_>) -> Element {
         .children(invalid.map(|reason| warning("Invalid result:", reason)))
         .child(element("p").with("class", "large").text(p99))
         .child(element("p").with("class", "soft").text("p99 ack latency"))
-        .child(element("dl").children(facts(target).into_iter().map(fact)))
+        .child(element("dl").children(facts(view).into_iter().map(fact)))
         .children(note)
 }
 
-fn facts(target: &TargetResult) -> Vec<(&'static str, String)> {
+fn facts(view: &TargetView<'_>) -> Vec<(&'static str, String)> {
+    let target = view.target;
     let duration = |value| units::or_missing(value, units::duration);
     let latency = &target.ack_latency_us;
     let mut facts = vec![
@@ -92,5 +94,8 @@ fn facts(target: &TargetResult) -> Vec<(&'static str, String)> {
     }
     facts.push(("records/s", units::whole(target.throughput_records_per_s)));
     facts.push(("CPU per record", duration(target.broker_cpu_us_per_record)));
+    if let Some(ratio) = floor::ratio(view) {
+        facts.push(("p99 to fsync floor", format!("\u{d7} {}", units::number(ratio))));
+    }
     facts
 }

@@ -15,6 +15,10 @@ pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> E
     let seed = manifest.seed.to_string();
     let mut facts = vec![("started", manifest.started_at.as_str()), ("seed", &seed)];
     facts.extend(manifest.host.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let floor = run.fsync_floor.as_ref().and_then(|floor| floor.file_system.as_deref());
+    facts.extend(floor.map(|file_system| ("file system of the fsync floor", file_system)));
+    let busy = Some(run.loads_on_a_busy_disk()).filter(|loads| *loads > 0).map(|it| it.to_string());
+    facts.extend(busy.as_deref().map(|loads| ("loads that started on a busy disk", loads)));
     let clocks = summary::clocks(run).collect();
     facts.extend(pairs(&clocks));
     let command: Vec<_> = manifest.command.iter().map(|word| quoted(word)).collect();

@@ -9,6 +9,7 @@ mod axis;
 mod chart;
 mod csv;
 mod figures;
+mod floor;
 mod heat;
 mod manifest;
 mod markup;
@@ -23,6 +24,7 @@ mod timeline;
 pub(crate) mod units;
 
 pub use csv::csv;
+pub(crate) use floor::NAME as FLOOR_NAME;
 pub use page::html;
 pub use summary::summary;
 pub(crate) use target_view::TargetView;

@@ -3,7 +3,7 @@
 use super::{
     answer,
     chart::{self, Size, figure, half},
-    figures, heat, manifest,
+    figures, floor, heat, manifest,
     markup::{Element, element},
     percentiles,
     points::{self, Series},
@@ -57,7 +57,7 @@ fn scenario(runs: &[&RunResult]) -> Element {
     element("main")
         .child(answer::heading(runs, &views))
         .child(element("div").with("class", "cards").children(views.iter().map(answer::card)))
-        .children(distribution(&views))
+        .children(distribution(runs, &views))
         .children(over_time(&views))
         .children(where_it_went(&views))
         .children(each_second(&views))
@@ -95,14 +95,18 @@ fn section(title: &str, note: &str) -> Element {
 /// Where a target has a latency, if it has it.
 type Pick = for<'t> fn(&'t TargetResult) -> Option<&'t Latency>;
 
-fn distribution(views: &[TargetView<'_>]) -> Option<Element> {
+fn distribution(runs: &[&RunResult], views: &[TargetView<'_>]) -> Option<Element> {
     if views.iter().all(|it| it.target.ack_latency_us.curve.is_empty()) {
         return None;
     }
     let ack: Pick = |it| Some(&it.ack_latency_us);
+    let floors = floor::as_targets(runs);
+    let curves: Vec<_> = views.iter().cloned().chain(floors.iter().map(floor::view)).collect();
     // Beside the wide one's lines there is room for their names.
-    let key = element("div").with("class", "narrow").child(p99s(views, ack));
-    let plot = figure(Some(key), |size| percentiles::plot(views, |it| ack(it.target), size));
+    let key = element("div").with("class", "narrow").child(p99s(&curves, ack));
+    let plot = figure(Some(key), |size| percentiles::plot(&curves, |it| ack(it.target), size));
+    let explained = runs.iter().filter_map(|run| run.fsync_floor.as_ref());
+    let explained = explained.map(|it| element("p").text(floor::explanation(it)));
     let mut pair = element("div").with("class", "pair");
     if views.iter().any(|it| it.target.end_to_end_latency_us.is_some()) {
         let until = "from scheduled send time to the consumer";
@@ -112,7 +116,8 @@ fn distribution(views: &[TargetView<'_>]) -> Option<Element> {
     let seen = "from actual send time (coordinated omission)";
     let pick: Pick = |it| Some(&it.service_latency_us);
     let pair = pair.child(half_plot("Service time", seen, views, pick));
-    Some(section("Acknowledgement latency", DISTRIBUTION_NOTE).child(plot).child(pair))
+    let section = section("Acknowledgement latency", DISTRIBUTION_NOTE).children(explained);
+    Some(section.child(plot).child(pair))
 }
 
 fn half_plot(title: &str, note: &str, views: &[TargetView<'_>], pick: Pick) -> Element {

@@ -2,8 +2,8 @@
 
 use millrace_engine::text::escape_controls;
 
-use super::{target_view::TargetView, units};
-use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, RunResult};
+use super::{floor, target_view::TargetView, units};
+use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunResult};
 
 /// The line, without its end; a sweep has one for each point, and each worker one for its clock.
 pub fn summary(run: &RunResult) -> String {
@@ -51,29 +51,37 @@ pub fn clocks(run: &RunResult) -> impl Iterator<Item = (String, String)> {
 
 fn line(run: &RunResult) -> String {
     let views = TargetView::all(&[run]);
-    let targets: Vec<String> = views.iter().map(target).collect();
+    let floor =
+        run.fsync_floor.as_ref().map(|it| floor::NAME.to_owned() + &figures(&it.latency_us));
+    let targets: Vec<String> = views.iter().map(target).chain(floor).collect();
     let whole = !run.valid && run.targets.iter().all(|it| it.valid);
     let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
     let verdict = if whole { format!("INVALID, {reason}: ") } else { String::new() };
     format!("{}: {verdict}{}", run.scenario, targets.join("; "))
 }
 
+/// The main percentiles, each after a space.
+fn figures(latency: &Latency) -> String {
+    let Latency { p50, p99, p99_9, max, .. } = *latency;
+    let text = |(name, value)| format!(" {name} {}", units::or_missing(value, units::duration));
+    [("p50", p50), ("p99", p99), ("p99.9", p99_9), ("max", max)].map(text).concat()
+}
+
 fn target(view: &TargetView<'_>) -> String {
     let target = view.target;
-    let latency = &target.ack_latency_us;
     let mut text =
         format!("{} {} records/s", view.name, units::whole(target.throughput_records_per_s));
-    let figures = [("p50", latency.p50), ("p99", latency.p99), ("p99.9", latency.p99_9)];
     text += ", ack";
-    for (name, value) in figures.into_iter().chain([("max", latency.max)]) {
-        text += &format!(" {name} {}", units::or_missing(value, units::duration));
-    }
+    text += &figures(&target.ack_latency_us);
     let end_to_end = target.end_to_end_latency_us.as_ref().and_then(|it| it.p99);
     if let Some(p99) = end_to_end {
         text += &format!(", end to end p99 {}", units::duration(p99));
     }
     if let Some(us) = target.broker_cpu_us_per_record {
         text += &format!(", {} CPU per record", units::duration(us));
+    }
+    if let Some(ratio) = floor::ratio(view) {
+        text += &format!(", p99 at {} times the {}", units::number(ratio), floor::NAME);
     }
     if target.note.contains(DRIVER_BOUND) {
         text += &format!(" (limited by {DRIVER_BOUND})");

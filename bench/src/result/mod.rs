@@ -47,6 +47,33 @@ pub struct RunResult {
     /// What a search found, for each broker or cluster.
     #[serde(default)]
     pub knees: Vec<Knee>,
+    /// What the disk alone needs for the same load, if that was asked for.
+    pub fsync_floor: Option<FsyncFloor>,
+}
+
+impl RunResult {
+    /// How many measured loads started although this host's disks were not idle.
+    #[must_use]
+    pub fn loads_on_a_busy_disk(&self) -> usize {
+        let floor = self.fsync_floor.iter().flat_map(|floor| &floor.repetitions);
+        let loads = self.targets.iter().flat_map(|target| &target.repetitions).chain(floor);
+        loads.filter(|load| load.disk_was_idle == Some(false)).count()
+    }
+}
+
+/// A bare writer that makes the scenario's bytes durable on the scenario's schedule.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct FsyncFloor {
+    /// From the intended start of a record until it was durable, in microseconds.
+    pub latency_us: Latency,
+    /// The time of each write with its fdatasync. It counts commits, not records.
+    pub commit_us: Latency,
+    /// Whether the writes bypassed the page cache.
+    pub direct: bool,
+    /// Type, device and options of the file system.
+    pub file_system: Option<String>,
+    /// The figures of each repetition. A record counts as acknowledged once it is durable.
+    pub repetitions: Vec<Repetition>,
 }
 
 /// What a reader needs to judge a result, and to run it again.
@@ -174,6 +201,10 @@ pub struct Repetition {
     pub end_to_end_p99_us: Option<f64>,
     /// CPU time of the broker's processes for each acknowledged record.
     pub broker_cpu_us_per_record: Option<f64>,
+    /// Whether its schedule was held and nothing was lost; `None` for the fsync floor.
+    pub valid: Option<bool>,
+    /// Whether this host's disks were idle when it started; `None` if no target is on this host.
+    pub disk_was_idle: Option<bool>,
 }
 
 /// Records counted one by one.

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    CurvePoint, Estimate, Goal, HeatMap, Knee, Latency, Manifest, Point, Repetition, RunResult,
-    Second, Stages, TargetResult, WorkerClock,
+    CurvePoint, Estimate, FsyncFloor, Goal, HeatMap, Knee, Latency, Manifest, Point, Repetition,
+    RunResult, Second, Stages, TargetResult, WorkerClock,
 };
 
 const SCHEMA: &str = include_str!("../../../docs/bench-result.schema.json");
@@ -79,6 +79,7 @@ fn full() -> RunResult {
         acknowledged_us: known.clone(),
         delivered_us: known.clone(),
     };
+    let fsync_floor = Some(floor(&latency));
     let target = TargetResult {
         invalid_reason: Some("why".to_owned()),
         broker: [("a".to_owned(), "b".to_owned())].into(),
@@ -107,7 +108,17 @@ fn full() -> RunResult {
     };
     let invalid_reason = Some("why".to_owned());
     let knees = vec![Knee { searches_records_per_s: vec![some, None], ..Knee::default() }];
-    RunResult { invalid_reason, manifest, knees, targets: vec![target], ..RunResult::default() }
+    let targets = vec![target];
+    RunResult { invalid_reason, manifest, knees, targets, fsync_floor, ..RunResult::default() }
+}
+
+fn floor(latency: &Latency) -> FsyncFloor {
+    FsyncFloor {
+        latency_us: latency.clone(),
+        file_system: Some("ext4".to_owned()),
+        repetitions: vec![repetition(), Repetition::default()],
+        ..FsyncFloor::default()
+    }
 }
 
 fn second() -> Second {
@@ -137,6 +148,8 @@ fn repetition() -> Repetition {
         ack_p99_9_us: some,
         end_to_end_p99_us: some,
         broker_cpu_us_per_record: some,
+        valid: Some(true),
+        disk_was_idle: Some(true),
         ..Repetition::default()
     }
 }

@@ -30,6 +30,9 @@ use crate::{
     topic::Topic,
 };
 
+/// How the name of a topic starts that is created for one load.
+pub const TEMPORARY_TOPIC: &str = "millrace-bench-";
+
 /// The delay before the load starts, per client set that must be notified.
 const LEAD: Duration = Duration::from_millis(100);
 
@@ -62,6 +65,10 @@ pub struct Measurement {
     pub broker: BTreeMap<String, String>,
     /// To the broker's host and back.
     pub round_trip: Option<Duration>,
+    /// Whether this host's disks were idle before the load; `None` if nothing measured uses them.
+    pub disk_was_idle: Option<bool>,
+    /// How the names of its topics start, if they were deleted after the load.
+    pub deleted: Option<String>,
 }
 
 /// Gets each full second of a load as it passes, with the records acknowledged in it; says whether
@@ -84,7 +91,7 @@ pub fn measure(
     let round_trip = broker::round_trip(&target.servers);
     check_replication(scenario, &mut admin)?;
     let prefix = match scenario.topic.as_str() {
-        "" => format!("millrace-bench-{:08x}", new_run()),
+        "" => format!("{TEMPORARY_TOPIC}{:08x}", new_run()),
         name => name.to_owned(),
     };
     let mut topics = Vec::new();
@@ -105,14 +112,14 @@ pub fn measure(
     // They hold nothing but this load; one that stays harms no figure.
     let temporary = topics.iter().filter(|topic| topic.is_new && scenario.topic.is_empty());
     let temporary: Vec<&str> = temporary.map(|topic| topic.name.as_str()).collect();
-    if !temporary.is_empty() && is_there() && admin.delete_topics(&temporary).is_ok() {
-        target.wait_until_idle(&prefix);
-    }
+    let is_deleted = !temporary.is_empty() && is_there() && admin.delete_topics(&temporary).is_ok();
+    let deleted = is_deleted.then_some(prefix);
     let topic = topics.into_iter().next().unwrap_or_default();
-    Ok(Measurement { topic, broker, round_trip, ..measured? })
+    Ok(Measurement { topic, broker, round_trip, deleted, ..measured? })
 }
 
-fn interrupted() -> ClientError {
+/// The error of a run whose progress callback wants no more.
+pub fn interrupted() -> ClientError {
     ClientError::new(Kind::Closed, "interrupted")
 }
 

@@ -10,6 +10,8 @@ mod clock_anchor;
 mod consumers;
 mod driver;
 mod files;
+mod floor;
+mod idle;
 mod job;
 mod knee;
 mod layout;
@@ -29,6 +31,8 @@ use std::{
 
 use client_set::{ClientSet, Local};
 pub use files::Findings;
+pub use floor::FloorWriter;
+use idle::Disks;
 pub use knee::check_knee;
 use measurement::Measurement;
 use millrace_net::client::error::Result;
@@ -39,7 +43,7 @@ pub use worker::serve;
 use crate::{
     accounting::host,
     calendar,
-    report::units,
+    report::{FLOOR_NAME, units},
     result::{Lineup, Manifest, RunResult, VERSION},
     scenario::{Driver, Mode, Scenario},
     target::Target,
@@ -87,6 +91,8 @@ pub struct Runner<'r> {
     on_progress: ProgressCallback<'r>,
     /// Length of the loads that have not begun, where it is known.
     planned: Option<Duration>,
+    disks: Disks,
+    floor: Option<FloorWriter>,
 }
 
 impl<'r> Runner<'r> {
@@ -107,7 +113,20 @@ impl<'r> Runner<'r> {
         if client_sets.is_empty() {
             client_sets.push(Box::new(Local::default()));
         }
-        Ok(Self { lineup, targets, client_sets, on_progress, planned: None })
+        let disks = Disks::default();
+        Ok(Self { lineup, targets, client_sets, on_progress, planned: None, disks, floor: None })
+    }
+
+    /// Makes `floor` take a turn in each repetition of [`Runner::run`]. Its sink is on loopback,
+    /// so workers on other hosts cannot take part.
+    #[must_use]
+    pub fn with_fsync_floor(self, floor: Option<FloorWriter>) -> Self {
+        Self { floor, ..self }
+    }
+
+    /// The turns of one repetition: one for each target, then the floor's.
+    fn turns(&self) -> usize {
+        self.targets.len() + usize::from(self.floor.is_some())
     }
 
     /// Runs each point of `scenario` on each target.
@@ -120,7 +139,7 @@ impl<'r> Runner<'r> {
         let points = scenario.points()?;
         let each: Duration = points.iter().map(|(_, it)| it.end() * it.repetitions).sum();
         let is_known = points.iter().all(|(_, it)| it.mode != Mode::Sustainable);
-        let planned = is_known.then(|| self.targets.iter().map(|_| each).sum());
+        let planned = is_known.then(|| (0..self.turns()).map(|_| each).sum());
         let mut found = self.begin(scenario, planned)?;
         for (number, (settings, point)) in points.iter().enumerate() {
             // Not in turn: that would go in step with a field that varies.
@@ -137,6 +156,7 @@ impl<'r> Runner<'r> {
                 }
             }
         }
+        found.result.fsync_floor = self.floor.as_ref().map(|floor| floor.result(scenario));
         Ok(self.end(found))
     }
 
@@ -150,9 +170,12 @@ impl<'r> Runner<'r> {
             return targets.iter().enumerate().map(search).collect();
         }
         let mut loads: Vec<Vec<Measurement>> = self.targets.iter().map(|_| Vec::new()).collect();
-        for index in order(loads.len(), scenario.repetitions) {
-            let at = (first + index) % loads.len();
-            loads[at].push(self.measure(scenario, at)?);
+        for index in order(self.turns(), scenario.repetitions) {
+            let at = (first + index) % self.turns();
+            match loads.get_mut(at) {
+                Some(loads) => loads.push(self.measure(scenario, at)?),
+                None => self.measure_floor(scenario)?,
+            }
         }
         let measured =
             |(target, loads): (&Target, _)| Measured::new(&target.name, scenario.clone(), loads);
@@ -185,6 +208,7 @@ impl<'r> Runner<'r> {
     fn begin(&mut self, scenario: &Scenario, planned: Option<Duration>) -> Result<Findings> {
         let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         self.planned = planned;
+        self.disks = Disks::of(self.targets, self.floor.as_ref().map(FloorWriter::directory))?;
         self.preheat(&scenario.points()?)?;
         let manifest = Manifest {
             started_at: calendar::iso(began),
@@ -201,13 +225,31 @@ impl<'r> Runner<'r> {
     }
 
     fn measure(&mut self, scenario: &Scenario, at: usize) -> Result<Measurement> {
-        let (target, end) = (&self.targets[at], scenario.end());
+        let target = &self.targets[at];
+        let mut told = self.begin_turn(&target.name, scenario);
+        let disk_was_idle = self.disks.wait(scenario, &|| told(Duration::ZERO, 0))?;
+        let load = measurement::measure(scenario, target, &mut self.client_sets, &mut told)?;
+        self.disks.note(scenario, &load);
+        Ok(Measurement { disk_was_idle, ..load })
+    }
+
+    fn measure_floor(&mut self, scenario: &Scenario) -> Result<()> {
+        let mut told = self.begin_turn(FLOOR_NAME, scenario);
+        let disk_was_idle = self.disks.wait(scenario, &|| told(Duration::ZERO, 0))?;
+        let floor = self.floor.as_mut().expect("it has a turn");
+        floor.measure(scenario, &mut self.client_sets, disk_was_idle, &mut told)
+    }
+
+    /// Takes a load off the plan, and returns what reports its progress.
+    fn begin_turn(
+        &mut self,
+        target: &'r str,
+        scenario: &Scenario,
+    ) -> impl Fn(Duration, u64) -> bool + use<'r> {
+        let (end, on_progress) = (scenario.end(), self.on_progress);
         self.planned = self.planned.map(|planned| planned.saturating_sub(end));
         let later = self.planned;
-        let mut told = |at, records_per_s| {
-            (self.on_progress)(&Progress { target: &target.name, at, end, later, records_per_s })
-        };
-        measurement::measure(scenario, target, &mut self.client_sets, &mut told)
+        move |at, records_per_s| on_progress(&Progress { target, at, end, later, records_per_s })
     }
 
     fn end(&self, mut found: Findings) -> Findings {

@@ -89,6 +89,8 @@ fn repetition(scenario: &Scenario, load: &Measurement) -> Repetition {
         ack_p99_9_us: ack.beyond_us(1_000),
         end_to_end_p99_us: end_to_end(alone).and_then(|latency| latency.beyond_us(100)),
         broker_cpu_us_per_record: cpu_us(alone, scenario, |spent| spent.broker_cpu),
+        valid: Some(verdict::invalid(load, &verdict::fate(load), scenario).is_none()),
+        disk_was_idle: load.disk_was_idle,
     }
 }
 

@@ -25,7 +25,8 @@ use millrace_net::client::{
 };
 
 use crate::{
-    accounting::{process_behind, prometheus::Endpoint},
+    accounting::{local_port, process_behind, prometheus::Endpoint},
+    broker,
     kafka::{self, Installation, Node},
     payload::new_run,
     result::Lineup,
@@ -39,10 +40,7 @@ const DEFAULT_SERVERS: &str = "localhost:9092";
 /// How long a broker may take until it answers: a JVM on a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(90);
 
-/// How long it is given to remove the files of a topic.
-const IDLE_LIMIT: Duration = Duration::from_secs(30);
-
-/// How often either is looked for.
+/// How often it is asked meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Below those that the kernel gives to outgoing connections, which could take one meanwhile.
@@ -173,20 +171,27 @@ impl Target {
         })
     }
 
-    /// Waits until a broker that was started here has removed the files of the deleted `topic` and
-    /// its disk is quiet: what one leaves in the page cache, the next would pay for.
-    pub(crate) fn wait_until_idle(&self, topic: &str) {
-        let Some(Started { folder, .. }) = &self.started else { return };
-        let deadline = Instant::now() + IDLE_LIMIT;
-        let list = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
-        let nodes = || list(folder.clone()).map(|it| it.path()).chain([folder.clone()]);
-        let entries = || nodes().flat_map(|node| list(node.join("data")));
-        while entries().any(|it| it.file_name().to_string_lossy().starts_with(topic))
-            && Instant::now() < deadline
-        {
-            thread::sleep(POLL_INTERVAL);
-        }
-        let _noisier_without = Command::new("sync").arg("-f").arg(folder).status();
+    /// Whether its first address is on this host.
+    pub(crate) fn is_local(&self) -> bool {
+        local_port(&self.servers).is_some()
+    }
+
+    /// The log directories of its brokers that this process can see. Fails if no broker answers.
+    pub(crate) fn log_directories(&self) -> Result<Vec<PathBuf>> {
+        let mut admin = Admin::connect(ClientConfig::new(&self.servers))?;
+        let brokers = admin.describe_cluster()?.brokers;
+        let local = brokers.iter().filter(|it| local_port(&format!("{}:0", it.host)).is_some());
+        let paths = local.flat_map(|it| broker::log_directories(&mut admin, it.node_id));
+        Ok(paths.filter_map(|path| self.visible(&path)).collect())
+    }
+
+    /// Where this process finds a broker's directory. The broker may be in a container.
+    fn visible(&self, path: &str) -> Option<PathBuf> {
+        let is_absolute = path.starts_with('/');
+        let base = if is_absolute { "root" } else { "cwd" };
+        let through_process = self.broker_pid.map(|pid| format!("/proc/{pid}/{base}/{path}"));
+        let candidates = through_process.into_iter().chain(is_absolute.then(|| path.to_owned()));
+        candidates.map(PathBuf::from).find(|it| fs::read_dir(it).is_ok())
     }
 }
 

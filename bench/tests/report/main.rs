@@ -7,7 +7,7 @@ use std::{fs, path::Path};
 
 use millrace_bench::{
     report,
-    result::{Latency, RunResult, Second, TargetResult},
+    result::{FsyncFloor, Latency, RunResult, Second, TargetResult},
 };
 
 /// Leaves a page, and its result beside it, where it can be looked at.
@@ -128,6 +128,24 @@ fn the_partial_second_after_each_load_changes_no_chart() {
         twice(Some(Second { due_records: 3, ..partial })) != twice(None),
         "a slow second stays"
     );
+}
+
+#[test]
+fn the_fsync_floor_is_drawn_and_compared_with_the_targets_that_fsync() {
+    let mut run = sample::run(12, &[sample::STEADY, sample::SPIKY]);
+    assert!(!keep("no-floor", std::slice::from_ref(&run)).contains("fsync floor"));
+    run.targets[0].durability = "acks=all, flush.messages=1 (acknowledged means flushed)".into();
+    run.targets[1].durability = "acks=all, flush.messages=10 (acknowledged before it is".into();
+    run.targets[0].ack_latency_us.p99 = Some(3_000.0);
+    let latency_us = Latency { p99: Some(2_000.0), ..run.targets[0].ack_latency_us.clone() };
+    run.fsync_floor = Some(FsyncFloor { latency_us, ..FsyncFloor::default() });
+    let page = keep("floor", std::slice::from_ref(&run));
+    assert!(between(&page, "<g class=\"floor\"><path class=\"line\"", ">").contains('L'));
+    assert_eq!(page.matches("p99 to fsync floor").count(), 1);
+    assert!(between(&page, "p99 to fsync floor", "</dd>").ends_with("\u{d7} 1.5"));
+    let line = report::summary(&run);
+    assert!(line.contains(", p99 at 1.5 times the fsync floor; spiky"), "{line}");
+    assert!(between(&line, "; fsync floor p50", "p99.9").contains("p99 2 ms"), "{line}");
 }
 
 #[test]

@@ -176,6 +176,7 @@ fn repetition(habits: &Habits, random: &mut Random) -> Repetition {
         ack_p99_9_us: Some(habits.median_us * 40.0 * factor),
         end_to_end_p99_us: habits.is_local.then_some(habits.median_us * 3.4 * factor),
         broker_cpu_us_per_record: habits.is_local.then_some(habits.cpu_us * factor),
+        ..Repetition::default()
     }
 }
 

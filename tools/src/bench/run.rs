@@ -12,7 +12,7 @@ use clap::Args;
 use millrace_bench::{
     report,
     result::{Goal, Lineup, Manifest},
-    run::{Findings, Progress, Runner, check_knee},
+    run::{Findings, FloorWriter, Progress, Runner, check_knee},
     scenario::{self, Driver, Inputs, Overrides, Scenario},
     target::{BrokerLauncher, Target},
 };
@@ -75,6 +75,10 @@ struct Setup {
     /// listens on the broker's port]
     #[arg(long, value_name = "PID", conflicts_with = "targets")]
     broker_pid: Option<u32>,
+    /// Also measure a bare writer that fsyncs the same bytes on the same schedule, in this
+    /// directory on the broker's disk; the report shows its latency as the floor
+    #[arg(long, value_name = "DIR", conflicts_with = "workers")]
+    fsync_floor: Option<PathBuf>,
     /// Directory for report.html, result.json and the other output files; brokers started for the
     /// run keep their temporary data here
     #[arg(long, value_name = "DIR", default_value = "bench-result")]
@@ -171,6 +175,9 @@ impl Setup {
     fn measure(&self, scenario: &Scenario, goal: Option<Goal>) -> Outcome {
         // Whatever can be refused is refused before a broker is started or an hour is spent.
         goal.map_or_else(|| scenario.points().map(drop), |goal| check_knee(scenario, goal))?;
+        if goal.is_some() && self.fsync_floor.is_some() {
+            return Err(Failure::line("--fsync-floor needs a single load, not a knee search"));
+        }
         let unwritable =
             |error| Failure::line(format!("cannot write to {}: {error}", self.out.display()));
         let trial = self.out.join(".trial");
@@ -182,6 +189,14 @@ impl Setup {
         show("");
         let found = found?;
         found.write(&self.out).map_err(unwritable)?;
+        let busy = found.result.loads_on_a_busy_disk();
+        if busy > 0 {
+            notice!(
+                "millrace: the disk was not idle before {busy} of the loads, which may have raised \
+                 their latency; stop other programs that use it, and start Kafka with \
+                 log.segment.delete.delay.ms=500 and log.initial.task.delay.ms=500"
+            );
+        }
         let mut output = Output::new();
         output.line(&report::summary(&found.result))?;
         output.line(&self.out.join("report.html").display().to_string())?;
@@ -196,13 +211,16 @@ impl Setup {
             Driver::Native => "preparing",
             _ => "preparing; a driver is built on first use, which takes a few minutes",
         });
+        let floor = self.fsync_floor.as_ref().map(|it| FloorWriter::new(it, scenario));
+        let floor = floor.transpose()?;
         let mut targets = Target::all(&self.lineup, &launcher(self.out.join("brokers"))?)?;
         targets[0].broker_pid = self.broker_pid.or(targets[0].broker_pid);
         let on_progress = |progress: &Progress<'_>| {
             show(&progress.to_string());
             !is_stopped.load(Ordering::Relaxed)
         };
-        let mut runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
+        let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
+        let mut runner = runner.with_fsync_floor(floor);
         Ok(match goal {
             Some(goal) => runner.knee(scenario, goal)?,
             None => runner.run(scenario)?,

@@ -1,0 +1,42 @@
+//! The fsync floor in a report: a reference curve, a sentence, and each target's ratio to it.
+
+use super::{target_view::TargetView, units};
+use crate::result::{FsyncFloor, RunResult, TargetResult};
+
+/// Its name in drawings and in the summary.
+pub const NAME: &str = "fsync floor";
+
+/// The floor of each run that has one, in the form of a target, so that a plot can draw it.
+pub fn as_targets<'r>(runs: &[&'r RunResult]) -> Vec<(&'r RunResult, TargetResult)> {
+    let target = |(number, run): (usize, &&'r RunResult)| {
+        let ack_latency_us = run.fsync_floor.as_ref()?.latency_us.clone();
+        let name = if runs.len() > 1 { format!("{NAME} ({number})") } else { NAME.to_owned() };
+        Some((*run, TargetResult { name, valid: true, ack_latency_us, ..TargetResult::default() }))
+    };
+    (1..).zip(runs).filter_map(target).collect()
+}
+
+/// The view of one of [`as_targets`], in the floor's own colour.
+pub fn view<'r>((run, target): &'r (&'r RunResult, TargetResult)) -> TargetView<'r> {
+    TargetView { name: target.name.clone(), tint: "floor", run, target }
+}
+
+/// A target's p99 divided by the floor's. The floor is no reference for a target without fsync.
+pub fn ratio(view: &TargetView<'_>) -> Option<f64> {
+    let floor = view.run.fsync_floor.as_ref()?.latency_us.p99?;
+    let flushes = view.target.durability.contains("flush.messages=1 ");
+    Some(view.target.ack_latency_us.p99? / floor).filter(|ratio| flushes && ratio.is_finite())
+}
+
+/// What the floor is, with its figures.
+pub fn explanation(floor: &FsyncFloor) -> String {
+    let duration = |value| units::or_missing(value, units::duration);
+    format!(
+        "The {NAME} (dashed) is a bare writer that makes the same bytes durable on the same \
+         schedule: p50 {}, p99 {}. One {} write with its fdatasync took a median of {}.",
+        duration(floor.latency_us.p50),
+        duration(floor.latency_us.p99),
+        if floor.direct { "direct" } else { "buffered" },
+        duration(floor.commit_us.p50),
+    )
+}
