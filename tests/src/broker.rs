@@ -292,7 +292,7 @@ pub fn copy_binary(program: &Path) {
 }
 
 /// The binary at `program` without this process's own `MILLRACE_*` variables, which are settings to
-/// a broker.
+/// a broker. `MILLRACE_TEST_EXECUTOR` becomes its `millrace.executor`.
 #[must_use]
 pub fn millrace(program: &Path) -> Command {
     let mut command = Command::new(program);
@@ -300,6 +300,9 @@ pub fn millrace(program: &Path) -> Command {
         if name.to_string_lossy().starts_with("MILLRACE_") {
             command.env_remove(name);
         }
+    }
+    if let Some(executor) = std::env::var_os("MILLRACE_TEST_EXECUTOR") {
+        command.env("MILLRACE_EXECUTOR", executor);
     }
     command
 }

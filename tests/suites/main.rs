@@ -16,6 +16,7 @@ mod compaction;
 mod daemon;
 mod delete_and_create;
 mod every_version;
+mod executors;
 mod first_use;
 mod full_disk;
 mod full_disk_errors;

@@ -84,6 +84,8 @@ pub struct BrokerConfig {
     pub check_records: bool,
     /// `millrace.cpu.list`: `None` takes every CPU of the process.
     pub cpu_list: Option<CpuList>,
+    /// `millrace.executor`: whether glommio runs the tasks of the shards.
+    pub executor_glommio: bool,
     /// `millrace.forgotten.directory.ids`.
     pub forgotten_directories: Vec<String>,
     /// `millrace.logging.format`: whether log lines are JSON.
@@ -200,6 +202,7 @@ impl BrokerConfig {
             ballast_bytes: reader.number("millrace.ballast.bytes"),
             check_records: reader.boolean("millrace.check.records"),
             cpu_list: cpu_list(&reader)?,
+            executor_glommio: reader.text("millrace.executor").as_deref() == Some("glommio"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
             metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),

@@ -225,6 +225,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.cpu.list", Rule::Text, None,
         "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. \
          By default the broker uses every CPU that the process may use."),
+    row("millrace.executor", Rule::OneOf(&["native", "glommio"]), Some("native"),
+        "The executor that runs each shard's tasks. `native` is Millrace's own, and `glommio` is \
+         that of the glommio crate. Both do their I/O on the same io_uring. glommio needs 512 KiB \
+         of locked memory (`ulimit -l`)."),
     row("millrace.forgotten.directory.ids", Rule::List, Some(""),
         "The ids of data directories that are permanently lost. Partitions that are in no \
          remaining directory are recreated empty, and their records are lost."),

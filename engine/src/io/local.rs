@@ -31,14 +31,14 @@ pub(super) struct Local {
     pub(super) acceptors: Acceptors,
     /// Tasks to wake on a notification: receivers of the mesh, and senders to a full queue.
     pub(super) port_waiters: RefCell<Vec<Waker>>,
-    /// Tasks that wait for a [`super::oneshot`].
+    /// Tasks that wait for a [`super::oneshot`], and on glommio's executor all tasks.
     pub(super) waits: RefCell<Wakers>,
     /// All tasks, so that they can be told to stop.
     pub(super) tasks: RefCell<Wakers>,
     /// Tasks started and not yet ended.
     pub(super) live_tasks: Cell<usize>,
-    /// Polls of all tasks so far; the driver tells by it whether anything else was runnable.
-    pub(super) polls: Cell<u64>,
+    /// Runnable tasks, where the executor is glommio's.
+    pub(super) queued_tasks: Cell<usize>,
     pub(super) stopping: Cell<bool>,
     /// Runnable tasks, where the executor is our own.
     pub(super) queues: Queues,
@@ -56,7 +56,7 @@ impl Local {
             waits: RefCell::default(),
             tasks: RefCell::default(),
             live_tasks: Cell::new(0),
-            polls: Cell::new(0),
+            queued_tasks: Cell::new(0),
             stopping: Cell::new(false),
             queues: Queues::default(),
         })

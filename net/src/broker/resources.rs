@@ -9,7 +9,7 @@ use millrace_engine::{
         allowed_cpus,
         cgroup::CgroupLimits,
         keep_on,
-        runtime::{MemoryScale, RuntimeOptions},
+        runtime::{Executor, MemoryScale, RuntimeOptions},
     },
     limits::{MEMORY_PER_SHARD_MIN_BYTES, SHARDS_MAX},
 };
@@ -55,7 +55,7 @@ impl Resources {
             reduced_buffer_bytes: is_buffer_default
                 .then(|| memory_scale.apply(config.buffer_bytes)),
             memory_scale,
-            ..RuntimeOptions::default()
+            executor: if config.executor_glommio { Executor::Glommio } else { Executor::Own },
         };
         Self { options, limits }
     }

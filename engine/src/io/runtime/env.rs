@@ -50,7 +50,7 @@ impl RealEnv {
         let task = tasks::prepare(self.world.local.clone(), task);
         match &self.world.borrowed {
             None => executor::spawn(&self.world.local, class, task),
-            Some(borrowed) => borrowed.spawn(class, task),
+            Some(borrowed) => borrowed.spawn(&self.world.local, class, task),
         }
     }
 }

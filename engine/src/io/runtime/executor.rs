@@ -1,9 +1,6 @@
 //! The executor of a shard: tasks in rounds, the ring between them, and sleep in the ring itself.
 //!
-//! Our own, because the borrowed one of `bridged` parks with tasks runnable: it looks at its
-//! preemption flag before the first task, gives up the round and goes to sleep, and nobody wakes
-//! it (measured: one in a hundred starts of a broker on a busy machine hung). It also waits on a
-//! ring that is not ours, which cost about 45 us of CPU per idle wake-up.
+//! It is the default; `bridged` has the alternative.
 //! Invariant: the shard blocks only while no task is runnable, and whoever makes one runnable from
 //! another thread notifies the port afterwards.
 
@@ -41,15 +38,7 @@ where
     T: Future<Output = ()> + 'static,
 {
     let env = RealEnv::new(local.clone(), None);
-    let main = main(shard::context(local, remote, &env));
-    let ended = Rc::new(Cell::new(false));
-    let end = ended.clone();
-    let main = async move {
-        main.await;
-        end.set(true);
-    };
-    env.start(main, Class::Hot);
-
+    let ended = start_main(&env, main(shard::context(local, remote, &env)));
     let mut driver = Driver::new(local.clone(), u64::from(spin_us) * 1000);
     while !ended.get() {
         local.queues.run_round(sys::monotonic_ns);
@@ -59,15 +48,22 @@ where
     }
     remote.close(local.port.shard);
     stop_all(local, &mut driver);
-    loop {
-        let busy = driver.work(false);
-        if driver.is_over() {
-            break;
-        }
-        if !busy {
-            driver.sleep();
-        }
-    }
+    driver.drain();
+}
+
+/// Starts a shard's main task on either executor. The result is set when that task has ended.
+pub(super) fn start_main(
+    env: &RealEnv,
+    main: impl Future<Output = ()> + 'static,
+) -> Rc<Cell<bool>> {
+    let ended = Rc::new(Cell::new(false));
+    let end = ended.clone();
+    let main = async move {
+        main.await;
+        end.set(true);
+    };
+    env.start(main, Class::Hot);
+    ended
 }
 
 /// Drops every task where it stands; returns when all are gone.

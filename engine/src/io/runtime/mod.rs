@@ -7,9 +7,9 @@
 pub(super) mod blocking;
 mod bridged;
 mod env;
-mod eventfd;
 mod executor;
 pub(super) mod queues;
+mod relay;
 mod scale;
 mod shard;
 mod tasks;
@@ -41,7 +41,7 @@ pub enum Executor {
     /// Ours, which sleeps in the shard's ring.
     #[default]
     Own,
-    /// glommio's, with our ring as a task of it. May hang on a busy machine.
+    /// glommio's, with the driver of our ring as one of its tasks.
     Glommio,
 }
 

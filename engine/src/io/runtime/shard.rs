@@ -6,10 +6,7 @@ use std::{
     sync::{Arc, mpsc},
 };
 
-use super::{
-    Blocking, Executor, RealEnv, Remote, ShardContext, bridged, eventfd::EventfdReader, executor,
-    failed,
-};
+use super::{Blocking, Executor, RealEnv, Remote, ShardContext, bridged, executor, failed};
 use crate::{
     error::Result,
     io::{buf::Pool, local::Local, port::Port, probe, sys, uring::Ring},
@@ -54,15 +51,9 @@ where
     setup.cpu.into_iter().for_each(|cpu| ring.keep_workers_on(cpu));
     let borrowed = match setup.executor {
         Executor::Own => None,
-        Executor::Glommio => {
-            let made = bridged::executor(setup.cpu);
-            let eventfd = setup
-                .port
-                .eventfd
-                .try_clone()
-                .map_err(|error| explain("cannot copy its eventfd", &error))?;
-            Some((made.map_err(|error| explain("cannot create its executor", &error))?, eventfd))
-        }
+        Executor::Glommio => Some(bridged::executor(setup.cpu).map_err(|error| {
+            explain("cannot create glommio's executor (millrace.executor)", &error)
+        })?),
     };
     setup.ready.send(()).map_err(|error| explain("startup was aborted", &error))?;
     drop(setup.ready);
@@ -74,9 +65,7 @@ where
     Local::set_current(Some(local.clone()));
     match borrowed {
         None => executor::live(&local, setup.spin_us, remote, main),
-        Some((borrowed, eventfd)) => borrowed.run(async {
-            bridged::live(&local, EventfdReader::new(eventfd), setup.spin_us, remote, main).await;
-        }),
+        Some(borrowed) => borrowed.run(bridged::live(&local, setup.spin_us, remote, main)),
     }
     Local::set_current(None);
     Ok(())

@@ -54,10 +54,6 @@ pub(super) fn prepare(
         let mut task = pin!(task);
         poll_fn(|cx| {
             let local = &guard.local;
-            local.polls.update(|polls| polls + 1);
-            // While anything runs, the driver takes turns with it: it looks for completions, and
-            // lets other queues run.
-            local.ring.wake_driver();
             if local.stopping.get() {
                 return Poll::Ready(());
             }

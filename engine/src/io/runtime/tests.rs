@@ -448,3 +448,65 @@ fn threads_for_blocking_work_may_use_every_cpu() {
         }
     });
 }
+
+/// glommio can park with runnable tasks after each poll of its own rings, and an idle shard used to
+/// sleep in those. Such a poll would also fire this timer.
+#[test]
+fn glommio_never_returns_to_its_own_rings() {
+    struct Fired(AtomicUsize);
+    impl std::task::Wake for Fired {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+    let options = RuntimeOptions { executor: Executor::Glommio, ..RuntimeOptions::for_tests(1) };
+    let main = |shard: ShardContext<u64>| async move {
+        let fired = Arc::new(Fired(AtomicUsize::new(0)));
+        let waker = std::task::Waker::from(fired.clone());
+        let mut after = Duration::from_millis(1);
+        let _timer = loop {
+            let mut timer = Box::pin(glommio::timer::Timer::new(after));
+            if timer.as_mut().poll(&mut std::task::Context::from_waker(&waker)).is_pending() {
+                break timer;
+            }
+            after *= 2;
+        };
+        for _ in 0..20 {
+            shard.env.sleep(after).await;
+            shard.env.run_long(|| ()).await;
+        }
+        assert_eq!(fired.0.load(Ordering::Relaxed), 0);
+    };
+    run_shards(&options, main).expect("starts").join().expect("ends");
+}
+
+/// The shard has no timer and no I/O here, so a lost wake-up would hang it.
+#[test]
+fn wake_ups_from_another_thread_reach_an_idle_shard() {
+    const ROUNDS: usize = 2_000;
+    on_one_shard(|shard| async move {
+        let (send, wakers) = crossbeam::channel::bounded::<(usize, std::task::Waker)>(ROUNDS);
+        let answered = Arc::new(AtomicUsize::new(0));
+        let answer = answered.clone();
+        let thread = std::thread::spawn(move || {
+            for (round, waker) in wakers {
+                answer.store(round, Ordering::Release);
+                waker.wake_by_ref();
+                waker.wake();
+            }
+        });
+        let (ended, end) = oneshot::channel();
+        shard.env.spawn_background(async move {
+            for round in 1..=ROUNDS {
+                let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+                send.try_send((round, waker)).expect("there is room for all");
+                let is_answered = || answered.load(Ordering::Acquire) == round;
+                poll_fn(|_| if is_answered() { Poll::Ready(()) } else { Poll::Pending }).await;
+            }
+            drop(send);
+            ended.send(());
+        });
+        end.await.expect("the task ends");
+        thread.join().expect("no panic");
+    });
+}

@@ -81,8 +81,21 @@ impl Driver {
         over
     }
 
+    /// After the last task: returns when the kernel holds nothing any more.
+    pub(in crate::io) fn drain(&mut self) {
+        loop {
+            let busy = self.work(false);
+            if self.is_over() {
+                return;
+            }
+            if !busy {
+                self.sleep();
+            }
+        }
+    }
+
     /// While stopping: cancels what is left, once; true when the kernel holds nothing any more.
-    pub(in crate::io) fn is_over(&mut self) -> bool {
+    fn is_over(&mut self) -> bool {
         self.stopping = true;
         self.retry = None;
         self.eventfd = None;
@@ -97,20 +110,10 @@ impl Driver {
         false
     }
 
-    /// With nothing to do: whether something is to be done instead of sleeping.
-    pub(super) fn should_stay(&mut self, cx: &mut Context<'_>) -> bool {
-        self.poll_retry(cx) || self.spin.run(&self.local)
-    }
-
-    /// Learns from a sleep of `slept_ns`.
-    pub(super) fn slept(&mut self, slept_ns: u64) {
-        self.spin.slept(slept_ns);
-    }
-
     /// With nothing to do: blocks until a completion comes or another thread notifies the port.
     pub(in crate::io) fn sleep(&mut self) {
         // The completion that a waker would tell of ends the block anyway.
-        if self.should_stay(&mut Context::from_waker(Waker::noop())) {
+        if self.poll_retry(&mut Context::from_waker(Waker::noop())) || self.spin.run(&self.local) {
             return;
         }
         self.arm_eventfd();
@@ -122,7 +125,7 @@ impl Driver {
         // completion to be taken, not for a new one.
         self.local.ring.enter_and_wait().expect("a ring in use can be entered");
         self.local.port.stay_awake();
-        self.slept(sys::monotonic_ns() - since);
+        self.spin.slept(sys::monotonic_ns() - since);
     }
 
     /// Lets the ring read the eventfd, if it does not do so already.

@@ -1,12 +1,10 @@
 //! The shard's io_uring: submission, completion and cancellation.
 //!
 //! Owns the ring, the table of operations in flight and the receive buffers. Knows descriptors and
-//! buffers, not files or connections, and not the executor: `driver` turns the ring between tasks,
-//! `bridge` does so for a borrowed executor.
+//! buffers, not files or connections, and not the executor: `driver` turns the ring between tasks.
 //! Invariant: whatever the kernel may touch lives until the operation's last completion, whoever
 //! drops what before. Results are the kernel's own; nothing is retried here.
 
-pub(in crate::io) mod bridge;
 mod buffers;
 pub(in crate::io) mod driver;
 mod manual;
@@ -17,7 +15,7 @@ use std::{
     cell::{Cell, RefCell},
     collections::VecDeque,
     io,
-    os::fd::{AsRawFd, FromRawFd, OwnedFd},
+    os::fd::{FromRawFd, OwnedFd},
     rc::Rc,
     task::Waker,
 };
@@ -87,11 +85,6 @@ impl Ring {
         let _unknown = self.uring.borrow().submitter().register_iowq_aff(&sys::only(cpu));
     }
 
-    /// Lets completions signal `eventfd` while the driver sleeps.
-    fn register_eventfd(&self, eventfd: &impl AsRawFd) -> io::Result<()> {
-        self.uring.borrow().submitter().register_eventfd(eventfd.as_raw_fd())
-    }
-
     /// Queues a submission for the driver's next turn.
     fn push(&self, entry: Entry) {
         let mut backlog = self.backlog.borrow_mut();
@@ -101,11 +94,14 @@ impl Ring {
         if full {
             backlog.push_back(entry);
         }
-        drop(backlog);
-        self.wake_driver();
     }
 
-    /// Gives the driver a turn soon.
+    /// Sets the waker of a driver that is a task, for the next [`Ring::wake_driver`].
+    pub(in crate::io) fn wake_driver_with(&self, waker: &Waker) {
+        self.driver.set(Some(waker.clone()));
+    }
+
+    /// Gives a driver that is a task a turn soon.
     pub(in crate::io) fn wake_driver(&self) {
         if let Some(driver) = self.driver.take() {
             driver.wake();
