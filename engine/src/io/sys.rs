@@ -92,6 +92,14 @@ pub fn keep_on(cpus: &[usize]) -> io::Result<()> {
         .map(drop)
 }
 
+/// Sets the calling thread's name in the kernel, which new threads inherit. It is cut to 15 bytes.
+pub(super) fn set_thread_name(name: &str) {
+    let mut bytes = [0_u8; 16];
+    bytes.iter_mut().take(15).zip(name.bytes()).for_each(|(to, from)| *to = from);
+    // SAFETY: `bytes` ends in a zero and outlives the call.
+    let _only_a_label = unsafe { libc::prctl(libc::PR_SET_NAME, bytes.as_ptr()) };
+}
+
 /// Sets the backlog of a listening socket; the kernel cuts it to `net.core.somaxconn`.
 pub(super) fn listen(socket: BorrowedFd<'_>, backlog: i32) -> io::Result<()> {
     // SAFETY: plain numbers on an open descriptor.

@@ -19,6 +19,7 @@ use std::{
     future::{Future, poll_fn},
     rc::Rc,
     task::Poll,
+    thread,
     time::Duration,
 };
 
@@ -150,9 +151,13 @@ impl Borrowed {
 
 pub(super) fn executor(cpu: Option<usize>) -> glommio::Result<LocalExecutor, ()> {
     let placement = cpu.map_or(Placement::Unbound, Placement::Fixed);
-    LocalExecutorBuilder::new(placement)
+    // glommio starts a thread for blocking calls, which would look like a second shard.
+    sys::set_thread_name("glommio-idle");
+    let made = LocalExecutorBuilder::new(placement)
         .preempt_timer(PREEMPT_AFTER)
         .ring_depth(EXECUTOR_RING_DEPTH)
         .io_memory(EXECUTOR_MEMORY_BYTES)
-        .make()
+        .make();
+    sys::set_thread_name(thread::current().name().unwrap_or("shard"));
+    made
 }

@@ -52,7 +52,9 @@ where
     let borrowed = match setup.executor {
         Executor::Own => None,
         Executor::Glommio => Some(bridged::executor(setup.cpu).map_err(|error| {
-            explain("cannot create glommio's executor (millrace.executor)", &error)
+            let advice = "raise the memlock limit (`ulimit -l`) to 512 KiB per shard, lower \
+                          --shards, or set millrace.executor=native";
+            explain("cannot create glommio's executor", &format!("{error}; {advice}"))
         })?),
     };
     setup.ready.send(()).map_err(|error| explain("startup was aborted", &error))?;
