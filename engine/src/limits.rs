@@ -178,9 +178,24 @@ pub const FILE_NAME_BYTES_MAX: usize = 255;
 pub const REOPEN_ROUND: usize = 64;
 
 /// Logs that a shard recovers at the same time at its start.
-pub const OPENED_AT_ONCE: usize = 16;
+pub const OPENED_AT_ONCE: usize = 64;
 
-/// Bytes of a shard's buffers for each of them: with fewer, fewer are, so that no read finds none.
+/// New partitions that a running shard opens at the same time. Their syncs occupy the blocking
+/// threads, so more would only delay the other logs.
+pub const CREATED_AT_ONCE: usize = BLOCKING_THREADS;
+
+/// Partitions from which a starting shard syncs the whole file system instead of each log. With
+/// fewer, that saves less than the dirty pages of other programs can cost.
+pub const SHARED_SYNC_FROM_PARTITIONS: usize = 64;
+
+/// A sync of the whole file system that takes longer than this is slow, in nanoseconds.
+pub const SHARED_SYNC_SLOW_NS: u64 = 500_000_000;
+
+/// Slow syncs of the whole file system after which each log syncs its own files again.
+pub const SHARED_SYNCS_SLOW_MAX: u32 = 3;
+
+/// Bytes of a shard's buffers for each log that it opens at the same time, so that every read
+/// finds a buffer.
 pub const OPENING_BUFFER_BYTES: usize = 8 * READ_CHUNK_BYTES;
 
 /// Logs that one shard closes at a time at a stop; the disk is busy with fewer, and each may hold a

@@ -136,6 +136,14 @@ pub trait Disk: Clone + 'static {
     /// extents already written and synced. Only for [`FlushScope::Disk`]. A failure is final.
     fn flush(&self) -> impl Future<Output = io::Result<()>>;
 
+    /// Makes everything durable that was completed on this disk before the call: the data and the
+    /// lengths of all files, and the entries of all directories. It also waits for the files of
+    /// other programs. Only for [`FlushScope::Disk`]. A failure is final, and names `_reason`, the
+    /// path that needed it.
+    fn sync_file_system(&self, _reason: &Path) -> impl Future<Output = io::Result<()>> {
+        async { Err(io::ErrorKind::Unsupported.into()) }
+    }
+
     /// Opens a file. Creating one is durable only after [`Disk::sync_dir`] of its directory.
     fn open(&self, path: &Path, mode: OpenMode) -> impl Future<Output = io::Result<Self::File>>;
 
@@ -201,6 +209,11 @@ pub trait DiskFile: Clone + 'static {
     fn sync(&self) -> impl Future<Output = io::Result<()>>;
     /// Cuts or extends the file; durable after [`DiskFile::sync`].
     fn set_length(&self, length: u64) -> impl Future<Output = io::Result<()>>;
+    /// Waits for the writes to this file that a killed process has left in flight, as a truncation
+    /// does. Returns `false` if it cannot. The file must not be empty. Its bytes do not change.
+    fn wait_for_writes(&self) -> impl Future<Output = bool> {
+        async { false }
+    }
     /// The file's length in bytes.
     fn length(&self) -> impl Future<Output = io::Result<u64>>;
     /// How many names the file has; a backup may be a hard link.

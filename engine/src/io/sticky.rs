@@ -89,6 +89,10 @@ impl<D: Disk> Disk for StickyDisk<D> {
         self.flush_for(Path::new("the disk")).await
     }
 
+    async fn sync_file_system(&self, reason: &Path) -> io::Result<()> {
+        change(&self.health, &self.metering, reason, self.disk.sync_file_system(reason)).await
+    }
+
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Self::File> {
         let opening = self.disk.open(path, mode);
         let file = match mode {
@@ -173,6 +177,10 @@ impl<F: DiskFile> DiskFile for StickyFile<F> {
 
     async fn set_length(&self, length: u64) -> io::Result<()> {
         change(&self.health, &self.metering, &self.path, self.file.set_length(length)).await
+    }
+
+    async fn wait_for_writes(&self) -> bool {
+        !self.health.is_failed() && self.file.wait_for_writes().await
     }
 
     fn length(&self) -> impl Future<Output = io::Result<u64>> {

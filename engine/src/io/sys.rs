@@ -272,6 +272,12 @@ pub(super) fn take_read_lock(file: BorrowedFd<'_>) -> io::Result<()> {
     check(unsafe { libc::fcntl(file.as_raw_fd(), libc::F_OFD_SETLK, &raw const lock) }).map(drop)
 }
 
+/// Writes back everything of the file system that has `file` (syncfs(2)).
+pub(super) fn sync_file_system(file: BorrowedFd<'_>) -> io::Result<()> {
+    // SAFETY: a plain call on an open descriptor.
+    check(unsafe { libc::syncfs(file.as_raw_fd()) }).map(drop)
+}
+
 /// Cuts or extends a file.
 pub(super) fn set_length(file: BorrowedFd<'_>, length: u64) -> io::Result<()> {
     let length = signed(length)?;

@@ -54,8 +54,7 @@ impl<E: Env> Log<E> {
         settings.check()?;
         let path = dir.display().to_string();
         volume.disk().create_dir(&dir).await.map_err(|error| Error::from_io(&path, &error))?;
-        let recovered =
-            recovery::recover::<E>(volume.disk(), &pool, &dir, settings, env.wall_ms()).await;
+        let recovered = recovery::recover(&volume, &pool, &dir, settings, env.wall_ms()).await;
         let (state, report) = recovered.map_err(|error| Error::from_io(&path, &error))?;
         let shared = Rc::new(Shared {
             env,

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | operations complete in any order | every call | one write in flight per file; order by await |
 //! | a flush covers only writes seen complete before it | `flush`, `sync` | acknowledges no more |
+//! | so does a sync of all files and names | `sync_file_system` | begins one after its reads |
 //! | a device flush covers only overwrites of initialised extents | `flush` | prepares space |
 //! | power cut: an uncovered 512-byte sector stays, goes or tears | crash | chain and CRC cut |
 //! | a length, a created name or a rename that was not synced is lost | crash | synced before use |
@@ -17,6 +18,7 @@
 //!
 //! Not modelled: bit rot (tests flip bytes themselves, [`FakeDisk::edit`]) and lying flushes.
 
+mod file_system;
 #[cfg(test)]
 pub(super) mod mount;
 
@@ -458,6 +460,10 @@ impl Disk for FakeDisk {
             Ok(())
         })
         .await
+    }
+
+    async fn sync_file_system(&self, _reason: &Path) -> io::Result<()> {
+        file_system::sync(self).await
     }
 
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<FakeFile> {

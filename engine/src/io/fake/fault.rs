@@ -19,7 +19,7 @@ pub enum FaultPoint {
     Sync,
     /// `Disk::sync_dir`, and that of the parent in `Disk::write_file` and `Disk::create_dir`.
     SyncDir,
-    /// `Disk::flush`.
+    /// `Disk::flush` and `Disk::sync_file_system`.
     Flush,
     /// `Disk::read_file`.
     ReadFile,

@@ -105,7 +105,9 @@ impl DiskFile for FakeFile {
         if length < ALLOCATE_BYTES {
             return Ok(false);
         }
-        self.change(FaultPoint::Zeros, move || Change::Length(size(offset + length))).await?;
+        let before = self.disk.state.borrow().inodes.get(&self.id).map(|it| it.current.len());
+        let end = size(offset + length).max(before.unwrap_or(0));
+        self.change(FaultPoint::Zeros, move || Change::Length(end)).await?;
         Ok(true)
     }
 
@@ -153,6 +155,11 @@ impl DiskFile for FakeFile {
 
     async fn set_length(&self, length: u64) -> io::Result<()> {
         self.change(FaultPoint::Other, move || Change::Length(size(length))).await
+    }
+
+    /// What was in flight at a kill has happened by the restart, or never does.
+    async fn wait_for_writes(&self) -> bool {
+        true
     }
 
     fn links(&self) -> io::Result<u64> {

@@ -111,6 +111,14 @@ impl Disk for RealDisk {
         flushed.map(drop).map_err(FlushFailed::mark)
     }
 
+    async fn sync_file_system(&self, _reason: &Path) -> io::Result<()> {
+        let handle = self.shared.flush_handle.clone();
+        let synced = self.blocking(move || sys::sync_file_system(handle.as_fd())).await;
+        synced.map_err(FlushFailed::mark)?;
+        // ext4 without a journal writes its last metadata after the device flush of `syncfs`.
+        self.flush().await
+    }
+
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<RealFile> {
         let path = path.to_owned();
         let flags = if self.shared.capabilities.direct { libc::O_DIRECT } else { 0 };

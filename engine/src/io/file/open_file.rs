@@ -202,6 +202,13 @@ impl DiskFile for RealFile {
         self.open.disk.local.blocking.run(move || sys::set_length(fd.as_fd(), length)).await
     }
 
+    /// ext4 and XFS wait for direct I/O in every `fallocate`, even if the range is allocated.
+    async fn wait_for_writes(&self) -> bool {
+        let (disk, fd) = (&self.open.disk, self.open.fd.clone());
+        let allocate = move || sys::allocate(fd.as_fd(), 0, 1).unwrap_or(false);
+        disk.capabilities.cheap_overwrites && disk.local.blocking.run(allocate).await
+    }
+
     async fn length(&self) -> io::Result<u64> {
         sys::length(self.open.fd.as_fd())
     }

@@ -258,8 +258,8 @@ impl<F: DiskFile> Scanner<F> {
         self.piece_at + self.piece.len() as u64
     }
 
-    /// What is loaded from `at` on.
-    fn loaded(&self, at: u64) -> &[u8] {
+    /// The bytes from file position `at` on that the last read has brought into memory, if any.
+    pub(crate) fn loaded(&self, at: u64) -> &[u8] {
         let start = at.checked_sub(self.piece_at).and_then(|start| usize::try_from(start).ok());
         start.and_then(|start| self.piece.get(start..)).unwrap_or_default()
     }

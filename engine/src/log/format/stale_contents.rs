@@ -62,6 +62,11 @@ impl StaleContents {
     }
 }
 
+/// Whether all bytes are zero. It has no early exit, so that it compiles to vector instructions.
+pub(crate) fn is_zero(bytes: &[u8]) -> bool {
+    bytes.iter().fold(0, |all, byte| all | byte) == 0
+}
+
 /// Bytes of a file from `from` up to the last one before `to` that is not zero: what is not just
 /// space preallocated for writes to come.
 async fn nonzero_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<u64> {
@@ -72,7 +77,9 @@ async fn nonzero_bytes<F: DiskFile>(file: &F, from: u64, to: u64) -> io::Result<
         if piece.is_empty() {
             break;
         }
-        if let Some(last) = piece.iter().rposition(|byte| *byte != 0) {
+        if !is_zero(&piece)
+            && let Some(last) = piece.iter().rposition(|byte| *byte != 0)
+        {
             torn = at + last as u64 + 1 - from;
         }
         at += piece.len() as u64;

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, io, path::Path};
 use super::swap;
 use crate::{
     io::{Disk, DiskFile},
-    limits::SMALL_FILE_CAP_BYTES,
+    limits::{DIRECT_ALIGNMENT_BYTES, SMALL_FILE_CAP_BYTES},
     log::{
         format::{
             cleaner_offset,
@@ -128,6 +128,14 @@ pub(crate) struct FoundSegment {
 }
 
 impl FoundSegment {
+    /// Whether the file may end in preallocated zeros: it is whole blocks, unsealed and not
+    /// recycled.
+    pub(crate) fn has_preallocated_zeros(&self) -> bool {
+        let is_blocks =
+            self.length > 0 && self.length.is_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
+        is_blocks && self.seal.is_none() && self.stale == StaleContents::Zeros
+    }
+
     /// Walks over its `file`, and takes nothing for a batch that an earlier segment has left there.
     pub(crate) fn scanner<F: DiskFile>(&self, file: F, dense_from: DenseFrom) -> Scanner<F> {
         Scanner::new(file, self.length, self.base, dense_from).within(self.stale.guard())

@@ -8,6 +8,9 @@
 //!   there. The truncation is synced before anything is appended.
 //! - Before the known durable end it is corruption. No file is changed, the corruption is reported,
 //!   and the log is read-only.
+//!
+//! If only zeros follow the last batch, they stay in the file, because freeing blocks can take
+//! milliseconds. They do not count as preallocated, so appends prepare that space again.
 
 pub(crate) mod inventory;
 pub(crate) mod reindex;
@@ -33,13 +36,14 @@ use crate::{
                 file_name,
             },
             point_record::RecoveryPoint,
+            scan::Scanner,
             seal_record::load_indexes,
-            stale_contents::StaleContents,
+            stale_contents::{StaleContents, is_zero},
         },
         settings::Settings,
         state::{
             FileOf, State, epoch_cache::EpochCache, offsets::LogOffsets, segment::Segment,
-            tail::Tail,
+            tail::Tail, volume::Volume,
         },
     },
     planted::{Bug, is_planted},
@@ -62,20 +66,30 @@ pub struct RecoveryReport {
 
 /// Recovers the log in `dir`, which exists.
 pub(crate) async fn recover<E: Env>(
-    disk: &StickyDisk<E::Disk>,
+    volume: &Volume<E>,
     pool: &Pool,
     dir: &Path,
     settings: Settings,
     now_ms: i64,
 ) -> io::Result<(State<E>, RecoveryReport)> {
-    let (settings, report) = (Rc::new(settings), RecoveryReport::default());
-    let mut recovery = Recovery::<E> { disk, pool, dir, settings, now_ms, report, broken: false };
+    let mut recovery = Recovery {
+        volume,
+        disk: volume.disk(),
+        pool,
+        dir,
+        settings: Rc::new(settings),
+        now_ms,
+        report: RecoveryReport::default(),
+        broken: false,
+        clean_end: None,
+    };
     let state = recovery.run().await?;
     Ok((state, recovery.report))
 }
 
 /// The recovery of one log.
 struct Recovery<'a, E: Env> {
+    volume: &'a Volume<E>,
     disk: &'a StickyDisk<E::Disk>,
     pool: &'a Pool,
     dir: &'a Path,
@@ -84,6 +98,35 @@ struct Recovery<'a, E: Env> {
     report: RecoveryReport,
     /// The scan has stopped at corruption, in the last segment or before it.
     broken: bool,
+    clean_end: Option<CleanEnd>,
+}
+
+/// The end of a last segment in which only zeros follow the batches.
+struct CleanEnd {
+    base: Offset,
+    /// The bytes of the batches in the last, incomplete block, if the scan still had them.
+    last_block: Option<Vec<u8>>,
+}
+
+impl CleanEnd {
+    /// Reads the rest of the `file` whose batches `scanner` has walked. `None` if it is not zeros.
+    async fn find<F: DiskFile>(
+        file: &F,
+        found: &FoundSegment,
+        scanner: Scanner<F>,
+    ) -> io::Result<Option<Self>> {
+        assert!(found.stale == StaleContents::Zeros, "old batches never stay behind the end");
+        let (size, end) = (scanner.position(), scanner.end());
+        if size == 0 || !is_zero(scanner.loaded(size)) {
+            return Ok(None);
+        }
+        let rest = size % DIRECT_ALIGNMENT_BYTES as u64;
+        let last_block = scanner.loaded(size - rest).get(..in_memory(rest)).map(<[u8]>::to_vec);
+        let unread = size + scanner.loaded(size).len() as u64..found.length;
+        drop(scanner);
+        let torn_bytes = found.stale.torn_bytes(file, unread, end).await?;
+        Ok((torn_bytes == 0).then_some(Self { base: found.base, last_block }))
+    }
 }
 
 impl<E: Env> Recovery<'_, E> {
@@ -195,6 +238,11 @@ impl<E: Env> Recovery<'_, E> {
         let is_last = next.is_none();
         let mut segment = self.known_part(inventory, &found).await?;
         let file = self.open(found.base).await?;
+        // Without a truncation, a late write of a killed process could follow what is read here.
+        let may_keep_zeros = is_last
+            && inventory.is_ours
+            && found.has_preallocated_zeros()
+            && file.wait_for_writes().await;
         let mut scanner = found
             .scanner((*file).clone(), inventory.dense_from)
             .behind(segment.size, segment.end)
@@ -222,9 +270,11 @@ impl<E: Env> Recovery<'_, E> {
             segment.complete(is_replayed.then(|| inventory.producers.clone()));
         }
         self.report.scanned_bytes += segment.bytes_since_recovery_point();
+        if may_keep_zeros {
+            self.clean_end = CleanEnd::find(&*file, &found, scanner).await?;
+        }
         // Read back is not durable: bytes and name may lie in a cache that a killed process filled.
-        file.sync().await?;
-        self.disk.sync_dir(self.dir).await?;
+        self.volume.sync_recovered(&*file, self.dir).await?;
         segment.preallocated = found.length;
         // All but the last one wait for their seal, which opens them one by one.
         segment.file = is_last.then_some(file);
@@ -251,6 +301,8 @@ impl<E: Env> Recovery<'_, E> {
         }
         number_segments(&mut segments);
         let log_end = segments.back().map_or(log_start, |segment| segment.end);
+        let active = segments.back().map(|last| last.base);
+        self.clean_end.take_if(|end| Some(end.base) != active);
         let corruption = self.corruption(&inventory, durable, log_end);
         let is_corrupt = corruption.is_some();
         if !is_corrupt {
@@ -369,7 +421,7 @@ impl<E: Env> Recovery<'_, E> {
     }
 
     /// Takes the torn tail and all preallocated space off the active segment, durably, so that no
-    /// byte behind the end can ever be taken for a batch.
+    /// byte behind the end can ever be taken for a batch. Zeros that the scan has synced stay.
     async fn truncate_torn_tail(
         &mut self,
         active: &mut Segment<FileOf<E>>,
@@ -379,7 +431,8 @@ impl<E: Env> Recovery<'_, E> {
             active.file = Some(self.open(active.base).await?);
         }
         let Some(file) = &active.file else { return Ok(()) };
-        if active.preallocated > active.size && !is_planted(Bug::KeepStaleBytes) {
+        let has_rest = active.preallocated > active.size && self.clean_end.is_none();
+        if has_rest && !is_planted(Bug::KeepStaleBytes) {
             self.report.cut_bytes +=
                 stale.torn_bytes(&**file, active.size..active.preallocated, active.end).await?;
             file.set_length(active.size).await?;
@@ -395,7 +448,10 @@ impl<E: Env> Recovery<'_, E> {
         let Some(file) = active.file.as_ref().filter(|_| rest > 0 && !is_corrupt) else {
             return Ok(Tail::new(active.virtual_end()));
         };
-        let bytes = file.read_at(start, in_memory(rest)).await?;
+        let bytes = match self.clean_end.take().and_then(|end| end.last_block) {
+            Some(bytes) => bytes,
+            None => file.read_at(start, in_memory(rest)).await?.to_vec(),
+        };
         if bytes.len() as u64 != rest {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }

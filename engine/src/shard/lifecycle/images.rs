@@ -15,7 +15,7 @@ use std::{
 use crate::{
     error::{Kind, Result},
     io::{Env, buf::Chain},
-    limits::{OPENED_AT_ONCE, OPENING_BUFFER_BYTES},
+    limits::{CREATED_AT_ONCE, OPENED_AT_ONCE, OPENING_BUFFER_BYTES, SHARED_SYNC_FROM_PARTITIONS},
     log::{Log, Settings},
     meta::{Image, Topic},
     shard::{
@@ -153,7 +153,6 @@ impl<E: Env> Shard<E> {
         self.inner.coordinators.see(&image);
         self.forget_usage(&image);
         self.tell_groups_of_topics(&before, &image);
-        let mut outcome = Ok(());
         let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
         let gone: Vec<_> = gone.cloned().collect();
         // Whatever a coordinator decides from now on, it has heard of all of them.
@@ -177,13 +176,12 @@ impl<E: Env> Shard<E> {
         if !changed.is_empty() {
             self.wait_for_retirement().await;
         }
-        if self.is_starting() {
-            outcome = self.open_together(&changed).await;
-        } else {
-            for topic in changed {
-                outcome = outcome.and(self.serve(topic).await);
-            }
+        let mut unopened = VecDeque::new();
+        for topic in changed {
+            let partitions = self.reconfigure(topic).await;
+            unopened.extend(partitions.into_iter().map(|partition| (topic.clone(), partition)));
         }
+        let outcome = self.open_together(unopened).await;
         self.admit_waiting_followers();
         self.inner.applied.served.set(self.id(), version);
         self.broadcast(&Header::Applied { shard: self.id().0, version });
@@ -221,36 +219,47 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    /// Opens the partitions of a start, several at a time: after a kill each log waits for syncs of
-    /// its own, which a file system commits together. They are looked for, and begun, one after the
-    /// other; from there on no log touches what is another's.
-    async fn open_together(&self, topics: &[&Arc<Topic>]) -> Result<()> {
-        let owned = topics.iter().flat_map(|topic| self.owned(topic).map(move |it| (*topic, it)));
-        let owned = owned.filter(|(topic, partition)| self.hosts(topic, *partition));
-        let at_once = self.inner.pool.budget_bytes() / OPENING_BUFFER_BYTES;
-        let mut outcome = Ok(());
-        for round in owned.collect::<Vec<_>>().chunks(at_once.clamp(1, OPENED_AT_ONCE)) {
-            let join = Join::new(round.len());
-            for (index, &(topic, partition)) in round.iter().enumerate() {
-                let directory = self.locate(topic, partition).await;
-                let (shard, topic, slot) = (self.clone(), topic.clone(), join.slot(index));
-                self.inner.env.spawn(async move {
-                    slot.fulfil(shard.open_in_or_note(&topic, partition, directory).await);
-                });
-            }
-            let opened = join.wait().await.into_iter().flatten();
-            outcome = opened.map(tolerate_corruption).fold(outcome, Result::and);
+    /// Opens partitions, several at a time. Each touches only the directories of its own name.
+    async fn open_together(
+        &self,
+        partitions: VecDeque<(Arc<Topic>, TopicPartition)>,
+    ) -> Result<()> {
+        let most = if self.is_starting() { OPENED_AT_ONCE } else { CREATED_AT_ONCE };
+        let buffers = self.inner.pool.budget_bytes() / OPENING_BUFFER_BYTES;
+        let tasks = buffers.clamp(1, most).min(partitions.len());
+        let share_syncs = |is_shared| {
+            self.inner.directories.iter().for_each(|it| it.volume.share_recovery_syncs(is_shared));
+        };
+        share_syncs(self.is_starting() && partitions.len() >= SHARED_SYNC_FROM_PARTITIONS);
+        let (left, join) = (Rc::new(RefCell::new(partitions)), Join::new(tasks));
+        for index in 0..tasks {
+            let (shard, left, slot) = (self.clone(), left.clone(), join.slot(index));
+            self.inner.env.spawn(async move {
+                let mut outcome = Ok(());
+                let next = || left.borrow_mut().pop_front();
+                while let Some((topic, partition)) = next() {
+                    assert!(shard.find(partition).is_none(), "an open log is not recovered");
+                    let opened = shard.open_or_note(&topic, partition).await;
+                    outcome = outcome.and(tolerate_corruption(opened));
+                }
+                slot.fulfil(outcome);
+            });
         }
-        outcome
+        let outcomes = join.wait().await;
+        share_syncs(false);
+        outcomes.into_iter().flatten().collect()
     }
 
-    /// Opens what is not open yet and passes on the settings in force.
-    async fn serve(&self, topic: &Topic) -> Result<()> {
-        let mut outcome = Ok(());
+    /// Passes the settings in force to the topic's open partitions, and gives up those that have
+    /// left this node. Returns those that are to be opened.
+    async fn reconfigure(&self, topic: &Topic) -> Vec<TopicPartition> {
+        let mut unopened = Vec::new();
         let owned: Vec<_> = self.owned(topic).collect();
         for partition in owned {
             if !self.hosts(topic, partition) {
-                self.give_up(topic, partition).await;
+                if !self.is_starting() {
+                    self.give_up(topic, partition).await;
+                }
                 continue;
             }
             if let Some(found) = self.find(partition) {
@@ -264,12 +273,11 @@ impl<E: Env> Shard<E> {
                 }
                 continue;
             }
-            if self.inner.unopened.is_given_up(partition) {
-                continue;
+            if !self.inner.unopened.is_given_up(partition) {
+                unopened.push(partition);
             }
-            outcome = outcome.and(tolerate_corruption(self.open_or_note(topic, partition).await));
         }
-        outcome
+        unopened
     }
 
     fn settings_of(&self, topic: &Topic) -> Settings {

@@ -25,7 +25,7 @@ pub(super) const NEW_ORDERS: TopicId = TopicId([0xc3; 16]);
 /// A broker of one shard, its metadata and its world.
 pub(super) struct World {
     pub(super) sim: Sim,
-    state: State,
+    pub(super) state: State,
     pub(super) shard: Shard<FakeEnv>,
 }
 

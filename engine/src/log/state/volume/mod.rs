@@ -12,6 +12,7 @@ pub(crate) mod log_queue;
 pub(crate) mod producer_count;
 pub(crate) mod read_ahead;
 pub(crate) mod reclaim;
+mod recovery_sync;
 pub(crate) mod tail_budget;
 
 use std::{
@@ -31,6 +32,7 @@ use log_queue::LogQueue;
 use producer_count::ProducerCount;
 use read_ahead::ReadAhead;
 use reclaim::Reclaim;
+use recovery_sync::RecoverySync;
 use tail_budget::TailBudget;
 
 /// The flush domain of one disk on one shard; cheap to clone.
@@ -52,6 +54,7 @@ struct Inner<E: Env> {
     flushing: Flushing<E>,
     memory: Memory<E>,
     reclaim: Reclaim,
+    recovery_sync: RecoverySync,
     clock_guard: ClockGuard,
     producer_count: ProducerCount,
     periodic_checks: LogQueue<E>,
@@ -93,6 +96,7 @@ impl<E: Env> Volume<E> {
                 read_ahead: ReadAhead::new(tail_budget_bytes),
             },
             reclaim: Reclaim::default(),
+            recovery_sync: RecoverySync::default(),
             producer_count: ProducerCount::default(),
             periodic_checks: LogQueue::new(),
             reindex_queue: LogQueue::new(),

@@ -84,6 +84,8 @@ pub(super) fn begin(
 
 pub(super) fn start(sim: &Sim) -> (Volume<FakeEnv>, Pool) {
     let volume = Volume::new(sim.env(), sim.disk(), DiskHealth::new(), TAIL_BYTES);
+    // In about half of all starts, without using up a random number.
+    volume.share_recovery_syncs(sim.disk().syncs() % 2 == 1);
     (volume, Pool::new(POOL_BYTES))
 }
 
