@@ -10,6 +10,7 @@ mod classic;
 mod commits;
 mod consumer;
 mod crowd;
+mod growth;
 mod idle;
 mod member;
 mod pair;
@@ -46,13 +47,33 @@ const COORDINATED_WITHIN: Duration = Duration::from_secs(60);
 
 fn main() -> ExitCode {
     let names: Vec<String> = std::env::args().skip(1).collect();
+    if let Some(measured) = measure_growth(&names) {
+        return exit_code(measured.map(|()| true));
+    }
     let is_known = |name: &String| MEASURES.iter().any(|(known, _)| known == name);
     if !names.iter().all(is_known) {
         let known = MEASURES.map(|(name, _)| name).join("] [");
         eprintln!("usage: group_load [{known}]\nAll of them if none is named.");
+        eprintln!("   or: group_load growth connections|groups COUNT");
         return ExitCode::from(2);
     }
-    match measure(&names) {
+    exit_code(measure(&names))
+}
+
+/// `None` unless the arguments are `growth connections COUNT` or `growth groups COUNT`.
+fn measure_growth(arguments: &[String]) -> Option<io::Result<()>> {
+    let [command, subject, count] = arguments else { return None };
+    let count = count.parse().ok().filter(|count| command == "growth" && *count > 0)?;
+    let measure: fn(u32) -> io::Result<()> = match subject.as_str() {
+        "connections" => growth::connections,
+        "groups" => growth::groups,
+        _ => return None,
+    };
+    Some(kernel::raise_descriptor_limit().and_then(|_| measure(count)))
+}
+
+fn exit_code(holds: io::Result<bool>) -> ExitCode {
+    match holds {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => {
             eprintln!("group_load: a line is not as wanted, see above");
