@@ -15,6 +15,10 @@ pub enum Bug {
     TakeReservedForZeroed,
     /// Try a flush again that has failed.
     FlushTwice,
+    /// Empty a journal file before its bytes are flushed in their segments.
+    EmptyJournalBeforeFlush,
+    /// Truncate, delete or compact a log while the journal still has entries of it.
+    KeepJournalEntries,
     /// Take damage before the durable end for a torn tail.
     IgnoreDurableEnd,
     /// Leave what lies behind the end of a recovered log in place, for appends to overwrite.

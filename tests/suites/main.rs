@@ -24,6 +24,7 @@ mod group_tools;
 mod groups;
 mod habits;
 mod hostile;
+mod journal;
 mod kafka_tools_read_segments;
 mod kill_under_load;
 mod large_batches;

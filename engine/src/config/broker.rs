@@ -88,6 +88,10 @@ pub struct BrokerConfig {
     pub executor_glommio: bool,
     /// `millrace.forgotten.directory.ids`.
     pub forgotten_directories: Vec<String>,
+    /// `millrace.journal.bytes`: `None` if journals are off.
+    pub journal_bytes: Option<u64>,
+    /// `millrace.journal.min.appends.per.second`.
+    pub journal_min_appends_per_s: u64,
     /// `millrace.logging.format`: whether log lines are JSON.
     pub logging_json: bool,
     /// `millrace.metrics.listener`: host, empty for every address, and port; `None` is no page.
@@ -204,6 +208,9 @@ impl BrokerConfig {
             cpu_list: cpu_list(&reader)?,
             executor_glommio: reader.text("millrace.executor").as_deref() == Some("glommio"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
+            journal_bytes: Some(reader.number("millrace.journal.bytes"))
+                .filter(|it| *it >= 64 << 10),
+            journal_min_appends_per_s: reader.number("millrace.journal.min.appends.per.second"),
             metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
             scrub_interval_ms: reader.number("millrace.scrub.interval.ms"),

@@ -232,6 +232,13 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.forgotten.directory.ids", Rule::List, Some(""),
         "The ids of data directories that are permanently lost. Partitions that are in no \
          remaining directory are recreated empty, and their records are lost."),
+    row("millrace.journal.bytes", Rule::Integer(Long, 0, 1 << 30), Some("33554432"),
+        "The size of a journal, which collects the small writes of all partitions of one shard in \
+         one data directory. A busy shard creates one for topics with `flush.messages=1`, and one \
+         for the others. A value below 65536 turns journals off."),
+    row("millrace.journal.min.appends.per.second", Rule::Integer(Long, 1, MAX), Some("500"),
+        "A shard creates a journal after so many batches were appended within one second, and \
+         keeps it until the broker stops."),
     row("millrace.listeners.mode", Rule::OneOf(&["single", "per-core"]), Some("single"),
         "How clients see the shards. With `single`, they are one broker. With `per-core`, each of \
          up to 8 shards is a broker, so clients connect directly to the shard that owns a \

@@ -265,6 +265,16 @@ impl TailBuf {
         count
     }
 
+    /// Starts again at the front. If others still hold the memory, this takes new memory instead.
+    pub fn clear(&mut self) {
+        // Pairs with `release`: the last reader is done before anything is overwritten.
+        if self.block().references.load(Ordering::Acquire) == 1 {
+            self.length = 0;
+        } else {
+            *self = Self::unpooled(self.capacity());
+        }
+    }
+
     /// Copies all of `bytes` behind what is written.
     ///
     /// Panics when they do not fit: see [`TailBuf::spare`].

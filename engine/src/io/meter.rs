@@ -5,7 +5,7 @@
 //! so they grow while the shard hears nothing.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     fmt,
     sync::{
         Arc,
@@ -40,7 +40,7 @@ pub(crate) struct Reading {
     pub(crate) in_flushes: Duration,
     /// Those of them that took longer than [`FLUSH_BUDGET`].
     pub(crate) over_budget: u64,
-    /// Age of the flush in flight; zero without one.
+    /// Age of the oldest flush in flight; zero without one.
     pub(crate) flush_age: Duration,
     /// For how long changes have been under way and none has ended; zero without any.
     pub(crate) unanswered: Duration,
@@ -65,6 +65,8 @@ pub(crate) struct Metering {
     meter: Arc<Meter>,
     monotonic_ns: Box<dyn Fn() -> u64>,
     under_way: Cell<usize>,
+    /// When each flush in flight began, oldest first.
+    flushes_began_ns: RefCell<Vec<u64>>,
     written_bytes: Cell<u64>,
     /// What the meter said when slow flushes were last asked for, and the longest flush since.
     asked: Cell<Reading>,
@@ -92,6 +94,7 @@ impl Metering {
             meter,
             monotonic_ns,
             under_way: Cell::new(0),
+            flushes_began_ns: RefCell::default(),
             written_bytes: Cell::new(0),
             asked: Cell::default(),
             longest_ns: Cell::new(0),
@@ -103,21 +106,25 @@ impl Metering {
         self.meter.clone()
     }
 
-    /// The flush of a group of logs begins at `now_ns` of the monotonic clock.
-    pub(crate) fn begin_flush(&self, now_ns: u64) {
-        self.meter.flush_began_ns.store(now_ns, Relaxed);
+    /// A flush is in flight until the result is dropped.
+    pub(crate) fn begin_flush(&self) -> FlushInFlight<'_> {
+        let began_ns = (self.monotonic_ns)();
+        let mut in_flight = self.flushes_began_ns.borrow_mut();
+        in_flight.push(began_ns);
+        self.meter.flush_began_ns.store(in_flight[0], Relaxed);
+        FlushInFlight { metering: self, began_ns }
     }
 
-    /// It has ended at `now_ns`.
-    pub(crate) fn end_flush(&self, now_ns: u64) {
-        let meter = &*self.meter;
-        let took_ns = now_ns.checked_sub(meter.flush_began_ns.load(Relaxed));
-        let took_ns = took_ns.expect("a flush ends after it has begun");
+    fn end_flush(&self, began_ns: u64) {
+        let (meter, took_ns) = (&*self.meter, (self.monotonic_ns)() - began_ns);
+        let mut in_flight = self.flushes_began_ns.borrow_mut();
+        let at = in_flight.iter().position(|other_ns| *other_ns == began_ns);
+        in_flight.remove(at.expect("a flush ends after it has begun"));
         let add = |sum: &AtomicU64, more| sum.store(sum.load(Relaxed) + more, Relaxed);
         add(&meter.flushes, 1);
         add(&meter.flushes_ns, took_ns);
         add(&meter.over_budget, u64::from(Duration::from_nanos(took_ns) > FLUSH_BUDGET));
-        meter.flush_began_ns.store(NEVER, Relaxed);
+        meter.flush_began_ns.store(in_flight.first().copied().unwrap_or(NEVER), Relaxed);
         self.longest_ns.update(|longest_ns| longest_ns.max(took_ns));
     }
 
@@ -153,6 +160,18 @@ impl Metering {
     }
 }
 
+/// See [`Metering::begin_flush`].
+pub(crate) struct FlushInFlight<'a> {
+    metering: &'a Metering,
+    began_ns: u64,
+}
+
+impl Drop for FlushInFlight<'_> {
+    fn drop(&mut self) {
+        self.metering.end_flush(self.began_ns);
+    }
+}
+
 /// See [`Metering::begin_change`].
 pub(super) struct UnderWay<'a>(&'a Metering);
 
@@ -172,11 +191,12 @@ mod tests {
 
     #[test]
     fn only_flushes_beyond_the_budget_are_held_against_the_disk_and_only_once() {
-        let metering = Metering::new(Sim::new(0).env());
+        let sim = Sim::new(0);
+        let metering = Metering::new(sim.env());
         let told_after = |took_ms: &[u64]| {
             for took_ms in took_ms {
-                metering.begin_flush(0);
-                metering.end_flush(took_ms * 1_000_000);
+                let _in_flight = metering.begin_flush();
+                sim.advance(Duration::from_millis(*took_ms));
             }
             metering.take_slow_flushes().unwrap_or_default()
         };

@@ -91,6 +91,9 @@ pub enum OpenMode {
     Write,
     /// As `Write`, an existing file: none is made.
     WriteExisting,
+    /// As `Write`, but through the page cache, so writes need no alignment. They run on the
+    /// calling thread.
+    WriteCached,
 }
 
 /// What a flush of one file can be taken to cover.
@@ -195,6 +198,18 @@ pub trait DiskFile: Clone + 'static {
     /// range's start and length are multiples of `DIRECT_ALIGNMENT_BYTES`. Completes when the
     /// device has the bytes, not when they are durable. A short write is an error.
     fn write_at(&self, ranges: &[IoRange], offset: u64) -> impl Future<Output = io::Result<()>>;
+    /// As [`DiskFile::write_at`] and then [`DiskFile::sync`], but only these bytes need to become
+    /// durable. A failure is final.
+    fn write_durably(
+        &self,
+        ranges: &[IoRange],
+        offset: u64,
+    ) -> impl Future<Output = io::Result<()>> {
+        async move {
+            self.write_at(ranges, offset).await?;
+            self.sync().await
+        }
+    }
     /// Asks for the space of `[offset, offset + length)` in one piece, where the file system has a
     /// way and it is worth one. Returns whether it did: then the file is that long, and reads as
     /// zeros there. No [`Disk::flush`] covers the first write to such space.

@@ -98,7 +98,9 @@ impl<D: Disk> Disk for StickyDisk<D> {
         let file = match mode {
             OpenMode::Read | OpenMode::WriteExisting => opening.await?,
             // It makes a file that is absent.
-            OpenMode::Write => change(&self.health, &self.metering, path, opening).await?,
+            OpenMode::Write | OpenMode::WriteCached => {
+                change(&self.health, &self.metering, path, opening).await?
+            }
         };
         let (health, metering) = (self.health.clone(), self.metering.clone());
         Ok(StickyFile { file, path: path.into(), health, metering })
@@ -149,6 +151,24 @@ impl<D: Disk> Disk for StickyDisk<D> {
 
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         change(&self.health, &self.metering, path, self.disk.write_file(path, bytes)).await
+    }
+}
+
+impl<F: DiskFile> StickyFile<F> {
+    /// Writes to a journal. These bytes are not counted as written, because their segments get
+    /// them too. A write that `is_synced` is metered as a flush.
+    pub(crate) async fn write_journal(
+        &self,
+        ranges: &[IoRange],
+        offset: u64,
+        is_synced: bool,
+    ) -> io::Result<()> {
+        let Self { file, path, health, metering } = self;
+        if !is_synced {
+            return change(health, metering, path, file.write_at(ranges, offset)).await;
+        }
+        let _in_flight = metering.begin_flush();
+        change(health, metering, path, file.write_durably(ranges, offset)).await
     }
 }
 

@@ -13,45 +13,44 @@ pub const TAIL_INDEX_INTERVAL_BYTES: u64 = 4096;
 /// Bytes of one log appended but not yet taken by the device, beyond which appends wait.
 pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
 
-/// Unwritten bytes of one log from which on its write does not wait for a flush in flight.
-pub const WRITE_DURING_FLUSH_BYTES: u64 = 256 << 10;
+/// Unwritten bytes of one log from which on they are written, although a journal has them.
+pub const SEGMENT_WRITE_BYTES: u64 = 256 << 10;
 
-/// The write rate of one shard to one disk, per second, from which on writes are grouped.
-pub const GROUP_COMMIT_FROM_WRITES_PER_S: u64 = 1_500;
+/// The largest `millrace.journal.bytes`.
+pub const JOURNAL_BYTES_MAX: u64 = 1 << 30;
 
-/// Time over which that rate is taken, in nanoseconds: several groups of writes with their flush.
-pub const FLUSH_RATE_WINDOW_NS: u64 = 10_000_000;
+/// A journal is created only on a disk with free space of so many times its size.
+pub const JOURNAL_FREE_SPACE_TIMES: u64 = 8;
 
-/// The commit delay, as a multiple of the time that the previous group's writes and flush took.
-pub const COMMIT_DELAY_FACTOR: u64 = 2;
+/// The time until a journal that could not be created is tried again, in nanoseconds.
+pub const JOURNAL_RETRY_NS: u64 = 60_000_000_000;
 
-/// The group size in bytes from which on there is no commit delay. Its producers have sent all that
-/// they may have in flight, and would only wait.
-pub const COMMIT_DELAY_BELOW_BYTES: u64 = 256 << 10;
+/// The zeros of a new journal are written in pieces of so many bytes.
+pub const JOURNAL_FILL_BYTES: u64 = 256 << 10;
 
-/// The commit delay ends at most this many nanoseconds after the previous group started.
-pub const COMMIT_DELAY_MAX_NS: u64 = 600_000;
+/// The pause between two of these pieces.
+pub const JOURNAL_FILL_PAUSE: Duration = Duration::from_millis(1);
 
-/// A flush is held up that takes longer than this, in nanoseconds, and than so many usual ones.
-pub const FLUSH_STALL_NS: u64 = 4_000_000;
-/// See [`FLUSH_STALL_NS`].
-pub const FLUSH_STALL_TIMES: u64 = 8;
+/// The largest record of a journal, in bytes. Appends that do not fit go to their segments.
+pub const JOURNAL_RECORD_BYTES: usize = 1 << 20;
 
-/// Stalls count as successive if they are less than this apart, in nanoseconds. Hosts renew their
-/// I/O quotas every 100 ms.
-pub const FLUSH_STALLS_APART_NS: u64 = 150_000_000;
+/// The size of a commit group, in bytes, above which the synced journal takes only small entries.
+pub const JOURNAL_GROUP_BYTES: u64 = 256 << 10;
 
-/// The flush backoff after two successive stalls, in nanoseconds. Each further stall doubles it.
-pub const FLUSH_BACKOFF_MIN_NS: u64 = 125_000;
+/// A journal entry below so many bytes is small.
+pub const JOURNAL_SMALL_ENTRY_BYTES: u64 = 8 << 10;
 
-/// The longest flush backoff, in nanoseconds. A thousand flushes a second still cover all writes.
-pub const FLUSH_BACKOFF_MAX_NS: u64 = 1_000_000;
+/// A checkpoint of a journal writes its logs in at most so many steps, one after the other.
+pub const JOURNAL_CHECKPOINT_STEPS: usize = 64;
 
-/// A shorter backoff is skipped, because timers are not that precise.
-pub const FLUSH_BACKOFF_LEAST_NS: u64 = 20_000;
+/// Segments that the replay of a journal writes concurrently.
+pub const JOURNAL_REPLAYS_AT_ONCE: usize = 64;
 
-/// Without stalls, the backoff decays to about a third in this many nanoseconds.
-pub const FLUSH_BACKOFF_DECAY_NS: u64 = 4_000_000_000;
+/// The commit delay of the synced journal, as a multiple of the time that its last write took.
+pub const COMMIT_DELAY_FACTOR: u64 = 3;
+
+/// The commit delay ends at most this many nanoseconds after that write started.
+pub const COMMIT_DELAY_MAX_NS: u64 = 1_200_000;
 
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
 pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
@@ -64,16 +63,6 @@ pub const PREALLOCATE_STEP_MIN_BYTES: u64 = 64 << 10;
 
 /// Largest step of zeroing ahead of the appends, in bytes.
 pub const PREALLOCATE_STEP_MAX_BYTES: u64 = 8 << 20;
-
-/// The least of a step that is written at once, in bytes: the next flush takes it along.
-pub const PREALLOCATE_PIECE_BYTES: u64 = 128 << 10;
-
-/// Pieces of a step at most: each is a request to the device, among those of the appends.
-pub const PREALLOCATE_PIECES_MAX: u64 = 8;
-
-/// Longest pause between two pieces of a step. A write that runs out of space, a seal or a shutdown
-/// waits for the rest of a step.
-pub const PREALLOCATE_PAUSE_MAX: Duration = Duration::from_millis(5);
 
 /// Offsets that are taken from a file or its name: what is counted on from them stays within an
 /// `i64`. No log reaches the last of them by appends.
@@ -217,41 +206,17 @@ pub const SEAL_WAIT: Duration = Duration::from_millis(100);
 #[deprecated(note = "renamed to `TAIL_INDEX_INTERVAL_BYTES`")]
 pub const TAIL_POINT_BYTES: u64 = TAIL_INDEX_INTERVAL_BYTES;
 
-/// The former name of [`GROUP_COMMIT_FROM_WRITES_PER_S`].
-#[deprecated(note = "renamed to `GROUP_COMMIT_FROM_WRITES_PER_S`")]
-pub const GATHER_FROM_WRITES_PER_S: u64 = GROUP_COMMIT_FROM_WRITES_PER_S;
-
 /// The former name of [`COMMIT_DELAY_FACTOR`].
 #[deprecated(note = "renamed to `COMMIT_DELAY_FACTOR`")]
 pub const FLUSH_REST_SHARE: u64 = COMMIT_DELAY_FACTOR;
-
-/// The former name of [`COMMIT_DELAY_BELOW_BYTES`].
-#[deprecated(note = "renamed to `COMMIT_DELAY_BELOW_BYTES`")]
-pub const FLUSH_REST_BELOW_BYTES: u64 = COMMIT_DELAY_BELOW_BYTES;
 
 /// The former name of [`COMMIT_DELAY_MAX_NS`].
 #[deprecated(note = "renamed to `COMMIT_DELAY_MAX_NS`")]
 pub const FLUSH_REST_MAX_NS: u64 = COMMIT_DELAY_MAX_NS;
 
-/// The former name of [`FLUSH_BACKOFF_DECAY_NS`].
-#[deprecated(note = "renamed to `FLUSH_BACKOFF_DECAY_NS`")]
-pub const FLUSH_CALM_NS: u64 = FLUSH_BACKOFF_DECAY_NS;
-
 /// The former name of [`RECLAIM_PAUSE_FACTOR`].
 #[deprecated(note = "renamed to `RECLAIM_PAUSE_FACTOR`")]
 pub const RECLAIM_REST_TIMES: u64 = RECLAIM_PAUSE_FACTOR;
-
-/// The former name of [`FLUSH_BACKOFF_MIN_NS`].
-#[deprecated(note = "renamed to `FLUSH_BACKOFF_MIN_NS`")]
-pub const FLUSH_PAUSE_MIN_NS: u64 = FLUSH_BACKOFF_MIN_NS;
-
-/// The former name of [`FLUSH_BACKOFF_MAX_NS`].
-#[deprecated(note = "renamed to `FLUSH_BACKOFF_MAX_NS`")]
-pub const FLUSH_PAUSE_MAX_NS: u64 = FLUSH_BACKOFF_MAX_NS;
-
-/// The former name of [`FLUSH_BACKOFF_LEAST_NS`].
-#[deprecated(note = "renamed to `FLUSH_BACKOFF_LEAST_NS`")]
-pub const FLUSH_PAUSE_LEAST_NS: u64 = FLUSH_BACKOFF_LEAST_NS;
 
 /// The former name of [`PREALLOCATE_STEP_MIN_BYTES`].
 #[deprecated(note = "renamed to `PREALLOCATE_STEP_MIN_BYTES`")]
@@ -260,18 +225,6 @@ pub const PREPARE_STEP_MIN_BYTES: u64 = PREALLOCATE_STEP_MIN_BYTES;
 /// The former name of [`PREALLOCATE_STEP_MAX_BYTES`].
 #[deprecated(note = "renamed to `PREALLOCATE_STEP_MAX_BYTES`")]
 pub const PREPARE_STEP_MAX_BYTES: u64 = PREALLOCATE_STEP_MAX_BYTES;
-
-/// The former name of [`PREALLOCATE_PIECE_BYTES`].
-#[deprecated(note = "renamed to `PREALLOCATE_PIECE_BYTES`")]
-pub const PREPARE_PIECE_BYTES: u64 = PREALLOCATE_PIECE_BYTES;
-
-/// The former name of [`PREALLOCATE_PIECES_MAX`].
-#[deprecated(note = "renamed to `PREALLOCATE_PIECES_MAX`")]
-pub const PREPARE_PIECES_MAX: u64 = PREALLOCATE_PIECES_MAX;
-
-/// The former name of [`PREALLOCATE_PAUSE_MAX`].
-#[deprecated(note = "renamed to `PREALLOCATE_PAUSE_MAX`")]
-pub const PREPARE_PAUSE_MAX: Duration = PREALLOCATE_PAUSE_MAX;
 
 /// The former name of [`RECLAIM_PAUSE_MIN_NS`].
 #[deprecated(note = "renamed to `RECLAIM_PAUSE_MIN_NS`")]

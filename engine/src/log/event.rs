@@ -9,8 +9,6 @@ use std::{
     task::{Poll, Waker},
 };
 
-use crate::io::race;
-
 /// Wakes everybody who waits for a change.
 #[derive(Default)]
 pub(crate) struct Event {
@@ -25,15 +23,6 @@ impl Event {
         // Its memory serves the next ones.
         waiting.append(&mut self.waiting.borrow_mut());
         self.waiting.replace(waiting);
-    }
-
-    /// Completes when `timer` does, or before that when `condition` holds.
-    pub(crate) async fn wait_within(
-        &self,
-        timer: impl Future<Output = ()>,
-        condition: impl Fn() -> bool,
-    ) {
-        race(self.wait_for(|| condition().then_some(())), timer).await;
     }
 
     /// Completes when `condition` gives a value, asked now and after each notification.

@@ -335,7 +335,12 @@ impl<E: Env> Log<E> {
     /// `Invalid` for settings no log can obey; the old ones stay.
     pub fn set_settings(&self, settings: Settings) -> Result<()> {
         settings.check()?;
-        self.shared.state.borrow_mut().settings = Rc::new(settings);
+        let must_flush = settings.flushes_every_message();
+        let before =
+            std::mem::replace(&mut self.shared.state.borrow_mut().settings, settings.into());
+        if must_flush && !before.flushes_every_message() {
+            flush::request(&self.shared);
+        }
         flush::schedule(&self.shared);
         Ok(())
     }

@@ -15,10 +15,10 @@
 //! | `event`, `settings` | a condition variable for one shard; the topic settings |
 //! | `producers` | sequence numbers of idempotent producers |
 //! | `format` | file names, encodings and the segment scanner |
-//! | `pacing` | group commit, flush backoff and throttling, as policies without I/O |
+//! | `pacing` | throttling, as a policy without I/O |
 //! | `state` | what a log, each of its tasks and a volume keep in memory |
 //! | `recovery` | opening a log after a crash or shutdown; rebuilding indexes |
-//! | `write` | append, write, fsync, preallocation, sealing, checkpoints, closing |
+//! | `write` | append, journal, write, fsync, preallocation, sealing, checkpoints, closing |
 //! | `read` | reads from memory and disk; look-ups by timestamp |
 //! | `maintenance` | retention, scrubbing, truncation, deletion |
 //! | `compaction` | `cleanup.policy=compact` |
@@ -46,15 +46,18 @@ mod write;
 pub use compaction::{CleanerLimits, DirtyRatio};
 pub(crate) use event::Event;
 pub(crate) use format::adoption::adoption;
-pub use format::scan::REMEDY;
+pub use format::{journal::is_journal_name, scan::REMEDY};
 pub use handle::Log;
 pub use maintenance::delete::{delete_directory, is_deleted_name, name_aside, remove_later};
 pub(crate) use maintenance::delete::{deleted_name, stray_name};
 pub use producers::ActiveProducer;
 pub use read::{ColdRead, Read};
-pub use recovery::RecoveryReport;
+pub use recovery::{RecoveryReport, journal::replay_journals};
 pub use settings::Settings;
-pub use state::{offsets::LogOffsets, volume::Volume};
+pub use state::{
+    offsets::LogOffsets,
+    volume::{Volume, journal::JournalOptions},
+};
 pub use write::append::{AppendError, Appended};
 
 /// The former name of [`LogOffsets`].

@@ -63,7 +63,7 @@ use crate::{
     group::{self, call::Outcome},
     io::{Env, buf::Pool, health::DiskHealth, mesh::Mesh, sticky::StickyDisk},
     limits,
-    log::Volume,
+    log::{JournalOptions, Volume},
     meta::{Directory, Image},
     quota,
     types::{PartitionIndex, ShardId, TopicId, TopicPartition},
@@ -104,6 +104,12 @@ impl<E: Env> LogDirectory<E> {
         let tail_budget_bytes = pool.budget_bytes() / limits::TAIL_BUDGET_SHARE;
         let volume = Volume::new(env.clone(), disk, health, tail_budget_bytes);
         Self { path, disk: volume.disk().clone(), volume, partitions: Cell::new(0) }
+    }
+
+    /// Lets the shard keep journals here. [`crate::log::replay_journals`] must have run before.
+    pub fn enable_journals(&self, options: JournalOptions) {
+        assert_eq!(options.directory, self.path, "a journal is beside the logs that it serves");
+        self.volume.enable_journals(options);
     }
 
     fn has_failed(&self) -> bool {

@@ -12,12 +12,13 @@ use millrace_engine::{
     cluster::{Node, NodeOptions, Storage},
     config::{BrokerConfig, Sources},
     io::{
-        Disk, Spawn,
+        Disk, Entropy, Spawn,
         buf::Pool,
         fake::{FakeDisk, FakeEnv, Random, Sim, lone_mesh},
         health::DiskHealth,
         link::Destination,
     },
+    log::{JournalOptions, replay_journals},
     meta::{Image, Registration},
     shard::{History, LogDirectory, Parts, Replication, Shard},
     types::ShardId,
@@ -190,6 +191,20 @@ async fn accept(backlog: Backlog, node: Node, process: Rc<Process>) {
     }
 }
 
+/// Replays the journals. A process creates small ones at once, under load or never.
+async fn log_directory(
+    env: &FakeEnv,
+    pool: &Pool,
+    directory: PathBuf,
+    disk: FakeDisk,
+) -> millrace_engine::error::Result<LogDirectory<FakeEnv>> {
+    replay_journals(&disk, &directory).await?;
+    let opened = LogDirectory::new(env, pool, directory.clone(), disk, DiskHealth::new());
+    let from_appends_per_s = [1, 10, u64::MAX][Random::new(env.next_u64()).below(3)];
+    opened.enable_journals(JournalOptions { directory, bytes: 128 << 10, from_appends_per_s });
+    Ok(opened)
+}
+
 /// The steps of `millrace serve` on a member of a cluster.
 async fn boot(
     env: FakeEnv,
@@ -210,10 +225,11 @@ async fn boot(
     });
     node.start(Storage { disk: disk.clone(), directory, converted: Vec::new(), publish }).await?;
     let ((image, history), pool) = (node.joined().await?, Pool::new(8 << 20));
+    let log_directory = log_directory(&env, &pool, root, disk).await?;
     let parts = Parts {
         id: ShardId(0),
         count: 1,
-        directories: vec![LogDirectory::new(&env, &pool, root, disk, DiskHealth::new())],
+        directories: vec![log_directory],
         env,
         pool,
         mesh: lone_mesh(),

@@ -7,6 +7,7 @@
 mod accept;
 mod control;
 mod member;
+mod replay;
 mod resources;
 mod route;
 mod shard;
@@ -190,6 +191,7 @@ impl Running {
         reports: &mpsc::Receiver<Result<Ready>>,
         metrics_socket: Option<TcpListener>,
     ) -> Result<()> {
+        replay::journals(&plan.config.log_dirs, options)?;
         let plan = Arc::new(plan);
         let shard_plan = plan.clone();
         let shards = run_shards(options, move |context| shard::run(context, shard_plan.clone()))?;

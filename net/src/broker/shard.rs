@@ -18,7 +18,7 @@ use millrace_engine::{
         runtime::{MemoryScale, RealEnv, ShardContext},
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
-    log::CleanerLimits,
+    log::{CleanerLimits, JournalOptions},
     shard::{LogDirectory, Parts, Shard, message::Message},
 };
 
@@ -94,7 +94,16 @@ async fn open(
             .map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
         disks.push(disk.describe().to_owned());
         let (env, pool) = (&context.env, &context.pool);
-        directories.push(LogDirectory::new(env, pool, path.clone(), disk, health.clone()));
+        let directory = LogDirectory::new(env, pool, path.clone(), disk, health.clone());
+        if let Some(bytes) = plan.config.journal_bytes {
+            let from_appends_per_s = plan.config.journal_min_appends_per_s;
+            directory.enable_journals(JournalOptions {
+                directory: path.clone(),
+                bytes,
+                from_appends_per_s,
+            });
+        }
+        directories.push(directory);
     }
     let parts = Parts {
         id: context.id,

@@ -3,6 +3,7 @@
 mod import;
 
 use std::{
+    collections::BTreeSet,
     io::{self, BufWriter, Write},
     path::{Path, PathBuf},
 };
@@ -10,7 +11,10 @@ use std::{
 use clap::{Args, Subcommand};
 use millrace_engine::{
     io::{Disk, file::ReadOnlyDisk},
-    log::inspect::{self, Stats},
+    log::{
+        inspect::{self, Stats},
+        is_journal_name,
+    },
 };
 
 use crate::{
@@ -68,6 +72,7 @@ impl Log {
     pub fn run(self) -> Outcome {
         match self {
             Self::Dump { files, records } => {
+                warn_of_journals(files.iter().filter_map(|file| file.parent()?.parent()));
                 files.iter().try_for_each(|file| dump(file, records).map_err(at(file)))
             }
             Self::Import(action) => action.run(),
@@ -98,7 +103,22 @@ impl Partitions {
                 return Err(no_log(dir));
             }
         }
+        warn_of_journals(found.iter().filter_map(|partition| partition.parent()));
         Ok(found)
+    }
+}
+
+/// Says which log directories have records that may not be in their segments yet.
+fn warn_of_journals<'a>(log_dirs: impl Iterator<Item = &'a Path>) {
+    for dir in log_dirs.collect::<BTreeSet<_>>() {
+        let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(&dir.join("."))).unwrap_or_default();
+        if names.iter().any(|name| is_journal_name(name)) {
+            eprintln!(
+                "millrace: {} has a journal, so the segments may lack the last seconds of records; \
+                 after a crash, start the broker to replay it",
+                dir.join("").display()
+            );
+        }
     }
 }
 

@@ -475,7 +475,7 @@ impl Disk for FakeDisk {
                 }
                 let parent_exists =
                     path.parent().is_some_and(|parent| state.directories.contains(parent));
-                if mode != OpenMode::Write || !parent_exists {
+                if !matches!(mode, OpenMode::Write | OpenMode::WriteCached) || !parent_exists {
                     return Err(DiskState::missing(&path));
                 }
                 let id = state.fresh_id();

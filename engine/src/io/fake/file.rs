@@ -88,8 +88,10 @@ fn assert_aligned(bytes: u64) {
 
 impl DiskFile for FakeFile {
     async fn write_at(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
-        assert_aligned(offset);
-        ranges.iter().for_each(|range| assert_aligned(range.len() as u64));
+        if self.mode != OpenMode::WriteCached {
+            assert_aligned(offset);
+            ranges.iter().for_each(|range| assert_aligned(range.len() as u64));
+        }
         let ranges = ranges.to_vec();
         self.change(FaultPoint::Write, move || {
             // The device reads the memory now, not when the write was submitted.

@@ -121,11 +121,15 @@ impl Disk for RealDisk {
 
     async fn open(&self, path: &Path, mode: OpenMode) -> io::Result<RealFile> {
         let path = path.to_owned();
-        let flags = if self.shared.capabilities.direct { libc::O_DIRECT } else { 0 };
+        let is_cached = mode == OpenMode::WriteCached;
+        let flags = if self.shared.capabilities.direct && !is_cached { libc::O_DIRECT } else { 0 };
         let needs_lock = self.shared.capabilities.needs_defrag_lock && mode != OpenMode::Read;
         let opened = self.blocking(move || {
             let mut options = OpenOptions::new();
-            options.read(true).write(mode != OpenMode::Read).create(mode == OpenMode::Write);
+            options
+                .read(true)
+                .write(mode != OpenMode::Read)
+                .create(mode == OpenMode::Write || is_cached);
             let file = options.custom_flags(flags).open(path)?;
             if needs_lock {
                 // If another program's lock is in the way, that lock keeps e4defrag out instead.
@@ -133,7 +137,7 @@ impl Disk for RealDisk {
             }
             Ok(file)
         });
-        Ok(RealFile::new(self.shared.clone(), opened.await?))
+        Ok(RealFile::new(self.shared.clone(), opened.await?, is_cached))
     }
 
     async fn list(&self, dir: &Path) -> io::Result<Vec<String>> {

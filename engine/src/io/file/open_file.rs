@@ -39,6 +39,8 @@ pub struct RealFile {
 struct Open {
     disk: Rc<Shared>,
     fd: Arc<OwnedFd>,
+    /// It was opened with [`crate::io::OpenMode::WriteCached`].
+    is_cached: bool,
 }
 
 impl fmt::Debug for RealFile {
@@ -57,20 +59,20 @@ impl Drop for Open {
 }
 
 impl RealFile {
-    pub(super) fn new(disk: Rc<Shared>, file: File) -> Self {
-        Self { open: Rc::new(Open { disk, fd: Arc::new(file.into()) }) }
+    pub(super) fn new(disk: Rc<Shared>, file: File, is_cached: bool) -> Self {
+        Self { open: Rc::new(Open { disk, fd: Arc::new(file.into()), is_cached }) }
     }
 
     /// Any descriptor as a file of `disk`, to see failures that a real file does not have.
     #[cfg(test)]
     pub(super) fn of(disk: &super::RealDisk, file: File) -> Self {
-        Self::new(disk.shared.clone(), file)
+        Self::new(disk.shared.clone(), file, false)
     }
 
     /// Writes at most [`IOVECS_MAX`] ranges; a short write is an error.
-    async fn write_part(&self, ranges: &[IoRange], offset: u64) -> io::Result<u64> {
+    async fn write_part(&self, ranges: &[IoRange], offset: u64, flags: i32) -> io::Result<u64> {
         let length = ranges.iter().map(IoRange::len).sum::<usize>();
-        let written = self.write_some(ranges, offset).await?;
+        let written = self.write_some(ranges, offset, flags).await?;
         if written != length {
             let text = format!(
                 "short write: only {written} of {length} bytes were written at position {offset}"
@@ -81,27 +83,27 @@ impl RealFile {
     }
 
     /// Writes at most [`IOVECS_MAX`] ranges, or as much of them as there is room for; returns how
-    /// many bytes.
-    async fn write_some(&self, ranges: &[IoRange], offset: u64) -> io::Result<usize> {
-        let Open { disk, fd } = &*self.open;
+    /// many bytes. `flags` are those of `pwritev2`.
+    async fn write_some(&self, ranges: &[IoRange], offset: u64, flags: i32) -> io::Result<usize> {
+        let Open { disk, fd, is_cached } = &*self.open;
         let length = ranges.iter().map(IoRange::len).sum::<usize>();
         let capabilities = &disk.capabilities;
         let aligned = |range: &IoRange| {
             range.as_ptr().addr().is_multiple_of(DIRECT_ALIGNMENT_BYTES)
                 && range.len().is_multiple_of(DIRECT_ALIGNMENT_BYTES)
         };
+        let is_direct = capabilities.direct && !is_cached;
         assert!(
-            !capabilities.direct || offset.is_multiple_of(ALIGNMENT) && ranges.iter().all(aligned),
+            !is_direct || offset.is_multiple_of(ALIGNMENT) && ranges.iter().all(aligned),
             "direct writes are aligned"
         );
-        let inline = !capabilities.direct
-            && !capabilities.ring_buffers_inline
-            && length < INLINE_WRITE_BYTES;
+        let is_quick = !capabilities.ring_buffers_inline && length < INLINE_WRITE_BYTES;
+        let inline = !is_direct && flags == 0 && (is_quick || *is_cached);
         loop {
             let result = if inline {
                 sys::write_ranges(fd.as_fd(), ranges, offset)
             } else {
-                disk.ring.write(fd, ranges, offset).await.0
+                disk.ring.write(fd, ranges, offset, flags).await.0
             };
             match result {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -120,7 +122,7 @@ impl RealFile {
 
     /// Fills `buffer` with up to `span` bytes from `start`; less only at the end of the file.
     async fn fill(&self, mut buffer: TailBuf, start: u64, span: usize) -> io::Result<TailBuf> {
-        let Open { disk, fd } = &*self.open;
+        let Open { disk, fd, .. } = &*self.open;
         let mut at = start;
         while buffer.len() < span {
             let left = span - buffer.len();
@@ -145,7 +147,16 @@ impl DiskFile for RealFile {
     async fn write_at(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
         let mut at = offset;
         for part in ranges.chunks(IOVECS_MAX) {
-            at += self.write_part(part, at).await?;
+            at += self.write_part(part, at, 0).await?;
+        }
+        Ok(())
+    }
+
+    /// One request to the kernel, and on a device with FUA or no volatile cache one to the device.
+    async fn write_durably(&self, ranges: &[IoRange], offset: u64) -> io::Result<()> {
+        let mut at = offset;
+        for part in ranges.chunks(IOVECS_MAX) {
+            at += self.write_part(part, at, libc::RWF_DSYNC).await.map_err(FlushFailed::mark)?;
         }
         Ok(())
     }
@@ -166,9 +177,9 @@ impl DiskFile for RealFile {
         while at < end {
             let left = usize::try_from(end - at).unwrap_or(usize::MAX);
             let written = if left < zeros::BLOCK_BYTES {
-                self.write_some(&[self.open.disk.zeros.part(left)], at).await?
+                self.write_some(&[self.open.disk.zeros.part(left)], at, 0).await?
             } else {
-                self.write_some(self.open.disk.zeros.blocks(left), at).await?
+                self.write_some(self.open.disk.zeros.blocks(left), at, 0).await?
             };
             // A file system that runs full takes what fits and says no more than that.
             let whole = written - written % DIRECT_ALIGNMENT_BYTES;
@@ -226,7 +237,7 @@ impl DiskFile for RealFile {
     /// Runs on the shard. ext4 answers in about a microsecond, from the extent cache that the write
     /// is about to use anyway.
     fn flush_covers(&self, offset: u64, length: u64) -> bool {
-        let Open { disk, fd } = &*self.open;
+        let Open { disk, fd, .. } = &*self.open;
         disk.capabilities.flush_scope == FlushScope::Disk
             && sys::has_plain_extents(fd.as_fd(), offset..offset + length).unwrap_or(false)
     }

@@ -176,12 +176,14 @@ impl Ring {
         })
     }
 
-    /// Writes `ranges` (at most [`IOVECS_MAX`]) one after the other at `offset` of a file.
+    /// Writes `ranges` (at most [`IOVECS_MAX`]) one after the other at `offset` of a file, with
+    /// the `flags` of `pwritev2`.
     pub(in crate::io) fn write(
         self: &Rc<Self>,
         fd: &Arc<OwnedFd>,
         ranges: &[IoRange],
         offset: u64,
+        flags: i32,
     ) -> Op {
         assert!(ranges.len() <= IOVECS_MAX, "the caller splits longer writes");
         self.start(|hold| {
@@ -194,6 +196,7 @@ impl Ring {
             let count = u32::try_from(hold.iovecs.len()).expect("at most IOVECS_MAX");
             opcode::Writev::new(Fd(fd.as_raw_fd()), hold.iovecs.as_ptr(), count)
                 .offset(offset)
+                .rw_flags(flags)
                 .build()
         })
     }

@@ -9,6 +9,7 @@ pub(crate) mod durable_end;
 pub(crate) mod files;
 pub(crate) mod frame;
 pub(crate) mod index;
+pub(crate) mod journal;
 pub(crate) mod leader_epochs;
 pub(crate) mod names;
 pub(crate) mod point_record;

@@ -23,7 +23,7 @@ use crate::{
             FileOf, PathGuard, Shared,
             volume::{Volume, reclaim::ReclaimPermit},
         },
-        write::recycle,
+        write::{journal, recycle},
     },
     types::{Offset, TopicId},
 };
@@ -221,6 +221,8 @@ pub(crate) async fn set_aside<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
 }
 
 async fn stop_all_tasks<E: Env>(shared: &Rc<Shared<E>>) {
+    // After an error the disk has failed, and refuses to rename the directory.
+    let _reported_by_the_rename = journal::leave(shared).await;
     shared.state.borrow_mut().status.mark_deleted();
     let text = format!("{}: the partition was deleted", shared.dir.display());
     shared.fail(Error::new(Kind::NotOwner, text));

@@ -13,6 +13,7 @@
 //! milliseconds. They do not count as preallocated, so appends prepare that space again.
 
 pub(crate) mod inventory;
+pub(crate) mod journal;
 pub(crate) mod reindex;
 pub(crate) mod swap;
 

@@ -32,7 +32,7 @@ use offsets::LogOffsets;
 use segment::Segment;
 use status::Status;
 use tail::Tail;
-use tasks::Tasks;
+use tasks::{Tasks, journaled::JournalKind};
 use volume::Volume;
 use writer::Writer;
 
@@ -139,9 +139,28 @@ impl<E: Env> State<E> {
         self.segments.partition_point(is_written)
     }
 
-    /// Whether the device has bytes that no flush has covered yet.
+    /// How many offsets are written or acknowledged, but not yet durable in a segment.
+    pub(crate) fn unflushed_offsets(&self) -> i64 {
+        self.writer.end().max(self.offsets.ack_end()).distance_from(self.offsets.durable_end())
+    }
+
+    /// Whether there are [`State::unflushed_offsets`].
     pub(crate) fn has_unflushed(&self) -> bool {
-        self.writer.end() > self.offsets.durable_end()
+        self.unflushed_offsets() > 0
+    }
+
+    /// The position up to which the segments give the same guarantee as this kind of journal.
+    pub(crate) fn segment_position(&self, kind: JournalKind) -> u64 {
+        match kind {
+            JournalKind::Synced => self.tasks.flusher.durable_position(),
+            JournalKind::Cached => self.writer.position(),
+        }
+    }
+
+    /// Whether some of the log's bytes have their guarantee only from a journal.
+    fn depends_on_journal(&self) -> bool {
+        let is_ahead = |kind| self.tasks.journaled.position(kind) > self.segment_position(kind);
+        JournalKind::ALL.into_iter().any(is_ahead)
     }
 
     /// Gives all memory and files back; the log is gone.
@@ -201,7 +220,18 @@ impl<E: Env> Shared<E> {
     }
 
     /// Ends appends for good with `error`; only the first failure counts.
+    ///
+    /// If the log depends on a journal, its whole disk fails. That keeps the journal as it is until
+    /// the next startup replays it.
     pub(crate) fn fail(&self, error: Error) {
+        if !self.volume.health().is_failed() && self.state.borrow().depends_on_journal() {
+            return self.volume.fail(&format!(
+                "{}: the partition has failed with records that are only in the journal; the \
+                 broker refuses writes to this file system until a restart, which replays them; \
+                 the cause: {error}",
+                self.dir.display()
+            ));
+        }
         let offsets = {
             let mut state = self.state.borrow_mut();
             if !state.status.fail(error) {
@@ -210,8 +240,8 @@ impl<E: Env> Shared<E> {
             // A failed log no longer waits for space.
             state.tasks.out_of_space.end();
             // What will never be written could never be evicted. What is written goes with it, as
-            // a tail has no gap: its readers go to the files.
-            if state.unwritten_bytes() > 0 {
+            // a tail has no gap: its readers go to the files. Acknowledged records must stay.
+            if state.unwritten_bytes() > 0 && state.offsets.ack_end() <= state.writer.end() {
                 state.tail = Tail::new(state.tail.end());
             }
             state.offsets
@@ -257,7 +287,9 @@ impl<E: Env> Shared<E> {
         let state = self.state.borrow();
         let lasting = state.status.failure().cloned().or_else(|| self.volume.health().failure());
         let lasting = lasting.map(|error| (Offset(0), error));
-        lasting.or_else(|| Some((state.writer.end(), state.tasks.out_of_space.error()?.clone())))
+        let journaled = state.tasks.journaled.furthest().map(|entry| entry.end);
+        let stored_end = state.writer.end().max(journaled.unwrap_or_default());
+        lasting.or_else(|| Some((stored_end, state.tasks.out_of_space.error()?.clone())))
     }
 
     /// See [`crate::log::Log::may_have_lost_its_end`].

@@ -59,14 +59,14 @@ impl LogOffsets {
         self.high_watermark
     }
 
-    /// End of what this replica may acknowledge: `durable_end` where `flush.messages` is 1, else
-    /// the end of what the device has taken.
+    /// End of what this replica may acknowledge, because a segment or a journal has it. It survives
+    /// a power cut if `flush.messages` is 1, and else a kill.
     #[must_use]
     pub fn ack_end(&self) -> Offset {
         self.ack_end
     }
 
-    /// End of what survives a power cut.
+    /// End of what is fsynced in the segments. A journal may have more.
     #[must_use]
     pub fn durable_end(&self) -> Offset {
         self.durable_end

@@ -109,6 +109,11 @@ impl Tail {
         self.starts.front().map(|batch| batch.offset)
     }
 
+    /// Whether all bytes from position `from` on are in memory.
+    pub(crate) fn holds(&self, from: u64) -> bool {
+        self.chunks.front().is_some_and(|chunk| chunk.start <= from)
+    }
+
     /// Bytes of pooled memory held.
     pub(crate) fn held_bytes(&self) -> usize {
         self.held_bytes

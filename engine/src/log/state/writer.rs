@@ -9,6 +9,10 @@ use crate::types::Offset;
 pub(crate) struct Writer {
     is_running: bool,
     position: u64,
+    /// The bytes before this position are to be written now. Later ones wait for a larger write.
+    required_position: u64,
+    /// The position at the last periodic check.
+    checked_position: u64,
     end: Offset,
     submitted_end: Offset,
 }
@@ -16,12 +20,31 @@ pub(crate) struct Writer {
 impl Writer {
     /// The writer of a log that is on disk up to `position` and offset `end`.
     pub(super) fn new(position: u64, end: Offset) -> Self {
-        Self { is_running: false, position, end, submitted_end: end }
+        Self {
+            is_running: false,
+            position,
+            required_position: position,
+            checked_position: position,
+            end,
+            submitted_end: end,
+        }
     }
 
-    /// Returns whether the caller must spawn the task, because it was not running.
-    pub(crate) fn try_start(&mut self) -> bool {
-        !std::mem::replace(&mut self.is_running, true)
+    /// Asks for the log to be written up to `position`. Returns whether the caller must spawn the
+    /// task, because it was not running.
+    pub(crate) fn require(&mut self, position: u64) -> bool {
+        self.required_position = position;
+        self.is_required() && !std::mem::replace(&mut self.is_running, true)
+    }
+
+    /// Whether more is required than is written.
+    pub(crate) fn is_required(&self) -> bool {
+        self.position < self.required_position
+    }
+
+    /// Whether no write has completed since the last call.
+    pub(crate) fn has_rested(&mut self) -> bool {
+        std::mem::replace(&mut self.checked_position, self.position) == self.position
     }
 
     /// Notes that the task has ended.

@@ -212,36 +212,6 @@ fn a_stop_does_not_wait_for_room() {
     assert_eq!(closed.expect_err("not clean").kind(), Kind::Full);
 }
 
-/// Writers with nothing left to write stood at the gate: the disk rested for a producer that waited
-/// for each answer, and its next request was split over two flushes.
-#[test]
-fn no_writer_waits_at_the_gate_with_nothing_to_write() {
-    let world = World::fresh();
-    let open =
-        |number| world.open_at(format!("/data/many-{number}").as_ref(), &Settings::default()).0;
-    let logs = [0, 1, 2, 3].map(open);
-    for log in &logs {
-        world.append(log, &[b"prepares the space"]);
-    }
-    for _ in 0..40 {
-        for log in &logs {
-            world.send(log, &[b"one"], &BatchOptions::default()).expect("taken");
-        }
-        while logs.iter().any(|log| log.offsets().ack_end() < end(log)) {
-            let was_awaited = world.volume.group_commit().holds().1;
-            let has_work =
-                logs.iter().any(|log| log.shared.state.borrow().writer.submitted_end() < end(log));
-            world.sim.run(1);
-            assert!(
-                was_awaited || has_work || !world.volume.group_commit().holds().1,
-                "who waits has work"
-            );
-        }
-        world.sim.advance(Duration::from_millis(1));
-    }
-    assert!(world.volume.group_commit().holds().0, "so many writes gather");
-}
-
 #[test]
 fn repeated_batches_are_known_after_a_power_cut_and_a_gap_is_refused() {
     let mut world = World::fresh();

@@ -1,12 +1,12 @@
 //! Appends a batch: checks the producer's sequence number, assigns offsets, rolls the segment if
 //! that is due, and copies the payload into the tail.
 //!
-//! This is synchronous and does no I/O. It ends by waking the writer. Invariant: a refused append
-//! changes nothing.
+//! This is synchronous and does no I/O. It ends by waking the journal or the writer. Invariant: a
+//! refused append changes nothing.
 
 use std::rc::Rc;
 
-use super::{periodic_check, producer_limit, recycle, writer};
+use super::{journal, periodic_check, producer_limit, recycle, writer};
 use crate::{
     batch::{Header, TimestampType},
     error::Error,
@@ -75,7 +75,7 @@ pub(crate) fn append<E: Env>(
     let attempt = try_append(shared, &mut header, payload, now_ms);
     let appended = match attempt {
         Err(AppendError::Busy) => {
-            shared.volume.evict(header.size_bytes().max(TAIL_CHUNK_MAX_BYTES));
+            free_memory(shared, header.size_bytes());
             try_append(shared, &mut header, payload, now_ms)?
         }
         other => other?,
@@ -84,6 +84,16 @@ pub(crate) fn append<E: Env>(
         wake(shared);
     }
     Ok(appended)
+}
+
+/// Frees memory for a batch of `bytes` that the log was too busy for, or starts the writes that
+/// will.
+pub(super) fn free_memory<E: Env>(shared: &Rc<Shared<E>>, bytes: usize) {
+    shared.volume.evict(bytes.max(TAIL_CHUNK_MAX_BYTES));
+    writer::kick(shared);
+    if !shared.pool.leaves_reserve(bytes) {
+        journal::free_memory(&shared.volume);
+    }
 }
 
 /// Starts the tasks that an append gives work to. The caller must not borrow the state.
@@ -96,6 +106,9 @@ pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>) {
     };
     if let Some(bytes) = opened {
         shared.volume.tail_budget().note(shared, bytes);
+        if shared.volume.tail_budget().is_exceeded() {
+            journal::free_memory(&shared.volume);
+        }
     }
     if new_producers > 0 {
         producer_limit::note(shared, new_producers);
@@ -103,7 +116,7 @@ pub(super) fn wake<E: Env>(shared: &Rc<Shared<E>>) {
     if needs_check {
         periodic_check::enqueue(shared);
     }
-    writer::kick(shared);
+    journal::route(shared);
 }
 
 fn try_append<E: Env>(

@@ -3,7 +3,7 @@
 
 use std::{io, rc::Rc};
 
-use super::{checkpoint, flush, seal, writer};
+use super::{checkpoint, flush, journal, seal};
 use crate::{
     error::{Error, Kind, Result},
     io::Env,
@@ -61,15 +61,6 @@ fn fail<E: Env>(shared: &Shared<E>, error: &io::Error) -> Error {
 
 /// Waits until all is durable and no task of the log is at work any more.
 async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
-    writer::kick(shared);
-    shared
-        .changed
-        .wait_for(|| {
-            let state = shared.state.borrow();
-            (!state.writer.is_running() || state.status.has_failed()).then_some(())
-        })
-        .await;
-    // With `flush.messages` above 1, written records may have no flush requested yet.
     flush::request(shared);
     shared
         .changed
@@ -89,6 +80,8 @@ async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
             (failed || (!busy && complete)).then_some(())
         })
         .await;
+    // The caller may truncate or move the files next.
+    let _is_the_failure_of_the_disk = journal::leave(shared).await;
     shared.failure().map_or(Ok(()), Err)
 }
 

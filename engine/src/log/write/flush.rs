@@ -1,16 +1,15 @@
-//! Decides when to fsync, and runs the group commit of a volume.
+//! Decides when to fsync segments, and runs the group commit of a volume.
 //!
-//! With `flush.messages=1`, the default, every completed write requests a flush, and its records
-//! are acknowledged after that flush. With a larger value, records are acknowledged after the
-//! write. The log then requests a flush after `flush.messages` records, after `flush.ms`, or when a
-//! segment rolls. It also requests one after 10 s without an append, before a recovery point, when
-//! retention or compaction needs the active segment rolled, and when it is closed.
+//! With `flush.messages=1`, the default, every append that the journal does not take requests a
+//! flush, and is acknowledged after it. With a larger value, the log requests a flush after
+//! `flush.messages` records or after `flush.ms`. Every log also requests one when a segment rolls,
+//! after 10 s without an append, for a checkpoint of the synced journal, before a recovery point,
+//! when retention or compaction needs the active segment rolled, and when it is closed.
 //!
 //! One task per volume flushes all logs that have requested it, with at most one flush in flight. A
 //! flush covers only writes that had completed before it was submitted. One device flush serves the
 //! whole group. Each file gets its own fsync, all of them concurrently, if the device flush does
 //! not cover all files, or if a log wrote into space that was reserved but not zero-filled.
-//! `pacing` decides which writes wait for a flush and how long to wait between flushes.
 //!
 //! A failed flush is never retried. It fails every log on the disk, in all shards.
 
@@ -21,7 +20,7 @@ use std::{
     time::Duration,
 };
 
-use super::seal;
+use super::{seal, writer};
 use crate::{
     io::{Disk, DiskFile, Env, FlushScope},
     limits::FLUSH_TIMER_STEP,
@@ -37,29 +36,35 @@ use crate::{
 
 /// Requests a flush now, or starts the `flush.ms` timer, as the current settings require.
 pub(crate) fn schedule<E: Env>(shared: &Rc<Shared<E>>) {
-    let (waits, due) = {
+    let (is_relaxed, is_count_reached) = {
         let state = shared.state.borrow();
-        (wants_flush(&state), is_flush_due(&state))
+        if !wants_flush(&state) {
+            return;
+        }
+        let is_relaxed = !state.settings.flushes_every_message();
+        (is_relaxed, state.unflushed_offsets() >= state.settings.flush_messages)
     };
-    if waits && due {
+    if is_relaxed && is_count_reached {
         request(shared);
-    } else if waits {
+    } else if is_relaxed {
         start_flush_timer(shared);
     }
+    enqueue_if_due(shared);
 }
 
-/// Whether something written waits for its flush; in a log that has failed nothing does.
+/// Whether records wait for the flush of their segment. In a log that has failed, none do.
 fn wants_flush<E: Env>(state: &State<E>) -> bool {
     state.has_unflushed() && !state.status.has_failed()
 }
 
-/// Whether a log with unflushed records must flush now: `flush.messages` reached, as it always is
-/// where that is 1, or a segment is complete.
+/// Whether written bytes must be flushed now, because that was requested or a segment is complete.
 fn is_flush_due<E: Env>(state: &State<E>) -> bool {
-    let unflushed = state.writer.end().distance_from(state.offsets.durable_end());
+    let flusher = &state.tasks.flusher;
     let segment_complete =
-        state.segments.back().is_some_and(|active| active.base > state.offsets.durable_end());
-    unflushed >= state.settings.flush_messages || segment_complete
+        state.segments.back().is_some_and(|active| flusher.is_behind(active.origin));
+    flusher.is_behind(state.writer.position())
+        && (flusher.is_required() || segment_complete)
+        && !state.status.has_failed()
 }
 
 fn start_flush_timer<E: Env>(shared: &Rc<Shared<E>>) {
@@ -94,9 +99,26 @@ fn time_to_flush<E: Env>(shared: &Shared<E>, since_ns: u64) -> Option<Duration> 
     wants_flush(&state).then(|| allowed.saturating_sub(waited))
 }
 
-/// Makes the next flush cover what the log has written.
+/// Has all appends so far written to the segments and flushed.
 pub(crate) fn request<E: Env>(shared: &Rc<Shared<E>>) {
-    if !shared.state.borrow_mut().tasks.flusher.try_enqueue() {
+    let (end, is_written) = {
+        let state = shared.state.borrow();
+        (state.tail.end(), state.unwritten_bytes() == 0)
+    };
+    shared.state.borrow_mut().tasks.flusher.require(end);
+    if is_written { enqueue_if_due(shared) } else { writer::kick(shared) }
+}
+
+/// Makes the next flush cover what the log has written.
+pub(crate) fn request_written<E: Env>(shared: &Rc<Shared<E>>) {
+    let written = shared.state.borrow().writer.position();
+    shared.state.borrow_mut().tasks.flusher.require(written);
+    enqueue_if_due(shared);
+}
+
+fn enqueue_if_due<E: Env>(shared: &Rc<Shared<E>>) {
+    let is_due = is_flush_due(&shared.state.borrow());
+    if !is_due || !shared.state.borrow_mut().tasks.flusher.try_enqueue() {
         return;
     }
     if shared.volume.flush_queue().push(shared) {
@@ -113,34 +135,17 @@ async fn run<E: Env>(volume: Volume<E>) {
 }
 
 async fn flush_groups<E: Env>(volume: &Volume<E>) {
-    let group_commit = volume.group_commit();
-    let clock = || volume.env().monotonic_ns();
     let mut group = Group::new();
-    let mut opened_ns = clock();
     loop {
-        // Completions reaped in this turn join the group, and writes that waited for the last flush
-        // start now.
+        // Completions reaped in this turn join the group.
         volume.env().yield_now().await;
-        group_commit.drain().await;
         volume.flush_queue().take_group(&mut group);
         if group.is_empty() {
-            group_commit.open();
             return;
         }
-        group_commit.flush();
         group.iter().for_each(|log| begin(log));
-        let began_ns = clock();
-        volume.disk().metering().begin_flush(began_ns);
+        let _in_flight = volume.disk().metering().begin_flush();
         flush_group(volume, &mut group).await;
-        let now_ns = clock();
-        volume.disk().metering().end_flush(now_ns);
-        let backoff = volume.flush_backoff().after(now_ns - began_ns, now_ns).unwrap_or_default();
-        let delay = group_commit.commit_delay(now_ns - opened_ns, now_ns, backoff);
-        if !delay.is_zero() {
-            volume.env().sleep(delay).await;
-        }
-        opened_ns = clock();
-        group_commit.open();
     }
 }
 
@@ -217,7 +222,8 @@ fn begin<E: Env>(log: &Shared<E>) {
     } else {
         state.writer.end()
     };
-    state.tasks.flusher.begin(target);
+    let position = state.writer.position();
+    state.tasks.flusher.begin(position, target);
 }
 
 /// The flush has completed.
@@ -227,7 +233,7 @@ fn end<E: Env>(log: &Rc<Shared<E>>) {
         if state.status.has_failed() {
             return;
         }
-        let target = state.tasks.flusher.target();
+        let target = state.tasks.flusher.complete();
         assert!(target <= state.writer.end(), "a flush covers what was written, no more");
         state.offsets.set_durable(target);
         // Acknowledge regardless of the current settings: `flush.messages` may have changed since

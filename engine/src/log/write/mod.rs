@@ -1,15 +1,16 @@
 //! The write path, from an append to a sealed segment.
 //!
-//! [`append`] copies a batch into the tail. [`writer`] writes the tail into space that
-//! [`preallocate`] or [`recycle`] provides. [`flush`] decides when to fsync and moves the durable
-//! end. [`seal`], [`checkpoint`] and [`recovery_point`] then record what is durable, so that
-//! recovery has little to scan. These tasks start and wait for one another, so they import one
-//! another.
+//! [`append`] copies a batch into the tail. Under load, [`journal`] acknowledges small appends
+//! before they reach their segments. [`writer`] writes the tail into space that [`preallocate`] or
+//! [`recycle`] provides. [`flush`] decides when to fsync a segment and moves the durable end.
+//! [`seal`], [`checkpoint`] and [`recovery_point`] then record what is durable, so that recovery
+//! has little to scan. These tasks start and wait for one another, so they import one another.
 
 pub(crate) mod append;
 pub(crate) mod checkpoint;
 pub(crate) mod close;
 pub(crate) mod flush;
+pub(crate) mod journal;
 pub(crate) mod out_of_space;
 pub(crate) mod periodic_check;
 pub(crate) mod preallocate;

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use super::{checkpoint, flush, recovery_point};
+use super::{checkpoint, flush, recovery_point, writer};
 use crate::{
     error::Error,
     io::Env,
@@ -67,6 +67,11 @@ async fn run<E: Env>(volume: Volume<E>) {
 
 /// Checks one log, in a round that may still do `syncs_left` syncs.
 async fn check<E: Env>(shared: &Rc<Shared<E>>, syncs_left: &mut usize) -> Next {
+    // Other programs read segments, so a slow log must not leave its records in the journal.
+    let has_rested = shared.state.borrow_mut().writer.has_rested();
+    if has_rested {
+        writer::kick(shared);
+    }
     let is_idle = flush_if_idle(shared);
     let wants_point = recovery_point::is_due(&shared.state.borrow(), is_idle);
     let may_begin = || *syncs_left > 0 && recovery_point::may_begin(&shared.state.borrow());

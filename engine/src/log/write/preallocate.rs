@@ -9,18 +9,14 @@
 //! Zeros never overwrite bytes below it. An error here fails the log, except a lack of space or
 //! descriptors.
 
-use std::{io, ops::Range, rc::Rc, time::Duration};
+use std::{io, rc::Rc};
 
 use super::{checkpoint, out_of_space, recycle, seal};
 use crate::{
     error::Error,
     io::{Disk, DiskFile, Env, OpenMode},
-    limits::{
-        DIRECT_ALIGNMENT_BYTES, PREALLOCATE_PAUSE_MAX, PREALLOCATE_PIECE_BYTES,
-        PREALLOCATE_PIECES_MAX,
-    },
+    limits::DIRECT_ALIGNMENT_BYTES,
     log::{
-        event::Event,
         format::names::{LOG_SUFFIX, file_name},
         state::{FileOf, Shared, volume::clock_guard::monotonic_ms},
     },
@@ -33,8 +29,6 @@ struct Plan<F> {
     file: Option<Rc<F>>,
     from: u64,
     length: u64,
-    /// Between pieces, while nobody waits for them.
-    pause: Duration,
     may_be_reserved: bool,
 }
 
@@ -50,8 +44,6 @@ enum Wanted {
 /// Starts a step in the segment at `base` for a write that waits for it, unless a step is running.
 pub(crate) fn start<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
     start_for(shared, base, Wanted::Now);
-    // A step that is under way pauses no longer.
-    shared.changed.notify();
 }
 
 /// At normal priority: it is little work but much waiting, and at low shares a busy shard would
@@ -120,10 +112,7 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     assert!(plan.from.is_multiple_of(ALIGNMENT), "zeros are written directly");
     let is_reserved = file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
     if !is_reserved {
-        let is_awaited =
-            || shared.state.borrow_mut().segment(base).is_some_and(|it| it.size > it.preallocated);
-        let range = plan.from..plan.from + plan.length;
-        write_zeros(&shared.env, &*file, range, plan.pause, &shared.changed, is_awaited).await?;
+        file.write_zeros(plan.from, plan.length).await?;
     }
     file.sync().await?;
     if made {
@@ -138,30 +127,6 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
         let end = segment.origin + segment.preallocated;
         if is_reserved {
             state.tasks.preallocator.reserve_until(end);
-        }
-    }
-    Ok(())
-}
-
-/// Writes zeros in small pieces with pauses. The next flush also flushes the zeros written so far,
-/// and would otherwise wait for a whole step. Once the step `is_awaited` by appends, the remainder
-/// is written at once.
-async fn write_zeros<E: Env>(
-    env: &E,
-    file: &impl DiskFile,
-    range: Range<u64>,
-    pause: Duration,
-    changed: &Event,
-    is_awaited: impl Fn() -> bool,
-) -> io::Result<()> {
-    let (mut from, piece_bytes) = (range.start, piece_bytes(range.end - range.start));
-    while from < range.end {
-        let left = range.end - from;
-        let length = if is_awaited() { left } else { left.min(piece_bytes) };
-        file.write_zeros(from, length).await?;
-        from += length;
-        if from < range.end && !pause.is_zero() {
-            changed.wait_within(env.sleep(pause), &is_awaited).await;
         }
     }
     Ok(())
@@ -185,102 +150,10 @@ fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {
     // A file cut in mid-block reaches to the end of that block only if something follows.
     let least = if from > segment.preallocated { needed.max(from + ALIGNMENT) } else { needed };
     let until = (from.max(needed) + step).min(cap.next_multiple_of(ALIGNMENT)).max(least);
-    let pause = pause(usage.lasted_ms, until.saturating_sub(from));
     (until > from).then(|| Plan {
         file: segment.file.clone(),
         from,
         length: until - from,
-        pause,
         may_be_reserved,
     })
-}
-
-/// What of a step is written at once.
-fn piece_bytes(step_bytes: u64) -> u64 {
-    step_bytes
-        .div_ceil(PREALLOCATE_PIECES_MAX)
-        .next_multiple_of(ALIGNMENT)
-        .max(PREALLOCATE_PIECE_BYTES)
-}
-
-/// How long to wait between the pieces of a step: done in a quarter of the time that the last one
-/// lasted, since half of it is used up when the next one begins.
-fn pause(lasted_ms: i64, step_bytes: u64) -> Duration {
-    let lasted = Duration::from_millis(u64::try_from(lasted_ms).unwrap_or(0));
-    let pieces = u32::try_from(step_bytes / piece_bytes(step_bytes)).unwrap_or(u32::MAX);
-    (lasted / 4 / pieces.max(1)).min(PREALLOCATE_PAUSE_MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::io::{
-        Clock,
-        fake::{FakeDisk, FakeEnv, FaultPoint, Sim},
-    };
-
-    const PIECES: u64 = 8;
-    const PAUSE: Duration = Duration::from_millis(3);
-    const AWAITED_AFTER: Duration = Duration::from_secs(1);
-
-    /// Writes a step; returns how long it took of the simulated time.
-    async fn write_step(env: FakeEnv, disk: FakeDisk, pause: Duration) -> io::Result<Duration> {
-        disk.create_dir("/d".as_ref()).await?;
-        let file = disk.open("/d/zeros".as_ref(), OpenMode::Write).await?;
-        let since_ns = env.monotonic_ns();
-        let is_awaited = || Duration::from_nanos(env.monotonic_ns() - since_ns) >= AWAITED_AFTER;
-        write_zeros(
-            &env,
-            &file,
-            0..PIECES * PREALLOCATE_PIECE_BYTES,
-            pause,
-            &Event::default(),
-            is_awaited,
-        )
-        .await?;
-        Ok(Duration::from_nanos(env.monotonic_ns() - since_ns))
-    }
-
-    /// A step was one write of up to 8 MiB, and the next flush took all of it along.
-    #[test]
-    fn a_step_ahead_is_written_in_pieces_with_pauses_between() {
-        for (pause, at_least) in [(PAUSE, PAUSE * 7), (Duration::ZERO, Duration::ZERO)] {
-            let sim = Sim::new(1);
-            sim.disk().fail(FaultPoint::Zeros, 8, libc::EIO);
-            let took =
-                sim.block_on(write_step(sim.env(), sim.disk(), pause)).expect("eight pieces");
-            assert!(took >= at_least && took < at_least + PAUSE, "{took:?}");
-            let disk = sim.disk();
-            let length = sim.block_on(async move { disk.file_length("/d/zeros".as_ref()).await });
-            assert_eq!(length.expect("there"), PIECES * PREALLOCATE_PIECE_BYTES);
-            sim.disk().fail(FaultPoint::Zeros, 7, libc::EIO);
-            sim.block_on(write_step(sim.env(), sim.disk(), pause)).expect_err("not in fewer");
-        }
-    }
-
-    /// Appends that had caught up with a step waited through all of its pauses.
-    #[test]
-    fn a_step_that_is_awaited_pauses_no_more() {
-        let sim = Sim::new(1);
-        let took = sim.block_on(write_step(sim.env(), sim.disk(), AWAITED_AFTER)).expect("written");
-        assert!(took < AWAITED_AFTER * 2, "{took:?}");
-    }
-
-    #[test]
-    fn pieces_are_whole_blocks_and_grow_with_their_step() {
-        let pieces = [64 << 10, 1 << 20, (2 << 20) + 4096, 8 << 20].map(piece_bytes);
-        assert_eq!(pieces, [128 << 10, 128 << 10, 260 << 10, 1 << 20]);
-    }
-
-    #[test]
-    fn a_step_is_there_long_before_it_is_needed() {
-        for (lasted_ms, step) in [(40, 256 << 10), (900, 4 << 20), (2_400, 4 << 20), (1, 8 << 20)] {
-            let pieces = u32::try_from(step / piece_bytes(step)).expect("few");
-            let all = pause(lasted_ms, step) * pieces;
-            let quarter = Duration::from_millis(u64::try_from(lasted_ms).expect("small")) / 4;
-            assert!(all <= quarter, "{all:?} of {lasted_ms} ms");
-        }
-        assert_eq!(pause(i64::MAX, 8 << 20), PREALLOCATE_PAUSE_MAX);
-        assert_eq!(pause(i64::MIN, 8 << 20), Duration::ZERO);
-    }
 }

@@ -71,9 +71,6 @@ async fn write_when_durable<E: Env>(
     point: RecoveryPoint,
 ) -> io::Result<()> {
     let SealRecord { base, end, .. } = point.record;
-    if !reaches(shared, |state| state.writer.end() >= end).await {
-        return Ok(());
-    }
     if shared.state.borrow().offsets.durable_end() < end {
         flush::request(shared);
     }

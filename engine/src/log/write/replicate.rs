@@ -13,7 +13,7 @@ use crate::{
     batch::Header,
     error::{Error, Kind, Result},
     io::{Env, buf::Chain},
-    limits::{OFFSETS, TAIL_CHUNK_MAX_BYTES},
+    limits::OFFSETS,
     log::{
         format::scan::DenseFrom,
         state::{Shared, State},
@@ -37,7 +37,7 @@ pub(crate) fn append<E: Env>(
     }
     let reserve = || append::reserve(shared, &mut shared.state.borrow_mut(), header, now_ms);
     reserve().or_else(|_| {
-        shared.volume.evict(header.size_bytes().max(TAIL_CHUNK_MAX_BYTES));
+        append::free_memory(shared, header.size_bytes());
         reserve()
     })?;
     append::store(&mut shared.state.borrow_mut(), header, payload, now_ms);

@@ -1,5 +1,5 @@
 //! The writer task of one log. It keeps one direct write in flight, and appends that arrive
-//! meanwhile go into the next write. The task ends when nothing is unwritten.
+//! meanwhile go into the next write. The task ends when all that was asked for is written.
 //!
 //! A write covers the aligned range from the last incomplete block to the end of the segment, in
 //! preallocated space only. An append may replace the zero padding of the last block while the
@@ -11,7 +11,7 @@ use std::rc::Rc;
 use super::{flush, preallocate};
 use crate::{
     io::{DiskFile, Env, buf::IoRange},
-    limits::{DIRECT_ALIGNMENT_BYTES, WRITE_DURING_FLUSH_BYTES},
+    limits::DIRECT_ALIGNMENT_BYTES,
     log::state::{FileOf, Shared, State, tail::Ranges},
     planted::{Bug, is_planted},
     types::Offset,
@@ -33,25 +33,19 @@ struct Write<F> {
     /// Virtual position and offset that are with the device once it completes.
     end: u64,
     end_offset: Offset,
-    /// Bytes of the log in it that no write has carried before.
-    new_bytes: u64,
 }
 
-/// Starts the writer unless it runs.
+/// Has all appends so far written to the segments.
 pub(crate) fn kick<E: Env>(shared: &Rc<Shared<E>>) {
-    let start = shared.state.borrow_mut().writer.try_start();
+    let end = shared.state.borrow().tail.end();
+    let start = shared.state.borrow_mut().writer.require(end);
     if start {
         shared.env.spawn(run(shared.clone()));
     }
 }
 
 async fn run<E: Env>(shared: Rc<Shared<E>>) {
-    // Checked first, because group commit counts every waiter as a pending write.
-    while shared.state.borrow().unwritten_bytes() > 0 {
-        let joins_group = shared.state.borrow().settings.flushes_every_message();
-        if joins_group {
-            shared.volume.group_commit().wait(|| is_large(&shared)).await;
-        }
+    while shared.state.borrow().writer.is_required() {
         let step = next_step(&mut shared.state.borrow_mut());
         match step {
             Step::Nothing => break,
@@ -61,12 +55,9 @@ async fn run<E: Env>(shared: Rc<Shared<E>>) {
             }
             Step::Write(write) => {
                 preallocate::start_ahead(&shared);
-                let in_flight =
-                    joins_group.then(|| shared.volume.group_commit().begin_write(write.new_bytes));
                 let length = write.ranges.iter().map(|range| range.len() as u64).sum();
                 let is_covered = write.file.flush_covers(write.at, length);
                 let result = write.file.write_at(&write.ranges, write.at).await;
-                drop(in_flight);
                 match result {
                     Ok(()) => complete(&shared, &write, is_covered),
                     Err(error) => shared.fail_io("write to the active segment", &error),
@@ -75,12 +66,11 @@ async fn run<E: Env>(shared: Rc<Shared<E>>) {
         }
     }
     shared.state.borrow_mut().writer.stop();
+    if shared.state.borrow().writer.is_required() {
+        // The disk is full, so no write will complete that could start a required flush.
+        flush::schedule(&shared);
+    }
     shared.changed.notify();
-}
-
-/// Whether the next write has enough to do not to wait for a flush in flight.
-fn is_large<E: Env>(shared: &Shared<E>) -> bool {
-    shared.state.borrow().unwritten_bytes() >= WRITE_DURING_FLUSH_BYTES
 }
 
 fn preallocation_ended<E: Env>(shared: &Shared<E>, base: Offset, until: u64) -> Option<()> {
@@ -97,7 +87,15 @@ fn next_step<E: Env>(state: &mut State<E>) -> Step<FileOf<E>> {
     let at = state.first_unwritten();
     let segment = &state.segments[at];
     assert!(segment.origin <= written, "segments are written in order");
-    let until = segment.size.next_multiple_of(ALIGNMENT);
+    let (mut end, mut end_offset) = (segment.virtual_end(), segment.end);
+    let journaled = state.tasks.journaled.furthest().filter(|entry| entry.position > written);
+    if let Some(entry) = journaled.filter(|entry| entry.position < end)
+        && segment.size.next_multiple_of(ALIGNMENT) > segment.preallocated
+    {
+        // These bytes have their space. A checkpoint must not wait until there is more.
+        (end, end_offset) = (entry.position, entry.end);
+    }
+    let until = (end - segment.origin).next_multiple_of(ALIGNMENT);
     let file = match &segment.file {
         Some(file) if until <= segment.preallocated => file.clone(),
         _ if state.tasks.out_of_space.is_active() => return Step::Nothing,
@@ -105,12 +103,11 @@ fn next_step<E: Env>(state: &mut State<E>) -> Step<FileOf<E>> {
     };
     let from = (written - segment.origin) / ALIGNMENT * ALIGNMENT;
     assert!(from < until, "there is something to write");
-    let (end, end_offset) = (segment.virtual_end(), segment.end);
     let ranges = state.tail.io_ranges(segment.origin + from, end);
     state.writer.submit(end_offset);
     let bytes: usize = ranges.iter().map(IoRange::len).sum();
     assert!(bytes as u64 == until - from, "a write covers its aligned span");
-    Step::Write(Write { file, ranges, at: from, end, end_offset, new_bytes: end - written })
+    Step::Write(Write { file, ranges, at: from, end, end_offset })
 }
 
 /// Records a completed write. Unless it `is_covered` by a device flush, its file needs a sync.
@@ -126,10 +123,10 @@ fn complete<E: Env>(shared: &Rc<Shared<E>>, write: &Write<FileOf<E>>, is_covered
         let relaxed = !state.settings.flushes_every_message();
         if relaxed || is_planted(Bug::AcknowledgeAtWrite) {
             state.offsets.acknowledge(write.end_offset);
-            Some(state.offsets)
-        } else {
-            None
         }
+        // Without a flush to come, this tells the appends that wait for memory.
+        (relaxed || !state.tasks.flusher.is_required() || is_planted(Bug::AcknowledgeAtWrite))
+            .then_some(state.offsets)
     };
     flush::schedule(shared);
     shared.changed.notify();

@@ -70,6 +70,18 @@ impl<E: Env> Shard<E> {
     pub async fn close(&self) -> Result<()> {
         self.begin_stop();
         self.end_all_groups();
+        self.close_logs().await?;
+        let close_journals = async {
+            for directory in &self.inner.directories {
+                directory.volume.close_journals().await;
+            }
+        };
+        // The next startup replays a journal that is left.
+        race(close_journals, self.inner.env.sleep(Duration::from_millis(CLOSE_DEADLINE_MS))).await;
+        Ok(())
+    }
+
+    async fn close_logs(&self) -> Result<()> {
         let waiting: Vec<_> = self.inner.partitions.take().into_values().collect();
         let count = waiting.len();
         if count == 0 {

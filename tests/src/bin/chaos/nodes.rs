@@ -28,7 +28,9 @@ use crate::{
 /// The node IDs.
 pub const IDS: [i32; 3] = [1, 2, 3];
 
-const SETTINGS: [(&str, &str); 9] = [
+const SETTINGS: [(&str, &str); 11] = [
+    ("millrace.journal.bytes", "1048576"),
+    ("millrace.journal.min.appends.per.second", "20"),
     ("min.insync.replicas", "2"),
     ("offsets.topic.num.partitions", "3"),
     ("log.segment.bytes", "1048576"),

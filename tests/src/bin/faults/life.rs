@@ -227,6 +227,10 @@ impl Life<'_> {
         let (data_dir, port) = (Some(self.data_dir.to_owned()), Some(self.plan.port));
         let options = Options { data_dir, port, ..Options::default() };
         let options = options.with("log.retention.check.interval.ms", "10");
+        // Half of the starts use journals from the first append on, and fill them many times.
+        let journal_bytes = ["0", "0", "131072", "1048576"][self.random.below(4)];
+        let options = options.with("millrace.journal.bytes", journal_bytes);
+        let options = options.with("millrace.journal.min.appends.per.second", "1");
         Broker::try_start(options.with_shards(1 + self.random.below(2))).map_err(|failed| {
             format!(
                 "the broker did not start: {}",

@@ -6,14 +6,46 @@ use crate::types::Offset;
 pub(crate) struct Flusher {
     is_queued: bool,
     target: Offset,
+    target_position: u64,
+    durable_position: u64,
+    /// The bytes before this position are to be flushed as soon as they are written.
+    required_position: u64,
     has_timer: bool,
     needs_file_sync: bool,
 }
 
 impl Flusher {
-    /// The state of a log that is durable up to `end`.
-    pub(super) fn new(end: Offset) -> Self {
-        Self { is_queued: false, target: end, has_timer: false, needs_file_sync: false }
+    /// The state of a log that is durable up to `position` and offset `end`.
+    pub(super) fn new(position: u64, end: Offset) -> Self {
+        Self {
+            is_queued: false,
+            target: end,
+            target_position: position,
+            durable_position: position,
+            required_position: position,
+            has_timer: false,
+            needs_file_sync: false,
+        }
+    }
+
+    /// The position up to which the segments are durable.
+    pub(crate) fn durable_position(&self) -> u64 {
+        self.durable_position
+    }
+
+    /// Asks for the segments to be durable up to `position`.
+    pub(crate) fn require(&mut self, position: u64) {
+        self.required_position = self.required_position.max(position);
+    }
+
+    /// Whether more is required than the flushes so far cover, including the one in flight.
+    pub(crate) fn is_required(&self) -> bool {
+        self.required_position > self.target_position
+    }
+
+    /// Whether a log that is written up to `position` has bytes that no flush covers yet.
+    pub(crate) fn is_behind(&self, position: u64) -> bool {
+        position > self.target_position
     }
 
     /// Returns whether the caller must add the log to the volume's flush queue.
@@ -21,14 +53,16 @@ impl Flusher {
         !std::mem::replace(&mut self.is_queued, true)
     }
 
-    /// Notes that a flush is about to be submitted that covers the log up to `target`.
-    pub(crate) fn begin(&mut self, target: Offset) {
+    /// Notes that a flush is about to be submitted that covers the log up to `position` and
+    /// offset `target`.
+    pub(crate) fn begin(&mut self, position: u64, target: Offset) {
         assert!(self.is_queued, "a log is flushed when it asked for it");
-        (self.is_queued, self.target) = (false, target);
+        (self.is_queued, self.target_position, self.target) = (false, position, target);
     }
 
-    /// The offset up to which the flush in flight makes the log durable.
-    pub(crate) fn target(&self) -> Offset {
+    /// Notes that the flush has completed. Returns the offset up to which the log is durable.
+    pub(crate) fn complete(&mut self) -> Offset {
+        self.durable_position = self.target_position;
         self.target
     }
 

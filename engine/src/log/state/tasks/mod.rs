@@ -7,6 +7,7 @@
 pub(crate) mod checkpointer;
 pub(crate) mod cleaner;
 pub(crate) mod flusher;
+pub(crate) mod journaled;
 pub(crate) mod out_of_space;
 pub(crate) mod periodic_check;
 pub(crate) mod preallocator;
@@ -19,6 +20,7 @@ use crate::types::Offset;
 use checkpointer::Checkpointer;
 use cleaner::Cleaner;
 use flusher::Flusher;
+use journaled::Journaled;
 use out_of_space::OutOfSpace;
 use periodic_check::PeriodicCheck;
 use preallocator::Preallocator;
@@ -30,6 +32,7 @@ use sealer::Sealer;
 /// The background tasks of one log, other than the writer.
 pub(crate) struct Tasks {
     pub(crate) flusher: Flusher,
+    pub(crate) journaled: Journaled,
     pub(crate) preallocator: Preallocator,
     pub(crate) recycler: Recycler,
     pub(crate) out_of_space: OutOfSpace,
@@ -45,7 +48,8 @@ impl Tasks {
     /// The idle tasks of a log that is durable up to `position` and offset `end`.
     pub(super) fn new(position: u64, end: Offset) -> Self {
         Self {
-            flusher: Flusher::new(end),
+            flusher: Flusher::new(position, end),
+            journaled: Journaled::default(),
             preallocator: Preallocator::new(position),
             recycler: Recycler::default(),
             out_of_space: OutOfSpace::default(),

@@ -19,7 +19,7 @@ const SLOW_STEP_MS: i64 = 60_000;
 /// How a log has used its space since the previous step.
 pub(crate) struct Usage {
     /// How long the previous step lasted.
-    pub(crate) lasted_ms: i64,
+    lasted_ms: i64,
     pub(crate) bytes_per_flush: u64,
     flushes: u64,
 }

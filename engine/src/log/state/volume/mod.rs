@@ -8,6 +8,7 @@
 pub(crate) mod cache;
 pub(crate) mod clock_guard;
 pub(crate) mod flush_queue;
+pub(crate) mod journal;
 pub(crate) mod log_queue;
 pub(crate) mod producer_count;
 pub(crate) mod read_ahead;
@@ -16,18 +17,16 @@ mod recovery_sync;
 pub(crate) mod tail_budget;
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     rc::{Rc, Weak},
 };
 
-use super::Shared;
-use crate::{
-    io::{Env, health::DiskHealth, meter::Metering, sticky::StickyDisk},
-    log::pacing::{flush_backoff::FlushBackoff, group_commit::GroupCommit},
-};
+use super::{Shared, tasks::journaled::JournalKind};
+use crate::io::{Env, health::DiskHealth, meter::Metering, sticky::StickyDisk};
 use cache::Cache;
 use clock_guard::ClockGuard;
 use flush_queue::FlushQueue;
+use journal::{Journal, JournalOptions};
 use log_queue::LogQueue;
 use producer_count::ProducerCount;
 use read_ahead::ReadAhead;
@@ -51,7 +50,9 @@ struct Inner<E: Env> {
     env: E,
     disk: StickyDisk<E::Disk>,
     members: RefCell<Vec<Weak<Shared<E>>>>,
-    flushing: Flushing<E>,
+    flush_queue: FlushQueue<E>,
+    journal_options: OnceCell<JournalOptions>,
+    journals: [Journal<E>; 2],
     memory: Memory<E>,
     reclaim: Reclaim,
     recovery_sync: RecoverySync,
@@ -60,13 +61,6 @@ struct Inner<E: Env> {
     periodic_checks: LogQueue<E>,
     reindex_queue: LogQueue<E>,
     out_of_space_logs: Rc<Cell<usize>>,
-}
-
-/// What the flush task works with.
-struct Flushing<E: Env> {
-    flush_queue: FlushQueue<E>,
-    group_commit: GroupCommit,
-    flush_backoff: FlushBackoff,
 }
 
 /// The memory that the logs hold for readers.
@@ -85,11 +79,9 @@ impl<E: Env> Volume<E> {
             disk: StickyDisk::new(disk, health, Metering::new(env.clone())),
             env,
             members: RefCell::default(),
-            flushing: Flushing {
-                flush_queue: FlushQueue::new(),
-                group_commit: GroupCommit::default(),
-                flush_backoff: FlushBackoff::default(),
-            },
+            flush_queue: FlushQueue::new(),
+            journal_options: OnceCell::new(),
+            journals: JournalKind::ALL.map(|_| Journal::new()),
             memory: Memory {
                 tail_budget: TailBudget::new(tail_budget_bytes),
                 cache: Cache::new(),
@@ -103,6 +95,21 @@ impl<E: Env> Volume<E> {
             out_of_space_logs: Rc::default(),
         };
         Self { inner: Rc::new(inner) }
+    }
+
+    /// Lets the volume create journals. [`crate::log::replay_journals`] must have run before.
+    pub fn enable_journals(&self, options: JournalOptions) {
+        assert!(self.inner.journal_options.set(options).is_ok(), "journals are enabled once");
+    }
+
+    /// `None` if the volume uses no journals.
+    pub(in crate::log) fn journal_options(&self) -> Option<&JournalOptions> {
+        self.inner.journal_options.get()
+    }
+
+    /// One of the two journals, which may have no files yet.
+    pub(in crate::log) fn journal(&self, kind: JournalKind) -> &Journal<E> {
+        &self.inner.journals[kind as usize]
     }
 
     /// The disk, which nothing is written to once it has failed.
@@ -124,17 +131,7 @@ impl<E: Env> Volume<E> {
 
     /// The logs that wait for the next flush.
     pub(in crate::log) fn flush_queue(&self) -> &FlushQueue<E> {
-        &self.inner.flushing.flush_queue
-    }
-
-    /// Decides which writes wait for a flush.
-    pub(in crate::log) fn group_commit(&self) -> &GroupCommit {
-        &self.inner.flushing.group_commit
-    }
-
-    /// Decides how long to wait between flushes after the disk has stalled.
-    pub(in crate::log) fn flush_backoff(&self) -> &FlushBackoff {
-        &self.inner.flushing.flush_backoff
+        &self.inner.flush_queue
     }
 
     /// The bound on the memory of all tails.
@@ -198,7 +195,7 @@ impl<E: Env> Volume<E> {
     /// Flushes of the whole device completed so far.
     #[must_use]
     pub fn flushes(&self) -> u64 {
-        self.inner.flushing.flush_queue.device_flushes()
+        self.inner.flush_queue.device_flushes()
     }
 
     /// Adds a log that has been opened.

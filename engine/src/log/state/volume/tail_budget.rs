@@ -32,6 +32,11 @@ impl<E: Env> TailBudget<E> {
         self.evict_while(|_freed| self.noted_bytes.get() > self.budget_bytes);
     }
 
+    /// Whether the chunks that cannot be evicted are beyond the budget.
+    pub(crate) fn is_exceeded(&self) -> bool {
+        self.noted_bytes.get() > self.budget_bytes
+    }
+
     /// Evicts at least `bytes`, if there are that many written.
     pub(super) fn evict(&self, bytes: usize) {
         self.evict_while(|freed| freed < bytes);

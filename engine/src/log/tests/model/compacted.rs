@@ -7,7 +7,10 @@
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
-use super::partition::{harm_indexes, open};
+use super::{
+    driver::try_start,
+    partition::{harm_indexes, open},
+};
 use crate::{
     batch::{BatchBuilder, BatchOptions, Codec, HEADER_BYTES, Header, NewRecord, for_each_record},
     error::{Error, Kind},
@@ -15,7 +18,6 @@ use crate::{
         Clock, Spawn,
         buf::{Pool, Slice},
         fake::{FakeEnv, FaultPoint, Random, Sim, StepFault},
-        health::DiskHealth,
     },
     log::{AppendError, CleanerLimits, Log, Read, Settings, Volume, write::seal},
     types::{LeaderEpoch, Offset, ProducerId},
@@ -108,8 +110,7 @@ fn settings(random: &mut Random) -> Settings {
 }
 
 fn start(sim: &Sim) -> (Volume<FakeEnv>, Pool) {
-    let volume = Volume::new(sim.env(), sim.disk(), DiskHealth::new(), 64 << 10);
-    (volume, Pool::new(4 << 20))
+    try_start(sim, 64 << 10).expect("the journals are replayed after any crash")
 }
 
 impl Follower {

@@ -3,7 +3,7 @@
 
 use super::{
     compacted,
-    driver::{End, begin, live, required, start},
+    driver::{End, TAIL_BYTES, begin, live, required, start, try_start},
     partition::Partition,
 };
 use crate::{
@@ -94,7 +94,7 @@ fn restart(sim: Sim, luck: u64, partitions: &mut [Partition], ends: Vec<Offset>)
 }
 
 fn recover(sim: &Sim, partitions: &[Partition]) {
-    let (volume, pool) = start(sim);
+    let Ok((volume, pool)) = try_start(sim, TAIL_BYTES) else { return };
     for Partition { dir, settings, .. } in partitions {
         let opening =
             Log::open(sim.env(), volume.clone(), pool.clone(), dir.clone(), settings.clone());

@@ -4,18 +4,19 @@ use std::{path::PathBuf, time::Duration};
 
 use super::partition::{Partition, harm_indexes, open};
 use crate::{
+    error::Result,
     io::{
-        Clock,
+        Clock, Entropy,
         buf::Pool,
         fake::{FakeEnv, FaultPoint, Random, Sim},
         health::DiskHealth,
     },
-    log::{RecoveryReport, Settings, Volume},
+    log::{RecoveryReport, Settings, Volume, tests::journal},
     types::Offset,
 };
 
 const POOL_BYTES: usize = 4 << 20;
-const TAIL_BYTES: usize = 128 << 10;
+pub(super) const TAIL_BYTES: usize = 128 << 10;
 
 /// How a life of the process ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,10 +84,21 @@ pub(super) fn begin(
 }
 
 pub(super) fn start(sim: &Sim) -> (Volume<FakeEnv>, Pool) {
-    let volume = Volume::new(sim.env(), sim.disk(), DiskHealth::new(), TAIL_BYTES);
-    // In about half of all starts, without using up a random number.
+    try_start(sim, TAIL_BYTES).expect("the journals are replayed after any crash")
+}
+
+/// Replays the journals. Two processes in three use journals, which fill quickly or slowly.
+pub(super) fn try_start(sim: &Sim, tail_bytes: usize) -> Result<(Volume<FakeEnv>, Pool)> {
+    journal::replay(sim)?;
+    let volume = Volume::new(sim.env(), sim.disk(), DiskHealth::new(), tail_bytes);
+    // In about half of all starts.
     volume.share_recovery_syncs(sim.disk().syncs() % 2 == 1);
-    (volume, Pool::new(POOL_BYTES))
+    match sim.env().next_u64() % 3 {
+        0 => journal::enable(&volume, 32 << 10),
+        1 => journal::enable(&volume, 128 << 10),
+        _ => {}
+    }
+    Ok((volume, Pool::new(POOL_BYTES)))
 }
 
 fn settings(random: &mut Random) -> Settings {

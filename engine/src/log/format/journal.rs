@@ -1,0 +1,210 @@
+//! A journal file: a header block, then records with copies of bytes that belong in segments.
+//!
+//! The header holds a random nonce, and only records that start with this nonce count. A new nonce
+//! therefore empties the file. No producer can guess it, so no payload can pass for a record.
+//! Decoding never panics, and allocates nothing.
+
+use super::frame::{FRAME_BYTES, Fields, Format};
+use crate::{
+    crc::crc32c,
+    io::buf::{Chain, TailBuf},
+    limits::DIRECT_ALIGNMENT_BYTES,
+    types::Offset,
+};
+
+const FORMAT: Format = Format { magic: *b"MRJL", version: 1 };
+const SUFFIX: &str = ".journal";
+
+/// The first record starts here.
+pub(crate) const HEADER_BYTES: usize = DIRECT_ALIGNMENT_BYTES;
+/// The bytes of a record beside its entries: nonce, length and checksum.
+pub(crate) const RECORD_OVERHEAD_BYTES: usize = 8 + 4 + 4;
+
+/// The name of the journal file with this random ID.
+pub(crate) fn file_name(id: u64) -> String {
+    format!("{id:016x}{SUFFIX}")
+}
+
+/// Whether [`file_name`] gives such names.
+#[must_use]
+pub fn is_journal_name(name: &str) -> bool {
+    name.strip_suffix(SUFFIX)
+        .is_some_and(|id| id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+/// The first block of a journal file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Header {
+    pub(crate) nonce: u64,
+    /// Whether each record is padded with zeros to a whole block, for direct I/O.
+    pub(crate) is_padded: bool,
+}
+
+impl Header {
+    /// The whole block.
+    pub(crate) fn encode(self) -> TailBuf {
+        let content = [&self.nonce.to_be_bytes()[..], &[u8::from(self.is_padded)]].concat();
+        let mut block = TailBuf::unpooled(HEADER_BYTES);
+        block.append(&FORMAT.encode(&content));
+        block.zero_to_alignment();
+        block
+    }
+
+    /// The header of a file's bytes. A file without a valid one has no records.
+    pub(crate) fn decode(file: &[u8]) -> Option<Self> {
+        let mut fields = Fields(FORMAT.decode(file)?);
+        Some(Self { nonce: fields.u64()?, is_padded: fields.u8()? != 0 })
+    }
+
+    /// The version of a valid header that a later release wrote.
+    pub(crate) fn later_version(file: &[u8]) -> Option<u16> {
+        let version = Fields(file.get(FORMAT.magic.len()..FRAME_BYTES)?).u16()?;
+        let is_valid = Format { version, ..FORMAT }.decode(file).is_some();
+        (is_valid && version > FORMAT.version).then_some(version)
+    }
+
+    /// The space that a record of `bytes` takes in the file.
+    pub(crate) fn stored_bytes(self, bytes: usize) -> usize {
+        if self.is_padded { bytes.next_multiple_of(DIRECT_ALIGNMENT_BYTES) } else { bytes }
+    }
+
+    /// The entries of a file's records, up to the first record that is torn or has another nonce.
+    pub(crate) fn entries(self, file: &[u8]) -> impl Iterator<Item = Entry<'_, &[u8]>> {
+        let mut rest = file.get(HEADER_BYTES..).unwrap_or_default();
+        let records = std::iter::from_fn(move || {
+            let entries = self.decode_record(rest)?;
+            let stored_bytes = self.stored_bytes(entries.len() + RECORD_OVERHEAD_BYTES);
+            rest = rest.get(stored_bytes..).unwrap_or_default();
+            Some(Fields(entries))
+        });
+        records.flat_map(|mut fields| std::iter::from_fn(move || Entry::decode(&mut fields)))
+    }
+
+    fn decode_record(self, bytes: &[u8]) -> Option<&[u8]> {
+        let mut fields = Fields(bytes);
+        let (nonce, length) = (fields.u64()?, fields.u32()?);
+        let entries = fields.bytes(usize::try_from(length).ok()?)?;
+        let covered = bytes.get(..bytes.len() - fields.0.len())?;
+        (nonce == self.nonce && fields.u32()? == crc32c(covered)).then_some(entries)
+    }
+
+    /// Writes one record into the empty `buffer`, which must be large enough.
+    pub(crate) fn encode_record<'a>(
+        self,
+        entries: impl Iterator<Item = Entry<'a, &'a Chain>> + Clone,
+        buffer: &mut TailBuf,
+    ) {
+        let sizes = entries.clone().map(|entry| entry_bytes(entry.directory, entry.bytes.len()));
+        let length: usize = sizes.sum();
+        assert!(buffer.is_empty(), "a buffer holds one record");
+        assert!(length + RECORD_OVERHEAD_BYTES <= buffer.capacity(), "the record fits");
+        buffer.append(&self.nonce.to_be_bytes());
+        buffer.append(&length_field(length));
+        for entry in entries {
+            buffer.append(&[u8::try_from(entry.directory.len()).expect("a file name")]);
+            buffer.append(entry.directory.as_bytes());
+            buffer.append(&entry.base.0.to_be_bytes());
+            buffer.append(&entry.position.to_be_bytes());
+            buffer.append(&length_field(entry.bytes.len()));
+            buffer.append_all(entry.bytes);
+        }
+        let checksum = crc32c(buffer);
+        buffer.append(&checksum.to_be_bytes());
+        if self.is_padded {
+            buffer.zero_to_alignment();
+        }
+    }
+}
+
+fn length_field(bytes: usize) -> [u8; 4] {
+    u32::try_from(bytes).expect("a record is far below 4 GiB").to_be_bytes()
+}
+
+/// The size of an entry with so many bytes of batches.
+pub(crate) fn entry_bytes(directory: &str, bytes: usize) -> usize {
+    1 + directory.len() + 8 + 4 + 4 + bytes
+}
+
+/// Whole batches, and where they belong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Entry<'a, B> {
+    /// The name of the partition's directory, which is beside the journal file.
+    pub(crate) directory: &'a str,
+    /// The base offset of the segment.
+    pub(crate) base: Offset,
+    /// The position in the segment's file.
+    pub(crate) position: u32,
+    pub(crate) bytes: B,
+}
+
+impl<'a> Entry<'a, &'a [u8]> {
+    fn decode(fields: &mut Fields<'a>) -> Option<Self> {
+        let name_bytes = usize::from(fields.u8()?);
+        let directory = std::str::from_utf8(fields.bytes(name_bytes)?).ok()?;
+        let (base, position, length) = (Offset(fields.i64()?), fields.u32()?, fields.u32()?);
+        let bytes = fields.bytes(usize::try_from(length).ok()?)?;
+        let is_name = !matches!(directory, "" | "." | "..") && !directory.contains(['/', '\0']);
+        (is_name && base.0 >= 0).then_some(Self { directory, base, position, bytes })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::{buf::Slice, fake::Random};
+
+    /// A file with one record for each directory name.
+    fn file(header: Header, directories: &[&str]) -> Vec<u8> {
+        let mut bytes = header.encode().io_range(0..HEADER_BYTES).copy_bytes();
+        for (position, directory) in (0..).zip(directories) {
+            let chain = Chain::from(Slice::copy_of(directory.repeat(9).as_bytes()));
+            let entry = Entry { directory, base: Offset(7), position, bytes: &chain };
+            let mut buffer = TailBuf::unpooled(HEADER_BYTES);
+            header.encode_record([entry].into_iter(), &mut buffer);
+            bytes.extend(buffer.io_range(0..header.stored_bytes(buffer.len())).copy_bytes());
+        }
+        bytes
+    }
+
+    fn directories(file: &[u8]) -> Vec<&str> {
+        let entries = Header::decode(file).into_iter().flat_map(|header| header.entries(file));
+        let checked = entries.inspect(|it| assert_eq!(it.bytes, it.directory.repeat(9).as_bytes()));
+        checked.map(|entry| entry.directory).collect()
+    }
+
+    #[test]
+    fn a_corrupt_or_cut_file_gives_a_prefix_of_its_entries() {
+        let (names, mut random) = (["a-0", "topic-11", "b-2"], Random::new(1));
+        for is_padded in [false, true] {
+            let whole = file(Header { nonce: 5, is_padded }, &names);
+            assert_eq!(directories(&whole), names);
+            for at in 0..whole.len() {
+                let mut changed = whole.clone();
+                changed[at] ^= 1 << random.below(8);
+                assert!(names.starts_with(&directories(&changed)));
+                assert!(names.starts_with(&directories(&whole[..at])));
+            }
+        }
+    }
+
+    #[test]
+    fn a_new_nonce_empties_the_file() {
+        let mut bytes = file(Header { nonce: 5, is_padded: true }, &["a-0"]);
+        bytes[..HEADER_BYTES].copy_from_slice(&file(Header { nonce: 6, is_padded: true }, &[]));
+        assert_eq!(directories(&bytes), [""; 0]);
+    }
+
+    #[test]
+    fn an_entry_cannot_name_a_path() {
+        let bytes = file(Header { nonce: 5, is_padded: false }, &["..", "/etc", "a/../../b", ""]);
+        assert_eq!(directories(&bytes), [""; 0]);
+    }
+
+    #[test]
+    fn only_an_intact_header_has_a_later_version() {
+        let mut later = Format { version: 2, ..FORMAT }.encode(&[0; 9]);
+        assert_eq!(Header::later_version(&later), Some(2));
+        later[20] = 1;
+        assert_eq!(Header::later_version(&later), None);
+    }
+}

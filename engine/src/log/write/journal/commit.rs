@@ -1,0 +1,278 @@
+//! The task of one journal: it writes the new appends of all queued logs as one record, and
+//! acknowledges them. One write is in flight at a time.
+//!
+//! Appends that do not suit the journal go to their segments instead. A failed write fails the
+//! disk, because the journal cannot go on after a gap.
+
+use std::{io, rc::Rc, time::Duration};
+
+use super::{bypass, checkpoint, files};
+use crate::{
+    error::Error,
+    io::{
+        Env,
+        buf::{Chain, TailBuf},
+    },
+    limits::{
+        COMMIT_DELAY_FACTOR, COMMIT_DELAY_MAX_NS, DIRECT_ALIGNMENT_BYTES, JOURNAL_GROUP_BYTES,
+        JOURNAL_RECORD_BYTES, JOURNAL_SMALL_ENTRY_BYTES,
+    },
+    log::{
+        format::{
+            in_memory,
+            journal::{Entry, HEADER_BYTES, Header, RECORD_OVERHEAD_BYTES, entry_bytes},
+        },
+        recovery,
+        state::{
+            Shared, State,
+            tasks::journaled::{JournalKind, NewestEntry},
+            volume::{
+                Volume,
+                journal::{Journal, JournalFile, JournalOptions},
+            },
+        },
+        write::{flush, preallocate},
+    },
+    planted::{Bug, is_planted},
+    types::Offset,
+};
+
+/// The appends of one log in the record that is being written.
+struct Taken<E: Env> {
+    log: Rc<Shared<E>>,
+    base: Offset,
+    position: u32,
+    bytes: Chain,
+    end: Offset,
+}
+
+struct Committer<E: Env> {
+    volume: Volume<E>,
+    kind: JournalKind,
+    files: Vec<Rc<JournalFile<E>>>,
+    headers: [Header; 2],
+    file_bytes: usize,
+    /// Where the next record goes in the current file.
+    position: usize,
+    /// The logs with entries in the current file. They must live until they are written.
+    members: Vec<Rc<Shared<E>>>,
+    queued: Vec<Rc<Shared<E>>>,
+    taken: Vec<Taken<E>>,
+    buffer: TailBuf,
+}
+
+/// Creates the journal and serves it until it is closed or its disk fails.
+pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: JournalOptions) {
+    let (journal, directory) = (volume.journal(kind), options.directory.display());
+    let files = match files::create(&volume, kind, &options).await {
+        Ok(files) => files,
+        Err(error) => {
+            if !Error::is_out_of_resources(&error) {
+                crate::notice!(
+                    "millrace: {directory}: cannot create a journal: {error}; records are written \
+                     straight to their segments, which is slower"
+                );
+            }
+            return journal.postpone(volume.env().monotonic_ns());
+        }
+    };
+    let committer = Committer {
+        headers: [(); 2].map(|()| new_header(&volume, kind)),
+        file_bytes: in_memory(files::file_bytes(&options)),
+        volume: volume.clone(),
+        kind,
+        files,
+        position: HEADER_BYTES,
+        members: Vec::new(),
+        queued: Vec::new(),
+        taken: Vec::new(),
+        buffer: TailBuf::unpooled(JOURNAL_RECORD_BYTES),
+    };
+    if let Err(error) = committer.serve().await {
+        fail(&volume, &error);
+    }
+    journal.end();
+}
+
+fn new_header<E: Env>(volume: &Volume<E>, kind: JournalKind) -> Header {
+    Header { nonce: volume.env().next_u64(), is_padded: kind == JournalKind::Synced }
+}
+
+fn fail<E: Env>(volume: &Volume<E>, error: &io::Error) {
+    let directory = volume.journal_options().map(|options| options.directory.display().to_string());
+    volume.fail(&format!(
+        "{}: cannot write the journal: {error}; the broker refuses writes to this file system \
+         until a restart; check the disk and the kernel log, then restart the broker",
+        directory.unwrap_or_default()
+    ));
+}
+
+impl<E: Env> Committer<E> {
+    fn journal(&self) -> &Journal<E> {
+        self.volume.journal(self.kind)
+    }
+
+    fn current(&self) -> usize {
+        usize::from(self.journal().generation() % 2 == 1)
+    }
+
+    async fn serve(mut self) -> io::Result<()> {
+        for (file, header) in self.files.iter().zip(self.headers) {
+            files::write_header(file, self.kind, header).await?;
+        }
+        self.journal().open(self.files.clone());
+        loop {
+            self.journal().wait_for_work().await;
+            if self.journal().may_switch() {
+                self.switch();
+            }
+            self.commit().await?;
+            if self.journal().is_finished() {
+                break;
+            }
+        }
+        for file in &self.files {
+            recovery::journal::remove(self.volume.disk(), &file.path).await?;
+        }
+        Ok(())
+    }
+
+    /// Goes on in the other file, and starts the checkpoint of this one.
+    fn switch(&mut self) {
+        let (volume, kind, full) = (self.volume.clone(), self.kind, self.current());
+        let members = self.members.drain(..).map(|log| {
+            let end = log.state.borrow().tasks.journaled.position(kind);
+            (log, end)
+        });
+        let members = members.collect();
+        let (file, header) = (self.files[full].clone(), new_header(&volume, kind));
+        (self.headers[full], self.position) = (header, HEADER_BYTES);
+        self.journal().switch();
+        self.volume.env().spawn(async move {
+            match checkpoint::run(members, &file, kind, header).await {
+                Ok(()) => volume.journal(kind).finish_checkpoint(),
+                Err(error) => {
+                    fail(&volume, &error);
+                    volume.journal(kind).end();
+                }
+            }
+        });
+    }
+
+    /// Writes one record and acknowledges its appends.
+    async fn commit(&mut self) -> io::Result<()> {
+        self.take_queued();
+        if self.taken.is_empty() {
+            return Ok(());
+        }
+        let began_ns = self.volume.env().monotonic_ns();
+        self.write_record().await?;
+        let kind = self.kind;
+        self.taken.drain(..).for_each(|taken| acknowledge(&taken.log, kind, taken.end));
+        if self.file_bytes - self.position < JOURNAL_RECORD_BYTES.min(self.file_bytes / 4) {
+            self.journal().request_checkpoint(self.journal().generation());
+        }
+        // A client with one request in flight has queued nothing, and would gain nothing.
+        if kind == JournalKind::Synced && self.journal().has_queued() {
+            let busy_ns = self.volume.env().monotonic_ns() - began_ns;
+            let delay_ns =
+                (busy_ns * COMMIT_DELAY_FACTOR).min(COMMIT_DELAY_MAX_NS.saturating_sub(busy_ns));
+            if delay_ns > 0 {
+                self.volume.env().sleep(Duration::from_nanos(delay_ns)).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn write_record(&mut self) -> io::Result<()> {
+        let (header, file) = (self.headers[self.current()], &self.files[self.current()].file);
+        let entries = self.taken.iter().map(|taken| Entry {
+            directory: directory_name(&taken.log),
+            base: taken.base,
+            position: taken.position,
+            bytes: &taken.bytes,
+        });
+        self.buffer.clear();
+        header.encode_record(entries, &mut self.buffer);
+        let record = [self.buffer.io_range(0..header.stored_bytes(self.buffer.len()))];
+        let at = self.position as u64;
+        self.position += record[0].len();
+        assert!(self.position <= self.file_bytes, "a journal file does not grow");
+        let is_synced = self.kind == JournalKind::Synced && !is_planted(Bug::AcknowledgeAtWrite);
+        file.write_journal(&record, at, is_synced).await
+    }
+
+    /// Fills `taken` from the queue. The logs that get no entry write to their segments.
+    fn take_queued(&mut self) {
+        let (kind, mut queued) = (self.kind, std::mem::take(&mut self.queued));
+        self.journal().take_queued(&mut queued);
+        let group_bytes: u64 = queued.iter().map(|log| new_bytes(&log.state.borrow(), kind)).sum();
+        // The device would get large groups twice, and gains little from fewer requests.
+        let is_large = kind == JournalKind::Synced && group_bytes > JOURNAL_GROUP_BYTES;
+        let free_bytes = JOURNAL_RECORD_BYTES.min(self.file_bytes - self.position);
+        let mut free_bytes = free_bytes.saturating_sub(RECORD_OVERHEAD_BYTES);
+        for log in queued.drain(..) {
+            log.state.borrow_mut().tasks.journaled.dequeue(kind);
+            let bytes = new_bytes(&log.state.borrow(), kind);
+            if bytes == 0 {
+                continue;
+            }
+            let size = entry_bytes(directory_name(&log), in_memory(bytes));
+            let is_wanted = size <= free_bytes && (!is_large || bytes < JOURNAL_SMALL_ENTRY_BYTES);
+            if is_wanted && !self.journal().is_closing() && self.try_take(&log, bytes) {
+                free_bytes -= size;
+                preallocate::start_ahead(&log);
+            } else {
+                bypass(&log);
+            }
+        }
+        self.queued = queued;
+    }
+
+    /// Takes the last `bytes` of a log, unless the invariants of the journal forbid that.
+    fn try_take(&mut self, log: &Rc<Shared<E>>, bytes: u64) -> bool {
+        let state = &mut *log.state.borrow_mut();
+        let (to, segment) = (state.tail.end(), state.segments.back().expect("a log has a segment"));
+        let from = to - bytes;
+        let in_file = from.checked_sub(segment.origin).map(u32::try_from);
+        let Some(Ok(position)) = in_file else { return false };
+        let blocks_end = segment.size.next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64);
+        let has_space = segment.file.is_some() && blocks_end <= segment.preallocated;
+        let has_left = state.status.has_ended() || state.tasks.journaled.has_left();
+        if !has_space || has_left || !state.tail.holds(from) {
+            return false;
+        }
+        let (base, end, generation) = (segment.base, segment.end, self.journal().generation());
+        if state.tasks.journaled.add(self.kind, NewestEntry { position: to, end, generation }) {
+            self.members.push(log.clone());
+        }
+        let bytes = state.tail.chain(from, to);
+        self.taken.push(Taken { log: log.clone(), base, position, bytes, end });
+        true
+    }
+}
+
+/// The bytes at the end of a log that lack the guarantee of this kind of journal.
+fn new_bytes<E: Env>(state: &State<E>, kind: JournalKind) -> u64 {
+    state.tail.end() - state.segment_position(kind).max(state.tasks.journaled.position(kind))
+}
+
+fn directory_name<E: Env>(log: &Shared<E>) -> &str {
+    let name = log.dir.file_name().and_then(|name| name.to_str());
+    name.expect("a partition's directory is named after its topic")
+}
+
+fn acknowledge<E: Env>(log: &Rc<Shared<E>>, kind: JournalKind, end: Offset) {
+    let offsets = {
+        let mut state = log.state.borrow_mut();
+        // `flush.messages` may have become 1 meanwhile, and then a flush has been requested.
+        let suffices = kind == JournalKind::Synced || !state.settings.flushes_every_message();
+        if state.status.has_failed() || !suffices {
+            return;
+        }
+        state.offsets.acknowledge(end);
+        state.offsets
+    };
+    flush::schedule(log);
+    log.notify_listener(&offsets);
+}

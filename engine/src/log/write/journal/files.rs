@@ -1,0 +1,90 @@
+//! Creates the two files of a journal.
+
+use std::{io, path::Path, rc::Rc};
+
+use crate::{
+    io::{Disk, DiskFile, Env, OpenMode},
+    limits::{
+        DIRECT_ALIGNMENT_BYTES, JOURNAL_FILL_BYTES, JOURNAL_FILL_PAUSE, JOURNAL_FREE_SPACE_TIMES,
+    },
+    log::{
+        format::journal::{self, HEADER_BYTES, Header},
+        state::{
+            FileOf,
+            tasks::journaled::JournalKind,
+            volume::{
+                Volume,
+                journal::{JournalFile, JournalOptions},
+            },
+        },
+    },
+};
+
+/// The size of each of a journal's files.
+pub(super) fn file_bytes(options: &JournalOptions) -> u64 {
+    (options.bytes / 2).next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64)
+}
+
+/// Two durable files of zeros, which have no header yet. After an error, none is left behind.
+pub(super) async fn create<E: Env>(
+    volume: &Volume<E>,
+    kind: JournalKind,
+    options: &JournalOptions,
+) -> io::Result<Vec<Rc<JournalFile<E>>>> {
+    let (disk, directory) = (volume.disk(), &options.directory);
+    if disk.space(directory).await?.usable_bytes / JOURNAL_FREE_SPACE_TIMES < options.bytes {
+        return Err(io::Error::from_raw_os_error(libc::ENOSPC));
+    }
+    let paths = [(); 2].map(|()| directory.join(journal::file_name(volume.env().next_u64())));
+    let mut files = Vec::new();
+    let created = async {
+        for path in &paths {
+            let file = fill(volume, kind, path, file_bytes(options)).await?;
+            files.push(Rc::new(JournalFile { path: path.clone(), file }));
+        }
+        disk.sync_dir(directory).await
+    };
+    if let Err(error) = created.await {
+        for path in &paths {
+            let _startup_removes_it = disk.remove_file(path).await;
+        }
+        return Err(error);
+    }
+    Ok(files)
+}
+
+/// Writes zeros in pieces, so that the appends in between are not held up for long.
+async fn fill<E: Env>(
+    volume: &Volume<E>,
+    kind: JournalKind,
+    path: &Path,
+    bytes: u64,
+) -> io::Result<FileOf<E>> {
+    let mode = if kind == JournalKind::Synced { OpenMode::Write } else { OpenMode::WriteCached };
+    let file = volume.disk().open(path, mode).await?;
+    file.allocate(0, bytes).await?;
+    let mut at = 0;
+    while at < bytes && !volume.journal(kind).is_closing() {
+        let length = JOURNAL_FILL_BYTES.min(bytes - at);
+        file.write_zeros(at, length).await?;
+        at += length;
+        if at < bytes {
+            volume.env().sleep(JOURNAL_FILL_PAUSE).await;
+        }
+    }
+    // Without an fsync, the cached journal can stay in memory for good.
+    if kind == JournalKind::Synced {
+        file.sync().await?;
+    }
+    Ok(file)
+}
+
+/// Gives a file the header of a generation, which voids all records in it.
+pub(super) async fn write_header<E: Env>(
+    file: &JournalFile<E>,
+    kind: JournalKind,
+    header: Header,
+) -> io::Result<()> {
+    let block = [header.encode().io_range(0..HEADER_BYTES)];
+    file.file.write_journal(&block, 0, kind == JournalKind::Synced).await
+}

@@ -1,0 +1,102 @@
+//! The journals of a volume, which turn the small appends of all its logs into one sequential
+//! write. Segments are written later, in large blocks. docs/design/write-path.md has the design.
+//!
+//! An entry says "these bytes belong at this position of that segment file". Startup writes all
+//! entries into their files before it opens a log. Three invariants make that correct:
+//!
+//! 1. An entry starts where the log is already as durable as the entry will be, and lies in space
+//!    that is preallocated. So replay leaves no gap, and needs no new file.
+//! 2. A generation is emptied only after its bytes are as durable in their segments.
+//! 3. Before a segment's name can stand for other bytes, [`drop_entries`] durably empties every
+//!    generation with an entry of its log. So a replay only ever writes what was there before.
+
+mod checkpoint;
+mod commit;
+mod files;
+
+use std::{io, rc::Rc};
+
+use super::{flush, writer};
+use crate::{
+    io::{DiskFile, Env},
+    limits::SEGMENT_WRITE_BYTES,
+    log::state::{Shared, tasks::journaled::JournalKind, volume::Volume},
+    planted::{Bug, is_planted},
+};
+
+/// Sends a log's new appends to the journal if there is one, and else to its segment.
+pub(crate) fn route<E: Env>(shared: &Rc<Shared<E>>) {
+    let volume = &shared.volume;
+    let kind = JournalKind::of(&shared.state.borrow().settings);
+    let journal = volume.journal(kind);
+    if !journal.is_open() {
+        if let Some(options) = volume.journal_options()
+            && journal.count_append(shared.env.monotonic_ns(), options.from_appends_per_s)
+        {
+            shared.env.spawn(commit::run(volume.clone(), kind, options.clone()));
+        }
+        return bypass(shared);
+    }
+    let (must_queue, unwritten_bytes) = {
+        let mut state = shared.state.borrow_mut();
+        (state.tasks.journaled.try_enqueue(kind), state.unwritten_bytes())
+    };
+    if must_queue {
+        journal.push(shared);
+    }
+    if unwritten_bytes >= SEGMENT_WRITE_BYTES {
+        writer::kick(shared);
+    }
+}
+
+/// Has a log's appends acknowledged from its segment, without a journal.
+fn bypass<E: Env>(shared: &Rc<Shared<E>>) {
+    let needs_flush = shared.state.borrow().settings.flushes_every_message();
+    if needs_flush { flush::request(shared) } else { writer::kick(shared) }
+}
+
+/// Has everything written to the segments soon, because unwritten batches hold scarce memory.
+pub(crate) fn free_memory<E: Env>(volume: &Volume<E>) {
+    let journals = JournalKind::ALL.map(|kind| volume.journal(kind));
+    for journal in journals.into_iter().filter(|journal| journal.is_open()) {
+        journal.request_checkpoint(journal.generation());
+    }
+}
+
+/// Completes when no entry that the log has now can be replayed any more, even after a power cut.
+/// An error means that the disk has failed.
+pub(crate) async fn drop_entries<E: Env>(shared: &Shared<E>) -> io::Result<()> {
+    for kind in JournalKind::ALL {
+        let journal = shared.volume.journal(kind);
+        let newest = shared.state.borrow().tasks.journaled.newest(kind);
+        let Some(generation) = newest.map(|entry| entry.generation) else { continue };
+        if journal.is_durably_emptied(generation) || is_planted(Bug::KeepJournalEntries) {
+            continue;
+        }
+        journal.request_checkpoint(generation);
+        let Some(below) = journal.wait_until_emptied(generation).await else { break };
+        if kind == JournalKind::Cached && !journal.is_durably_emptied(generation) {
+            for file in journal.files() {
+                file.file.sync().await?;
+            }
+        }
+        journal.mark_durably_emptied(below);
+    }
+    shared.volume.health().admit()
+}
+
+/// As [`drop_entries`], and the log gets no more entries.
+pub(crate) async fn leave<E: Env>(shared: &Shared<E>) -> io::Result<()> {
+    shared.state.borrow_mut().tasks.journaled.leave();
+    drop_entries(shared).await
+}
+
+impl<E: Env> Volume<E> {
+    /// Checkpoints the journals and removes their files, for a clean shutdown. On a failed disk
+    /// the files stay, and the next startup replays them.
+    pub async fn close_journals(&self) {
+        for kind in JournalKind::ALL {
+            self.journal(kind).close().await;
+        }
+    }
+}

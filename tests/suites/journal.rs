@@ -1,0 +1,87 @@
+//! Records that a busy broker has acknowledged from its journals survive `kill -9`.
+
+use std::fs;
+
+use millrace_tests::{
+    broker::{Broker, Options},
+    kernel::Signal,
+    wire::Connection,
+};
+
+const PARTITIONS: i32 = 5;
+const TOPICS: [(&str, &str); 2] = [("flushed", "1"), ("unflushed", "1000000")];
+
+fn value(topic: &str, partition: i32, offset: i64) -> Vec<u8> {
+    format!("{topic}, partition {partition}, record {offset}.").into_bytes()
+}
+
+fn contains(bytes: &[u8], part: &[u8]) -> bool {
+    bytes.windows(part.len()).any(|it| it == part)
+}
+
+fn journals(broker: &Broker) -> Vec<Vec<u8>> {
+    let paths = fs::read_dir(broker.data_dir()).expect("listed").flatten().map(|it| it.path());
+    let paths = paths.filter(|path| path.extension().is_some_and(|it| it == "journal"));
+    paths.map(|path| fs::read(path).expect("read")).collect()
+}
+
+/// Appends to every partition until a journal holds the last record of each topic. Returns the
+/// end offset.
+fn produce_until_journaled(broker: &Broker) -> i64 {
+    let mut link = Connection::open(broker.address()).expect("it answers");
+    for (topic, flush_messages) in TOPICS {
+        let settings = [("flush.messages", flush_messages)];
+        link.create_topic_with(topic, PARTITIONS, &settings).expect("created");
+    }
+    for offset in 0..10_000 {
+        for (topic, partition) in partitions() {
+            let produced = link.produce(topic, partition, &value(topic, partition, offset));
+            assert_eq!(produced.expect("acknowledged"), offset);
+        }
+        let journals = journals(broker).concat();
+        let is_journaled = |(topic, _)| contains(&journals, &value(topic, PARTITIONS - 1, offset));
+        if offset >= 20 && TOPICS.into_iter().all(is_journaled) {
+            return offset + 1;
+        }
+    }
+    panic!("the broker uses no journal");
+}
+
+fn partitions() -> impl Iterator<Item = (&'static str, i32)> {
+    TOPICS.into_iter().flat_map(|(topic, _)| (0..PARTITIONS).map(move |it| (topic, it)))
+}
+
+fn start() -> Broker {
+    let options = Options::default().with_shards(2).with("millrace.journal.bytes", "131072");
+    Broker::start(options.with("millrace.journal.min.appends.per.second", "1"))
+}
+
+fn assert_has_all(broker: &Broker, end: i64) {
+    let mut link = Connection::open(broker.address()).expect("it answers");
+    for (topic, partition) in partitions() {
+        assert_eq!(link.end_offset(topic, partition).expect("listed"), end);
+        let batches = link.fetch(topic, partition, 0).expect("fetched");
+        assert!((0..end).all(|offset| contains(&batches, &value(topic, partition, offset))));
+    }
+}
+
+#[test]
+fn a_start_with_another_shard_count_replays_the_journals() {
+    let mut broker = start();
+    let end = produce_until_journaled(&broker);
+    broker.kill();
+    broker.restart_with_shards(1);
+    assert!(journals(&broker).is_empty());
+    assert_has_all(&broker, end);
+}
+
+#[test]
+fn a_clean_stop_leaves_everything_in_the_segments_and_no_journal() {
+    let mut broker = start();
+    let end = produce_until_journaled(&broker);
+    let (status, _) = broker.stop(Signal::Terminate);
+    assert!(status.success(), "{status}");
+    assert!(journals(&broker).is_empty());
+    broker.restart();
+    assert_has_all(&broker, end);
+}
