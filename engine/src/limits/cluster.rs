@@ -65,3 +65,6 @@ pub const REPLICATION_READ_BYTES: usize = 512 << 10;
 
 /// Partitions that a shard truncates or recreates at a time.
 pub const REPAIRS_AT_ONCE: usize = 16;
+
+/// How long a broker that was fenced stays in the Metadata responses for named topics.
+pub const FENCED_BROKER_LISTED: Duration = Duration::from_secs(2);

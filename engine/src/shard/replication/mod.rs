@@ -22,6 +22,7 @@ use std::{
     collections::BTreeMap,
     rc::Rc,
     sync::Arc,
+    time::Duration,
 };
 
 pub(in crate::shard) use self::faults::FaultKind;
@@ -36,7 +37,7 @@ use crate::{
     meta::{Image, PartitionState},
     peer::control::{PartitionAction, PartitionRequest},
     replica::LagLimits,
-    types::TopicPartition,
+    types::{NodeId, TopicPartition},
 };
 
 /// What a shard of a cluster member needs beyond [`super::Parts`].
@@ -100,6 +101,8 @@ pub(super) struct Replicator<E: Env> {
     repairs: RefCell<BTreeMap<TopicPartition, Repair>>,
     /// Replicas that the image of this version has removed. Their logs are about to be deleted.
     removed: RefCell<BTreeMap<TopicPartition, u64>>,
+    /// When this shard saw each broker being fenced last, by the monotonic clock.
+    fenced_ns: RefCell<BTreeMap<NodeId, u64>>,
 }
 
 impl<E: Env> Replicator<E> {
@@ -113,6 +116,7 @@ impl<E: Env> Replicator<E> {
             faults: Faults::default(),
             repairs: RefCell::default(),
             removed: RefCell::default(),
+            fenced_ns: RefCell::default(),
         }
     }
 
@@ -148,9 +152,22 @@ impl<E: Env> Shard<E> {
     pub fn receive_image(&self, image: Arc<Image>) {
         if let Some(replicator) = self.inner.replicator.get() {
             let before = replicator.image.replace(image.clone());
+            let is_fenced = |node: &NodeId| image.broker(*node).is_some_and(|it| it.is_fenced);
+            let fenced = before.unfenced_brokers().into_iter().filter(is_fenced);
+            let now_ns = self.env().monotonic_ns();
+            replicator.fenced_ns.borrow_mut().extend(fenced.map(|node| (node, now_ns)));
             self.update_roles(&before, &image);
         }
         self.queue_work(Work::Image(image));
+    }
+
+    /// The time since this shard saw `node` being fenced, if it has.
+    #[must_use]
+    pub fn time_since_fenced(&self, node: NodeId) -> Option<Duration> {
+        let fenced_ns = *self.inner.replicator.get()?.fenced_ns.borrow().get(&node)?;
+        let now_ns = self.env().monotonic_ns();
+        assert!(fenced_ns <= now_ns, "the monotonic clock never goes back");
+        Some(Duration::from_nanos(now_ns - fenced_ns))
     }
 
     /// Serves a replication link that a follower has opened.

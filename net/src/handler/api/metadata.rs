@@ -73,7 +73,7 @@ pub(in crate::handler) async fn metadata(
         topic
     };
     filled!(MetadataResponse {
-        brokers: brokers(broker, peer),
+        brokers: brokers(broker, peer, request.topics.is_some_and(|it| !it.is_empty())),
         cluster_id: Some(image.cluster_id().into()),
         controller_id: broker.controller_id(),
         topics: topics.into_iter().map(with_operations).collect(),
@@ -125,8 +125,11 @@ fn wanted(version: i16, request: &MetadataRequest) -> Option<Vec<Wanted>> {
     Some(wanted.filter(|topic| seen.insert(topic.clone())).collect())
 }
 
-fn brokers(broker: &Broker, peer: &Peer) -> Vec<MetadataResponseBroker> {
-    let brokers = broker.online_nodes(peer).into_iter().map(|node| {
+/// Admin clients name no topic when they look for brokers, and get only those that are online.
+fn brokers(broker: &Broker, peer: &Peer, names_topics: bool) -> Vec<MetadataResponseBroker> {
+    let nodes =
+        if names_topics { broker.recently_online_nodes(peer) } else { broker.online_nodes(peer) };
+    let brokers = nodes.into_iter().map(|node| {
         filled!(MetadataResponseBroker {
             node_id: node.id,
             host: node.host.into(),

@@ -6,7 +6,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use millrace_engine::{
     io::{Clock, race},
-    limits::METADATA_HOLD,
+    limits::{FENCED_BROKER_LISTED, METADATA_HOLD},
     meta::{self, Image, PartitionState, Registration},
     shard::owner_in_cluster,
     types::{NodeId, TopicPartition},
@@ -30,9 +30,9 @@ pub(in crate::handler) struct ClientNode {
 /// The unfenced nodes, or all if there is none, as for a moment when a whole cluster starts.
 /// librdkafka forgets every broker that a response lacks, including its bootstrap servers, so an
 /// empty list would cut it off for five minutes.
-fn advertised(mut nodes: Vec<ClientNode>) -> Vec<ClientNode> {
+fn advertised(mut nodes: Vec<ClientNode>, stays: impl Fn(i32) -> bool) -> Vec<ClientNode> {
     if nodes.iter().any(|node| !node.is_fenced) {
-        nodes.retain(|node| !node.is_fenced);
+        nodes.retain(|node| !node.is_fenced || stays(node.id));
     }
     nodes
 }
@@ -74,7 +74,16 @@ impl Broker {
 
     /// The brokers that a client can be sent to.
     pub(in crate::handler) fn online_nodes(&self, peer: &Peer) -> Vec<ClientNode> {
-        advertised(self.registered_nodes(peer))
+        advertised(self.registered_nodes(peer), |_| false)
+    }
+
+    /// The same, and the brokers that were fenced a moment ago. If one response both drops a broker
+    /// and moves its partitions, librdkafka forgets their new leaders for up to a second.
+    pub(in crate::handler) fn recently_online_nodes(&self, peer: &Peer) -> Vec<ClientNode> {
+        advertised(self.registered_nodes(peer), |id| {
+            let since = self.shard.time_since_fenced(self.host_of(id));
+            since.is_some_and(|since| since < FENCED_BROKER_LISTED)
+        })
     }
 
     /// The broker that clients send admin requests to. Every broker takes them.
@@ -166,7 +175,7 @@ mod tests {
 
     #[test]
     fn clients_are_never_given_an_empty_list_of_brokers() {
-        let ids = |fenced: [bool; 2]| {
+        let ids = |fenced: [bool; 2], stays: i32| {
             let node = |(id, is_fenced)| ClientNode {
                 id,
                 host: String::new(),
@@ -174,10 +183,12 @@ mod tests {
                 rack: None,
                 is_fenced,
             };
-            let nodes = advertised((1..).zip(fenced).map(node).collect());
+            let nodes = advertised((1..).zip(fenced).map(node).collect(), |id| id == stays);
             nodes.iter().map(|node| node.id).collect::<Vec<_>>()
         };
-        assert_eq!(ids([true, false]), [2]);
-        assert_eq!(ids([true, true]), [1, 2]);
+        assert_eq!(ids([true, false], 0), [2]);
+        assert_eq!(ids([true, false], 1), [1, 2]);
+        assert_eq!(ids([true, true], 0), [1, 2]);
+        assert_eq!(ids([true, true], 1), [1, 2]);
     }
 }
