@@ -113,7 +113,7 @@ fn warn_of_journals<'a>(log_dirs: impl Iterator<Item = &'a Path>) {
     for dir in log_dirs.collect::<BTreeSet<_>>() {
         let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(&dir.join("."))).unwrap_or_default();
         if names.iter().any(|name| is_journal_name(name)) {
-            eprintln!(
+            millrace_engine::notice!(
                 "millrace: {} has a journal, so the segments may lack the last seconds of records; \
                  after a crash, start the broker to replay it",
                 dir.join("").display()
