@@ -73,6 +73,10 @@ fn assert_committed(cluster: &mut Cluster, offset: i64) {
     for group in PROTOCOLS {
         let offsets = cluster.admin().group_offsets(group).expect("the group's offsets");
         assert_eq!(offsets.values().map(|it| it.offset).collect::<Vec<_>>(), [offset], "{group}");
+        eventually("the group is described with its member's partition", || {
+            let members = cluster.admin().describe_group(group).ok()?.members;
+            members.iter().find(|it| it.partitions.contains(&("events".into(), 0))).map(drop)
+        });
     }
 }
 

@@ -17,6 +17,7 @@ use crate::{
         ErrorCode,
         typed::{
             StrBytes,
+            consumer_group_describe::{ConsumerGroupDescribeRequest, Member},
             delete_groups::DeleteGroupsRequest,
             describe_groups::{DescribeGroupsRequest, DescribedGroup, DescribedGroupMember},
             list_groups::ListGroupsRequest,
@@ -114,6 +115,36 @@ impl Admin {
     /// # Errors
     /// The broker's error, which is `GROUP_ID_NOT_FOUND` for an unknown group.
     pub fn describe_group(&mut self, group_id: &str) -> Result<GroupDescription> {
+        match self.describe_classic_group(group_id) {
+            // A broker before Kafka 4.0 refuses the second request, so the first error counts.
+            Err(error) if error.code() == ErrorCode::GroupIdNotFound => {
+                self.describe_consumer_group(group_id).or(Err(error))
+            }
+            described => described,
+        }
+    }
+
+    /// Describes a group of the consumer protocol (KIP-848), which DescribeGroups does not know.
+    fn describe_consumer_group(&mut self, group_id: &str) -> Result<GroupDescription> {
+        let mut request = ConsumerGroupDescribeRequest::default();
+        request.group_ids = vec![group_id.into()];
+        self.at_coordinator(group_id, |links, node_id, deadline| {
+            let response = links.call_node(node_id, &request, deadline)?;
+            let group = response.groups.into_iter().next().ok_or_else(|| missing("the group"))?;
+            checked(group.error_code, group.error_message.as_deref())?;
+            let coordinator = links.cluster().brokers.get(&node_id).cloned();
+            Ok(GroupDescription {
+                group_id: group.group_id.into_string(),
+                state: group.group_state.into_string(),
+                protocol_type: CONSUMERS.to_owned(),
+                assignor: group.assignor_name.into_string(),
+                coordinator: coordinator.ok_or_else(|| missing("the coordinator"))?,
+                members: group.members.into_iter().map(consumer_member).collect(),
+            })
+        })
+    }
+
+    fn describe_classic_group(&mut self, group_id: &str) -> Result<GroupDescription> {
         let mut request = DescribeGroupsRequest::default();
         request.groups = vec![group_id.into()];
         self.at_coordinator(group_id, |links, node_id, deadline| {
@@ -248,6 +279,20 @@ fn deleted_topic((name, partitions): (StrBytes, Vec<i32>)) -> OffsetDeleteReques
     topic.name = name;
     topic.partitions = partitions.into_iter().map(partition).collect();
     topic
+}
+
+fn consumer_member(member: Member) -> GroupMember {
+    let partitions = member.assignment.topic_partitions.into_iter().flat_map(|topic| {
+        let name = Arc::<str>::from(topic.topic_name.as_str());
+        topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
+    });
+    GroupMember {
+        member_id: member.member_id.into_string(),
+        instance_id: member.instance_id.map(StrBytes::into_string),
+        client_id: member.client_id.into_string(),
+        host: member.client_host.into_string(),
+        partitions: partitions.collect(),
+    }
 }
 
 fn described(group: DescribedGroup, coordinator: Broker) -> Result<GroupDescription> {
