@@ -101,6 +101,7 @@ single() {
   warm_up "$kafka" $((preheat / 6)) --rate 100000
   warm_up "$kafka" $((preheat - 2 * (preheat / 12) - preheat / 6)) "${steady[@]}"
   for name in "$fsync" "$no_fsync" "$one_shard"; do
+    warm_up "$name" $((preheat / 30)) --mode saturate
     warm_up "$name" $((preheat / 30)) "${steady[@]}"
   done
 
