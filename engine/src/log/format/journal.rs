@@ -68,16 +68,29 @@ impl Header {
         if self.is_padded { bytes.next_multiple_of(DIRECT_ALIGNMENT_BYTES) } else { bytes }
     }
 
-    /// The entries of a file's records, up to the first record that is torn or has another nonce.
+    /// The entries of a file's valid records.
     pub(crate) fn entries(self, file: &[u8]) -> impl Iterator<Item = Entry<'_, &[u8]>> {
-        let mut rest = file.get(HEADER_BYTES..).unwrap_or_default();
-        let records = std::iter::from_fn(move || {
-            let entries = self.decode_record(rest)?;
-            let stored_bytes = self.stored_bytes(entries.len() + RECORD_OVERHEAD_BYTES);
-            rest = rest.get(stored_bytes..).unwrap_or_default();
-            Some(Fields(entries))
-        });
+        let records = self.records(file).flatten().map(Fields);
         records.flat_map(|mut fields| std::iter::from_fn(move || Entry::decode(&mut fields)))
+    }
+
+    /// Whether a valid record follows an invalid one. A crash cannot cause that in a padded file,
+    /// because each of its records is durable before the next one is written.
+    pub(crate) fn has_gap(self, file: &[u8]) -> bool {
+        self.records(file).skip_while(Option::is_some).any(|record| record.is_some())
+    }
+
+    /// The entries of each record, or `None` for a block that starts no valid one. A file without
+    /// padding ends at its first invalid record.
+    fn records(self, file: &[u8]) -> impl Iterator<Item = Option<&[u8]>> {
+        let mut rest = file.get(HEADER_BYTES..).unwrap_or_default();
+        std::iter::from_fn(move || {
+            let entries = self.decode_record(rest);
+            let bytes = entries.map_or(0, <[u8]>::len) + RECORD_OVERHEAD_BYTES;
+            let has_more = entries.is_some() || (self.is_padded && !rest.is_empty());
+            rest = rest.get(self.stored_bytes(bytes)..).unwrap_or_default();
+            has_more.then_some(entries)
+        })
     }
 
     fn decode_record(self, bytes: &[u8]) -> Option<&[u8]> {
@@ -173,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_corrupt_or_cut_file_gives_a_prefix_of_its_entries() {
+    fn a_corrupt_or_cut_file_gives_only_true_entries_and_shows_a_gap() {
         let (names, mut random) = (["a-0", "topic-11", "b-2"], Random::new(1));
         for is_padded in [false, true] {
             let whole = file(Header { nonce: 5, is_padded }, &names);
@@ -181,7 +194,10 @@ mod tests {
             for at in 0..whole.len() {
                 let mut changed = whole.clone();
                 changed[at] ^= 1 << random.below(8);
-                assert!(names.starts_with(&directories(&changed)));
+                let has_gap = Header::decode(&changed).is_some_and(|it| it.has_gap(&changed));
+                let found = directories(&changed);
+                assert_eq!(has_gap, !names.starts_with(&found));
+                assert!(!has_gap || (is_padded && found.len() == 2));
                 assert!(names.starts_with(&directories(&whole[..at])));
             }
         }

@@ -56,9 +56,15 @@ impl StaleContents {
         let mut scanner =
             Scanner::new(file.clone(), rest.end, end, DenseFrom(end)).behind(rest.start, end);
         while scanner.next_header().await?.is_some() {}
-        // Each write fills its last block with zeros.
+        // A write fills its last block with zeros, but the replay of a journal leaves old bytes.
+        let first = file.read_at(rest.start, size_of::<i64>()).await?;
         let block_end = rest.start.next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64).min(rest.end);
-        Ok(nonzero_bytes(file, rest.start, block_end).await?.max(scanner.position() - rest.start))
+        let is_next_offset = |(found, next): (&u8, u8)| *found == next || *found == 0;
+        let in_block = match first.iter().zip(end.0.to_be_bytes()).all(is_next_offset) {
+            true => nonzero_bytes(file, rest.start, block_end).await?,
+            false => 0,
+        };
+        Ok(in_block.max(scanner.position() - rest.start))
     }
 }
 

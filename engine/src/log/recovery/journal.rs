@@ -13,11 +13,14 @@ use crate::{
     io::{Disk, DiskFile, OpenMode, buf::TailBuf},
     limits::{
         DIRECT_ALIGNMENT_BYTES, JOURNAL_BYTES_MAX, JOURNAL_REPLAYS_AT_ONCE, READ_CHUNK_BYTES,
+        SMALL_FILE_CAP_BYTES,
     },
     log::format::{
+        files::read_rebuildable,
         in_memory,
         journal::{Header, is_journal_name},
-        names::{LOG_SUFFIX, file_name},
+        names::{LOG_SUFFIX, SEAL_SUFFIX, file_name},
+        seal_record::SealRecord,
     },
     types::Offset,
 };
@@ -50,6 +53,13 @@ pub async fn replay_journals<D: Disk>(disk: &D, directory: &Path) -> Result<()> 
             );
             return Err(Error::new(Kind::Invalid, text));
         }
+        if Header::decode(&file).is_some_and(|header| header.has_gap(&file)) {
+            crate::notice!(
+                error: "millrace: {}: a record of the journal is corrupt; the partitions with batches \
+                 in it may lose those and all later ones; check the disk",
+                path.display()
+            );
+        }
         replay(disk, directory, &file).await.map_err(|error| failed(&path, error))?;
         remove(disk, &path).await.map_err(|error| failed(&path, error))?;
     }
@@ -79,22 +89,39 @@ async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<
     let segments: Vec<_> = segments.into_iter().collect();
     for group in segments.chunks(JOURNAL_REPLAYS_AT_ONCE) {
         let restored = group.iter().map(|((name, base), runs)| async move {
-            restore(disk, &directory.join(name).join(file_name(*base, LOG_SUFFIX)), runs).await
+            let partition = directory.join(name);
+            restore(disk, &partition, *base, runs).await.map_err(|error| {
+                let text = format!(
+                    "{}: {error}; repair the disk or free space on it, or move this directory \
+                     away to start without its records",
+                    partition.display()
+                );
+                io::Error::new(error.kind(), text)
+            })
         });
         join_all(restored).await.into_iter().collect::<io::Result<()>>()?;
     }
     Ok(())
 }
 
-async fn restore<D: Disk>(disk: &D, path: &Path, runs: &[Run]) -> io::Result<()> {
-    let file = match disk.open(path, OpenMode::WriteExisting).await {
+async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> io::Result<()> {
+    let path = |suffix| dir.join(file_name(base, suffix));
+    let file = match disk.open(&path(LOG_SUFFIX), OpenMode::WriteExisting).await {
         // Retention has deleted the segment.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => opened?,
     };
-    // A late write of the killed process would put older contents over the replayed blocks. A file
-    // system that cannot wait for such writes has no direct I/O, and so has none.
-    file.wait_for_writes().await;
+    let length = file.length().await?;
+    let seal = read_rebuildable(disk, &path(SEAL_SUFFIX), SMALL_FILE_CAP_BYTES).await?;
+    let seal = seal.and_then(|bytes| SealRecord::decode(&bytes));
+    // A sealed segment is durable. It may also be the work of a release that knows no journals.
+    if seal.is_some_and(|seal| seal.base == base && seal.size == length) {
+        return Ok(());
+    }
+    // A late write of the killed process would put older contents over the replayed blocks.
+    if !file.wait_for_writes().await {
+        file.set_length(length).await?;
+    }
     for run in runs {
         let piece_bytes = READ_CHUNK_BYTES - DIRECT_ALIGNMENT_BYTES;
         let positions = (run.position..).step_by(piece_bytes);
@@ -102,20 +129,16 @@ async fn restore<D: Disk>(disk: &D, path: &Path, runs: &[Run]) -> io::Result<()>
             overwrite(&file, position, piece).await?;
         }
     }
-    // Even if nothing was written: after a kill, the bytes may only be in a cache.
     file.sync().await
 }
 
-/// Writes `piece` at `position`, unless it is there. The rest of its blocks stays as it is.
+/// Writes `piece` at `position`, and keeps the rest of its blocks. It does so even if the bytes
+/// are there: after a failed fsync, the page cache has clean pages that the disk lacks.
 async fn overwrite(file: &impl DiskFile, position: usize, piece: &[u8]) -> io::Result<()> {
     let skip = position % DIRECT_ALIGNMENT_BYTES;
     let (start, end) = ((position - skip) as u64, skip + piece.len());
     let span = end.next_multiple_of(DIRECT_ALIGNMENT_BYTES);
-    let found = file.read_at(start, span).await?;
-    if found.get(skip..end) == Some(piece) {
-        return Ok(());
-    }
-    let mut blocks = found.to_vec();
+    let mut blocks = file.read_at(start, span).await?.to_vec();
     blocks.resize(span, 0);
     blocks[skip..end].copy_from_slice(piece);
     let mut buffer = TailBuf::unpooled(span);

@@ -251,3 +251,27 @@ fn a_journal_of_a_later_release_stops_the_startup_and_stays() {
     assert_eq!(replay(&sim).map_err(|error| error.kind()), Err(Kind::Invalid));
     assert!(sim.disk().content(&path).is_some());
 }
+
+#[test]
+fn nothing_is_replayed_over_a_segment_that_an_older_release_has_sealed() {
+    let (world, _log) = with_journaled_record(JournalKind::Synced);
+    let older = World::new(world.sim.kill(SEED));
+    let (log, _) = older.open(&Settings::default());
+    older.append(&log, &[&[7; 500]]);
+    let expected = older.read_all(&log);
+    older.close(&log);
+    let world = restart(older, JournalKind::Synced, SEED);
+    assert_eq!(world.read_all(&world.open(&Settings::default()).0), expected);
+}
+
+#[test]
+fn a_replay_that_fails_names_the_partition_and_keeps_the_journal() {
+    let (world, log) = with_journaled_record(JournalKind::Synced);
+    let expected = world.read_all(&log);
+    let sim = world.sim.kill(SEED);
+    sim.disk().fail(FaultPoint::Write, 0, libc::EIO);
+    let error = replay(&sim).expect_err("the write fails");
+    assert!(error.to_string().contains("/data/topic-0: "), "{error}");
+    let world = start(sim.kill(SEED));
+    assert_eq!(world.read_all(&world.open(&Settings::default()).0), expected);
+}

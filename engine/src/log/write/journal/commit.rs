@@ -223,7 +223,7 @@ impl<E: Env> Committer<E> {
                 free_bytes -= size;
                 preallocate::start_ahead(&log);
             } else {
-                bypass(&log);
+                bypass(&log, kind);
             }
         }
         self.queued = queued;

@@ -35,7 +35,7 @@ pub(crate) fn route<E: Env>(shared: &Rc<Shared<E>>) {
         {
             shared.env.spawn(commit::run(volume.clone(), kind, options.clone()));
         }
-        return bypass(shared);
+        return bypass(shared, kind);
     }
     let (must_queue, unwritten_bytes) = {
         let mut state = shared.state.borrow_mut();
@@ -49,10 +49,12 @@ pub(crate) fn route<E: Env>(shared: &Rc<Shared<E>>) {
     }
 }
 
-/// Has a log's appends acknowledged from its segment, without a journal.
-fn bypass<E: Env>(shared: &Rc<Shared<E>>) {
-    let needs_flush = shared.state.borrow().settings.flushes_every_message();
-    if needs_flush { flush::request(shared) } else { writer::kick(shared) }
+/// Has a log's appends acknowledged from its segment, instead of from this kind of journal.
+fn bypass<E: Env>(shared: &Rc<Shared<E>>, kind: JournalKind) {
+    match kind {
+        JournalKind::Synced => flush::request(shared),
+        JournalKind::Cached => writer::kick(shared),
+    }
 }
 
 /// Has everything written to the segments soon, because unwritten batches hold scarce memory.
