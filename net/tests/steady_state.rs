@@ -114,6 +114,24 @@ fn a_produce_costs_few_allocations_and_one_copy() {
     }
 }
 
+#[test]
+fn the_journal_costs_one_more_copy_and_no_more_allocations() {
+    let _alone = alone();
+    let (dir, layout) = (tempfile::tempdir().expect("a directory"), LAYOUTS[0]);
+    let rig = Rig::start_with_journal(dir.path(), layout.shards, 4 << 20);
+    let (connection, batch) = (rig.connect(0), frames::batch(16));
+    let frame = frames::produce(rig.partition_of(layout.owner), &batch);
+    produce(&connection, &frame, 0, WARM_UP);
+    let taken = rig.measure(|| {
+        produce(&connection, &frame, 0, REQUESTS);
+    });
+    let once = copied_by_owner(layout, batch.len());
+    check(&taken, REQUESTS, &once, &PRODUCE).expect_err("the journal is in use");
+    let twice = Limits { header_bytes: once[0] + 2 * PRODUCE.header_bytes, ..PRODUCE };
+    check(&taken, REQUESTS, &once, &twice).expect("within the limits");
+    rig.stop();
+}
+
 /// Fetches at the tail: the first half of each round waits for the produce that is its other half.
 #[test]
 fn a_waiting_fetch_costs_few_allocations_and_no_copy() {

@@ -73,10 +73,6 @@ fn assert_committed(cluster: &mut Cluster, offset: i64) {
     for group in PROTOCOLS {
         let offsets = cluster.admin().group_offsets(group).expect("the group's offsets");
         assert_eq!(offsets.values().map(|it| it.offset).collect::<Vec<_>>(), [offset], "{group}");
-        eventually("the group is described with its member's partition", || {
-            let members = cluster.admin().describe_group(group).ok()?.members;
-            members.iter().find(|it| it.partitions.contains(&("events".into(), 0))).map(drop)
-        });
     }
 }
 
@@ -107,6 +103,12 @@ fn groups_of_both_protocols_keep_members_and_offsets_when_their_coordinator_dies
     for member in &members {
         assert_eq!(next_offset(member), 2);
         commit(member);
+    }
+    for group in PROTOCOLS {
+        eventually("the group is described with its member's partition", || {
+            let members = cluster.admin().describe_group(group).ok()?.members;
+            members.iter().find(|it| it.partitions.contains(&("events".into(), 0))).map(drop)
+        });
     }
     drop(members);
 

@@ -21,6 +21,15 @@ use super::{
 };
 use crate::{limits::BATCH_SHARE, text::shown_value, types::NodeId};
 
+/// The settings of the shards' journals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JournalConfig {
+    /// `millrace.journal.bytes`.
+    pub bytes: u64,
+    /// `millrace.journal.min.appends.per.second`.
+    pub min_appends_per_s: u64,
+}
+
 /// The settings of this broker that Millrace acts on. Field names are Kafka's, the unit last.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {
@@ -88,10 +97,8 @@ pub struct BrokerConfig {
     pub executor_glommio: bool,
     /// `millrace.forgotten.directory.ids`.
     pub forgotten_directories: Vec<String>,
-    /// `millrace.journal.bytes`: `None` if journals are off.
-    pub journal_bytes: Option<u64>,
-    /// `millrace.journal.min.appends.per.second`.
-    pub journal_min_appends_per_s: u64,
+    /// `None` if `millrace.journal.bytes` turns journals off.
+    pub journal: Option<JournalConfig>,
     /// `millrace.logging.format`: whether log lines are JSON.
     pub logging_json: bool,
     /// `millrace.metrics.listener`: host, empty for every address, and port; `None` is no page.
@@ -208,9 +215,7 @@ impl BrokerConfig {
             cpu_list: cpu_list(&reader)?,
             executor_glommio: reader.text("millrace.executor").as_deref() == Some("glommio"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
-            journal_bytes: Some(reader.number("millrace.journal.bytes"))
-                .filter(|it| *it >= 64 << 10),
-            journal_min_appends_per_s: reader.number("millrace.journal.min.appends.per.second"),
+            journal: journal(&reader),
             metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
             scrub_interval_ms: reader.number("millrace.scrub.interval.ms"),
@@ -413,6 +418,12 @@ fn metrics_listener(reader: &Reader<'_>) -> Result<Option<(String, u16)>, Config
     let Some(text) = reader.text(NAME).filter(|text| !text.is_empty()) else { return Ok(None) };
     let wrong = || ConfigError::new(NAME, format!("{NAME}: {text} is not HOST:PORT"));
     listener::host_and_port(&text).map(Some).ok_or_else(|| reader.placed(wrong()))
+}
+
+fn journal(reader: &Reader<'_>) -> Option<JournalConfig> {
+    let bytes = reader.number("millrace.journal.bytes");
+    let min_appends_per_s = reader.number("millrace.journal.min.appends.per.second");
+    (bytes >= 64 << 10).then_some(JournalConfig { bytes, min_appends_per_s })
 }
 
 fn cpu_list(reader: &Reader<'_>) -> Result<Option<CpuList>, ConfigError> {

@@ -37,7 +37,7 @@ mod topic_table;
 
 pub use accepted_table::ACCEPTED_DEFINITIONS;
 pub use alter::{Change, Operation, Scope, apply};
-pub use broker::{BrokerConfig, Explained};
+pub use broker::{BrokerConfig, Explained, JournalConfig};
 pub use broker_table::BROKER_DEFINITIONS;
 pub use cluster::{ClusterConfig, MemberConfig, address_text};
 pub use cpu_list::CpuList;

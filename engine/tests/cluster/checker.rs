@@ -70,14 +70,15 @@ impl History {
         self.committed_end = self.committed_end.max(offset.plus(1));
     }
 
-    /// Every replica that may be elected has stored every committed record.
+    /// Every replica that may be elected has fsynced every committed record, in a segment or in a
+    /// journal.
     pub fn check_replicas(&mut self, state: &PartitionState, replicas: &[(NodeId, LogOffsets)]) {
         for (_, offsets) in replicas {
             self.committed_end = self.committed_end.max(offsets.high_watermark());
         }
         let (end, deletable) = (self.committed_end, self.deletable);
         for (node, offsets) in replicas.iter().filter(|(node, _)| state.is_electable(*node)) {
-            self.require(offsets.durable_end() >= end && offsets.log_start() <= deletable, || {
+            self.require(offsets.ack_end() >= end && offsets.log_start() <= deletable, || {
                 format!(
                     "{end} is committed, but {node:?} has {offsets:?} and is electable: {state:?}"
                 )

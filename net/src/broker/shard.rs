@@ -95,12 +95,11 @@ async fn open(
         disks.push(disk.describe().to_owned());
         let (env, pool) = (&context.env, &context.pool);
         let directory = LogDirectory::new(env, pool, path.clone(), disk, health.clone());
-        if let Some(bytes) = plan.config.journal_bytes {
-            let from_appends_per_s = plan.config.journal_min_appends_per_s;
+        if let Some(journal) = plan.config.journal {
             directory.enable_journals(JournalOptions {
                 directory: path.clone(),
-                bytes,
-                from_appends_per_s,
+                bytes: journal.bytes,
+                from_appends_per_s: journal.min_appends_per_s,
             });
         }
         directories.push(directory);

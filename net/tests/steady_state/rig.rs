@@ -54,11 +54,21 @@ pub struct Rig {
 }
 
 impl Rig {
-    /// Starts a broker of `shards` shards over `dir`, which may hold an earlier one's data.
+    /// Starts a broker of `shards` shards over `dir`, which may hold an earlier one's data. Its
+    /// appends go straight to their segments.
     pub fn start(dir: &Path, shards: usize) -> Self {
+        Self::start_with_journal(dir, shards, 0)
+    }
+
+    /// The same with a journal of so many bytes, which the first append creates.
+    pub fn start_with_journal(dir: &Path, shards: usize, journal_bytes: u64) -> Self {
         counters::start();
-        let set =
-            [format!("log.dirs={}", dir.display()), "listeners=PLAINTEXT://127.0.0.1:0".to_owned()];
+        let set = [
+            format!("log.dirs={}", dir.display()),
+            "listeners=PLAINTEXT://127.0.0.1:0".to_owned(),
+            format!("millrace.journal.bytes={journal_bytes}"),
+            "millrace.journal.min.appends.per.second=1".to_owned(),
+        ];
         let sources = Sources { set: set.to_vec(), ..Sources::default() };
         let config = BrokerConfig::load(&sources).expect("valid settings");
         let mut options = RuntimeOptions::for_tests(shards);

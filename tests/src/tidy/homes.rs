@@ -32,7 +32,9 @@ const HOMES: &[(&str, &[&str])] = &[
         &[
             "net/src/handler/shared/fan_out.rs",
             "net/src/handler/shared/metadata_commands.rs",
+            "net/src/broker/replay.rs",
             "engine/src/cluster/quorum/store.rs",
+            "engine/src/log/recovery/journal.rs",
         ],
     ),
     ("httparse", &["net/src/admin/"]),

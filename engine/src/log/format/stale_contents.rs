@@ -9,6 +9,7 @@ use super::{
     scan::{DenseFrom, Scanner},
 };
 use crate::{
+    batch::{HEADER_BYTES, Header},
     io::{Disk, DiskFile},
     limits::{DIRECT_ALIGNMENT_BYTES, READ_CHUNK_BYTES, SMALL_FILE_CAP_BYTES},
     types::Offset,
@@ -57,14 +58,20 @@ impl StaleContents {
             Scanner::new(file.clone(), rest.end, end, DenseFrom(end)).behind(rest.start, end);
         while scanner.next_header().await?.is_some() {}
         // A write fills its last block with zeros, but the replay of a journal leaves old bytes.
-        let first = file.read_at(rest.start, size_of::<i64>()).await?;
         let block_end = rest.start.next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64).min(rest.end);
-        let is_next_offset = |(found, next): (&u8, u8)| *found == next || *found == 0;
-        let in_block = match first.iter().zip(end.0.to_be_bytes()).all(is_next_offset) {
+        let in_block = match self.looks_new(&file.read_at(rest.start, HEADER_BYTES).await?, end) {
             true => nonzero_bytes(file, rest.start, block_end).await?,
             false => 0,
         };
         Ok(in_block.max(scanner.position() - rest.start))
+    }
+
+    /// Whether `bytes` start like a batch that was appended at offset `end`, whole or in part.
+    fn looks_new(self, bytes: &[u8], end: Offset) -> bool {
+        let is_written_or_not = |(found, next): (&u8, u8)| *found == next || *found == 0;
+        let header = bytes.first_chunk().map(Header::parse).filter(Header::is_plausible);
+        bytes.iter().zip(end.0.to_be_bytes()).all(is_written_or_not)
+            || header.zip(self.guard()).is_some_and(|(header, guard)| guard.admits(&header))
     }
 }
 

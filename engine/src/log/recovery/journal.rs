@@ -55,8 +55,8 @@ pub async fn replay_journals<D: Disk>(disk: &D, directory: &Path) -> Result<()> 
         }
         if Header::decode(&file).is_some_and(|header| header.has_gap(&file)) {
             crate::notice!(
-                error: "millrace: {}: a record of the journal is corrupt; the partitions with batches \
-                 in it may lose those and all later ones; check the disk",
+                error: "millrace: {}: a record of the journal is corrupt; partitions with \
+                 batches in it may lose those and all later ones; check the disk",
                 path.display()
             );
         }

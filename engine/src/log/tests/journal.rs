@@ -14,7 +14,7 @@ use crate::{
     },
     log::{
         AppendError, JournalOptions, Log, Settings, Volume, format::frame::Format, is_journal_name,
-        replay_journals, state::tasks::journaled::JournalKind,
+        replay_journals, state::tasks::journaled::JournalKind, write::flush,
     },
     planted::{Bug, seeds::assert_caught},
     types::Offset,
@@ -135,7 +135,8 @@ fn replaced_bytes_stay(seed: u64, replace: fn(&World, Log<FakeEnv>, &Settings) -
         }
         let log = replace(&world, log, &settings(kind));
         let expected = world.read_all(&log);
-        world.close(&log);
+        flush::request(&log.shared);
+        world.sim.settle();
         let world = restart(world, JournalKind::Synced, seed);
         assert_eq!(world.read_all(&world.open(&settings(kind)).0), expected);
     }

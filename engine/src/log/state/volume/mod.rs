@@ -50,17 +50,26 @@ struct Inner<E: Env> {
     env: E,
     disk: StickyDisk<E::Disk>,
     members: RefCell<Vec<Weak<Shared<E>>>>,
-    flush_queue: FlushQueue<E>,
-    journal_options: OnceCell<JournalOptions>,
-    journals: [Journal<E>; 2],
+    journals: Journals<E>,
     memory: Memory<E>,
     reclaim: Reclaim,
     recovery_sync: RecoverySync,
     clock_guard: ClockGuard,
     producer_count: ProducerCount,
-    periodic_checks: LogQueue<E>,
-    reindex_queue: LogQueue<E>,
+    queues: Queues<E>,
     out_of_space_logs: Rc<Cell<usize>>,
+}
+
+struct Journals<E: Env> {
+    options: OnceCell<JournalOptions>,
+    by_kind: [Journal<E>; 2],
+}
+
+/// The logs that wait for one of the volume's tasks.
+struct Queues<E: Env> {
+    flush: FlushQueue<E>,
+    periodic_checks: LogQueue<E>,
+    reindex: LogQueue<E>,
 }
 
 /// The memory that the logs hold for readers.
@@ -79,9 +88,10 @@ impl<E: Env> Volume<E> {
             disk: StickyDisk::new(disk, health, Metering::new(env.clone())),
             env,
             members: RefCell::default(),
-            flush_queue: FlushQueue::new(),
-            journal_options: OnceCell::new(),
-            journals: JournalKind::ALL.map(|_| Journal::new()),
+            journals: Journals {
+                options: OnceCell::new(),
+                by_kind: JournalKind::ALL.map(|_| Journal::new()),
+            },
             memory: Memory {
                 tail_budget: TailBudget::new(tail_budget_bytes),
                 cache: Cache::new(),
@@ -90,8 +100,11 @@ impl<E: Env> Volume<E> {
             reclaim: Reclaim::default(),
             recovery_sync: RecoverySync::default(),
             producer_count: ProducerCount::default(),
-            periodic_checks: LogQueue::new(),
-            reindex_queue: LogQueue::new(),
+            queues: Queues {
+                flush: FlushQueue::new(),
+                periodic_checks: LogQueue::new(),
+                reindex: LogQueue::new(),
+            },
             out_of_space_logs: Rc::default(),
         };
         Self { inner: Rc::new(inner) }
@@ -99,17 +112,17 @@ impl<E: Env> Volume<E> {
 
     /// Lets the volume create journals. [`crate::log::replay_journals`] must have run before.
     pub fn enable_journals(&self, options: JournalOptions) {
-        assert!(self.inner.journal_options.set(options).is_ok(), "journals are enabled once");
+        assert!(self.inner.journals.options.set(options).is_ok(), "journals are enabled once");
     }
 
     /// `None` if the volume uses no journals.
     pub(in crate::log) fn journal_options(&self) -> Option<&JournalOptions> {
-        self.inner.journal_options.get()
+        self.inner.journals.options.get()
     }
 
     /// One of the two journals, which may have no files yet.
     pub(in crate::log) fn journal(&self, kind: JournalKind) -> &Journal<E> {
-        &self.inner.journals[kind as usize]
+        &self.inner.journals.by_kind[kind as usize]
     }
 
     /// The disk, which nothing is written to once it has failed.
@@ -131,7 +144,7 @@ impl<E: Env> Volume<E> {
 
     /// The logs that wait for the next flush.
     pub(in crate::log) fn flush_queue(&self) -> &FlushQueue<E> {
-        &self.inner.flush_queue
+        &self.inner.queues.flush
     }
 
     /// The bound on the memory of all tails.
@@ -161,12 +174,12 @@ impl<E: Env> Volume<E> {
 
     /// The logs that are due for periodic checks.
     pub(in crate::log) fn periodic_checks(&self) -> &LogQueue<E> {
-        &self.inner.periodic_checks
+        &self.inner.queues.periodic_checks
     }
 
     /// The logs with corrupt index files.
     pub(in crate::log) fn reindex_queue(&self) -> &LogQueue<E> {
-        &self.inner.reindex_queue
+        &self.inner.queues.reindex
     }
 
     /// The bound on producers remembered.
@@ -195,7 +208,7 @@ impl<E: Env> Volume<E> {
     /// Flushes of the whole device completed so far.
     #[must_use]
     pub fn flushes(&self) -> u64 {
-        self.inner.flush_queue.device_flushes()
+        self.inner.queues.flush.device_flushes()
     }
 
     /// Adds a log that has been opened.

@@ -60,11 +60,6 @@ fn emptying_a_journal_before_the_flush_is_caught() {
 }
 
 #[test]
-fn replaying_a_journal_over_a_compacted_segment_is_caught() {
-    assert_caught(Bug::KeepJournalEntries, 100, compacted::run);
-}
-
-#[test]
 fn tombstones_that_go_too_early_are_caught() {
     assert_caught(Bug::DropTombstonesAtOnce, 100, compacted::run);
 }

@@ -67,7 +67,7 @@ pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: J
     let files = match files::create(&volume, kind, &options).await {
         Ok(files) => files,
         Err(error) => {
-            if !Error::is_out_of_resources(&error) {
+            if error.kind() != io::ErrorKind::StorageFull && !Error::is_out_of_resources(&error) {
                 crate::notice!(
                     "millrace: {directory}: cannot create a journal: {error}; records are written \
                      straight to their segments, which is slower"

@@ -33,7 +33,7 @@ pub(super) async fn create<E: Env>(
 ) -> io::Result<Vec<Rc<JournalFile<E>>>> {
     let (disk, directory) = (volume.disk(), &options.directory);
     if disk.space(directory).await?.usable_bytes / JOURNAL_FREE_SPACE_TIMES < options.bytes {
-        return Err(io::Error::from_raw_os_error(libc::ENOSPC));
+        return Err(io::ErrorKind::StorageFull.into());
     }
     let paths = [(); 2].map(|()| directory.join(journal::file_name(volume.env().next_u64())));
     let mut files = Vec::new();
