@@ -72,7 +72,7 @@ impl Log {
     pub fn run(self) -> Outcome {
         match self {
             Self::Dump { files, records } => {
-                warn_of_journals(files.iter().filter_map(|file| file.parent()?.parent()));
+                warn_of_journals(&files, 2);
                 files.iter().try_for_each(|file| dump(file, records).map_err(at(file)))
             }
             Self::Import(action) => action.run(),
@@ -103,20 +103,22 @@ impl Partitions {
                 return Err(no_log(dir));
             }
         }
-        warn_of_journals(found.iter().filter_map(|partition| partition.parent()));
+        warn_of_journals(&found, 1);
         Ok(found)
     }
 }
 
-/// Says which log directories have records that may not be in their segments yet.
-fn warn_of_journals<'a>(log_dirs: impl Iterator<Item = &'a Path>) {
-    for dir in log_dirs.collect::<BTreeSet<_>>() {
-        let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(&dir.join("."))).unwrap_or_default();
+/// Says which log directories have records that may not be in their segments yet. The `paths` lie
+/// so many levels below their log directories.
+fn warn_of_journals(paths: &[PathBuf], levels: usize) {
+    let log_dir = |path: &PathBuf| Some(path.canonicalize().ok()?.ancestors().nth(levels)?.into());
+    for dir in paths.iter().filter_map(log_dir).collect::<BTreeSet<PathBuf>>() {
+        let names = ReadOnlyDisk::wait(ReadOnlyDisk.list(&dir)).unwrap_or_default();
         if names.iter().any(|name| is_journal_name(name)) {
             millrace_engine::notice!(
                 "millrace: {} has a journal, so the segments may lack the last seconds of records; \
                  after a crash, start the broker to replay it",
-                dir.join("").display()
+                dir.display()
             );
         }
     }

@@ -21,6 +21,7 @@ use crate::{
         journal::{Header, is_journal_name},
         names::{LOG_SUFFIX, SEAL_SUFFIX, file_name},
         seal_record::SealRecord,
+        stale_contents::is_zero,
     },
     types::Offset,
 };
@@ -53,17 +54,32 @@ pub async fn replay_journals<D: Disk>(disk: &D, directory: &Path) -> Result<()> 
             );
             return Err(Error::new(Kind::Invalid, text));
         }
-        if Header::decode(&file).is_some_and(|header| header.has_gap(&file)) {
-            crate::notice!(
-                error: "millrace: {}: a record of the journal is corrupt; partitions with \
-                 batches in it may lose those and all later ones; check the disk",
-                path.display()
-            );
-        }
+        report(&path, &file);
         replay(disk, directory, &file).await.map_err(|error| failed(&path, error))?;
         remove(disk, &path).await.map_err(|error| failed(&path, error))?;
     }
     Ok(())
+}
+
+/// Tells the operator what a journal file holds, and what is wrong with it.
+fn report(path: &Path, file: &[u8]) {
+    let (path, header) = (path.display(), Header::decode(file));
+    let entries = header.into_iter().flat_map(|header| header.entries(file));
+    let bytes: usize = entries.map(|entry| entry.bytes.len()).sum();
+    if bytes > 0 {
+        crate::notice!(info: "millrace: {path}: replaying {bytes} bytes of batches");
+    }
+    if header.is_some_and(|header| header.has_gap(file)) {
+        crate::notice!(
+            error: "millrace: {path}: a record of the journal is corrupt; partitions with batches \
+             in it may lose those and all later ones; check the disk"
+        );
+    } else if header.is_none() && !is_zero(file) {
+        crate::notice!(
+            "millrace: {path}: the journal has no valid header and is ignored; a power cut can \
+             cause that without harm, but otherwise its records are lost; check the disk"
+        );
+    }
 }
 
 /// Removes a journal file. It is durably emptied first, so a power cut may bring its name back.
