@@ -13,10 +13,12 @@ mod offset_commit;
 mod offset_fetch;
 mod sync;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use millrace_engine::{
     group::call::{Call, Caller, Opaque, Outcome, Refusal},
+    io::Clock,
+    limits::METADATA_HOLD,
     meta::{Image, Topic},
     types::PartitionIndex,
 };
@@ -41,6 +43,9 @@ use crate::{
 /// From this version on OffsetCommit and OffsetFetch name topics by their ids (KIP-848).
 const TOPIC_IDS_SINCE: i16 = 10;
 
+/// How often [`ask_when_ready`] tries.
+const READY_POLL: Duration = Duration::from_millis(10);
+
 /// Asks the coordinator of the group that `call` names.
 async fn ask(broker: &Broker, call: Call) -> Outcome {
     let coordinator = call.group().and_then(|group| broker.shard.coordinator_of(group));
@@ -49,6 +54,28 @@ async fn ask(broker: &Broker, call: Call) -> Outcome {
         // Whoever looks it up makes its topic.
         None => Err(Refusal::NotCoordinator),
     }
+}
+
+/// As [`ask`], but a cluster member that is about to coordinate the group tries again for a moment.
+/// Another node may have named it before it has opened the offsets topic, and librdkafka hands a
+/// NOT_COORDINATOR of OffsetFetch to the application.
+async fn ask_when_ready(broker: &Broker, call: Call) -> Outcome {
+    let is_about_to_serve = || {
+        let image = broker.image();
+        let coordinator = call.group().and_then(|group| broker.shard.coordinator_of(group));
+        let state = coordinator.and_then(|it| image.topic_by_id(it.topic)?.partition(it.partition));
+        state.is_none_or(|state| state.leader == image.node_id()) && !broker.shard.is_stopping()
+    };
+    if broker.quorum.is_some() {
+        for _ in 0..METADATA_HOLD.as_millis() / READY_POLL.as_millis() {
+            match ask(broker, call.clone()).await {
+                Err(Refusal::NotCoordinator) if is_about_to_serve() => {}
+                outcome => return outcome,
+            }
+            broker.shard.env().sleep(READY_POLL).await;
+        }
+    }
+    ask(broker, call).await
 }
 
 /// The error code for one who acts as a member: of a group that is not there nobody is one.

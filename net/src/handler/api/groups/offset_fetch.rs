@@ -11,7 +11,9 @@ use millrace_engine::{
     meta::Image,
 };
 
-use super::{Broker, TOPIC_IDS_SINCE, ask, code_of_group_refusal, gather::gather, topic_of};
+use super::{
+    Broker, TOPIC_IDS_SINCE, ask_when_ready, code_of_group_refusal, gather::gather, topic_of,
+};
 use crate::{
     handler::shared::{Peer, filled},
     wire::{
@@ -123,7 +125,7 @@ async fn fetch(
     let member_id = group.member_id.as_ref().map(ToString::to_string).unwrap_or_default();
     let member = says_who.then_some((member_id, group.member_epoch));
     let fetch = FetchOffsets { group: group.group_id.to_string(), partitions, member };
-    ask(broker, Call::FetchOffsets(fetch)).await
+    ask_when_ready(broker, Call::FetchOffsets(fetch)).await
 }
 
 /// Under which name a group has offsets of a topic; it may have them though the topic is gone.
