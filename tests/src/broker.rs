@@ -304,6 +304,9 @@ pub fn millrace(program: &Path) -> Command {
     if let Some(executor) = std::env::var_os("MILLRACE_TEST_EXECUTOR") {
         command.env("MILLRACE_EXECUTOR", executor);
     }
+    if std::env::var_os("MILLRACE_TEST_JOURNAL").is_some() {
+        command.env("MILLRACE_JOURNAL_MIN_APPENDS_PER_SECOND", "1");
+    }
     command
 }
 

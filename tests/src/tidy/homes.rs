@@ -87,7 +87,7 @@ const DIFFERENTIAL: &str = "tests/src/bin/differential/";
 
 /// Where lists are short nearly always, on the way of every request or in every log.
 const SMALLVEC: &[&str] = &[
-    "engine/src/io/buf.rs",
+    "engine/src/io/buf/chain.rs",
     "engine/src/io/sys.rs",
     "engine/src/log/producers/mod.rs",
     "engine/src/log/format/snapshot.rs",

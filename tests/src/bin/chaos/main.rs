@@ -166,6 +166,9 @@ impl Run {
         View::in_sync(&self.bootstrap, TOPIC)?;
         self.load.wait_for_commits()?;
         self.nodes.reap();
+        // The check reads segments, and a startup moves the records of the journals there.
+        self.nodes.kill_all();
+        self.nodes.cluster.start_all();
         let found = self.violations()?;
         found.iter().take(20).for_each(|(kind, text)| println!("{kind:?}: {text}"));
         if !found.is_empty() {
@@ -238,6 +241,12 @@ impl Run {
 
     /// Shows that the check notices a loss.
     fn plant_loss(&mut self) -> Outcome<()> {
+        // No startup follows the power cut, so records in a journal would look lost too.
+        self.nodes.kill_all();
+        for id in nodes::IDS {
+            self.nodes.cluster.node(id).set("millrace.journal.bytes", "0");
+        }
+        self.nodes.cluster.start_all();
         self.recover()?;
         self.nodes.ignore_flushes()?;
         // The first acknowledgements may be for earlier flushes, but a later group of them is not.

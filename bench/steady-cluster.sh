@@ -1,0 +1,49 @@
+#!/usr/bin/env bash
+# Measures three nodes without faults, and writes OUT/steady.tsv. First they idle with 1,000
+# partitions of three replicas. Then 12 more partitions take the maximum throughput for DURATION
+# (600) seconds. Exits with 1 if that causes an election, of a controller or of a partition leader.
+# Needs jq, 10 GiB under OUT, the ports from 9392 and 9492 on, and `millrace` on the PATH.
+set -euo pipefail
+out=${1:?usage: steady-cluster.sh OUT}
+mkdir -p "$out"
+work=$(mktemp -d -p "$out")
+trap 'jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
+cluster=(--bootstrap-server 127.0.0.1:9392)
+idle_s=20
+
+millrace dev-cluster --port 9392 --data-dir "$work/nodes" --set log.retention.check.interval.ms=1000 \
+  --set log.segment.delete.delay.ms=1000 > "$work/log" &
+until [ "$(grep -c ' pid ' "$work/log")" = 3 ]; do kill -0 $!; sleep 0.1; done
+mapfile -t pids < <(grep -oP ' pid \K\d+' "$work/log")
+
+ticks() { awk '{ print $14 + $15 }' "/proc/$1/stat"; }
+quorum_epoch() { millrace cluster quorum "${cluster[@]}" --json | jq .leader_epoch; }
+
+idle() {
+  local before=() node
+  millrace topics create "${cluster[@]}" --topic idle --partitions 1000 > /dev/null
+  sleep 15
+  for node in 0 1 2; do before[node]=$(ticks "${pids[node]}"); done
+  sleep $idle_s
+  for node in 0 1 2; do
+    awk -v OFS='\t' -v node=$((node + 1)) -v ticks=$(($(ticks "${pids[node]}") - before[node])) \
+      -v all=$((idle_s * $(getconf CLK_TCK))) '$1 == "VmRSS:" {
+        print "idle node " node ", % of a core", 100 * ticks / all
+        print "idle node " node ", MiB", int($2 / 1024) }' "/proc/${pids[node]}/status"
+  done
+}
+
+load() {
+  local before
+  before=$(quorum_epoch)
+  millrace bench load "${cluster[@]}" --mode produce --topic load --partitions 12 --warmup 0 \
+    --duration "${DURATION:-600}" --topic-config segment.bytes=67108864 \
+    --topic-config retention.bytes=67108864 > "$out/load.txt"
+  printf 'controller elections\t%s\n' $(($(quorum_epoch) - before))
+  # Each election of a leader raises the partition's epoch, which starts at 0.
+  awk 'FNR > 2 && $1 > most { most = $1 } END { print "leader elections\t" most + 0 }' \
+    "$work"/nodes/node-*/data/load-*/leader-epoch-checkpoint
+}
+
+{ idle; load; } | tee "$out/steady.tsv"
+awk -F'\t' '/elections/ && $2 > 0 { exit 1 }' "$out/steady.tsv"
