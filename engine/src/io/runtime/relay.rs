@@ -8,7 +8,6 @@
 
 use std::{
     future::{Future, poll_fn},
-    pin::pin,
     rc::Rc,
     sync::{
         Arc,
@@ -69,6 +68,8 @@ pub(super) fn relayed(
     task: impl Future<Output = ()> + 'static,
 ) -> impl Future<Output = ()> + 'static {
     local.queued_tasks.update(|queued| queued + 1);
+    // Pinned inside the block, the task would take twice its size.
+    let mut task = Box::pin(task);
     async move {
         let task_waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
         let task_key = local.waits.borrow_mut().insert(task_waker);
@@ -82,7 +83,6 @@ pub(super) fn relayed(
         });
         let waker = Waker::from(relay.clone());
         local.waits.borrow_mut().update(own_key, &waker);
-        let mut task = pin!(task);
         poll_fn(|_| {
             relay.dequeue(&local, false);
             // The driver takes turns with the tasks, and may be waiting for this one.
