@@ -25,7 +25,7 @@ pub(crate) fn file_name(id: u64) -> String {
     format!("{id:016x}{SUFFIX}")
 }
 
-/// Whether [`file_name`] gives such names.
+/// Whether a file of this name in a log directory is a journal.
 #[must_use]
 pub fn is_journal_name(name: &str) -> bool {
     name.strip_suffix(SUFFIX)

@@ -167,8 +167,8 @@ impl Run {
         self.load.wait_for_commits()?;
         self.nodes.reap();
         // The check reads segments, and a startup moves the records of the journals there.
-        self.nodes.kill_all();
         self.nodes.cluster.start_all();
+        self.nodes.reap();
         let found = self.violations()?;
         found.iter().take(20).for_each(|(kind, text)| println!("{kind:?}: {text}"));
         if !found.is_empty() {
