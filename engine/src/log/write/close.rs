@@ -62,6 +62,8 @@ fn fail<E: Env>(shared: &Shared<E>, error: &io::Error) -> Error {
 /// Waits until all is durable and no task of the log is at work any more.
 async fn drain<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     flush::request(shared);
+    // A flush would do this, but none comes if the segment after a roll found no space.
+    seal::start(shared);
     shared
         .changed
         .wait_for(|| {

@@ -28,6 +28,12 @@ fn nothing_is_flushed_beyond_a_truncation() {
     [1_798_197_032, 1_798_198_962, 1_798_205_788].into_iter().for_each(driver::run);
 }
 
+/// A seed in which a close waited for a seal that nothing had started.
+#[test]
+fn a_close_ends_after_a_roll_that_found_no_space() {
+    driver::run(312);
+}
+
 #[test]
 fn nothing_waits_for_ever() {
     run_seeds(seeds(), bursts::run);
