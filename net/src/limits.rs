@@ -13,7 +13,7 @@ pub const NODES_PER_HOST_MAX: u16 = 8;
 
 /// How far apart the ids of a host's nodes are. The hosts' own ids are below it, so that no two
 /// nodes of a cluster have the same one.
-pub const NODE_ID_STEP: i32 = 1_000_000;
+pub const NODE_ID_STEP: i32 = millrace_engine::limits::NODE_ID_STEP;
 
 // The last node of any host has an id.
 const _: () = assert!(NODE_ID_STEP.checked_mul(NODES_PER_HOST_MAX as i32).is_some());

@@ -26,8 +26,8 @@ use millrace_net::{
         },
         testing::{ENTRANCES, Outcome},
         typed::{
-            Decoded, REQUEST_BODY_CAP_BYTES, alter_client_quotas::AlterClientQuotasRequest,
-            alter_configs::AlterConfigsRequest,
+            Decoded, REQUEST_BODY_CAP_BYTES, add_raft_voter::AddRaftVoterRequest,
+            alter_client_quotas::AlterClientQuotasRequest, alter_configs::AlterConfigsRequest,
             alter_partition_reassignments::AlterPartitionReassignmentsRequest,
             alter_replica_log_dirs::AlterReplicaLogDirsRequest,
             consumer_group_describe::ConsumerGroupDescribeRequest,
@@ -50,8 +50,8 @@ use millrace_net::{
             list_transactions::ListTransactionsRequest, metadata::MetadataRequest,
             offset_commit::OffsetCommitRequest, offset_delete::OffsetDeleteRequest,
             offset_fetch::OffsetFetchRequest, offset_for_leader_epoch::OffsetForLeaderEpochRequest,
-            sync_group::SyncGroupRequest, unregister_broker::UnregisterBrokerRequest,
-            update_features::UpdateFeaturesRequest,
+            remove_raft_voter::RemoveRaftVoterRequest, sync_group::SyncGroupRequest,
+            unregister_broker::UnregisterBrokerRequest, update_features::UpdateFeaturesRequest,
         },
     },
 };
@@ -297,6 +297,8 @@ const DECODERS: &[(ApiKey, Decoder)] = &[
     (ApiKey::ConsumerGroupDescribe, decoding::<ConsumerGroupDescribeRequest>),
     (ApiKey::ListConfigResources, decoding::<ListConfigResourcesRequest>),
     (ApiKey::DescribeTopicPartitions, decoding::<DescribeTopicPartitionsRequest>),
+    (ApiKey::AddRaftVoter, decoding::<AddRaftVoterRequest>),
+    (ApiKey::RemoveRaftVoter, decoding::<RemoveRaftVoterRequest>),
 ];
 
 /// The most that a body of `key` decodes to, in units of its length, rounded up.

@@ -74,6 +74,8 @@ public class GoldenFrames {
         new Row(ApiKeys.DESCRIBE_CLUSTER, 0, 2),
         new Row(ApiKeys.DESCRIBE_PRODUCERS, 0, 0),
         new Row(ApiKeys.UNREGISTER_BROKER, 0, 0),
+        new Row(ApiKeys.ADD_RAFT_VOTER, 0, 1),
+        new Row(ApiKeys.REMOVE_RAFT_VOTER, 0, 0),
         new Row(ApiKeys.DESCRIBE_TRANSACTIONS, 0, 0),
         new Row(ApiKeys.LIST_TRANSACTIONS, 0, 2),
         new Row(ApiKeys.LIST_CONFIG_RESOURCES, 0, 1),

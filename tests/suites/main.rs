@@ -8,6 +8,7 @@ mod changed_files;
 mod cluster_clients;
 mod cluster_data;
 mod cluster_elections;
+mod cluster_operations;
 mod cluster_reassignment;
 mod cluster_requests;
 mod cluster_start;

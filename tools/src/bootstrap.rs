@@ -1,6 +1,6 @@
 //! The flags that say which cluster to talk to, the same for every client command.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use millrace_net::client::{admin::Admin, config::ClientConfig, error::ClientError};
@@ -64,6 +64,11 @@ pub struct Administration {
 }
 
 impl Administration {
+    /// The file of `--command-config`.
+    pub fn command_config(&self) -> Option<&Path> {
+        self.command_config.as_deref()
+    }
+
     /// What a client needs to reach the cluster.
     pub fn config(&self) -> Outcome<ClientConfig> {
         let mut config = ClientConfig::new(DEFAULT_SERVERS);
@@ -74,6 +79,13 @@ impl Administration {
         }
         self.bootstrap.apply(&mut config);
         Ok(config)
+    }
+
+    /// An admin client for details that a command can do without. It gives up after three seconds.
+    pub fn connect_briefly(&self) -> Outcome<Admin> {
+        let mut config = self.config()?;
+        config.default_api_timeout_ms = self.timeout_ms.unwrap_or(3_000);
+        Ok(Admin::connect(config)?)
     }
 
     /// An admin client, connected, that says on standard error what keeps it waiting.

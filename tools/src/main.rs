@@ -73,7 +73,7 @@ enum Command {
     /// Describe and alter topic, broker and group settings and client quotas
     #[command(subcommand)]
     Configs(Box<configs::Configs>),
-    /// Describe the cluster and its brokers
+    /// Describe the cluster, and drain, balance and decommission its brokers
     #[command(subcommand)]
     Cluster(cluster::Cluster),
     /// Send each line of standard input as a record

@@ -4,22 +4,18 @@
 //! Each change names the version that it was planned on. A new leader that has not yet applied all
 //! committed entries, or a deposed one, can therefore do no harm.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 
-use super::{
-    metadata::Metadata,
-    node::Shared,
-    quorum::{Member, Quorum},
-};
+use super::{metadata::Metadata, node::Shared, quorum::Quorum, voters::Voters};
 use crate::{
     group::OFFSETS_TOPIC,
-    limits::{COMMAND_TIMEOUT, HEARTBEAT_INTERVAL},
+    limits::HEARTBEAT_INTERVAL,
     meta::{
         Image, Record, Registration,
         controller::{Decisions, Liveness, upgrade},
         replicated::decode_records,
     },
-    peer::control::{Change, ControllerRequest, MemberId, PartitionAction, PartitionRequest},
+    peer::control::{Change, ControllerRequest, PartitionAction, PartitionRequest},
     types::{LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition},
 };
 
@@ -32,7 +28,7 @@ pub(super) struct Controller {
     /// The version and the liveness on which the last round found nothing to do.
     settled: Option<(u64, Vec<Liveness>)>,
     rebalanced_at: Duration,
-    is_changing_members: Rc<Cell<bool>>,
+    voters: Voters,
 }
 
 impl Controller {
@@ -42,16 +38,9 @@ impl Controller {
         metadata: Rc<Metadata>,
         converted: Vec<Record>,
     ) -> Self {
-        let (rebalanced_at, is_changing_members) = (node.runtime().now(), Rc::default());
-        Self {
-            node,
-            quorum,
-            metadata,
-            converted,
-            settled: None,
-            rebalanced_at,
-            is_changing_members,
-        }
+        let (rebalanced_at, voters) =
+            (node.runtime().now(), Voters::new(node.clone(), quorum.clone()));
+        Self { node, quorum, metadata, converted, settled: None, rebalanced_at, voters }
     }
 
     pub(super) async fn run(mut self) {
@@ -63,13 +52,14 @@ impl Controller {
             for request in self.node.take_requests() {
                 match request {
                     ControllerRequest::Join { member, address, is_controller } => {
-                        self.admit(member, address, is_controller);
+                        self.voters.admit(member, address, is_controller);
                     }
                     ControllerRequest::Commit(change) => changes.push(change),
                     other => requests.push(other),
                 }
             }
             if self.is_founded().await {
+                self.voters.remove_departed(&self.metadata.image());
                 self.decide(&requests).await;
                 for change in changes {
                     self.commit(change).await;
@@ -91,41 +81,6 @@ impl Controller {
         }
         self.commit(self.metadata.change(&self.converted)).await;
         false
-    }
-
-    fn admit(&self, member: MemberId, address: String, is_controller: bool) {
-        if !self.quorum.has_admitted(member, &address, is_controller) {
-            let quorum = self.quorum.clone();
-            self.change_members(async move { quorum.admit(member, address, is_controller).await });
-        }
-    }
-
-    /// Removes a learner that has gone and is not a registered broker.
-    fn retire_learner(&self, image: &Image, members: &[Member]) {
-        let has_gone = |member: &&Member| {
-            let contact = self.node.peers().contact(&member.address);
-            let silence = contact.map(|it| self.node.runtime().now().saturating_sub(it.heard_at));
-            silence.is_some_and(|silence| silence > COMMAND_TIMEOUT)
-        };
-        let mut learners =
-            members.iter().filter(|it| !it.is_voter && !image.has_broker(NodeId(it.id.node)));
-        if let Some(&Member { id, .. }) = learners.find(has_gone) {
-            let quorum = self.quorum.clone();
-            self.change_members(async move { quorum.remove_learner(id).await });
-        }
-    }
-
-    /// Runs `change` on a task of its own, unless another change is in progress.
-    fn change_members(&self, change: impl Future<Output = ()> + 'static) {
-        if self.is_changing_members.replace(true) {
-            return;
-        }
-        let (runtime, is_changing) =
-            (self.node.runtime().clone(), self.is_changing_members.clone());
-        self.node.runtime().spawn(async move {
-            runtime.within(COMMAND_TIMEOUT, Box::pin(change)).await;
-            is_changing.set(false);
-        });
     }
 
     async fn commit(&self, change: Change) {
@@ -157,7 +112,6 @@ impl Controller {
         }
         let mut records = decisions.finish(rebalance);
         let members = self.quorum.view().members;
-        self.retire_learner(&image, &members);
         let levels = members.iter().map(|member| {
             let contact = peers.contact(&member.address).filter(|contact| contact.is_usable)?;
             Some(contact.heartbeat?.max_level)

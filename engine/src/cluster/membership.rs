@@ -191,7 +191,7 @@ impl Membership {
     fn join(&mut self, quorum: &Quorum) {
         let (now, options) = (self.node.runtime().now(), self.node.options());
         let (member, is_controller) = (quorum.member(), options.config.cluster.is_controller);
-        let is_settled = quorum.has_admitted(member, &options.address, is_controller);
+        let is_settled = quorum.has_admitted(member, &options.address, self.node.should_vote());
         let pause = if is_settled { RECENTLY_HEARD } else { HEARTBEAT_INTERVAL / 2 };
         if now >= self.joined_at + pause {
             self.joined_at = now;
@@ -318,18 +318,18 @@ fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> 
     })
 }
 
-/// Whether the node is registered or, without the broker role, is a voter and knows the leader.
+/// Whether the node is registered or, without the broker role, is admitted and knows the leader.
 pub(super) fn has_joined(node: &Shared) -> bool {
     if node.options().registration.is_some() {
         return node.registration().is_some();
     }
     node.quorum().is_some_and(|quorum| {
-        let is_voter = quorum.has_admitted(quorum.member(), &node.options().address, true);
-        is_voter && quorum.view().leader.is_some()
+        quorum.has_admitted(quorum.member(), &node.options().address, node.should_vote())
+            && quorum.view().leader.is_some()
     })
 }
 
-fn is_reachable(node: &Shared, address: &str) -> bool {
+pub(super) fn is_reachable(node: &Shared, address: &str) -> bool {
     let is_fresh =
         |it: &Contact| node.runtime().now().saturating_sub(it.heard_at) <= RECENTLY_HEARD;
     node.peers().contact(address).is_some_and(|contact| contact.is_usable && is_fresh(&contact))
@@ -346,8 +346,10 @@ pub(super) fn has_majority(node: &Shared) -> bool {
 pub(super) async fn hand_over_quorum(node: &Shared) {
     let Some(quorum) = node.quorum().filter(|quorum| quorum.is_leader()) else { return };
     let (own, members) = (quorum.member(), quorum.view().members);
-    let mut others = members.iter().filter(|member| member.is_voter && member.id != own);
-    let Some(successor) = others.find(|member| is_reachable(node, &member.address)) else { return };
+    let others = members.iter().filter(|member| member.is_voter && member.id != own);
+    let reachable = others.filter(|member| is_reachable(node, &member.address));
+    let successor = reachable.min_by_key(|member| node.is_removed_voter(member.id.node));
+    let Some(successor) = successor else { return };
     quorum.transfer_to(successor.id).await;
     let has_moved = || quorum.view().leader.is_some_and(|leader| leader != own);
     node.runtime().wait_for(|| (has_moved() || !has_majority(node)).then_some(())).await;

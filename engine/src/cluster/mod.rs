@@ -12,6 +12,7 @@
 //! | `runs` | what the logs may have lost since the node was last online |
 //! | `quorum` | Raft; the only part that names the library |
 //! | `controller` | what the quorum's leader does |
+//! | `voters` | how the controller adds and removes members |
 //! | `commands` | admin commands, from any node |
 //! | `membership` | founding, joining, registering and leaving |
 
@@ -27,6 +28,7 @@ mod runs;
 mod runtime;
 mod server;
 mod status;
+mod voters;
 
 pub use node::{Node, NodeOptions, Storage};
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};

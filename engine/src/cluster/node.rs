@@ -32,6 +32,7 @@ use crate::{
     meta::{Image, PROTOCOL_LEVEL_MAX, Record, Registration, State, writer::Submission},
     peer::control::{ControllerRequest, Heartbeat},
     shard::{ControllerRequests, History},
+    types::NodeId,
 };
 
 /// What a member is started with.
@@ -124,6 +125,18 @@ impl Shared {
         let image = self.metadata()?.image();
         let found = image.broker(self.options.member.node)?;
         (found.incarnation == self.options.incarnation).then(|| found.clone())
+    }
+
+    /// Whether an operator has removed `node` from the voters.
+    pub(super) fn is_removed_voter(&self, node: i32) -> bool {
+        let image = self.metadata().map(|metadata| metadata.image());
+        image.is_some_and(|it| it.config().cluster.nodes.is_removed_voter(NodeId(node)))
+    }
+
+    /// Whether this node is meant to be a voter.
+    pub(super) fn should_vote(&self) -> bool {
+        self.options.config.cluster.is_controller
+            && !self.is_removed_voter(self.options.member.node.0)
     }
 
     /// Queues a request if this node is the controller.

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use crate::types::NodeId;
+use crate::{limits::RECENTLY_HEARD, types::NodeId};
 
 /// The quorum as this node sees it.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +33,20 @@ pub struct MemberStatus {
     pub is_voter: bool,
     /// The number of entries in its log at its last heartbeat, and the milliseconds since then.
     pub last_heard: Option<(u64, u64)>,
+}
+
+impl MemberStatus {
+    /// What clients know as the ID of its metadata directory (KIP-853).
+    #[must_use]
+    pub fn directory_id(&self) -> [u8; 16] {
+        (u128::from(self.disk >> 1) << 64 | u128::from(self.disk)).to_be_bytes()
+    }
+
+    /// Whether it has answered a heartbeat a moment ago.
+    #[must_use]
+    pub fn is_reachable(&self) -> bool {
+        self.last_heard.is_some_and(|(_, ago_ms)| u128::from(ago_ms) <= RECENTLY_HEARD.as_millis())
+    }
 }
 
 /// The latest status; clones share it.

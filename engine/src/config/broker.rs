@@ -161,6 +161,7 @@ impl BrokerConfig {
 
     fn at_startup(startup: Startup) -> Result<Self, ConfigError> {
         refuse_dangerous(&startup.settings)?;
+        super::node_states::refuse_at_startup(&startup.settings)?;
         Self::of(Arc::new(startup), DynamicSettings::default())
     }
 

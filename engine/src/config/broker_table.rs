@@ -39,7 +39,7 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("broker.id", Rule::Integer(Int, -1, INT_MAX), Some("-1"),
         "The old name of `node.id`, used if `node.id` is not set."),
     row("broker.rack", Rule::Text, None,
-        "The rack of this broker, as reported to clients."),
+        "The rack of this broker. The replicas of a new partition are spread over racks."),
     row("compression.gzip.level", Rule::IntegerOr(1, 9, -1), Some("-1"),
         "The default for the topic setting of the same name."),
     row("compression.type", Rule::OneOf(COMPRESSION_TYPES), Some("producer"),
@@ -70,6 +70,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "Whether topics can be deleted."),
     row("fetch.max.bytes", Rule::Integer(Int, 1024, INT_MAX), Some("57671680"),
         "The maximum size of the records in one Fetch response, even if the client asks for more."),
+    row("follower.replication.throttled.rate",
+        Rule::Integer(Long, 0, MAX), Some("9223372036854775807"),
+        "The bytes per second that a broker receives for throttled replicas that are not in sync. \
+         As in Kafka, only a dynamic value counts."),
     row("group.consumer.assignors", Rule::ListOf(&["uniform", "range"]), Some("uniform,range"),
         "The server-side assignors for groups that use the consumer protocol. The first is the \
          default."),
@@ -109,6 +113,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          controller listener. By default it is the first one."),
     row("leader.imbalance.check.interval.seconds", Rule::Integer(Long, 1, MAX), Some("300"),
         "How often the controller returns leadership to preferred replicas."),
+    row("leader.replication.throttled.rate",
+        Rule::Integer(Long, 0, MAX), Some("9223372036854775807"),
+        "The bytes per second that a broker sends from throttled replicas to followers that are \
+         not in sync. As in Kafka, only a dynamic value counts."),
     row("listener.security.protocol.map",
         Rule::Text,
         Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"),
@@ -225,6 +233,12 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.cpu.list", Rule::Text, None,
         "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. \
          By default the broker uses every CPU that the process may use."),
+    row("millrace.decommissioned.brokers", Rule::NodeIds, Some(""),
+        "The brokers that get no new partitions, and are unregistered once they are empty and \
+         have stopped. `millrace cluster decommission` sets it. It cannot be set in a file."),
+    row("millrace.drained.brokers", Rule::NodeIds, Some(""),
+        "The brokers that lead only partitions without another in-sync replica. `millrace \
+         cluster drain` sets it. It cannot be set in a file."),
     row("millrace.executor", Rule::OneOf(&["native", "glommio"]), Some("native"),
         "The executor that runs each shard's tasks. `native` is Millrace's own, and `glommio` is \
          that of the glommio crate. Both do their I/O on the same io_uring. glommio needs 512 KiB \
@@ -255,6 +269,9 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          listener, or a free port on a node without one."),
     row("millrace.quorum.snapshot.entries", Rule::Integer(Int, 1, 100_000), Some("1000"),
         "A cluster member replaces its metadata log with a snapshot after this many entries."),
+    row("millrace.removed.voters", Rule::NodeIds, Some(""),
+        "The nodes that have the controller role but do not vote. `millrace cluster \
+         remove-voter` sets it. It cannot be set in a file."),
     row("millrace.replica.blocking.max.ms", Rule::Integer(Long, 200, MAX), Some("2500"),
         "A follower that holds back the high watermark for this long leaves the ISR, if \
          `min.insync.replicas` others remain."),
@@ -311,6 +328,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "Throttles all moves of partitions between log directories to this many bytes per second."),
     row("replica.lag.time.max.ms", Rule::Integer(Long, i64::MIN, MAX), Some("30000"),
         "A follower that has not caught up for this long leaves the ISR."),
+    row("replica.selector.class", Rule::Text, None,
+        "With `org.apache.kafka.common.replica.RackAwareReplicaSelector`, a consumer that sets \
+         `client.rack` fetches from an in-sync replica in that rack. With any other class, \
+         consumers fetch from the leader."),
     row("socket.listen.backlog.size", Rule::Integer(Int, 1, INT_MAX), Some("4096"),
         "The listen backlog, which the kernel caps at `net.core.somaxconn`. Kafka's default of 50 \
          makes a burst of new connections wait a second for a retry."),

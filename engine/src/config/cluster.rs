@@ -4,7 +4,7 @@
 //! keeps starting with any values here, as it did when they had no effect.
 
 use super::{
-    BrokerConfig, ConfigError,
+    BrokerConfig, ConfigError, NodeStates,
     broker::Reader,
     listener::{self, Address},
 };
@@ -13,6 +13,7 @@ use crate::types::NodeId;
 const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 const PEER_LISTENER: &str = "millrace.peer.listener";
+const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
 type HostAndPort = (String, u16);
 
@@ -39,6 +40,10 @@ pub struct ClusterConfig {
     pub silence_max_ms: u64,
     /// `millrace.quorum.snapshot.entries`.
     pub snapshot_entries: u64,
+    /// Whether `replica.selector.class` sends consumers to a replica in their own rack (KIP-392).
+    pub serves_from_followers: bool,
+    /// The nodes that an operator has taken out of service.
+    pub nodes: NodeStates,
     voters: Vec<String>,
     bootstrap: Vec<String>,
     peer_listener: Option<String>,
@@ -81,6 +86,9 @@ pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
         catch_up_bytes_per_second: reader.number("millrace.replica.catch.up.bytes.per.second"),
         silence_max_ms: reader.number("millrace.broker.silence.max.ms"),
         snapshot_entries: reader.number("millrace.quorum.snapshot.entries"),
+        serves_from_followers: text("replica.selector.class")
+            .is_some_and(|class| class == RACK_AWARE_SELECTOR),
+        nodes: NodeStates::read(reader),
         voters: reader.list(VOTERS),
         bootstrap: reader.list(BOOTSTRAP),
         peer_listener: text(PEER_LISTENER),

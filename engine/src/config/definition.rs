@@ -52,6 +52,8 @@ pub enum Rule {
     ListOf(&'static [&'static str]),
     /// `*`, or a list of `partition:broker`.
     ThrottledReplicas,
+    /// A list of node IDs.
+    NodeIds,
     /// Where a share group without offsets begins: `earliest`, `latest` or `by_duration:` and an
     /// ISO 8601 duration (KIP-1106).
     OffsetReset,
@@ -151,7 +153,9 @@ impl Rule {
             Self::IntegerOr(..) => ValueType::Int,
             Self::Double(..) => ValueType::Double,
             Self::Text | Self::OneOf(_) | Self::OffsetReset => ValueType::String,
-            Self::List | Self::ListOf(_) | Self::ThrottledReplicas => ValueType::List,
+            Self::List | Self::ListOf(_) | Self::ThrottledReplicas | Self::NodeIds => {
+                ValueType::List
+            }
             Self::Class => ValueType::Class,
             Self::Password => ValueType::Password,
         }
@@ -178,6 +182,7 @@ impl Rule {
             Self::List => Ok(Value::List(split_list(text))),
             Self::ListOf(words) => parse_words(text, words),
             Self::ThrottledReplicas => parse_throttled(text),
+            Self::NodeIds => parse_node_ids(text),
             Self::OffsetReset => parse_offset_reset(text),
         }
     }
@@ -295,6 +300,15 @@ fn parse_throttled(text: &str) -> Result<Value, String> {
     Err("Must be the literal '*' or a list of replicas in the following format: \
          [partitionId]:[brokerId],[partitionId]:[brokerId],..."
         .to_owned())
+}
+
+fn parse_node_ids(text: &str) -> Result<Value, String> {
+    let list = split_list(text);
+    let is_id = |word: &String| word.parse::<i32>().is_ok_and(|id| id.max(0).to_string() == *word);
+    match list.iter().all(is_id) {
+        true => Ok(Value::List(list)),
+        false => Err("Must be a list of node IDs, such as 1,2".to_owned()),
+    }
 }
 
 fn parse_offset_reset(text: &str) -> Result<Value, String> {

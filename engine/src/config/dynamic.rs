@@ -58,6 +58,9 @@ const CLUSTER_WIDE: &[&str] = &[
     "max.connections.per.ip",
     "max.connections.per.ip.overrides",
     "metric.reporters",
+    "millrace.decommissioned.brokers",
+    "millrace.drained.brokers",
+    "millrace.removed.voters",
     "num.io.threads",
     "num.network.threads",
     "num.recovery.threads.per.data.dir",
@@ -246,7 +249,9 @@ impl BrokerConfig {
             }
         }
         if is_own {
-            return Ok(());
+            return refuse("Cannot update these configs for a single broker", &|name| {
+                super::node_states::NAMES.contains(&name)
+            });
         }
         refuse(
             "Cannot update these configs at default cluster level, broker id must be specified",

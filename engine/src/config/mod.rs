@@ -27,6 +27,7 @@ mod ignored;
 mod layers;
 mod listener;
 mod nearest;
+mod node_states;
 mod properties;
 mod providers;
 mod quotas;
@@ -52,6 +53,7 @@ pub use groups::{Assignor, ConsumerGroupConfig, CoordinatorConfig, GroupConfig, 
 pub use ignored::check_setting_name;
 pub use listener::{Listener, SecurityProtocol};
 pub use nearest::nearest;
+pub use node_states::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOVED_VOTERS};
 pub use properties::{Property, parse as parse_properties};
 pub use quotas::QuotaConfig;
 pub use source::{Flag, Origin, Sources, broker_definition};

@@ -138,7 +138,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::ThrottledReplicas,
         "",
         &[],
-        NO,
+        YES,
         "The replicas that are throttled on the follower side, as partition:broker pairs or `*`.",
     ),
     row(
@@ -154,7 +154,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::ThrottledReplicas,
         "",
         &[],
-        NO,
+        YES,
         "The replicas that are throttled on the leader side, as partition:broker pairs or `*`.",
     ),
     row(

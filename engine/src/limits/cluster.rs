@@ -68,3 +68,9 @@ pub const REPAIRS_AT_ONCE: usize = 16;
 
 /// How long a broker that was fenced stays in the Metadata responses for named topics.
 pub const FENCED_BROKER_LISTED: Duration = Duration::from_secs(2);
+
+/// With per-core listeners, the broker IDs of one node differ by multiples of this.
+pub const NODE_ID_STEP: i32 = 1_000_000;
+
+/// A throttled copy that has been idle may catch up on this much of its unused rate.
+pub const THROTTLE_BURST_MS: u64 = 500;

@@ -10,12 +10,18 @@ use crate::types::{LeaderEpoch, NodeId};
 /// Checks that there are enough registered brokers, with Kafka's messages.
 pub(super) fn check_replication_factor(image: &Image, factor: i16) -> Result<usize, Refusal> {
     let registered = if image.is_replicated() { image.brokers().count() } else { 1 };
+    let (unfenced, fenced) = usable_brokers(image);
+    let usable = unfenced.len() + fenced.len();
     let unable = format!("Unable to replicate the partition {factor} time(s):");
     let message = match usize::try_from(factor) {
         Err(_) | Ok(0) => {
             "Replication factor must be larger than 0, or -1 to use the default value.".to_owned()
         }
-        Ok(_) if image.unfenced_brokers().is_empty() => {
+        Ok(factor) if usable < registered && (factor > usable || unfenced.is_empty()) => format!(
+            "{unable} {} of the {registered} broker(s) are being decommissioned.",
+            registered - usable
+        ),
+        Ok(_) if unfenced.is_empty() => {
             format!("{unable} All brokers are currently fenced.")
         }
         Ok(factor) if factor <= registered => return Ok(factor),
@@ -36,16 +42,58 @@ pub(super) fn place(
     factor: i16,
 ) -> Result<Vec<PartitionState>, Refusal> {
     let factor = check_replication_factor(image, factor)?;
-    let unfenced = image.unfenced_brokers();
-    let fenced = || image.brokers().filter(|broker| broker.is_fenced).map(|broker| broker.node);
+    let (unfenced, fenced) = usable_brokers(image);
+    let unfenced = alternate_racks(image, &unfenced);
     let place_one = |number: usize| {
         let mut ring = unfenced.clone();
         ring.rotate_left(number % unfenced.len());
         ring[1..].rotate_left(number / unfenced.len() % (unfenced.len() - 1).max(1));
-        let replicas: Vec<_> = ring.into_iter().chain(fenced()).take(factor).collect();
+        let mut replicas = Replicas::new();
+        spread(image, &mut replicas, &ring, factor);
+        spread(image, &mut replicas, &fenced, factor);
         assign(image, &replicas, factor)
     };
     (image.partition_count()..).take(count).map(place_one).collect()
+}
+
+/// The unfenced and the fenced brokers that may get new replicas.
+fn usable_brokers(image: &Image) -> (Vec<NodeId>, Vec<NodeId>) {
+    let mut unfenced = image.unfenced_brokers();
+    let mut fenced: Vec<_> = image.brokers().filter(|it| it.is_fenced).map(|it| it.node).collect();
+    for nodes in [&mut unfenced, &mut fenced].into_iter().filter(|_| image.is_replicated()) {
+        nodes.retain(|node| !image.config().cluster.nodes.is_decommissioned(*node));
+    }
+    (unfenced, fenced)
+}
+
+/// How many of `nodes` are in the rack of `node`. Brokers without a rack count as one rack.
+fn in_same_rack(image: &Image, nodes: &[NodeId], node: NodeId) -> usize {
+    let rack = |node| image.broker(node).and_then(|broker| broker.rack.as_deref());
+    nodes.iter().filter(|other| rack(**other) == rack(node)).count()
+}
+
+/// The first broker of each rack, then the second of each, and so on. Followers that are taken in
+/// this order are spread evenly within each rack too.
+fn alternate_racks(image: &Image, nodes: &[NodeId]) -> Vec<NodeId> {
+    let rank = |(at, node): (usize, &NodeId)| {
+        let rack = image.broker(*node).and_then(|broker| broker.rack.as_deref());
+        (in_same_rack(image, &nodes[..at], *node), rack, *node)
+    };
+    let mut ranked: Vec<_> = nodes.iter().enumerate().map(rank).collect();
+    ranked.sort_unstable();
+    ranked.into_iter().map(|(_, _, node)| node).collect()
+}
+
+/// Adds candidates until there are `factor` replicas. Each is the first candidate whose rack has
+/// the fewest replicas so far.
+pub(super) fn spread(image: &Image, replicas: &mut Replicas, candidates: &[NodeId], factor: usize) {
+    while replicas.len() < factor {
+        let free = candidates.iter().copied().filter(|node| !replicas.contains(node));
+        match free.min_by_key(|node| in_same_rack(image, replicas, *node)) {
+            Some(node) => replicas.push(node),
+            None => return,
+        }
+    }
 }
 
 /// A new partition on `nodes`, in a topic whose partitions have `factor` replicas.

@@ -101,7 +101,7 @@ pub enum PartitionRefusal {
     NoReassignment,
     /// The partition already has the leader that the election would choose.
     ElectionNotNeeded,
-    /// The preferred leader is not in sync.
+    /// The preferred leader is not in sync, or is drained.
     PreferredLeaderNotAvailable,
     /// No replica is alive.
     NoReplicaAvailable,

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::{
+    assignment::spread,
     image::{Image, Topic},
     partition::{NO_LEADER, PartitionState, Replicas},
     reassignment,
@@ -13,6 +14,7 @@ use super::{
     registration::Registration,
 };
 use crate::{
+    config::NodeStates,
     planted::{Bug, is_planted},
     types::{LeaderEpoch, NodeId, PartitionIndex, TopicPartition},
 };
@@ -89,6 +91,10 @@ impl<'a> Decisions<'a> {
         broker.is_some_and(|broker| (self.liveness)(broker) == Liveness::Alive)
     }
 
+    fn node_states(&self) -> &NodeStates {
+        &self.image.config().cluster.nodes
+    }
+
     /// The state of a partition so far in this round, and its minimum ISR.
     fn current(&self, id: TopicPartition) -> Option<(PartitionState, usize)> {
         let topic = self.image.topic_by_id(id.topic)?;
@@ -153,16 +159,15 @@ impl<'a> Decisions<'a> {
 
     /// Gives a topic more replicas as brokers join, up to `wanted`.
     pub(crate) fn grow(&mut self, topic: &Topic, wanted: usize) {
-        let brokers: Vec<_> =
-            self.brokers.keys().copied().filter(|it| self.can_lead(*it)).collect();
+        let is_usable =
+            |node: &NodeId| self.can_lead(*node) && !self.node_states().is_decommissioned(*node);
+        let brokers: Vec<_> = self.brokers.keys().copied().filter(is_usable).collect();
         for (id, _) in partitions_of(topic) {
             let Some((state, _)) = self.current(id) else { continue };
-            let missing = wanted.saturating_sub(state.replicas.len());
             let first = id.partition.0.unsigned_abs() as usize;
-            let rotated = brokers.iter().cycle().skip(first % brokers.len().max(1));
-            let new = rotated.take(brokers.len()).filter(|it| !state.replicas.contains(it));
-            let mut target = state.replicas.clone();
-            target.extend(new.take(missing).copied());
+            let (mut rotated, mut target) = (brokers.clone(), state.replicas.clone());
+            rotated.rotate_left(first % brokers.len().max(1));
+            spread(self.image, &mut target, &rotated, wanted);
             if target.len() > state.replicas.len() && !state.is_reassigning() {
                 // The first broker would otherwise stay the preferred leader of every partition.
                 let preferred = first % target.len();
@@ -195,7 +200,18 @@ impl<'a> Decisions<'a> {
                 records.push(Record::PartitionsChanged { id: topic.id, changes });
             }
         }
+        let retired = image.brokers().filter(|broker| self.has_retired(broker));
+        records.extend(retired.map(|broker| Record::BrokerRemoved(broker.node)));
         records
+    }
+
+    /// Whether a decommissioned broker has stopped and has no replicas left.
+    fn has_retired(&self, broker: &Registration) -> bool {
+        let mut partitions = self.image.topics().flat_map(|topic| &topic.partitions);
+        self.node_states().is_decommissioned(broker.node)
+            && self.brokers.get(&broker.node) == Some(broker)
+            && (self.liveness)(broker) == Liveness::Dead
+            && !partitions.any(|state| state.replicas.contains(&broker.node))
     }
 
     fn settle(&self, state: &mut PartitionState, topic: &Topic, alive: &[NodeId], rebalance: bool) {
@@ -211,12 +227,21 @@ impl<'a> Decisions<'a> {
         }
         set_isr(state, isr, state.min_isr(configured));
         reassignment::complete(state, configured, alive);
+        let may_take_over = |state: &PartitionState, node: &NodeId| {
+            state.isr.contains(node)
+                && alive.contains(node)
+                && !self.node_states().is_drained(*node)
+        };
         let preferred = state.replicas.first().copied().unwrap_or(NO_LEADER);
-        if rebalance && state.isr.contains(&preferred) && alive.contains(&preferred) {
+        if rebalance && may_take_over(state, &preferred) {
             state.leader = preferred;
         }
         if !state.isr.contains(&state.leader) {
             elect(state, alive, topic.config.unclean_leader_election_enable);
+        }
+        if self.node_states().is_drained(state.leader) {
+            let successor = state.replicas.iter().copied().find(|it| may_take_over(state, it));
+            state.leader = successor.unwrap_or(state.leader);
         }
         set_isr(state, state.isr.clone(), state.min_isr(configured));
         // A replica that was removed deletes its log, so its acknowledgements are void.

@@ -275,6 +275,12 @@ impl Image {
         &self.broker_overrides
     }
 
+    /// The value that a setting was given at run time for `node`, or else for all brokers.
+    pub(crate) fn dynamic_setting(&self, node: NodeId, name: &str) -> Option<&str> {
+        let of = |node: Option<NodeId>| self.broker_overrides.get(&node)?.get(name);
+        of(Some(node)).or_else(|| of(None)).map(String::as_str)
+    }
+
     /// Sets what holds for this broker, and the changes that it comes from.
     pub(super) fn set_config(&mut self, config: Arc<BrokerConfig>, changed: Arc<BrokerOverrides>) {
         assert!(changed.values().all(|overrides| !overrides.is_empty()), "each has a setting");

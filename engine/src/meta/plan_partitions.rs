@@ -61,6 +61,9 @@ impl State {
             PartitionChange::CancelReassignment => Err(PartitionRefusal::NoReassignment),
             PartitionChange::ElectPreferred => match state.replicas.first() {
                 Some(first) if *first == state.leader => Err(PartitionRefusal::ElectionNotNeeded),
+                Some(first) if self.broker().cluster.nodes.is_drained(*first) => {
+                    Err(PartitionRefusal::PreferredLeaderNotAvailable)
+                }
                 Some(first) if state.isr.contains(first) => {
                     Ok(PartitionState { leader: *first, ..state.clone() })
                 }

@@ -142,6 +142,20 @@ impl Leader {
         self.followers.iter().any(|follower| follower.node == node && follower.is_in_isr)
     }
 
+    /// Whether the high watermark waits for `node`.
+    pub(crate) fn waits_for(&self, node: NodeId) -> bool {
+        self.followers.iter().any(|follower| follower.node == node && self.awaits(follower))
+    }
+
+    /// Whether `node` is a connected in-sync follower whose log reaches from `offset` or before it
+    /// up to `offset` or beyond.
+    pub(crate) fn can_serve(&self, node: NodeId, offset: Offset) -> bool {
+        let mut followers = self.followers.iter().filter(|it| it.node == node);
+        followers.any(|it| {
+            it.is_in_isr && it.subscribed.is_some() && (it.log_start..=it.ack_end).contains(&offset)
+        })
+    }
+
     /// Whether enough replicas are in sync for `acks=all`.
     pub(crate) fn has_min_isr(&self) -> bool {
         let in_sync = 1 + self.followers.iter().filter(|follower| follower.is_in_isr).count();

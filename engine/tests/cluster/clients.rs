@@ -103,6 +103,8 @@ pub fn consume(machine: &Machine, partition: TopicPartition, history: &Rc<RefCel
         leader_epoch: -1,
         last_epoch: -1,
         read_committed: false,
+        allows_follower: true,
+        preferred_replica: -1,
     };
     let rules = FetchRules { max_wait_ms: 0, min_bytes: 1, max_bytes: 1 << 16 };
     machine.spawn(async move {

@@ -1,7 +1,7 @@
 //! A deterministic simulator of whole clusters. One seed decides the disks, the network, the order
 //! of tasks and the faults: kills, pauses, power cuts, wiped disks, partitions in one or both
-//! directions, lost control links, corrupt frames, controlled shutdowns, reassignments and
-//! DeleteRecords.
+//! directions, lost control links, corrupt frames, controlled shutdowns, reassignments,
+//! DeleteRecords, removed voters and drained brokers. Consumers also read from followers.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -20,7 +20,7 @@ use millrace_engine::{
     notice::{self, Level},
     planted::{Bug, plant},
 };
-use world::{ALL_FAULTS, CONTROL_LINK_FAULTS, World};
+use world::{ALL_FAULTS, CONTROL_LINK_FAULTS, FAULTS_AND_OPERATOR, World};
 
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
@@ -56,7 +56,8 @@ fn nothing_committed_is_lost_and_the_cluster_recovers() {
     let first = number("MILLRACE_SIM_SEED", 0);
     for seed in first..first + number("MILLRACE_SIM_SEEDS", 30) {
         let _replay = Replay(seed);
-        run(seed, &ALL_FAULTS).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        let faults = if seed % 2 == 0 { ALL_FAULTS } else { FAULTS_AND_OPERATOR };
+        run(seed, &faults).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }
 }
 

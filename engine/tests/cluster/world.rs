@@ -3,9 +3,13 @@
 use std::{cell::RefCell, ops::Range, rc::Rc, sync::Arc, time::Duration};
 
 use millrace_engine::{
+    config::{Change, DRAINED_BROKERS, Operation, REMOVED_VOTERS},
     io::fake::Random,
     log::Read,
-    meta::{Command, Image, NewTopic, PartitionChange, PartitionState, writer::Submission},
+    meta::{
+        Command, ConfigResource, Image, NewTopic, PartitionChange, PartitionState,
+        writer::Submission,
+    },
     shard::calls::Call,
     types::{NodeId, Offset, PartitionIndex, TopicPartition},
 };
@@ -22,6 +26,8 @@ pub const LIVENESS: &str = "no progress";
 
 /// The numbers of all faults, and of those that cut and restore control links.
 pub const ALL_FAULTS: Range<usize> = 0..22;
+/// All faults, and an operator who removes voters and drains brokers.
+pub const FAULTS_AND_OPERATOR: Range<usize> = 0..28;
 pub const CONTROL_LINK_FAULTS: Range<usize> = 17..19;
 
 const TOPIC: &str = "topic";
@@ -232,6 +238,7 @@ impl World {
         match choice {
             0..3 => load.producer.send(machine, id, &load.history),
             3 => clients::consume(machine, id, &load.history),
+            5 => clients::consume(&self.machines[asked], id, &load.history),
             // These make the tails that a new leader may lack.
             4 => clients::produce(
                 machine,
@@ -331,7 +338,8 @@ impl World {
                 self.say(format_args!("node {node} loses its control links"));
                 self.wires.strand(at);
             }
-            _ => self.heal(),
+            18..22 => self.heal(),
+            _ => self.change_node_state(node),
         }
     }
 
@@ -381,6 +389,20 @@ impl World {
         };
         self.say(format_args!("partition {partition}: {change:?}"));
         self.submit(Command::ChangePartitions(vec![(id, change)]));
+    }
+
+    /// Removes or restores a voter, or drains a broker, without the checks of the admin API.
+    fn change_node_state(&mut self, node: usize) {
+        // A quorum of one or two cannot lose a disk.
+        self.has_wiped = true;
+        let name = self.random.pick(&[REMOVED_VOTERS, REMOVED_VOTERS, DRAINED_BROKERS]).to_owned();
+        let operation = match self.random.chance(65) {
+            true => Operation::Append(node.to_string()),
+            false => Operation::Subtract(node.to_string()),
+        };
+        self.say(format_args!("{name}: {operation:?}"));
+        let (resource, changes) = (ConfigResource::Broker(None), vec![Change { name, operation }]);
+        self.submit(Command::AlterConfig { resource, changes, validate_only: false });
     }
 
     /// Deletes the older half of a partition.

@@ -11,7 +11,8 @@ use super::{
     fetch::FetchRequest,
     produce::ProduceRequest,
     typed::{
-        alter_client_quotas::AlterClientQuotasRequest, alter_configs::AlterConfigsRequest,
+        add_raft_voter::AddRaftVoterRequest, alter_client_quotas::AlterClientQuotasRequest,
+        alter_configs::AlterConfigsRequest,
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         alter_replica_log_dirs::AlterReplicaLogDirsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
@@ -34,8 +35,8 @@ use super::{
         list_transactions::ListTransactionsRequest, metadata::MetadataRequest,
         offset_commit::OffsetCommitRequest, offset_delete::OffsetDeleteRequest,
         offset_fetch::OffsetFetchRequest, offset_for_leader_epoch::OffsetForLeaderEpochRequest,
-        sync_group::SyncGroupRequest, unregister_broker::UnregisterBrokerRequest,
-        update_features::UpdateFeaturesRequest,
+        remove_raft_voter::RemoveRaftVoterRequest, sync_group::SyncGroupRequest,
+        unregister_broker::UnregisterBrokerRequest, update_features::UpdateFeaturesRequest,
     },
 };
 
@@ -141,6 +142,8 @@ entrances! {
     ConsumerGroupDescribeRequest,
     ListConfigResourcesRequest,
     DescribeTopicPartitionsRequest,
+    AddRaftVoterRequest,
+    RemoveRaftVoterRequest,
 }
 
 fn outcome(pass: impl FnOnce() -> Result<Chain, Outcome>) -> Outcome {

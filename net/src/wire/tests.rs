@@ -66,6 +66,8 @@ const FIXTURES: &[(ApiKey, &str)] = &[
     (ApiKey::ConsumerGroupDescribe, include_str!("fixtures/consumer_group_describe.txt")),
     (ApiKey::ListConfigResources, include_str!("fixtures/list_config_resources.txt")),
     (ApiKey::DescribeTopicPartitions, include_str!("fixtures/describe_topic_partitions.txt")),
+    (ApiKey::AddRaftVoter, include_str!("fixtures/add_raft_voter.txt")),
+    (ApiKey::RemoveRaftVoter, include_str!("fixtures/remove_raft_voter.txt")),
 ];
 
 pub(crate) fn golden() -> Vec<Golden> {

@@ -309,4 +309,8 @@ typed_apis! {
     describe_topic_partitions: DescribeTopicPartitions,
         DescribeTopicPartitionsRequest in describe_topic_partitions_request,
         DescribeTopicPartitionsResponse in describe_topic_partitions_response;
+    add_raft_voter: AddRaftVoter, AddRaftVoterRequest in add_raft_voter_request,
+        AddRaftVoterResponse in add_raft_voter_response;
+    remove_raft_voter: RemoveRaftVoter, RemoveRaftVoterRequest in remove_raft_voter_request,
+        RemoveRaftVoterResponse in remove_raft_voter_response;
 }

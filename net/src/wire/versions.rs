@@ -101,6 +101,8 @@ api_table! {
     ConsumerGroupDescribe = 69: 0 - 1, flexible 0;
     ListConfigResources = 74: 0 - 1, flexible 0;
     DescribeTopicPartitions = 75: 0 - 0, flexible 0;
+    AddRaftVoter = 80: 0 - 1, flexible 0;
+    RemoveRaftVoter = 81: 0 - 0, flexible 0;
 }
 
 /// The lowest Produce version that is served; below it lie the record formats of before 0.11.

@@ -61,6 +61,8 @@ const FIXTURES: &[(ApiKey, &str)] = fixtures! {
     ConsumerGroupDescribe: "consumer_group_describe",
     ListConfigResources: "list_config_resources",
     DescribeTopicPartitions: "describe_topic_partitions",
+    AddRaftVoter: "add_raft_voter",
+    RemoveRaftVoter: "remove_raft_voter",
 };
 
 /// All frames of one API and direction.

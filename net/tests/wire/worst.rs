@@ -128,6 +128,9 @@ fn of_nodes() -> Vec<Body> {
     // A name, its level and which way it may go.
     bodies.extend(Body::both(ApiKey::UpdateFeatures, 0, &[0; 4], &[1, 0, 0, 0]));
     bodies.extend(Body::both(ApiKey::DescribeQuorum, 0, &[2, 1], &[0; 4]));
+    // No cluster ID, a timeout, the voter and its directory, and then its listeners.
+    bodies.extend(Body::both(ApiKey::AddRaftVoter, 0, &[0; 25], &[1, 1, 0, 0]));
+    bodies.push(long_tags(ApiKey::RemoveRaftVoter, 0, &[0; 21]));
     // A limit, and no cursor.
     let asked = Body::both(ApiKey::DescribeTopicPartitions, 0, &[], &[1]);
     bodies.extend(asked.map(|body| body.ending(&[0, 0, 0, 0, 0xff, 0])));

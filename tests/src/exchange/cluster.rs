@@ -4,6 +4,7 @@ use millrace_net::wire::{
     ApiKey, ErrorCode,
     api_versions::ApiVersionsRequest,
     typed::{
+        add_raft_voter::AddRaftVoterRequest,
         alter_replica_log_dirs::{
             AlterReplicaLogDirsRequest,
             request::{AlterReplicaLogDir, AlterReplicaLogDirTopic},
@@ -12,6 +13,7 @@ use millrace_net::wire::{
         describe_cluster::DescribeClusterRequest,
         describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest},
         describe_quorum::{DescribeQuorumRequest, request},
+        remove_raft_voter::RemoveRaftVoterRequest,
         unregister_broker::UnregisterBrokerRequest,
         update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
     },
@@ -96,6 +98,27 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         },
         // There is no authorizer.
         expected: ErrorCode::SecurityDisabled,
+    },
+    Exchange {
+        key: ApiKey::AddRaftVoter,
+        request: |stage, version| {
+            stage.frame(version, &filled!(AddRaftVoterRequest { cluster_id: None, voter_id: 7 }))
+        },
+        codes: |answer, version| {
+            read::<AddRaftVoterRequest>(answer, version, |answer| vec![answer.error_code])
+        },
+        // A single node has no quorum.
+        expected: ErrorCode::UnsupportedVersion,
+    },
+    Exchange {
+        key: ApiKey::RemoveRaftVoter,
+        request: |stage, version| {
+            stage.frame(version, &filled!(RemoveRaftVoterRequest { cluster_id: None, voter_id: 7 }))
+        },
+        codes: |answer, version| {
+            read::<RemoveRaftVoterRequest>(answer, version, |answer| vec![answer.error_code])
+        },
+        expected: ErrorCode::UnsupportedVersion,
     },
     Exchange {
         key: ApiKey::UnregisterBroker,

@@ -3,6 +3,7 @@
 use clap::Args;
 use millrace_net::client::admin::{LogDir, LogSize};
 
+use super::layout::list;
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
@@ -75,10 +76,6 @@ impl LogDirs {
         }
         output.flush()
     }
-}
-
-fn list(ids: &[i32]) -> String {
-    ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }
 
 fn dirs_table(brokers: &[OfBroker]) -> Table {

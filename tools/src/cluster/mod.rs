@@ -1,9 +1,23 @@
-//! `millrace cluster`: what `kafka-cluster.sh`, `kafka-broker-api-versions.sh`,
-//! `kafka-features.sh describe`, `kafka-log-dirs.sh` and `kafka-metadata-quorum.sh` tell.
+//! `millrace cluster`: describes a cluster, and moves partitions, leaders and votes between its
+//! nodes.
+//!
+//! `layout` reads the cluster, `planner` decides where replicas go, and `moves` and `throttle` carry
+//! a plan out. Each other file is a subcommand.
 
+mod balance;
+mod decommission;
+mod drain;
 mod features;
+mod layout;
 mod log_dirs;
+mod members;
+mod moves;
+mod plan_file;
+mod planner;
 mod quorum;
+mod reassign;
+mod status;
+mod throttle;
 
 use clap::{Args, Subcommand};
 use millrace_net::client::cluster::Broker;
@@ -12,9 +26,21 @@ use crate::{
     bootstrap::Administration, failure::Outcome, json::Json, output::Output, table::Table,
 };
 
-/// What to tell of the cluster.
+/// What to do with the cluster.
 #[derive(Debug, Subcommand)]
 pub enum Cluster {
+    /// Print the nodes, the health of the partitions and the progress of reassignments
+    Status(Query),
+    Drain(drain::Drain),
+    Balance(balance::Balance),
+    Decommission(decommission::Decommission),
+    Reassign(reassign::Reassign),
+    /// Make a node that was removed from the quorum's voters a voter again
+    AddVoter(members::AddVoter),
+    /// Remove a voter from the metadata quorum
+    RemoveVoter(members::RemoveVoter),
+    /// Remove a broker that has stopped and has no replicas from the metadata
+    Unregister(members::Unregister),
     /// Print the cluster ID
     #[command(visible_alias = "cluster-id")]
     Id(Query),
@@ -45,6 +71,14 @@ impl Cluster {
     /// Runs the command.
     pub fn run(self) -> Outcome {
         match self {
+            Self::Status(query) => status::run(&query),
+            Self::Drain(command) => command.run(),
+            Self::Balance(command) => command.run(),
+            Self::Decommission(command) => command.run(),
+            Self::Reassign(command) => command.run(),
+            Self::AddVoter(command) => command.run(),
+            Self::RemoveVoter(command) => command.run(),
+            Self::Unregister(command) => command.run(),
             Self::Id(query) => query.id(),
             Self::Nodes(query) => query.nodes(),
             Self::Features(query) => features::features(&query),

@@ -11,10 +11,10 @@ const CLIENT: &[Flag] = &[
     same("command-config"),
     // Of before Kafka 4, and still in many scripts.
     same("zookeeper"),
-    refused_value("bootstrap-controller", ONE_NODE),
+    refused_value("bootstrap-controller", ANY_BROKER),
 ];
 
-const ONE_NODE: &str = "use --bootstrap-server; the single broker is also the controller";
+const ANY_BROKER: &str = "use --bootstrap-server; every broker takes admin requests";
 
 /// All of them.
 pub const TOOLS: &[Tool] = &[
@@ -30,6 +30,7 @@ pub const TOOLS: &[Tool] = &[
     BROKER_API_VERSIONS,
     FEATURES,
     LEADER_ELECTION,
+    REASSIGN_PARTITIONS,
 ];
 
 const TOPICS: Tool = Tool {
@@ -226,7 +227,7 @@ const CLUSTER_ACTIONS: &[Flag] = &[
     chooses("cluster-id", &["id"]),
     chooses("list-endpoints", &["nodes"]),
     chooses("api-versions", &["api-versions"]),
-    refused("unregister", "use Kafka's own kafka-cluster.sh, or Admin.unregisterBroker"),
+    chooses("unregister", &["unregister"]),
 ];
 
 const CLUSTER: Tool = Tool {
@@ -239,6 +240,8 @@ const CLUSTER: Tool = Tool {
             renamed("b", "bootstrap-server"),
             renamed("config", "command-config"),
             renamed("c", "command-config"),
+            renamed("id", "broker"),
+            renamed("i", "broker"),
             holds("include-fenced-brokers"),
         ],
     ],
@@ -247,21 +250,27 @@ const CLUSTER: Tool = Tool {
 
 const QUORUM_ACTIONS: &[Flag] = &[
     chooses("describe", &["quorum"]),
-    refused(
-        "add-controller",
-        "start the node with the controller role; it becomes a voter when it joins",
-    ),
-    refused(
-        "remove-controller",
-        "replace the node under the same node.id; a voter cannot be removed",
-    ),
+    chooses("add-controller", &["add-voter"]),
+    chooses("remove-controller", &["remove-voter"]),
 ];
 
 const METADATA_QUORUM: Tool = Tool {
     name: "kafka-metadata-quorum",
     command: &["cluster"],
     words: Words::Actions(QUORUM_ACTIONS),
-    flags: &[CLIENT, &[holds("status"), switch("replication"), switch("human-readable")]],
+    flags: &[
+        CLIENT,
+        &[
+            holds("status"),
+            switch("replication"),
+            switch("human-readable"),
+            switch("dry-run"),
+            renamed("controller-id", "node"),
+            renamed("i", "node"),
+            renamed("controller-directory-id", "directory-id"),
+            renamed("d", "directory-id"),
+        ],
+    ],
     ..PLAIN
 };
 
@@ -306,3 +315,46 @@ const LEADER_ELECTION: Tool = Tool {
     ],
     ..PLAIN
 };
+
+const REASSIGN_PARTITIONS: Tool = Tool {
+    name: "kafka-reassign-partitions",
+    command: &["cluster", "reassign"],
+    flags: &[
+        CLIENT,
+        &[
+            chooses("generate", &["--generate"]),
+            chooses("execute", &["--execute"]),
+            chooses("verify", &["--verify"]),
+            chooses("cancel", &["--cancel"]),
+            chooses("list", &["--list"]),
+            same("reassignment-json-file"),
+            same("topics-to-move-json-file"),
+            renamed("broker-list", "brokers"),
+            switch("disable-rack-aware"),
+            switch("additional"),
+            switch("disallow-replication-factor-change"),
+            switch("preserve-throttles"),
+            unless_unlimited("throttle", |rate| limit("throttle", rate)),
+            unless_unlimited("replica-alter-log-dirs-throttle", |rate| {
+                limit("replica-alter-log-dirs-throttle", rate)
+            }),
+            ignored(
+                "timeout",
+                "a new replica has 10 s to appear before it is moved to a directory",
+            ),
+        ],
+    ],
+    ..PLAIN
+};
+
+const fn unless_unlimited(
+    name: &'static str,
+    ours: fn(&str) -> Result<Vec<String>, String>,
+) -> Flag {
+    Flag { name, takes: Takes::Value, effect: Effect::Becomes(ours) }
+}
+
+/// Kafka's -1 is no throttle.
+fn limit(flag: &str, rate: &str) -> Result<Vec<String>, String> {
+    Ok(Some(format!("--{flag}={rate}")).into_iter().filter(|_| rate != "-1").collect())
+}

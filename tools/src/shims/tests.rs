@@ -96,6 +96,24 @@ fn the_cluster_and_its_start() {
             "kafka-broker-api-versions --bootstrap-server b:1",
             "cluster api-versions --bootstrap-server=b:1",
         ),
+        ("kafka-cluster unregister -i 3", "cluster unregister --broker=3"),
+        (
+            "kafka-metadata-quorum remove-controller -i 3 --controller-directory-id -Ab",
+            "cluster remove-voter --node=3 --directory-id=-Ab",
+        ),
+        (
+            "kafka-metadata-quorum --command-config f add-controller",
+            "cluster add-voter --command-config=f",
+        ),
+        (
+            "kafka-reassign-partitions --execute --reassignment-json-file f --throttle 9 \
+             --replica-alter-log-dirs-throttle -1",
+            "cluster reassign --execute --reassignment-json-file=f --throttle=9",
+        ),
+        (
+            "kafka-reassign-partitions --generate --topics-to-move-json-file f --broker-list 1,2",
+            "cluster reassign --generate --topics-to-move-json-file=f --brokers=1,2",
+        ),
         ("kafka-features describe", "cluster features"),
         (
             "kafka-log-dirs --describe --topic-list a,b --broker-list 1",

@@ -177,7 +177,7 @@ impl Quorum {
             None => ChangeMembers::AddNodes(node),
             Some(known) if known.address != address => ChangeMembers::SetNodes(node),
             Some(_) if !is_controller => ChangeMembers::RemoveNodes(old),
-            Some(_) if !self.has_caught_up(member, view.log_end) => return,
+            Some(_) if self.lag_of(member).is_none_or(|lag| lag > PROMOTION_LAG_MAX) => return,
             Some(_) if self.is_sole_voter_of_its_node(member) => ChangeMembers::RemoveNodes(old),
             Some(_) => {
                 let others =
@@ -186,6 +186,12 @@ impl Quorum {
             }
         };
         let _the_member_asks_again = self.raft.change_membership(change, false).await;
+    }
+
+    /// Makes a voter a learner.
+    pub(super) async fn demote(&self, member: MemberId) {
+        let change = ChangeMembers::RemoveVoters([member].into());
+        let _the_next_round_tries_again = self.raft.change_membership(change, true).await;
     }
 
     /// Removes a learner. It joins again if it still runs.
@@ -201,11 +207,12 @@ impl Quorum {
         voters.iter().filter(|id| id.node == member.node).eq([&member])
     }
 
-    fn has_caught_up(&self, member: MemberId, log_end: u64) -> bool {
+    /// How many entries `member` lacks, if this node leads and has heard from it in this term.
+    pub(super) fn lag_of(&self, member: MemberId) -> Option<u64> {
         let receiver = self.raft.metrics();
         let metrics = receiver.borrow_watched();
         let matched = metrics.replication.as_ref().and_then(|all| all.get(&member)?.as_ref());
-        matched.is_some_and(|id| id.index + PROMOTION_LAG_MAX >= log_end)
+        Some(metrics.last_log_index?.saturating_sub(matched?.index))
     }
 
     /// Asks for pre-votes now.

@@ -64,6 +64,8 @@ pub struct Fetched {
     /// Where the reader's log parts from this one, so that nothing was read: the last leader epoch
     /// that they share, and where it ends here. Rare, and in the way of every read.
     pub diverging: Option<Box<(i32, i64)>>,
+    /// Whether nothing was read because the reader is to go to [`ReadSpec::preferred_replica`].
+    pub is_redirected: bool,
     /// Bytes that could be read, where only that was asked.
     pub(in crate::shard) readable_bytes: usize,
 }
@@ -88,13 +90,14 @@ impl Fetched {
             log_start: marks.log_start().0,
             records: Chain::new(),
             diverging: None,
+            is_redirected: false,
             readable_bytes: 0,
         }
     }
 
     /// Whether there is nothing to wait for: the reader has to do something else first.
     pub(in crate::shard) fn is_final(&self) -> bool {
-        self.failure.is_some() || self.diverging.is_some()
+        self.failure.is_some() || self.diverging.is_some() || self.is_redirected
     }
 
     pub(in crate::shard) fn failed(self, failure: Failure) -> Self {
@@ -111,6 +114,7 @@ impl Fetched {
             log_start: -1,
             records: Chain::new(),
             diverging: None,
+            is_redirected: false,
             readable_bytes: 0,
         }
     }
@@ -123,6 +127,7 @@ impl Fetched {
             log_start: self.log_start,
             readable_bytes: self.readable_bytes as u64,
             diverging: self.diverging.as_deref().copied(),
+            is_redirected: self.is_redirected,
         }
     }
 
@@ -134,6 +139,7 @@ impl Fetched {
             log_start: code.log_start,
             records,
             diverging: code.diverging.map(Box::new),
+            is_redirected: code.is_redirected,
             readable_bytes: usize::try_from(code.readable_bytes).unwrap_or(usize::MAX),
         }
     }

@@ -151,6 +151,10 @@ pub struct ReadSpec {
     pub last_epoch: i32,
     /// Whether to stop at the last stable offset.
     pub read_committed: bool,
+    /// Whether an in-sync follower may serve the read (KIP-392).
+    pub allows_follower: bool,
+    /// The follower to which a leader sends the requester if that follower has the offset, or -1.
+    pub preferred_replica: i32,
 }
 
 /// The response to a read, as integers.
@@ -168,6 +172,8 @@ pub struct ReadCode {
     pub readable_bytes: u64,
     /// Where the requester's log parts from this one: epoch and end offset.
     pub diverging: Option<(i32, i64)>,
+    /// Whether the requester is to read from its preferred replica.
+    pub is_redirected: bool,
 }
 
 /// Questions off the hot path.
@@ -250,6 +256,8 @@ mod tests {
 
     fn every_header() -> Vec<Header> {
         let read = ReadSpec {
+            allows_follower: true,
+            preferred_replica: 2,
             offset: 9,
             max_bytes: 1,
             leader_epoch: -1,

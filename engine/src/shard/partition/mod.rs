@@ -24,6 +24,7 @@ use crate::{
     error::Kind,
     io::Env,
     log::{Appended, ColdRead, Log, LogOffsets, Read},
+    replica::Leader,
     shard::{
         Shard,
         api::reads::{Fetched, ReadSpec, Reading},
@@ -31,7 +32,7 @@ use crate::{
         replication::FaultKind,
         sync::join::Slot,
     },
-    types::{LeaderEpoch, Offset, ShardId, TopicPartition},
+    types::{LeaderEpoch, NodeId, Offset, ShardId, TopicPartition},
 };
 
 /// The response to a produce of one batch.
@@ -262,6 +263,9 @@ impl<E: Env> Partition<E> {
         assert!(readable >= self.notified.get(), "the high watermark never goes back");
         if self.notified.replace(readable) != readable || self.log().failure().is_some() {
             self.notify_watchers();
+            if self.shard.serves_from_followers() {
+                self.wake_feeds();
+            }
         }
         self.retry_stalled();
     }
@@ -388,7 +392,12 @@ impl<E: Env> Partition<E> {
             Ok(chain) => begun.records = chain,
             // Retention may have taken the segment between the look-up and the read.
             Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
-                return begun.failed(Failure::OffsetOutOfRange);
+                let leads = self.leads();
+                return begun.failed(if leads {
+                    Failure::OffsetOutOfRange
+                } else {
+                    Failure::NotOwner
+                });
             }
             Err(error) => {
                 if error.kind() == Kind::Corrupt {
@@ -425,10 +434,11 @@ impl<E: Env> Partition<E> {
         if let Err(failure) = self.check_epoch(read.leader_epoch) {
             return fetched.failed(failure);
         }
-        if !self.leads() {
-            return fetched.failed(Failure::NotOwner);
-        }
         let from = Offset(read.offset);
+        if !self.leads() {
+            let may_read = read.allows_follower && self.serves_as_follower(from);
+            return if may_read { fetched } else { fetched.failed(Failure::NotOwner) };
+        }
         // Who was further must not be told that there is no such offset: `auto.offset.reset` would
         // have it read all over again.
         if from > marks.log_end() && self.log().may_have_lost_its_end() {
@@ -447,6 +457,9 @@ impl<E: Env> Partition<E> {
         if from < marks.log_start() || from > marks.log_end() {
             return fetched.failed(Failure::OffsetOutOfRange);
         }
+        let has_offset = |leader: &Leader| leader.can_serve(NodeId(read.preferred_replica), from);
+        fetched.is_redirected =
+            read.preferred_replica >= 0 && self.ask_leader(has_offset) == Some(true);
         fetched
     }
 

@@ -41,7 +41,10 @@ impl<E: Env> Partition<E> {
                 self.notify_watchers();
             }
             Role::Follower(_) if is_planted(Bug::FollowOldLeader) => {}
-            Role::Follower(subscription) => subscription.end(),
+            Role::Follower(subscription) => {
+                subscription.end();
+                self.notify_watchers();
+            }
         }
         self.epoch.set(epoch);
         self.log().set_commit_limit(Offset(0));
@@ -70,6 +73,15 @@ impl<E: Env> Partition<E> {
             Role::Follower(subscription) => Some(subscription.clone()),
             _ => None,
         }
+    }
+
+    /// Whether this follower can serve a consumer at `offset`. Otherwise the consumer goes back to
+    /// the leader, which alone can say that an offset is out of range.
+    pub(super) fn serves_as_follower(&self, offset: Offset) -> bool {
+        let offsets = self.log().offsets();
+        self.subscription().is_some_and(|subscription| subscription.is_copying())
+            && (offsets.log_start()..=offsets.log_end()).contains(&offset)
+            && self.shard.is_in_sync(self.id)
     }
 
     pub(in crate::shard) fn note_copy(&self, copy: Option<(u64, Offset)>) {

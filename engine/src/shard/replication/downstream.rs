@@ -209,6 +209,7 @@ impl<E: Env> Downstream<E> {
                     .for_each(|old| old.supersede(self));
                 feeds.push(feed.clone());
                 leader.subscribed(node, request.incarnation);
+                feed.throttle(self.shard.replicator().rate(partition.id, node, leader), 0);
             });
             self.feeds.borrow_mut().insert(session, feed.clone());
             feed.wake();

@@ -9,7 +9,7 @@ use super::downstream::Downstream;
 use crate::{
     batch::Header,
     io::{Env, buf::Chain},
-    limits::REPLICATION_READ_BYTES,
+    limits::{REPLICATION_READ_BYTES, THROTTLE_BURST_MS},
     log::{ColdRead, LogOffsets, Read},
     peer::replication::ToFollower,
     shard::partition::Partition,
@@ -31,6 +31,8 @@ pub(in crate::shard) struct Feed<E: Env> {
     has_ended: Cell<bool>,
     /// How many offsets the follower lacked after the last read from disk.
     lag: Cell<i64>,
+    /// If it is throttled: the bytes that it may still send, negative after a larger batch.
+    allowance: Cell<Option<i64>>,
 }
 
 impl<E: Env> Feed<E> {
@@ -52,6 +54,7 @@ impl<E: Env> Feed<E> {
             is_queued: Cell::new(false),
             has_ended: Cell::new(false),
             lag: Cell::new(i64::MAX),
+            allowance: Cell::new(None),
         })
     }
 
@@ -64,7 +67,18 @@ impl<E: Env> Feed<E> {
         self.partition.upgrade().filter(|_| !self.has_ended.get())
     }
 
-    /// The high watermark alone is no reason for a frame, so it is sent with records or at a tick.
+    /// Lets `elapsed_ms` pass at `rate` bytes per second. `None` lifts the throttle.
+    pub(super) fn throttle(&self, rate: Option<u64>, elapsed_ms: u64) {
+        let allowance = rate.map(|rate| {
+            let bytes = |ms| i64::try_from(rate.saturating_mul(ms).div_ceil(1_000));
+            let [added, most] = [elapsed_ms, THROTTLE_BURST_MS].map(bytes).map(Result::ok);
+            let allowance = self.allowance.get().unwrap_or(0).saturating_add(added.unwrap_or(0));
+            allowance.min(most.unwrap_or(i64::MAX))
+        });
+        self.allowance.set(allowance);
+    }
+
+    /// The high watermark is sent with records or at a tick, unless followers serve consumers.
     pub(super) fn has_news(&self, offsets: &LogOffsets) -> bool {
         self.next.get() < offsets.log_end()
             || self.sent.get() != (offsets.high_watermark(), offsets.log_start())
@@ -125,9 +139,14 @@ impl<E: Env> Feed<E> {
     /// feed then keeps its turn until [`Feed::deliver`].
     pub(super) fn take_turn(self: &Rc<Self>) -> Option<ColdRead> {
         let log = self.partition()?.log();
-        let offsets = log.offsets();
+        let allowance = self.allowance.get().map(|bytes| usize::try_from(bytes).unwrap_or(0));
+        let (offsets, max_bytes) = (log.offsets(), allowance.unwrap_or(usize::MAX));
+        if max_bytes == 0 {
+            self.is_queued.set(false);
+            return None;
+        }
         let from = self.next.get().max(offsets.log_start());
-        match log.read(from, REPLICATION_READ_BYTES, offsets.log_end()) {
+        match log.read(from, max_bytes.min(REPLICATION_READ_BYTES), offsets.log_end()) {
             Read::Cold(cold) => return Some(cold),
             Read::Ready(batches) => self.deliver(&batches),
             Read::Empty | Read::OutOfRange => self.deliver(&Chain::new()),
@@ -163,6 +182,7 @@ impl<E: Env> Feed<E> {
         assert_eq!(at, batches.len(), "a read returns whole batches");
         assert!(self.next.get() <= offsets.log_end(), "only the log is sent");
         let bytes = u32::try_from(at).expect("a batch is smaller than 2 GiB");
+        self.allowance.set(self.allowance.get().map(|left| left - i64::from(bytes)));
         let (high_watermark, log_start) = (marks.0.0, marks.1.0);
         downstream.push(ToFollower::Records { session, bytes, high_watermark, log_start }, batches);
         if at > 0 && self.next.get() < offsets.log_end() {

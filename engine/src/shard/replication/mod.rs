@@ -3,6 +3,7 @@
 //! - `roles`: makes each replica a leader or a follower, as the newest metadata says.
 //! - `feed`, `downstream`: a leader's side of one subscription, and of one link.
 //! - `subscription`, `upstream`: a follower's side of the same.
+//! - `throttles`: the rates at which followers that are not in sync are fed.
 //! - `faults`: replicas that must not be elected, until the controller knows.
 //! - `repair`: truncating a follower's log, or starting it again.
 //!
@@ -15,6 +16,7 @@ pub(in crate::shard) mod feed;
 mod repair;
 mod roles;
 pub(in crate::shard) mod subscription;
+mod throttles;
 mod upstream;
 
 use std::{
@@ -26,7 +28,10 @@ use std::{
 };
 
 pub(in crate::shard) use self::faults::FaultKind;
-use self::{downstream::Downstream, faults::Faults, repair::Repair, upstream::Upstream};
+use self::{
+    downstream::Downstream, faults::Faults, repair::Repair, throttles::Throttles,
+    upstream::Upstream,
+};
 use super::{Shard, lifecycle::images::Work};
 use crate::{
     io::{
@@ -36,7 +41,7 @@ use crate::{
     limits::{CLOCK_STEP_MAX, HEARTBEAT_INTERVAL, PEER_CONNECTIONS_MAX},
     meta::{Image, PartitionState},
     peer::control::{PartitionAction, PartitionRequest},
-    replica::LagLimits,
+    replica::{LagLimits, Leader},
     types::{NodeId, TopicPartition},
 };
 
@@ -94,6 +99,10 @@ pub(super) struct Replicator<E: Env> {
     options: Replication,
     /// The newest image that has arrived, which the shard may not have applied yet.
     image: RefCell<Arc<Image>>,
+    /// Those of that image.
+    throttles: RefCell<Throttles>,
+    /// Whether consumers may fetch from followers, which then need each new high watermark at once.
+    serves_from_followers: bool,
     upstreams: RefCell<BTreeMap<LeaderShard, Rc<Upstream<E>>>>,
     downstreams: RefCell<Vec<Rc<Downstream<E>>>>,
     last_session: Cell<u64>,
@@ -109,6 +118,8 @@ impl<E: Env> Replicator<E> {
     pub(super) fn new(options: Replication, image: Arc<Image>) -> Self {
         Self {
             options,
+            throttles: RefCell::new(Throttles::of(&image)),
+            serves_from_followers: image.config().cluster.serves_from_followers,
             image: RefCell::new(image),
             upstreams: RefCell::default(),
             downstreams: RefCell::default(),
@@ -122,6 +133,11 @@ impl<E: Env> Replicator<E> {
 
     fn image(&self) -> Arc<Image> {
         self.image.borrow().clone()
+    }
+
+    /// The bytes per second that a follower may be sent. One that commits wait for is not throttled.
+    fn rate(&self, id: TopicPartition, follower: NodeId, leader: &Leader) -> Option<u64> {
+        self.throttles.borrow().rate(id, follower).filter(|_| !leader.waits_for(follower))
     }
 
     /// Drops the links, which refer back to the shard.
@@ -148,6 +164,18 @@ impl<E: Env> Shard<E> {
         self.inner.replicator.get().is_some_and(|it| it.options.history.is_known_to_cluster)
     }
 
+    /// Whether consumers may fetch from followers (KIP-392).
+    #[must_use]
+    pub fn serves_from_followers(&self) -> bool {
+        self.inner.replicator.get().is_some_and(|it| it.serves_from_followers)
+    }
+
+    /// Whether the newest metadata has this node's replica of `id` in the ISR.
+    pub(in crate::shard) fn is_in_sync(&self, id: TopicPartition) -> bool {
+        let image = self.replicator().image.borrow();
+        hosted(&image, id).is_some_and(|state| state.isr.contains(&image.node_id()))
+    }
+
     /// Takes a new image. The roles of the open replicas follow it at once.
     pub fn receive_image(&self, image: Arc<Image>) {
         if let Some(replicator) = self.inner.replicator.get() {
@@ -156,6 +184,7 @@ impl<E: Env> Shard<E> {
             let fenced = before.unfenced_brokers().into_iter().filter(is_fenced);
             let now_ns = self.env().monotonic_ns();
             replicator.fenced_ns.borrow_mut().extend(fenced.map(|node| (node, now_ns)));
+            replicator.throttles.replace(Throttles::of(&image));
             self.update_roles(&before, &image);
         }
         self.queue_work(Work::Image(image));
@@ -212,10 +241,16 @@ impl<E: Env> Shard<E> {
             }
             let offsets = partition.log().offsets();
             let proposal = partition.update_leader(|leader, feeds| {
+                let (committed, ack_end) = (offsets.high_watermark(), offsets.ack_end());
+                let proposal = leader.tick(elapsed_ms, committed, ack_end, limits).cloned();
+                for feed in feeds.iter() {
+                    feed.throttle(
+                        replicator.rate(partition.id, feed.follower(), leader),
+                        elapsed_ms,
+                    );
+                }
                 feeds.iter().filter(|feed| feed.has_news(&offsets)).for_each(feed::Feed::wake);
-                leader
-                    .tick(elapsed_ms, offsets.high_watermark(), offsets.ack_end(), limits)
-                    .cloned()
+                proposal
             });
             let is_full = partition.log().failure().is_some();
             if partition.ask_leader(|leader| leader.should_resign(is_full, limits)) == Some(true) {

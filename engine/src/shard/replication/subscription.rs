@@ -112,6 +112,11 @@ impl<E: Env> Subscription<E> {
         }
     }
 
+    /// Whether the leader has found this log to match its own, and is sending what follows.
+    pub(in crate::shard) fn is_copying(&self) -> bool {
+        self.phase.get() == Phase::Copying
+    }
+
     pub(super) fn is_stalled(&self) -> bool {
         !self.unappended.borrow().is_empty()
     }

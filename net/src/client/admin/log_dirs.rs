@@ -67,6 +67,21 @@ impl Admin {
     /// # Errors
     /// If the directory or partition does not exist, or the directory cannot take the log.
     pub fn move_log(&mut self, topic: &str, partition: i32, path: &str) -> Result<()> {
+        let leader = self.call(|links, deadline| leader_of(links, topic, partition, deadline))?;
+        self.move_replica(leader.leader, topic, partition, path)
+    }
+
+    /// Like [`Admin::move_log`], for the replica on the broker `node_id`.
+    ///
+    /// # Errors
+    /// As [`Admin::move_log`], and if the broker has no such replica yet.
+    pub fn move_replica(
+        &mut self,
+        node_id: i32,
+        topic: &str,
+        partition: i32,
+        path: &str,
+    ) -> Result<()> {
         let mut of_topic = AlterReplicaLogDirTopic::default();
         of_topic.name = topic.into();
         of_topic.partitions = vec![partition];
@@ -76,8 +91,7 @@ impl Admin {
         let mut request = AlterReplicaLogDirsRequest::default();
         request.dirs = vec![dir];
         self.call(|links, deadline| {
-            let leader = leader_of(links, topic, partition, deadline)?.leader;
-            let response = links.call_node(leader, &request, deadline)?;
+            let response = links.call_node(node_id, &request, deadline)?;
             let result = response.results.first().and_then(|topic| topic.partitions.first());
             let result = result.ok_or_else(|| missing("the partition"))?;
             // A disk that is full or has failed is so for longer than anybody waits here.

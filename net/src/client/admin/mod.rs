@@ -9,8 +9,10 @@ mod elections;
 mod features;
 mod groups;
 mod log_dirs;
+mod membership;
 mod quorum;
 mod quotas;
+mod reassignments;
 mod records;
 mod topics;
 
@@ -22,7 +24,12 @@ use super::{
     error::{ClientError, Result},
     links::Links,
 };
-use crate::wire::{ErrorCode, typed::describe_cluster::DescribeClusterRequest};
+use crate::wire::{
+    ErrorCode,
+    typed::describe_cluster::{
+        DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
+    },
+};
 
 pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource};
 pub use elections::{Elected, Election};
@@ -31,6 +38,7 @@ pub use groups::{GroupDescription, GroupListing, GroupMember, PartitionErrors};
 pub use log_dirs::{LogDir, LogSize};
 pub use quorum::{Quorum, QuorumNode};
 pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};
+pub use reassignments::{Reassignment, Reassignments};
 pub(super) use records::list_offset;
 pub use records::{ListedOffset, ListedOffsets, OffsetSpec};
 pub use topics::{NewTopic, TopicCreated};
@@ -95,27 +103,35 @@ impl Admin {
     /// # Errors
     /// If no broker responds or the request is rejected.
     pub fn describe_cluster(&mut self) -> Result<ClusterDescription> {
+        let response = self.cluster_response(false)?;
+        Ok(ClusterDescription {
+            cluster_id: response.cluster_id.as_str().to_owned(),
+            controller_id: response.controller_id,
+            brokers: response.brokers.iter().map(broker).collect(),
+        })
+    }
+
+    /// Lists the brokers that are registered but offline (KIP-1073).
+    ///
+    /// # Errors
+    /// If no broker responds, or it is older than Kafka 4.0.
+    pub fn fenced_brokers(&mut self) -> Result<Vec<Broker>> {
+        Ok(self
+            .cluster_response(true)?
+            .brokers
+            .iter()
+            .filter(|it| it.is_fenced)
+            .map(broker)
+            .collect())
+    }
+
+    fn cluster_response(&mut self, includes_fenced: bool) -> Result<DescribeClusterResponse> {
         let mut request = DescribeClusterRequest::default();
-        request.endpoint_type = 1;
+        (request.endpoint_type, request.include_fenced_brokers) = (1, includes_fenced);
         self.call(|links, deadline| {
             let response = links.call_any(&request, deadline)?;
-            let message = response.error_message.as_deref();
-            checked(response.error_code, message)?;
-            let brokers = response
-                .brokers
-                .iter()
-                .map(|broker| Broker {
-                    node_id: broker.broker_id,
-                    host: broker.host.as_str().to_owned(),
-                    port: broker.port,
-                    rack: broker.rack.as_ref().map(|rack| rack.as_str().to_owned()),
-                })
-                .collect();
-            Ok(ClusterDescription {
-                cluster_id: response.cluster_id.as_str().to_owned(),
-                controller_id: response.controller_id,
-                brokers,
-            })
+            checked(response.error_code, response.error_message.as_deref())?;
+            Ok(response)
         })
     }
 
@@ -128,6 +144,15 @@ impl Admin {
     /// What is left for the broker to do its part, for the request's own timeout field.
     fn broker_timeout_ms(&self) -> i32 {
         i32::try_from(self.links.config().request_timeout_ms).unwrap_or(i32::MAX)
+    }
+}
+
+fn broker(described: &DescribeClusterBroker) -> Broker {
+    Broker {
+        node_id: described.broker_id,
+        host: described.host.as_str().to_owned(),
+        port: described.port,
+        rack: described.rack.as_ref().map(|rack| rack.as_str().to_owned()),
     }
 }
 

@@ -11,6 +11,7 @@ use crate::{
     handler::shared::{Broker, Peer, filled},
     wire::{
         ErrorCode,
+        typed::Uuid,
         typed::describe_quorum::{
             DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
             response::{PartitionData, TopicData},
@@ -76,6 +77,10 @@ fn of_cluster(broker: &Broker, version: i16, status: &QuorumStatus) -> DescribeQ
         let log_end = member.last_heard.map_or(-1, |(log_end, _)| signed(log_end));
         filled!(ReplicaState {
             replica_id: member.node.0,
+            replica_directory_id: Uuid::from_bytes(match version >= NODES_SINCE {
+                true => member.directory_id(),
+                false => [0; 16],
+            }),
             log_end_offset: log_end,
             last_fetch_timestamp: heard_ms,
             last_caught_up_timestamp: if log_end >= signed(status.committed) {

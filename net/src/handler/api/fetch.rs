@@ -17,7 +17,7 @@ use millrace_engine::{
         failure::Failure,
         reads::{FetchPartition, FetchRules, Fetched, FetchedAll, ReadSpec},
     },
-    types::{PartitionIndex, TopicPartition},
+    types::{NodeId, PartitionIndex, TopicPartition},
 };
 use smallvec::SmallVec;
 
@@ -45,6 +45,9 @@ const TOPIC_IDS_SINCE: i16 = 13;
 
 /// From this version on an answer says who leads a partition that is not led here (KIP-951).
 const LEADER_HINTS_SINCE: i16 = 16;
+
+/// From this version on a consumer names its rack, and may read from a follower (KIP-392).
+const FOLLOWERS_SINCE: i16 = 11;
 
 const READ_COMMITTED: i8 = 1;
 
@@ -202,10 +205,25 @@ fn plan<'a>(call: &Call<'_>, request: &FetchRequest<'a>, session_use: &SessionUs
     let (image, version) = (call.broker.image(), call.header.version);
     let read_committed = request.isolation_level == READ_COMMITTED;
     let mut plan = Plan::default();
+    let allows_follower = version >= FOLLOWERS_SINCE && call.broker.shard.serves_from_followers();
+    let spec = |partition: TopicPartition, asked: &Asked| {
+        let preferred =
+            allows_follower.then(|| follower_in_rack(&image, partition, &request.rack_id));
+        ReadSpec {
+            offset: asked.fetch_offset,
+            max_bytes: u32::try_from(asked.max_bytes).unwrap_or(0),
+            // As in Kafka, no number below 0 names an epoch.
+            leader_epoch: asked.current_leader_epoch.max(-1),
+            last_epoch: asked.last_fetched_epoch,
+            read_committed,
+            allows_follower,
+            preferred_replica: preferred.flatten().map_or(-1, |node| node.0),
+        }
+    };
     if let SessionUse::Next(active) = session_use {
         let partitions = active.partitions().expect("this fetch has just become active");
         for (topic, asked) in partitions.iter() {
-            plan.add(locate(&image, topic, version, asked), asked, read_committed);
+            plan.add(locate(&image, topic, version, asked), asked, spec);
         }
         return plan;
     }
@@ -215,7 +233,7 @@ fn plan<'a>(call: &Call<'_>, request: &FetchRequest<'a>, session_use: &SessionUs
             Item::Partition(asked) => {
                 let topic = plan.topics.last().expect("a partition comes behind its topic");
                 let located = locate(&image, topic, version, &asked);
-                plan.add(located, &asked, read_committed);
+                plan.add(located, &asked, spec);
             }
         }
     }
@@ -227,25 +245,21 @@ impl Plan<'_> {
         &mut self,
         located: Result<TopicPartition, ErrorCode>,
         asked: &Asked,
-        read_committed: bool,
+        spec: impl Fn(TopicPartition, &Asked) -> ReadSpec,
     ) {
         if let Ok(partition) = located {
-            let read = read_spec(asked, read_committed);
-            self.reads.push(FetchPartition { partition, read });
+            self.reads.push(FetchPartition { partition, read: spec(partition, asked) });
         }
         self.entries.push(Entry { index: asked.index, refused: located.err() });
     }
 }
 
-fn read_spec(asked: &Asked, read_committed: bool) -> ReadSpec {
-    ReadSpec {
-        offset: asked.fetch_offset,
-        max_bytes: u32::try_from(asked.max_bytes).unwrap_or(0),
-        // As in Kafka, no number below 0 names an epoch.
-        leader_epoch: asked.current_leader_epoch.max(-1),
-        last_epoch: asked.last_fetched_epoch,
-        read_committed,
-    }
+/// An in-sync follower in the consumer's rack, unless the leader is in that rack itself.
+fn follower_in_rack(image: &Image, id: TopicPartition, rack: &str) -> Option<NodeId> {
+    let state = image.topic_by_id(id.topic)?.partition(id.partition)?;
+    let is_near =
+        |node: &NodeId| image.broker(*node).is_some_and(|it| it.rack.as_deref() == Some(rack));
+    state.isr.iter().copied().find(is_near).filter(|_| !is_near(&state.leader))
 }
 
 fn locate(
@@ -299,7 +313,12 @@ fn answers<'a>(
             return PartitionData::refused(entry.index, error);
         }
         let (read, fetched) = (reads.next().expect("what is not refused is read"), fetched.next());
+        let is_redirected = fetched.as_ref().is_some_and(|it| it.is_redirected);
         let mut data = answer(entry.index, fetched, read_committed);
+        if is_redirected {
+            let (image, host) = (call.broker.image(), NodeId(read.read.preferred_replica));
+            data.preferred_read_replica = call.broker.replica_id(&image, host, read.partition);
+        }
         let sends_elsewhere = matches!(
             data.error_code,
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch

@@ -30,3 +30,4 @@ pub(super) mod reassignments;
 pub(super) mod transactions;
 pub(super) mod unregister_broker;
 pub(super) mod update_features;
+pub(super) mod voters;

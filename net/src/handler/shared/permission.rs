@@ -151,6 +151,8 @@ mod tests {
         (ApiKey::ConsumerGroupDescribe, To(Describe, Group)),
         (ApiKey::ListConfigResources, To(DescribeConfigs, Cluster)),
         (ApiKey::DescribeTopicPartitions, To(Describe, Topic)),
+        (ApiKey::AddRaftVoter, To(Alter, Cluster)),
+        (ApiKey::RemoveRaftVoter, To(Alter, Cluster)),
     ];
 
     /// The numbers that Apache Kafka 4.2 answers without an authorizer.

@@ -1,0 +1,60 @@
+//! The nodes that an operator has drained, decommissioned or removed from the quorum's voters.
+//!
+//! Each list is a cluster-wide dynamic setting. That keeps it in the quorum, so every controller
+//! decides by the same lists, and a node can be listed while it is down.
+
+use super::{ConfigError, broker::Reader, source::Settings};
+use crate::types::NodeId;
+
+/// The setting that lists the brokers that lead only what no other replica can lead.
+pub const DRAINED_BROKERS: &str = "millrace.drained.brokers";
+
+/// The setting that lists the brokers that get no new partitions.
+pub const DECOMMISSIONED_BROKERS: &str = "millrace.decommissioned.brokers";
+
+/// The setting that lists the nodes that have the controller role and do not vote.
+pub const REMOVED_VOTERS: &str = "millrace.removed.voters";
+
+pub(super) const NAMES: [&str; 3] = [DRAINED_BROKERS, DECOMMISSIONED_BROKERS, REMOVED_VOTERS];
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub struct NodeStates {
+    drained: Vec<NodeId>,
+    decommissioned: Vec<NodeId>,
+    removed_voters: Vec<NodeId>,
+}
+
+impl NodeStates {
+    pub(super) fn read(reader: &Reader<'_>) -> Self {
+        let [drained, decommissioned, removed_voters] = NAMES
+            .map(|name| reader.list(name).iter().flat_map(|id| id.parse().map(NodeId)).collect());
+        Self { drained, decommissioned, removed_voters }
+    }
+
+    /// Whether `node` leads only partitions that have no other in-sync replica.
+    #[must_use]
+    pub fn is_drained(&self, node: NodeId) -> bool {
+        self.drained.contains(&node)
+    }
+
+    /// Whether `node` gets no new partitions, and is unregistered once it is empty and has stopped.
+    #[must_use]
+    pub fn is_decommissioned(&self, node: NodeId) -> bool {
+        self.decommissioned.contains(&node)
+    }
+
+    /// Whether `node` is only an observer of the quorum, even if it has the controller role.
+    #[must_use]
+    pub fn is_removed_voter(&self, node: NodeId) -> bool {
+        self.removed_voters.contains(&node)
+    }
+}
+
+/// Refuses these settings in a file, a variable or a flag, where only one node would see them.
+pub(super) fn refuse_at_startup(settings: &Settings) -> Result<(), ConfigError> {
+    let Some(given) = NAMES.iter().find_map(|name| settings.get(name)) else { return Ok(()) };
+    let name = given.definition.name;
+    let advice = "is stored in the cluster; remove it here, and see `millrace cluster --help`";
+    Err(ConfigError::new(name, format!("{}: {name} {advice}", given.origin)))
+}

@@ -1,0 +1,212 @@
+//! The brokers and partitions of a cluster at one moment. A node with per-core listeners counts as
+//! one broker here, because its replicas belong to the node.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use millrace_engine::{
+    config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS},
+    limits::NODE_ID_STEP,
+};
+use millrace_net::client::{
+    admin::{Admin, AlterOp, Reassignments, Resource},
+    cluster::{Broker, PartitionInfo},
+};
+
+use crate::failure::{Failure, Outcome};
+
+/// How often a command that waits reads the cluster again.
+pub const POLL: Duration = Duration::from_millis(200);
+
+/// A topic and the index of a partition.
+pub type Partition = (Arc<str>, i32);
+
+/// The replicas of each partition, the preferred leader first.
+pub type Assignment = BTreeMap<Partition, Vec<i32>>;
+
+/// A registered broker.
+#[derive(Clone, Debug)]
+pub struct Node {
+    pub broker: Broker,
+    pub is_online: bool,
+    pub is_drained: bool,
+    pub is_decommissioned: bool,
+    /// The broker IDs under which clients see it.
+    pub listed_as: Vec<i32>,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Layout {
+    pub cluster_id: String,
+    pub nodes: BTreeMap<i32, Node>,
+    pub partitions: BTreeMap<Partition, PartitionInfo>,
+    pub moving: Reassignments,
+}
+
+impl Layout {
+    pub fn read(admin: &mut Admin) -> Outcome<Self> {
+        let (cluster, fenced) = (admin.describe_cluster()?, admin.fenced_brokers()?);
+        let settings = admin.describe_configs(&Resource::AllBrokers, None)?;
+        let is_listed = |name: &str, id: i32| {
+            let value = settings.iter().find(|it| it.name == name).and_then(|it| it.value.as_ref());
+            value.is_some_and(|ids| ids.split(',').any(|it| it.trim().parse() == Ok(id)))
+        };
+        let online = cluster.brokers.into_iter().map(|broker| (broker.node_id, (broker, true)));
+        let fenced = fenced.into_iter().map(|broker| (broker.node_id, (broker, false)));
+        let mut nodes = BTreeMap::<i32, Node>::new();
+        for (id, (broker, is_online)) in online.chain(fenced).collect::<BTreeMap<_, _>>() {
+            match nodes.get_mut(&(id % NODE_ID_STEP)).filter(|it| it.broker.host == broker.host) {
+                Some(node) => node.listed_as.push(id),
+                None => {
+                    let is_drained = is_listed(DRAINED_BROKERS, id);
+                    let is_decommissioned = is_listed(DECOMMISSIONED_BROKERS, id);
+                    let listed_as = vec![id];
+                    let node = Node { broker, is_online, is_drained, is_decommissioned, listed_as };
+                    nodes.insert(id, node);
+                }
+            }
+        }
+        let (partitions, moving) = Default::default();
+        let mut layout = Self { cluster_id: cluster.cluster_id, nodes, partitions, moving };
+        layout.read_partitions(admin)?;
+        Ok(layout)
+    }
+
+    fn read_partitions(&mut self, admin: &mut Admin) -> Outcome {
+        for (partition, mut it) in admin.reassignments()? {
+            for ids in [&mut it.replicas, &mut it.adding, &mut it.removing] {
+                *ids = self.nodes_of(ids);
+            }
+            self.moving.insert(partition, it);
+        }
+        for (name, topic) in admin.metadata(None)?.topics {
+            let name: Arc<str> = name.into();
+            for mut it in topic.partitions {
+                it.leader = self.node_of(it.leader);
+                (it.replicas, it.isr) = (self.nodes_of(&it.replicas), self.nodes_of(&it.isr));
+                self.partitions.insert((name.clone(), it.partition), it);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the cluster until `holds` accepts it. After `limit`, the error says `what` is missing.
+    pub fn wait_until(
+        admin: &mut Admin,
+        (limit, what): (Duration, &str),
+        holds: impl Fn(&Self) -> bool,
+    ) -> Outcome<Self> {
+        let start = Instant::now();
+        loop {
+            let layout = Self::read(admin)?;
+            if holds(&layout) {
+                return Ok(layout);
+            }
+            if start.elapsed() > limit {
+                return Err(Failure::line(format!("timed out waiting until {what}")));
+            }
+            thread::sleep(POLL);
+        }
+    }
+
+    fn node_of(&self, id: i32) -> i32 {
+        let owner = self.nodes.get(&(id % NODE_ID_STEP));
+        owner.filter(|node| node.listed_as.contains(&id)).map_or(id, |node| node.broker.node_id)
+    }
+
+    /// The nodes that clients know by these broker IDs.
+    pub fn nodes_of(&self, ids: &[i32]) -> Vec<i32> {
+        ids.iter().map(|id| self.node_of(*id)).collect()
+    }
+
+    /// The broker that an operator has named.
+    pub fn node(&self, id: i32) -> Outcome<&Node> {
+        self.nodes.get(&id).ok_or_else(|| {
+            let known = list(self.nodes.keys());
+            Failure::line(format!("broker {id} does not exist; the broker IDs are {known}"))
+        })
+    }
+
+    pub fn is_online(&self, id: i32) -> bool {
+        self.nodes.get(&id).is_some_and(|node| node.is_online)
+    }
+
+    /// The racks of the brokers that can take new replicas.
+    pub fn usable(&self) -> BTreeMap<i32, Option<String>> {
+        let usable = self.nodes.iter().filter(|(_, it)| it.is_online && !it.is_decommissioned);
+        usable.map(|(id, node)| (*id, node.broker.rack.clone())).collect()
+    }
+
+    /// The replicas that each partition has once its reassignment, if any, has ended.
+    pub fn assignment(&self) -> Assignment {
+        let of = |(partition, info): (&Partition, &PartitionInfo)| {
+            let mut replicas = info.replicas.clone();
+            if let Some(moving) = self.moving.get(partition) {
+                replicas.retain(|id| !moving.removing.contains(id));
+            }
+            (partition.clone(), replicas)
+        };
+        self.partitions.iter().map(of).collect()
+    }
+
+    /// Fails for a topic that the cluster does not have.
+    pub fn check_topics(&self, topics: &[String]) -> Outcome {
+        let known: BTreeSet<&str> = self.partitions.keys().map(|(topic, _)| &**topic).collect();
+        match topics.iter().find(|topic| !known.contains(topic.as_str())) {
+            Some(topic) => Err(Failure::line(format!("topic {topic} does not exist"))),
+            None => Ok(()),
+        }
+    }
+
+    /// The bytes of each replica on the online brokers.
+    pub fn sizes(&self, admin: &mut Admin) -> Outcome<Sizes> {
+        let mut sizes = Sizes::new();
+        for (id, node) in self.nodes.iter().filter(|(_, node)| node.is_online) {
+            for listed in &node.listed_as {
+                let logs = admin.log_dirs(*listed)?.into_iter().flat_map(|dir| dir.logs);
+                sizes.extend(logs.filter(|log| !log.is_future).map(|log| {
+                    (((log.topic.into(), log.partition), *id), log.bytes.max(0).unsigned_abs())
+                }));
+            }
+        }
+        Ok(sizes)
+    }
+}
+
+/// Bytes by partition and broker.
+pub type Sizes = BTreeMap<(Partition, i32), u64>;
+
+/// Adds a broker to one of the cluster's lists of node IDs, or removes it.
+pub fn set_listed(admin: &mut Admin, setting: &str, id: i32, is_listed: bool) -> Outcome {
+    let change = if is_listed { AlterOp::Append } else { AlterOp::Subtract };
+    Ok(admin.alter_configs(&Resource::AllBrokers, &[change(setting.into(), id.to_string())])?)
+}
+
+/// Comma-separated, as Kafka's tools print lists.
+pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
+}
+
+/// `orders-0`.
+pub fn name((topic, index): &Partition) -> String {
+    format!("{topic}-{index}")
+}
+
+/// The first few partitions for a message, and how many more there are.
+pub fn some_names(partitions: &[&Partition]) -> String {
+    let shown = partitions.iter().take(3).map(|it| name(it)).collect::<Vec<_>>().join(", ");
+    match partitions.len().saturating_sub(3) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+/// `1 partition` or `2 partitions`.
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,96 @@
+//! `millrace cluster add-voter`, `remove-voter` and `unregister`, which print what Kafka's tools do.
+
+use clap::Args;
+use millrace_engine::types::uuid_text;
+
+use crate::{
+    bootstrap::Administration,
+    failure::{Failure, Outcome},
+    output::Output,
+    settings,
+};
+
+#[derive(Debug, Args)]
+pub struct AddVoter {
+    /// The node ID [default: node.id in --command-config, which may be a server.properties]
+    #[arg(long, value_name = "ID", required_unless_present = "command_config")]
+    node: Option<i32>,
+    #[command(flatten)]
+    administration: Administration,
+    /// Change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct RemoveVoter {
+    /// The node ID
+    #[arg(long, value_name = "ID")]
+    node: i32,
+    /// Only if the voter has this directory ID, as `millrace cluster quorum` prints it
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    directory_id: Option<String>,
+    #[command(flatten)]
+    administration: Administration,
+    /// Change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct Unregister {
+    /// The node ID of the broker
+    #[arg(long, value_name = "ID")]
+    broker: i32,
+    #[command(flatten)]
+    administration: Administration,
+}
+
+fn print(text: &str) -> Outcome {
+    let mut output = Output::new();
+    output.line(text)?;
+    output.flush()
+}
+
+impl AddVoter {
+    pub fn run(self) -> Outcome {
+        let given = settings::listed("--command-config", self.administration.command_config())?;
+        let given =
+            given.iter().rev().find_map(|it| it.strip_prefix("node.id=")?.trim().parse().ok());
+        let id =
+            self.node.or(given).ok_or_else(|| Failure::line("pass the node ID with --node"))?;
+        let mut admin = self.administration.connect()?;
+        if self.dry_run {
+            return print(&format!("DRY RUN of adding controller {id}"));
+        }
+        admin.add_voter(id)?;
+        print(&format!("Added controller {id}"))
+    }
+}
+
+impl RemoveVoter {
+    pub fn run(self) -> Outcome {
+        let (mut admin, id) = (self.administration.connect()?, self.node);
+        let voters = admin.describe_quorum()?.voters;
+        let voter = voters.iter().find(|voter| voter.node_id == id);
+        let voter = voter.ok_or_else(|| Failure::line(format!("node {id} is not a voter")))?;
+        let directory = uuid_text(&voter.directory_id);
+        if let Some(given) = self.directory_id.filter(|given| *given != directory) {
+            return Err(Failure::line(format!(
+                "voter {id} has the directory ID {directory}, not {given}"
+            )));
+        }
+        if !self.dry_run {
+            admin.remove_voter(id, voter.directory_id)?;
+        }
+        let action = if self.dry_run { "DRY RUN of removing" } else { "Removed" };
+        print(&format!("{action} KRaft controller {id} with directory id {directory}"))
+    }
+}
+
+impl Unregister {
+    pub fn run(self) -> Outcome {
+        self.administration.connect()?.unregister_broker(self.broker)?;
+        print(&format!("Broker {} is no longer registered.", self.broker))
+    }
+}

@@ -1,0 +1,211 @@
+//! Shows a plan, carries it out, and follows its progress.
+
+use std::{
+    collections::BTreeSet,
+    thread,
+    time::{Duration, Instant},
+};
+
+use clap::Args;
+use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+use millrace_net::client::admin::Admin;
+
+use super::{
+    layout::{Assignment, Layout, POLL, Partition, Sizes, counted, list, name, some_names},
+    throttle,
+};
+use crate::{
+    bootstrap::Administration,
+    failure::{Failure, Outcome},
+    json::Json,
+    output::Output,
+    quantity,
+    table::Table,
+};
+
+/// How often progress is printed if standard error is no terminal.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The flags of the commands that move replicas.
+#[derive(Debug, Args)]
+pub struct Moving {
+    #[command(flatten)]
+    pub administration: Administration,
+    /// Limit what each broker sends and receives for the moves, in bytes per second, such as 50MiB
+    #[arg(long, value_name = "BYTES", value_parser = rate)]
+    throttle: Option<usize>,
+    /// Print the plan and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Print the result as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// A throttle. At 0 nothing would ever be copied.
+pub fn rate(text: &str) -> Result<usize, String> {
+    let rate = quantity::bytes(text.trim_end_matches("/s"))?;
+    if rate == 0 { Err("expected a rate above 0".to_owned()) } else { Ok(rate) }
+}
+
+/// The partitions whose replicas change.
+pub struct Plan {
+    /// The present replicas, the new ones, and the bytes to copy.
+    moves: Vec<(Partition, Vec<i32>, Vec<i32>, u64)>,
+}
+
+impl Plan {
+    /// What differs between the cluster and `wanted`. It is refused if a partition has no replica
+    /// to copy from, or would keep none that is online.
+    pub fn new(layout: &Layout, sizes: &Sizes, wanted: &Assignment) -> Outcome<Self> {
+        let (mut moves, mut leaderless, mut stranded) = (Vec::new(), Vec::new(), Vec::new());
+        let present = layout.assignment();
+        for (id, from) in &present {
+            let Some(to) = wanted.get(id).filter(|to| *to != from) else { continue };
+            let leader = layout.partitions[id].leader;
+            leaderless.extend(Some(id).filter(|_| leader < 0));
+            stranded.extend(Some(id).filter(|_| !to.iter().any(|it| layout.is_online(*it))));
+            let copies = to.iter().filter(|it| !from.contains(it)).count() as u64;
+            let bytes = copies * sizes.get(&(id.clone(), leader)).unwrap_or(&0);
+            moves.push((id.clone(), from.clone(), to.clone(), bytes));
+        }
+        let refuse = |partitions: &[&Partition], why: &str| match partitions.is_empty() {
+            true => Ok(()),
+            false => Err(Failure::line(format!("cannot move {}: {why}", some_names(partitions)))),
+        };
+        refuse(&leaderless, "the last complete copy is offline; start a broker that has it")?;
+        refuse(&stranded, "that would remove the last copy that is online; add a broker first")?;
+        Ok(Self { moves })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.moves.is_empty()
+    }
+
+    pub fn targets(&self) -> Assignment {
+        self.moves.iter().map(|(id, _, to, _)| (id.clone(), to.clone())).collect()
+    }
+
+    pub fn json(&self) -> Json {
+        let of = |(id, from, to, bytes): &(Partition, Vec<i32>, Vec<i32>, u64)| {
+            Json::Object(vec![
+                ("topic", (&*id.0).into()),
+                ("partition", id.1.into()),
+                ("from", ids(from)),
+                ("to", ids(to)),
+                ("bytes", number(*bytes)),
+            ])
+        };
+        self.moves.iter().map(of).collect()
+    }
+
+    /// Prints a summary, and with `in_full` every move.
+    pub fn print(&self, in_full: bool) -> Outcome {
+        let mut output = Output::new();
+        if in_full && !self.is_empty() {
+            let mut table = Table::new(&["PARTITION", "FROM", "TO", "TO-COPY"].map(|it| (it, 0)));
+            for (id, from, to, bytes) in &self.moves {
+                table.row(vec![name(id), list(from), list(to), HumanBytes(*bytes).to_string()]);
+            }
+            table.print_lines(&mut output)?;
+        }
+        let bytes = HumanBytes(self.moves.iter().map(|it| it.3).sum());
+        let partitions = counted(self.moves.len(), "partition");
+        output.line(&format!("Plan: reassign {partitions} and copy {bytes}."))?;
+        output.flush()
+    }
+}
+
+pub fn ids(brokers: &[i32]) -> Json {
+    brokers.iter().map(|id| Json::from(*id)).collect()
+}
+
+pub fn number(count: impl TryInto<i64>) -> Json {
+    count.try_into().ok().into()
+}
+
+/// Starts moving the partitions. The error names those that were refused.
+pub fn start(admin: &mut Admin, targets: &Assignment) -> Outcome {
+    let targets = targets.iter().map(|(id, to)| (id.clone(), Some(to.clone()))).collect();
+    let refused = admin.reassign(&targets)?;
+    let Some(error) = refused.values().next() else { return Ok(()) };
+    let names = some_names(&refused.keys().collect::<Vec<_>>());
+    Err(Failure::line(format!("cannot reassign {names}: {error}")))
+}
+
+/// The bytes that the new replicas of a partition have, and the bytes that they need.
+pub fn progress(layout: &Layout, sizes: &Sizes, id: &Partition) -> (u64, u64) {
+    let size = |broker: &i32| *sizes.get(&(id.clone(), *broker)).unwrap_or(&0);
+    let needed = layout.partitions.get(id).map_or(0, |info| size(&info.leader));
+    let adding = layout.moving.get(id).map(|it| &it.adding[..]).unwrap_or_default();
+    (adding.iter().map(|it| size(it).min(needed)).sum(), adding.len() as u64 * needed)
+}
+
+impl Moving {
+    /// Starts the plan, and waits until it and all earlier reassignments have ended.
+    pub fn carry_out(&self, admin: &mut Admin, layout: &Layout, plan: &Plan) -> Outcome<Layout> {
+        let targets = plan.targets();
+        if let Some(rate) = self.throttle {
+            throttle::set(admin, layout, &targets, rate)?;
+        }
+        start(admin, &targets)?;
+        let after = follow(admin, &targets)?;
+        if self.throttle.is_some() {
+            let topics = targets.keys().chain(layout.moving.keys()).map(|id| &*id.0);
+            throttle::clear(admin, &after, &topics.collect::<BTreeSet<_>>())?;
+        }
+        Ok(after)
+    }
+}
+
+/// Waits until no reassignment is in progress. Fails if one of `targets` has ended elsewhere.
+fn follow(admin: &mut Admin, targets: &Assignment) -> Outcome<Layout> {
+    let style = ProgressStyle::with_template("{wide_bar} {bytes}/{total_bytes}, {msg}");
+    let bar = ProgressBar::new(0).with_style(style.expect("a valid template"));
+    let (mut reported, mut changed, mut total) = (Instant::now(), Instant::now(), 0);
+    loop {
+        let layout = Layout::read(admin)?;
+        if layout.moving.is_empty() {
+            // The offsets topic grows by itself, and a broker may not have heard of a move yet.
+            let now = layout.assignment();
+            let lacks = |id, to: &[i32]| {
+                now.get(id).is_some_and(|it| to.iter().any(|broker| !it.contains(broker)))
+            };
+            let missed: Vec<_> =
+                targets.iter().filter(|(id, to)| lacks(*id, to)).map(|it| it.0).collect();
+            if missed.is_empty() {
+                bar.finish_and_clear();
+                return Ok(layout);
+            } else if changed.elapsed() > REPORT_INTERVAL / 2 {
+                bar.finish_and_clear();
+                let names = some_names(&missed);
+                return Err(Failure::line(format!(
+                    "the reassignment of {names} was cancelled or replaced"
+                )));
+            }
+        } else {
+            // A broker that has just died is still listed, and the next round does without it.
+            let sizes = layout.sizes(admin).unwrap_or_default();
+            let left = layout.moving.keys().map(|id| progress(&layout, &sizes, id));
+            let left: u64 = left.map(|(done, needed)| needed - done).sum();
+            (total, changed) = (left.max(total), Instant::now());
+            let text = describe(&layout);
+            if bar.is_hidden() && reported.elapsed() >= REPORT_INTERVAL {
+                reported = Instant::now();
+                millrace_engine::notice!(info: "millrace: {} to copy, {text}", HumanBytes(left));
+            }
+            bar.set_length(total);
+            bar.set_position(total - left);
+            bar.set_message(text);
+        }
+        // Reading 100,000 partitions takes a while, and must leave the brokers time for clients.
+        thread::sleep(POLL + POLL * u32::try_from(layout.partitions.len() / 2_000).unwrap_or(0));
+    }
+}
+
+fn describe(layout: &Layout) -> String {
+    let adding = layout.moving.values().flat_map(|it| &it.adding);
+    let offline: BTreeSet<_> = adding.filter(|id| !layout.is_online(**id)).collect();
+    let left = format!("{} left", counted(layout.moving.len(), "partition"));
+    if offline.is_empty() { left } else { format!("{left}, waiting for broker {}", list(offline)) }
+}

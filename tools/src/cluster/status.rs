@@ -1,0 +1,175 @@
+//! `millrace cluster status`: the nodes, the health of the partitions, and the moves in progress.
+
+use std::collections::BTreeSet;
+
+use indicatif::HumanBytes;
+use millrace_net::client::admin::Quorum;
+
+use super::{
+    Query,
+    layout::{Layout, Sizes, counted, list, name},
+    moves::{ids, number, progress},
+};
+use crate::{failure::Outcome, json::Json, output::Output, table::Table};
+
+/// The reassignments that are printed one by one, unless as JSON.
+const MOVES_SHOWN: usize = 20;
+
+struct Status {
+    layout: Layout,
+    /// `None` while the quorum has no leader.
+    quorum: Option<Quorum>,
+    sizes: Sizes,
+}
+
+/// A broker, or a node that has only the controller role.
+struct Row {
+    id: i32,
+    address: Option<String>,
+    rack: Option<String>,
+    /// `None` if it is not a broker.
+    is_online: Option<bool>,
+    is_drained: bool,
+    is_decommissioned: bool,
+    role: Option<&'static str>,
+    leaders: usize,
+    replicas: usize,
+    bytes: Option<u64>,
+}
+
+pub fn run(query: &Query) -> Outcome {
+    let layout = Layout::read(&mut query.administration.connect()?)?;
+    // Without a quorum a dead broker stays listed, and the status is needed most.
+    let mut impatient = query.administration.connect_briefly()?;
+    let (quorum, sizes) = (impatient.describe_quorum().ok(), layout.sizes(&mut impatient));
+    let status = Status { layout, quorum, sizes: sizes.unwrap_or_default() };
+    if query.json { status.json().print() } else { status.print() }
+}
+
+impl Status {
+    fn rows(&self) -> Vec<Row> {
+        let members = self.quorum.iter().flat_map(|it| it.voters.iter().chain(&it.observers));
+        let all = self.layout.nodes.keys().copied().chain(members.map(|it| it.node_id));
+        let row = |id: i32| {
+            let (node, partitions) = (self.layout.nodes.get(&id), self.layout.partitions.values());
+            let sizes = self.sizes.iter().filter(|((_, broker), _)| *broker == id);
+            Row {
+                id,
+                address: node.map(|it| it.broker.address()),
+                rack: node.and_then(|it| it.broker.rack.clone()),
+                is_online: node.map(|it| it.is_online),
+                is_drained: node.is_some_and(|it| it.is_drained),
+                is_decommissioned: node.is_some_and(|it| it.is_decommissioned),
+                role: self.quorum.as_ref().map(|quorum| match id {
+                    _ if quorum.leader_id == id => "leader",
+                    _ if quorum.voters.iter().any(|it| it.node_id == id) => "voter",
+                    _ => "observer",
+                }),
+                leaders: partitions.clone().filter(|it| it.leader == id).count(),
+                replicas: partitions.filter(|it| it.replicas.contains(&id)).count(),
+                bytes: sizes.map(|(_, bytes)| *bytes).reduce(|sum, bytes| sum + bytes),
+            }
+        };
+        all.collect::<BTreeSet<_>>().into_iter().map(row).collect()
+    }
+
+    /// The under-replicated and the offline partitions. As in Kafka, new replicas do not count.
+    fn unhealthy(&self) -> (usize, usize) {
+        let partitions = &self.layout.partitions;
+        let adding = |id| self.layout.moving.get(id).map_or(0, |it| it.adding.len());
+        let short =
+            partitions.iter().filter(|(id, it)| it.isr.len() + adding(*id) < it.replicas.len());
+        (short.count(), partitions.values().filter(|it| it.leader < 0).count())
+    }
+
+    fn print(&self) -> Outcome {
+        let (mut output, layout, (short, offline)) =
+            (Output::new(), &self.layout, self.unhealthy());
+        let controller = self.quorum.as_ref().map(|it| format!("node {}", it.leader_id));
+        let controller = controller.unwrap_or_else(|| "none; most voters cannot be reached".into());
+        output.escaped_line(&format!("Cluster:     {}", layout.cluster_id))?;
+        output.line(&format!("Controller:  {controller}"))?;
+        output.line(&format!(
+            "Partitions:  {} in all, {short} under-replicated, {offline} offline, {} being reassigned",
+            layout.partitions.len(),
+            layout.moving.len()
+        ))?;
+        let columns = ["NODE", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "SIZE"];
+        let mut table = Table::new(&columns.map(|name| (name, 0)));
+        self.rows().into_iter().for_each(|row| table.row(row.cells()));
+        table.print(&mut output)?;
+        let mut moves =
+            Table::new(&["REASSIGNING", "ADDING", "REMOVING", "COPIED"].map(|it| (it, 0)));
+        for (id, moving) in layout.moving.iter().take(MOVES_SHOWN) {
+            let (done, needed) = progress(layout, &self.sizes, id);
+            let copied = format!("{} of {}", HumanBytes(done), HumanBytes(needed));
+            moves.row(vec![name(id), list(&moving.adding), list(&moving.removing), copied]);
+        }
+        if !moves.is_empty() {
+            moves.print(&mut output)?;
+        }
+        if let Some(more @ 1..) = layout.moving.len().checked_sub(MOVES_SHOWN) {
+            output.line(&format!("and {}", counted(more, "other partition")))?;
+        }
+        output.flush()
+    }
+
+    fn json(&self) -> Json {
+        let (layout, (short, offline)) = (&self.layout, self.unhealthy());
+        let moves = layout.moving.iter().map(|(id, moving)| {
+            let (done, needed) = progress(layout, &self.sizes, id);
+            Json::Object(vec![
+                ("topic", (&*id.0).into()),
+                ("partition", id.1.into()),
+                ("adding", ids(&moving.adding)),
+                ("removing", ids(&moving.removing)),
+                ("copied_bytes", number(done)),
+                ("total_bytes", number(needed)),
+            ])
+        });
+        Json::Object(vec![
+            ("cluster_id", layout.cluster_id.as_str().into()),
+            ("controller", self.quorum.as_ref().map(|it| it.leader_id).into()),
+            ("partitions", number(layout.partitions.len())),
+            ("under_replicated", number(short)),
+            ("offline", number(offline)),
+            ("nodes", self.rows().iter().map(Row::json).collect()),
+            ("reassignments", moves.collect()),
+        ])
+    }
+}
+
+impl Row {
+    fn cells(self) -> Vec<String> {
+        let states = [
+            self.is_online.map(|is_online| if is_online { "online" } else { "offline" }),
+            self.is_drained.then_some("drained"),
+            self.is_decommissioned.then_some("decommissioned"),
+        ];
+        vec![
+            self.id.to_string(),
+            self.address.unwrap_or_default(),
+            self.rack.unwrap_or_default(),
+            list(states.into_iter().flatten()),
+            self.role.unwrap_or_default().to_owned(),
+            self.leaders.to_string(),
+            self.replicas.to_string(),
+            self.bytes.map(|bytes| HumanBytes(bytes).to_string()).unwrap_or_default(),
+        ]
+    }
+
+    fn json(&self) -> Json {
+        Json::Object(vec![
+            ("id", self.id.into()),
+            ("address", self.address.as_deref().into()),
+            ("rack", self.rack.as_deref().into()),
+            ("online", self.is_online.into()),
+            ("drained", self.is_drained.into()),
+            ("decommissioned", self.is_decommissioned.into()),
+            ("quorum", self.role.into()),
+            ("leaders", number(self.leaders)),
+            ("replicas", number(self.replicas)),
+            ("bytes", self.bytes.map(number).into()),
+        ])
+    }
+}
