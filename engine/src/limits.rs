@@ -518,6 +518,18 @@ pub const POLLER_BUDGET_BYTES: usize = 128 * RECEIVE_BUFFER_BYTES;
 /// What a client without a ring reads at once, in bytes: many acknowledgements.
 pub const POLLER_READ_BYTES: usize = 4 << 10;
 
+/// Logs that a shard samples for the metrics between two turns of its other tasks.
+pub const LOGS_SAMPLED_AT_A_TIME: usize = 128;
+
+/// Log lines about one kind of event, such as rebalances, in each [`EVENT_LINES_PERIOD`].
+pub const EVENT_LINES_MAX: u32 = 50;
+
+/// The period of [`EVENT_LINES_MAX`].
+pub const EVENT_LINES_PERIOD: Duration = Duration::from_secs(10);
+
+/// Characters of a group ID or a setting's value that such a line shows.
+pub const EVENT_TEXT_CHARS: usize = 255;
+
 /// The former name of [`POLLER_BUDGET_BYTES`].
 #[deprecated(note = "renamed to `POLLER_BUDGET_BYTES`")]
 pub const SWITCHBOARD_BUDGET_BYTES: usize = POLLER_BUDGET_BYTES;

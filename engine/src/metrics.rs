@@ -1,10 +1,9 @@
-//! The page of metrics, in Prometheus's text format 0.0.4.
-//!
-//! Owns names and texts; knows no socket. It is made on the reader's thread from numbers that the
-//! shards leave, so a shard or a disk that hangs does not hold it up.
+//! The numbers that shards leave for the metrics, which any thread may read without waiting for a
+//! shard or a disk.
 
 use std::{path::Path, sync::Arc};
 
+pub use crate::io::meter::{Counter, Distribution, Histogram};
 use crate::{
     io::{
         self,
@@ -19,7 +18,6 @@ use crate::{
 /// One log directory as one shard sees it; may be read from any thread.
 #[derive(Clone, Debug)]
 pub struct DiskMetrics {
-    /// As the value of a label.
     dir: String,
     shard: ShardId,
     meter: Arc<Meter>,
@@ -29,37 +27,80 @@ pub struct DiskMetrics {
 impl DiskMetrics {
     /// Those of `dir`, which lies on a file system of this health.
     pub(crate) fn new(dir: &Path, shard: ShardId, meter: Arc<Meter>, health: DiskHealth) -> Self {
-        let dir = dir.to_string_lossy().replace('\\', r"\\").replace('"', "\\\"");
-        Self { dir: dir.replace('\n', r"\n"), shard, meter, health }
+        Self { dir: dir.to_string_lossy().into_owned(), shard, meter, health }
+    }
+
+    /// The path of the log directory.
+    #[must_use]
+    pub fn directory(&self) -> &str {
+        &self.dir
+    }
+
+    /// Whether an fsync has failed on its file system.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        self.health.is_failed()
+    }
+
+    /// The durations of this shard's fsyncs.
+    #[must_use]
+    pub fn flush_durations(&self) -> &Histogram {
+        self.meter.flush_durations()
+    }
+
+    /// The current value of one of [`DISK_METRICS`].
+    #[must_use]
+    pub fn value(&self, metric: &DiskMetric) -> f64 {
+        (metric.value)(&self.meter.read(io::monotonic_ns()))
+    }
+
+    fn label(&self) -> String {
+        let dir = self.dir.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+        format!("log_dir=\"{dir}\"")
     }
 }
 
-const DROPPED_LINES: &str = "millrace_logging_dropped_lines_total";
+/// A metric that exists for each log directory and shard.
+#[derive(Debug)]
+pub struct DiskMetric {
+    /// Its name. That of a counter ends in `_total`.
+    pub name: &'static str,
+    /// Its help text.
+    pub help: &'static str,
+    value: fn(&Reading) -> f64,
+}
 
-/// Name, type, help, and the value.
-type Family = (&'static str, &'static str, &'static str, fn(&Reading) -> f64);
-
-/// What there is for each log directory and shard.
-const BY_SHARD: [Family; 5] = [
-    ("flushes_total", "counter", "Completed fsyncs of appended records.", |it| it.flushes as f64),
-    ("flush_seconds_total", "counter", "Total duration of these fsyncs.", |it| {
-        it.in_flushes.as_secs_f64()
-    }),
-    ("flushes_over_budget_total", "counter", "Fsyncs that exceeded the flush budget.", |it| {
-        it.over_budget as f64
-    }),
-    ("flush_in_flight_seconds", "gauge", "Age of the fsync in progress, or 0.", |it| {
-        it.flush_age.as_secs_f64()
-    }),
-    (
-        "unanswered_seconds",
-        "gauge",
-        "Time without a completion while writes or fsyncs are pending.",
-        |it| it.unanswered.as_secs_f64(),
-    ),
+/// All such metrics.
+pub const DISK_METRICS: [DiskMetric; 5] = [
+    DiskMetric {
+        name: "millrace_disk_flushes_total",
+        help: "Completed fsyncs of appended records.",
+        value: |it| it.flushes as f64,
+    },
+    DiskMetric {
+        name: "millrace_disk_flush_seconds_total",
+        help: "Total duration of these fsyncs.",
+        value: |it| it.in_flushes.as_secs_f64(),
+    },
+    DiskMetric {
+        name: "millrace_disk_flushes_over_budget_total",
+        help: "Fsyncs that exceeded the flush budget.",
+        value: |it| it.over_budget as f64,
+    },
+    DiskMetric {
+        name: "millrace_disk_flush_in_flight_seconds",
+        help: "Age of the fsync in progress, or 0.",
+        value: |it| it.flush_age.as_secs_f64(),
+    },
+    DiskMetric {
+        name: "millrace_disk_unanswered_seconds",
+        help: "Time without a completion while writes or fsyncs are pending.",
+        value: |it| it.unanswered.as_secs_f64(),
+    },
 ];
 
-/// The page as of now, for the directories of all shards.
+/// The disk metrics alone, in Prometheus's text format 0.0.4.
+#[deprecated(note = "read `DiskMetrics`, or scrape `millrace.metrics.listener` for all metrics")]
 #[must_use]
 pub fn page(disks: &[DiskMetrics]) -> String {
     page_at(disks, io::monotonic_ns())
@@ -67,33 +108,30 @@ pub fn page(disks: &[DiskMetrics]) -> String {
 
 /// The same at `now_ns` of the monotonic clock.
 pub(crate) fn page_at(disks: &[DiskMetrics], now_ns: u64) -> String {
-    let head = |name: &str, kind: &str, help: &str| {
-        format!("# HELP millrace_disk_{name} {help}\n# TYPE millrace_disk_{name} {kind}\n")
+    let head = |name: &str, help: &str| {
+        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+        format!("# HELP {name} {help}\n# TYPE {name} {kind}\n")
     };
-    let mut page = format!(
-        "# HELP {DROPPED_LINES} Log lines that standard error did not accept.\n\
-         # TYPE {DROPPED_LINES} counter\n{DROPPED_LINES} {}\n",
-        notice::dropped_lines()
-    );
-    page += &head("flush_budget_seconds", "gauge", "Duration above which an fsync counts as slow.");
-    page += &format!("millrace_disk_flush_budget_seconds {}\n", FLUSH_BUDGET.as_secs_f64());
-    let readings: Vec<_> = disks.iter().map(|disk| disk.meter.read(now_ns)).collect();
-    for (name, kind, help, value) in BY_SHARD {
-        page += &head(name, kind, help);
-        for (DiskMetrics { dir, shard, .. }, reading) in disks.iter().zip(&readings) {
-            let labels = format!("log_dir=\"{dir}\",shard=\"{}\"", shard.0);
-            page += &format!("millrace_disk_{name}{{{labels}}} {}\n", value(reading));
+    let single =
+        |name: &str, help: &str, value: f64| format!("{}{name} {value}\n", head(name, help));
+    let help = "Log lines that standard error did not accept.";
+    let mut page =
+        single("millrace_logging_dropped_lines_total", help, notice::dropped_lines() as f64);
+    let help = "Duration above which an fsync counts as slow.";
+    page += &single("millrace_disk_flush_budget_seconds", help, FLUSH_BUDGET.as_secs_f64());
+    for DiskMetric { name, help, value } in DISK_METRICS {
+        page += &head(name, help);
+        for disk in disks {
+            let labels = format!("{},shard=\"{}\"", disk.label(), disk.shard.0);
+            page += &format!("{name}{{{labels}}} {}\n", value(&disk.meter.read(now_ns)));
         }
     }
-    page += &head(
-        "failed",
-        "gauge",
-        "1 if an fsync has failed and writes are refused until a restart.",
-    );
+    let help = "1 if an fsync has failed and writes are refused until a restart.";
+    page += &head("millrace_disk_failed", help);
     // All shards share the answer.
-    for DiskMetrics { dir, health, .. } in disks.iter().filter(|it| it.shard == ShardId(0)) {
-        let failed = u8::from(health.is_failed());
-        page += &format!("millrace_disk_failed{{log_dir=\"{dir}\"}} {failed}\n");
+    for disk in disks.iter().filter(|it| it.shard == ShardId(0)) {
+        let failed = u8::from(disk.has_failed());
+        page += &format!("millrace_disk_failed{{{}}} {failed}\n", disk.label());
     }
     page
 }
@@ -106,16 +144,16 @@ mod tests {
     #[test]
     fn dropped_log_lines_are_counted_on_the_page() {
         let line = |count| format!("\nmillrace_logging_dropped_lines_total {count}\n");
-        assert!(page(&[]).contains(&line(0)));
+        assert!(page_at(&[], 0).contains(&line(0)));
         notice::count_dropped_line();
-        assert!(page(&[]).contains(&line(1)));
+        assert!(page_at(&[], 0).contains(&line(1)));
     }
 
     #[test]
     fn no_name_of_a_directory_breaks_out_of_its_label() {
         let meter = Metering::new(Sim::new(0).env()).meter();
         let disk = DiskMetrics::new(Path::new("/a\"\\\nb"), ShardId(0), meter, DiskHealth::new());
-        let page = page(&[disk]);
+        let page = page_at(&[disk], 0);
         assert_eq!(page.lines().last(), Some(r#"millrace_disk_failed{log_dir="/a\"\\\nb"} 0"#));
     }
 }

@@ -9,11 +9,15 @@
 //!
 //! Like the level of Kafka's root logger, the level is per process and is not persisted.
 
+mod rate_limit;
+
 use std::{
     fmt,
     io::{self, Write},
     sync::atomic::{AtomicU8, AtomicU64, Ordering},
 };
+
+pub use self::rate_limit::RateLimit;
 
 /// The target of Millrace's records in the `log` crate.
 pub const TARGET: &str = "millrace";
@@ -121,12 +125,16 @@ pub fn write(level: Level, line: fmt::Arguments<'_>) {
     if HUSHED.get() {
         return;
     }
-    // The facade stays switched off until a logger is installed.
-    if log_facade::max_level() == log_facade::LevelFilter::Off {
+    if !has_logger() {
         write_to(&mut io::stderr().lock(), level, line);
     } else if level >= self::level() {
         log_facade::log!(target: TARGET, level.in_facade(), "{line}");
     }
+}
+
+/// The facade stays switched off until a logger is installed.
+fn has_logger() -> bool {
+    log_facade::max_level() != log_facade::LevelFilter::Off
 }
 
 #[cfg(test)]

@@ -13,6 +13,8 @@ pub mod conn;
 mod counting;
 pub mod handler;
 pub mod limits;
+mod monitor;
+pub mod recorder;
 pub mod session;
 pub mod sink;
 #[cfg(test)]

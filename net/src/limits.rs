@@ -257,7 +257,7 @@ pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Shortest time between two complaints about failed accepts.
 pub const ACCEPT_REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Connections to the page of metrics, each with a thread; the oldest gives way to one more.
+/// Connections to the metrics listener; the oldest gives way to one more.
 pub const METRICS_CLIENTS: usize = 16;
 
 /// Longest life of such a connection: as long as Prometheus waits by default.
@@ -268,6 +268,54 @@ pub const METRICS_REQUEST_BYTES: usize = 8 << 10;
 
 /// Most header fields of one.
 pub const METRICS_HEADERS: usize = 64;
+
+/// How often a shard reports to the metrics, and the console's charts get a point.
+pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Reports of one shard that wait for the metrics thread. After that the shard keeps its counts.
+pub const REPORTS_QUEUED_MAX: usize = 8;
+
+/// A shard samples its logs once per [`REPORT_INTERVAL`] for each so many logs that it has.
+pub const LOGS_SAMPLED_PER_INTERVAL: usize = 2_000;
+
+/// The traffic rates of a shard count as 0 after it has not reported for this long.
+pub const RATES_STALE_AFTER: Duration = Duration::from_secs(3);
+
+/// `/livez` fails after a shard has not reported for this long.
+pub const SHARD_STUCK_AFTER: Duration = Duration::from_secs(30);
+
+/// The latency quantiles under the JMX exporter's names cover between one and two of these.
+pub const QUANTILE_WINDOW: Duration = Duration::from_secs(30);
+
+/// Log lines about refused connections, per shard and `EVENT_LINES_PERIOD` of the engine.
+pub const REFUSAL_LINES_MAX: u32 = 3;
+
+/// Partitions that one log line about elections or ISR changes lists.
+pub const PARTITIONS_PER_LINE: usize = 8;
+
+/// The longest group ID that is a label, in bytes. Groups with longer ones count as `(other)`.
+pub const GROUP_LABEL_BYTES_MAX: usize = 255;
+
+/// The timeout of each call that measures consumer lag.
+pub const LAG_CALL_TIMEOUT_MS: u64 = 2_000;
+
+/// Records that one lag measurement fetches for their timestamps, beyond one per group and topic.
+pub const LAG_EXTRA_LOOKUPS: usize = 128;
+
+/// The pause after a lag measurement for each group and each fetched record, which bounds its CPU.
+pub const LAG_PAUSE_PER_CALL: Duration = Duration::from_millis(10);
+
+/// The same for each committed offset.
+pub const LAG_PAUSE_PER_OFFSET: Duration = Duration::from_micros(500);
+
+/// Lag of groups on other nodes is measured for this long after a console has asked for it.
+pub const CONSOLE_WATCH: Duration = Duration::from_secs(15);
+
+/// Points of the console's charts.
+pub const CONSOLE_POINTS: usize = 300;
+
+/// Rows of one page of a table in the console.
+pub const CONSOLE_ROWS: usize = 25;
 
 /// Partitions of every topic of a sink that is told no other number.
 pub const SINK_PARTITIONS: i32 = 12;

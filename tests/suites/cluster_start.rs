@@ -58,6 +58,11 @@ fn create_describe_and_kill(topics: impl Fn(&[&str]) -> String) {
         rest.split(' ').next().and_then(|it| it.parse().ok()).expect("a process ID")
     };
 
+    let console = format!("{LOOPBACK}:{}", port + 50);
+    let line = format!("The console is at http://{console}/\n");
+    eventually("it names the console", || printed().ends_with(&line).then_some(()));
+    std::net::TcpStream::connect(console).expect("the first node listens there");
+
     let server = format!("{LOOPBACK}:{}", port + 1);
     let call =
         |it: &[&str]| topics(&[it, &["--topic", "test", "--bootstrap-server", &server]].concat());

@@ -109,7 +109,8 @@ fn a_topic_made_on_a_full_disk_heals_when_there_is_room() {
     link.create_topic("starved", PARTITIONS).expect("made");
     assert_refused(&mut link, "starved", PARTITIONS);
     link.produce("before", 0, b"value").expect("it has its files");
-    let lines = lines_about(&broker, "starved");
+    let mut lines = lines_about(&broker, "starved");
+    lines.retain(|line| !line.contains("created topic starved"));
     assert!((1..=2).contains(&lines.len()), "one line of each shard: {lines:?}");
     assert!(lines[0].contains("No space left"), "{lines:?}");
     fs::remove_dir_all(fillers).expect("our own files");

@@ -51,15 +51,20 @@ fn log_of_a_run(options: Options) -> (String, String) {
     assert!(broker.stop(Signal::Terminate).0.success(), "{}", broker.log());
     let (log, version) = (broker.log(), env!("CARGO_PKG_VERSION"));
     let ready = format!("millrace {version} ready on {} (single), 1 shard, ", broker.address());
-    let order = [IGNORED.0, &ready, "preallocate", "stopped"].map(|text| position(&log, text));
+    let order =
+        [IGNORED.0, &ready, "preallocate is stored", "stopped"].map(|text| position(&log, text));
     assert!(order.is_sorted(), "{log}");
     (log, ready)
 }
 
 /// The level of the line with this text, if it is one that every run logs.
 fn expected_level(line: &str) -> Option<&'static str> {
-    let known =
-        [(IGNORED.0, "WARN"), (" ready on ", "INFO"), ("preallocate", "WARN"), ("stopped", "INFO")];
+    let known = [
+        (IGNORED.0, "WARN"),
+        (" ready on ", "INFO"),
+        ("preallocate is stored", "WARN"),
+        ("stopped", "INFO"),
+    ];
     known.into_iter().find(|(text, _)| line.contains(text)).map(|(_, level)| level)
 }
 
@@ -96,7 +101,7 @@ fn the_level_of_the_root_logger_filters_lines_at_run_time() {
     create_topic_with_ignored_setting(&mut Connection::open(broker.address()).expect("it answers"));
     assert!(broker.stop(Signal::Terminate).0.success(), "{}", broker.log());
     let log = broker.log();
-    assert!(log.contains("preallocate") && !log.contains("stopped"), "{log}");
+    assert!(log.contains("preallocate is stored") && !log.contains("stopped"), "{log}");
 }
 
 #[test]
@@ -177,7 +182,7 @@ fn queued_lines_arrive_when_standard_error_is_read_again() {
     assert!(process.wait().expect("our own child").success());
     let log = text.trim_start();
     // The broker answers clients shortly before it says that it is ready.
-    for middle in [" ready on ", "preallocate"] {
+    for middle in [" ready on ", "preallocate is stored"] {
         assert!(
             [IGNORED.0, middle, "stopped"].map(|text| position(log, text)).is_sorted(),
             "{log}"

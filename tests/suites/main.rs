@@ -32,6 +32,7 @@ mod large_batches;
 mod log_tools;
 mod logging;
 mod memory_and_idle;
+mod monitoring;
 mod native_client;
 mod native_groups;
 mod record_validation;

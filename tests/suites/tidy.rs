@@ -38,8 +38,11 @@ fn every_suite_is_listed_with_what_it_shows() {
     let tree = repository();
     let list = tree.iter().find(|(path, _)| path == "tests/README.md").map(|(_, text)| text);
     let list = list.expect("a list of suites");
-    let suite =
-        |path: &str| path.strip_prefix("tests/suites/")?.strip_suffix(".rs").map(str::to_owned);
+    let suite = |path: &str| {
+        // A suite is a file or a folder.
+        let module = path.strip_prefix("tests/suites/")?.strip_suffix(".rs")?;
+        module.split('/').next().map(str::to_owned)
+    };
     let suites = tree.iter().filter_map(|(path, _)| suite(path));
     let missing: Vec<_> = suites
         .filter(|suite| suite != "main" && !list.contains(&format!("| `{suite}` |")))

@@ -24,13 +24,17 @@ const POLL: Duration = Duration::from_millis(20);
 /// How far a node's controller port is above its client port.
 const CONTROLLER_PORT_OFFSET: u16 = 100;
 
+/// How far a node's metrics port is above its client port.
+const METRICS_PORT_OFFSET: u16 = 50;
+
 /// Start a cluster on this machine, and stop it with Ctrl-C
 #[derive(Debug, Args)]
 pub struct DevCluster {
     /// Number of nodes, each a broker and a controller
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(2..=9))]
     nodes: u16,
-    /// Client port of the first node; the others follow, and the controller ports are 100 higher
+    /// Client port of the first node; the others follow. Metrics ports are 50 higher, and
+    /// controller ports 100
     #[arg(long, default_value_t = 9092, value_parser = clap::value_parser!(u16).range(1..=65_400))]
     port: u16,
     /// Directory for the nodes' settings, logs and data; a later run continues with it
@@ -89,6 +93,7 @@ impl DevCluster {
             "controller.listener.names=CONTROLLER".to_owned(),
             format!("listeners=PLAINTEXT://{clients},CONTROLLER://{peers}"),
             format!("log.dirs={}", data.display()),
+            format!("millrace.metrics.listener={}", self.address(id, METRICS_PORT_OFFSET)),
             format!("default.replication.factor={replicas}"),
             format!("min.insync.replicas={}", replicas - 1),
             "leader.imbalance.check.interval.seconds=10".to_owned(),
@@ -103,6 +108,13 @@ impl DevCluster {
             lines.retain(|line| name(line) != "millrace.cpu.list");
         }
         lines.iter().chain(&self.set).map(|line| line.replace('\\', "\\\\") + "\n").collect()
+    }
+
+    /// The first node's console, unless `--set` has moved it or turned it off.
+    fn console_address(&self) -> Option<String> {
+        let names = ["millrace.metrics.listener", "millrace.console.enable"];
+        let is_changed = |given: &String| names.iter().any(|name| given.trim().starts_with(name));
+        (!self.set.iter().any(is_changed)).then(|| self.address(1, METRICS_PORT_OFFSET))
     }
 
     fn start(&self, id: u16) -> Outcome<Node> {
@@ -145,6 +157,9 @@ impl DevCluster {
             "The cluster is ready on {}. Stop it with Ctrl-C.",
             addresses.join(",")
         ))?;
+        if let Some(address) = self.console_address() {
+            out.line(&format!("The console is at http://{address}/"))?;
+        }
         out.flush()?;
         while !stop.load(Ordering::Acquire) && nodes.iter().any(|node| node.process.is_some()) {
             for node in nodes.iter_mut() {

@@ -67,7 +67,16 @@ impl SharedStatus {
     }
 
     pub(super) fn set(&self, quorum: QuorumStatus, is_election_imminent: bool) {
-        *self.0.0.lock().unwrap_or_else(PoisonError::into_inner) = quorum;
+        let (leader, term) = (quorum.leader, quorum.term);
+        let before = std::mem::replace(
+            &mut *self.0.0.lock().unwrap_or_else(PoisonError::into_inner),
+            quorum,
+        );
         self.0.1.store(is_election_imminent, Ordering::Release);
+        if let Some(NodeId(node)) =
+            leader.filter(|_| (before.leader, before.term) != (leader, term))
+        {
+            crate::notice!(info: "millrace: node {node} is the controller in epoch {term}");
+        }
     }
 }

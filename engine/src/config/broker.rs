@@ -101,6 +101,8 @@ pub struct BrokerConfig {
     pub journal: Option<JournalConfig>,
     /// `millrace.logging.format`: whether log lines are JSON.
     pub logging_json: bool,
+    /// What the metrics listener serves.
+    pub metrics: super::MetricsConfig,
     /// `millrace.metrics.listener`: host, empty for every address, and port; `None` is no page.
     pub metrics_listener: Option<(String, u16)>,
     /// `millrace.scrub.bytes.per.second`, of all shards together; 0 is never.
@@ -174,8 +176,7 @@ impl BrokerConfig {
     fn of(given: Arc<Startup>, dynamic: DynamicSettings) -> Result<Self, ConfigError> {
         let mut settings = given.settings.clone();
         dynamic::put_over(&mut settings, &dynamic)?;
-        let texts: BTreeMap<_, _> =
-            settings.iter().map(|(name, given)| (*name, given.value.to_string())).collect();
+        let texts = texts_of(&settings);
         let topic_defaults = topic_defaults(&settings, &texts)?;
         let reader = Reader(&settings);
         let dedupe_bytes = reader.integer("log.cleaner.dedupe.buffer.size");
@@ -217,6 +218,7 @@ impl BrokerConfig {
             executor_glommio: reader.text("millrace.executor").as_deref() == Some("glommio"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
             journal: journal(&reader),
+            metrics: super::metrics::read(&reader),
             metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
             scrub_interval_ms: reader.number("millrace.scrub.interval.ms"),
@@ -338,7 +340,7 @@ impl Reader<'_> {
         }
     }
 
-    fn boolean(&self, name: &str) -> bool {
+    pub(super) fn boolean(&self, name: &str) -> bool {
         self.value(name) == Some(Value::Boolean(true))
     }
 
@@ -412,6 +414,10 @@ fn topic_defaults(
         let origin = settings.get(error.name()).map_or(Origin::Default, |it| it.origin.clone());
         ConfigError::new(error.name(), format!("{origin}: {error}"))
     })
+}
+
+fn texts_of(settings: &Settings) -> BTreeMap<&'static str, String> {
+    settings.iter().map(|(name, given)| (*name, given.value.to_string())).collect()
 }
 
 fn metrics_listener(reader: &Reader<'_>) -> Result<Option<(String, u16)>, ConfigError> {

@@ -230,6 +230,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.config.strict", Rule::Boolean, Some("false"),
         "Whether a setting that is unknown or has no effect stops the startup. By default it \
          causes a warning."),
+    row("millrace.console.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
+        "Whether `millrace.metrics.listener` serves the read-only web console. With `auto` it \
+         does if it is bound to a loopback address, and only to requests for `localhost` or an IP \
+         address. With `true`, anyone who can reach the listener can open the console."),
     row("millrace.cpu.list", Rule::Text, None,
         "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. \
          By default the broker uses every CPU that the process may use."),
@@ -261,9 +265,24 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.logging.format", Rule::OneOf(&["text", "json"]), Some("text"),
         "The format of the log on standard error. `text` writes a timestamp, a level and the \
          message. `json` writes one object per line, with `timestamp`, `level` and `message`."),
+    row("millrace.metrics.jmx.names", Rule::Boolean, Some("false"),
+        "Whether `/metrics` also has the names that the Prometheus JMX exporter gives Kafka's \
+         metrics, for existing dashboards and alerts."),
+    row("millrace.metrics.lag.interval.ms", Rule::Integer(Int, 0, INT_MAX), Some("5000"),
+        "The shortest time between two measurements of consumer lag for the metrics and the \
+         console. 0 turns them off."),
     row("millrace.metrics.listener", Rule::Text, None,
-        "The `HOST:PORT` that serves Prometheus metrics at `/metrics`, over HTTP without \
-         authentication. An empty host binds all interfaces. By default no metrics are served."),
+        "The `HOST:PORT` that serves Prometheus metrics at `/metrics`, the health checks `/livez` \
+         and `/readyz`, and the web console, over HTTP without authentication. An empty host \
+         binds all interfaces. By default none of them is served."),
+    row("millrace.metrics.max.groups", Rule::Integer(Int, 0, 100_000), Some("1000"),
+        "The most pairs of a group and a topic that have their own lag series on this node. Those \
+         with the least lag are added up as `(other)`."),
+    row("millrace.metrics.max.partitions", Rule::Integer(Int, 0, 100_000), Some("1000"),
+        "The most partitions that have their own series with `millrace.metrics.jmx.names`. The \
+         rest are added up as `(other)`."),
+    row("millrace.metrics.max.topics", Rule::Integer(Int, 0, 100_000), Some("1000"),
+        "The most topics that have their own series. The rest are added up as `(other)`."),
     row("millrace.peer.listener", Rule::Text, None,
         "The `HOST:PORT` on which other nodes reach this one. By default it is the controller \
          listener, or a free port on a node without one."),

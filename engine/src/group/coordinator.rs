@@ -45,6 +45,19 @@ pub struct Actions {
     pub withdrawn: Vec<(Ticket, Refusal)>,
     /// To be done where it keeps nobody waiting; the coordinator wants to know what came of it.
     pub work: Vec<Work>,
+    /// To be counted and logged.
+    pub rebalances: Vec<Rebalance>,
+}
+
+/// A group has a new generation or, with the consumer protocol, a new target assignment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rebalance {
+    /// The group's ID.
+    pub group: String,
+    /// The generation or the assignment epoch.
+    pub generation: i32,
+    /// The number of members.
+    pub members: usize,
 }
 
 /// The coordinator of the groups that fall on one partition.
@@ -190,8 +203,13 @@ impl Coordinator {
         let entry = self.groups.get_mut(id)?;
         let (settings, memory, view) = (&self.settings, &self.memory, &self.view);
         let mut context = Context { settings, memory, now, view, out };
+        let (before, _) = entry.generation_and_size();
         let result = work(entry, &mut context);
         entry.advance(&mut context);
+        let (generation, members) = entry.generation_and_size();
+        if generation > before {
+            out.rebalances.push(Rebalance { group: id.to_owned(), generation, members });
+        }
         self.settle(id);
         Some(result)
     }

@@ -113,6 +113,14 @@ impl Entry {
         self.is_empty() && self.offsets.is_empty()
     }
 
+    /// Its generation or assignment epoch, and the number of its members.
+    pub(super) fn generation_and_size(&self) -> (i32, usize) {
+        match &self.group {
+            Group::Classic(classic) => classic.generation_and_size(),
+            Group::Consumer(consumer) => consumer.generation_and_size(),
+        }
+    }
+
     pub(super) fn state(&self) -> State {
         match &self.group {
             Group::Classic(classic) => classic.state(),

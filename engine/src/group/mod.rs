@@ -25,7 +25,7 @@ mod topics;
 
 pub use self::{
     consumer::{Done, Work, check_expression},
-    coordinator::{Actions, Coordinator, Now, Ticket},
+    coordinator::{Actions, Coordinator, Now, Rebalance, Ticket},
     memory::Memory,
     state::State,
     topics::{GroupTimes, KnownTopic, Topics},

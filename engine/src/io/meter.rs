@@ -4,6 +4,8 @@
 //! may see one number of a flush before another. Ages are kept as the instants at which they began,
 //! so they grow while the shard hears nothing.
 
+mod histogram;
+
 use std::{
     cell::{Cell, RefCell},
     fmt,
@@ -14,6 +16,7 @@ use std::{
     time::Duration,
 };
 
+pub use self::histogram::{Counter, Distribution, Histogram};
 use super::Clock;
 use crate::limits::FLUSH_BUDGET;
 
@@ -29,6 +32,7 @@ pub(crate) struct Meter {
     over_budget: AtomicU64,
     flush_began_ns: AtomicU64,
     unanswered_since_ns: AtomicU64,
+    flush_durations: Histogram,
 }
 
 /// A [`Meter`] at one instant.
@@ -47,6 +51,11 @@ pub(crate) struct Reading {
 }
 
 impl Meter {
+    /// The durations of the flushes that have ended.
+    pub(crate) fn flush_durations(&self) -> &Histogram {
+        &self.flush_durations
+    }
+
     /// What it says at `now_ns` of the monotonic clock.
     pub(crate) fn read(&self, now_ns: u64) -> Reading {
         let age = |at: &AtomicU64| Duration::from_nanos(now_ns.saturating_sub(at.load(Relaxed)));
@@ -88,6 +97,7 @@ impl Metering {
             over_budget: AtomicU64::new(0),
             flush_began_ns: AtomicU64::new(NEVER),
             unanswered_since_ns: AtomicU64::new(NEVER),
+            flush_durations: Histogram::default(),
         });
         let monotonic_ns = Box::new(move || clock.monotonic_ns());
         Self {
@@ -123,6 +133,7 @@ impl Metering {
         let add = |sum: &AtomicU64, more| sum.store(sum.load(Relaxed) + more, Relaxed);
         add(&meter.flushes, 1);
         add(&meter.flushes_ns, took_ns);
+        meter.flush_durations.record(took_ns);
         add(&meter.over_budget, u64::from(Duration::from_nanos(took_ns) > FLUSH_BUDGET));
         meter.flush_began_ns.store(in_flight.first().copied().unwrap_or(NEVER), Relaxed);
         self.longest_ns.update(|longest_ns| longest_ns.max(took_ns));

@@ -38,7 +38,10 @@ use std::{
 };
 
 pub use self::{
-    api::{calls, query, reads},
+    api::{
+        calls, query, reads,
+        statistics::{Activity, LogSample},
+    },
     lifecycle::{offline::OfflinePartitions, recovered::Recovered},
     messaging::{frame, message},
     partition::Produced,
@@ -206,6 +209,7 @@ struct Inner<E: Env> {
     drained: RefCell<Vec<bool>>,
     all_drained: Signal,
     hops: Cell<u64>,
+    activity: Cell<Activity>,
     recovered: Cell<Recovered>,
 }
 

@@ -1,47 +1,74 @@
-//! The page of metrics over HTTP, on threads of its own: no shard knows of it.
+//! The HTTP server of the metrics listener: hyper on one thread of its own, off the shards.
 //!
-//! One request for each connection. Knows nothing of what the page says. Invariant: clients hold a
-//! bounded number of threads and bytes for a bounded time, and the oldest gives way to a new one,
-//! so that those who say nothing keep no scraper out.
+//! It serves GET and HEAD, one request per connection, and does not know what the pages mean.
+//! Invariant: clients hold a bounded number of connections and bytes for a bounded time, and the
+//! oldest gives way to a new one, so silent clients keep no scraper out.
+
+mod message;
 
 use std::{
     collections::VecDeque,
-    io::{self, Read, Write},
-    net::{Shutdown, SocketAddr, TcpListener, TcpStream},
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicBool, Ordering},
-    },
+    convert::Infallible,
+    future, io,
+    net::{SocketAddr, TcpListener},
+    sync::Arc,
     thread::{self, JoinHandle},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
+use hyper::{server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use tokio::{runtime, sync::oneshot, time};
+
+pub(crate) use self::message::{Request, Response, Status};
 use crate::limits::{
     ACCEPT_PAUSE, METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_REQUEST_BYTES,
+    REPORT_INTERVAL,
 };
 
-/// Makes the page, anew for each request.
-pub(crate) type Page = Arc<dyn Fn() -> String + Send + Sync>;
+/// The pages of a server. Both methods run on its only thread, so they must not wait.
+pub(crate) trait Site: Send + Sync {
+    /// The response to a GET request.
+    fn respond(&self, request: &Request<'_>) -> Response;
+
+    /// Called every [`REPORT_INTERVAL`].
+    fn tick(&self) {}
+}
 
 /// Serves until it is dropped.
 pub(crate) struct Server {
     address: SocketAddr,
-    stopping: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    /// Dropping the sender ends the thread.
+    running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 impl Server {
-    /// Serves `page` at `/metrics` to who comes to `listener`; fails where no thread can be made.
-    pub(crate) fn start(listener: TcpListener, page: Page) -> io::Result<Self> {
-        Self::with_timeout(listener, page, METRICS_DEADLINE)
+    /// Serves `site` on `listener`. Fails if threads or descriptors are short.
+    pub(crate) fn start(listener: TcpListener, site: Arc<dyn Site>) -> io::Result<Self> {
+        Self::with_timeout(listener, site, METRICS_DEADLINE)
     }
 
     /// As [`Server::start`], where each client has `timeout` for its request and response.
-    fn with_timeout(listener: TcpListener, page: Page, timeout: Duration) -> io::Result<Self> {
-        let (address, stopping) = (listener.local_addr()?, Arc::<AtomicBool>::default());
-        let stop = stopping.clone();
-        let thread = named_thread().spawn(move || accept(&listener, &page, timeout, &stop))?;
-        Ok(Self { address, stopping, thread: Some(thread) })
+    fn with_timeout(
+        listener: TcpListener,
+        site: Arc<dyn Site>,
+        timeout: Duration,
+    ) -> io::Result<Self> {
+        let address = listener.local_addr()?;
+        listener.set_nonblocking(true)?;
+        let runtime = runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
+        let listener = {
+            let _context = runtime.enter();
+            tokio::net::TcpListener::from_std(listener)?
+        };
+        runtime.spawn(tick(site.clone()));
+        runtime.spawn(accept(listener, site, timeout));
+        let (stop, stopped) = oneshot::channel();
+        let run = move || {
+            let _sender_is_dropped = runtime.block_on(stopped);
+        };
+        let thread = thread::Builder::new().name("metrics".to_owned()).spawn(run)?;
+        Ok(Self { address, running: Some((stop, thread)) })
     }
 
     /// Where it listens.
@@ -52,105 +79,51 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.stopping.store(true, Ordering::SeqCst);
-        // Only a connection ends the wait for one. Without, the thread ends with the process.
-        let woken = TcpStream::connect_timeout(&self.address, METRICS_DEADLINE);
-        if let Some(thread) = self.thread.take().filter(|_| woken.is_ok()) {
+        if let Some((stop, thread)) = self.running.take() {
+            drop(stop);
             let _has_ended = thread.join();
         }
     }
 }
 
-/// A connection that is being served; it closes when its thread ends.
-struct Client {
-    stream: Weak<TcpStream>,
-    thread: JoinHandle<()>,
-}
-
-impl Client {
-    fn start(stream: TcpStream, page: Page, timeout: Duration) -> io::Result<Self> {
-        let served = Arc::new(stream);
-        let stream = Arc::downgrade(&served);
-        let thread = named_thread().spawn(move || {
-            let _its_own_loss = serve(&served, &page, timeout);
-        })?;
-        Ok(Self { stream, thread })
-    }
-
-    fn end(self) {
-        if let Some(stream) = self.stream.upgrade() {
-            let _may_be_closed = stream.shutdown(Shutdown::Both);
-        }
-        let _has_ended = self.thread.join();
+async fn tick(site: Arc<dyn Site>) {
+    let mut interval = time::interval(REPORT_INTERVAL);
+    interval.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
+    loop {
+        interval.tick().await;
+        site.tick();
     }
 }
 
-fn named_thread() -> thread::Builder {
-    thread::Builder::new().name("metrics".to_owned())
-}
-
-fn accept(listener: &TcpListener, page: &Page, timeout: Duration, stopping: &AtomicBool) {
-    let mut clients = VecDeque::<Client>::new();
-    for stream in listener.incoming().take_while(|_| !stopping.load(Ordering::SeqCst)) {
-        clients.retain(|client| !client.thread.is_finished());
+async fn accept(listener: tokio::net::TcpListener, site: Arc<dyn Site>, timeout: Duration) {
+    let mut clients = VecDeque::<tokio::task::JoinHandle<_>>::new();
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            // Descriptors or memory are short.
+            time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        clients.retain(|client| !client.is_finished());
         let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
-        clients.drain(..surplus).for_each(Client::end);
-        match stream.and_then(|stream| Client::start(stream, page.clone(), timeout)) {
-            Ok(client) => clients.push_back(client),
-            // Descriptors or threads are short.
-            Err(_) => thread::sleep(ACCEPT_PAUSE),
-        }
+        clients.drain(..surplus).for_each(|oldest| oldest.abort());
+        clients.push_back(tokio::spawn(time::timeout(timeout, serve(stream, site.clone()))));
+        // In a burst of connections, each gets its turn before later ones can replace it.
+        tokio::task::yield_now().await;
     }
-    clients.into_iter().for_each(Client::end);
 }
 
-/// Reads one request and answers it, all within `patience`, however the bytes trickle.
-fn serve(mut stream: &TcpStream, page: &Page, patience: Duration) -> io::Result<()> {
-    let deadline = Instant::now() + patience;
-    // A timeout of zero is refused, which ends the connection.
-    let left = || Some(deadline.saturating_duration_since(Instant::now()));
-    let (mut request, mut length) = ([0; METRICS_REQUEST_BYTES], 0);
-    let answer = loop {
-        stream.set_read_timeout(left())?;
-        match stream.read(&mut request[length..])? {
-            0 => return Ok(()),
-            more => length += more,
-        }
-        if let Some(answer) = answer(&request[..length], page) {
-            break answer;
-        }
-    };
-    let mut rest = answer.as_bytes();
-    while !rest.is_empty() {
-        stream.set_write_timeout(left())?;
-        rest = &rest[stream.write(rest)?..];
-    }
-    Ok(())
-}
-
-/// The answer to a request that begins with `bytes`; `None` while more of it is to come.
-fn answer(bytes: &[u8], page: &Page) -> Option<String> {
-    let mut headers = [httparse::EMPTY_HEADER; METRICS_HEADERS];
-    let mut request = httparse::Request::new(&mut headers);
-    let parsed = request.parse(bytes);
-    let path = request.path.and_then(|target| target.split('?').next());
-    let status = match parsed {
-        Ok(httparse::Status::Partial) if bytes.len() < METRICS_REQUEST_BYTES => return None,
-        Ok(httparse::Status::Partial) | Err(httparse::Error::TooManyHeaders) => {
-            "431 Request Header Fields Too Large"
-        }
-        Err(_) => "400 Bad Request",
-        Ok(_) if path != Some("/metrics") => "404 Not Found",
-        Ok(_) if !matches!(request.method, Some("GET" | "HEAD")) => "405 Method Not Allowed",
-        Ok(_) => "200 OK",
-    };
-    let body = if status == "200 OK" { page() } else { "Try GET /metrics.\n".to_owned() };
-    let length = body.len();
-    let body = if request.method == Some("HEAD") { "" } else { &body };
-    Some(format!(
-        "HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n\
-         Content-Length: {length}\r\nAllow: GET, HEAD\r\nConnection: close\r\n\r\n{body}"
-    ))
+async fn serve(stream: tokio::net::TcpStream, site: Arc<dyn Site>) {
+    let service = service_fn(move |request| {
+        future::ready(Ok::<_, Infallible>(message::exchange(&*site, &request)))
+    });
+    let connection = http1::Builder::new()
+        .keep_alive(false)
+        .half_close(true)
+        .title_case_headers(true)
+        .max_buf_size(METRICS_REQUEST_BYTES)
+        .max_headers(METRICS_HEADERS)
+        .serve_connection(TokioIo::new(stream), service);
+    let _concerns_only_this_client = connection.await;
 }
 
 #[cfg(test)]

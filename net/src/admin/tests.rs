@@ -1,16 +1,46 @@
 //! What is answered to what, and what slow and hostile clients get.
 
+use std::{
+    io::{Read, Write},
+    net::TcpStream,
+    time::Instant,
+};
+
 use super::*;
 use crate::speed;
 
 const GET: &str = "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n";
+const NEVER: Duration = Duration::from_secs(3_600);
+const MORE_THAN_SOCKETS_HOLD: usize = 32 << 20;
 
-fn page() -> Page {
-    Arc::new(|| "up 1\n".to_owned())
+struct Pages;
+
+impl Site for Pages {
+    fn respond(&self, request: &Request<'_>) -> Response {
+        match request.path() {
+            "/metrics" => Response::ok("text/plain", "up 1\n"),
+            "/echo" => Response::ok("text/plain", request.parameter("text")),
+            "/large" => Response::ok("text/plain", "a".repeat(MORE_THAN_SOCKETS_HOLD)),
+            _ => Response::line(Status::NOT_FOUND, "no"),
+        }
+    }
 }
 
-fn listen() -> TcpListener {
-    TcpListener::bind("127.0.0.1:0").expect("a port")
+fn start(timeout: Duration) -> Server {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    Server::with_timeout(listener, Arc::new(Pages), timeout).expect("started")
+}
+
+fn send(server: &Server, request: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(server.address()).expect("it listens");
+    stream.write_all(request.as_bytes()).expect("sent");
+    stream
+}
+
+fn ask(server: &Server, request: &str) -> String {
+    let mut answer = String::new();
+    send(server, request).read_to_string(&mut answer).expect("answered");
+    answer
 }
 
 fn is_closed_within(mut stream: &TcpStream, time: Duration) -> bool {
@@ -18,8 +48,18 @@ fn is_closed_within(mut stream: &TcpStream, time: Duration) -> bool {
     stream.read(&mut [0]).is_ok_and(|bytes| bytes == 0)
 }
 
+/// Writes a byte at a time until the server has closed the connection.
+fn trickle_until_closed(mut stream: &TcpStream) {
+    let began = Instant::now();
+    while stream.write_all(b"a").is_ok() {
+        assert!(began.elapsed() < speed::TIMEOUT, "the connection stays open");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
 #[test]
 fn each_request_has_its_status() {
+    let server = start(NEVER);
     let long = format!("GET /{}", "a".repeat(METRICS_REQUEST_BYTES - 5));
     let many = format!("GET /metrics HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(METRICS_HEADERS + 1));
     for (request, status, has_page) in [
@@ -32,23 +72,23 @@ fn each_request_has_its_status() {
         (&long, "431", false),
         (&many, "431", false),
     ] {
-        let answer = answer(request.as_bytes(), &page()).expect("enough to be answered");
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{request}: {answer}");
+        let answer = ask(&server, request);
+        assert_eq!(answer.split(' ').nth(1), Some(status), "{request}: {answer}");
         assert_eq!(answer.ends_with("\r\n\r\nup 1\n"), has_page, "{request}");
     }
-    assert!((0..GET.len()).all(|end| answer(&GET.as_bytes()[..end], &page()).is_none()));
+}
+
+#[test]
+fn parameters_are_percent_decoded_and_bad_escapes_stay() {
+    let answer = ask(&start(NEVER), "GET /echo?a=b&text=%3C%c3%a9%26%zz%ff% HTTP/1.1\r\n\r\n");
+    assert!(answer.ends_with("\r\n\r\n<é&%zz\u{fffd}%"), "{answer}");
 }
 
 #[test]
 fn silent_clients_give_way_to_a_scraper_and_hold_up_no_stop() {
-    // No connection closes because its time is up.
-    let server =
-        Server::with_timeout(listen(), page(), Duration::from_secs(3_600)).expect("started");
-    let connect = || TcpStream::connect(server.address()).expect("it listens");
-    let silent: Vec<_> = (0..METRICS_CLIENTS).map(|_| connect()).collect();
-    let (mut scraper, mut answer) = (connect(), String::new());
-    scraper.write_all(GET.as_bytes()).expect("sent");
-    scraper.read_to_string(&mut answer).expect("answered");
+    let server = start(NEVER);
+    let silent: Vec<_> = (0..METRICS_CLIENTS).map(|_| send(&server, "")).collect();
+    let answer = ask(&server, GET);
     assert!(answer.contains("Content-Length: 5\r\n") && answer.ends_with("up 1\n"), "{answer}");
     assert!(
         is_closed_within(&silent[0], speed::limit(METRICS_DEADLINE / 5)),
@@ -61,25 +101,16 @@ fn silent_clients_give_way_to_a_scraper_and_hold_up_no_stop() {
 
 #[test]
 fn a_request_that_trickles_is_given_up() {
-    let listener = listen();
-    let mut client = TcpStream::connect(listener.local_addr().expect("bound")).expect("it listens");
-    let (stream, _) = listener.accept().expect("it has come");
-    let server = thread::spawn(move || serve(&stream, &page(), Duration::from_millis(100)));
+    let server = start(Duration::from_millis(100));
     // The path of this request never ends.
-    for byte in "GET /".bytes().chain(std::iter::repeat(b'a')).take_while(|_| !server.is_finished())
-    {
-        let _closed_at_some_time = client.write_all(&[byte]);
-        thread::sleep(Duration::from_millis(20));
-    }
-    server.join().expect("no panic").expect_err("each byte was in time, and the whole was not");
+    trickle_until_closed(&send(&server, "GET /"));
 }
 
 #[test]
 fn a_client_that_does_not_read_is_given_up() {
-    let listener = listen();
-    let mut client = TcpStream::connect(listener.local_addr().expect("bound")).expect("it listens");
-    client.write_all(GET.as_bytes()).expect("sent");
-    let (stream, _) = listener.accept().expect("it has come");
-    let more_than_sockets_hold: Page = Arc::new(|| "a".repeat(32 << 20));
-    serve(&stream, &more_than_sockets_hold, Duration::from_millis(300)).expect_err("not taken");
+    let server = start(Duration::from_millis(300));
+    let (mut client, mut answer) = (send(&server, "GET /large HTTP/1.1\r\n\r\n"), Vec::new());
+    trickle_until_closed(&client);
+    let _may_be_reset = client.read_to_end(&mut answer);
+    assert!(answer.len() < MORE_THAN_SOCKETS_HOLD, "the response was cut off");
 }

@@ -18,7 +18,10 @@ use millrace_engine::{
     types::ShardId,
 };
 
-use crate::limits;
+use crate::{
+    limits,
+    recorder::{Recorder, Refusal},
+};
 
 /// Picks the shards of a node in rotation. The listeners of the node share it.
 #[derive(Clone)]
@@ -46,14 +49,17 @@ pub(super) async fn run<E: Env>(
     listener: Listener,
     index: usize,
     round_robin: RoundRobin,
+    recorder: Rc<Recorder>,
 ) {
     let mut told_ns = None;
     let throttled = Rc::<Cell<usize>>::default();
     while let Some(accepted) = race(listener.accept(), shard.stopped()).await {
         match accepted {
             Ok(accepted) => {
-                let wait_ms = shard.connect(accepted.peer().ip());
+                let address = accepted.peer().ip();
+                let wait_ms = shard.connect(address);
                 if wait_ms > 0 {
+                    recorder.refused(Refusal::RateQuota, address, shard.env().monotonic_ns());
                     close_after_delay(&shard, accepted, wait_ms, &throttled);
                     continue;
                 }

@@ -33,7 +33,7 @@ use millrace_engine::{
     types::ShardId,
 };
 
-use crate::limits::ACCEPT_PAUSE;
+use crate::{limits::ACCEPT_PAUSE, monitor::MetadataWatch};
 
 /// The only thread of the control plane's runtime.
 const THREAD: ShardId = ShardId(0);
@@ -130,10 +130,10 @@ fn failure_of(report: Option<Report>) -> Error {
 
 impl Control {
     /// Starts the thread, and waits until the node has joined. Returns the metadata of that moment.
-    pub(super) fn start(setup: Setup) -> Result<(Self, Arc<Image>)> {
+    pub(super) fn start(setup: Setup, watch: Arc<MetadataWatch>) -> Result<(Self, Arc<Image>)> {
         let incarnation = setup.options.incarnation;
         let (sender, reports) = mpsc::sync_channel(3);
-        let handed = Mutex::new(Some((setup, sender)));
+        let handed = Mutex::new(Some((setup, watch, sender)));
         let buffer_budget_bytes = SCALED_BUDGET_MIN_BYTES;
         let options = RuntimeOptions {
             shards: 1,
@@ -144,8 +144,8 @@ impl Control {
         };
         let thread = run_shards(&options, move |context| {
             let taken = handed.lock().unwrap_or_else(PoisonError::into_inner).take();
-            let (setup, sender) = taken.expect("there is one control thread");
-            Box::pin(run(context, setup, sender))
+            let (setup, watch, sender) = taken.expect("there is one control thread");
+            Box::pin(run(context, setup, watch, sender))
         })?;
         match reports.recv().ok() {
             Some(Report::Joined(local, (image, history))) => {
@@ -226,7 +226,12 @@ impl ShardFeed {
     }
 }
 
-async fn run(context: ShardContext<Order>, setup: Setup, reports: mpsc::SyncSender<Report>) {
+async fn run(
+    context: ShardContext<Order>,
+    setup: Setup,
+    watch: Arc<MetadataWatch>,
+    reports: mpsc::SyncSender<Report>,
+) {
     let Setup { options, listener, local, health, published } = setup;
     let (env, config, feed) = (context.env, options.config.clone(), Rc::<ShardFeed>::default());
     let node = Node::new(env.clone(), Rc::new(TcpNetwork), options);
@@ -234,8 +239,9 @@ async fn run(context: ShardContext<Order>, setup: Setup, reports: mpsc::SyncSend
     let publishing = feed.clone();
     let publish = Box::new(move |image: Arc<Image>| {
         published.store(image.version(), Ordering::Release);
-        publishing.newest.replace(Some(image));
+        publishing.newest.replace(Some(image.clone()));
         publishing.flush();
+        watch.publish(image);
     });
     let joining = async {
         let id = node.cluster_id().await?;

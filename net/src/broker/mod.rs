@@ -15,7 +15,7 @@ mod sockets;
 
 use std::{
     hash::{BuildHasher, RandomState},
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
@@ -36,7 +36,6 @@ use millrace_engine::{
         runtime::{MemoryScale, RuntimeOptions, Shards, run_shards},
     },
     meta::{Image, MetaHandle, writer},
-    metrics::{self, DiskMetrics},
     quota,
     shard::{OfflinePartitions, Recovered, message::Message},
     types::ShardId,
@@ -47,7 +46,12 @@ use self::{
     control::{Control, ControlLink},
     route::Route,
 };
-use crate::{admin, handler::Nodes};
+use crate::{
+    admin,
+    handler::Nodes,
+    monitor::{MetadataWatch, Monitor},
+    recorder::ShardFeed,
+};
 
 /// What every shard is started from.
 struct Plan {
@@ -82,8 +86,8 @@ struct Ready {
     disks: Vec<String>,
     /// What its recovery cut or found damaged.
     recovered: Recovered,
-    /// What the page of metrics is made from.
-    metrics: Vec<DiskMetrics>,
+    /// What the metrics are made from; empty without a metrics listener.
+    metrics: Vec<ShardFeed>,
 }
 
 /// A running broker.
@@ -92,6 +96,7 @@ pub struct Running {
     broker: Option<(Arc<Plan>, Shards<Message>)>,
     control: Option<Control>,
     addresses: Vec<SocketAddr>,
+    monitor: Arc<Monitor>,
     metrics: Option<admin::Server>,
     summary: String,
 }
@@ -105,34 +110,35 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     probe::machine(&options)?;
     prepare_directories(&config)?;
     let sockets = sockets::bind(&config, options.shards)?;
-    let metrics_socket = sockets::bind_metrics(&config)?;
     let addresses: Vec<_> = sockets.iter().flatten().map(Listener::local_address).collect();
     let (route, published) = (Arc::<Route<Arc<Image>>>::default(), Arc::<AtomicU64>::default());
     let health = DiskHealth::of_directories(&config.log_dirs)?;
+    let mut running = Running::begin(&config, &health, addresses)?;
     let setup = member::prepare(&config, &health[0], &sockets, options.shards, &published)?;
-    let mut running =
-        Running { broker: None, control: None, addresses, metrics: None, summary: String::new() };
+    let watch = running.monitor.metadata();
     let (meta, image, member) = match setup {
         None => {
-            let publish = publisher(route.clone(), published.clone());
+            let publish = publisher(route.clone(), published.clone(), watch.clone());
             let (meta, image) = writer::start(config.clone(), &health[0], publish)?;
             (meta, image, None)
         }
         Some(setup) => {
             let (status, address) = (setup.options.status.clone(), setup.options.address.clone());
-            let (control, image) = Control::start(setup)?;
+            running.monitor.watch_quorum(status.clone());
+            let (control, image) = Control::start(setup, watch.clone())?;
             let control = running.control.insert(control);
             if !config.cluster.is_broker {
                 running.summary = format!("ready on {address} (controller){}", membership(&image));
+                watch.begin(image);
+                running.monitor.set_ready();
                 return Ok(running);
             }
             (control.meta_handle(), image, Some((control.link(), status)))
         }
     };
+    watch.begin(image.clone());
     published.fetch_max(image.version(), Ordering::AcqRel);
-    for line in image.config().dynamic_warnings() {
-        millrace_engine::notice!("millrace: {line}");
-    }
+    warn_about_dynamic_settings(&image);
     let (ready_sender, ready) = mpsc::sync_channel(options.shards);
     let nodes = sockets::nodes(&config, image.node_id(), &sockets);
     let plan = nodes.map(|nodes| Plan {
@@ -151,20 +157,16 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         unclean: Mutex::new(None),
         hops: AtomicU64::new(0),
     });
-    match plan.and_then(|plan| running.serve(plan, &options, &route, &ready, metrics_socket)) {
+    match plan.and_then(|plan| running.serve(plan, &options, &route, &ready)) {
         Ok(()) => Ok(running),
         Err(error) => Err(running.abort(&meta, error)),
     }
 }
 
-fn serve_metrics(
-    socket: Option<TcpListener>,
-    disks: &[DiskMetrics],
-) -> Result<Option<admin::Server>> {
-    let disks = disks.to_vec();
-    let page = Arc::new(move || metrics::page(&disks));
-    let started = socket.map(|socket| admin::Server::start(socket, page)).transpose();
-    started.map_err(|error| Error::from_io("starting the metrics thread", &error))
+fn warn_about_dynamic_settings(image: &Image) {
+    for line in image.config().dynamic_warnings() {
+        millrace_engine::notice!("millrace: {line}");
+    }
 }
 
 fn prepare_directories(config: &BrokerConfig) -> Result<()> {
@@ -182,6 +184,29 @@ fn prepare_directories(config: &BrokerConfig) -> Result<()> {
 }
 
 impl Running {
+    /// A node that only serves its metrics listener so far, so that health checks get a response
+    /// while it recovers its logs or waits for the quorum.
+    fn begin(
+        config: &Arc<BrokerConfig>,
+        health: &[DiskHealth],
+        addresses: Vec<SocketAddr>,
+    ) -> Result<Self> {
+        let socket = sockets::bind_metrics(config)?;
+        let address = socket.as_ref().and_then(|socket| socket.local_addr().ok());
+        let monitor = Arc::new(Monitor::new(config.clone(), health.to_vec(), address));
+        let metrics =
+            socket.map(|socket| admin::Server::start(socket, monitor.clone())).transpose();
+        let metrics = metrics.map_err(|it| Error::from_io("starting the metrics thread", &it))?;
+        Ok(Self {
+            broker: None,
+            control: None,
+            addresses,
+            monitor,
+            metrics,
+            summary: String::new(),
+        })
+    }
+
     /// Starts the shards, and returns when they serve.
     fn serve(
         &mut self,
@@ -189,7 +214,6 @@ impl Running {
         options: &RuntimeOptions,
         route: &Route<Arc<Image>>,
         reports: &mpsc::Receiver<Result<Ready>>,
-        metrics_socket: Option<TcpListener>,
     ) -> Result<()> {
         replay::journals(&plan.config.log_dirs, options)?;
         let plan = Arc::new(plan);
@@ -202,8 +226,13 @@ impl Running {
             None => route.open(Box::new(move |image| give_to_all(&remote, &image))),
         }
         let ready = wait_ready(reports, options.shards)?;
-        self.metrics = serve_metrics(metrics_socket, &ready.metrics)?;
+        if self.metrics.is_some() {
+            let watching =
+                self.monitor.watch_shards(ready.metrics, &plan.offline, self.addresses[0]);
+            watching.map_err(|error| Error::from_io("starting the lag thread", &error))?;
+        }
         self.control.as_ref().map_or(Ok(()), Control::go_online)?;
+        self.monitor.set_ready();
         if let Some(line) = ready.recovered.summary() {
             millrace_engine::notice!("millrace: {line}");
         }
@@ -249,9 +278,15 @@ impl Running {
     pub fn stopper(&self) -> impl Fn() + Send + 'static {
         let remote = self.broker.as_ref().map(|(_, shards)| shards.remote());
         let control = self.control.as_ref().map(Control::link);
-        move || match &control {
-            Some(control) => control.leave(),
-            None => remote.iter().for_each(stop_shards),
+        let monitor = Arc::downgrade(&self.monitor);
+        move || {
+            if let Some(monitor) = monitor.upgrade() {
+                monitor.set_stopping();
+            }
+            match &control {
+                Some(control) => control.leave(),
+                None => remote.iter().for_each(stop_shards),
+            }
         }
     }
 
@@ -290,10 +325,15 @@ fn stop_shards(remote: &Remote<Message>) {
 }
 
 /// Gives each new image to every shard.
-fn publisher(route: Arc<Route<Arc<Image>>>, published: Arc<AtomicU64>) -> writer::Publish {
+fn publisher(
+    route: Arc<Route<Arc<Image>>>,
+    published: Arc<AtomicU64>,
+    watch: Arc<MetadataWatch>,
+) -> writer::Publish {
     Box::new(move |image| {
         published.store(image.version(), Ordering::Release);
-        route.send(image);
+        route.send(image.clone());
+        watch.publish(image);
     })
 }
 

@@ -27,6 +27,7 @@ use crate::{
     conn::{self, Connections},
     handler::{Broker, DecodedRequests, ProducerIds, Semaphore, Settings},
     limits,
+    recorder::{Recorder, Refusal},
     session::Sessions,
     wire::Encoder,
 };
@@ -37,21 +38,29 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
         Err(error) => return plan.report(Err(error)),
     };
     let env = shard.env().clone();
+    let (recorder, metrics) = match plan.config.metrics_listener {
+        Some(_) => {
+            let (recorder, feed) = Recorder::start(&shard, plan.config.listeners.len());
+            (recorder, vec![feed])
+        }
+        None => (Rc::default(), Vec::new()),
+    };
     if shard.id().0 == 0 {
         let sockets =
             std::mem::take(&mut *plan.sockets.lock().unwrap_or_else(PoisonError::into_inner));
         for (node, listeners) in (0..).zip(sockets) {
             let round_robin = accept::RoundRobin::among(plan.nodes.shards_at(node, shard.count()));
             for (index, listener) in listeners.into_iter().enumerate() {
-                env.spawn(accept::run(shard.clone(), listener, index, round_robin.clone()));
+                let (round_robin, recorder) = (round_robin.clone(), recorder.clone());
+                env.spawn(accept::run(shard.clone(), listener, index, round_robin, recorder));
             }
         }
     }
     start_log_maintenance(&shard, &plan.config, plan.memory_scale);
-    let broker = Rc::new(broker_of(&plan, shard.clone()));
+    let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
     let connections = Connections::scaled(broker.clone(), plan.memory_scale);
     env.spawn(conn::sweep::run(connections.clone()));
-    let (recovered, metrics) = (shard.counters().recovered, shard.disk_metrics());
+    let recovered = shard.counters().recovered;
     plan.report(Ok(Ready { disks, recovered, metrics }));
     serve(&broker, &connections).await;
     let closed = shard.close().await;
@@ -139,7 +148,7 @@ fn cleaner_limits(config: &BrokerConfig, shards: u16, scale: MemoryScale) -> Cle
     }
 }
 
-fn broker_of(plan: &Plan, shard: Shard<RealEnv>) -> Broker {
+fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Broker {
     let (config, scale) = (&plan.config, plan.memory_scale);
     let forever = Duration::from_secs(u64::from(u32::MAX));
     let settings = Settings {
@@ -167,6 +176,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>) -> Broker {
         sessions: RefCell::new(sessions),
         producer_ids: ProducerIds::default(),
         nodes: plan.nodes.clone(),
+        recorder,
     }
 }
 
@@ -177,6 +187,9 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>) {
         // Over the limit, dropping the socket closes it.
         if connections.count() < broker.connections_max() {
             env.spawn(conn::serve(connections.clone(), arrival));
+        } else {
+            let address = arrival.accepted.peer().ip();
+            broker.recorder.refused(Refusal::ConnectionLimit, address, env.monotonic_ns());
         }
     }
     let drained = async {

@@ -15,6 +15,7 @@ pub mod consumer;
 mod deprecated;
 pub mod error;
 pub mod group;
+pub mod lag;
 pub mod link;
 pub mod links;
 pub mod murmur2;

@@ -45,7 +45,8 @@ use self::{
 use crate::{
     handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, produce},
     limits,
-    wire::{Cursor, RequestHeader, frame::cap_bytes},
+    recorder::Refusal,
+    wire::{ApiKey, Cursor, RequestHeader, frame::cap_bytes},
 };
 
 /// A request whose answer is due after those before it.
@@ -61,6 +62,9 @@ struct Queued {
     work: Work,
     /// Memory that it takes until it is answered, in bytes.
     bytes: usize,
+    api: ApiKey,
+    /// When its last bytes were read, on the monotonic clock.
+    received_ns: u64,
 }
 
 /// What the reading and the writing task of a connection share.
@@ -116,6 +120,12 @@ impl Shared {
         self.came.fire();
         self.done.fire();
         self.nudge.fire();
+    }
+
+    /// Counts and logs a request that closes the connection.
+    fn report_invalid_request(&self) {
+        let now_ns = self.broker.shard.env().monotonic_ns();
+        self.broker.recorder.refused(Refusal::InvalidRequest, self.peer.address, now_ns);
     }
 
     /// Closes without waiting for answers to be taken.
@@ -193,6 +203,7 @@ impl Connections {
 impl Drop for Shared {
     fn drop(&mut self) {
         self.connections.list.borrow_mut().remove(&self.number);
+        self.broker.recorder.disconnected(self.peer.listener);
     }
 }
 
@@ -201,6 +212,7 @@ impl Shared {
         let broker = connections.broker.clone();
         let now_ns = broker.shard.env().monotonic_ns();
         let number = connections.next_number();
+        broker.recorder.connected(arrival.listener);
         let shared = Rc::new(Self {
             number,
             peer: Peer::of(arrival.listener, arrival.accepted.peer().ip()),
@@ -233,7 +245,11 @@ impl Shared {
 /// Serves one connection until it ends, on the calling shard.
 pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
     // Over the limit, dropping the socket closes it.
-    let Some(_place) = connections.listener_limits.take(arrival.listener) else { return };
+    let Some(_place) = connections.listener_limits.take(arrival.listener) else {
+        let (broker, address) = (&connections.broker, arrival.accepted.peer().ip());
+        let now_ns = broker.shard.env().monotonic_ns();
+        return broker.recorder.refused(Refusal::ListenerLimit, address, now_ns);
+    };
     let shared = Shared::new(&connections, arrival);
     connections.broker.shard.env().spawn(writer::run(shared.clone()));
     read(&shared).await;
@@ -258,7 +274,7 @@ async fn read(shared: &Rc<Shared>) {
                     }
                 }
                 Ok(None) => break,
-                Err(_) => return,
+                Err(_) => return shared.report_invalid_request(),
             }
         }
         match receive(shared, &mut frames).await {
@@ -301,9 +317,12 @@ async fn receive(shared: &Rc<Shared>, frames: &mut Frames) -> Option<Slice> {
 /// it.
 async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
     let mut body = Cursor::new(&frame);
-    let Ok(header) = RequestHeader::read(&mut body) else { return false };
-    let Some(row) = handler::row(header.key) else { return false };
-    let kind = row.kind;
+    let header = RequestHeader::read(&mut body).ok();
+    let Some((row, header)) = header.and_then(|it| Some((handler::row(it.key)?, it))) else {
+        shared.report_invalid_request();
+        return false;
+    };
+    let (kind, api, received_ns) = (row.kind, header.key, shared.heard_ns.get());
     let frame_bytes = frame.len();
     let queued = match kind {
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
@@ -317,7 +336,8 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
                     let is_answered = started.is_answered();
                     let told_ms = quota.produced(broker, peer, frame_bytes, is_answered);
                     started.tell_throttle_time(told_ms);
-                    Queued { bytes: started.held_bytes(), work: Work::Produce(started) }
+                    let bytes = started.held_bytes();
+                    Queued { work: Work::Produce(started), bytes, api, received_ns }
                 }
                 None => return false,
             }
@@ -326,7 +346,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
         handler::Kind::Fetch | handler::Kind::Member | handler::Kind::Plain => {
             let copy = moved_out(shared.broker.shard.pool(), frame);
             let bytes = copy.pinned_bytes().max(frame_bytes * row.memory_factor);
-            Queued { work: Work::Run(copy), bytes }
+            Queued { work: Work::Run(copy), bytes, api, received_ns }
         }
     };
     if !shared.enqueue(queued) {

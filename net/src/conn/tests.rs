@@ -122,8 +122,7 @@ fn a_memory_limit_lowers_the_bound_but_any_single_request_fits() {
     on_a_shard(async |broker| {
         let scale = millrace_engine::io::runtime::MemoryScale::new(256 << 20, 1);
         let connections = Connections::scaled(broker, scale);
-        let ask =
-            |one: &Shared, bytes| one.enqueue(Queued { work: Work::Run(Chain::new()), bytes });
+        let ask = |one: &Shared, bytes| one.enqueue(queued(bytes));
         let (_client, crowd) = idle(&connections, 3);
         assert!(ask(&crowd[0], 90 << 20) && ask(&crowd[1], 16 << 20) && !crowd[0].closing.get());
         assert!(ask(&crowd[2], 1 << 20) && crowd[0].closing.get(), "the largest one is closed");
@@ -136,8 +135,7 @@ fn who_waits_with_most_goes_first() {
     const LARGE: usize = 4 << 20;
     on_a_shard(async |broker| {
         let connections = Connections::new(broker);
-        let ask =
-            |one: &Shared, bytes| one.enqueue(Queued { work: Work::Run(Chain::new()), bytes });
+        let ask = |one: &Shared, bytes| one.enqueue(queued(bytes));
         let (_client, crowd) = idle(&connections, QUEUED_BYTES_PER_SHARD / LARGE + 1);
         let (greedy, honest) = crowd.split_last().expect("there are some");
         let (small, honest) = honest.split_first().expect("there are some");
@@ -635,4 +633,9 @@ fn a_deletion_of_records_is_not_waited_for_beyond_its_time() {
         // The limit is for replicas.
         assert_eq!(error_of_deletion(&broker, 0).await, 0);
     });
+}
+
+fn queued(bytes: usize) -> Queued {
+    let api = crate::wire::ApiKey::Fetch;
+    Queued { work: Work::Run(Chain::new()), bytes, api, received_ns: 0 }
 }

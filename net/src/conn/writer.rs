@@ -13,7 +13,7 @@ use crate::{handler, limits};
 
 /// Takes the connection's work in order, waits for each answer and sends it.
 pub(super) async fn run(shared: Rc<Shared>) {
-    while let Some(Queued { work, bytes }) = next(&shared).await {
+    while let Some(Queued { work, bytes, api, received_ns }) = next(&shared).await {
         let answered = answer(&shared, work).await;
         shared.answered(bytes);
         let sent = match answered {
@@ -26,6 +26,7 @@ pub(super) async fn run(shared: Rc<Shared>) {
         if !sent {
             break;
         }
+        shared.broker.recorder.answered(api, received_ns, shared.broker.shard.env());
     }
     shared.close();
     shared.abandon();

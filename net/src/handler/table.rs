@@ -19,7 +19,7 @@ use super::{
 };
 use crate::limits;
 use crate::wire::{
-    ApiKey, Decode, Message,
+    ApiKey, Decode, ErrorCodes, Message,
     typed::{Decoded, REQUEST_BODY_CAP_BYTES, Throttled},
 };
 
@@ -97,7 +97,7 @@ async fn typed_call<'a, Q, R, F>(
 ) -> Option<Chain>
 where
     Q: Decode<'a> + Decoded,
-    R: Message + Throttled,
+    R: Message + Throttled + ErrorCodes,
     F: Future<Output = R>,
 {
     let (request, _permit) = decode(&call, factor).await?;
@@ -115,7 +115,7 @@ async fn waiting_call<'a, Q, A, R, F>(
 ) -> Option<Chain>
 where
     Q: Decode<'a> + Decoded,
-    R: Message + Throttled,
+    R: Message + Throttled + ErrorCodes,
     F: Future<Output = R>,
 {
     let asked = {
@@ -147,7 +147,8 @@ async fn decode<'a, Q: Decode<'a> + Decoded>(
     Some((request, permit))
 }
 
-fn encode(call: &Call<'_>, mut response: impl Message + Throttled) -> Option<Chain> {
+fn encode(call: &Call<'_>, mut response: impl Message + Throttled + ErrorCodes) -> Option<Chain> {
+    response.each_error_code(&mut |code| call.broker.recorder.error(call.header.key, code));
     response.set_throttle_time_ms(call.quota.answered(call.broker, call.peer));
     let (version, correlation_id) = (call.header.version, call.header.correlation_id);
     call.broker.encoder.borrow_mut().response(version, correlation_id, &response).ok()

@@ -48,16 +48,18 @@ const ENGINE: [(&str, &[&str]); 23] = [
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 13] = [
+const NET: [(&str, &[&str]); 15] = [
     ("limits", &[]),
     ("wire", &[]),
     ("auth", &["wire", "limits"]),
-    ("conn", &["wire", "auth", "handler", "route", "limits"]),
+    ("conn", &["wire", "auth", "handler", "route", "recorder", "limits"]),
     ("route", &["wire", "limits"]),
     ("session", &["wire", "limits"]),
-    ("handler", &["wire", "auth", "route", "session", "limits"]),
+    ("handler", &["wire", "auth", "route", "session", "recorder", "limits"]),
     ("peer", &["wire", "limits"]),
     ("admin", &["limits"]),
+    ("recorder", &["wire", "limits"]),
+    ("monitor", &["admin", "client", "recorder", "wire", "limits"]),
     ("client", &["wire"]),
     ("sink", &["wire", "limits"]),
     ("broker", &["*"]),

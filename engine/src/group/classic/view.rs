@@ -11,6 +11,10 @@ use super::{
 };
 
 impl Group {
+    pub(in super::super) fn generation_and_size(&self) -> (i32, usize) {
+        (self.generation, self.members.len())
+    }
+
     pub(in super::super) fn state(&self) -> State {
         self.state
     }

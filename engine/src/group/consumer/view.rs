@@ -12,6 +12,10 @@ use super::{
 use crate::config::ConsumerGroupConfig;
 
 impl Group {
+    pub(in super::super) fn generation_and_size(&self) -> (i32, usize) {
+        (self.target_epoch, self.members.len())
+    }
+
     pub(in super::super) fn state(&self) -> State {
         let is_there = |member: &Member| {
             let standing = &member.standing;

@@ -10,3 +10,4 @@ mod produce;
 pub mod query;
 pub(super) mod quotas;
 pub mod reads;
+pub(super) mod statistics;

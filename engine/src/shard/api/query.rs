@@ -100,7 +100,7 @@ impl<E: Env> Shard<E> {
         self.inner.directories.iter().map(|directory| directory.path.as_path())
     }
 
-    /// What [`crate::metrics::page`] tells of this shard, for each of its log directories.
+    /// The disk metrics of this shard, for each of its log directories.
     #[must_use]
     pub fn disk_metrics(&self) -> Vec<DiskMetrics> {
         let metrics = self.inner.directories.iter().map(|directory| {

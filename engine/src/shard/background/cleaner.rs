@@ -55,7 +55,9 @@ impl<E: Env> Shard<E> {
         reported: &mut BTreeSet<TopicPartition>,
     ) -> bool {
         let mut further = false;
-        for (partition, _) in self.dirty() {
+        let dirty = self.dirty();
+        self.count_activity(|it| it.compactions_due = dirty.len() as u64);
+        for (partition, _) in dirty {
             if self.is_stopping() {
                 return false;
             }
@@ -67,7 +69,14 @@ impl<E: Env> Shard<E> {
             if partition.ask_leader(Leader::is_being_copied) == Some(true) {
                 continue;
             }
-            match partition.log().compact(limits).await {
+            let began_ns = self.inner.env.monotonic_ns();
+            let compacted = partition.log().compact(limits).await;
+            self.count_activity(|it| {
+                it.compaction_ns += self.inner.env.monotonic_ns() - began_ns;
+                it.compactions += u64::from(matches!(compacted, Ok(true)));
+                it.failed_compactions += u64::from(compacted.is_err());
+            });
+            match compacted {
                 Ok(false) => {}
                 Ok(true) => {
                     reported.remove(&partition.id);

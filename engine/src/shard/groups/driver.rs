@@ -282,7 +282,8 @@ impl<E: Env> Driver<E> {
         let (batches, replies) = {
             let mut phase = self.phase.borrow_mut();
             let Phase::Serving(serving) = &mut *phase else { return };
-            let Actions { records, answers, withdrawn, work } = decide(serving);
+            let Actions { records, answers, withdrawn, work, rebalances } = decide(serving);
+            rebalances.iter().for_each(|rebalance| self.shard.report_rebalance(rebalance));
             work.into_iter().for_each(|work| self.do_elsewhere(life, work));
             let longest_bytes = self.shard.inner.coordinators.batch_bytes_max;
             let image = Some(self.shard.image()).filter(|image| image.is_replicated());

@@ -18,6 +18,7 @@ use std::{
     collections::BTreeMap,
     rc::Rc,
     sync::Arc,
+    time::Duration,
 };
 
 use self::driver::Driver;
@@ -29,13 +30,17 @@ use super::{
 };
 use crate::{
     group::{
-        Coordinator, Memory, OFFSETS_TOPIC, Settings,
+        Coordinator, Memory, OFFSETS_TOPIC, Rebalance, Settings,
         call::{Call, Outcome, Refusal},
         check_expression, partition_of,
     },
     io::Env,
-    limits::{BATCH_SHARE, GROUP_RECORD_BYTES_MAX, GROUP_RECORD_FRAME_BYTES},
+    limits::{
+        BATCH_SHARE, EVENT_LINES_MAX, EVENT_LINES_PERIOD, EVENT_TEXT_CHARS, GROUP_RECORD_BYTES_MAX,
+        GROUP_RECORD_FRAME_BYTES,
+    },
     meta::{Image, Topic},
+    notice::{Level, RateLimit},
     types::{PartitionIndex, ShardId, TopicPartition},
 };
 
@@ -49,6 +54,7 @@ pub(super) struct Coordinators<E: Env> {
     /// The first metadata of this process.
     first_image: OnceCell<Arc<Image>>,
     drivers: RefCell<BTreeMap<TopicPartition, Rc<Driver<E>>>>,
+    rebalance_lines: RefCell<RateLimit>,
 }
 
 impl<E: Env> Coordinators<E> {
@@ -63,6 +69,8 @@ impl<E: Env> Coordinators<E> {
             memory: Memory::default(),
             first_image: OnceCell::new(),
             drivers: RefCell::default(),
+            rebalance_lines: RateLimit::new("rebalances", EVENT_LINES_MAX, EVENT_LINES_PERIOD)
+                .into(),
         }
     }
 
@@ -168,6 +176,18 @@ impl<E: Env> Shard<E> {
             _ => Refusal::Unreadable,
         };
         self.answer_group(requester, Err(refusal));
+    }
+
+    fn report_rebalance(&self, Rebalance { group, generation, members }: &Rebalance) {
+        self.count_activity(|activity| activity.rebalances += 1);
+        self.inner.coordinators.rebalance_lines.borrow_mut().log(
+            Duration::from_nanos(self.env().monotonic_ns()),
+            Level::Info,
+            format_args!(
+                "group {group:.EVENT_TEXT_CHARS$} rebalanced: generation {generation}, \
+                 {members} member(s)"
+            ),
+        );
     }
 
     fn answer_group(&self, requester: Requester, outcome: Outcome) {

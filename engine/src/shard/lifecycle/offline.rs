@@ -34,6 +34,12 @@ impl OfflinePartitions {
         self.shared.count.load(Ordering::Acquire) > 0 && self.lock().contains(&partition)
     }
 
+    /// How many there are.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.shared.count.load(Ordering::Acquire)
+    }
+
     pub(in crate::shard) fn insert(&self, partition: TopicPartition) {
         let mut partitions = self.lock();
         partitions.insert(partition);

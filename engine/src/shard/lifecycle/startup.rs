@@ -139,6 +139,7 @@ impl<E: Env> Shard<E> {
             drained: RefCell::new(vec![false; usize::from(count)]),
             all_drained: Signal::default(),
             hops: Cell::new(0),
+            activity: Cell::default(),
             recovered: Cell::default(),
         };
         Self { inner: Rc::new(inner) }

@@ -52,6 +52,7 @@ pub(in crate::handler) async fn api_versions(call: Call<'_>) -> Option<Chain> {
             (header.version, response)
         }
     };
+    call.broker.recorder.error(header.key, response.error_code);
     response.throttle_time_ms = call.quota.answered(call.broker, call.peer);
     call.broker.encoder.borrow_mut().response(version, header.correlation_id, &response).ok()
 }

@@ -100,6 +100,7 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
     if decision.is_held_back {
         return throttled_response(&call, &session_use, told_ms);
     }
+    record_traffic(call.broker, &plan, &answers);
     match &session_use {
         SessionUse::Sessionless => {
             respond(&call, told_ms, ErrorCode::None, 0, &plan.topics, &answers)
@@ -119,6 +120,18 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
             let topics = partitions.topics_of_news();
             respond(&call, told_ms, ErrorCode::None, id, &topics, &answers)
         }
+    }
+}
+
+/// Counts the reads of a response by topic.
+fn record_traffic(broker: &Broker, plan: &Plan<'_>, answers: &[PartitionData<'_>]) {
+    if !broker.recorder.is_on() {
+        return;
+    }
+    let read = plan.entries.iter().zip(answers).filter(|(entry, _)| entry.refused.is_none());
+    for ((_, data), FetchPartition { partition, .. }) in read.zip(&plan.reads) {
+        let bytes = data.error_code.is_none().then(|| data.records.len());
+        broker.recorder.fetched(partition.topic, bytes);
     }
 }
 
@@ -184,6 +197,9 @@ fn respond(
     topics: &[WireTopic<'_>],
     partitions: &[PartitionData<'_>],
 ) -> Option<Chain> {
+    for code in partitions.iter().map(|data| data.error_code).chain([error_code]) {
+        call.broker.recorder.error(call.header.key, code);
+    }
     let leaders = partitions.iter().filter_map(|data| data.current_leader);
     let endpoints = endpoints_of(call.broker, call.peer, leaders);
     let response = FetchResponse {

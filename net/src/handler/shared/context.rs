@@ -20,7 +20,7 @@ use super::{
     decode_budget::DecodedRequests, nodes::Nodes, producer_ids::ProducerIds,
     quota_charge::Throttle, semaphore::Semaphore,
 };
-use crate::{session::Sessions, wire::Encoder};
+use crate::{recorder::Recorder, session::Sessions, wire::Encoder};
 
 /// What every handler of a shard works with.
 pub struct Broker {
@@ -56,6 +56,8 @@ pub struct Broker {
     pub producer_ids: ProducerIds,
     /// What this host is to its clients; the same for all shards.
     pub nodes: Arc<Nodes>,
+    /// Counts requests, traffic and connections.
+    pub recorder: Rc<Recorder>,
 }
 
 /// Settings resolved from the broker's configuration at start.

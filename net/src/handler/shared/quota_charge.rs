@@ -17,7 +17,10 @@ use millrace_engine::{
 };
 
 use super::{Broker, Peer, mutation_quota::Mutations};
-use crate::wire::{ApiKey, RequestHeader};
+use crate::{
+    recorder::Throttled,
+    wire::{ApiKey, RequestHeader},
+};
 
 /// The longest throttle time for `request_percentage`: one quota window, as in Kafka.
 fn longest_for_time_ms(broker: &Broker) -> u32 {
@@ -159,6 +162,7 @@ impl QuotaCharge {
         let delay_ms = of_bytes.max(of_time);
         if delay_ms > 0 {
             peer.throttle.read_nothing(broker, delay_ms);
+            broker.recorder.throttled(Throttled::Produce, delay_ms);
         }
         told(delay_ms)
     }
@@ -180,6 +184,7 @@ impl QuotaCharge {
         }
         if delay_ms > 0 {
             peer.throttle.answer_nothing(broker, delay_ms);
+            broker.recorder.throttled(Throttled::Fetch, delay_ms);
         }
         ThrottleDecision { throttle_time_ms: told(delay_ms), is_held_back }
     }
@@ -195,6 +200,7 @@ impl QuotaCharge {
         let delay_ms = self.charge_time(broker).max(self.mutations.delay_ms(broker));
         if delay_ms > 0 {
             peer.throttle.answer_nothing(broker, delay_ms);
+            broker.recorder.throttled(Throttled::Other, delay_ms);
         }
         told(delay_ms)
     }

@@ -6,6 +6,7 @@
 //! sequence. The request frame is released after the append, so a request that waits for the disk
 //! holds no receive buffer.
 
+mod metrics;
 mod refused;
 mod time_slice;
 
@@ -105,6 +106,8 @@ impl StartedTopic {
 
 struct StartedPartition {
     index: i32,
+    /// The size of its batch as it was sent.
+    bytes: u32,
     refused: Option<Box<Refused>>,
 }
 
@@ -209,6 +212,7 @@ impl Started {
                 }
                 Item::Partition(data) => {
                     let index = data.index;
+                    let bytes = u32::try_from(data.records.len()).unwrap_or(u32::MAX);
                     let Some(mut refused) = start_partition(broker, self, data, memory).await
                     else {
                         return Some(Taken::Part);
@@ -219,7 +223,7 @@ impl Started {
                         // Nobody else answers for it.
                         drop(self.join.slot(self.partitions.len()));
                     }
-                    self.partitions.push(StartedPartition { index, refused });
+                    self.partitions.push(StartedPartition { index, bytes, refused });
                 }
             }
         }
@@ -449,6 +453,7 @@ impl Started {
             missing = ErrorCode::RequestTimedOut;
         }
         let produced = join.take();
+        metrics::record(&broker.recorder, &topics, &partitions, &produced, missing);
         if acks == Some(0) {
             let failed = partitions.iter().zip(&produced).any(|(partition, produced)| {
                 partition.refused.is_some() || !matches!(produced, Some(Ok(_)))

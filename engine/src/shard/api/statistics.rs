@@ -1,0 +1,76 @@
+//! What a shard reports about itself for the metrics.
+
+use crate::{
+    io::Env,
+    limits::LOGS_SAMPLED_AT_A_TIME,
+    shard::Shard,
+    types::{Offset, TopicPartition},
+};
+
+/// Work of a shard outside requests, since its start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Activity {
+    /// New generations or target assignments of its groups.
+    pub rebalances: u64,
+    /// Compaction passes that made progress.
+    pub compactions: u64,
+    /// Compaction passes that failed.
+    pub failed_compactions: u64,
+    /// The duration of all compaction passes.
+    pub compaction_ns: u64,
+    /// The logs that are due for compaction now.
+    pub compactions_due: u64,
+}
+
+/// One open log at one moment.
+#[derive(Clone, Copy, Debug)]
+pub struct LogSample {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// Bytes of its batches.
+    pub size_bytes: u64,
+    /// Its log start offset.
+    pub start: Offset,
+    /// Its log end offset.
+    pub end: Offset,
+    /// Whether it refuses appends, because it is corrupt, has failed or is out of space.
+    pub has_failed: bool,
+}
+
+impl<E: Env> Shard<E> {
+    /// What this shard has done outside requests.
+    #[must_use]
+    pub fn activity(&self) -> Activity {
+        self.inner.activity.get()
+    }
+
+    pub(in crate::shard) fn count_activity(&self, change: impl FnOnce(&mut Activity)) {
+        let mut activity = self.activity();
+        change(&mut activity);
+        self.inner.activity.set(activity);
+    }
+
+    /// Samples this shard's open logs, in no order. Other tasks run in between.
+    pub async fn sample_logs(&self) -> Vec<LogSample> {
+        let ids: Vec<_> = self.inner.partitions.borrow().keys().copied().collect();
+        let mut samples = Vec::with_capacity(ids.len());
+        for some in ids.chunks(LOGS_SAMPLED_AT_A_TIME) {
+            samples.extend(some.iter().filter_map(|id| self.sample_log(*id)));
+            self.inner.env.yield_now().await;
+        }
+        assert!(samples.len() <= ids.len(), "each log is sampled once at most");
+        samples
+    }
+
+    fn sample_log(&self, partition: TopicPartition) -> Option<LogSample> {
+        let log = self.find(partition)?.log();
+        let offsets = log.offsets();
+        Some(LogSample {
+            partition,
+            size_bytes: log.size_bytes(),
+            start: offsets.log_start(),
+            end: offsets.log_end(),
+            has_failed: log.failure().is_some(),
+        })
+    }
+}

@@ -1,0 +1,162 @@
+# Alert rules for Prometheus. They expect one job per cluster, and the node alert the name `millrace`.
+groups:
+  - name: millrace
+    rules:
+      - alert: MillraceNodeDown
+        expr: up{job="millrace"} == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} does not respond"
+          description: "Check the process and its host. Its partitions have other leaders if they have replicas."
+
+      - alert: MillraceNodeNotReady
+        expr: millrace_ready == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is not ready"
+          description: "Its /readyz page gives the reason."
+
+      - alert: MillraceNoController
+        expr: sum by (job) (millrace_controller_active) == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The cluster has no controller"
+          description: "No leader can be elected until a majority of the voters can reach each other."
+
+      - alert: MillraceOfflinePartitions
+        expr: max by (job) (millrace_cluster_offline_partitions) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} partitions have no leader"
+          description: "Start a node that has an in-sync replica of them."
+
+      - alert: MillraceUnderMinIsr
+        expr: millrace_under_min_isr_partitions > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} partitions on {{ $labels.instance }} refuse acks=all"
+          description: "Their ISR is below min.insync.replicas. Bring the missing replicas back."
+
+      - alert: MillraceUnderReplicated
+        expr: millrace_under_replicated_partitions > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} partitions on {{ $labels.instance }} are under-replicated"
+          description: "A follower is down or too slow. The log names the partitions."
+
+      - alert: MillraceIsrFlapping
+        expr: increase(millrace_isr_shrinks_total[15m]) > 3 * (millrace_leader_partitions > 0)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Followers of {{ $labels.instance }} keep leaving the ISR"
+          description: "Check the followers' disks and the network."
+
+      - alert: MillraceUncleanElection
+        expr: increase(millrace_unclean_leader_elections_total[10m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} became a leader without being in sync"
+          description: "Acknowledged records may be lost. The log names the partitions."
+
+      - alert: MillraceFailedReplicas
+        expr: millrace_failed_replicas > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} refuse appends"
+          description: "They are corrupt, out of space or could not be opened. The log gives the reason."
+
+      - alert: MillraceDiskFailed
+        expr: millrace_disk_failed == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "An fsync has failed in {{ $labels.log_dir }} on {{ $labels.instance }}"
+          description: "Writes are refused. Repair the disk and restart the node."
+
+      - alert: MillraceDiskHung
+        expr: max without (shard) (millrace_disk_unanswered_seconds) > 10
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.log_dir }} on {{ $labels.instance }} does not complete writes"
+          description: "Check the disk and the kernel's log."
+
+      - alert: MillraceDiskSlow
+        expr: sum without (shard) (increase(millrace_disk_flushes_over_budget_total[10m])) > 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Fsyncs in {{ $labels.log_dir }} on {{ $labels.instance }} are slow"
+          description: "Check the disk and other processes that use it."
+
+      - alert: MillraceDiskAlmostFull
+        expr: millrace_disk_free_bytes / millrace_disk_size_bytes < 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.log_dir }} on {{ $labels.instance }} is over 90 % full"
+          description: "Shorten retention, move partitions or add space."
+
+      - alert: MillraceShardStuck
+        expr: millrace_shard_report_age_seconds > 30
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} does not run"
+          description: "Its partitions and connections are not served. Restart the node."
+
+      - alert: MillraceCompactionFailing
+        expr: increase(millrace_compaction_failures_total[30m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Compaction fails on {{ $labels.instance }}"
+          description: "Compacted topics keep growing. The log gives the reason."
+
+      - alert: MillraceConnectionsRefused
+        expr: increase(millrace_connections_refused_total{reason!="invalid_request"}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections ({{ $labels.reason }})"
+          description: "The log names the clients' addresses."
+
+      - alert: MillraceConsumerLag
+        expr: max by (job, group, topic) (millrace_group_lag_seconds) > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}"
+          description: "Check its consumers, or delete the group if it is no longer used."
+
+      - alert: MillraceLagUnknown
+        expr: millrace_group_measurement_age_seconds > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot measure consumer lag"
+          description: "It must be able to reach the advertised address of every broker."

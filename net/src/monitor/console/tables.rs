@@ -1,0 +1,117 @@
+//! The console's tables, a page at a time. Rows that need attention come first.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use millrace_engine::{
+    meta::{PartitionState, Topic},
+    types::NodeId,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    limits::{CONSOLE_ROWS, GROUP_LABEL_BYTES_MAX},
+    monitor::{
+        lag::{GroupLag, coordinator},
+        view::{PartitionCounts, View},
+    },
+};
+
+/// The topics of a group that its row names.
+const TOPICS_PER_GROUP: usize = 3;
+
+/// The page with this index, or the last one.
+fn paged<T>(rows: &[T], page: usize, row: impl Fn(&T) -> Value) -> Value {
+    let page = page.min(rows.len().saturating_sub(1) / CONSOLE_ROWS);
+    let shown: Vec<_> = rows.iter().skip(page * CONSOLE_ROWS).take(CONSOLE_ROWS).map(row).collect();
+    json!({ "total": rows.len(), "page": page, "pageSize": CONSOLE_ROWS, "rows": shown })
+}
+
+fn urgency(counts: &PartitionCounts) -> Reverse<[bool; 3]> {
+    Reverse([counts.offline, counts.under_min_isr, counts.under_replicated].map(|it| it > 0))
+}
+
+/// The topics whose name contains `filter`.
+pub(super) fn topics(view: &View<'_>, filter: &str, page: usize) -> Value {
+    let count = |topic: &Topic| {
+        let mut counts = PartitionCounts::default();
+        topic.partitions.iter().for_each(|state| counts.add(topic, state));
+        counts
+    };
+    let matching = view.topics().filter(|topic| topic.name.contains(filter));
+    let mut rows: Vec<_> = matching.map(|topic| (topic, count(topic))).collect();
+    rows.sort_by_key(|(topic, counts)| (urgency(counts), topic.name.starts_with("__")));
+    let (sizes, rates) = (view.sizes(), view.collector.rates());
+    paged(&rows, page, |(topic, counts)| {
+        let mut leaders = BTreeMap::<i32, u64>::new();
+        topic.partitions.iter().for_each(|it| *leaders.entry(it.leader.0).or_default() += 1);
+        let rates = rates.get(&topic.id).copied().unwrap_or_default();
+        json!({
+            "name": &*topic.name,
+            "partitions": counts.all,
+            "replicas": topic.partitions.first().map(|it| it.replicas.len()),
+            "leaders": Vec::from_iter(leaders),
+            "offline": counts.offline,
+            "underMinIsr": counts.under_min_isr,
+            "underReplicated": counts.under_replicated,
+            "reassigning": counts.reassigning,
+            "bytesIn": rates.bytes_in,
+            "bytesOut": rates.bytes_out,
+            "sizeBytes": sizes.get(&topic.id),
+        })
+    })
+}
+
+/// The partitions of the topic `name`.
+pub(super) fn partitions(view: &View<'_>, name: &str, page: usize) -> Value {
+    let mut rows: Vec<(i32, &PartitionState, PartitionCounts)> = Vec::new();
+    let mut logs = BTreeMap::new();
+    if let Some(topic) = view.image.and_then(|image| image.topic(name)) {
+        let states = (0..).zip(&topic.partitions);
+        rows.extend(states.map(|(index, it)| (index, it, PartitionCounts::of(topic, it))));
+        let own = view.collector.logs().filter(|log| log.partition.topic == topic.id);
+        logs.extend(own.map(|log| (log.partition.partition.0, log)));
+    }
+    rows.sort_by_key(|(_, _, counts)| urgency(counts));
+    let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
+    paged(&rows, page, |(index, state, counts)| {
+        json!({
+            "index": index,
+            "leader": state.leader.0,
+            "epoch": state.leader_epoch.0,
+            "replicas": ids(&state.replicas),
+            "isr": ids(&state.isr),
+            "offline": counts.offline,
+            "underMinIsr": counts.under_min_isr,
+            "underReplicated": counts.under_replicated,
+            "reassigning": counts.reassigning,
+            "endOffset": logs.get(index).map(|log| log.end.0),
+            "sizeBytes": logs.get(index).map(|log| log.size_bytes),
+        })
+    })
+}
+
+/// The groups whose ID contains `filter`. It is `null` if this node measures no lag.
+pub(super) fn groups(view: &View<'_>, filter: &str, page: usize) -> Value {
+    let Some(watch) = view.lag else { return Value::Null };
+    watch.watch_cluster();
+    let measurement = watch.latest();
+    let records = |group: &GroupLag| group.topics.iter().map(|it| it.records).sum::<u64>();
+    let mut rows: Vec<_> = measurement.groups.iter().filter(|it| it.id.contains(filter)).collect();
+    rows.sort_by_cached_key(|group| Reverse(records(group)));
+    let mut table = paged(&rows, page, |group| {
+        let topics = group.topics.iter().take(TOPICS_PER_GROUP).map(|it| &*it.topic);
+        json!({
+            "id": &group.id[..group.id.floor_char_boundary(GROUP_LABEL_BYTES_MAX)],
+            "state": group.state,
+            "members": group.members,
+            "coordinator": view.image.and_then(|it| coordinator(it, &group.id)).map(|it| it.0),
+            "topics": topics.collect::<Vec<_>>(),
+            "topicCount": group.topics.len(),
+            "lagRecords": (!group.topics.is_empty()).then(|| records(group)),
+            "lagSeconds": group.topics.iter().filter_map(|it| it.seconds).reduce(f64::max),
+        })
+    });
+    table["isComplete"] = measurement.is_of_cluster.into();
+    table["ageSeconds"] = measurement.time.elapsed().as_secs().into();
+    table
+}

@@ -1,0 +1,203 @@
+//! What an operator sees of a node: metrics, health checks, the web console and the log of changes.
+//!
+//! | part | contents |
+//! |---|---|
+//! | `metadata` | the newest image, and what changed between images |
+//! | `collector` | the shards' reports, added up |
+//! | `lag` | consumer lag, measured through the native client on a thread of its own |
+//! | `process` | CPU time, memory and descriptors from `/proc` |
+//! | `view` | all of these at one moment |
+//! | `page`, `console` | a view as Prometheus text, and as the console's JSON |
+//!
+//! Invariant: no request waits for a shard, a disk or another node.
+
+mod collector;
+mod console;
+mod lag;
+mod metadata;
+mod page;
+mod process;
+mod view;
+
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Instant, SystemTime, UNIX_EPOCH},
+};
+
+use millrace_engine::{
+    cluster::SharedStatus, config::BrokerConfig, io::health::DiskHealth, meta::Image,
+    shard::OfflinePartitions,
+};
+
+pub(crate) use self::metadata::MetadataWatch;
+use self::{collector::Collector, console::Access, lag::LagWatch, view::View};
+use crate::{
+    admin::{Request, Response, Site, Status},
+    recorder::ShardFeed,
+};
+
+/// The pages of one node. The composition root attaches each source when it exists.
+pub(crate) struct Monitor {
+    config: Arc<BrokerConfig>,
+    console: Access,
+    started_ms: i64,
+    /// One for each log directory.
+    disks: Vec<DiskHealth>,
+    metadata: Arc<MetadataWatch>,
+    quorum: OnceLock<SharedStatus>,
+    offline: OnceLock<OfflinePartitions>,
+    lag: OnceLock<LagWatch>,
+    collector: Mutex<Collector>,
+    has_started: AtomicBool,
+    is_stopping: AtomicBool,
+}
+
+impl Monitor {
+    /// A node that is starting. `listener` is the address of its metrics listener.
+    pub(crate) fn new(
+        config: Arc<BrokerConfig>,
+        disks: Vec<DiskHealth>,
+        listener: Option<SocketAddr>,
+    ) -> Self {
+        Self {
+            console: Access::new(config.metrics.console, listener),
+            collector: Mutex::new(Collector::new(config.metrics.topics_max)),
+            config,
+            started_ms: wall_ms(),
+            disks,
+            metadata: Arc::default(),
+            quorum: OnceLock::new(),
+            offline: OnceLock::new(),
+            lag: OnceLock::new(),
+            has_started: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
+        }
+    }
+
+    /// Where the node's images are to be published.
+    pub(crate) fn metadata(&self) -> Arc<MetadataWatch> {
+        self.metadata.clone()
+    }
+
+    /// The node is a member of a cluster.
+    pub(crate) fn watch_quorum(&self, status: SharedStatus) {
+        self.quorum.get_or_init(|| status);
+    }
+
+    /// The shards serve clients at `address`. Fails if the lag thread cannot be started.
+    pub(crate) fn watch_shards(
+        &self,
+        feeds: Vec<ShardFeed>,
+        offline: &OfflinePartitions,
+        address: SocketAddr,
+    ) -> io::Result<()> {
+        lock(&self.collector).attach(feeds);
+        self.offline.get_or_init(|| offline.clone());
+        let interval_ms = self.config.metrics.lag_interval_ms;
+        if interval_ms > 0 {
+            let watch = LagWatch::start(address, interval_ms, self.metadata())?;
+            self.lag.get_or_init(|| watch);
+        }
+        Ok(())
+    }
+
+    /// Startup is complete.
+    pub(crate) fn set_ready(&self) {
+        self.has_started.store(true, Ordering::Release);
+    }
+
+    /// Shutdown has begun.
+    pub(crate) fn set_stopping(&self) {
+        self.is_stopping.store(true, Ordering::Release);
+        self.lag.get().into_iter().for_each(LagWatch::stop);
+    }
+
+    /// Why the process should be restarted, if it should.
+    fn why_not_live(&self, collector: &Collector) -> Option<String> {
+        let stuck = collector.stuck_shard(Instant::now());
+        let (shard, silence) = stuck.filter(|_| !self.is_stopping.load(Ordering::Acquire))?;
+        Some(format!("shard {shard} has not run for {} s", silence.as_secs()))
+    }
+
+    /// Why clients should not be sent to this node, if they should not.
+    fn why_not_ready(&self, image: Option<&Image>, collector: &Collector) -> Option<String> {
+        if self.is_stopping.load(Ordering::Acquire) || collector.has_stopped_shard() {
+            return Some("stopping".to_owned());
+        }
+        if let Some(at) = self.disks.iter().position(DiskHealth::is_failed) {
+            return Some(format!("an fsync has failed in {}", self.config.log_dirs[at].display()));
+        }
+        let reason = match image {
+            None if self.quorum.get().is_some() => "starting: waiting for the quorum",
+            None => "starting: reading the metadata",
+            Some(_) if !self.has_started.load(Ordering::Acquire) => "starting: opening the logs",
+            Some(image) if self.is_fenced(image) => "fenced by the controller",
+            Some(_) => return self.why_not_live(collector),
+        };
+        Some(reason.to_owned())
+    }
+
+    fn is_fenced(&self, image: &Image) -> bool {
+        image.is_replicated()
+            && self.config.cluster.is_broker
+            && image.broker(image.node_id()).is_none_or(|broker| broker.is_fenced)
+    }
+
+    fn view<'a>(&'a self, image: Option<&'a Image>, collector: &'a Collector) -> View<'a> {
+        View {
+            config: &self.config,
+            started_ms: self.started_ms,
+            why_not_ready: self.why_not_ready(image, collector),
+            image,
+            changes: self.metadata.counts(),
+            quorum: self.quorum.get().map(SharedStatus::quorum),
+            unopened: self.offline.get().map_or(0, OfflinePartitions::count),
+            lag: self.lag.get(),
+            collector,
+        }
+    }
+}
+
+impl Site for Monitor {
+    fn respond(&self, request: &Request<'_>) -> Response {
+        let (image, mut collector) = (self.metadata.image(), lock(&self.collector));
+        let image = image.as_deref();
+        collector.receive(image);
+        match request.path() {
+            "/livez" => check(self.why_not_live(&collector)),
+            "/readyz" => check(self.why_not_ready(image, &collector)),
+            "/metrics" => page::respond(&self.view(image, &collector)),
+            _ => console::respond(self.console, request, &self.view(image, &collector)),
+        }
+    }
+
+    fn tick(&self) {
+        let (image, mut collector) = (self.metadata.image(), lock(&self.collector));
+        collector.receive(image.as_deref());
+        collector.sample(wall_ms());
+    }
+}
+
+fn check(failure: Option<String>) -> Response {
+    match failure {
+        None => Response::line(Status::OK, "ok"),
+        Some(reason) => Response::line(Status::SERVICE_UNAVAILABLE, &reason),
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn wall_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

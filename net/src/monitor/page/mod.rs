@@ -1,0 +1,32 @@
+//! The page at `/metrics`. `docs/monitoring.md` lists every family, and a test checks that.
+
+mod groups;
+mod jmx;
+mod node;
+mod traffic;
+mod writer;
+
+use self::writer::Page;
+use super::view::View;
+use crate::admin::Response;
+
+/// The label value for everything beyond a limit on series. No topic can have this name.
+const OTHER: &str = "(other)";
+
+pub(super) fn respond(view: &View<'_>) -> Response {
+    let (mut page, census, topics) = (Page::default(), view.census(), traffic::topic_rows(view));
+    node::process(&mut page, view);
+    node::cluster(&mut page, view, &census);
+    node::replicas(&mut page, view, &census);
+    node::shards(&mut page, view.collector);
+    node::compaction(&mut page, view.collector);
+    node::disks(&mut page, view.collector);
+    traffic::topics(&mut page, &topics);
+    traffic::requests(&mut page, view.collector);
+    traffic::connections(&mut page, view);
+    groups::add(&mut page, view);
+    if view.config.metrics.jmx_names {
+        jmx::add(&mut page, view, &census, &topics);
+    }
+    Response::ok(writer::CONTENT_TYPE, page.into_text())
+}

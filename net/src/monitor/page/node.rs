@@ -1,0 +1,155 @@
+//! Metrics of the process, the cluster, the replicas, the shards and the disks.
+
+use std::{path::Path, time::Instant};
+
+use millrace_engine::{
+    limits::FLUSH_BUDGET,
+    metrics::{DISK_METRICS, DiskMetrics, Distribution},
+    notice,
+    shard::Activity,
+};
+
+use super::writer::{Labels, Number, Page, label};
+use crate::{
+    monitor::{
+        collector::{Collector, ShardState},
+        process,
+        view::{Census, View},
+    },
+    wire::API_TABLE,
+};
+
+pub(super) fn process(page: &mut Page, view: &View<'_>) {
+    let version = label("version", env!("CARGO_PKG_VERSION"));
+    page.each("millrace_build_info", "The version of this node.", [(version, true)]);
+    let identity = view.image.map(|image| {
+        ([label("cluster_id", image.cluster_id()), label("node", image.node_id().0)].concat(), true)
+    });
+    page.each("millrace_node_info", "The cluster ID and node.id of this node.", identity);
+    page.one("millrace_ready", "1 if /readyz succeeds.", view.why_not_ready.is_none());
+    let help = "Log lines that standard error did not accept.";
+    page.one("millrace_logging_dropped_lines_total", help, notice::dropped_lines());
+    let cpu_seconds = process::cpu_seconds(Path::new("/proc/self"));
+    page.one("process_cpu_seconds_total", "User and system CPU time.", cpu_seconds);
+    page.one("process_resident_memory_bytes", "Resident memory.", process::resident_bytes());
+    page.one("process_open_fds", "Open file descriptors.", process::open_descriptors());
+    page.one("process_max_fds", "The limit on file descriptors.", process::descriptor_limit());
+    let started = view.started_ms / 1_000;
+    page.one("process_start_time_seconds", "When the node started, in Unix time.", started);
+}
+
+pub(super) fn cluster(page: &mut Page, view: &View<'_>, census: &Census) {
+    let help = "1 if this node is the active controller.";
+    page.one("millrace_controller_active", help, view.is_controller());
+    let help = "The active controller as this node sees it, or -1.";
+    page.one("millrace_controller_id", help, view.controller().map_or(-1, |it| i64::from(it.0)));
+    let term = view.quorum.as_ref().map_or(0, |quorum| quorum.term);
+    page.one("millrace_controller_epoch", "The term of the metadata quorum.", term);
+    let version = view.image.map(|image| image.version());
+    page.one("millrace_metadata_version", "Metadata records that this node has applied.", version);
+    let (online, fenced) = view.brokers();
+    let brokers = [(label("state", "online"), online), (label("state", "fenced"), fenced)];
+    page.each("millrace_cluster_brokers", "Registered brokers.", brokers);
+    let topics = view.image.map(|image| image.topic_count());
+    page.one("millrace_cluster_topics", "Topics in the cluster.", topics);
+    page.one("millrace_cluster_partitions", "Partitions in the cluster.", census.cluster.all);
+    let help = "Partitions in the cluster that have no leader.";
+    page.one("millrace_cluster_offline_partitions", help, census.cluster.offline);
+}
+
+pub(super) fn replicas(page: &mut Page, view: &View<'_>, census: &Census) {
+    let (led, changes) = (&census.led, &view.changes);
+    page.one("millrace_replicas", "Replicas on this node.", census.replicas);
+    let help = "Replicas on this node that are not open or refuse appends.";
+    page.one("millrace_failed_replicas", help, view.failed_replicas());
+    page.one("millrace_leader_partitions", "Partitions that this node leads.", led.all);
+    let help = "Led partitions with a replica outside the ISR.";
+    page.one("millrace_under_replicated_partitions", help, led.under_replicated);
+    let help = "Led partitions whose ISR is below min.insync.replicas.";
+    page.one("millrace_under_min_isr_partitions", help, led.under_min_isr);
+    let help = "Led partitions that are being reassigned.";
+    page.one("millrace_reassigning_partitions", help, led.reassigning);
+    let help = "Times that the ISR of a led partition lost replicas.";
+    page.one("millrace_isr_shrinks_total", help, changes.isr_shrinks);
+    let help = "Times that the ISR of a led partition gained replicas.";
+    page.one("millrace_isr_expands_total", help, changes.isr_expands);
+    let help = "Times that this node took over as a partition's leader.";
+    page.one("millrace_leader_elections_total", help, changes.elections);
+    let help = "Those of these elections that may have lost records.";
+    page.one("millrace_unclean_leader_elections_total", help, changes.unclean_elections);
+}
+
+fn by_shard<N: Number>(
+    collector: &Collector,
+    number: impl Fn(&ShardState) -> N,
+) -> impl Iterator<Item = (Labels, N)> {
+    collector.shards().iter().map(move |it| (label("shard", it.feed.shard), number(it)))
+}
+
+pub(super) fn shards(page: &mut Page, collector: &Collector) {
+    let series = by_shard(collector, ShardState::cpu_seconds);
+    page.each("millrace_shard_cpu_seconds_total", "CPU time of the shard's thread.", series);
+    let series = by_shard(collector, |shard| {
+        let durations = API_TABLE.iter().map(|api| shard.feed.counters.durations(api.key));
+        Distribution::of(durations).count()
+    });
+    page.each("millrace_shard_requests_total", "Requests on the shard's connections.", series);
+    let series = by_shard(collector, |shard| shard.load.hops);
+    page.each("millrace_shard_messages_total", "Messages sent to other shards.", series);
+    let series = by_shard(collector, |shard| shard.feed.counters.all_connections());
+    page.each("millrace_shard_connections", "Client connections of the shard.", series);
+    let series = by_shard(collector, |shard| shard.logs.len());
+    page.each("millrace_shard_replicas", "Open logs of the shard.", series);
+    let series = by_shard(collector, |shard| shard.load.buffer_bytes);
+    page.each("millrace_shard_buffer_used_bytes", "Buffer memory in use.", series);
+    let series = by_shard(collector, |shard| shard.load.buffer_budget_bytes);
+    page.each("millrace_shard_buffer_limit_bytes", "Buffer memory that it may use.", series);
+    let series = by_shard(collector, |shard| shard.silence(Instant::now()).as_secs_f64());
+    let help = "Time since the shard last reported, which it does every second.";
+    page.each("millrace_shard_report_age_seconds", help, series);
+}
+
+pub(super) fn compaction(page: &mut Page, collector: &Collector) {
+    let sum = |number: fn(&Activity) -> u64| collector.sum(|shard| number(&shard.load.activity));
+    let help = "Compaction passes that made progress.";
+    page.one("millrace_compactions_total", help, sum(|it| it.compactions));
+    let help = "Compaction passes that failed.";
+    page.one("millrace_compaction_failures_total", help, sum(|it| it.failed_compactions));
+    let seconds = sum(|it| it.compaction_ns) as f64 / 1e9;
+    page.one("millrace_compaction_seconds_total", "Duration of all compaction passes.", seconds);
+    let help = "Logs that were due for compaction at the last check.";
+    page.one("millrace_compaction_due_logs", help, sum(|it| it.compactions_due));
+}
+
+pub(super) fn disks(page: &mut Page, collector: &Collector) {
+    let of_directory = |disk: &DiskMetrics| label("log_dir", disk.directory());
+    let help = "Duration above which an fsync counts as slow.";
+    page.one("millrace_disk_flush_budget_seconds", help, FLUSH_BUDGET.as_secs_f64());
+    for metric in &DISK_METRICS {
+        let series = collector.shards().iter().flat_map(|shard| {
+            shard.feed.disks.iter().map(|disk| {
+                (
+                    [of_directory(disk), label("shard", shard.feed.shard)].concat(),
+                    disk.value(metric),
+                )
+            })
+        });
+        page.each(metric.name, metric.help, series);
+    }
+    // All shards have the same directories in the same order.
+    let directories = collector.shards().first().map_or(&[][..], |shard| &shard.feed.disks);
+    let series = directories.iter().map(|disk| (of_directory(disk), disk.has_failed()));
+    let help = "1 if an fsync has failed and writes are refused until a restart.";
+    page.each("millrace_disk_failed", help, series);
+    let series = directories.iter().enumerate().map(|(at, disk)| {
+        let of_shards = collector.shards().iter().map(|it| it.feed.disks[at].flush_durations());
+        (of_directory(disk), Distribution::of(of_shards))
+    });
+    let help = "Durations of the fsyncs of appended records.";
+    page.histograms("millrace_disk_flush_duration_seconds", help, series);
+    let spaces = || directories.iter().map(of_directory).zip(collector.spaces());
+    let series = spaces().map(|(labels, space)| (labels, space.map(|it| it.total_bytes)));
+    page.each("millrace_disk_size_bytes", "Size of the file system.", series);
+    let series = spaces().map(|(labels, space)| (labels, space.map(|it| it.usable_bytes)));
+    page.each("millrace_disk_free_bytes", "Space that the broker can still use.", series);
+}

@@ -1,0 +1,143 @@
+//! The tasks with which a shard reports to the metrics thread. Neither side waits for the other.
+
+use std::{
+    path::{Path, PathBuf},
+    rc::Rc,
+    sync::{
+        Arc,
+        mpsc::{self, Receiver, SyncSender, TrySendError},
+    },
+    time::Instant,
+};
+
+use millrace_engine::{
+    io::{Clock, Space, Spawn, race, runtime::RealEnv},
+    metrics::DiskMetrics,
+    shard::{Activity, LogSample, Shard},
+    types::TopicId,
+};
+
+use super::{Recorder, ShardCounters};
+use crate::limits::{LOGS_SAMPLED_PER_INTERVAL, REPORT_INTERVAL, REPORTS_QUEUED_MAX};
+
+/// What clients have written to a topic and read from it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Traffic {
+    pub(crate) records_in: u64,
+    pub(crate) bytes_in: u64,
+    pub(crate) bytes_out: u64,
+    /// Batches, including the failed ones.
+    pub(crate) produces: u64,
+    pub(crate) failed_produces: u64,
+    /// Reads of a partition, including the failed ones.
+    pub(crate) fetches: u64,
+    pub(crate) failed_fetches: u64,
+}
+
+impl Traffic {
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.records_in += other.records_in;
+        self.bytes_in += other.bytes_in;
+        self.bytes_out += other.bytes_out;
+        self.produces += other.produces;
+        self.failed_produces += other.failed_produces;
+        self.fetches += other.fetches;
+        self.failed_fetches += other.failed_fetches;
+    }
+}
+
+/// A shard's state at one report.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Load {
+    pub(crate) activity: Activity,
+    pub(crate) hops: u64,
+    pub(crate) buffer_bytes: u64,
+    pub(crate) buffer_budget_bytes: u64,
+}
+
+pub(crate) enum Report {
+    /// The shard is alive at this time, and has had this traffic since its last such report.
+    Tick(Instant, Load, Vec<(TopicId, Traffic)>),
+    Logs(Vec<LogSample>),
+    /// The file system of each log directory, if it responds. Only shard 0 sends this.
+    Space(Vec<Option<Space>>),
+}
+
+/// The metrics thread's view of a shard. `reports` disconnects when the shard stops.
+pub(crate) struct ShardFeed {
+    pub(crate) shard: u16,
+    pub(crate) counters: Arc<ShardCounters>,
+    pub(crate) disks: Vec<DiskMetrics>,
+    /// The `/proc` directory of the shard's thread.
+    pub(crate) thread: Option<PathBuf>,
+    pub(crate) reports: Receiver<Report>,
+}
+
+pub(super) fn start(
+    shard: &Shard<RealEnv>,
+    recorder: Rc<Recorder>,
+    counters: Arc<ShardCounters>,
+) -> ShardFeed {
+    let (sender, reports) = mpsc::sync_channel(REPORTS_QUEUED_MAX);
+    if shard.id().0 == 0 {
+        shard.env().spawn_background(report_space(shard.clone(), sender.clone()));
+    }
+    shard.env().spawn_background(report_logs(shard.clone(), sender.clone()));
+    shard.env().spawn(report_ticks(shard.clone(), recorder, sender));
+    let thread = std::fs::read_link("/proc/thread-self").ok().map(|it| Path::new("/proc").join(it));
+    ShardFeed { shard: shard.id().0, counters, disks: shard.disk_metrics(), thread, reports }
+}
+
+/// Waits for so many report intervals. Returns `false` if the shard stops first.
+async fn pause(shard: &Shard<RealEnv>, intervals: usize) -> bool {
+    let pause = REPORT_INTERVAL * u32::try_from(intervals.max(1)).unwrap_or(u32::MAX);
+    race(shard.stopped(), shard.env().sleep(pause)).await.is_none()
+}
+
+async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: SyncSender<Report>) {
+    loop {
+        let load = Load {
+            activity: shard.activity(),
+            hops: shard.counters().hops,
+            buffer_bytes: shard.pool().in_use_bytes() as u64,
+            buffer_budget_bytes: shard.pool().budget_bytes() as u64,
+        };
+        let traffic = recorder.traffic.borrow_mut().drain().collect();
+        let sent = sender.try_send(Report::Tick(Instant::now(), load, traffic));
+        if let Err(TrySendError::Full(Report::Tick(_, _, traffic))) = sent {
+            recorder.traffic.borrow_mut().extend(traffic);
+        }
+        if !pause(&shard, 1).await {
+            return;
+        }
+    }
+}
+
+async fn report_logs(shard: Shard<RealEnv>, sender: SyncSender<Report>) {
+    loop {
+        let logs = shard.sample_logs().await;
+        let intervals = logs.len().div_ceil(LOGS_SAMPLED_PER_INTERVAL);
+        // The next report replaces a lost one.
+        drop(sender.try_send(Report::Logs(logs)));
+        if !pause(&shard, intervals).await {
+            return;
+        }
+    }
+}
+
+/// A task of its own, because a hung disk blocks it.
+async fn report_space(shard: Shard<RealEnv>, sender: SyncSender<Report>) {
+    loop {
+        let mut spaces = Vec::new();
+        for at in 0..shard.directories().count() {
+            spaces.push(shard.space_of_directory(at).await.ok());
+        }
+        drop(sender.try_send(Report::Space(spaces)));
+        if !pause(&shard, SPACE_INTERVALS).await {
+            return;
+        }
+    }
+}
+
+/// Report intervals between two checks of the free space.
+const SPACE_INTERVALS: usize = 5;

@@ -1,0 +1,81 @@
+//! Headless Chromium, driven through chromedriver's WebDriver protocol.
+
+use std::process::{Child, Command, Stdio};
+
+use millrace_tests::{cluster::eventually, kernel, port::free_port};
+use serde_json::{Value, json};
+
+/// It resolves no names, so it reaches only the broker.
+const FLAGS: [&str; 5] = [
+    "--headless",
+    "--disable-gpu",
+    "--disable-background-networking",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+];
+
+pub(super) struct Browser {
+    driver: Child,
+    /// The URL of the session, once there is one.
+    session: String,
+}
+
+impl Browser {
+    pub(super) fn open(url: &str) -> Self {
+        let (port, mut command) = (free_port(), Command::new("chromedriver"));
+        kernel::end_with_parent(command.arg(format!("--port={port}")).stdout(Stdio::null()));
+        let driver = command.spawn().expect("chromedriver is installed");
+        let mut browser = Self { driver, session: format!("http://127.0.0.1:{port}/session") };
+        let status = format!("http://127.0.0.1:{port}/status");
+        eventually("chromedriver listens", || minreq::get(&status).send().ok());
+        // Chromium refuses to start as root with its sandbox.
+        let flags: Vec<_> =
+            FLAGS.into_iter().chain(kernel::is_root().then_some("--no-sandbox")).collect();
+        let wanted = json!({
+            "goog:chromeOptions": { "args": flags },
+            "goog:loggingPrefs": { "browser": "ALL" },
+        });
+        let session = browser.post("", &json!({ "capabilities": { "alwaysMatch": wanted } }));
+        browser.session += &format!("/{}", session["sessionId"].as_str().expect("an ID"));
+        browser.post("/url", &json!({ "url": url }));
+        browser
+    }
+
+    fn post(&self, path: &str, body: &Value) -> Value {
+        let request = minreq::post(format!("{}{path}", self.session)).with_body(body.to_string());
+        let response = request.send().expect("chromedriver responds");
+        let text = response.as_str().expect("text");
+        assert_eq!(response.status_code, 200, "{path}: {text}");
+        serde_json::from_str::<Value>(text).expect("JSON")["value"].take()
+    }
+
+    /// The value of a JavaScript function body, which gets `argument` as `arguments[0]`.
+    pub(super) fn run(&self, script: &str, argument: &str) -> Value {
+        self.post("/execute/sync", &json!({ "script": script, "args": [argument] }))
+    }
+
+    /// The text of each element that matches a CSS selector.
+    pub(super) fn texts(&self, selector: &str) -> Vec<String> {
+        let script =
+            "return [...document.querySelectorAll(arguments[0])].map(it => it.textContent)";
+        serde_json::from_value(self.run(script, selector)).expect("strings")
+    }
+
+    pub(super) fn wait_for(&self, selector: &str, texts: &[&str]) {
+        let what = format!("{selector} shows {texts:?}");
+        eventually(&what, || (self.texts(selector) == texts).then_some(()));
+    }
+
+    /// Script errors, failed requests and violations of the content security policy.
+    pub(super) fn complaints(&self) -> Value {
+        self.post("/se/log", &json!({ "type": "browser" }))
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        let _may_have_ended = minreq::delete(&self.session).send();
+        kernel::end_tree(self.driver.id());
+        self.driver.wait().expect("our own child");
+    }
+}
