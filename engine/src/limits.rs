@@ -107,6 +107,20 @@ pub const RING_ENTRIES: u32 = 512;
 /// Completion queue entries of a shard's ring.
 pub const RING_COMPLETIONS: u32 = 4096;
 
+/// Threads of the epoll backend for the reads, writes and fsyncs of one shard on one file system.
+/// They start on demand.
+pub const EPOLL_DISK_THREADS: usize = 8;
+
+/// Readiness events that one call of epoll returns at most.
+pub const EPOLL_EVENTS: usize = 1024;
+
+/// How long a busy shard goes on without asking epoll for events.
+pub const EPOLL_INTERVAL: Duration = Duration::from_micros(50);
+
+/// Calls on ready sockets between two rounds of tasks on the epoll backend. They fill at most as
+/// many receive buffers as io_uring is lent.
+pub const EPOLL_SOCKET_CALLS_PER_TURN: usize = RECEIVE_BUFFERS_PER_SHARD;
+
 /// Threads of a process for work that may block; more in flight than disks take does not help.
 pub const BLOCKING_THREADS: usize = 4;
 

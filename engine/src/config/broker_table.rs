@@ -245,11 +245,15 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          cluster drain` sets it. It cannot be set in a file."),
     row("millrace.executor", Rule::OneOf(&["native", "glommio"]), Some("native"),
         "The executor that runs each shard's tasks. `native` is Millrace's own, and `glommio` is \
-         that of the glommio crate. Both do their I/O on the same io_uring. glommio needs 512 KiB \
-         of locked memory (`ulimit -l`)."),
+         that of the glommio crate. glommio needs io_uring, and 512 KiB of locked memory \
+         (`ulimit -l`)."),
     row("millrace.forgotten.directory.ids", Rule::List, Some(""),
         "The ids of data directories that are permanently lost. Partitions that are in no \
          remaining directory are recreated empty, and their records are lost."),
+    row("millrace.io.backend", Rule::OneOf(&["auto", "io_uring", "epoll"]), Some("auto"),
+        "The kernel interface for sockets and files. `auto` uses io_uring, and falls back to epoll \
+         with a warning if io_uring is unavailable, as in a default Docker container. With \
+         `io_uring`, the startup fails instead. Durability is the same on both."),
     row("millrace.journal.bytes", Rule::Integer(Long, 0, 1 << 30), Some("33554432"),
         "The size of a journal, which collects the small writes of all partitions of one shard in \
          one data directory. A busy shard creates one for topics with `flush.messages=1`, and one \

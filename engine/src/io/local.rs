@@ -14,8 +14,8 @@ use super::{
     buf::Pool,
     net::Acceptors,
     port::Port,
+    ring::Ring,
     runtime::{blocking::Blocking, queues::Queues},
-    uring::Ring,
 };
 
 thread_local! {

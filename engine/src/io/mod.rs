@@ -23,10 +23,10 @@ pub mod oneshot;
 mod port;
 pub mod probe;
 mod race;
+mod ring;
 pub mod runtime;
 pub mod sticky;
 mod sys;
-mod uring;
 
 use std::{
     future::Future,

@@ -24,7 +24,7 @@ use super::{
 pub(super) struct Port {
     /// Number of the shard.
     pub(super) shard: usize,
-    /// Read by the shard's ring while the shard sleeps.
+    /// Watched by the shard's ring while the shard sleeps.
     pub(super) eventfd: File,
     sleeping: AtomicBool,
     notified: AtomicBool,

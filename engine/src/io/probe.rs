@@ -13,9 +13,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use io_uring::{Probe, opcode};
-
-use super::{file, net::Listener, runtime::RuntimeOptions, sys, uring};
+use super::{file, net::Listener, ring::uring, runtime::RuntimeOptions, sys};
 use crate::{
     error::{Error, Kind, Result},
     limits::{
@@ -41,7 +39,7 @@ pub struct Machine {
 }
 
 /// Checks that `options` can run on this machine, and raises the limits of this process as far as
-/// it may.
+/// it may. io_uring is checked unless the options allow epoll.
 pub fn machine(options: &RuntimeOptions) -> Result<Machine> {
     options.check()?;
     let cpus = sys::allowed_cpus()
@@ -52,7 +50,9 @@ pub fn machine(options: &RuntimeOptions) -> Result<Machine> {
     sys::raise_limit(libc::RLIMIT_MEMLOCK)
         .map_err(|error| failed(format!("cannot raise the locked memory limit: {error}")))?;
     let descriptors = descriptors(DESCRIPTORS_MIN + shards * DESCRIPTORS_PER_SHARD)?;
-    ring()?;
+    if options.needs_io_uring() {
+        ring().map_err(|error| options.explain_no_io_uring(error))?;
+    }
     Ok(Machine { cpus: cpus.len(), descriptors })
 }
 
@@ -73,17 +73,7 @@ pub fn descriptors(needed: u64) -> Result<u64> {
 /// Makes a ring as a shard does, and looks for what came last into the kernel of what is used.
 fn ring() -> Result<()> {
     let ring = uring::build(RING_ENTRIES, RING_COMPLETIONS).map_err(|error| no_ring(&error))?;
-    let mut probe = Probe::new();
-    let known = ring.submitter().register_probe(&mut probe).is_ok();
-    // Multishot receives cannot be asked for; they came with the same release as this operation.
-    let recent = known && probe.is_supported(opcode::SendZc::CODE);
-    if recent && ring.params().is_feature_nodrop() && ring.params().is_feature_submit_stable() {
-        return Ok(());
-    }
-    Err(failed(format!(
-        "kernel {} lacks required io_uring features; upgrade to Linux 6.0 or newer",
-        kernel_release()
-    )))
+    uring::check_features(&ring).map_err(|error| no_ring(&error))
 }
 
 fn kernel_release() -> String {
@@ -93,6 +83,12 @@ fn kernel_release() -> String {
 
 /// Why io_uring cannot be had, and what to do.
 pub(super) fn no_ring(error: &io::Error) -> Error {
+    if error.raw_os_error().is_none() {
+        return failed(format!(
+            "kernel {} lacks required io_uring features; upgrade to Linux 6.0 or newer",
+            kernel_release()
+        ));
+    }
     let setting = fs::read_to_string("/proc/sys/kernel/io_uring_disabled").unwrap_or_default();
     failed(format!("io_uring is {} ({error})", ring_advice(error, setting.trim())))
 }
@@ -322,6 +318,7 @@ mod tests {
             assert!(advice.contains(part), "{code}, {setting}: {advice}");
         }
         one_line(&no_ring(&io::Error::from_raw_os_error(libc::ENOSYS)), "Linux 6.0");
+        one_line(&no_ring(&io::ErrorKind::Unsupported.into()), "lacks required io_uring features");
     }
 
     /// The second was refused as in use by another process.

@@ -20,10 +20,17 @@ use std::{
 
 use smallvec::SmallVec;
 
-use super::{Space, buf::IoRange};
+use super::{
+    Space,
+    buf::{IoRange, TailBuf},
+};
 
 fn check(result: libc::c_int) -> io::Result<libc::c_int> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
+}
+
+fn count(result: isize) -> io::Result<usize> {
+    usize::try_from(result).map_err(|_| io::Error::last_os_error())
 }
 
 /// A new blocking eventfd with count 0: blocking, so that a ring read of it waits for a signal.
@@ -32,6 +39,30 @@ pub(super) fn eventfd() -> io::Result<File> {
     let fd = check(unsafe { libc::eventfd(0, libc::EFD_CLOEXEC) })?;
     // SAFETY: the descriptor is new and nobody else's.
     Ok(File::from(unsafe { OwnedFd::from_raw_fd(fd) }))
+}
+
+/// A new timerfd on the monotonic clock, not yet set.
+pub(super) fn timerfd() -> io::Result<OwnedFd> {
+    // SAFETY: takes plain numbers and returns a new descriptor or an error.
+    let fd = check(unsafe { libc::timerfd_create(libc::CLOCK_MONOTONIC, libc::TFD_CLOEXEC) })?;
+    // SAFETY: the descriptor is new and nobody else's.
+    Ok(unsafe { OwnedFd::from_raw_fd(fd) })
+}
+
+/// Sets a timerfd to expire once, when [`monotonic_ns`] reaches `deadline_ns`.
+pub(super) fn set_timer(timer: BorrowedFd<'_>, deadline_ns: u64) -> io::Result<()> {
+    let (it_interval, it_value) =
+        (timespec(Duration::ZERO), timespec(Duration::from_nanos(deadline_ns)));
+    let (setting, no_old) = (libc::itimerspec { it_interval, it_value }, std::ptr::null_mut());
+    let flags = libc::TFD_TIMER_ABSTIME;
+    // SAFETY: an open descriptor, and `setting` outlives the call that reads it.
+    check(unsafe { libc::timerfd_settime(timer.as_raw_fd(), flags, &raw const setting, no_old) })
+        .map(drop)
+}
+
+fn timespec(time: Duration) -> libc::timespec {
+    let tv_sec = time.as_secs().try_into().unwrap_or(libc::time_t::MAX);
+    libc::timespec { tv_sec, tv_nsec: time.subsec_nanos().into() }
 }
 
 /// Nanoseconds of the monotonic clock, the same on all cores.
@@ -104,6 +135,29 @@ pub(super) fn set_thread_name(name: &str) {
 pub(super) fn listen(socket: BorrowedFd<'_>, backlog: i32) -> io::Result<()> {
     // SAFETY: plain numbers on an open descriptor.
     check(unsafe { libc::listen(socket.as_raw_fd(), backlog) }).map(drop)
+}
+
+/// Makes calls on a socket fail with `WouldBlock` instead of waiting.
+pub(super) fn set_nonblocking(socket: BorrowedFd<'_>) -> io::Result<()> {
+    let on: libc::c_int = 1;
+    // SAFETY: an open descriptor, and `on` outlives the call that reads it.
+    check(unsafe { libc::ioctl(socket.as_raw_fd(), libc::FIONBIO, &raw const on) }).map(drop)
+}
+
+/// Accepts a connection, and returns its descriptor, which the caller must close.
+pub(super) fn accept(listener: BorrowedFd<'_>) -> io::Result<usize> {
+    let (address, length) = (std::ptr::null_mut(), std::ptr::null_mut());
+    // SAFETY: an open descriptor, and the peer's address is not asked for.
+    let fd = unsafe { libc::accept4(listener.as_raw_fd(), address, length, libc::SOCK_CLOEXEC) };
+    usize::try_from(fd).map_err(|_| io::Error::last_os_error())
+}
+
+/// Appends to `buffer` what a socket has received, without waiting; returns how many bytes.
+pub(super) fn receive(socket: BorrowedFd<'_>, buffer: &mut TailBuf) -> io::Result<usize> {
+    let (target, spare) = (buffer.spare_pointer().cast(), buffer.spare());
+    // SAFETY: the target is the unwritten part of the buffer, which no slice covers.
+    let received = unsafe { libc::recv(socket.as_raw_fd(), target, spare, libc::MSG_DONTWAIT) };
+    count(received).inspect(|&bytes| buffer.advance(bytes))
 }
 
 /// A non-blocking TCP socket that has begun to connect to `address`.
@@ -345,11 +399,33 @@ pub(super) fn has_plain_extents(file: BorrowedFd<'_>, range: Range<u64>) -> io::
     Ok(true)
 }
 
-/// Writes ranges one after the other at `offset` of a file, now; returns how many bytes.
+/// Makes a file's data, and what is needed to find it, durable (fdatasync(2)).
+pub(super) fn sync_data(file: BorrowedFd<'_>) -> io::Result<()> {
+    // SAFETY: a plain call on an open descriptor.
+    check(unsafe { libc::fdatasync(file.as_raw_fd()) }).map(drop)
+}
+
+/// Reads at most `length` bytes at `offset` of a file into the unwritten part of `buffer`, whose
+/// length stays as it is; returns how many.
+pub(super) fn read_into_spare(
+    file: BorrowedFd<'_>,
+    buffer: &mut TailBuf,
+    length: usize,
+    offset: u64,
+) -> io::Result<usize> {
+    assert!(length <= buffer.spare(), "a read stays in its buffer");
+    let (target, offset) = (buffer.spare_pointer().cast(), signed(offset)?);
+    // SAFETY: the target is within the unwritten part of the buffer, which no slice covers.
+    count(unsafe { libc::pread(file.as_raw_fd(), target, length, offset) })
+}
+
+/// Writes ranges one after the other at `offset` of a file, with the `flags` of pwritev2(2);
+/// returns how many bytes.
 pub(super) fn write_ranges(
     file: BorrowedFd<'_>,
     ranges: &[IoRange],
     offset: u64,
+    flags: i32,
 ) -> io::Result<usize> {
     let iovecs: SmallVec<[libc::iovec; 16]> = ranges
         .iter()
@@ -358,12 +434,11 @@ pub(super) fn write_ranges(
             iov_len: range.len(),
         })
         .collect();
-    let count = libc::c_int::try_from(iovecs.len()).unwrap_or(libc::c_int::MAX);
+    let parts = libc::c_int::try_from(iovecs.len()).unwrap_or(libc::c_int::MAX);
     let offset = signed(offset)?;
     // SAFETY: each iovec covers a range of a block that `ranges` keeps alive; only the kernel
     // reads it, as these ranges ask for.
-    let written = unsafe { libc::pwritev2(file.as_raw_fd(), iovecs.as_ptr(), count, offset, 0) };
-    usize::try_from(written).map_err(|_| io::Error::last_os_error())
+    count(unsafe { libc::pwritev2(file.as_raw_fd(), iovecs.as_ptr(), parts, offset, flags) })
 }
 
 /// Waits at most `timeout`, or for a signal, until one of the sockets has one of its events or has
@@ -375,8 +450,7 @@ pub(super) fn wait_ready<'s>(
     let entries =
         sockets.map(|(it, events)| libc::pollfd { fd: it.as_raw_fd(), events, revents: 0 });
     let mut entries: SmallVec<[_; 8]> = entries.collect();
-    let tv_sec = timeout.as_secs().try_into().unwrap_or(libc::time_t::MAX);
-    let timeout = libc::timespec { tv_sec, tv_nsec: timeout.subsec_nanos().into() };
+    let timeout = timespec(timeout);
     let (count, no_mask) = (entries.len() as libc::nfds_t, std::ptr::null());
     // SAFETY: `count` entries and the timeout live through the call.
     match check(unsafe { libc::ppoll(entries.as_mut_ptr(), count, &raw const timeout, no_mask) }) {

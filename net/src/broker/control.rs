@@ -25,7 +25,7 @@ use millrace_engine::{
         mesh::{Mesh, Remote},
         net::{Listener, Stream, TcpNetwork},
         race,
-        runtime::{RealEnv, RuntimeOptions, ShardContext, Shards, run_shards},
+        runtime::{IoBackend, RealEnv, RuntimeOptions, ShardContext, Shards, run_shards},
     },
     limits::{HEARTBEAT_INTERVAL, PEER_CONNECT_TIMEOUT, SCALED_BUDGET_MIN_BYTES},
     meta::{Image, LocalMetadata, MetaHandle, writer::Submission},
@@ -130,7 +130,11 @@ fn failure_of(report: Option<Report>) -> Error {
 
 impl Control {
     /// Starts the thread, and waits until the node has joined. Returns the metadata of that moment.
-    pub(super) fn start(setup: Setup, watch: Arc<MetadataWatch>) -> Result<(Self, Arc<Image>)> {
+    pub(super) fn start(
+        setup: Setup,
+        watch: Arc<MetadataWatch>,
+        io_backend: IoBackend,
+    ) -> Result<(Self, Arc<Image>)> {
         let incarnation = setup.options.incarnation;
         let (sender, reports) = mpsc::sync_channel(3);
         let handed = Mutex::new(Some((setup, watch, sender)));
@@ -140,6 +144,7 @@ impl Control {
             buffer_budget_bytes,
             pin: false,
             spin_us: 0,
+            io_backend,
             ..RuntimeOptions::default()
         };
         let thread = run_shards(&options, move |context| {

@@ -125,7 +125,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         Some(setup) => {
             let (status, address) = (setup.options.status.clone(), setup.options.address.clone());
             running.monitor.watch_quorum(status.clone());
-            let (control, image) = Control::start(setup, watch.clone())?;
+            let (control, image) = Control::start(setup, watch.clone(), options.io_backend)?;
             let control = running.control.insert(control);
             if !config.cluster.is_broker {
                 running.summary = format!("ready on {address} (controller){}", membership(&image));

@@ -9,7 +9,7 @@ use millrace_engine::{
         allowed_cpus,
         cgroup::CgroupLimits,
         keep_on,
-        runtime::{Executor, MemoryScale, RuntimeOptions},
+        runtime::{Executor, IoBackend, MemoryScale, RuntimeOptions},
     },
     limits::{MEMORY_PER_SHARD_MIN_BYTES, SHARDS_MAX},
 };
@@ -56,6 +56,11 @@ impl Resources {
                 .then(|| memory_scale.apply(config.buffer_bytes)),
             memory_scale,
             executor: if config.executor_glommio { Executor::Glommio } else { Executor::Own },
+            io_backend: match config.io_backend.as_str() {
+                "io_uring" => IoBackend::IoUring,
+                "epoll" => IoBackend::Epoll,
+                _ => IoBackend::Auto,
+            },
         };
         Self { options, limits }
     }

@@ -6,7 +6,11 @@ use super::{Finding, Source, source};
 const HOMES: &[(&str, &[&str])] = &[
     ("async_task", &["engine/src/io/runtime/"]),
     ("glommio", &["engine/src/io/runtime/"]),
-    ("io_uring", &["engine/src/io/uring/", "engine/src/io/probe.rs"]),
+    (
+        "io_uring",
+        &["engine/src/io/ring/uring/", "engine/src/io/ring/slot.rs", "engine/src/io/probe.rs"],
+    ),
+    ("mio", &["engine/src/io/ring/epoll/"]),
     ("crossbeam", &["engine/src/io/", "engine/src/meta/writer", "bench/benches/hop.rs"]),
     ("rkyv", &["engine/src/shard/messaging/frame.rs", "engine/src/peer/"]),
     ("openraft", &["engine/src/cluster/quorum/"]),
@@ -81,6 +85,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/src/bin/fail_over/",
         ],
     ),
+    ("seccompiler", &["tests/src/kernel.rs"]),
     ("fuser", &["tests/src/power/device.rs"]),
     ("criterion", &["bench/benches/"]),
     ("smallvec", SMALLVEC),

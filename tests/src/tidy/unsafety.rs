@@ -7,7 +7,7 @@ const ALLOWED: [(&str, &str); 7] = [
     ("engine/src/io/buf/memory.rs", "aligned allocations and huge pages"),
     ("engine/src/io/buf.rs", "aligned memory that the kernel writes into"),
     ("engine/src/io/sys.rs", "system calls that the standard library lacks"),
-    ("engine/src/io/uring/", "the ring and the buffers that the kernel is lent"),
+    ("engine/src/io/ring/", "the ring and the buffers that the kernel is lent"),
     ("tests/src/kernel.rs", "limits, users and filters of a child process"),
     ("tests/src/ready.rs", "a wait for many sockets at once"),
     ("engine/tests/memory/counting.rs", "an allocator that counts"),

@@ -11,7 +11,7 @@ use std::{
     io::{self, Read, Write},
     os::{
         fd::{AsFd, OwnedFd},
-        unix::fs::OpenOptionsExt,
+        unix::fs::{MetadataExt, OpenOptionsExt},
     },
     path::{Path, PathBuf},
     rc::Rc,
@@ -27,8 +27,11 @@ use super::{
 use crate::{
     error::FlushFailed,
     io::{
-        Disk, FlushScope, OpenMode, Space, TEMPORARY_SUFFIX, buf::Pool, local::Local, sys,
-        uring::Ring,
+        Disk, FlushScope, OpenMode, Space, TEMPORARY_SUFFIX,
+        buf::Pool,
+        local::Local,
+        ring::{DiskQueue, Ring},
+        sys,
     },
 };
 
@@ -40,6 +43,7 @@ pub struct RealDisk {
 
 pub(super) struct Shared {
     pub(super) ring: Rc<Ring>,
+    pub(super) queue: DiskQueue,
     pub(super) pool: Pool,
     pub(super) local: Rc<Local>,
     pub(super) capabilities: Capabilities,
@@ -64,11 +68,13 @@ impl RealDisk {
         let found = local.blocking.run(move || {
             create_dir_durably(&path)?;
             let capabilities = capabilities::examine(&path, &scratch)?;
-            Ok::<_, io::Error>((capabilities, capabilities::flush_handle(&path)?))
+            let flush_handle = capabilities::flush_handle(&path)?;
+            Ok::<_, io::Error>((capabilities, flush_handle.metadata()?.dev(), flush_handle))
         });
-        let (capabilities, flush_handle) = found.await?;
+        let (capabilities, device, flush_handle) = found.await?;
         let shared = Shared {
             ring: local.ring.clone(),
+            queue: local.ring.disk_queue(device)?,
             pool: local.pool.clone(),
             capabilities,
             dir: dir.to_owned(),
@@ -107,7 +113,8 @@ impl Disk for RealDisk {
 
     async fn flush(&self) -> io::Result<()> {
         assert_eq!(self.flush_scope(), FlushScope::Disk, "else each file needs its own sync");
-        let flushed = self.shared.ring.sync_data(&self.shared.flush_handle).await.0;
+        let Shared { ring, queue, flush_handle, .. } = &*self.shared;
+        let flushed = ring.sync_data(*queue, flush_handle).await.0;
         flushed.map(drop).map_err(FlushFailed::mark)
     }
 

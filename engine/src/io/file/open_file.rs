@@ -15,8 +15,8 @@ use crate::{
     io::{
         DiskFile, FlushScope,
         buf::{IoRange, Slice, TailBuf},
+        ring::IOVECS_MAX,
         sys,
-        uring::IOVECS_MAX,
     },
     limits::DIRECT_ALIGNMENT_BYTES,
 };
@@ -101,9 +101,9 @@ impl RealFile {
         let inline = !is_direct && flags == 0 && (is_quick || *is_cached);
         loop {
             let result = if inline {
-                sys::write_ranges(fd.as_fd(), ranges, offset)
+                sys::write_ranges(fd.as_fd(), ranges, offset, 0)
             } else {
-                disk.ring.write(fd, ranges, offset, flags).await.0
+                disk.ring.write(disk.queue, fd, ranges, offset, flags).await.0
             };
             match result {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -126,7 +126,7 @@ impl RealFile {
         let mut at = start;
         while buffer.len() < span {
             let left = span - buffer.len();
-            let (result, back) = disk.ring.read(fd, buffer, left, at).await;
+            let (result, back) = disk.ring.read(disk.queue, fd, buffer, left, at).await;
             buffer = back.expect("a read hands its buffer back");
             let count = match result {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
@@ -204,7 +204,8 @@ impl DiskFile for RealFile {
     }
 
     async fn sync(&self) -> io::Result<()> {
-        let synced = self.open.disk.ring.sync_data(&self.open.fd).await.0;
+        let Open { disk, fd, .. } = &*self.open;
+        let synced = disk.ring.sync_data(disk.queue, fd).await.0;
         synced.map(drop).map_err(FlushFailed::mark)
     }
 

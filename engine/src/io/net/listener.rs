@@ -22,8 +22,8 @@ use crate::{
     io::{
         buf::Slice,
         local::Local,
+        ring::{Key, Ring, Sink, accepted_descriptor},
         sys,
-        uring::{Key, Ring, Sink, accepted_descriptor},
     },
     limits::ACCEPTED_WAITING_MAX,
 };

@@ -19,8 +19,8 @@ use super::Stream;
 use crate::{
     io::{
         buf::{Chain, Pool, Slice},
+        ring::Ring,
         sys,
-        uring::Ring,
     },
     limits::{POLLER_BUDGET_BYTES, POLLER_READ_BYTES},
 };
@@ -56,7 +56,10 @@ type Sending = Pin<Box<dyn Future<Output = io::Result<()>>>>;
 impl Default for Poller {
     /// Without connections; on a ring if the kernel grants one.
     fn default() -> Self {
-        Self { connections: BTreeMap::new(), ring: Ring::new(Pool::new(POLLER_BUDGET_BYTES)).ok() }
+        Self {
+            connections: BTreeMap::new(),
+            ring: Ring::on_io_uring(Pool::new(POLLER_BUDGET_BYTES)).ok(),
+        }
     }
 }
 

@@ -23,8 +23,8 @@ use crate::{
     io::{
         buf::{Chain, Slice},
         local::Local,
+        ring::{Key, Ring, Sink},
         sys,
-        uring::{Key, Ring, Sink},
     },
     limits::{
         RECEIVE_BUFFER_BYTES, RECEIVE_BUFFERS_PER_CONNECTION, RECEIVED_PIECES_PER_CONNECTION,

@@ -26,7 +26,7 @@ use std::{
 use glommio::{Latency, LocalExecutor, LocalExecutorBuilder, Placement, Shares, TaskQueueHandle};
 
 use super::{RealEnv, Remote, ShardContext, executor, queues::Class, relay, shard};
-use crate::io::{local::Local, sys, uring::driver::Driver};
+use crate::io::{local::Local, ring::driver::Driver, sys};
 
 /// Shares of the task queues: the data path against zeroing, deletion, read-ahead, retention.
 const HOT_SHARES: usize = 1000;

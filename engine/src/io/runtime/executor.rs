@@ -11,7 +11,7 @@ use super::{
     queues::{Class, Task},
     shard,
 };
-use crate::io::{local::Local, sys, uring::driver::Driver};
+use crate::io::{local::Local, ring::driver::Driver, sys};
 
 /// Starts a task on the calling thread, which is that of `local`.
 pub(super) fn spawn(local: &Rc<Local>, class: Class, task: impl Future<Output = ()> + 'static) {

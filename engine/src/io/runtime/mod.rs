@@ -4,6 +4,7 @@
 //! Owns the life of the shards: all start or none does, and each ends by dropping its tasks,
 //! cancelling and draining its ring, and only then its executor. Knows nothing of what they do.
 
+mod backend;
 pub(super) mod blocking;
 mod bridged;
 mod env;
@@ -12,7 +13,7 @@ pub(super) mod queues;
 mod relay;
 mod scale;
 mod shard;
-mod tasks;
+pub(super) mod tasks;
 
 use std::{
     fmt,
@@ -21,8 +22,8 @@ use std::{
     thread,
 };
 
+pub use self::{backend::IoBackend, env::RealEnv, scale::MemoryScale};
 use self::{blocking::Blocking, shard::Setup};
-pub use self::{env::RealEnv, scale::MemoryScale};
 use super::{
     buf::Pool,
     mesh::{self, Mesh, Remote},
@@ -65,10 +66,12 @@ pub struct RuntimeOptions {
     pub pin: bool,
     /// What runs the tasks.
     pub executor: Executor,
+    /// What runs the I/O.
+    pub io_backend: IoBackend,
 }
 
 impl Default for RuntimeOptions {
-    /// One pinned shard per CPU this process may use.
+    /// One pinned shard per CPU this process may use, on io_uring.
     fn default() -> Self {
         Self {
             shards: sys::allowed_cpus().map_or(1, |cpus| cpus.len()).clamp(1, SHARDS_MAX),
@@ -79,13 +82,16 @@ impl Default for RuntimeOptions {
             allow_shared_cpus: false,
             pin: true,
             executor: Executor::Own,
+            io_backend: IoBackend::IoUring,
         }
     }
 }
 
 impl RuntimeOptions {
-    /// Whether this machine has the CPUs for it; the error is one line.
+    /// Whether this machine has the CPUs for it, and the executor can use the I/O backend; the error
+    /// is one line.
     pub fn check(&self) -> Result<()> {
+        self.check_backend()?;
         placement(self).map(drop)
     }
 
@@ -101,13 +107,19 @@ impl RuntimeOptions {
             allow_shared_cpus: true,
             pin: false,
             executor: Executor::Own,
+            io_backend: IoBackend::Auto,
         }
     }
 
-    /// For tests: the same options with each executor.
+    /// For tests: the same options with each executor, on each I/O backend that it can use.
     #[cfg(test)]
-    pub(super) fn on_each_executor(self) -> [Self; 2] {
-        [Executor::Own, Executor::Glommio].map(|executor| Self { executor, ..self.clone() })
+    pub(super) fn on_each_executor(self) -> [Self; 3] {
+        [
+            (Executor::Own, IoBackend::IoUring),
+            (Executor::Own, IoBackend::Epoll),
+            (Executor::Glommio, IoBackend::IoUring),
+        ]
+        .map(|(executor, io_backend)| Self { executor, io_backend, ..self.clone() })
     }
 }
 
@@ -172,6 +184,7 @@ where
     F: Fn(ShardContext<M>) -> T + Send + Sync + 'static,
     T: Future<Output = ()> + 'static,
 {
+    options.check_backend()?;
     let placement = placement(options)?;
     let blocking = Blocking::new(options.shards);
     let ports = ports(options.shards)?;
@@ -184,14 +197,10 @@ where
     for (port, cpu) in ports.into_iter().zip(placement) {
         #[expect(clippy::disallowed_methods, reason = "one message per shard")]
         let (start_sender, start) = mpsc::channel();
-        let shared = cpu.is_none();
         let setup = Setup {
             port,
             cpu,
-            executor: options.executor,
-            spin_us: if shared { 0 } else { options.spin_us },
-            buffer_budget_bytes: options.buffer_budget_bytes,
-            reduced_buffer_bytes: options.reduced_buffer_bytes,
+            options: options.clone(),
             blocking: blocking.clone(),
             ready: ready_sender.clone(),
             start,

@@ -6,10 +6,12 @@ use std::{
     sync::{Arc, mpsc},
 };
 
-use super::{Blocking, Executor, RealEnv, Remote, ShardContext, bridged, executor, failed};
+use super::{
+    Blocking, Executor, RealEnv, Remote, RuntimeOptions, ShardContext, bridged, executor, failed,
+};
 use crate::{
     error::Result,
-    io::{buf::Pool, local::Local, port::Port, probe, sys, uring::Ring},
+    io::{buf::Pool, local::Local, port::Port, sys},
     limits::SHARDS_MAX,
     types::ShardId,
 };
@@ -20,10 +22,7 @@ const _: () = assert!(SHARDS_MAX <= u16::MAX as usize);
 pub(super) struct Setup {
     pub(super) port: Arc<Port>,
     pub(super) cpu: Option<usize>,
-    pub(super) executor: Executor,
-    pub(super) spin_us: u32,
-    pub(super) buffer_budget_bytes: usize,
-    pub(super) reduced_buffer_bytes: Option<usize>,
+    pub(super) options: RuntimeOptions,
     pub(super) blocking: Blocking,
     pub(super) ready: mpsc::Sender<()>,
     pub(super) start: mpsc::Receiver<()>,
@@ -40,16 +39,18 @@ where
     let explain = |what: &str, error: &dyn std::fmt::Display| {
         failed(format!("shard {shard}: {what}: {error}"))
     };
-    let full_bytes = setup.buffer_budget_bytes;
-    let pool = Pool::reduced(setup.reduced_buffer_bytes.unwrap_or(full_bytes), full_bytes);
+    let options = &setup.options;
+    let spin_us = if setup.cpu.is_some() { options.spin_us } else { 0 };
+    let full_bytes = options.buffer_budget_bytes;
+    let pool = Pool::reduced(options.reduced_buffer_bytes.unwrap_or(full_bytes), full_bytes);
     if let Some(cpu) = setup.cpu {
         sys::pin_to(cpu)
             .map_err(|error| explain(&format!("cannot pin its thread to CPU {cpu}"), &error))?;
     }
     // The ring first: where io_uring is forbidden it says so, while the executor would panic.
-    let ring = Ring::new(pool.clone()).map_err(|error| probe::no_ring(&error))?;
+    let ring = options.open_ring(&pool, &setup.port)?;
     setup.cpu.into_iter().for_each(|cpu| ring.keep_workers_on(cpu));
-    let borrowed = match setup.executor {
+    let borrowed = match options.executor {
         Executor::Own => None,
         Executor::Glommio => Some(bridged::executor(setup.cpu).map_err(|error| {
             let advice = "raise the memlock limit (`ulimit -l`) to 512 KiB per shard, lower \
@@ -66,8 +67,8 @@ where
     let local = Local::new(setup.port, ring, pool, setup.blocking);
     Local::set_current(Some(local.clone()));
     match borrowed {
-        None => executor::live(&local, setup.spin_us, remote, main),
-        Some(borrowed) => borrowed.run(bridged::live(&local, setup.spin_us, remote, main)),
+        None => executor::live(&local, spin_us, remote, main),
+        Some(borrowed) => borrowed.run(bridged::live(&local, spin_us, remote, main)),
     }
     Local::set_current(None);
     Ok(())

@@ -13,7 +13,7 @@ use std::{
 use crate::io::local::Local;
 
 /// Ends the process when dropped by a panic.
-pub(super) struct AbortOnPanic(pub(super) &'static str);
+pub(in crate::io) struct AbortOnPanic(pub(in crate::io) &'static str);
 
 impl Drop for AbortOnPanic {
     fn drop(&mut self) {

@@ -37,7 +37,8 @@ pub(in crate::io) struct Driver {
     local: Rc<Local>,
     spin: Spin,
     retry: Option<Op>,
-    /// The read of the eventfd; in flight whenever the driver blocks, unless it is stopping.
+    /// The read of the eventfd; in flight whenever the driver blocks in io_uring, unless it is
+    /// stopping.
     eventfd: Option<Op>,
     stopping: bool,
     cancelled: bool,
@@ -46,7 +47,9 @@ pub(in crate::io) struct Driver {
 impl Driver {
     /// A driver that spins at most `spin_ns` before it sleeps.
     pub(in crate::io) fn new(local: Rc<Local>, spin_ns: u64) -> Self {
-        let spin = Spin { limit_ns: spin_ns, credits: 0 };
+        // On epoll a spin would see no socket, and would keep the disk threads off this core.
+        let limit_ns = if local.ring.is_io_uring() { spin_ns } else { 0 };
+        let spin = Spin { limit_ns, credits: 0 };
         Self { local, spin, retry: None, eventfd: None, stopping: false, cancelled: false }
     }
 
@@ -54,9 +57,7 @@ impl Driver {
     /// is runnable: then submissions may wait for the call that blocks.
     pub(in crate::io) fn work(&mut self, idle: bool) -> bool {
         let ring = &self.local.ring;
-        if ring.must_enter(idle) {
-            ring.enter().expect("a ring in use can be entered");
-        }
+        ring.enter_if_due(idle).expect("a ring in use can be entered");
         let reaped = ring.reap();
         let was_notified = self.local.port.take_notification();
         if was_notified {
@@ -128,9 +129,9 @@ impl Driver {
         self.spin.slept(sys::monotonic_ns() - since);
     }
 
-    /// Lets the ring read the eventfd, if it does not do so already.
+    /// Lets the ring read the eventfd, if it does not do so already. epoll always watches it.
     fn arm_eventfd(&mut self) {
-        if self.stopping {
+        if self.stopping || !self.local.ring.is_io_uring() {
             return;
         }
         if let Some(eventfd) = &mut self.eventfd {

@@ -14,16 +14,9 @@ use std::{
     time::Duration,
 };
 
-use io_uring::{
-    opcode,
-    squeue::Entry,
-    types::{Fd, FsyncFlags, Timespec},
-};
-
 use super::{
-    Key, Ring, Sink,
-    buffers::GROUP,
-    slot::{Hold, State},
+    DiskQueue, Key, Ring, Sink,
+    slot::{FileCall, Hold, Request, State},
 };
 use crate::{
     io::buf::{IoRange, Slice, TailBuf},
@@ -87,59 +80,46 @@ impl Drop for Op {
 }
 
 impl Ring {
-    fn start(self: &Rc<Self>, fill: impl FnOnce(&mut Hold) -> Entry) -> Op {
+    fn start(self: &Rc<Self>, request: Request, fill: impl FnOnce(&mut Hold)) -> Op {
         let mut slots = self.slots.borrow_mut();
-        let (key, slot) = slots.take(State::Waiting(None));
-        let entry = fill(&mut slot.hold).user_data(key.user_data());
-        drop(slots);
-        self.push(entry);
+        let (key, slot) = slots.take(State::Waiting(None), request);
+        fill(&mut slot.hold);
+        self.submit(key, slot);
         Op { ring: self.clone(), key: Some(key) }
     }
 
-    fn start_many(&self, fd: &Arc<OwnedFd>, sink: Rc<dyn Sink>, entry: Entry) -> Key {
+    fn start_many(&self, request: Request, fd: &Arc<OwnedFd>, sink: Rc<dyn Sink>) -> Key {
         let mut slots = self.slots.borrow_mut();
-        let (key, slot) = slots.take(State::Many(sink));
+        let (key, slot) = slots.take(State::Many(sink), request);
         slot.hold.fd = Some(fd.clone());
-        drop(slots);
-        self.push(entry.user_data(key.user_data()));
+        self.submit(key, slot);
         key
     }
 
     /// Accepts connections until cancelled; each completion's result is a new descriptor.
     pub(in crate::io) fn accept_many(&self, fd: &Arc<OwnedFd>, sink: Rc<dyn Sink>) -> Key {
-        let flags = libc::SOCK_CLOEXEC;
-        let entry = opcode::AcceptMulti::new(Fd(fd.as_raw_fd())).flags(flags).build();
-        self.start_many(fd, sink, entry)
+        self.start_many(Request::Accept, fd, sink)
     }
 
     /// Receives into lent buffers until cancelled, ended or out of buffers.
     pub(in crate::io) fn receive_many(&self, fd: &Arc<OwnedFd>, sink: Rc<dyn Sink>) -> Key {
-        let entry = opcode::RecvMulti::new(Fd(fd.as_raw_fd()), GROUP).build();
-        self.start_many(fd, sink, entry)
+        self.start_many(Request::Receive, fd, sink)
     }
 
     /// Completes after `duration`, with `ETIME`.
     pub(in crate::io) fn timeout(self: &Rc<Self>, duration: Duration) -> Op {
-        self.start(|hold| {
-            hold.timespec = Timespec::new().sec(duration.as_secs()).nsec(duration.subsec_nanos());
-            opcode::Timeout::new(&raw const hold.timespec).build()
-        })
+        self.start(Request::Timeout(duration), |_| {})
     }
 
-    /// Completes when one of the poll `events` occurs on a socket.
+    /// Completes when a socket has failed or is ready for `events`: `POLLIN` or `POLLOUT`.
     pub(in crate::io) fn poll_socket(self: &Rc<Self>, fd: &Arc<OwnedFd>, events: i16) -> Op {
-        self.start(|hold| {
-            hold.fd = Some(fd.clone());
-            opcode::PollAdd::new(Fd(fd.as_raw_fd()), events.cast_unsigned().into()).build()
-        })
+        self.start(Request::Poll(events), |hold| hold.fd = Some(fd.clone()))
     }
 
-    /// Takes the count of an eventfd, which outlives the ring's operations, once it is not 0.
+    /// Takes the count of an eventfd, which outlives the ring's operations, once it is not 0. Only
+    /// for io_uring.
     pub(super) fn read_count(self: &Rc<Self>, eventfd: &impl AsRawFd) -> Op {
-        self.start(|hold| {
-            let target = (&raw mut hold.count).cast();
-            opcode::Read::new(Fd(eventfd.as_raw_fd()), target, 8).build()
-        })
+        self.start(Request::ReadEventfd(eventfd.as_raw_fd()), |_| {})
     }
 
     /// Sends what lies in `slices` behind the first `skip` bytes, as far as [`IOVECS_MAX`] and
@@ -150,7 +130,7 @@ impl Ring {
         slices: &[Slice],
         mut skip: usize,
     ) -> Op {
-        self.start(|hold| {
+        self.start(Request::Send, |hold| {
             let mut room = SEND_PIECE_BYTES;
             for slice in slices {
                 if skip >= slice.len() {
@@ -170,9 +150,6 @@ impl Ring {
             hold.fd = Some(fd.clone());
             hold.header.msg_iov = hold.iovecs.as_mut_ptr();
             hold.header.msg_iovlen = hold.iovecs.len();
-            let flags =
-                u32::try_from(libc::MSG_NOSIGNAL | libc::MSG_WAITALL).expect("flags are positive");
-            opcode::SendMsg::new(Fd(fd.as_raw_fd()), &raw const hold.header).flags(flags).build()
         })
     }
 
@@ -180,24 +157,16 @@ impl Ring {
     /// the `flags` of `pwritev2`.
     pub(in crate::io) fn write(
         self: &Rc<Self>,
+        queue: DiskQueue,
         fd: &Arc<OwnedFd>,
         ranges: &[IoRange],
         offset: u64,
         flags: i32,
     ) -> Op {
         assert!(ranges.len() <= IOVECS_MAX, "the caller splits longer writes");
-        self.start(|hold| {
+        self.start(Request::File(queue, FileCall::Write { offset, flags }), |hold| {
             hold.fd = Some(fd.clone());
             hold.ranges.extend_from_slice(ranges);
-            hold.iovecs.extend(ranges.iter().map(|range| libc::iovec {
-                iov_base: range.as_ptr().cast_mut().cast(),
-                iov_len: range.len(),
-            }));
-            let count = u32::try_from(hold.iovecs.len()).expect("at most IOVECS_MAX");
-            opcode::Writev::new(Fd(fd.as_raw_fd()), hold.iovecs.as_ptr(), count)
-                .offset(offset)
-                .rw_flags(flags)
-                .build()
         })
     }
 
@@ -205,25 +174,21 @@ impl Ring {
     /// comes back with the outcome, its length not yet advanced.
     pub(in crate::io) fn read(
         self: &Rc<Self>,
+        queue: DiskQueue,
         fd: &Arc<OwnedFd>,
         buffer: TailBuf,
         length: usize,
         offset: u64,
     ) -> Op {
         assert!(length <= buffer.spare(), "a read stays in its buffer");
-        self.start(|hold| {
+        self.start(Request::File(queue, FileCall::Read { length, offset }), |hold| {
             hold.fd = Some(fd.clone());
-            let target = hold.buffer.insert(buffer).spare_pointer();
-            let length = u32::try_from(length).expect("a buffer is far below 4 GiB");
-            opcode::Read::new(Fd(fd.as_raw_fd()), target, length).offset(offset).build()
+            hold.buffer = Some(buffer);
         })
     }
 
     /// Makes a file's data, and what is needed to find it, durable (fdatasync).
-    pub(in crate::io) fn sync_data(self: &Rc<Self>, fd: &Arc<OwnedFd>) -> Op {
-        self.start(|hold| {
-            hold.fd = Some(fd.clone());
-            opcode::Fsync::new(Fd(fd.as_raw_fd())).flags(FsyncFlags::DATASYNC).build()
-        })
+    pub(in crate::io) fn sync_data(self: &Rc<Self>, queue: DiskQueue, fd: &Arc<OwnedFd>) -> Op {
+        self.start(Request::File(queue, FileCall::SyncData), |hold| hold.fd = Some(fd.clone()))
     }
 }

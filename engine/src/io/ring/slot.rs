@@ -6,7 +6,14 @@
 //! operations allocates nothing. A generation in each key keeps a late completion from being
 //! taken for that of the slot's next user.
 
-use std::{os::fd::OwnedFd, ptr, rc::Rc, sync::Arc, task::Waker};
+use std::{
+    os::fd::{AsFd, BorrowedFd, OwnedFd, RawFd},
+    ptr,
+    rc::Rc,
+    sync::Arc,
+    task::Waker,
+    time::Duration,
+};
 
 use io_uring::types::Timespec;
 
@@ -19,7 +26,7 @@ const IOVECS_KEPT: usize = 128;
 const GENERATIONS: u32 = 1 << 31;
 
 /// Names one use of one slot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::io) struct Key {
     index: u32,
     generation: u32,
@@ -34,6 +41,49 @@ impl Key {
         let low = u32::try_from(user_data & u64::from(u32::MAX)).expect("masked to 32 bits");
         let high = u32::try_from(user_data >> 32).expect("shifted to 32 bits");
         Self { index: low, generation: high }
+    }
+}
+
+/// The queue of one file system's operations on the epoll backend. io_uring needs none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::io) struct DiskQueue(pub(super) usize);
+
+/// What an operation does with the descriptor and the buffers in its [`Hold`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Request {
+    Accept,
+    Receive,
+    /// Waits for `POLLIN` or `POLLOUT`.
+    Poll(i16),
+    Send,
+    Timeout(Duration),
+    ReadEventfd(RawFd),
+    File(DiskQueue, FileCall),
+}
+
+/// An operation on a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FileCall {
+    Write { offset: u64, flags: i32 },
+    Read { length: usize, offset: u64 },
+    SyncData,
+}
+
+/// A result of an operation.
+pub(super) struct Completion {
+    pub(super) key: Key,
+    /// A count or a descriptor, or a negated error number.
+    pub(super) result: i32,
+    /// The bytes that were received.
+    pub(super) piece: Option<Slice>,
+    /// Whether the operation goes on.
+    pub(super) more: bool,
+}
+
+impl Completion {
+    /// The completion that ends an operation.
+    pub(super) fn last(key: Key, result: i32) -> Self {
+        Self { key, result, piece: None, more: false }
     }
 }
 
@@ -65,6 +115,8 @@ pub(super) struct Hold {
     pub(super) header: libc::msghdr,
     pub(super) timespec: Timespec,
     pub(super) count: u64,
+    /// When a timeout ends on the epoll backend, in monotonic time.
+    pub(super) deadline_ns: u64,
 }
 
 impl Hold {
@@ -87,7 +139,13 @@ impl Hold {
             header,
             timespec: Timespec::new(),
             count: 0,
+            deadline_ns: 0,
         }
+    }
+
+    /// The descriptor of an operation on a socket or a file.
+    pub(super) fn descriptor(&self) -> BorrowedFd<'_> {
+        self.fd.as_ref().expect("the operation has a descriptor").as_fd()
     }
 
     fn clear(&mut self) {
@@ -96,7 +154,7 @@ impl Hold {
         self.iovecs.clear();
         self.ranges.clear();
         self.slices.clear();
-        if self.iovecs.capacity() > IOVECS_KEPT {
+        if self.iovecs.capacity().max(self.ranges.capacity()) > IOVECS_KEPT {
             (self.iovecs, self.ranges, self.slices) = (Vec::new(), Vec::new(), Vec::new());
         }
     }
@@ -106,6 +164,7 @@ impl Hold {
 pub(super) struct Slot {
     generation: u32,
     pub(super) state: State,
+    pub(super) request: Request,
     pub(super) hold: Hold,
 }
 
@@ -123,16 +182,23 @@ impl Slots {
         self.slots.len() - self.free.len()
     }
 
-    /// A slot in the given state, and its key.
-    pub(super) fn take(&mut self, state: State) -> (Key, &mut Slot) {
+    /// The keys of those operations.
+    pub(super) fn keys_in_use(&self) -> Vec<Key> {
+        let used = (0..).zip(&self.slots).filter(|(_, slot)| !matches!(slot.state, State::Free));
+        used.map(|(index, slot)| Key { index, generation: slot.generation }).collect()
+    }
+
+    /// A slot for `request` in the given state, and its key.
+    pub(super) fn take(&mut self, state: State, request: Request) -> (Key, &mut Slot) {
         let index = self.free.pop().unwrap_or_else(|| {
-            let slot = Slot { generation: 0, state: State::Free, hold: Hold::new() };
+            let slot = Slot { generation: 0, state: State::Free, request, hold: Hold::new() };
             self.slots.push(Box::new(slot));
             u32::try_from(self.slots.len() - 1).expect("far fewer operations than 2^32")
         });
         let slot = &mut *self.slots[index as usize];
         assert!(matches!(slot.state, State::Free), "a free slot is nobody's");
         slot.state = state;
+        slot.request = request;
         (Key { index, generation: slot.generation }, slot)
     }
 

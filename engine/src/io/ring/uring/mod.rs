@@ -1,35 +1,19 @@
-//! The shard's io_uring: submission, completion and cancellation.
+//! The io_uring backend: submission, completion and cancellation.
 //!
-//! Owns the ring, the table of operations in flight and the receive buffers. Knows descriptors and
-//! buffers, not files or connections, and not the executor: `driver` turns the ring between tasks.
-//! Invariant: whatever the kernel may touch lives until the operation's last completion, whoever
-//! drops what before. Results are the kernel's own; nothing is retried here.
+//! Owns the kernel's queues and the receive buffers. Results are the kernel's own.
 
 mod buffers;
-pub(in crate::io) mod driver;
-mod manual;
-mod op;
-mod slot;
 
-use std::{
-    cell::{Cell, RefCell},
-    collections::VecDeque,
-    io,
-    os::fd::{FromRawFd, OwnedFd},
-    rc::Rc,
-    task::Waker,
+use std::{cell::RefCell, collections::VecDeque, io, os::fd::AsRawFd, time::Duration};
+
+use io_uring::{
+    IoUring, Probe, cqueue, opcode,
+    squeue::Entry,
+    types::{CancelBuilder, Fd, FsyncFlags, SubmitArgs, Timespec},
 };
 
-use io_uring::{IoUring, cqueue, opcode, squeue::Entry, types::CancelBuilder};
-
-use self::{
-    buffers::ReceiveBuffers,
-    slot::{Slots, State},
-};
-pub(in crate::io) use self::{
-    op::{IOVECS_MAX, Op},
-    slot::{Key, Sink},
-};
+use self::buffers::{GROUP, ReceiveBuffers};
+use super::slot::{Completion, FileCall, Hold, Key, Request, Slots};
 use crate::{
     io::{
         buf::{Pool, Slice},
@@ -45,47 +29,45 @@ const IGNORED: u64 = u64::MAX;
 const CANCELLATION: u64 = 1 << 63;
 
 /// A completion as read from the ring: user data, result, flags.
-type Completion = (u64, i32, u32);
+type RawCompletion = (u64, i32, u32);
 
-/// One shard's ring. Field order matters: the ring closes before the buffers it knows are freed.
-pub(in crate::io) struct Ring {
+/// One io_uring. Field order matters: the ring closes before the buffers it knows are freed.
+pub(super) struct Uring {
     uring: RefCell<IoUring>,
-    slots: RefCell<Slots>,
     buffers: RefCell<ReceiveBuffers>,
     /// Submissions that found the queue full.
     backlog: RefCell<VecDeque<Entry>>,
-    /// The driver while it waits to be woken.
-    driver: Cell<Option<Waker>>,
-    batch: RefCell<Vec<Completion>>,
-    /// Receivers that wait for buffers.
-    starved: RefCell<VecDeque<Rc<dyn Sink>>>,
+    batch: RefCell<Vec<RawCompletion>>,
 }
 
-impl Ring {
-    /// A ring for the calling thread, which alone may use it.
-    pub(in crate::io) fn new(pool: Pool) -> io::Result<Rc<Self>> {
+impl Uring {
+    /// An io_uring for the calling thread, which alone may use it.
+    pub(super) fn new(pool: Pool) -> io::Result<Self> {
         let uring = build(RING_ENTRIES, RING_COMPLETIONS)?;
+        check_features(&uring)?;
         let buffers = ReceiveBuffers::register(&uring.submitter(), pool, sys::page_bytes())?;
-        Ok(Rc::new(Self {
+        Ok(Self {
             uring: RefCell::new(uring),
-            slots: RefCell::default(),
             buffers: RefCell::new(buffers),
             backlog: RefCell::default(),
-            driver: Cell::new(None),
             batch: RefCell::default(),
-            starved: RefCell::default(),
-        }))
+        })
     }
 
     /// Keeps the kernel's threads that serve this ring on one CPU. By itself the kernel wakes them
     /// wherever it likes; the shard that waits for them leaves its own CPU idle (and waking another
     /// is what costs: measured on two virtual CPUs, p99 of an acknowledgement 9 % less). Where the
     /// kernel knows no such thing (before 5.14), nothing changes.
-    pub(in crate::io) fn keep_workers_on(&self, cpu: usize) {
+    pub(super) fn keep_workers_on(&self, cpu: usize) {
         let _unknown = self.uring.borrow().submitter().register_iowq_aff(&sys::only(cpu));
     }
 
-    /// Queues a submission for the driver's next turn.
+    /// Queues an operation for the driver's next turn. `hold` belongs to the slot of `key`.
+    #[inline]
+    pub(super) fn submit(&self, key: Key, request: Request, hold: &mut Hold) {
+        self.push(entry(request, hold).user_data(key.user_data()));
+    }
+
     fn push(&self, entry: Entry) {
         let mut backlog = self.backlog.borrow_mut();
         // SAFETY: what the entry points to lies in a slot, which outlives the operation.
@@ -96,51 +78,27 @@ impl Ring {
         }
     }
 
-    /// Sets the waker of a driver that is a task, for the next [`Ring::wake_driver`].
-    pub(in crate::io) fn wake_driver_with(&self, waker: &Waker) {
-        self.driver.set(Some(waker.clone()));
-    }
-
-    /// Gives a driver that is a task a turn soon.
-    pub(in crate::io) fn wake_driver(&self) {
-        if let Some(driver) = self.driver.take() {
-            driver.wake();
-        }
-    }
-
     /// Asks the kernel to end an operation soon; its completion still comes.
-    pub(in crate::io) fn cancel(&self, key: Key) {
+    pub(super) fn cancel(&self, key: Key) {
         let user_data = key.user_data();
         let entry = opcode::AsyncCancel::new(user_data).build();
         self.push(entry.user_data(user_data | CANCELLATION));
     }
 
-    /// A multishot operation that is just running cannot be cancelled and goes on: try again.
-    fn cancellation_done(&self, key: Key, result: i32) {
-        if result < 0 && self.slots.borrow().is_many(key) {
-            self.cancel(key);
-        }
-    }
-
     /// Asks the kernel to end every operation soon.
-    fn cancel_all(&self) {
+    pub(super) fn cancel_all(&self) {
         let entry = opcode::AsyncCancel2::new(CancelBuilder::any()).build().user_data(IGNORED);
         self.push(entry);
     }
 
-    /// Operations the kernel has not finished.
-    fn in_flight(&self) -> usize {
-        self.slots.borrow().in_use()
-    }
-
     /// Hands queued submissions to the kernel and lets it run its deferred work here.
-    fn enter(&self) -> io::Result<()> {
+    pub(super) fn enter(&self) -> io::Result<()> {
         self.enter_for(0)
     }
 
-    /// As [`Ring::enter`], and waits until there is a completion. The kernel does not wait if it
+    /// As [`Uring::enter`], and waits until there is a completion. The kernel does not wait if it
     /// cannot take all submissions first.
-    fn enter_and_wait(&self) -> io::Result<()> {
+    pub(super) fn enter_and_wait(&self) -> io::Result<()> {
         self.enter_for(1)
     }
 
@@ -188,14 +146,14 @@ impl Ring {
 
     /// Whether there seems to be something that only a call of the kernel gets done now;
     /// submissions alone are no reason if the next call `may_wait` for the one that blocks.
-    fn must_enter(&self, may_wait: bool) -> bool {
+    pub(super) fn must_enter(&self, may_wait: bool) -> bool {
         let mut uring = self.uring.borrow_mut();
         let queue = uring.submission();
         (!may_wait && !queue.is_empty()) || queue.cq_overflow() || queue.taskrun()
     }
 
     /// Whether there seems to be something to submit, run or take, by a look at shared memory.
-    pub(in crate::io) fn has_work(&self) -> bool {
+    pub(super) fn has_work(&self) -> bool {
         let taskrun = self.uring.borrow_mut().submission().taskrun();
         taskrun || self.has_results()
     }
@@ -209,8 +167,24 @@ impl Ring {
         submit || !uring.completion().is_empty()
     }
 
-    /// Takes all completions; returns how many.
-    fn reap(&self) -> usize {
+    /// Submits, and waits at most `timeout` for a completion. Without a timeout and with nothing to
+    /// do the kernel is not called.
+    pub(super) fn enter_within(&self, timeout: Duration) -> io::Result<()> {
+        if timeout.is_zero() || !self.backlog.borrow().is_empty() {
+            return if self.must_enter(false) { self.enter() } else { Ok(()) };
+        }
+        let timespec = Timespec::from(timeout);
+        let arguments = SubmitArgs::new().timespec(&timespec);
+        match self.uring.borrow().submitter().submit_with_args(1, &arguments) {
+            Err(error) if error.raw_os_error() != Some(libc::ETIME) && !is_transient(&error) => {
+                Err(error)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Passes all completions to `complete`; returns how many.
+    pub(super) fn reap(&self, slots: &RefCell<Slots>, complete: impl Fn(Completion)) -> usize {
         let mut batch = self.batch.take();
         {
             let mut uring = self.uring.borrow_mut();
@@ -221,39 +195,15 @@ impl Ring {
         for (user_data, result, flags) in batch.drain(..) {
             let key = Key::from_user_data(user_data & !CANCELLATION);
             if user_data & CANCELLATION == 0 {
-                self.complete(key, result, flags);
-            } else if user_data != IGNORED {
-                self.cancellation_done(key, result);
+                let piece = self.received(result, flags);
+                complete(Completion { key, result, piece, more: cqueue::more(flags) });
+            } else if user_data != IGNORED && result < 0 && slots.borrow().is_many(key) {
+                // A multishot operation that is just running cannot be cancelled: try again.
+                self.cancel(key);
             }
         }
         self.batch.replace(batch);
         count
-    }
-
-    fn complete(&self, key: Key, result: i32, flags: u32) {
-        let more = cqueue::more(flags);
-        let piece = self.received(result, flags);
-        let mut slots = self.slots.borrow_mut();
-        let slot = slots.get(key);
-        match &mut slot.state {
-            State::Waiting(waker) => {
-                let waker = waker.take();
-                slot.state = State::Done(result);
-                drop(slots);
-                if let Some(waker) = waker {
-                    waker.wake();
-                }
-            }
-            State::Abandoned => drop(slots.release(key)),
-            State::Many(sink) => {
-                let sink = sink.clone();
-                let over = (!more).then(|| slots.release(key));
-                drop(slots);
-                sink.complete(result, piece, more);
-                drop(over);
-            }
-            State::Free | State::Done(_) => unreachable!("the kernel completes an operation once"),
-        }
     }
 
     fn received(&self, result: i32, flags: u32) -> Option<Slice> {
@@ -267,28 +217,57 @@ impl Ring {
         buffers.received(id, count, keeps_filling)
     }
 
-    /// Parks a receiver until buffers are there again.
-    pub(in crate::io) fn starve(&self, receiver: Rc<dyn Sink>) {
-        self.starved.borrow_mut().push_back(receiver);
-    }
-
-    /// Lends receive buffers as needed and resumes as many starved receivers as have a chance.
-    /// Returns whether any are still starved.
-    fn feed(&self) -> bool {
+    /// Lends receive buffers as needed; returns how many are lent.
+    pub(super) fn refill(&self) -> usize {
         let mut buffers = self.buffers.borrow_mut();
         buffers.refill();
-        let lent = buffers.lent();
-        drop(buffers);
-        for _ in 0..lent {
-            let Some(receiver) = self.starved.borrow_mut().pop_front() else { break };
-            receiver.resume();
-        }
-        !self.starved.borrow().is_empty()
+        buffers.lent()
     }
 
-    /// Whether receive buffers are short: whoever holds part of a frame should copy it away.
-    pub(in crate::io) fn is_short_of_buffers(&self) -> bool {
-        self.buffers.borrow().pool_refused() || !self.starved.borrow().is_empty()
+    /// Whether the pool had no receive buffer when last asked.
+    pub(super) fn pool_refused(&self) -> bool {
+        self.buffers.borrow().pool_refused()
+    }
+}
+
+/// The submission for `request`. It points into `hold`.
+#[inline]
+fn entry(request: Request, hold: &mut Hold) -> Entry {
+    let fd = Fd(hold.fd.as_ref().map_or(-1, |fd| fd.as_raw_fd()));
+    match request {
+        Request::Accept => opcode::AcceptMulti::new(fd).flags(libc::SOCK_CLOEXEC).build(),
+        Request::Receive => opcode::RecvMulti::new(fd, GROUP).build(),
+        Request::Poll(events) => opcode::PollAdd::new(fd, events.cast_unsigned().into()).build(),
+        Request::Send => {
+            let flags = (libc::MSG_NOSIGNAL | libc::MSG_WAITALL).cast_unsigned();
+            opcode::SendMsg::new(fd, &raw const hold.header).flags(flags).build()
+        }
+        Request::Timeout(duration) => {
+            hold.timespec = Timespec::from(duration);
+            opcode::Timeout::new(&raw const hold.timespec).build()
+        }
+        Request::ReadEventfd(eventfd) => {
+            opcode::Read::new(Fd(eventfd), (&raw mut hold.count).cast(), 8).build()
+        }
+        Request::File(_, FileCall::Write { offset, flags }) => {
+            hold.iovecs.extend(hold.ranges.iter().map(|range| libc::iovec {
+                iov_base: range.as_ptr().cast_mut().cast(),
+                iov_len: range.len(),
+            }));
+            let count = u32::try_from(hold.iovecs.len()).expect("at most IOVECS_MAX");
+            opcode::Writev::new(fd, hold.iovecs.as_ptr(), count)
+                .offset(offset)
+                .rw_flags(flags)
+                .build()
+        }
+        Request::File(_, FileCall::Read { length, offset }) => {
+            let target = hold.buffer.as_ref().expect("a read has a buffer").spare_pointer();
+            let length = u32::try_from(length).expect("a buffer is far below 4 GiB");
+            opcode::Read::new(fd, target, length).offset(offset).build()
+        }
+        Request::File(_, FileCall::SyncData) => {
+            opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build()
+        }
     }
 }
 
@@ -315,9 +294,20 @@ pub(in crate::io) fn build(entries: u32, completions: u32) -> io::Result<IoUring
     }
 }
 
-/// The descriptor that a completion of an accept carries. Call once per completion.
-pub(in crate::io) fn accepted_descriptor(result: i32) -> OwnedFd {
-    assert!(result >= 0, "only a successful accept carries a descriptor");
-    // SAFETY: the kernel made the descriptor for this completion and tells nobody else.
-    unsafe { OwnedFd::from_raw_fd(result) }
+/// Checks that `uring` can do all that a shard needs. The error is `Unsupported`, without an error
+/// number, if the kernel is too old.
+pub(in crate::io) fn check_features(uring: &IoUring) -> io::Result<()> {
+    // A seccomp filter may allow the setup and deny the other two calls.
+    uring.submit()?;
+    let mut probe = Probe::new();
+    let known = match uring.submitter().register_probe(&mut probe) {
+        Err(error) if error.raw_os_error() != Some(libc::EINVAL) => return Err(error),
+        probed => probed.is_ok(),
+    };
+    // Multishot receives cannot be asked for; they came with the same release as this operation.
+    let recent = known && probe.is_supported(opcode::SendZc::CODE);
+    if recent && uring.params().is_feature_nodrop() && uring.params().is_feature_submit_stable() {
+        return Ok(());
+    }
+    Err(io::ErrorKind::Unsupported.into())
 }
