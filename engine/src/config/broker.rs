@@ -97,8 +97,6 @@ pub struct BrokerConfig {
     pub executor_glommio: bool,
     /// `millrace.forgotten.directory.ids`.
     pub forgotten_directories: Vec<String>,
-    /// `millrace.io.backend`: `auto`, `io_uring` or `epoll`.
-    pub io_backend: String,
     /// `None` if `millrace.journal.bytes` turns journals off.
     pub journal: Option<JournalConfig>,
     /// `millrace.logging.format`: whether log lines are JSON.
@@ -219,7 +217,6 @@ impl BrokerConfig {
             cpu_list: cpu_list(&reader)?,
             executor_glommio: reader.text("millrace.executor").as_deref() == Some("glommio"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
-            io_backend: reader.text("millrace.io.backend").unwrap_or_default(),
             journal: journal(&reader),
             metrics: super::metrics::read(&reader),
             metrics_listener: metrics_listener(&reader)?,
@@ -241,6 +238,12 @@ impl BrokerConfig {
     #[must_use]
     pub fn dynamic(&self) -> &DynamicSettings {
         &self.dynamic
+    }
+
+    /// `millrace.io.backend`: `auto`, `io_uring` or `epoll`.
+    #[must_use]
+    pub fn io_backend(&self) -> String {
+        Reader(&self.settings).text("millrace.io.backend").unwrap_or_default()
     }
 
     /// Whether the setting `name` was set explicitly, at startup or dynamically.

@@ -314,7 +314,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "Allows more shards than CPUs, in which case none is pinned. This is meant for tests."),
     row("millrace.spin.us", Rule::Integer(Int, 0, 1_000_000), Some("20"),
         "The longest time that an idle pinned shard busy-polls before it sleeps, in microseconds. \
-         It polls only while that tends to find work. 0 disables polling."),
+         It polls only while that tends to find work. 0 disables polling. The epoll backend \
+         never polls."),
     row("min.insync.replicas", Rule::Integer(Int, 1, INT_MAX), Some("1"),
         "The default for the topic setting of the same name."),
     row("node.id", Rule::Integer(Int, 0, INT_MAX), None,

@@ -56,7 +56,7 @@ impl Resources {
                 .then(|| memory_scale.apply(config.buffer_bytes)),
             memory_scale,
             executor: if config.executor_glommio { Executor::Glommio } else { Executor::Own },
-            io_backend: match config.io_backend.as_str() {
+            io_backend: match config.io_backend().as_str() {
                 "io_uring" => IoBackend::IoUring,
                 "epoll" => IoBackend::Epoll,
                 _ => IoBackend::Auto,

@@ -88,8 +88,8 @@ impl Default for RuntimeOptions {
 }
 
 impl RuntimeOptions {
-    /// Whether this machine has the CPUs for it, and the executor can use the I/O backend; the error
-    /// is one line.
+    /// Whether this machine has the CPUs for it, and the executor can use the I/O backend. The
+    /// error is one line.
     pub fn check(&self) -> Result<()> {
         self.check_backend()?;
         placement(self).map(drop)

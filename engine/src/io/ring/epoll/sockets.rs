@@ -29,7 +29,7 @@ use crate::{
 /// The socket operations of a shard that have not ended.
 pub(super) struct Sockets {
     watches: BTreeMap<RawFd, Watch>,
-    /// Operations that may make progress, served round robin. Some may have been cancelled.
+    /// Operations that may make progress, in the order of service. Some may have been cancelled.
     ready: VecDeque<(RawFd, Key)>,
     /// System calls that this turn may still make.
     calls_left: usize,
@@ -149,8 +149,12 @@ impl Sockets {
                 _ => (false, false),
             };
             waiter.is_ready = more && may_have_more;
-            if waiter.is_ready {
-                self.ready.push_back((fd, key));
+            match (waiter.is_ready, waiter.request) {
+                // As on io_uring, scarce buffers go to a few whole requests and not to parts of
+                // all. A stream cancels its receive once too much is unread, so others get a turn.
+                (true, Request::Receive) => self.ready.push_front((fd, key)),
+                (true, _) => self.ready.push_back((fd, key)),
+                (false, _) => {}
             }
             if !more {
                 self.forget(registry, fd, key);
