@@ -39,6 +39,9 @@ const LOG_WAIT: Duration = Duration::from_secs(10);
 /// The setting that allows more shards than cores, which a test on a small machine needs.
 pub const SHARE_CPUS: (&str, &str) = ("millrace.shards.share.cpus", "true");
 
+/// The variable that puts every `millrace` process under a seccomp filter that denies io_uring.
+const DENY_IO_URING: &str = "MILLRACE_TEST_DENY_IO_URING";
+
 /// How to start a broker.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -292,7 +295,8 @@ pub fn copy_binary(program: &Path) {
 }
 
 /// The binary at `program` without this process's own `MILLRACE_*` variables, which are settings to
-/// a broker. `MILLRACE_TEST_EXECUTOR` becomes its `millrace.executor`.
+/// a broker. `MILLRACE_TEST_EXECUTOR` becomes its `millrace.executor`, and
+/// `MILLRACE_TEST_DENY_IO_URING` denies it io_uring.
 #[must_use]
 pub fn millrace(program: &Path) -> Command {
     let mut command = Command::new(program);
@@ -307,7 +311,20 @@ pub fn millrace(program: &Path) -> Command {
     if std::env::var_os("MILLRACE_TEST_JOURNAL").is_some() {
         command.env("MILLRACE_JOURNAL_MIN_APPENDS_PER_SECOND", "1");
     }
+    if std::env::var_os(DENY_IO_URING).is_some() {
+        kernel::deny_io_uring(&mut command);
+    }
     command
+}
+
+/// Whether the processes of this run may use io_uring. If not, it says that the test is skipped.
+#[must_use]
+pub fn may_use_io_uring() -> bool {
+    let is_denied = std::env::var_os(DENY_IO_URING).is_some();
+    if is_denied {
+        println!("not run: {DENY_IO_URING} is set");
+    }
+    !is_denied
 }
 
 /// Whether the broker's log writer is running or waits for the disk. It sleeps once its queue is

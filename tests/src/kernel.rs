@@ -12,6 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+
 /// Between two looks at a process that is waited for.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -151,6 +153,9 @@ impl Confinement {
         if let Some(user) = self.user {
             command.uid(user).gid(user);
         }
+        if self.forbid_io_uring {
+            deny_io_uring(command);
+        }
         let confinement = self.clone();
         // SAFETY: the closure makes system calls only; it takes no lock and allocates nothing,
         // which is all that a child of a threaded process may do before exec.
@@ -167,7 +172,7 @@ impl Confinement {
         if let Some(count) = self.descriptors {
             set_limit(libc::RLIMIT_NOFILE, count)?;
         }
-        if self.forbid_io_uring { forbid_io_uring() } else { Ok(()) }
+        Ok(())
     }
 }
 
@@ -187,33 +192,32 @@ fn set_limit(resource: libc::__rlimit_resource_t, value: u64) -> io::Result<()> 
     check(unsafe { libc::setrlimit(resource, &raw const limit) })
 }
 
-/// Offset of the system call's number in what a seccomp filter sees.
-const CALL_NUMBER_OFFSET: u32 = 0;
+/// A seccomp filter that fails io_uring's system calls with EPERM, as Docker's default profile
+/// does. All other calls pass.
+fn io_uring_filter() -> BpfProgram {
+    let calls = [libc::SYS_io_uring_setup, libc::SYS_io_uring_enter, libc::SYS_io_uring_register];
+    let rules = calls.into_iter().map(|call| (call, Vec::new())).collect();
+    let denied = SeccompAction::Errno(libc::EPERM.unsigned_abs());
+    let architecture = std::env::consts::ARCH.try_into().expect("seccompiler knows it");
+    let filter = SeccompFilter::new(rules, SeccompAction::Allow, denied, architecture);
+    filter.and_then(BpfProgram::try_from).expect("a valid filter")
+}
 
-/// io_uring_setup, io_uring_enter and io_uring_register are 425 to 427 on every architecture.
-const IO_URING_CALLS: (u32, u32) = (425, 427);
+/// Denies io_uring to the child of `command`, and to all that it starts.
+pub fn deny_io_uring(command: &mut Command) {
+    let filter = io_uring_filter();
+    let enter = move || seccompiler::apply_filter(&filter).map_err(|_| io::Error::last_os_error());
+    // SAFETY: the closure makes two system calls and allocates nothing.
+    unsafe { command.pre_exec(enter) };
+}
 
-/// A seccomp filter of five instructions: EPERM for the three calls, all others pass.
-fn forbid_io_uring() -> io::Result<()> {
-    let statement = |code, k| libc::sock_filter { code, jt: 0, jf: 0, k };
-    let jump = |code, k, jt, jf| libc::sock_filter { code, jt, jf, k };
-    // Classic BPF: 0x20 loads a word, 0x35 jumps if at least, 0x25 jumps if above, 0x06 returns.
-    let (load, at_least, above, answer) = (0x20, 0x35, 0x25, 0x06);
-    let refuse = libc::SECCOMP_RET_ERRNO | libc::EPERM.unsigned_abs();
-    let mut filter = [
-        statement(load, CALL_NUMBER_OFFSET),
-        jump(at_least, IO_URING_CALLS.0, 0, 2),
-        jump(above, IO_URING_CALLS.1, 1, 0),
-        statement(answer, refuse),
-        statement(answer, libc::SECCOMP_RET_ALLOW),
-    ];
-    let program = libc::sock_fprog { len: 5, filter: filter.as_mut_ptr() };
-    let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
-    // SAFETY: prctl with integer arguments of its own width; the unused ones are zero.
-    check(unsafe { libc::prctl(libc::PR_SET_NO_NEW_PRIVS, on, unused, unused, unused) })?;
-    let mode = libc::c_ulong::from(libc::SECCOMP_MODE_FILTER);
-    // SAFETY: the program and the filter it points to outlive the call, which copies them.
-    check(unsafe { libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const program) })
+/// Runs `work` on a thread that is denied io_uring. Its threads and processes inherit that.
+pub fn without_io_uring(work: impl FnOnce() + Send + 'static) {
+    let filtered = thread::spawn(|| {
+        seccompiler::apply_filter(&io_uring_filter()).expect("the kernel has seccomp");
+        work();
+    });
+    filtered.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
 }
 
 fn check(result: libc::c_int) -> io::Result<()> {

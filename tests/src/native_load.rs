@@ -4,7 +4,7 @@
 //! Owns its command line and the reading of its report. Latency counts from the intended start of a
 //! record, in microseconds, so that a stall shows in every record that it delayed.
 
-use std::{io, net::SocketAddr, process::Command};
+use std::{io, net::SocketAddr};
 
 use crate::{
     broker,
@@ -19,7 +19,7 @@ pub(crate) fn run(load: &Load, bootstrap: SocketAddr, topic: &str) -> io::Result
             "the native client counts a warm-up in seconds, so at full rate it can have none";
         return Err(io::Error::other(text));
     }
-    let mut tool = Command::new(broker::binary());
+    let mut tool = broker::millrace(broker::binary());
     tool.args(["bench", "load", "--bootstrap-server", &bootstrap.to_string(), "--topic", topic]);
     let mut option = |name: &str, value: u64| {
         tool.args([name, &value.to_string()]);

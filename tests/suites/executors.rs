@@ -3,7 +3,7 @@
 use std::fs;
 
 use millrace_tests::{
-    broker::{Broker, Options},
+    broker::{Broker, Options, may_use_io_uring},
     kernel::Signal,
     wire::Connection,
 };
@@ -41,6 +41,9 @@ fn runs_on_glommio(broker: &Broker) -> bool {
 
 #[test]
 fn records_survive_a_kill_a_clean_stop_and_a_change_of_executor() {
+    if !may_use_io_uring() {
+        return;
+    }
     let mut broker =
         Broker::start(Options::default().with_shards(SHARDS).with(EXECUTOR, "glommio"));
     assert!(runs_on_glommio(&broker));

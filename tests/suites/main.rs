@@ -47,3 +47,4 @@ mod text_files;
 mod tidy;
 mod tools;
 mod virtual_brokers;
+mod without_io_uring;

@@ -141,11 +141,20 @@ fn more_shards_than_cores_is_refused() {
 }
 
 #[test]
-fn a_forbidden_io_uring_is_explained() {
+fn a_forbidden_io_uring_is_explained_if_a_setting_needs_it() {
     let folder = broker::fresh_folder("seccomp");
     let confinement = Confinement { forbid_io_uring: true, ..Confinement::default() };
-    let failed = serve_until_exit(broker::binary(), &arguments(folder.path()), &confinement);
-    assert_one_line(&failed, &["io_uring"]);
+    let refused = |settings: &[&str]| {
+        let mut arguments = arguments(folder.path());
+        arguments.extend(settings.iter().map(|setting| format!("--set={setting}")));
+        serve_until_exit(broker::binary(), &arguments, &confinement)
+    };
+    let forced = refused(&["millrace.io.backend=io_uring"]);
+    assert_one_line(&forced, &["io_uring is forbidden", "seccomp"]);
+    let glommio = "millrace.executor=glommio";
+    assert_one_line(&refused(&[glommio]), &["glommio needs io_uring", "seccomp"]);
+    let both = refused(&[glommio, "millrace.io.backend=epoll"]);
+    assert_one_line(&both, &["glommio needs io_uring", "millrace.io.backend is epoll"]);
 }
 
 #[test]
@@ -182,7 +191,7 @@ fn answer_or_end(process: &mut Child, port: u16) -> Option<ExitStatus> {
 
 /// Starts `shards` for a user without rights who may lock so much memory; how that failed, if it
 /// did.
-fn start_with_locked_memory(bytes: u64, shards: usize) -> Option<FailedStart> {
+fn start_with_locked_memory(bytes: u64, shards: usize, backend: &str) -> Option<FailedStart> {
     let (folder, program) = public_folder();
     let data = folder.path().join("home");
     fs::create_dir(&data).expect("our own folder");
@@ -192,6 +201,7 @@ fn start_with_locked_memory(bytes: u64, shards: usize) -> Option<FailedStart> {
     command.arg("serve").arg("--data-dir").arg(data.join("data"));
     command.args(["--listen", &format!("127.0.0.1:{port}"), "--shards", &shards.to_string()]);
     command.args(["--set", &format!("{}={}", SHARE_CPUS.0, SHARE_CPUS.1)]);
+    command.args(["--set", &format!("millrace.io.backend={backend}")]);
     let confinement =
         Confinement { memlock_bytes: Some(bytes), user: Some(NOBODY), ..Default::default() };
     confinement.apply(&mut command);
@@ -212,9 +222,19 @@ fn start_with_locked_memory(bytes: u64, shards: usize) -> Option<FailedStart> {
 #[test]
 fn a_small_memlock_limit_is_explained_or_enough() {
     if may_mount()
-        && let Some(failed) = start_with_locked_memory(16 << 10, 1)
+        && broker::may_use_io_uring()
+        && let Some(failed) = start_with_locked_memory(16 << 10, 1, "io_uring")
     {
         assert_one_line(&failed, &["memlock", "--shards"]);
+    }
+}
+
+/// The limit is enough for the rings of some shards only.
+#[test]
+fn shards_beyond_the_memlock_limit_fall_back_to_epoll() {
+    if may_mount() && std::env::var_os("MILLRACE_TEST_EXECUTOR").is_none() {
+        let failed = start_with_locked_memory(256 << 10, 6, "auto");
+        assert!(failed.is_none(), "{failed:?}");
     }
 }
 
@@ -222,8 +242,8 @@ fn a_small_memlock_limit_is_explained_or_enough() {
 /// and as many as there are CPUs is the default.
 #[test]
 fn many_shards_start_within_the_usual_memlock_limit() {
-    if may_mount() {
-        let failed = start_with_locked_memory(8 << 20, 32);
+    if may_mount() && broker::may_use_io_uring() {
+        let failed = start_with_locked_memory(8 << 20, 32, "io_uring");
         assert!(failed.is_none(), "{failed:?}");
     }
 }
@@ -327,7 +347,9 @@ fn log_of_start(broker: &Broker) -> String {
         std::thread::sleep(Duration::from_millis(10));
         log.ends_with('\n')
     });
-    log.unwrap_or_default()
+    // With `MILLRACE_TEST_DENY_IO_URING`, that warning comes first.
+    let log = log.unwrap_or_default();
+    log.split_inclusive('\n').filter(|line| !line.contains("falling back to epoll")).collect()
 }
 
 /// Who runs a broker sees at its start what an acknowledgement is worth, and how its disk is

@@ -23,4 +23,6 @@ pub use self::{
 pub(super) use self::{capabilities::examine, directory::create_data_dir};
 
 #[cfg(test)]
+mod hung_disk_tests;
+#[cfg(test)]
 mod tests;

@@ -13,7 +13,7 @@ use super::*;
 use crate::io::{
     Clock, Spawn,
     buf::{Chain, Slice},
-    runtime::{RuntimeOptions, ShardContext, run_shards},
+    runtime::{IoBackend, RuntimeOptions, ShardContext, run_shards},
 };
 use crate::types::ShardId;
 
@@ -29,21 +29,25 @@ async fn echo(stream: Stream) {
     }
 }
 
-/// Runs `server` on one shard while `client` runs on the test's thread.
+/// Runs `server` on one shard while `client` runs on the test's thread, once on each backend.
 fn serve<T: Future<Output = ()> + 'static>(
     server: impl Fn(ShardContext<u64>, Rc<Listener>) -> T + Send + Sync + 'static,
-    client: impl FnOnce(SocketAddr),
+    mut client: impl FnMut(SocketAddr),
 ) {
-    let listener = local_listener();
-    let address = listener.local_address();
-    let place = std::sync::Mutex::new(Some(listener));
-    let shards = run_shards(&RuntimeOptions::for_tests(1), move |shard| {
-        let listener = place.lock().expect("no panic").take().expect("one shard");
-        server(shard, Rc::new(listener))
-    });
-    let shards = shards.expect("starts");
-    client(address);
-    shards.join().expect("ends");
+    let server = std::sync::Arc::new(server);
+    for io_backend in [IoBackend::IoUring, IoBackend::Epoll] {
+        let listener = local_listener();
+        let address = listener.local_address();
+        let (place, server) = (std::sync::Mutex::new(Some(listener)), server.clone());
+        let options = RuntimeOptions { io_backend, ..RuntimeOptions::for_tests(1) };
+        let shards = run_shards(&options, move |shard| {
+            let listener = place.lock().expect("no panic").take().expect("one shard");
+            server(shard, Rc::new(listener))
+        });
+        let shards = shards.expect("starts");
+        client(address);
+        shards.join().expect("ends");
+    }
 }
 
 fn exchange(stream: &mut TcpStream, bytes: &[u8]) {
@@ -142,6 +146,51 @@ fn a_half_closed_connection_still_gets_its_answer() {
             let mut back = Vec::new();
             stream.read_to_end(&mut back).expect("echo");
             assert!(back == pattern(200_000));
+        },
+    );
+}
+
+/// epoll reports the bytes and the end in one event, and no other follows.
+#[test]
+fn an_end_that_arrives_with_the_last_bytes_is_seen() {
+    serve(
+        |_, listener| async move {
+            let ended = Stream::attach(listener.accept().await.expect("a connection"));
+            let _after_the_end = listener.accept().await.expect("a connection");
+            assert_eq!(&ended.recv().await.expect("no error").expect("bytes")[..], b"last");
+            assert!(ended.recv().await.expect("no error").is_none());
+        },
+        |address| {
+            let mut stream = TcpStream::connect(address).expect("listening");
+            stream.write_all(b"last").expect("sent");
+            stream.shutdown(Shutdown::Write).expect("open");
+            let _signal = TcpStream::connect(address).expect("listening");
+            assert_eq!(stream.read(&mut [0; 1]).expect("closed in order"), 0);
+        },
+    );
+}
+
+/// The send waits for space many times, on a socket that waits for bytes too.
+#[test]
+fn a_blocked_send_goes_on_beside_a_receive() {
+    const BYTES: usize = 12 << 20;
+    serve(
+        |shard, listener| async move {
+            let stream = Rc::new(Stream::attach(listener.accept().await.expect("a connection")));
+            let sender = stream.clone();
+            shard.env.spawn(async move {
+                sender.send(&Slice::copy_of(&vec![3; BYTES]).into()).await.expect("sent");
+            });
+            assert_eq!(&stream.recv().await.expect("no error").expect("bytes")[..], b"!");
+        },
+        |address| {
+            let mut stream = TcpStream::connect(address).expect("listening");
+            stream.peek(&mut [0; 1]).expect("sent");
+            thread::sleep(Duration::from_millis(30));
+            let mut received = vec![0; BYTES];
+            stream.read_exact(&mut received).expect("all arrives");
+            assert!(received == vec![3; BYTES]);
+            stream.write_all(b"!").expect("sent");
         },
     );
 }

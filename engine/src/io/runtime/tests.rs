@@ -19,7 +19,7 @@ use crate::{
     speed,
 };
 
-/// Runs `main` on one shard of each executor, and returns when both have ended.
+/// Runs `main` on one shard of each executor and backend, and returns when all have ended.
 fn on_one_shard<T: Future<Output = ()> + 'static>(
     main: impl Fn(ShardContext<u64>) -> T + Send + Sync + 'static,
 ) {
@@ -73,7 +73,7 @@ fn an_idle_shard_sleeps() {
             shard.env.sleep(Duration::from_millis(50)).await;
             let before = thread_cpu_ns();
             shard.env.sleep(Duration::from_millis(500)).await;
-            used.store(thread_cpu_ns() - before, Ordering::Relaxed);
+            used.fetch_max(thread_cpu_ns() - before, Ordering::Relaxed);
         }
     });
     let used_ns = seen.load(Ordering::Relaxed);
@@ -131,7 +131,7 @@ fn tasks_run_in_both_queues_and_are_dropped_at_the_end() {
             assert_ne!(shard.env.next_u64(), shard.env.next_u64());
         }
     });
-    assert_eq!(seen.load(Ordering::Relaxed), 2 * 2, "two tasks on each executor");
+    assert_eq!(seen.load(Ordering::Relaxed), 2 * 3, "two tasks in each run");
 }
 
 #[test]
