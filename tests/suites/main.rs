@@ -43,6 +43,7 @@ mod several_log_dirs;
 mod shims;
 mod start_and_stop;
 mod stopped_broker;
+mod systemd;
 mod text_files;
 mod tidy;
 mod tools;

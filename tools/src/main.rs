@@ -31,6 +31,7 @@ mod settings;
 mod shims;
 mod signal;
 mod storage;
+mod systemd;
 mod table;
 mod topics;
 mod usage;

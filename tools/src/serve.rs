@@ -19,6 +19,7 @@ use crate::{
     output::Output,
     settings,
     signal::Watch,
+    systemd,
 };
 
 /// The sources of settings. Later ones win: defaults, file, environment, --set, the other flags.
@@ -182,6 +183,7 @@ impl Serve {
             start(config, &resources).inspect_err(|_| logging.startup_failed())?;
         let (version, summary) = (env!("CARGO_PKG_VERSION"), running.summary());
         logging.announce(&format!("millrace {version} {summary}"));
+        systemd::ready(summary);
         for line in resources.adjustments() {
             millrace_engine::notice!(info: "millrace: {line}");
         }
@@ -212,8 +214,13 @@ fn start(config: BrokerConfig, resources: &Resources) -> Outcome<(broker::Runnin
     warn_about(&config);
     let watch = Watch::begin()
         .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
+    systemd::starting(config.cluster.names_other_nodes());
     let running = broker::start(config, resources.options())?;
-    watch.running(running.stopper());
+    let stop = running.stopper();
+    watch.running(move || {
+        systemd::stopping();
+        stop();
+    });
     Ok((running, watch))
 }
 

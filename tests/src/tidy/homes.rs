@@ -51,6 +51,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("clap", CLAP),
     ("clap_complete", &["tools/src/manual.rs"]),
     ("clap_mangen", &["tools/src/manual.rs"]),
+    ("sd_notify", &["tools/src/systemd.rs"]),
     ("serde", &["bench/src/"]),
     (
         "serde_json",
@@ -77,6 +78,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "rdkafka",
         &[
             "bench/drivers/",
+            "tests/examples/",
             "tests/suites/",
             "tests/src/cluster_records.rs",
             "tests/src/bin/clients/",
