@@ -71,6 +71,43 @@ fn a_test_that_is_not_there_is_reported() {
     assert_eq!(shown, expected);
 }
 
+#[test]
+fn every_dependency_has_an_allowed_licence() {
+    let list = tidy::list_dependencies(Path::new(env!("CARGO_MANIFEST_DIR")));
+    let list = list.expect("cargo lists the dependencies");
+    for package in ["zstd-sys v", "criterion v", "cc v"] {
+        assert!(list.lines().any(|line| line.starts_with(package)), "{list}");
+    }
+    let refused = tidy::refused_licences(&list);
+    assert!(refused.is_empty(), "see tests/src/tidy/licences.rs: {refused:#?}");
+}
+
+#[test]
+fn a_licence_that_is_not_allowed_is_reported() {
+    for (line, is_allowed) in [
+        ("a v1|MIT", true),
+        ("a v1|GPL-3.0-only OR MIT", true),
+        ("a v1|Unlicense/MIT", true),
+        ("a v1|(MIT OR GPL-2.0-only) AND Unicode-3.0", true),
+        ("a v1|MIT OR Zlib AND GPL-2.0-only", true),
+        ("a v1|Apache-2.0 WITH LLVM-exception", true),
+        ("bitmaps v3|MPL-2.0+", true),
+        ("a v1|MPL-2.0+", false),
+        ("bitmaps v3|GPL-3.0-only", false),
+        ("a v1|MIT AND GPL-3.0-only", false),
+        ("a v1|(MIT OR Zlib) AND GPL-2.0-only", false),
+        ("a v1|Apache-2.0 WITH Commons-Clause", false),
+        ("a v1|MIT-advertising", false),
+        ("a v1|(MIT", false),
+        ("a v1|MIT GPL-3.0-only", false),
+        ("a v1|MIT OR", false),
+        ("a v1|", false),
+        ("a v1", false),
+    ] {
+        assert_eq!(tidy::refused_licences(line).is_empty(), is_allowed, "{line}");
+    }
+}
+
 /// One that had neither would be forgotten.
 #[test]
 fn every_lesson_has_its_test_or_says_what_it_waits_for() {

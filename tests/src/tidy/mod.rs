@@ -8,6 +8,7 @@
 mod density;
 mod homes;
 mod imports;
+mod licences;
 mod log_parts;
 mod references;
 mod sizes;
@@ -17,6 +18,7 @@ mod unsafety;
 mod words;
 
 pub use density::{Density, densities};
+pub use licences::{list_dependencies, refused_licences};
 pub use references::missing_tests;
 pub use source::Source;
 pub use tree::{Tree, read_tree};
