@@ -18,7 +18,10 @@ const MADE: &str = "made";
 pub fn made(name: &str, sources: &[(&str, &str)], command: &mut Command) -> io::Result<PathBuf> {
     let home = std::env::home_dir().ok_or_else(|| io::Error::other("HOME is not set"))?;
     let folder = home.join(".cache/millrace").join(name);
-    fs::create_dir_all(&folder)?;
+    fs::create_dir_all(&folder).map_err(|error| {
+        let path = folder.display();
+        io::Error::other(format!("cannot create {path}: {error}; set HOME to a writable directory"))
+    })?;
     let lock = File::open(&folder)?;
     lock.lock()?;
     let all: String = sources.iter().map(|(_, text)| *text).collect();

@@ -43,7 +43,8 @@ impl Processes {
 fn librdkafka() -> io::Result<Command> {
     let sources = [
         ("Cargo.toml", include_str!("../../../drivers/librdkafka.toml")),
-        ("Cargo.lock", include_str!("../../../../Cargo.lock")),
+        // A link to the workspace's Cargo.lock, because a packaged crate has only its own files.
+        ("Cargo.lock", include_str!("../../../drivers/librdkafka.lock")),
         ("librdkafka.rs", include_str!("../../../drivers/librdkafka.rs")),
     ];
     let build = ["build", "--release", "--target-dir", "target"];
