@@ -228,7 +228,9 @@ fn explain_dir(path: &Path, error: &io::Error) -> Error {
                 "this user cannot access a parent directory; `chmod` or `chown` it".to_owned()
             }
         },
-        Some(libc::EROFS) => "the file system is mounted read-only; remount it writable".to_owned(),
+        Some(libc::EROFS) => "the file system is mounted read-only; remount it writable, or add \
+                              the directory to systemd's ReadWritePaths="
+            .to_owned(),
         Some(libc::ENOSPC | libc::EDQUOT) => {
             "the disk is full; free some space or choose another directory".to_owned()
         }
