@@ -47,5 +47,6 @@ mod systemd;
 mod text_files;
 mod tidy;
 mod tools;
+mod tune;
 mod virtual_brokers;
 mod without_io_uring;

@@ -34,6 +34,7 @@ mod storage;
 mod systemd;
 mod table;
 mod topics;
+mod tune;
 mod usage;
 
 use std::process::ExitCode;
@@ -84,6 +85,9 @@ enum Command {
     /// Benchmark a broker
     #[command(subcommand)]
     Bench(bench::Bench),
+    /// Check and tune the host's kernel settings for a broker
+    #[command(subcommand)]
+    Tune(Box<tune::Tune>),
     /// Install drop-in replacements for Kafka's scripts
     #[command(subcommand)]
     Shims(shims::Shims),
@@ -110,6 +114,7 @@ impl Command {
             Self::Produce(command) => command.run(),
             Self::Consume(command) => command.run(),
             Self::Bench(command) => command.run(),
+            Self::Tune(command) => command.run(),
             Self::Shims(command) => command.run(),
             Self::Completions(command) => command.run(),
             Self::Man(command) => command.run(),

@@ -1,0 +1,178 @@
+//! Which CPUs handle the interrupts of network cards and data disks.
+//!
+//! Only those of network cards are moved. The kernel assigns the queues of NVMe and most other disk
+//! controllers itself, and refuses to move them.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use millrace_engine::config::{BrokerConfig, CpuList};
+
+use crate::tune::{
+    devices::BlockDevice,
+    finding::{Finding, Status},
+    host::Host,
+    tunable::{Change, Tunable, parse_cpus},
+};
+
+const CHECK: &str = "irq-affinity";
+const ONLINE_CPUS: &str = "/sys/devices/system/cpu/online";
+const INTERFACES: &str = "/sys/class/net";
+const NO_INTERRUPTS: &str = "no interrupts found";
+
+/// An interrupt and the CPUs that may handle it.
+struct Interrupt {
+    number: u32,
+    affinity: String,
+    cpus: Vec<usize>,
+}
+
+/// The findings about irqbalance, each network card, and each disk among `devices`.
+pub fn check(host: &Host, config: &BrokerConfig, devices: &[BlockDevice]) -> Vec<Finding> {
+    let is_balanced = host
+        .numbered("/proc", "")
+        .iter()
+        .any(|pid| host.read(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "irqbalance"));
+    let mut findings = vec![irqbalance(is_balanced)];
+    findings.extend(network_cards(host, config, is_balanced));
+    let disks = devices.iter().filter(|device| device.lower(host).is_empty());
+    findings.extend(disks.map(|device| disk(host, device)));
+    findings
+}
+
+fn irqbalance(is_running: bool) -> Finding {
+    let reason = "irqbalance keeps moving interrupts between CPUs, and would overwrite a fixed \
+                  affinity. While it runs, apply moves none. `systemctl disable --now irqbalance` \
+                  stops it.";
+    let current = if is_running { "running" } else { "not running" };
+    let status = Status::Warning.unless(!is_running);
+    Finding::new("irqbalance", "not running", reason).found(status, current)
+}
+
+fn disk(host: &Host, device: &BlockDevice) -> Finding {
+    let reason = "If one CPU handles all completions of a disk, its shard is slower than the \
+                  others. The kernel spreads the queues of most disks itself, so apply moves none.";
+    let finding = Finding::new(CHECK, "spread over the CPUs", reason).about(device.name());
+    let controller = controller(host, device.directory());
+    let all = controller.map(|it| interrupts(host, &it)).unwrap_or_default();
+    let Some(first) = all.first() else { return finding.found(Status::Unavailable, NO_INTERRUPTS) };
+    let is_piled =
+        all.len() > 1 && first.cpus.len() == 1 && all.iter().all(|it| it.cpus == first.cpus);
+    finding.found(Status::Note.unless(!is_piled), describe(&all))
+}
+
+fn network_cards(host: &Host, config: &BrokerConfig, is_balanced: bool) -> Vec<Finding> {
+    let reason = "A shard stalls while its CPU handles packets. Each queue gets one CPU: one that \
+                  millrace.cpu.list leaves free or, if there is none, each CPU in turn.";
+    let unknown = || Finding::new(CHECK, "one CPU for each network queue", reason);
+    let Some(online) = host.read(ONLINE_CPUS).ok().and_then(|text| parse_cpus(&text)) else {
+        return vec![unknown().found(Status::Unavailable, format!("cannot read {ONLINE_CPUS}"))];
+    };
+    let of_broker = config.cpu_list.as_ref().map_or(online.as_slice(), CpuList::as_slice);
+    let allowed = prefer(&online, |cpu| !of_broker.contains(cpu));
+    let (mut findings, mut seen, mut turn) = (Vec::new(), Vec::new(), 0);
+    for name in host.list(INTERFACES) {
+        let interface = Path::new(INTERFACES).join(&name);
+        let is_down = host.read(interface.join("operstate")).is_ok_and(|state| state == "down");
+        let card = controller(host, &interface).filter(|card| !is_down && !seen.contains(card));
+        let Some(card) = card else { continue };
+        let local = host.read(card.join("local_cpulist")).ok().and_then(|text| parse_cpus(&text));
+        let cpus = prefer(&allowed, |cpu| local.as_ref().is_some_and(|it| it.contains(cpu)));
+        let all = interrupts(host, &card);
+        let changes = spread(host, &all, &cpus, &mut turn);
+        let recommended = format!("one CPU each, out of {}", CpuList::from_iter(cpus));
+        let finding = Finding::new(CHECK, recommended, reason).about(name);
+        findings.push(if all.is_empty() {
+            finding.found(Status::Unavailable, NO_INTERRUPTS)
+        } else if is_balanced {
+            finding.found(Status::Note, format!("{}, set by irqbalance", describe(&all)))
+        } else {
+            finding.with_changes(describe(&all), changes)
+        });
+        seen.push(card);
+    }
+    if findings.is_empty() {
+        findings.push(unknown().found(Status::Unavailable, "no active network card found"));
+    }
+    findings
+}
+
+/// The `cpus` that are preferred, or all of them if none is.
+fn prefer(cpus: &[usize], is_preferred: impl Fn(&usize) -> bool) -> Vec<usize> {
+    let preferred: Vec<usize> = cpus.iter().copied().filter(is_preferred).collect();
+    if preferred.is_empty() { cpus.to_vec() } else { preferred }
+}
+
+/// Deals the movable interrupts out to `cpus`. `turn` carries the position over to the next card.
+///
+/// Each kind of queue is dealt separately. Receive and transmit queues often alternate, and would
+/// otherwise put all receive queues on every second CPU.
+fn spread(host: &Host, all: &[Interrupt], cpus: &[usize], turn: &mut usize) -> Vec<Change> {
+    let mut kinds = BTreeMap::<String, Vec<&Interrupt>>::new();
+    for interrupt in all {
+        if !host.is_read_only(Tunable::IrqAffinity(interrupt.number).path()) {
+            kinds.entry(queue_kind(host, interrupt.number)).or_default().push(interrupt);
+        }
+    }
+    let mut changes = Vec::new();
+    for queues in kinds.values() {
+        let dealt = cpus.iter().cycle().skip(*turn % cpus.len());
+        *turn += queues.len();
+        if is_spread(queues, cpus) {
+            continue;
+        }
+        let moved = queues.iter().zip(dealt).filter(|(queue, cpu)| queue.cpus != [**cpu]);
+        changes.extend(moved.map(|(queue, cpu)| Change {
+            tunable: Tunable::IrqAffinity(queue.number),
+            from: queue.affinity.clone(),
+            to: cpu.to_string(),
+        }));
+    }
+    changes
+}
+
+/// Whether each queue has one of `cpus`, and no CPU has more than its share.
+fn is_spread(queues: &[&Interrupt], cpus: &[usize]) -> bool {
+    let share = queues.len().div_ceil(cpus.len());
+    queues.iter().all(|queue| {
+        matches!(queue.cpus[..], [cpu] if cpus.contains(&cpu))
+            && queues.iter().filter(|other| other.cpus == queue.cpus).count() <= share
+    })
+}
+
+/// The name of an interrupt's handler without its digits, such as `eth-rx-` for `eth0-rx-3`.
+fn queue_kind(host: &Host, irq: u32) -> String {
+    let directory = PathBuf::from(format!("/proc/irq/{irq}"));
+    let is_handler = |name: &String| host.join(&directory.join(name)).is_dir();
+    let handler = host.list(&directory).into_iter().find(is_handler).unwrap_or_default();
+    handler.replace(|letter: char| letter.is_ascii_digit(), "")
+}
+
+/// The nearest parent of a sysfs device that has interrupts. A virtual device has none.
+fn controller(host: &Host, device: &Path) -> Option<PathBuf> {
+    let has_interrupts =
+        |parent: &&Path| ["msi_irqs", "irq"].iter().any(|it| host.resolve(parent.join(it)).is_ok());
+    host.resolve(device).ok()?.ancestors().find(has_interrupts).map(Path::to_path_buf)
+}
+
+/// The interrupts of a controller that are in use.
+fn interrupts(host: &Host, controller: &Path) -> Vec<Interrupt> {
+    let mut numbers = host.numbered(controller.join("msi_irqs"), "");
+    if numbers.is_empty() {
+        let line = host.read(controller.join("irq")).ok().and_then(|text| text.parse::<u32>().ok());
+        numbers.extend(line.filter(|number| *number != 0));
+    }
+    let read = |number| {
+        let affinity = Tunable::IrqAffinity(number).read(host).ok()?;
+        Some(Interrupt { number, cpus: parse_cpus(&affinity)?, affinity })
+    };
+    numbers.into_iter().filter_map(read).collect()
+}
+
+fn describe(all: &[Interrupt]) -> String {
+    let cpus: CpuList = all.iter().flat_map(|it| it.cpus.iter().copied()).collect();
+    let pinned = all.iter().filter(|it| it.cpus.len() == 1).count();
+    format!("on CPUs {cpus}, with {pinned} of {} interrupts on a single CPU", all.len())
+}

@@ -1,0 +1,125 @@
+//! Finds the mount of a data directory, and the block devices under that mount.
+
+use std::{
+    fs, io,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+use nix::sys::stat::{major, minor};
+
+use super::host::Host;
+
+const MOUNT_TABLE: &str = "/proc/self/mountinfo";
+
+/// One line of the mount table, as proc_pid_mountinfo(5) describes it.
+#[derive(Debug)]
+pub struct Mount {
+    /// Where it is mounted.
+    pub point: PathBuf,
+    /// The type of the file system.
+    pub kind: String,
+    /// The options of the mount and of its superblock.
+    pub options: Vec<String>,
+    /// The device number, as `major:minor`.
+    number: String,
+    source: String,
+}
+
+impl Mount {
+    /// The mount that holds `directory`, a resolved path.
+    pub fn of(host: &Host, directory: &Path) -> io::Result<Self> {
+        let table = host.read(MOUNT_TABLE);
+        let table = table.map_err(|error| io::Error::other(format!("{MOUNT_TABLE}: {error}")))?;
+        // The table also lists mounts that another one hides. The device number tells them apart.
+        let device = fs::metadata(host.join(directory))?.dev();
+        let number = host.is_live().then(|| format!("{}:{}", major(device), minor(device)));
+        let mounts = table.lines().filter_map(Self::parse);
+        mounts
+            .filter(|mount| directory.starts_with(&mount.point))
+            .max_by_key(|it| (Some(&it.number) == number.as_ref(), it.point.as_os_str().len()))
+            .ok_or_else(|| io::Error::other(format!("{MOUNT_TABLE} lists no mount for it")))
+    }
+
+    fn parse(line: &str) -> Option<Self> {
+        let (mount, superblock) = line.split_once(" - ")?;
+        let mount: Vec<&str> = mount.split(' ').collect();
+        let superblock: Vec<&str> = superblock.split(' ').collect();
+        let (&[_, _, number, _, point, options, ..], &[kind, source, more_options, ..]) =
+            (mount.as_slice(), superblock.as_slice())
+        else {
+            return None;
+        };
+        Some(Self {
+            point: unescape(point).into(),
+            kind: kind.to_owned(),
+            options: options.split(',').chain(more_options.split(',')).map(Into::into).collect(),
+            number: number.to_owned(),
+            source: unescape(source),
+        })
+    }
+
+    /// Its block device and all devices under that one. A file system without a device has none.
+    pub fn devices(&self, host: &Host) -> Vec<BlockDevice> {
+        // btrfs shows a device number of its own, but names a device as its source.
+        let by_source = || {
+            let node = host.resolve(&self.source).ok().filter(|it| it.starts_with("/dev"))?;
+            BlockDevice::at(host, &Path::new("/sys/class/block").join(node.file_name()?))
+        };
+        let by_number = BlockDevice::at(host, &Path::new("/sys/dev/block").join(&self.number));
+        by_number.or_else(by_source).map(|top| top.stack(host)).unwrap_or_default()
+    }
+}
+
+/// Reverses the kernel's escapes in a path of the mount table. The backslash must come last.
+fn unescape(text: &str) -> String {
+    let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
+    escapes.iter().fold(text.to_owned(), |text, (escape, letter)| text.replace(escape, letter))
+}
+
+/// A whole block device: a disk, or a device-mapper or md device on top of others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BlockDevice {
+    directory: PathBuf,
+}
+
+impl BlockDevice {
+    /// The device at `link` in sysfs. A partition stands for its disk, which has the queue.
+    fn at(host: &Host, link: &Path) -> Option<Self> {
+        let mut directory = host.resolve(link).ok()?;
+        if host.resolve(directory.join("partition")).is_ok() {
+            directory.pop();
+        }
+        Some(Self { directory })
+    }
+
+    /// The kernel's name for it, such as `nvme0n1`.
+    pub fn name(&self) -> String {
+        self.directory.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+
+    /// Its directory in sysfs.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// The devices directly under it. A disk has none.
+    pub fn lower(&self, host: &Host) -> Vec<Self> {
+        let slaves = self.directory.join("slaves");
+        host.list(&slaves).iter().filter_map(|name| Self::at(host, &slaves.join(name))).collect()
+    }
+
+    /// This device and all devices under it, each once.
+    pub fn stack(&self, host: &Host) -> Vec<Self> {
+        let (mut stack, mut visited) = (vec![self.clone()], 0);
+        while let Some(device) = stack.get(visited) {
+            for lower in device.lower(host) {
+                if !stack.contains(&lower) {
+                    stack.push(lower);
+                }
+            }
+            visited += 1;
+        }
+        stack
+    }
+}

@@ -1,0 +1,24 @@
+//! The bounds and thresholds of `millrace tune`.
+
+use std::time::Duration;
+
+/// The size of the temporary file on which fsync latency is measured.
+pub const FSYNC_FILE_BYTES: usize = 1 << 20;
+
+/// The most writes of one measurement.
+pub const FSYNC_SAMPLES_MAX: usize = 1_000;
+
+/// A measurement starts no further write after this time.
+pub const FSYNC_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// A p99 fsync latency above this gets a note.
+pub const FSYNC_SLOW: Duration = Duration::from_millis(10);
+
+/// The recommended limit of open files. Kafka's documentation recommends the same.
+pub const OPEN_FILES_RECOMMENDED: u64 = 100_000;
+
+/// The recommended limit of locked memory for each shard's io_uring, with a margin.
+pub const LOCKED_BYTES_PER_SHARD: u64 = 1 << 20;
+
+/// The most CPUs that Linux can be built for, which bounds a list of CPUs.
+pub const KERNEL_CPUS_MAX: usize = 8_192;
