@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::payload::Stamp;
+use crate::{payload::Stamp, tally::Tally};
 
 /// Sequence numbers of one producer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +100,10 @@ pub struct Received {
     pub duplicated: u64,
     /// Records that count and came behind a later one of the same producer and partition.
     pub reordered: u64,
+    /// The duplicated records by their due time.
+    pub duplicated_by_time: Tally,
+    /// The reordered records by their due time.
+    pub reordered_by_time: Tally,
     /// By partition and producer, the sequence behind the latest.
     next: Vec<Vec<u64>>,
 }
@@ -109,14 +113,18 @@ impl Received {
     /// warm-up, is only remembered.
     pub fn take(&mut self, partition: i32, stamp: Stamp, counts: bool) -> bool {
         if !self.ledger.insert(stamp.producer, stamp.sequence) {
-            self.duplicated += u64::from(counts);
+            if counts {
+                self.duplicated += 1;
+                self.duplicated_by_time.note(stamp.due);
+            }
             return false;
         }
         let next = self.next_of(partition, stamp.producer);
-        if stamp.sequence < *next {
-            self.reordered += u64::from(counts);
-        } else {
+        if stamp.sequence >= *next {
             *next = stamp.sequence + 1;
+        } else if counts {
+            self.reordered += 1;
+            self.reordered_by_time.note(stamp.due);
         }
         true
     }
@@ -139,6 +147,8 @@ impl Received {
         let in_both = self.ledger.merge(&other.ledger);
         self.duplicated += other.duplicated + in_both;
         self.reordered += other.reordered;
+        self.duplicated_by_time.add(&other.duplicated_by_time);
+        self.reordered_by_time.add(&other.reordered_by_time);
     }
 }
 

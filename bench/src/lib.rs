@@ -26,5 +26,6 @@ pub mod scenario;
 mod secrets;
 mod settings;
 pub mod spread;
+mod tally;
 pub mod target;
 mod topic;

@@ -4,11 +4,13 @@
 //! in it (no coordinated omission). Knows neither clients nor clocks: instants come in, as time
 //! since the start of the load. Invariant: the pieces of a record's way add up to its latency.
 
+mod gaps;
 mod moments;
 pub mod truth;
 
 use std::{fmt::Display, time::Duration};
 
+pub use gaps::{Gaps, Partition};
 pub use moments::Moments;
 
 use serde::{Deserialize, Serialize};

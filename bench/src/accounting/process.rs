@@ -59,7 +59,7 @@ pub fn tree(root: u32) -> Vec<u32> {
 }
 
 /// How often the kernel took the CPU from one of the living threads of `pid`, or one gave it up.
-pub(super) fn context_switches(pid: u32) -> Option<u64> {
+pub(crate) fn context_switches(pid: u32) -> Option<u64> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?;
     let statuses =
         threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("status")).ok());

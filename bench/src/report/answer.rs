@@ -1,12 +1,12 @@
 //! The top of a page: what was asked, and the answer.
 
 use super::{
-    floor,
+    faults, floor,
     markup::{Element, element},
     target_view::{TargetView, durability},
     units,
 };
-use crate::result::RunResult;
+use crate::result::{FaultKind, RunResult, TargetResult};
 
 /// What was measured, whether it counts, and what came out, in a sentence.
 pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
@@ -14,8 +14,10 @@ pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let mut loads: Vec<&str> = runs.iter().map(|run| run.manifest.load.as_str()).collect();
     loads.dedup();
     loads.retain(|load| !load.is_empty());
+    let has_faults = faults::are_present(views);
+    let kicker = if has_faults { "Fault report" } else { "Latency report" };
     let heading = element("header")
-        .child(element("p").with("class", "kicker").text("Latency report"))
+        .child(element("p").with("class", "kicker").text(kicker))
         .child(element("h1").text(&first.scenario))
         .children(loads.iter().map(|load| element("p").with("class", "load").text(load)));
     let whole = runs
@@ -25,7 +27,8 @@ pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
         let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
         warning("This run is invalid:", reason)
     };
-    heading.children(whole.map(invalid)).children(claim(views))
+    let claim = if has_faults { faults::claim(views) } else { claim(views) };
+    heading.children(whole.map(invalid)).children(claim)
 }
 
 /// Targets that a sentence can hold; of more, the figures below it tell.
@@ -63,7 +66,12 @@ pub fn card(view: &TargetView<'_>) -> Element {
     let target = view.target;
     let invalid = view.invalid();
     let class = if invalid.is_some() { " invalid" } else { "" };
-    let p99 = units::or_missing(target.ack_latency_us.p99, units::duration);
+    let (large, meaning, facts) = match faults::longest_gaps(target).split_first() {
+        Some(((kind, us), others)) => {
+            (*us, format!("without acks after a {}", kind.name()), fault_facts(target, others))
+        }
+        None => (target.ack_latency_us.p99, "p99 ack latency".to_owned(), facts(view)),
+    };
     let fact = |(name, value): (&str, String)| {
         element("div").child(element("dt").text(name)).child(element("dd").text(value))
     };
@@ -74,10 +82,36 @@ pub fn card(view: &TargetView<'_>) -> Element {
         .children(view.product().map(|it| element("p").with("class", "product").text(it)))
         .child(element("p").with("class", "soft").text(durability(target)))
         .children(invalid.map(|reason| warning("Invalid result:", reason)))
-        .child(element("p").with("class", "large").text(p99))
-        .child(element("p").with("class", "soft").text("p99 ack latency"))
-        .child(element("dl").children(facts(view).into_iter().map(fact)))
+        .child(element("p").with("class", "large").text(units::or_missing(large, units::duration)))
+        .child(element("p").with("class", "soft").text(meaning))
+        .child(element("dl").children(facts.into_iter().map(fact)))
         .children(note)
+}
+
+/// The gaps of the `other` kinds of faults, and the delivery check.
+fn fault_facts(
+    target: &TargetResult,
+    others: &[(FaultKind, Option<f64>)],
+) -> Vec<(&'static str, String)> {
+    let duration = |value| units::or_missing(value, units::duration);
+    let gap = |(kind, us): &(FaultKind, Option<f64>)| match kind {
+        FaultKind::Kill => ("after a kill", duration(*us)),
+        FaultKind::Pause => ("in a pause", duration(*us)),
+        FaultKind::Restart => ("in a restart", duration(*us)),
+    };
+    let mut facts: Vec<_> = others.iter().map(gap).collect();
+    let latency = &target.ack_latency_us;
+    let percentiles = [("p50 ack", latency.p50), ("p99 ack", latency.p99), ("max", latency.max)];
+    let room = percentiles.len() - others.len();
+    facts.extend(percentiles.into_iter().take(room).map(|(name, us)| (name, duration(us))));
+    let delivery = &target.delivery;
+    let counts = [
+        ("lost", delivery.lost),
+        ("duplicated", delivery.duplicated),
+        ("reordered", delivery.reordered),
+    ];
+    facts.extend(counts.map(|(name, count)| (name, units::whole(count as f64))));
+    facts
 }
 
 fn facts(view: &TargetView<'_>) -> Vec<(&'static str, String)> {

@@ -3,13 +3,19 @@
 
 use millrace_engine::text::csv_cell;
 
-use super::target_view::TargetView;
-use crate::result::{Latency, RunResult};
+use super::{faults::gap_us, target_view::TargetView};
+use crate::result::{FaultResult, Latency, RunResult};
 
 /// Writes the table, its names in the first line.
 pub fn csv(runs: &[RunResult]) -> String {
     let runs: Vec<&RunResult> = runs.iter().collect();
-    let rows: Vec<_> = TargetView::all(&runs).iter().map(row).collect();
+    let views = TargetView::all(&runs);
+    let faults = views.iter().map(|it| it.target.faults.len()).max().unwrap_or(0);
+    let with_faults = |view: &TargetView<'_>| {
+        let faults = (0..faults).flat_map(|at| fault(at + 1, view.target.faults.get(at)));
+        row(view).into_iter().chain(faults).collect::<Vec<_>>()
+    };
+    let rows: Vec<_> = views.iter().map(with_faults).collect();
     let line = |cells: &mut dyn Iterator<Item = String>| {
         let cells: Vec<String> = cells.collect();
         cells.join(",") + "\r\n"
@@ -71,6 +77,30 @@ fn latency(name: &str, latency: Option<&Latency>) -> Vec<(String, String)> {
     let count = latency.map(|it| it.count.to_string()).unwrap_or_default();
     let figures = figures.map(|(figure, value)| (format!("{name}_{figure}"), text(value)));
     std::iter::once((format!("{name}_count"), count)).chain(figures).collect()
+}
+
+/// The columns of fault `number`, which are empty for a target with fewer faults.
+fn fault(number: usize, fault: Option<&FaultResult>) -> Vec<(String, String)> {
+    let none = FaultResult::default();
+    let it = fault.unwrap_or(&none);
+    let given = |value: Option<f64>| value.map_or_else(String::new, |it| it.to_string());
+    let cells = [
+        ("repetition", it.repetition.to_string()),
+        ("kind", it.kind.name().to_owned()),
+        ("node", it.node.to_string()),
+        ("at_s", it.at_s.to_string()),
+        ("recovered_s", given(it.recovered_s)),
+        ("longest_gap_length_us", given(gap_us(it))),
+        ("delivery_acknowledged", it.delivery.acknowledged.to_string()),
+        ("delivery_lost", it.delivery.lost.to_string()),
+        ("delivery_duplicated", it.delivery.duplicated.to_string()),
+        ("delivery_reordered", it.delivery.reordered.to_string()),
+        ("delivery_failed", it.delivery.failed.to_string()),
+    ];
+    let cell = |(name, value): (&str, String)| {
+        (format!("fault_{number}_{name}"), if fault.is_some() { value } else { String::new() })
+    };
+    cells.map(cell).into()
 }
 
 /// A cell by RFC 4180: what would end it makes quotation marks necessary.

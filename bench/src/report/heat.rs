@@ -6,6 +6,7 @@ use std::fmt::Write;
 use super::{
     axis::Axis,
     chart::{Frame, Size, bar},
+    faults,
     markup::{Element, Pixels, element},
     target_view::TargetView,
     units,
@@ -41,6 +42,7 @@ pub fn map(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Element
         .child(frame.moments(&across))
         .children(cells(map, &across, &up))
         .children(warm_up(view, &frame, &across))
+        .children(faults::marks(view, &frame, &across))
 }
 
 /// What the colours say.

@@ -8,6 +8,7 @@ mod answer;
 mod axis;
 mod chart;
 mod csv;
+mod faults;
 mod figures;
 mod floor;
 mod heat;

@@ -3,7 +3,7 @@
 use super::{
     answer,
     chart::{self, Size, figure, half},
-    figures, floor, heat, manifest,
+    faults, figures, floor, heat, manifest,
     markup::{Element, element},
     percentiles,
     points::{self, Series},
@@ -57,6 +57,7 @@ fn scenario(runs: &[&RunResult]) -> Element {
     element("main")
         .child(answer::heading(runs, &views))
         .child(element("div").with("class", "cards").children(views.iter().map(answer::card)))
+        .children(fault_section(&views, faults::timelines))
         .children(distribution(runs, &views))
         .children(over_time(&views))
         .children(where_it_went(&views))
@@ -76,9 +77,27 @@ fn sweep(runs: &[&RunResult]) -> Element {
         .children(knees.map(|it| element("p").with("class", "claim").text(it)))
         .children(is_search.then(|| element("p").with("class", "load").text(KNEE_RULE)))
         .child(section("Throughput against latency", PARETO_NOTE).child(points::pareto(&series)))
+        .children(fault_section(&TargetView::all(runs), |_| Vec::new()))
         .child(section("All data points", FIGURES_NOTE).children(series.iter().map(points::table)))
         .child(measured(runs, &views))
 }
+
+/// The faults as `timelines` draws them, and as tables.
+fn fault_section(
+    views: &[TargetView<'_>],
+    timelines: fn(&[TargetView<'_>]) -> Vec<Element>,
+) -> Option<Element> {
+    faults::are_present(views).then(|| {
+        let note = element("p").with("class", "soft method").text(FAULTS_NOTE);
+        section("Faults", "").children(timelines(views)).child(faults::tables(views)).child(note)
+    })
+}
+
+const FAULTS_NOTE: &str = "The time without acks is the longest that any one partition left \
+    records waiting. It includes the client's retries, and a client leaves a paused leader only \
+    after request.timeout.ms. A node has recovered when it is in sync and leads its partitions \
+    again. Each record counts for the nearest fault. Bursts after an outage are cut off in the \
+    timelines, and dashed lines mark the faults in the charts below.";
 
 const PARETO_NOTE: &str = "Lower and further right is better. Large dots, and bold rows in the \
     tables, are the Pareto front: no other point of the same broker has both higher throughput \

@@ -2,10 +2,10 @@
 
 use millrace_engine::text::escape_controls;
 
-use super::{floor, target_view::TargetView, units};
+use super::{faults, floor, target_view::TargetView, units};
 use crate::result::{DRIVER_BOUND, KNEE_RULE, Knee, Latency, RunResult};
 
-/// The line, without its end; a sweep has one for each point, and each worker one for its clock.
+/// The line, without its end; each point of a sweep, each fault and each worker's clock has one.
 pub fn summary(run: &RunResult) -> String {
     let mut lines = knees(run);
     if !lines.is_empty() {
@@ -15,6 +15,7 @@ pub fn summary(run: &RunResult) -> String {
     } else {
         lines.push(line(run));
     }
+    lines.extend(TargetView::all(&[run]).iter().flat_map(faults::lines));
     lines.extend(clocks(run).map(|(name, value)| format!("{name}: {value}")));
     // It may end up in files that know no other spaces than plain ones.
     let plain = |line: &String| escape_controls(line).replace('\u{a0}', " ");

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::{
     axis::Axis,
     chart::{Frame, Size, half, key, trace},
+    faults,
     heat::warm_up,
     markup::{Element, element},
     target_view::TargetView,
@@ -137,6 +138,7 @@ fn draw(panel: &Panel<'_>, views: &[TargetView<'_>]) -> Element {
         .child(frame.rows(&up, panel.format))
         .child(frame.moments(&across))
         .children(longest.map(|it| warm_up(it, &frame, &across)).unwrap_or_default())
+        .children(views.iter().flat_map(|it| faults::marks(it, &frame, &across)))
         .children(lines);
     half(panel.title, panel.note, key(views, |it| mean(it, panel)), drawing)
 }
@@ -161,7 +163,10 @@ fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
 }
 
 /// The middle of each second with its value; of a long run, means of several seconds.
-fn points(seconds: &[Second], value: &dyn Fn(&Second) -> Option<f64>) -> Vec<(f64, Option<f64>)> {
+pub fn points(
+    seconds: &[Second],
+    value: &dyn Fn(&Second) -> Option<f64>,
+) -> Vec<(f64, Option<f64>)> {
     let merged = seconds.len().div_ceil(POINTS).max(1);
     let point = |(at, run): (usize, &[Second])| {
         let middle = (at * merged) as f64 + run.len() as f64 / 2.0;

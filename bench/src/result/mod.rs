@@ -4,6 +4,7 @@
 //! neither how a figure was measured nor how it is drawn. `docs/bench-result.schema.json` says the
 //! same to programs. A figure that was not or cannot be measured is `None` and `null`, never 0.
 
+mod fault;
 mod latency;
 mod plan;
 mod read;
@@ -15,6 +16,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub use fault::{FaultDelivery, FaultKind, FaultResult, Gap};
 pub use latency::{CurvePoint, Latency, Stages};
 pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, WorkerClock};
 pub use series::{HeatMap, Second};
@@ -160,6 +162,9 @@ pub struct TargetResult {
     pub client: BTreeMap<String, String>,
     /// Which point of a sweep or a search this is; a point has no curves and no heat map.
     pub point: Option<Point>,
+    /// The faults that were injected, in order, over all repetitions.
+    #[serde(default)]
+    pub faults: Vec<FaultResult>,
 }
 
 impl TargetResult {

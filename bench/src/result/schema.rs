@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    CurvePoint, Estimate, FsyncFloor, Goal, HeatMap, Knee, Latency, Manifest, Point, Repetition,
-    RunResult, Second, Stages, TargetResult, WorkerClock,
+    CurvePoint, Estimate, FaultResult, FsyncFloor, Gap, Goal, HeatMap, Knee, Latency, Manifest,
+    Point, Repetition, RunResult, Second, Stages, TargetResult, WorkerClock,
 };
 
 const SCHEMA: &str = include_str!("../../../docs/bench-result.schema.json");
@@ -97,6 +97,7 @@ fn full() -> RunResult {
         repetitions: vec![repetition()],
         estimates: [("a".to_owned(), Estimate::default())].into(),
         point: Some(Point::default()),
+        faults: vec![fault(), FaultResult::default()],
         ..TargetResult::default()
     };
     let manifest = Manifest {
@@ -118,6 +119,16 @@ fn floor(latency: &Latency) -> FsyncFloor {
         file_system: Some("ext4".to_owned()),
         repetitions: vec![repetition(), Repetition::default()],
         ..FsyncFloor::default()
+    }
+}
+
+fn fault() -> FaultResult {
+    FaultResult {
+        was_controller: Some(true),
+        ended_s: Some(1.5),
+        recovered_s: Some(1.5),
+        longest_gap: Some(Gap::default()),
+        ..FaultResult::default()
     }
 }
 

@@ -5,13 +5,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::error::Result;
+use millrace_net::client::{
+    error::Result,
+    murmur2::{murmur2, to_positive},
+};
 use serde::{Deserialize, Serialize};
 
 use super::layout::{self, TopicPart};
 use crate::{
     arrivals::Arrivals,
-    payload::new_run,
+    payload::{Stamp, new_run},
+    recording::Partition,
     scenario::{Driver, Scenario},
 };
 
@@ -70,6 +74,15 @@ impl Job {
     /// The number of partitions to read.
     fn partitions(&self) -> usize {
         self.topics.iter().map(|topic| topic.starts.len()).sum()
+    }
+
+    /// The partition of a record with a key, by the hash that all drivers use. `None` without a key
+    /// or for a null sink.
+    pub fn partition_of(&self, stamp: Stamp) -> Option<Partition> {
+        let topic = usize::try_from(layout::topic_of(stamp, &self.scenario)).ok()?;
+        let partitions = u32::try_from(self.topics.get(topic)?.starts.len()).ok()?;
+        let hash = to_positive(murmur2(&stamp.key(self.scenario.keys)?.to_be_bytes()));
+        Some((topic, i32::try_from(hash.checked_rem(partitions)?).ok()?))
     }
 
     /// The names of the topics that producer `number` sends to in turn.
@@ -135,7 +148,12 @@ impl Clock {
 
     /// Returns once it is `then`.
     pub fn sleep_until(&self, then: Duration) {
-        thread::sleep((self.start + then).saturating_duration_since(Instant::now()));
+        thread::sleep(self.until(then));
+    }
+
+    /// The time left until `then`.
+    pub fn until(&self, then: Duration) -> Duration {
+        (self.start + then).saturating_duration_since(Instant::now())
     }
 }
 

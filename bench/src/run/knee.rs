@@ -107,6 +107,7 @@ pub fn check_knee(scenario: &Scenario, goal: Goal) -> Result<()> {
             goal.max_latency_ms.is_finite() && goal.max_latency_ms > 0.0,
             "--max-latency-ms must be above 0",
         ),
+        (scenario.faults.is_empty(), "a knee search cannot have faults; use `millrace bench run`"),
         (goal.searches > 0, "--searches must be at least 1"),
         (
             scenario.rate >= least_rate(scenario, goal),

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    sync::mpsc,
     thread,
     time::{Duration, Instant, SystemTime},
 };
@@ -16,17 +17,23 @@ use millrace_net::client::{
 use super::{
     client_set::{ClientSet, Status},
     consumers::Read,
+    faults::{FaultLog, Injector},
     job::{Clock, Job, SetPosition},
     layout::TopicPart,
     producers::Handed,
 };
 use crate::{
-    accounting::{Sample, process, prometheus::Metrics},
+    accounting::{
+        Sample,
+        process::{self, Usage},
+        prometheus::Metrics,
+    },
+    arrivals::Arrivals,
     broker,
     payload::new_run,
     recording::Acknowledgements,
     scenario::Scenario,
-    target::Target,
+    target::{Nodes, Target},
     topic::Topic,
 };
 
@@ -69,6 +76,10 @@ pub struct Measurement {
     pub disk_was_idle: Option<bool>,
     /// How the names of its topics start, if they were deleted after the load.
     pub deleted: Option<String>,
+    /// The faults that were injected.
+    pub faults: FaultLog,
+    /// The schedule of the records, if there were faults.
+    pub arrivals: Option<Arrivals>,
 }
 
 /// Gets each full second of a load as it passes, with the records acknowledged in it; says whether
@@ -87,7 +98,7 @@ pub fn measure(
     told: Told<'_>,
 ) -> Result<Measurement> {
     let mut admin = Admin::connect(ClientConfig::new(&target.servers))?;
-    let broker = broker::facts(&mut admin, target.broker_pid)?;
+    let broker = broker::facts(&mut admin, target.broker_pids().first().copied())?;
     let round_trip = broker::round_trip(&target.servers);
     check_replication(scenario, &mut admin)?;
     let prefix = match scenario.topic.as_str() {
@@ -107,8 +118,10 @@ pub fn measure(
         // A client that went on would have the topic made again.
         client_sets.iter_mut().for_each(|client_set| drop(client_set.finish()));
     }
+    // Started nodes are removed with their data after an error, and some may be down.
+    let is_abandoned = measured.is_err() && target.nodes().is_ok();
     // Asked once: a broker that the same signal has ended would be waited for.
-    let is_there = || Admin::connect(ClientConfig::new(&target.servers)).is_ok();
+    let is_there = || !is_abandoned && Admin::connect(ClientConfig::new(&target.servers)).is_ok();
     // They hold nothing but this load; one that stays harms no figure.
     let temporary = topics.iter().filter(|topic| topic.is_new && scenario.topic.is_empty());
     let temporary: Vec<&str> = temporary.map(|topic| topic.name.as_str()).collect();
@@ -170,6 +183,8 @@ pub fn load(
     told: Told<'_>,
 ) -> Result<Measurement> {
     let (mut seen, count) = (Measurement::default(), client_sets.len());
+    let faulted = target.filter(|_| !job.scenario.faults.is_empty());
+    let faulted = faulted.map(Target::nodes).transpose()?;
     for (number, client_set) in client_sets.iter_mut().enumerate() {
         seen.client =
             client_set.prepare(job, SetPosition { number, count })?.unwrap_or(seen.client);
@@ -181,7 +196,13 @@ pub fn load(
     seen.started = Some((SystemTime::now() + lead, clock.start()));
     client_sets.iter_mut().try_for_each(|client_set| client_set.start(clock.start()))?;
     let scraper = target.and_then(|it| it.prometheus.clone()).map(|it| it.watch(clock.start()));
-    seen.samples = watch(&job.scenario, client_sets, (clock, &brokers), told)?;
+    if let Some(nodes) = faulted {
+        (seen.samples, seen.faults) = watch_with_faults(job, client_sets, (clock, nodes), told)?;
+        seen.arrivals = Some(job.arrivals.clone());
+    } else {
+        let sample = |at, client| Sample::take(at, &brokers, client);
+        seen.samples = watch(&job.scenario, client_sets, (clock, &sample), &|| false, told)?;
+    }
     seen.metrics = scraper.map(|it| it.finish()).unwrap_or_default();
     await_readers(client_sets, job.subscriptions())?;
     seen.read.resize_with(job.subscriptions(), Read::default);
@@ -198,11 +219,39 @@ pub fn load(
     Ok(seen)
 }
 
-/// Takes a sample at each full second, and one when the last record has come to its end.
+/// Takes the sample of a time since the start, given what the clients have used.
+type Sampler<'s> = &'s dyn Fn(Duration, Usage) -> Sample;
+
+/// As [`watch`], while another thread injects the faults of `job` into `nodes`.
+fn watch_with_faults(
+    job: &Job,
+    client_sets: &mut [Box<dyn ClientSet>],
+    (clock, nodes): (Clock, &Nodes),
+    told: Told<'_>,
+) -> Result<(Vec<Sample>, FaultLog)> {
+    let sample = |at, client| {
+        let (usage, switches) = nodes.usage();
+        let host = Sample::take(at, &[], client);
+        Sample { broker: Some(usage), broker_switches: Some(switches), ..host }
+    };
+    thread::scope(|scope| {
+        // An early return drops the sender, which stops the injector.
+        let (_running, cancelled) = mpsc::sync_channel(0);
+        let injector = Injector::new(nodes, job, clock, cancelled);
+        let injector = scope.spawn(|| injector.run());
+        let is_injecting = || !injector.is_finished();
+        let samples = watch(&job.scenario, client_sets, (clock, &sample), &is_injecting, told)?;
+        let panicked = |_| ClientError::invalid("the thread that injects faults has panicked");
+        Ok((samples, injector.join().map_err(panicked)?))
+    })
+}
+
+/// Takes a sample at each full second, and one when the last record and the last fault are over.
 fn watch(
     scenario: &Scenario,
     client_sets: &mut [Box<dyn ClientSet>],
-    (clock, brokers): (Clock, &[u32]),
+    (clock, sample): (Clock, Sampler<'_>),
+    is_injecting: &dyn Fn() -> bool,
     told: Told<'_>,
 ) -> Result<Vec<Sample>> {
     let (mut samples, mut acknowledged) = (Vec::new(), 0);
@@ -213,9 +262,9 @@ fn watch(
         }
         clock.sleep_until(second.min(scenario.end().max(clock.now()) + POLL_INTERVAL));
         let (status, now) = (status(client_sets)?, clock.now());
-        let is_over = !status.is_producing && now >= scenario.end();
+        let is_over = !status.is_producing && now >= scenario.end() && !is_injecting();
         if now >= second || is_over {
-            samples.push(Sample::take(now, brokers, status.usage));
+            samples.push(sample(now, status.usage));
         }
         if is_over {
             return Ok(samples);

@@ -9,6 +9,7 @@ mod client_set;
 mod clock_anchor;
 mod consumers;
 mod driver;
+mod faults;
 mod files;
 mod floor;
 mod idle;
@@ -190,6 +191,7 @@ impl<'r> Runner<'r> {
             warmup_s: 0,
             duration_s: PREHEAT_S,
             consumer_delay_s: 0,
+            faults: Vec::new(),
             ..point.clone()
         };
         let java = points.iter().filter(|(_, point)| point.driver == Driver::Java).cycle();

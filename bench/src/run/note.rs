@@ -25,6 +25,10 @@ pub fn was_blocked(load: &Measurement, scenario: &Scenario) -> bool {
 
 /// The note on `result`, of which `load` is one.
 pub fn note(result: &TargetResult, load: &Measurement, scenario: &Scenario) -> String {
+    // The mean is that of the outages, so its largest part says nothing about a bottleneck.
+    if !scenario.faults.is_empty() {
+        return String::new();
+    }
     let broker = match scenario.acks.as_str() {
         "0" => "the socket (acks=0 gets no response)".to_owned(),
         _ => broker(result, load),

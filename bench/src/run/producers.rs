@@ -18,7 +18,8 @@ use super::job::{Clock, Job};
 use crate::{
     arrivals::LATE_AFTER,
     payload::Stamp,
-    recording::{Acknowledgements, Way},
+    recording::{Acknowledgements, Gaps, Partition, Way},
+    tally::Tally,
 };
 
 /// A driver that has room takes a record within this time, unless this host is busy.
@@ -41,6 +42,15 @@ pub struct Handed {
     pub first: Vec<u64>,
     /// Why a producer took no more.
     pub refused: Option<String>,
+    /// The records that count, by their due time. This and the next fields are filled only in a
+    /// load with faults.
+    pub counted_by_time: Tally,
+    /// Those of them that were late.
+    pub late_by_time: Tally,
+    /// Those of them that failed.
+    pub failed_by_time: Tally,
+    /// When partitions acknowledged nothing.
+    pub gaps: Gaps,
 }
 
 /// One producer's part of the load.
@@ -82,6 +92,10 @@ impl Share<'_> {
         for (stamp, way, batch_records) in records {
             let counts = stamp.due >= self.job.scenario.warmup();
             self.handed.note(stamp, way.handed, counts);
+            if counts && !self.job.scenario.faults.is_empty() {
+                let partition = self.job.partition_of(stamp);
+                self.handed.note_for_faults(&way, partition, failure.is_some());
+            }
             if way.accepted > way.handed + TAKEN_WITHIN {
                 self.handed.blocked += way.accepted - way.handed;
             }
@@ -100,7 +114,7 @@ impl Share<'_> {
 
 impl Handed {
     /// Notes a record that was handed over at `now`, in any order.
-    fn note(&mut self, stamp: Stamp, now: Duration, counts: bool) {
+    pub(super) fn note(&mut self, stamp: Stamp, now: Duration, counts: bool) {
         let second = usize::try_from(stamp.due.as_secs()).expect("a run lasts hours at most");
         if second >= self.due.len() {
             self.due.resize(second + 1, 0);
@@ -118,6 +132,25 @@ impl Handed {
         self.latest = self.latest.max(late);
     }
 
+    /// Notes what is needed to assign a record to a fault later.
+    pub(super) fn note_for_faults(
+        &mut self,
+        way: &Way,
+        partition: Option<Partition>,
+        has_failed: bool,
+    ) {
+        self.counted_by_time.note(way.due);
+        if way.handed > way.due + LATE_AFTER {
+            self.late_by_time.note(way.due);
+        }
+        if has_failed {
+            self.failed_by_time.note(way.due);
+        }
+        if let Some(partition) = partition {
+            self.gaps.note(partition, way.due, way.acknowledged);
+        }
+    }
+
     /// Adds another producer's.
     pub fn add(&mut self, other: Self) {
         let sum = |mine: &mut Vec<u64>, theirs: Vec<u64>| {
@@ -131,6 +164,10 @@ impl Handed {
         self.late += other.late;
         self.latest = self.latest.max(other.latest);
         self.blocked = self.blocked.max(other.blocked);
+        self.counted_by_time.add(&other.counted_by_time);
+        self.late_by_time.add(&other.late_by_time);
+        self.failed_by_time.add(&other.failed_by_time);
+        self.gaps.add(&other.gaps);
         self.refused = self.refused.take().or(other.refused);
     }
 }

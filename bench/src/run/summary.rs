@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     driver::producer_settings,
+    faults,
     measurement::Measurement,
     note::note,
     verdict::{self, DeliveryCheck},
@@ -67,6 +68,7 @@ pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetR
             .collect(),
         repetitions: loads.iter().map(|load| repetition(scenario, load)).collect(),
         client: loads.first().map(|load| client(scenario, load)).unwrap_or_default(),
+        faults: (1..).zip(loads).flat_map(|(at, it)| faults::results(it, scenario, at)).collect(),
         ..TargetResult::default()
     };
     let note = loads.first().map(|load| note(&result, load, scenario)).unwrap_or_default();

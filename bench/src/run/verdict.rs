@@ -6,7 +6,7 @@ use crate::{
     scenario::{Mode, Scenario},
 };
 
-use super::{measurement::Measurement, note::was_blocked};
+use super::{faults, measurement::Measurement, note::was_blocked};
 
 /// What became of the records of one load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +39,9 @@ pub fn fate(load: &Measurement) -> DeliveryCheck {
 /// Why the figures of a load do not count, or `None` when they do.
 pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Scenario) -> Option<String> {
     let (handed, acks) = (&load.handed, &load.acks);
+    if load.faults.failure.is_some() {
+        return load.faults.failure.clone();
+    }
     if let Some(error) = &acks.first_error {
         return Some(format!("a producer stopped because records failed: {error}"));
     }
@@ -63,13 +66,16 @@ pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Scenario) ->
     if fate.delivery.acknowledged == 0 {
         return Some("no record was measured".to_owned());
     }
-    (scenario.mode == Mode::Paced).then(|| behind_schedule(load, scenario)).flatten()
+    let late = || (scenario.mode == Mode::Paced).then(|| behind_schedule(load, scenario)).flatten();
+    faults::overran(load, scenario).or_else(late)
 }
 
 /// Why the schedule was not held, or `None` when it was.
 fn behind_schedule(load: &Measurement, scenario: &Scenario) -> Option<String> {
     let handed = &load.handed;
-    let share = handed.late as f64 / handed.counted.max(1) as f64;
+    let (excused, excused_late) = faults::excused(load, scenario);
+    let late = handed.late.saturating_sub(excused_late);
+    let share = late as f64 / handed.counted.saturating_sub(excused).max(1) as f64;
     if share <= LATE_SHARE_MAX {
         return None;
     }

@@ -1,5 +1,7 @@
 //! Whether the fields of a scenario go together, and the settings of clients that follow from them.
 
+use std::time::Duration;
+
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
     error::Result,
@@ -16,6 +18,13 @@ const REQUEST_MARGIN_BYTES: usize = 1_024;
 
 /// The most topics of a load, as in the largest workloads of the OpenMessaging Benchmark.
 const TOPICS_MAX: u32 = 1_000_000;
+
+/// The most buffer memory that faults give all producers together, in MiB: half of the Java
+/// driver's heap.
+const OUTAGE_BUFFERS_MAX_MIB: u32 = 512;
+
+/// The bytes of a record beside its value: the key, the framing and its share of a batch header.
+const RECORD_OVERHEAD: f64 = 32.0;
 
 /// `client.id` of the load.
 const CLIENT_ID: &str = "millrace-bench";
@@ -62,6 +71,7 @@ impl Scenario {
         if self.mode != Mode::Saturate {
             self.validate_schedule()?;
         }
+        self.validate_faults()?;
         self.producer("")?;
         self.consumer("")?;
         self.topic_configs().map(drop)
@@ -128,6 +138,9 @@ impl Scenario {
         config.max_in_flight = self.max_in_flight;
         let largest = self.batch_size_bytes.max(self.record_size_bytes) + REQUEST_MARGIN_BYTES;
         config.max_request_size = config.max_request_size.max(largest);
+        if !self.faults.is_empty() {
+            config.buffer_memory = config.buffer_memory.max(self.outage_bytes(&config));
+        }
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
             match self.driver {
@@ -142,6 +155,17 @@ impl Scenario {
         }
         config.validate()?;
         Ok(config)
+    }
+
+    /// The bytes that one producer sends during the longest outage that its records survive. With a
+    /// buffer of this size, the load stays on its schedule during a fault.
+    fn outage_bytes(&self, config: &ProducerConfig) -> usize {
+        let outage = Duration::from_millis(config.delivery_timeout_ms).min(self.end());
+        let rate = self.rate.max(self.ramp_from) / f64::from(self.producers.max(1));
+        let bytes = rate * outage.as_secs_f64() * (self.record_size_bytes as f64 + RECORD_OVERHEAD);
+        let most = OUTAGE_BUFFERS_MAX_MIB / self.producers.max(1);
+        let mib = (1..=most).find(|mib| f64::from(mib << 20) >= bytes).unwrap_or(most);
+        (mib as usize) << 20
     }
 
     /// Settings of each consumer, of a cluster behind `servers`.

@@ -37,6 +37,10 @@ impl fmt::Display for Scenario {
         if self.pacer == super::Pacer::Spin {
             write!(out, ", spinning pacer")?;
         }
+        if !self.faults.is_empty() {
+            let faults: Vec<String> = self.faults.iter().map(ToString::to_string).collect();
+            write!(out, "; {}", faults.join(", "))?;
+        }
         if !self.vary.is_empty() {
             write!(out, "; varying {}", self.vary.join(" and "))?;
         }

@@ -8,6 +8,9 @@ use millrace_net::client::error::{ClientError, Result};
 use super::{Overrides, Pattern, Scenario, driver_file, library, openmessaging, yaml::Document};
 use crate::arrivals::read_trace;
 
+/// The number of keys for a scenario that has faults and no keys.
+const KEYS_FOR_FAULTS: u64 = 10_000;
+
 /// A scenario with what else its files say.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Inputs {
@@ -55,7 +58,14 @@ impl Inputs {
             Some(file) => driver_file::apply(file, driver, &mut scenario, &mut notices)?,
             None => None,
         };
-        let scenario = with_flags(scenario)?;
+        let mut scenario = with_flags(scenario)?;
+        if !scenario.faults.is_empty() && scenario.keys == 0 {
+            scenario.keys = KEYS_FOR_FAULTS;
+            notices.push(format!(
+                "records get {KEYS_FOR_FAULTS} keys, so that every partition is written during the \
+                 faults; set --keys to change that"
+            ));
+        }
         notices.extend(check_trace(&scenario)?);
         Ok(Self { scenario, bootstrap_servers, notices })
     }

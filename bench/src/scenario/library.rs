@@ -1,7 +1,7 @@
 //! The scenarios that have a name.
 
 /// Name and file of each, in the order in which they are listed.
-const SCENARIOS: [(&str, &str); 13] = [
+const SCENARIOS: [(&str, &str); 14] = [
     ("small-latency", include_str!("../../scenarios/small-latency.toml")),
     ("throughput-1k", include_str!("../../scenarios/throughput-1k.toml")),
     ("durable", include_str!("../../scenarios/durable.toml")),
@@ -11,6 +11,7 @@ const SCENARIOS: [(&str, &str); 13] = [
     ("many-connections", include_str!("../../scenarios/many-connections.toml")),
     ("batching-sweep", include_str!("../../scenarios/batching-sweep.toml")),
     ("acks-sweep", include_str!("../../scenarios/acks-sweep.toml")),
+    ("failover", include_str!("../../scenarios/failover.toml")),
     ("steady-1k", include_str!("../../scenarios/steady-1k.toml")),
     ("full-rate", include_str!("../../scenarios/full-rate.toml")),
     ("hop", include_str!("../../scenarios/hop.toml")),

@@ -7,6 +7,7 @@
 mod check;
 mod describe;
 mod driver_file;
+mod fault;
 mod inputs;
 mod library;
 mod openmessaging;
@@ -18,6 +19,8 @@ use std::{fmt, time::Duration};
 
 use clap::{Args, ValueEnum};
 pub(crate) use describe::effective_settings;
+pub use fault::Fault;
+pub(crate) use fault::NodeChoice;
 pub use inputs::Inputs;
 pub use library::names;
 use millrace_engine::text::escape_controls;
@@ -213,6 +216,10 @@ pub struct Scenario {
     /// Random seed
     #[arg(long, value_name = "N")]
     pub seed: u64,
+    /// Comma-separated faults for the nodes that the benchmark starts, such as "kill leader at 10s
+    /// for 5s", "pause 2 at 30s for 2s" or "rolling-restart at 40s"; they replace the scenario's
+    #[arg(long, alias = "fault", value_name = "FAULT", value_delimiter = ',')]
+    pub faults: Vec<Fault>,
     /// A parameter to sweep, named like its flag or Kafka setting, such as linger.ms=0,5,20; may be
     /// repeated
     #[arg(long, value_name = "NAME=VALUE,...")]
@@ -258,6 +265,7 @@ impl Default for Scenario {
             driver: Driver::Native,
             pacer: Pacer::Sleep,
             seed: 1,
+            faults: Vec::new(),
             vary: Vec::new(),
             design: Design::Grid,
         }

@@ -6,7 +6,7 @@ use std::{fs, io, path::Path, process::Command};
 
 use super::{BrokerLauncher, Settings, free_port, kafka, millrace_flags};
 
-const NODES: usize = 3;
+pub(super) const NODES: usize = 3;
 
 /// The product that a cluster runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

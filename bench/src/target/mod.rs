@@ -4,25 +4,27 @@
 //! Knows a broker by its address and its process id only.
 
 mod cluster;
+mod for_faults;
+mod nodes;
 
 use std::{
-    fs::{self, File},
-    io,
+    fs, io,
     net::{Ipv4Addr, TcpListener},
     ops::Range,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::Command,
     thread,
     time::{Duration, Instant},
 };
 
-use cluster::Product;
+use cluster::{NODES, Product};
 use millrace_engine::{config::check_setting_name, text::split_setting};
 use millrace_net::client::{
     admin::Admin,
     config::ClientConfig,
     error::{ClientError, Result},
 };
+pub(crate) use nodes::Nodes;
 
 use crate::{
     accounting::{local_port, process_behind, prometheus::Endpoint},
@@ -66,7 +68,7 @@ pub struct Target {
     pub prometheus: Option<Endpoint>,
     /// Length of the load that it wants before any that counts, in seconds.
     pub preheat_s: u64,
-    started: Option<Started>,
+    started: Option<Nodes>,
 }
 
 /// Starts the brokers of a run.
@@ -78,11 +80,18 @@ pub struct BrokerLauncher {
     pub folder: PathBuf,
 }
 
-#[derive(Debug)]
-struct Started {
-    /// One for each node.
-    processes: Vec<Child>,
-    folder: PathBuf,
+/// Tells whether a startup should go on.
+type GoOn<'g> = &'g dyn Fn() -> bool;
+
+/// The product and the number of nodes that a target of this kind starts; `None` for an address.
+fn product_of(kind: &str) -> Option<(Product, usize)> {
+    match kind {
+        "millrace" => Some((Product::Millrace, 1)),
+        "millrace-3" => Some((Product::Millrace, NODES)),
+        "kafka" => Some((Product::Kafka, 1)),
+        "kafka-3" => Some((Product::Kafka, NODES)),
+        _ => None,
+    }
 }
 
 impl Target {
@@ -106,7 +115,20 @@ impl Target {
     /// # Errors
     /// When a broker does not start, with the end of what it said, or a metric is not to be had.
     pub fn all(lineup: &Lineup, launcher: &BrokerLauncher) -> Result<Vec<Self>> {
-        let opened = lineup.targets.iter().map(|word| Self::open(word, launcher));
+        Self::all_while(lineup, launcher, &|| true)
+    }
+
+    /// As [`Target::all`], but gives up as soon as `go_on` returns false. Started brokers have a
+    /// process group of their own, so Ctrl-C does not reach them.
+    ///
+    /// # Errors
+    /// As [`Target::all`].
+    pub fn all_while(
+        lineup: &Lineup,
+        launcher: &BrokerLauncher,
+        go_on: &dyn Fn() -> bool,
+    ) -> Result<Vec<Self>> {
+        let opened = lineup.targets.iter().map(|word| Self::open(word, launcher, go_on));
         let mut targets = opened.collect::<Result<Vec<_>>>()?;
         if targets.is_empty() {
             let prometheus = lineup.prometheus.as_ref().map(|url| endpoint(url, &lineup.metrics));
@@ -123,40 +145,38 @@ impl Target {
         Ok(targets)
     }
 
-    fn open(word: &str, launcher: &BrokerLauncher) -> Result<Self> {
+    fn open(word: &str, launcher: &BrokerLauncher, go_on: GoOn<'_>) -> Result<Self> {
         let parts = target_parts(word);
         let mut parts = parts.iter().map(String::as_str);
-        let kind = parts.next();
+        let started = parts.next().and_then(product_of);
         let settings = parts.map(|part| setting("--targets", part)).collect::<Result<Vec<_>>>()?;
-        if matches!(kind, Some("millrace" | "millrace-3")) {
+        let name = hidden_in_target(word);
+        let Some((product, nodes)) = started else { return Ok(Self::at(&name)) };
+        if product == Product::Millrace {
             check_names(&settings)?;
         }
-        let name = hidden_in_target(word);
-        let three =
-            |product| launcher.start(&name, |it| cluster::nodes(launcher, product, it, &settings));
-        let on_a_jvm = |target| Self { preheat_s: JVM_PREHEAT_S, ..target };
-        match kind {
-            Some("millrace") => {
-                launcher.start_one(&name, |port, it| Ok(millrace(launcher, port, it, &settings)))
+        let target = match nodes {
+            1 => launcher.start_one(&name, go_on, |port, folder| match product {
+                Product::Millrace => Ok(millrace(launcher, port, folder, &settings)),
+                Product::Kafka => kafka(port, folder, &settings),
+            }),
+            _ => {
+                launcher.start(&name, go_on, |it| cluster::nodes(launcher, product, it, &settings))
             }
-            Some("kafka") => {
-                launcher.start_one(&name, |port, it| kafka(port, it, &settings)).map(on_a_jvm)
-            }
-            Some("millrace-3") => three(Product::Millrace),
-            Some("kafka-3") => three(Product::Kafka).map(on_a_jvm),
-            _ => Ok(Self::at(&name)),
-        }
+        };
+        let preheat_s = if product == Product::Kafka { JVM_PREHEAT_S } else { 0 };
+        Ok(Self { preheat_s, ..target? })
     }
 
-    /// The processes whose CPU time and memory are added up: all nodes of a cluster that was
-    /// started here, or else [`Target::broker_pid`].
+    /// The processes whose CPU time and memory are added up: all nodes that were started here, or
+    /// else [`Target::broker_pid`].
     pub(crate) fn broker_pids(&self) -> Vec<u32> {
-        match &self.started {
-            Some(Started { processes, .. }) if processes.len() > 1 => {
-                processes.iter().map(Child::id).collect()
-            }
-            _ => self.broker_pid.into_iter().collect(),
-        }
+        self.started.as_ref().map_or_else(|| self.broker_pid.into_iter().collect(), Nodes::pids)
+    }
+
+    /// The nodes that were started here, for faults. Fails for a target that is an address.
+    pub(crate) fn nodes(&self) -> Result<&Nodes> {
+        self.started.as_ref().ok_or_else(|| for_faults::not_started(&self.name))
     }
 
     /// A null sink in a process of its own.
@@ -164,7 +184,7 @@ impl Target {
     /// # Errors
     /// When it does not start.
     pub fn sink(launcher: &BrokerLauncher) -> Result<Self> {
-        launcher.start_one("sink", |port, _| {
+        launcher.start_one("sink", &|| true, |port, _| {
             let mut command = Command::new(&launcher.millrace);
             command.args(["bench", "sink", &format!("--port={port}")]);
             Ok(command)
@@ -243,9 +263,10 @@ impl BrokerLauncher {
     fn start_one(
         &self,
         name: &str,
+        go_on: GoOn<'_>,
         command: impl FnOnce(u16, &Path) -> io::Result<Command>,
     ) -> Result<Target> {
-        self.start(name, |folder| {
+        self.start(name, go_on, |folder| {
             let port = free_port(&[])?;
             Ok(vec![(command(port, folder)?, port)])
         })
@@ -255,18 +276,17 @@ impl BrokerLauncher {
     fn start(
         &self,
         name: &str,
+        go_on: GoOn<'_>,
         nodes: impl FnOnce(&Path) -> io::Result<Vec<(Command, u16)>>,
     ) -> Result<Target> {
         let start = || {
             let folder = std::path::absolute(self.folder.join(format!("{:08x}", new_run())))?;
-            fs::create_dir_all(&folder)?;
-            let mut started = Started { processes: Vec::new(), folder };
-            let mut addresses = Vec::new();
-            for (command, port) in nodes(&started.folder)? {
-                started.spawn(command)?;
-                addresses.push(format!("127.0.0.1:{port}"));
+            let mut started = Nodes::new(folder)?;
+            for (command, port) in nodes(started.folder())? {
+                started.spawn(command, port)?;
             }
-            addresses.iter().try_for_each(|address| started.wait_for(address))?;
+            let addresses: Vec<_> = (0..started.count()).map(|it| started.address(it)).collect();
+            addresses.iter().try_for_each(|address| wait_for(&started, address, go_on))?;
             let at = Target::at(&addresses.join(","));
             Ok(Target { name: name.to_owned(), started: Some(started), ..at })
         };
@@ -287,50 +307,25 @@ fn free_port(taken: &[u16]) -> io::Result<u16> {
     found.ok_or_else(|| io::Error::other("no free port on the loopback interface"))
 }
 
-impl Started {
-    fn log(&self, node: usize) -> PathBuf {
-        self.folder.join(format!("log-{node}"))
-    }
-
-    fn spawn(&mut self, mut command: Command) -> io::Result<()> {
-        let log = File::create(self.log(self.processes.len()))?;
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        self.processes.push(command.spawn()?);
-        Ok(())
-    }
-
-    /// Returns once the node at `address` answers and knows all other nodes.
-    fn wait_for(&mut self, address: &str) -> io::Result<()> {
-        let (deadline, nodes) = (Instant::now() + START_LIMIT, self.processes.len());
-        let is_complete = |mut admin: Admin| {
-            nodes == 1 || admin.metadata(Some(&[])).is_ok_and(|it| it.brokers.len() >= nodes)
-        };
-        while !Admin::connect(ClientConfig::new(address)).is_ok_and(is_complete) {
-            let ended = self.processes.iter_mut().position(|it| !matches!(it.try_wait(), Ok(None)));
-            if ended.is_some() || Instant::now() >= deadline {
-                let log = fs::read_to_string(self.log(ended.unwrap_or(0)))?;
-                let said = log.lines().rfind(|line| line.starts_with(char::is_alphanumeric));
-                let said = said.unwrap_or("the process printed no error message");
-                let late = if ended.is_none() { "timed out; its last log line is: " } else { "" };
-                return Err(io::Error::other(format!("{late}{said}")));
-            }
-            thread::sleep(POLL_INTERVAL);
+/// Returns once the node at `address` answers and knows all other nodes.
+fn wait_for(nodes: &Nodes, address: &str, go_on: GoOn<'_>) -> io::Result<()> {
+    let (deadline, count) = (Instant::now() + START_LIMIT, nodes.count());
+    let is_complete = |mut admin: Admin| {
+        count == 1 || admin.metadata(Some(&[])).is_ok_and(|it| it.brokers.len() >= count)
+    };
+    while !Admin::connect(ClientConfig::new(address)).is_ok_and(is_complete) {
+        if !go_on() {
+            return Err(io::Error::other("interrupted"));
         }
-        Ok(())
-    }
-}
-
-impl Drop for Started {
-    /// Its data goes too, so there is nothing that it would have to bring in order first.
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            let _gone_already = process.kill().and_then(|()| process.wait());
+        let ended = (0..count).find(|node| nodes.has_exited(*node));
+        if ended.is_some() || Instant::now() >= deadline {
+            let said = nodes.last_message(ended.unwrap_or(0));
+            let late = if ended.is_none() { "timed out; its last log line is: " } else { "" };
+            return Err(io::Error::other(format!("{late}{said}")));
         }
-        // Whoever is not allowed to remove it sees it: it is in the folder of the results.
-        let _ = fs::remove_dir_all(&self.folder);
-        // That of all brokers is still in use where it is not empty.
-        let _ = self.folder.parent().map(fs::remove_dir);
+        thread::sleep(POLL_INTERVAL);
     }
+    Ok(())
 }
 
 /// The former name of [`BrokerLauncher`].

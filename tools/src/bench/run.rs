@@ -92,7 +92,7 @@ fn after_help() -> String {
     let lines: String = known.map(|it| format!("  {:18}{}\n", it.name, it.description)).collect();
     format!(
         "Scenarios:\n{lines}\nExit code 3 means that the run is invalid: the requested rate \
-        was not sustained, or a record was lost."
+        was not sustained, a record was lost, or a fault failed."
     )
 }
 
@@ -172,9 +172,10 @@ impl Replay {
 }
 
 impl Setup {
-    fn measure(&self, scenario: &Scenario, goal: Option<Goal>) -> Outcome {
+    fn measure(&mut self, scenario: &Scenario, goal: Option<Goal>) -> Outcome {
         // Whatever can be refused is refused before a broker is started or an hour is spent.
         goal.map_or_else(|| scenario.points().map(drop), |goal| check_knee(scenario, goal))?;
+        self.lineup.fit_to_faults(scenario)?;
         if goal.is_some() && self.fsync_floor.is_some() {
             return Err(Failure::line("--fsync-floor needs a single load, not a knee search"));
         }
@@ -213,11 +214,13 @@ impl Setup {
         });
         let floor = self.fsync_floor.as_ref().map(|it| FloorWriter::new(it, scenario));
         let floor = floor.transpose()?;
-        let mut targets = Target::all(&self.lineup, &launcher(self.out.join("brokers"))?)?;
+        let go_on = || !is_stopped.load(Ordering::Relaxed);
+        let launcher = launcher(self.out.join("brokers"))?;
+        let mut targets = Target::all_while(&self.lineup, &launcher, &go_on)?;
         targets[0].broker_pid = self.broker_pid.or(targets[0].broker_pid);
         let on_progress = |progress: &Progress<'_>| {
             show(&progress.to_string());
-            !is_stopped.load(Ordering::Relaxed)
+            go_on()
         };
         let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
         let mut runner = runner.with_fsync_floor(floor);

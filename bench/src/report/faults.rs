@@ -1,0 +1,264 @@
+//! Faults in a report: the headline, a timeline for each target, the table, and the marks on other
+//! charts.
+
+use super::{
+    axis::Axis,
+    chart::{self, Frame, Size, bar, figure, label, line, trace},
+    heat::warm_up,
+    markup::{Element, element},
+    target_view::TargetView,
+    timeline, units,
+};
+use crate::result::{FaultDelivery, FaultKind, FaultResult, Second, TargetResult};
+
+/// The width of a letter of a label, to decide whether the label fits.
+const LETTER_PX: f64 = 7.5;
+
+/// The least width of a mark.
+const MARK_PX: f64 = 2.0;
+
+/// The top of the throughput axis, as a multiple of the offered rate. The burst after an outage is
+/// cut off there, or it would flatten everything else.
+const HEADROOM: f64 = 1.5;
+
+const COLUMNS: [&str; 8] =
+    ["At", "Without acks", "Recovered after", "Acked", "Lost", "Duplicated", "Reordered", "Failed"];
+
+/// Whether any target had a fault.
+pub fn are_present(views: &[TargetView<'_>]) -> bool {
+    views.iter().any(|it| !it.target.faults.is_empty())
+}
+
+/// The longest gap in microseconds for each kind of fault that `target` had.
+pub fn longest_gaps(target: &TargetResult) -> Vec<(FaultKind, Option<f64>)> {
+    let longest = |kind: FaultKind| {
+        let mut faults = target.faults.iter().filter(|it| it.kind == kind).peekable();
+        faults.peek()?;
+        Some((kind, faults.filter_map(gap_us).reduce(f64::max)))
+    };
+    FaultKind::ALL.into_iter().filter_map(longest).collect()
+}
+
+/// The length of a fault's longest gap in microseconds.
+pub fn gap_us(fault: &FaultResult) -> Option<f64> {
+    fault.longest_gap.map(|gap| gap.length_us)
+}
+
+/// The headline: the longest gap of each valid target for the first kind of fault, and the check.
+pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
+    let valid = || views.iter().filter(|it| it.invalid().is_none());
+    let (kind, _) = *longest_gaps(valid().next()?.target).first()?;
+    let gap = |view: &TargetView<'_>| longest_gaps(view.target).iter().find(|it| it.0 == kind)?.1;
+    let gaps: Vec<_> = valid().filter_map(|view| Some((view, gap(view)?))).collect();
+    let start = format!("After a {}, acknowledgements stopped for ", kind.name());
+    let mut claim = element("p").with("class", "claim").text(start);
+    for (at, (view, us)) in gaps.iter().enumerate() {
+        let before = match at {
+            0 => "",
+            _ if at + 1 == gaps.len() => " and for ",
+            _ => ", for ",
+        };
+        let time = element("b").with("class", view.tint).text(units::duration(*us));
+        claim = claim.text(before).child(time).text(format!(" on {}", view.name));
+    }
+    let is_clean = views.iter().all(|view| {
+        let delivery = &view.target.delivery;
+        view.invalid().is_none() && delivery.lost + delivery.duplicated + delivery.reordered == 0
+    });
+    let check = if is_clean { " No record was lost, duplicated or reordered." } else { "" };
+    (!gaps.is_empty()).then(|| claim.text(".").text(check))
+}
+
+/// One line for each fault of a target, for a terminal.
+pub fn lines(view: &TargetView<'_>) -> Vec<String> {
+    let line = |fault: &FaultResult| {
+        let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, .. } =
+            fault.delivery;
+        format!(
+            "{}: {} at {}: {} without acknowledgements; {} acknowledged, {lost} lost, {duplicated} \
+             duplicated, {reordered} reordered, {failed} failed",
+            view.name,
+            title(fault, view.target),
+            seconds(fault.at_s),
+            units::or_missing(gap_us(fault), units::duration),
+            units::whole(acknowledged as f64),
+        )
+    };
+    view.target.faults.iter().map(line).collect()
+}
+
+fn title(fault: &FaultResult, target: &TargetResult) -> String {
+    let title = format!("{} node {}", fault.kind.name(), fault.node);
+    match target.repetitions.len() {
+        0 | 1 => title,
+        _ => format!("{title} in repetition {}", fault.repetition),
+    }
+}
+
+fn seconds(seconds: f64) -> String {
+    format!("{seconds:.1}\u{a0}s")
+}
+
+/// Each fault with the second at which its repetition starts on the time axis.
+fn placed(target: &TargetResult) -> Vec<(&FaultResult, f64)> {
+    let starts = target.seconds.iter().enumerate().filter(|(_, second)| second.at_s == 0);
+    let starts: Vec<usize> = starts.map(|(at, _)| at).collect();
+    let start = |it: &FaultResult| starts.get(usize::try_from(it.repetition).ok()?.checked_sub(1)?);
+    target.faults.iter().filter_map(|it| Some((it, *start(it)? as f64))).collect()
+}
+
+/// A vertical line at the start of each fault of a target.
+pub fn marks(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
+    let (bottom, top) = frame.upwards();
+    let mark = |(fault, start): (&FaultResult, f64)| {
+        let x = across.place(start + fault.at_s);
+        element("g").with("class", view.tint).child(line("fault", (x, top), (x, bottom)))
+    };
+    placed(view.target).into_iter().map(mark).collect()
+}
+
+/// The legend and a timeline for each target, all on the same scales.
+pub fn timelines(views: &[TargetView<'_>]) -> Vec<Element> {
+    let entry = |(class, text): (&str, &str)| {
+        element("li").child(element("i").with("class", class)).text(text)
+    };
+    let entries = [
+        ("acks", "records acknowledged per second"),
+        ("down", "node down or paused"),
+        ("rejoining", "node catching up"),
+        ("gap", "longest time without acks"),
+    ];
+    let key = element("ul").with("class", "key heat").children(entries.map(entry));
+    let draw =
+        |it: &TargetView<'_>| figure(Some(chart::name(it)), |size| timeline(it, views, size));
+    let faulted = views.iter().filter(|it| !it.target.faults.is_empty());
+    std::iter::once(key).chain(faulted.map(draw)).collect()
+}
+
+fn timeline(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Element {
+    let frame = Frame {
+        width: size.width(),
+        height: 186.0,
+        left: 58.0,
+        right: 14.0,
+        top: 52.0,
+        bottom: 30.0,
+    };
+    let offered = all.iter().flat_map(|it| &it.target.seconds).map(|it| it.due_records).max();
+    let up = Axis::from_zero(offered.unwrap_or(0) as f64 * HEADROOM, frame.upwards(), 26.0);
+    let longest = all.iter().map(|it| it.target.seconds.len()).max().unwrap_or(0);
+    let across = Axis::time(longest as f64, frame.across(), 52.0);
+    let faults = placed(view.target);
+    let rate = |second: &Second| Some(second.acknowledged_records as f64);
+    let points = timeline::points(&view.target.seconds, &rate).into_iter();
+    let points: Vec<_> =
+        points.map(|(at, rate)| Some((across.place(at), up.place(rate?)))).collect();
+    let base = |point: Option<&Option<(f64, f64)>>| Some(((*point?)?.0, frame.upwards().0));
+    let area =
+        [base(points.first())].into_iter().chain(points.clone()).chain([base(points.last())]);
+    let drawing = frame
+        .drawing(&format!("Faults and acknowledged records over time for {}", view.name))
+        .with("class", view.tint)
+        .children(warm_up(view, &frame, &across))
+        .children(faults.iter().flat_map(|it| bands(*it, &frame, &across)))
+        .child(frame.rows(&up, units::short))
+        .child(frame.moments(&across))
+        .child(trace("area", area))
+        .child(trace("thin", points));
+    drawing.children(annotations(&faults, &frame, &across))
+}
+
+/// Shades the time in which the node was down, and the time in which it caught up.
+fn bands((fault, start): (&FaultResult, f64), frame: &Frame, across: &Axis) -> [Element; 2] {
+    let (bottom, top) = frame.upwards();
+    let place = |at: Option<f64>| across.place(start + at.unwrap_or(f64::MAX));
+    let began = place(Some(fault.at_s));
+    let ended = place(fault.ended_s).max(began + MARK_PX);
+    let recovered = place(fault.recovered_s).max(ended);
+    [
+        bar("down", (began, top), ended - began, bottom - top),
+        bar("rejoining", (ended, top), recovered - ended, bottom - top),
+    ]
+}
+
+/// Above the plot: a bar for each fault's longest gap, its length, and the fault's name. Faults too
+/// close for a label each share one, which has their longest gap.
+fn annotations(faults: &[(&FaultResult, f64)], frame: &Frame, across: &Axis) -> Vec<Element> {
+    let mut drawn = Vec::new();
+    let mut groups: Vec<(f64, Vec<&FaultResult>)> = Vec::new();
+    for (fault, start) in faults {
+        if let Some(gap) = fault.longest_gap {
+            let from = across.place(start + gap.from_s);
+            let to = across.place(start + gap.from_s + gap.length_us / 1e6);
+            drawn.push(bar("gap", (from, frame.top - 11.0), (to - from).max(MARK_PX), 7.0));
+        }
+        let x = across.place(start + fault.at_s);
+        match groups.last_mut() {
+            Some((left, group)) if x < *left + caption_px(group) => group.push(fault),
+            _ => groups.push((x, vec![fault])),
+        }
+    }
+    for (x, group) in groups {
+        let (x, [name, gap]) = (x.min(frame.width - caption_px(&group)), caption(&group));
+        drawn.push(label(x, frame.top - 35.0, "start", name));
+        drawn.push(label(x, frame.top - 18.0, "start", gap).with("class", "strong"));
+    }
+    drawn
+}
+
+fn caption(group: &[&FaultResult]) -> [String; 2] {
+    let name = match group {
+        [one] => format!("{} {}", one.kind.name(), one.node),
+        [first, ..] if group.iter().all(|it| it.kind == first.kind) => {
+            format!("{} {}s", group.len(), first.kind.name())
+        }
+        _ => format!("{} faults", group.len()),
+    };
+    let longest = group.iter().copied().filter_map(gap_us).reduce(f64::max);
+    [name, units::or_missing(longest, units::duration)]
+}
+
+fn caption_px(group: &[&FaultResult]) -> f64 {
+    let letters = caption(group).map(|text| text.chars().count());
+    (letters[0].max(letters[1]) + 1) as f64 * LETTER_PX
+}
+
+/// A table of the faults of each target.
+pub fn tables(views: &[TargetView<'_>]) -> Element {
+    let table = |view: &TargetView<'_>| {
+        let column = |name: &str| element("th").with("scope", "col").text(name);
+        let head = element("tr").child(column(&view.label())).children(COLUMNS.map(column));
+        let rows = view.target.faults.iter().map(|fault| row(fault, view.target));
+        element("table")
+            .with("class", format!("faults {}", view.tint))
+            .child(element("thead").child(head))
+            .child(element("tbody").children(rows))
+    };
+    let faulted = views.iter().filter(|it| !it.target.faults.is_empty());
+    element("div").with("class", "scroll").children(faulted.map(table))
+}
+
+fn row(fault: &FaultResult, target: &TargetResult) -> Element {
+    let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, late } = fault.delivery;
+    let plural = if fault.partitions_led == 1 { "" } else { "s" };
+    let mut details = format!("led {} partition{plural}", fault.partitions_led);
+    if fault.was_controller == Some(true) {
+        details += ", controller";
+    }
+    if late > 0 {
+        details += &format!(", {} sent late", units::whole(late as f64));
+    }
+    let name = element("th").with("scope", "row").text(title(fault, target));
+    let cell = |text: String| element("td").text(text);
+    let violations = |count: u64| match cell(units::whole(count as f64)) {
+        cell if count > 0 => cell.with("class", "bad"),
+        cell => cell,
+    };
+    element("tr")
+        .child(name.child(element("small").text(details)))
+        .child(cell(seconds(fault.at_s)))
+        .child(cell(units::or_missing(gap_us(fault), units::duration)).with("class", "main"))
+        .child(cell(units::or_missing(fault.recovered_s.map(|it| it - fault.at_s), seconds)))
+        .child(cell(units::whole(acknowledged as f64)))
+        .children([lost, duplicated, reordered, failed].map(violations))
+}

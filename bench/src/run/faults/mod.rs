@@ -1,0 +1,51 @@
+//! Faults during a load: injecting them on schedule, and measuring their effect.
+//!
+//! Faults run one at a time. Each starts on a healthy cluster, so a fault is delayed until the node
+//! of the previous one has recovered. Failure behaviour: if a fault cannot be injected or its node
+//! does not recover, the remaining faults are skipped and the load is invalid.
+
+mod effect;
+mod health;
+mod inject;
+
+use std::time::Duration;
+
+pub use effect::{excused, overran, results};
+pub use inject::Injector;
+
+use crate::scenario::Fault;
+
+/// The time after a node's recovery that still belongs to its fault, in which clients find the new
+/// leaders. The next fault waits for it.
+const SETTLE: Duration = Duration::from_millis(500);
+
+/// What was done during one load.
+#[derive(Debug, Default)]
+pub struct FaultLog {
+    /// The injected faults, in order.
+    pub events: Vec<Event>,
+    /// Why the schedule was not completed.
+    pub failure: Option<String>,
+}
+
+/// One fault on one node. Times count from the start of the load.
+#[derive(Clone, Copy, Debug)]
+pub struct Event {
+    /// Its entry in the schedule.
+    pub fault: Fault,
+    /// The node's index, from 0.
+    pub node: usize,
+    /// Whether the node led the metadata quorum, if that is known.
+    pub was_controller: Option<bool>,
+    /// How many of the load's partitions it led.
+    pub partitions_led: usize,
+    /// When it got the signal.
+    pub began: Duration,
+    /// When it was started again or resumed.
+    pub ended: Option<Duration>,
+    /// When it was in sync and led its partitions again.
+    pub recovered: Option<Duration>,
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,208 @@
+//! The processes of a target that the benchmark started.
+//!
+//! Owns them and their data, and is the only code that signals a node. A signal goes only to a
+//! child that has not been reaped, so its process ID cannot belong to another process. Invariant:
+//! no node outlives the benchmark, however the benchmark ends.
+
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::process::CommandExt,
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
+
+use crate::{
+    accounting::process::{Usage, context_switches},
+    result::FaultKind,
+};
+
+/// Waits for the end of its input, and then kills its process group, which the nodes have joined.
+/// The kernel sends SIGHUP to a group with a paused member when the benchmark exits.
+const WATCHDOG: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
+
+/// The nodes of one target, by index from 0.
+#[derive(Debug)]
+pub(crate) struct Nodes {
+    nodes: Vec<Mutex<Node>>,
+    folder: PathBuf,
+    /// Ends the nodes if the benchmark aborts or is killed, when no destructor runs. `None` on a
+    /// host without `sh`.
+    watchdog: Option<Child>,
+}
+
+#[derive(Debug)]
+struct Node {
+    command: Command,
+    port: u16,
+    process: Child,
+    /// The counters of its current process at the last reading, and the sum over its earlier ones.
+    current: Counters,
+    earlier: Counters,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Counters {
+    cpu: Duration,
+    switches: u64,
+}
+
+impl Nodes {
+    /// No node yet. Creates `folder`, and removes it when dropped.
+    pub(super) fn new(folder: PathBuf) -> io::Result<Self> {
+        fs::create_dir_all(&folder)?;
+        let mut shell = Command::new("sh");
+        shell.args(["-c", WATCHDOG]).process_group(0);
+        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        Ok(Self { nodes: Vec::new(), folder, watchdog: shell.spawn().ok() })
+    }
+
+    pub(super) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// Starts one more node, which serves clients on `port`.
+    pub(super) fn spawn(&mut self, mut command: Command, port: u16) -> io::Result<()> {
+        let log = File::create(self.log(self.nodes.len()))?;
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        if let Some(watchdog) = &self.watchdog {
+            command.process_group(pid(watchdog).as_raw());
+        }
+        let (process, none) = (command.spawn()?, Counters::default());
+        self.nodes.push(Mutex::new(Node { command, port, process, current: none, earlier: none }));
+        Ok(())
+    }
+
+    /// The number of nodes.
+    pub fn count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// The address of a node's client listener.
+    pub fn address(&self, index: usize) -> String {
+        format!("127.0.0.1:{}", self.node(index).port)
+    }
+
+    /// The node that listens on `port`. Per-core listeners use the ports after a node's own.
+    pub fn listening_on(&self, port: i32) -> Option<usize> {
+        let ports = (0..self.count()).map(|index| (i32::from(self.node(index).port), index));
+        ports.filter(|(first, _)| *first <= port).max().map(|(_, index)| index)
+    }
+
+    /// The process IDs of the nodes' latest processes.
+    pub fn pids(&self) -> Vec<u32> {
+        (0..self.count()).map(|index| self.node(index).process.id()).collect()
+    }
+
+    /// Whether a node's process has exited.
+    pub fn has_exited(&self, index: usize) -> bool {
+        let mut node = self.node(index);
+        node.read_counters();
+        node.has_exited()
+    }
+
+    /// Sends the signal that starts a fault.
+    pub fn disrupt(&self, index: usize, kind: FaultKind) -> io::Result<()> {
+        self.node(index).signal(match kind {
+            FaultKind::Kill => Signal::SIGKILL,
+            FaultKind::Pause => Signal::SIGSTOP,
+            FaultKind::Restart => Signal::SIGTERM,
+        })
+    }
+
+    /// Lets a paused node continue.
+    pub fn resume(&self, index: usize) -> io::Result<()> {
+        self.node(index).signal(Signal::SIGCONT)
+    }
+
+    /// Starts a node again, on its data. Its process must have exited.
+    pub fn restart(&self, index: usize) -> io::Result<()> {
+        let mut node = self.node(index);
+        assert!(node.has_exited(), "a node has one process at a time");
+        node.process = node.command.spawn()?;
+        let ended = std::mem::take(&mut node.current);
+        node.earlier.cpu += ended.cpu;
+        node.earlier.switches += ended.switches;
+        Ok(())
+    }
+
+    /// The nodes' resident memory, with the CPU time and the context switches of all processes that
+    /// they have had.
+    pub fn usage(&self) -> (Usage, u64) {
+        let (mut usage, mut switches) = (Usage::default(), 0);
+        for index in 0..self.count() {
+            let mut node = self.node(index);
+            usage.rss_bytes += node.read_counters().map_or(0, |now| now.rss_bytes);
+            usage.cpu += node.earlier.cpu + node.current.cpu;
+            switches += node.earlier.switches + node.current.switches;
+        }
+        (usage, switches)
+    }
+
+    /// The last message in a node's log.
+    pub fn last_message(&self, index: usize) -> String {
+        let log = fs::read(self.log(index)).unwrap_or_default();
+        let log = String::from_utf8_lossy(&log);
+        let line = log.lines().rfind(|line| line.starts_with(char::is_alphanumeric));
+        line.unwrap_or("the process printed no error message").to_owned()
+    }
+
+    fn log(&self, index: usize) -> PathBuf {
+        self.folder.join(format!("log-{index}"))
+    }
+
+    fn node(&self, index: usize) -> MutexGuard<'_, Node> {
+        self.nodes[index].lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Node {
+    fn has_exited(&mut self) -> bool {
+        !matches!(self.process.try_wait(), Ok(None))
+    }
+
+    fn signal(&mut self, signal: Signal) -> io::Result<()> {
+        self.read_counters();
+        if self.has_exited() {
+            return Err(io::Error::other("its process has exited"));
+        }
+        Ok(kill(pid(&self.process), signal)?)
+    }
+
+    /// Keeps the last reading once the process has exited. Returns the reading if there is one.
+    fn read_counters(&mut self) -> Option<Usage> {
+        let pid = (!self.has_exited()).then(|| self.process.id())?;
+        let usage = Usage::of(pid)?;
+        // The count falls when a thread exits.
+        let switches = context_switches(pid).unwrap_or(0).max(self.current.switches);
+        self.current = Counters { cpu: usage.cpu, switches };
+        Some(usage)
+    }
+}
+
+fn pid(process: &Child) -> Pid {
+    Pid::from_raw(process.id().try_into().expect("a process ID fits pid_t"))
+}
+
+impl Drop for Nodes {
+    /// SIGKILL also ends a paused node. The data is removed, so no clean shutdown is needed.
+    fn drop(&mut self) {
+        for index in 0..self.count() {
+            let process = &mut self.node(index).process;
+            let _gone_already = process.kill().and_then(|()| process.wait());
+        }
+        // Waiting closes its input.
+        let _gone_already = self.watchdog.as_mut().map(Child::wait);
+        // If this fails, the user finds the data in the folder of the results.
+        let _ = fs::remove_dir_all(&self.folder);
+        // The folder of all targets stays while another target uses it.
+        let _ = self.folder.parent().map(fs::remove_dir);
+    }
+}
