@@ -1,7 +1,7 @@
 //! Counts of records by the time at which they were due.
 //!
-//! The times of faults are known only after a load, and only to the coordinating process. So clients
-//! count in ticks, and the ticks are assigned to faults afterwards.
+//! The times of faults are known only after a load, and only to the coordinating process. So
+//! clients count in ticks, and the ticks are assigned to faults afterwards.
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
