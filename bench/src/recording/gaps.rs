@@ -51,11 +51,16 @@ impl Gaps {
         other.longest.values().for_each(|wait| self.keep(*wait));
     }
 
-    /// The longest gap that overlaps `span`, in its full length.
+    /// The longest gap that overlaps `span`. Only its part from the start of `span` on counts,
+    /// because a fault is not the cause of an earlier wait.
     pub fn longest(&self, span: &Range<Duration>) -> Option<Gap> {
         let later = self.longest.range(tick(span.start)..).map(|(_, wait)| wait);
         let overlapping = later.filter(|it| it.from < span.end && it.from + it.length > span.start);
-        let Wait { from, length, partition } = *overlapping.max_by_key(|wait| wait.length)?;
+        let clipped = overlapping.map(|wait| {
+            let from = wait.from.max(span.start);
+            Wait { from, length: wait.from + wait.length - from, ..*wait }
+        });
+        let Wait { from, length, partition } = clipped.max_by_key(|wait| wait.length)?;
         let (topic, partition) = partition;
         Some(Gap { from_s: from.as_secs_f64(), length_us: microseconds(length), topic, partition })
     }
@@ -81,7 +86,8 @@ mod tests {
             let ended_ms = if (2_000..5_000).contains(&due_ms) { 5_000 } else { due_ms + 2 };
             gaps.note((0, 1), MS * due_ms, MS * ended_ms);
         }
-        assert_eq!(longest(&gaps, 2_001..2_500), Some((2_000.0, 3_000.0, 1)));
+        assert_eq!(longest(&gaps, 1_900..2_500), Some((2_000.0, 3_000.0, 1)));
+        assert_eq!(longest(&gaps, 2_400..2_500), Some((2_400.0, 2_600.0, 1)));
         assert_eq!(longest(&gaps, 0..2_000).map(|it| it.1), Some(2.0));
         assert_eq!(longest(&gaps, 5_100..9_000).map(|it| it.1), Some(2.0));
         assert_eq!(longest(&gaps, 10_000..11_000), None);

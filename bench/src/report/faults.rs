@@ -74,13 +74,14 @@ pub fn lines(view: &TargetView<'_>) -> Vec<String> {
     let line = |fault: &FaultResult| {
         let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, .. } =
             fault.delivery;
+        let gap = gap_us(fault).map(|us| units::duration(us) + " without acknowledgements");
         format!(
-            "{}: {} at {}: {} without acknowledgements; {} acknowledged, {lost} lost, {duplicated} \
+            "{}: {} at {}: {}; {} acknowledged, {lost} lost, {duplicated} \
              duplicated, {reordered} reordered, {failed} failed",
             view.name,
             title(fault, view.target),
             seconds(fault.at_s),
-            units::or_missing(gap_us(fault), units::duration),
+            gap.as_deref().unwrap_or("no record waited"),
             units::whole(acknowledged as f64),
         )
     };
@@ -123,7 +124,8 @@ pub fn timelines(views: &[TargetView<'_>]) -> Vec<Element> {
         element("li").child(element("i").with("class", class)).text(text)
     };
     let entries = [
-        ("acks", "records acknowledged per second"),
+        ("acks", "acks per second"),
+        ("warm", "warm-up"),
         ("down", "node down or paused"),
         ("rejoining", "node catching up"),
         ("gap", "longest time without acks"),
