@@ -175,6 +175,10 @@ impl Quorum {
         let old: BTreeSet<_> = same_node().map(|it| it.id).filter(|id| *id != member).collect();
         let change = match same_node().find(|it| it.id == member) {
             None => ChangeMembers::AddNodes(node),
+            // Raft keeps replicating to a member's first address, so a learner is added anew.
+            Some(known) if known.address != address && !known.is_voter => {
+                ChangeMembers::RemoveNodes([member].into())
+            }
             Some(known) if known.address != address => ChangeMembers::SetNodes(node),
             Some(_) if !is_controller => ChangeMembers::RemoveNodes(old),
             Some(_) if self.lag_of(member).is_none_or(|lag| lag > PROMOTION_LAG_MAX) => return,
