@@ -52,7 +52,7 @@ pub fn topic_id(uuid: Uuid) -> TopicId {
 
 /// An answer that tells its client for how long it is held back.
 pub trait Throttled {
-    /// Tells a time in milliseconds, in the versions that can. DescribeQuorum cannot at all.
+    /// Tells a time in milliseconds, in the versions that can. Two responses cannot at all.
     fn set_throttle_time_ms(&mut self, throttle_time_ms: i32);
 }
 
@@ -136,6 +136,11 @@ fn encode_error(error: &kafka_wire_core::EncodeError) -> EncodeError {
 macro_rules! throttled {
     ($module:ident, DescribeQuorumResponse) => {
         impl Throttled for $module::DescribeQuorumResponse {
+            fn set_throttle_time_ms(&mut self, _: i32) {}
+        }
+    };
+    ($module:ident, WriteTxnMarkersResponse) => {
+        impl Throttled for $module::WriteTxnMarkersResponse {
             fn set_throttle_time_ms(&mut self, _: i32) {}
         }
     };
@@ -248,6 +253,21 @@ typed_apis! {
     offset_for_leader_epoch: OffsetForLeaderEpoch,
         OffsetForLeaderEpochRequest in offset_for_leader_epoch_request,
         OffsetForLeaderEpochResponse in offset_for_leader_epoch_response;
+    add_partitions_to_txn: AddPartitionsToTxn,
+        AddPartitionsToTxnRequest in add_partitions_to_txn_request,
+        AddPartitionsToTxnResponse in add_partitions_to_txn_response;
+    add_offsets_to_txn: AddOffsetsToTxn,
+        AddOffsetsToTxnRequest in add_offsets_to_txn_request,
+        AddOffsetsToTxnResponse in add_offsets_to_txn_response;
+    end_txn: EndTxn,
+        EndTxnRequest in end_txn_request,
+        EndTxnResponse in end_txn_response;
+    write_txn_markers: WriteTxnMarkers,
+        WriteTxnMarkersRequest in write_txn_markers_request,
+        WriteTxnMarkersResponse in write_txn_markers_response;
+    txn_offset_commit: TxnOffsetCommit,
+        TxnOffsetCommitRequest in txn_offset_commit_request,
+        TxnOffsetCommitResponse in txn_offset_commit_response;
     describe_acls: DescribeAcls, DescribeAclsRequest in describe_acls_request,
         DescribeAclsResponse in describe_acls_response;
     describe_configs: DescribeConfigs, DescribeConfigsRequest in describe_configs_request,

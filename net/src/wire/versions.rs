@@ -76,6 +76,11 @@ api_table! {
     DeleteRecords = 21: 0 - 2, flexible 2;
     InitProducerId = 22: 0 - 5, flexible 2;
     OffsetForLeaderEpoch = 23: 2 - 4, flexible 4;
+    AddPartitionsToTxn = 24: 0 - 3, flexible 3;
+    AddOffsetsToTxn = 25: 0 - 4, flexible 3;
+    EndTxn = 26: 0 - 5, flexible 3;
+    WriteTxnMarkers = 27: 1 - 2, flexible 1;
+    TxnOffsetCommit = 28: 0 - 5, flexible 3;
     DescribeAcls = 29: 1 - 3, flexible 2;
     DescribeConfigs = 32: 1 - 4, flexible 4;
     AlterConfigs = 33: 0 - 2, flexible 2;

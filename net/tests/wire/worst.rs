@@ -104,6 +104,21 @@ pub fn bodies() -> Vec<Body> {
     bodies.extend(of_nodes());
     bodies.extend(of_consumer_groups());
     bodies.extend(of_quotas());
+    bodies.extend(of_transactions());
+    bodies
+}
+
+/// Those about transactions. An empty transactional ID is followed by a producer's ID and epoch.
+fn of_transactions() -> Vec<Body> {
+    let producer = [&[1][..], &[0; 10]].concat();
+    let mut bodies = vec![
+        long_tags(ApiKey::AddOffsetsToTxn, 3, &[&producer[..], &[1]].concat()),
+        long_tags(ApiKey::EndTxn, 3, &[&producer[..], &[0]].concat()),
+    ];
+    bodies.extend(Body::both(ApiKey::AddPartitionsToTxn, 3, &producer, EMPTY));
+    bodies.extend(Body::both(ApiKey::WriteTxnMarkers, 1, &[&[2][..], &[0; 11]].concat(), EMPTY));
+    let member = [&[1][..], &producer, &[0, 0, 0, 0, 1, 0]].concat();
+    bodies.extend(Body::both(ApiKey::TxnOffsetCommit, 3, &member, EMPTY));
     bodies
 }
 
