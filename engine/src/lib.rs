@@ -35,4 +35,5 @@ pub mod shard;
 #[path = "../../tests/src/speed.rs"]
 mod speed;
 pub mod text;
+pub mod txn;
 pub mod types;

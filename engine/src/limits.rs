@@ -5,10 +5,11 @@
 mod cluster;
 mod log;
 mod renamed;
+mod transactions;
 
 use std::time::Duration;
 
-pub use self::{cluster::*, log::*, renamed::*};
+pub use self::{cluster::*, log::*, renamed::*, transactions::*};
 
 /// The largest properties, TOML or YAML file that is read, in bytes.
 pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;

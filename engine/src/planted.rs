@@ -49,6 +49,14 @@ pub enum Bug {
     SkipTruncation,
     /// Let a replica whose directory is missing stay eligible (rule 6).
     TrustMissingReplica,
+    /// Complete a transaction that was prepared before a fail-over without sending its markers.
+    ForgetPreparedMarkers,
+    /// Let a `read_committed` fetch read up to the high watermark.
+    ReadPastStableOffset,
+    /// Keep the producer's epoch when a new instance takes over its transactional ID.
+    KeepProducerEpoch,
+    /// Append a transactional batch without asking the coordinator.
+    SkipVerification,
 }
 
 #[cfg(any(test, feature = "fake-io"))]

@@ -121,3 +121,12 @@ impl ProducerId {
     /// No producer id: the batch is neither idempotent nor transactional.
     pub const NONE: Self = Self(-1);
 }
+
+/// One incarnation of a producer. A higher epoch fences all lower ones of the same ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProducerIdAndEpoch {
+    /// The producer ID.
+    pub id: ProducerId,
+    /// The producer epoch.
+    pub epoch: i16,
+}

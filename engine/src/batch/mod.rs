@@ -33,7 +33,7 @@ pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
 pub use filter::{Filtered, Remains, filter, for_each_record, is_intact};
 pub use header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType};
-pub use marker::Marker;
+pub use marker::{EndMarker, Marker};
 #[cfg(any(test, feature = "fake-io"))]
 pub use mend::mend;
 pub use recompress::recompress;

@@ -16,6 +16,7 @@ use crate::{
         replicated::decode_records,
     },
     peer::control::{Change, ControllerRequest, PartitionAction, PartitionRequest},
+    txn::TRANSACTION_STATE_TOPIC,
     types::{LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition},
 };
 
@@ -109,6 +110,9 @@ impl Controller {
         requests.iter().for_each(|request| consider(&mut decisions, request));
         if let Some(topic) = image.topic(OFFSETS_TOPIC) {
             decisions.grow(topic, self.node.options().config.cluster.offsets_replication_factor);
+        }
+        if let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) {
+            decisions.grow(topic, self.node.options().config.transactions.topic_replication_factor);
         }
         let mut records = decisions.finish(rebalance);
         let members = self.quorum.view().members;

@@ -18,7 +18,7 @@ const TLS: &str = "Millrace does not support TLS yet.";
 const SHARE: &str = "Millrace does not support share groups.";
 const STREAMS: &str = "Millrace does not support streams groups.";
 const GROUPS: &str = "Millrace does not delay the assignments of a group.";
-const TXN: &str = "Millrace does not support transactions yet.";
+const TXN: &str = "Millrace always verifies transactional writes and has no two-phase commit.";
 const TIERED: &str = "Millrace does not support tiered storage.";
 const REPL: &str = "Millrace's own replication protocol does not need or support this setting.";
 const QUORUM: &str = "Millrace's own metadata quorum does not need or support this setting.";
@@ -391,20 +391,8 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("ssl.truststore.password", Rule::Password, None, TLS),
     row("ssl.truststore.type", Rule::Text, Some("JKS"), TLS),
     row("telemetry.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("1048576"), METRICS),
-    row("transaction.abort.timed.out.transaction.cleanup.interval.ms",
-        Rule::Integer(Int, 1, INT_MAX), Some("10000"), TXN),
-    row("transaction.max.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("900000"), TXN),
     row("transaction.partition.verification.enable", Rule::Boolean, Some("true"), TXN),
-    row("transaction.remove.expired.transaction.cleanup.interval.ms",
-        Rule::Integer(Int, 1, INT_MAX), Some("3600000"), TXN),
     row("transaction.state.log.load.buffer.size",
-        Rule::Integer(Int, 1, INT_MAX), Some("5242880"), TXN),
-    row("transaction.state.log.min.isr", Rule::Integer(Int, 1, INT_MAX), Some("2"), TXN),
-    row("transaction.state.log.num.partitions", Rule::Integer(Int, 1, INT_MAX), Some("50"), TXN),
-    row("transaction.state.log.replication.factor",
-        Rule::Integer(Short, 1, 32_767), Some("3"), TXN),
-    row("transaction.state.log.segment.bytes",
-        Rule::Integer(Int, 1, INT_MAX), Some("104857600"), TXN),
+        Rule::Integer(Int, 1, INT_MAX), Some("5242880"), LOG),
     row("transaction.two.phase.commit.enable", Rule::Boolean, Some("false"), TXN),
-    row("transactional.id.expiration.ms", Rule::Integer(Int, 1, INT_MAX), Some("604800000"), TXN),
 ];

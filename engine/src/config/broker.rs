@@ -99,6 +99,8 @@ pub struct BrokerConfig {
     pub forgotten_directories: Vec<String>,
     /// `None` if `millrace.journal.bytes` turns journals off.
     pub journal: Option<JournalConfig>,
+    /// The settings of transactions.
+    pub transactions: super::TransactionConfig,
     /// `millrace.logging.format`: whether log lines are JSON.
     pub logging_json: bool,
     /// What the metrics listener serves.
@@ -219,6 +221,7 @@ impl BrokerConfig {
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
             journal: journal(&reader),
             metrics: super::metrics::read(&reader),
+            transactions: super::transactions::read(&reader),
             metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
             scrub_interval_ms: reader.number("millrace.scrub.interval.ms"),

@@ -316,6 +316,14 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The longest time that an idle pinned shard busy-polls before it sleeps, in microseconds. \
          It polls only while that tends to find work. 0 disables polling. The epoll backend \
          never polls."),
+    row("millrace.transaction.max.ids", Rule::Integer(Int, 1, INT_MAX), Some("100000"),
+        "The most transactional IDs in one partition of `__transaction_state`. Beyond it, \
+         InitProducerId for a new ID gets POLICY_VIOLATION."),
+    row("millrace.transaction.max.open", Rule::Integer(Int, 1, INT_MAX), Some("2000"),
+        "The most open transactions in one partition of `__transaction_state`. Beyond it, a new \
+         transaction gets CONCURRENT_TRANSACTIONS, which producers retry."),
+    row("millrace.transaction.max.partitions", Rule::Integer(Int, 1, INT_MAX), Some("10000"),
+        "The most partitions in one transaction. Beyond it, the producer gets POLICY_VIOLATION."),
     row("min.insync.replicas", Rule::Integer(Int, 1, INT_MAX), Some("1"),
         "The default for the topic setting of the same name."),
     row("node.id", Rule::Integer(Int, 0, INT_MAX), None,
@@ -361,6 +369,27 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          makes a burst of new connections wait a second for a retry."),
     row("socket.request.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
         "The maximum size of a request. The broker closes a connection that sends a larger one."),
+    row("transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        Rule::Integer(Int, 1, INT_MAX), Some("10000"),
+        "How often the coordinator aborts transactions that have exceeded their timeout."),
+    row("transaction.max.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("900000"),
+        "The largest `transaction.timeout.ms` that a producer may ask for."),
+    row("transaction.remove.expired.transaction.cleanup.interval.ms",
+        Rule::Integer(Int, 1, INT_MAX), Some("3600000"),
+        "How often the coordinator removes expired transactional IDs."),
+    row("transaction.state.log.min.isr", Rule::Integer(Int, 1, INT_MAX), Some("2"),
+        "The `min.insync.replicas` that `__transaction_state` is created with."),
+    row("transaction.state.log.num.partitions", Rule::Integer(Int, 1, INT_MAX), Some("50"),
+        "The number of partitions of `__transaction_state`. The topic is created when a \
+         transactional ID is first used, and its partition count cannot change afterwards."),
+    row("transaction.state.log.replication.factor", Rule::Integer(Short, 1, 32_767), Some("3"),
+        "The replication factor of `__transaction_state`. It is capped at the number of brokers, \
+         and grows when brokers join."),
+    row("transaction.state.log.segment.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
+        "The `segment.bytes` that `__transaction_state` is created with, raised to 1 MiB if \
+         lower."),
+    row("transactional.id.expiration.ms", Rule::Integer(Int, 1, INT_MAX), Some("604800000"),
+        "A transactional ID without an open transaction expires after this long without use."),
     row("unclean.leader.election.enable", Rule::Boolean, Some("false"),
         "The default for the topic setting of the same name."),
 ];

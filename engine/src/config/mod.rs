@@ -36,6 +36,7 @@ mod source;
 mod startup;
 mod topic;
 mod topic_table;
+mod transactions;
 
 pub use accepted_table::ACCEPTED_DEFINITIONS;
 pub use alter::{Change, Operation, Scope, apply};
@@ -63,6 +64,7 @@ pub use topic::{
     CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,
 };
 pub use topic_table::TOPIC_DEFINITIONS;
+pub use transactions::TransactionConfig;
 
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use self::consumer::{DescribedConsumers, HeartbeatRequest, HeartbeatResponse};
 pub use super::state::State;
+use crate::types::ProducerIdAndEpoch;
 
 /// Bytes that only the members of a group understand, shared between answers.
 pub type Opaque = Arc<[u8]>;
@@ -28,8 +29,12 @@ pub enum Call {
     Leave(Leave),
     /// OffsetCommit.
     CommitOffsets(CommitOffsets),
+    /// TxnOffsetCommit: the offsets count once this producer commits its transaction.
+    CommitInTransaction(ProducerIdAndEpoch, CommitOffsets),
     /// OffsetFetch.
     FetchOffsets(FetchOffsets),
+    /// OffsetFetch with `require_stable` (KIP-447).
+    FetchStableOffsets(FetchOffsets),
     /// OffsetDelete.
     DeleteOffsets(DeleteOffsets),
     /// DescribeGroups, one group.
@@ -52,8 +57,10 @@ impl Call {
             Self::Heartbeat(caller) => &caller.group,
             Self::Beat(request) => &request.group,
             Self::Leave(leave) => &leave.group,
-            Self::CommitOffsets(commit) => &commit.caller.group,
-            Self::FetchOffsets(fetch) => &fetch.group,
+            Self::CommitOffsets(commit) | Self::CommitInTransaction(_, commit) => {
+                &commit.caller.group
+            }
+            Self::FetchOffsets(fetch) | Self::FetchStableOffsets(fetch) => &fetch.group,
             Self::DeleteOffsets(delete) => &delete.group,
             Self::Describe(group) | Self::DescribeConsumers(group) | Self::Delete(group) => group,
             Self::List => return None,
@@ -208,6 +215,8 @@ pub enum GroupResponse {
     /// Of each partition asked for, in order, or of all that the group has. Where nothing is
     /// committed the offset is -1, which is no error.
     Offsets(Vec<Committed>),
+    /// As `Offsets`, each with whether it is stable: no open transaction may still replace it.
+    StableOffsets(Vec<(Committed, bool)>),
     /// Of each partition, in order.
     OffsetsDeleted(Vec<Result<(), Refusal>>),
     /// The group as tools show it.

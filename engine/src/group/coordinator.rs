@@ -8,8 +8,8 @@ use std::{
 use super::{
     Done, Memory, Settings, Topics, Work,
     call::{
-        Call, CommitOffsets, DeleteOffsets, FetchOffsets, GroupResponse, Join, Leave, Outcome,
-        Refusal,
+        Call, CommitOffsets, Committed, DeleteOffsets, FetchOffsets, GroupResponse, Join, Leave,
+        Outcome, Refusal,
         consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
     },
     context::Context,
@@ -17,7 +17,11 @@ use super::{
     record::{self, Record, RecordError, Stored},
     topics::View,
 };
-use crate::{limits::GROUP_EXPIRED_PER_CHECK, types::uuid_text};
+use crate::{
+    batch::Marker,
+    limits::GROUP_EXPIRED_PER_CHECK,
+    types::{ProducerId, uuid_text},
+};
 
 /// The time of a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +43,8 @@ pub struct Ticket(pub u64);
 pub struct Actions {
     /// To be appended, in order, in one batch.
     pub records: Vec<Record>,
+    /// To be appended after those, in the transaction of the caller.
+    pub transactional_records: Vec<Record>,
     /// To be given once these records and all earlier ones are durable.
     pub answers: Vec<(Ticket, Outcome)>,
     /// To take the place of earlier answers, at once, where those have not been given yet.
@@ -67,6 +73,8 @@ pub struct Coordinator {
     memory: Memory,
     view: View,
     groups: BTreeMap<String, Entry>,
+    /// The groups for which each producer has committed offsets in its open transaction.
+    pending: BTreeMap<ProducerId, BTreeSet<String>>,
     /// When each group wants to be woken, at the latest then.
     deadlines: BTreeSet<(u64, String)>,
     /// When expired offsets are looked for.
@@ -104,6 +112,39 @@ impl Coordinator {
             self.groups.remove(&id);
         }
         Ok(())
+    }
+
+    /// As [`Coordinator::replay`], for a record in the transaction of `producer`.
+    ///
+    /// # Errors
+    /// As [`Coordinator::replay`].
+    pub fn replay_in_transaction(
+        &mut self,
+        producer: ProducerId,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<(), RecordError> {
+        // Transactions hold nothing but offsets.
+        if let Stored::Offset { group, topic, partition, value: Some(stored) } =
+            record::parse(key, value)?
+        {
+            let entry = self.groups.entry(group.clone()).or_insert_with(|| Entry::new(&group));
+            entry.offsets.set_pending(&group, (topic, partition), producer, stored);
+            self.pending.entry(producer).or_default().insert(group);
+        }
+        Ok(())
+    }
+
+    /// Takes the marker that ends the transaction of `producer`, during the replay or later.
+    pub fn end_transaction(&mut self, producer: ProducerId, outcome: Marker) {
+        for id in self.pending.remove(&producer).unwrap_or_default() {
+            let Some(entry) = self.groups.get_mut(&id) else { continue };
+            entry.offsets.end_transaction(&id, producer, outcome);
+            entry.count_offsets(&self.memory);
+            if entry.is_unborn() {
+                self.forget(&id);
+            }
+        }
     }
 
     /// Tells of the cluster's topics as they are now; `are_new` says whether there are some that
@@ -166,8 +207,12 @@ impl Coordinator {
                 self.consumer_heartbeat(now, fresh_id, *request, out)?,
             )),
             Call::Leave(leave) => self.leave(now, &leave, out)?,
-            Call::CommitOffsets(commit) => self.commit(now, commit, out)?,
-            Call::FetchOffsets(fetch) => self.fetch(&fetch)?,
+            Call::CommitOffsets(commit) => self.commit(now, commit, None, out)?,
+            Call::CommitInTransaction(producer, commit) => {
+                self.commit(now, commit, Some(producer.id), out)?
+            }
+            Call::FetchOffsets(fetch) => GroupResponse::Offsets(self.fetch(&fetch)?),
+            Call::FetchStableOffsets(fetch) => self.fetch_stable(&fetch)?,
             Call::DeleteOffsets(delete) => self.delete_offsets(now, &delete, out)?,
             Call::Describe(id) => {
                 let Some(Group::Classic(classic)) = self.group(&id) else {
@@ -310,6 +355,7 @@ impl Coordinator {
         &mut self,
         now: Now,
         commit: CommitOffsets,
+        producer: Option<ProducerId>,
         out: &mut Actions,
     ) -> Result<GroupResponse, Refusal> {
         let id = commit.caller.group.clone();
@@ -319,21 +365,35 @@ impl Coordinator {
             }
             self.groups.insert(id.clone(), Entry::new(&id));
         }
-        let outcome = self.with(&id, now, out, |entry, context| entry.commit(commit, context));
+        let outcome =
+            self.with(&id, now, out, |entry, context| entry.commit(commit, producer, context));
+        if let Some(producer) = producer.filter(|_| !out.transactional_records.is_empty()) {
+            self.pending.entry(producer).or_default().insert(id);
+        }
         outcome.ok_or(Refusal::NoSuchGroup)?.map(GroupResponse::Committed)
     }
 
-    fn fetch(&self, fetch: &FetchOffsets) -> Result<GroupResponse, Refusal> {
+    fn fetch_stable(&self, fetch: &FetchOffsets) -> Result<GroupResponse, Refusal> {
+        let entry = self.groups.get(&fetch.group);
+        let judged = self.fetch(fetch)?.into_iter().map(|it| {
+            let is_stable =
+                entry.is_none_or(|entry| entry.offsets.is_stable(&it.topic, it.partition));
+            (it, is_stable)
+        });
+        Ok(GroupResponse::StableOffsets(judged.collect()))
+    }
+
+    fn fetch(&self, fetch: &FetchOffsets) -> Result<Vec<Committed>, Refusal> {
         let nothing = Entry::new("");
         let entry = self.groups.get(&fetch.group).unwrap_or(&nothing);
         entry.check_fetch(fetch)?;
-        Ok(GroupResponse::Offsets(match &fetch.partitions {
+        Ok(match &fetch.partitions {
             None => entry.offsets.all(),
             Some(partitions) => partitions
                 .iter()
                 .map(|(topic, partition)| entry.offsets.get(topic, *partition))
                 .collect(),
-        }))
+        })
     }
 
     fn delete_offsets(
@@ -360,7 +420,7 @@ impl Coordinator {
     pub fn forget_topic(&mut self, topic: &str) -> Actions {
         let mut out = Actions::default();
         for (id, entry) in &mut self.groups {
-            entry.offsets.remove_where(id, |other, _| other == topic, &mut out.records);
+            entry.offsets.remove_topics(id, |other| other == topic, &mut out.records);
             entry.count_offsets(&self.memory);
         }
         out

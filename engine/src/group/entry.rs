@@ -16,6 +16,7 @@ use super::{
     offsets::{Offsets, Use, offset_bytes},
     record::{self, Record, Stored, StoredGroup, StoredOffset, consumer::Part},
 };
+use crate::types::ProducerId;
 
 /// Protocol type of all groups of the consumer protocol.
 const CONSUMER: &str = "consumer";
@@ -154,7 +155,7 @@ impl Entry {
         if self.state() != State::Empty {
             return Err(Refusal::NotEmpty);
         }
-        self.offsets.remove_where(&self.id, |_, _| true, records);
+        self.offsets.remove_topics(&self.id, |_| true, records);
         self.erase_members(records);
         Ok(())
     }
@@ -201,13 +202,23 @@ impl Entry {
 
 // Offsets.
 impl Entry {
-    /// Commits what is valid; answers for each offset.
+    /// Commits what is valid, in the transaction of `producer` if there is one. Answers for each
+    /// offset.
     pub(super) fn commit(
         &mut self,
         commit: CommitOffsets,
+        producer: Option<ProducerId>,
         context: &mut Context<'_>,
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
+        let caller = &commit.caller;
+        let is_anonymous =
+            caller.generation < 0 && caller.member_id.is_empty() && caller.instance_id.is_none();
         match &mut self.group {
+            // Producers from before KIP-447 do not name their consumer.
+            _ if producer.is_some() && is_anonymous => {}
+            Group::Classic(classic) if producer.is_some() => {
+                classic.check_transactional_commit(caller)?
+            }
             Group::Classic(classic) => classic.check_commit(&commit.caller, context)?,
             Group::Consumer(consumer) => consumer.check_commit(&commit)?,
         }
@@ -223,7 +234,6 @@ impl Entry {
             }
             let record =
                 record::offset(&self.id, &offset, commit_timestamp_ms, expire_timestamp_ms);
-            context.out.records.push(record);
             let stored = StoredOffset {
                 offset: offset.offset,
                 leader_epoch: offset.leader_epoch,
@@ -231,7 +241,14 @@ impl Entry {
                 commit_timestamp_ms,
                 expire_timestamp_ms,
             };
-            self.offsets.set(&self.id, &offset.topic, offset.partition, stored);
+            let (topic, partition) = (offset.topic, offset.partition);
+            if let Some(producer) = producer {
+                context.out.transactional_records.push(record);
+                self.offsets.set_pending(&self.id, (topic, partition), producer, stored);
+            } else {
+                context.out.records.push(record);
+                self.offsets.set(&self.id, &topic, partition, stored);
+            }
             Ok(())
         });
         Ok(outcomes.collect())

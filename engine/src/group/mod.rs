@@ -24,7 +24,7 @@ mod tests;
 mod topics;
 
 pub use self::{
-    consumer::{Done, Work, check_expression},
+    consumer::{Done, Work, check_expression, matcher},
     coordinator::{Actions, Coordinator, Now, Rebalance, Ticket},
     memory::Memory,
     state::State,

@@ -1,4 +1,7 @@
-//! The committed offsets of one group.
+//! The committed offsets of one group, and those that wait for their transactions to end.
+//!
+//! Invariant: of the offsets of one partition that count, the last in the log wins, whenever its
+//! transaction commits. Compaction keeps the same one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,6 +12,7 @@ use super::{
     call::Committed,
     record::{self, Record, StoredOffset},
 };
+use crate::{batch::Marker, types::ProducerId};
 
 /// Of each offset beside its texts, in bytes, about: in memory, and in a record.
 const OWN_BYTES: usize = 64;
@@ -59,13 +63,15 @@ impl Use {
 #[derive(Debug, Default)]
 pub(super) struct Offsets {
     by_topic: BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>,
+    /// The offsets of open transactions that are newer than the committed one, in log order.
+    pending: BTreeMap<(Arc<str>, i32), Vec<(ProducerId, StoredOffset)>>,
     /// The sum of their [`offset_bytes`].
     bytes: usize,
 }
 
 impl Offsets {
     pub(super) fn is_empty(&self) -> bool {
-        self.by_topic.is_empty()
+        self.by_topic.is_empty() && self.pending.is_empty()
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -87,15 +93,84 @@ impl Offsets {
         partition: i32,
         stored: StoredOffset,
     ) {
+        self.drop_pending(group, topic, partition);
+        self.replace(group, topic, partition, stored);
+    }
+
+    /// Adds an offset that counts once `producer` commits its transaction.
+    pub(super) fn set_pending(
+        &mut self,
+        group: &str,
+        key: (Arc<str>, i32),
+        producer: ProducerId,
+        stored: StoredOffset,
+    ) {
+        let topic = key.0.clone();
+        self.bytes += offset_bytes(group, &topic, &stored.metadata);
+        let pending = self.pending.entry(key).or_default();
+        for (_, old) in pending.extract_if(.., |(other, _)| *other == producer) {
+            self.bytes -= offset_bytes(group, &topic, &old.metadata);
+        }
+        pending.push((producer, stored));
+    }
+
+    /// Commits or drops the pending offsets of `producer`.
+    pub(super) fn end_transaction(&mut self, group: &str, producer: ProducerId, outcome: Marker) {
+        let mut all = std::mem::take(&mut self.pending);
+        all.retain(|(topic, partition), pending| {
+            let Some(at) = pending.iter().position(|(it, _)| *it == producer) else { return true };
+            let first = if outcome == Marker::Commit { 0 } else { at };
+            for (owner, stored) in pending.drain(first..=at) {
+                self.bytes -= offset_bytes(group, topic, &stored.metadata);
+                if owner == producer && outcome == Marker::Commit {
+                    self.replace(group, topic, *partition, stored);
+                }
+            }
+            !pending.is_empty()
+        });
+        self.pending = all;
+    }
+
+    /// Returns whether the partition had pending offsets.
+    fn drop_pending(&mut self, group: &str, topic: &Arc<str>, partition: i32) -> bool {
+        let pending = self.pending.remove(&(topic.clone(), partition)).unwrap_or_default();
+        let bytes = pending.iter().map(|(_, old)| offset_bytes(group, topic, &old.metadata));
+        self.bytes -= bytes.sum::<usize>();
+        !pending.is_empty()
+    }
+
+    /// Whether no open transaction has an offset for the partition.
+    pub(super) fn is_stable(&self, topic: &Arc<str>, partition: i32) -> bool {
+        !self.pending.contains_key(&(topic.clone(), partition))
+    }
+
+    /// Deletes the committed and the pending offsets of the topics that `is_gone` names, and adds
+    /// the records that say so.
+    pub(super) fn remove_topics(
+        &mut self,
+        group: &str,
+        is_gone: impl Fn(&str) -> bool,
+        records: &mut Vec<Record>,
+    ) {
+        let pending: Vec<_> = self.pending.keys().filter(|key| is_gone(&key.0)).cloned().collect();
+        for (topic, partition) in pending {
+            self.remove(group, &topic, partition);
+            records.push(record::offset_deleted(group, &topic, partition));
+        }
+        self.remove_where(group, |topic, _| is_gone(topic), records);
+    }
+
+    fn replace(&mut self, group: &str, topic: &Arc<str>, partition: i32, stored: StoredOffset) {
         self.bytes += offset_bytes(group, topic, &stored.metadata);
         let old = self.by_topic.entry(topic.clone()).or_default().insert(partition, stored);
         self.bytes -= old.map_or(0, |old| offset_bytes(group, topic, &old.metadata));
     }
 
     /// Forgets an offset; whether there was one.
-    pub(super) fn remove(&mut self, group: &str, topic: &str, partition: i32) -> bool {
-        let Some(partitions) = self.by_topic.get_mut(topic) else { return false };
-        let Some(old) = partitions.remove(&partition) else { return false };
+    pub(super) fn remove(&mut self, group: &str, topic: &Arc<str>, partition: i32) -> bool {
+        let was_pending = self.drop_pending(group, topic, partition);
+        let Some(partitions) = self.by_topic.get_mut(topic) else { return was_pending };
+        let Some(old) = partitions.remove(&partition) else { return was_pending };
         self.bytes -= offset_bytes(group, topic, &old.metadata);
         if partitions.is_empty() {
             self.by_topic.remove(topic);
@@ -129,7 +204,8 @@ impl Offsets {
         })
     }
 
-    /// Forgets the offsets that `is_over` names, and adds the records that say so.
+    /// Forgets the offsets that `is_over` names, and adds the records that say so. A partition
+    /// with a pending offset keeps its own: the tombstone would delete both.
     pub(super) fn remove_where(
         &mut self,
         group: &str,
@@ -138,7 +214,8 @@ impl Offsets {
     ) {
         self.by_topic.retain(|topic, partitions| {
             partitions.retain(|partition, stored| {
-                let over = is_over(topic, stored);
+                let over = is_over(topic, stored)
+                    && !self.pending.contains_key(&(topic.clone(), *partition));
                 if over {
                     self.bytes -= offset_bytes(group, topic, &stored.metadata);
                     records.push(record::offset_deleted(group, topic, *partition));

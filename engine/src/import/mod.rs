@@ -28,6 +28,7 @@ use crate::{
     log::{adoption, deleted_name, inspect::Verified, stray_name},
     meta::{NewTopic, Stopped, partition_metadata},
     planted::{Bug, is_planted},
+    txn::TRANSACTION_STATE_TOPIC,
     types::{LeaderEpoch, TopicId},
 };
 
@@ -64,7 +65,9 @@ impl Import {
     /// # Errors
     /// Where a source cannot be read or none has a partition, and as for a start of the node.
     pub fn begin(sources: &[PathBuf], broker: BrokerConfig) -> Result<Self> {
-        let (found, log_dirs) = (source::topics(sources)?, broker.log_dirs.clone());
+        let (mut found, log_dirs) = (source::topics(sources)?, broker.log_dirs.clone());
+        // This cluster gives the producer IDs in it to other clients.
+        found.remove(TRANSACTION_STATE_TOPIC);
         if found.is_empty() {
             return Err(invalid(
                 "no partitions found; pass the directories of Kafka's log.dirs".to_owned(),
@@ -93,8 +96,8 @@ impl Import {
     ///
     /// # Errors
     /// One line, and the topic is not there: it exists already, a partition is missing or damaged
-    /// or has transactions, a setting is wrong, the disk is full or has failed. Only where the
-    /// metadata log fails it may be there, whole, and the line says so.
+    /// or has an open transaction, a setting is wrong, the disk is full or has failed. Only where
+    /// the metadata log fails it may be there, whole, and the line says so.
     pub fn topic(&mut self, name: &str, settings: &Overrides) -> Result<(usize, u64)> {
         self.health.failure().map_or(Ok(()), Err)?;
         let partitions = self.found.get(name).cloned().unwrap_or_default();
@@ -173,7 +176,8 @@ impl Transfer {
             partition_metadata::FILE_NAME.to_owned(),
             partition_metadata::text_of(id).into_bytes(),
         );
-        let ours = adoption(self.seen.stats.log_start, self.seen.stats.log_end);
+        let Verified { stats, aborted, .. } = &self.seen;
+        let ours = adoption(stats.log_start, stats.log_end, aborted.clone());
         for (name, bytes) in ours.into_iter().chain([metadata]) {
             self.write(name.as_ref(), |file| file.write_all_at(&bytes, 0))?;
         }

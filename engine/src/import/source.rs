@@ -126,10 +126,10 @@ impl Partition {
                  broker and shut it down cleanly, then import again",
             );
         }
-        if seen.has_transactions {
+        if seen.has_open_transaction {
             return refuse(
-                "the log contains transactions, and consumers would see aborted records after an \
-                 import; leave this topic out",
+                "the log has an open transaction, which nobody could end after an import; let the \
+                 producer finish or abort it with kafka-transactions.sh, then import again",
             );
         }
         if self.log_start.max(self.recovery_point) > seen.stats.log_end {

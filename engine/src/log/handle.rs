@@ -15,7 +15,7 @@ use crate::{
         compaction::{self, CleanerLimits, DirtyRatio},
         event::Event,
         maintenance::{delete, retention, scrub, truncate},
-        producers::ActiveProducer,
+        producers::{ActiveProducer, transactions::AbortedIndex},
         read::{self, ColdRead, Read, cold, timestamps},
         recovery::{self, RecoveryReport, reindex},
         settings::Settings,
@@ -25,7 +25,7 @@ use crate::{
             checkpoint, close, flush, producer_limit, seal,
         },
     },
-    types::{LeaderEpoch, Offset},
+    types::{LeaderEpoch, Offset, ProducerId},
 };
 
 /// One partition's log; clones are handles of the same one.
@@ -320,6 +320,32 @@ impl<E: Env> Log<E> {
     #[must_use]
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
         self.shared.state.borrow().producers.describe()
+    }
+
+    /// What is known of one producer.
+    #[must_use]
+    pub fn producer(&self, id: ProducerId) -> Option<ActiveProducer> {
+        self.shared.state.borrow().producers.describe_one(id)
+    }
+
+    /// The number of open transactions.
+    #[must_use]
+    pub fn open_transactions(&self) -> usize {
+        self.shared.state.borrow().producers.transactions().open_count()
+    }
+
+    /// The aborted transactions at this moment. A reader takes them before it reads, because they
+    /// are forgotten when their records are deleted.
+    #[must_use]
+    pub fn aborted(&self) -> AbortedIndex {
+        self.shared.state.borrow().producers.transactions().aborted().clone()
+    }
+
+    /// Makes the acknowledged records before `end` survive a power cut, also if the topic does not
+    /// fsync each write. Returns `false` if the log fails first.
+    pub async fn make_durable(&self, end: Offset) -> bool {
+        let is_durable = self.shared.state.borrow().settings.flushes_every_message();
+        is_durable || flush::up_to(&self.shared, end).await
     }
 
     /// Number of segments, the active one included.

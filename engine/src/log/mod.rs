@@ -50,7 +50,7 @@ pub use format::{journal::is_journal_name, scan::REMEDY};
 pub use handle::Log;
 pub use maintenance::delete::{delete_directory, is_deleted_name, name_aside, remove_later};
 pub(crate) use maintenance::delete::{deleted_name, stray_name};
-pub use producers::ActiveProducer;
+pub use producers::{ActiveProducer, transactions::AbortedIndex};
 pub use read::{ColdRead, Read};
 pub use recovery::{RecoveryReport, journal::replay_journals};
 pub use settings::Settings;

@@ -22,11 +22,15 @@ pub enum Feature {
     /// `metadata.version`: which Kafka the cluster is like. User interfaces read it to decide what
     /// to offer; nothing here depends on it.
     MetadataVersion,
+    /// `transaction.version`: at level 2, clients use the second transaction protocol (KIP-890).
+    /// The broker serves both protocols at every level.
+    TransactionVersion,
 }
 
 impl Feature {
     /// All of them, by name.
-    pub const ALL: [Self; 2] = [Self::GroupVersion, Self::MetadataVersion];
+    pub const ALL: [Self; 3] =
+        [Self::GroupVersion, Self::MetadataVersion, Self::TransactionVersion];
 
     /// Kafka's name.
     #[must_use]
@@ -34,6 +38,7 @@ impl Feature {
         match self {
             Self::GroupVersion => "group.version",
             Self::MetadataVersion => "metadata.version",
+            Self::TransactionVersion => "transaction.version",
         }
     }
 
@@ -43,6 +48,7 @@ impl Feature {
         match self {
             Self::GroupVersion => (0, 1),
             Self::MetadataVersion => (7, 29),
+            Self::TransactionVersion => (0, 2),
         }
     }
 
@@ -51,6 +57,7 @@ impl Feature {
         match self {
             Self::GroupVersion => 1,
             Self::MetadataVersion => 29,
+            Self::TransactionVersion => 2,
         }
     }
 
@@ -139,6 +146,9 @@ impl State {
                 _ => invalid(&format!("Local controller {node} does not support this feature.")),
             };
         };
+        if feature == Feature::TransactionVersion && !self.image().supports_transactions() {
+            return invalid("A node of the cluster runs a release without transactions.");
+        }
         if !feature.can_have(*level) {
             let (lowest, highest) = feature.levels();
             let range = format!("{lowest}-{highest}");

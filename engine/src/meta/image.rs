@@ -142,6 +142,12 @@ impl Image {
         self.protocol_level
     }
 
+    /// Whether every node understands the peer messages of transactions, which came with level 2.
+    #[must_use]
+    pub fn supports_transactions(&self) -> bool {
+        !self.is_replicated() || self.protocol_level >= 2
+    }
+
     pub(super) fn raise_protocol_level(&mut self, level: u16) {
         self.protocol_level = self.protocol_level.max(level);
     }

@@ -40,6 +40,11 @@ pub(crate) enum ToLeader {
     Credit {
         bytes: u32,
     },
+    /// The next `bytes` of the payload are a request about a transaction. Protocol level 2.
+    Call {
+        call: u64,
+        bytes: u32,
+    },
 }
 
 /// What a leader sends.
@@ -53,4 +58,6 @@ pub(crate) enum ToFollower {
     Restart { session: u64, log_start: i64 },
     /// The next `bytes` of the payload are whole batches. There may be none.
     Records { session: u64, bytes: u32, high_watermark: i64, log_start: i64 },
+    /// The response to a call. `failure` is 0 or the code of a shard's failure.
+    Reply { call: u64, number: i64, coordinator_epoch: i32, failure: u8 },
 }

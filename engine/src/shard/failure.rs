@@ -18,7 +18,8 @@ pub enum Failure {
     OutOfOrderSequence,
     /// A producer's epoch is older than the one in force (KIP-98).
     InvalidProducerEpoch,
-    /// A transactional batch, while transactions are not served.
+    /// A batch is not transactional while its producer has an open transaction, or is transactional
+    /// and has no transactional ID.
     Transactional,
     /// Disk or memory is full; the same call may succeed later.
     Full,
@@ -38,10 +39,18 @@ pub enum Failure {
     NotEnoughReplicas,
     /// The batch was appended, and then the in-sync replicas fell below the minimum.
     NotEnoughReplicasAfterAppend,
+    /// The producer's open transaction does not have this partition (KIP-890).
+    NotInTransaction,
+    /// The transactional ID is unknown, or belongs to another producer ID.
+    UnknownProducer,
+    /// A marker comes from a coordinator that has been replaced, or is for an older transaction.
+    CoordinatorFenced,
+    /// A limit on transactions is reached.
+    TransactionLimit,
 }
 
 impl Failure {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 19] = [
         Self::NotOwner,
         Self::OffsetOutOfRange,
         Self::FencedLeaderEpoch,
@@ -57,6 +66,10 @@ impl Failure {
         Self::PossiblyStored,
         Self::NotEnoughReplicas,
         Self::NotEnoughReplicasAfterAppend,
+        Self::NotInTransaction,
+        Self::UnknownProducer,
+        Self::CoordinatorFenced,
+        Self::TransactionLimit,
     ];
 
     /// The code of an outcome: 0 for success.
@@ -96,6 +109,7 @@ impl Failure {
             AppendError::OutOfOrderSequence { .. } => Self::OutOfOrderSequence,
             AppendError::InvalidProducerEpoch { .. } => Self::InvalidProducerEpoch,
             AppendError::TransactionalRefused => Self::Transactional,
+            AppendError::TooManyTransactions => Self::TransactionLimit,
             AppendError::Failed(error) => error.kind().into(),
         })
     }

@@ -2,6 +2,8 @@
 //!
 //! - `api`: the operations that request handlers call, such as produce and fetch.
 //! - `groups`: the group coordinators of this shard, and the routing of group requests to them.
+//! - `transactions`: the same for transaction coordinators, and their requests to partitions.
+//! - `coordinator`: the loading, appending and fail-over that both kinds of coordinator share.
 //! - `partition`: one open partition, with the requests that wait for it.
 //! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
 //! - `lifecycle`: startup, shutdown, and opening and deleting partitions as the metadata changes.
@@ -17,6 +19,7 @@
 
 mod api;
 mod background;
+mod coordinator;
 mod directories;
 pub mod failure;
 mod groups;
@@ -27,6 +30,7 @@ mod replication;
 mod sync;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
@@ -39,12 +43,14 @@ use std::{
 
 pub use self::{
     api::{
-        calls, query, reads,
+        calls,
+        produce::ClaimedBatch,
+        query, reads,
         statistics::{Activity, LogSample},
     },
     lifecycle::{offline::OfflinePartitions, recovered::Recovered},
     messaging::{frame, message},
-    partition::Produced,
+    partition::{Produced, transactions::Claim},
     replication::{ControllerRequests, History, Loss, Replication},
     sync::{join, signal},
 };
@@ -163,6 +169,7 @@ enum PendingRequest {
     Call(Slot<Result<calls::CallResponse, failure::Failure>>),
     Group(Slot<Outcome>),
     Query(Slot<query::QueryResponse>),
+    Transaction(Slot<transactions::Response>),
 }
 
 /// The open partitions. The hash has no random key, so that a simulation is repeatable.
@@ -190,6 +197,7 @@ struct Inner<E: Env> {
     connection_came: Signal,
     applied: images::Applied<E>,
     coordinators: groups::Coordinators<E>,
+    transactions: transactions::Coordinators<E>,
     accounts: quotas::Accounts,
     unopened: reopen::Unopened,
     moves: moving::Moves<E>,

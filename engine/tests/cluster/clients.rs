@@ -24,7 +24,11 @@ use crate::{
 };
 
 /// A shard never looks into the records, so a few bytes stand for one.
-fn batch((producer, sequence): BatchName, now_ms: i64) -> Accepted {
+pub fn batch_with(
+    (producer, sequence): BatchName,
+    now_ms: i64,
+    change: impl FnOnce(&mut Header),
+) -> Accepted {
     let payload = [7; 40];
     let mut header = Header {
         base_offset: Offset(0),
@@ -41,6 +45,7 @@ fn batch((producer, sequence): BatchName, now_ms: i64) -> Accepted {
         base_sequence: sequence,
         record_count: 1,
     };
+    change(&mut header);
     header.crc = checksum(&header.encode(), [&payload[..]]);
     Accepted { header, payload: Chain::from(Slice::copy_of(&payload)) }
 }
@@ -86,7 +91,9 @@ pub fn produce(
     let Some(shard) = machine.shard() else { return };
     machine.spawn(async move {
         let (join, now_ms) = (Join::new(1), shard.env().wall_ms());
-        shard.produce(partition, batch(name, now_ms), acks, now_ms, join.slot(0)).await;
+        shard
+            .produce(partition, batch_with(name, now_ms, |_| ()), acks, now_ms, join.slot(0))
+            .await;
         if let Some(Ok(appended)) = join.wait().await.pop().flatten() {
             acknowledged(appended.base_offset);
         }

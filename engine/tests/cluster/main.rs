@@ -1,7 +1,8 @@
 //! A deterministic simulator of whole clusters. One seed decides the disks, the network, the order
 //! of tasks and the faults: kills, pauses, power cuts, wiped disks, partitions in one or both
 //! directions, lost control links, corrupt frames, controlled shutdowns, reassignments,
-//! DeleteRecords, removed voters and drained brokers. Consumers also read from followers.
+//! DeleteRecords, removed voters and drained brokers. Consumers also read from followers, and a
+//! second kind of run adds transactional clients.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -12,6 +13,7 @@ mod checker;
 mod clients;
 mod network;
 mod node;
+mod transactions;
 mod world;
 
 use std::ops::Range;
@@ -31,15 +33,15 @@ fn is_verbose() -> bool {
 }
 
 /// Prints how to replay a seed that fails or panics.
-struct Replay(u64);
+struct Replay(u64, &'static str);
 
 impl Drop for Replay {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!(
                 "replay with: MILLRACE_SIM_SEED={} MILLRACE_SIM_SEEDS=1 MILLRACE_SIM_LOG=1 \
-                 cargo test --workspace --test cluster nothing_committed -- --nocapture",
-                self.0
+                 cargo test --workspace --test cluster {} -- --nocapture",
+                self.0, self.1
             );
         }
     }
@@ -55,7 +57,7 @@ fn run(seed: u64, faults: &Range<usize>) -> Result<u64, String> {
 fn nothing_committed_is_lost_and_the_cluster_recovers() {
     let first = number("MILLRACE_SIM_SEED", 0);
     for seed in first..first + number("MILLRACE_SIM_SEEDS", 30) {
-        let _replay = Replay(seed);
+        let _replay = Replay(seed, "nothing_committed");
         let faults = if seed % 2 == 0 { ALL_FAULTS } else { FAULTS_AND_OPERATOR };
         run(seed, &faults).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }
@@ -107,4 +109,48 @@ fn rule_5_a_follower_that_does_not_truncate_is_caught() {
 #[test]
 fn rule_6_an_electable_replica_without_a_log_is_caught() {
     assert_caught(Bug::TrustMissingReplica, 0, &ALL_FAULTS);
+}
+
+fn run_transactions(seed: u64) -> Result<u64, String> {
+    notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
+    World::new(seed).with_transactions().run(&ALL_FAULTS)
+}
+
+#[test]
+fn transactions_are_atomic_isolated_and_fenced() {
+    let first = number("MILLRACE_SIM_SEED", 0);
+    for seed in first..first + number("MILLRACE_SIM_SEEDS", 12) {
+        let _replay = Replay(seed, "transactions_are");
+        run_transactions(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+    }
+}
+
+/// Some seed must violate the `rule` itself, whatever else the bug breaks.
+fn assert_violates(bug: Bug, rule: &str, first_seed: u64) {
+    plant(Some(bug));
+    let violation = |seed| run_transactions(seed).err().filter(|it| it.starts_with(rule));
+    let caught = (first_seed..first_seed + 100).find_map(|seed| Some((seed, violation(seed)?)));
+    plant(None);
+    let (seed, violation) = caught.unwrap_or_else(|| panic!("{bug:?} was not caught"));
+    println!("{bug:?}: seed {seed}: {violation}");
+}
+
+#[test]
+fn a_marker_that_a_fail_over_loses_breaks_atomicity() {
+    assert_violates(Bug::ForgetPreparedMarkers, "atomicity", 0);
+}
+
+#[test]
+fn a_read_past_the_last_stable_offset_breaks_isolation() {
+    assert_violates(Bug::ReadPastStableOffset, "isolation", 0);
+}
+
+#[test]
+fn a_late_write_that_is_not_verified_breaks_isolation() {
+    assert_violates(Bug::SkipVerification, "isolation", 0);
+}
+
+#[test]
+fn a_new_instance_with_the_old_epoch_breaks_fencing() {
+    assert_violates(Bug::KeepProducerEpoch, "fencing", 0);
 }

@@ -19,6 +19,7 @@ use crate::{
     clients::{self, Producer},
     network::Wires,
     node::{Ending, Machine, VOTERS},
+    transactions,
 };
 
 /// Begins the text of a violation that loses nothing.
@@ -54,6 +55,7 @@ pub struct World {
     /// The chance in percent that a disk does anything in a step.
     disk_speed: usize,
     has_wiped: bool,
+    transactions: Option<transactions::Clients>,
 }
 
 impl World {
@@ -66,6 +68,7 @@ impl World {
             format!("millrace.replica.blocking.max.ms={}", random.pick(&[200, 600, 2_500])),
             format!("replica.lag.time.max.ms={}", random.pick(&[1_000, 30_000])),
             format!("leader.imbalance.check.interval.seconds={}", random.pick(&[2, 300])),
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms=500".to_owned(),
         ];
         let count = VOTERS + usize::from(random.chance(30));
         let machines =
@@ -84,7 +87,13 @@ impl World {
             is_loaded: false,
             disk_speed,
             has_wiped: false,
+            transactions: None,
         }
+    }
+
+    /// The same world with transactional clients too.
+    pub fn with_transactions(self) -> Self {
+        Self { transactions: Some(transactions::Clients::new()), ..self }
     }
 
     pub fn run(mut self, faults: &Range<usize>) -> Result<u64, String> {
@@ -103,7 +112,22 @@ impl World {
         self.run_until("the replicas converge", |world| {
             world.now_ms > until_ms && world.is_converged()
         })?;
+        self.check_transactions()?;
         self.check_logs()
+    }
+
+    /// The producers have stopped, so their open transactions time out.
+    fn check_transactions(&mut self) -> Result<(), String> {
+        for _ in 0..2 {
+            let until_ms = self.now_ms + 500;
+            let Some(clients) = &self.transactions else { return Ok(()) };
+            clients.forget_offsets();
+            self.run_until("no transaction hangs", |world| {
+                world.now_ms > until_ms
+                    && world.transactions.iter().all(|it| it.is_settled(&world.machines))
+            })?;
+        }
+        self.transactions.iter().try_for_each(transactions::Clients::check)
     }
 
     fn form(&mut self) -> Result<(), String> {
@@ -118,6 +142,13 @@ impl World {
             NewTopic { partitions, replication_factor: 3, ..NewTopic::with_defaults(TOPIC) };
         self.submit(Command::CreateTopic(topic));
         self.run_until("the topic is created", |world| world.state(0).is_some())?;
+        for topic in self.transactions.is_some().then(transactions::topics).into_iter().flatten() {
+            let name = topic.name.clone();
+            self.submit(Command::CreateTopic(topic));
+            self.run_until("a topic is created", |it| {
+                it.image.iter().any(|it| it.topic(&name).is_some())
+            })?;
+        }
         self.is_loaded = true;
         self.await_acknowledgements()
     }
@@ -134,7 +165,20 @@ impl World {
     fn await_acknowledgements(&mut self) -> Result<(), String> {
         let before: Vec<_> = self.loads.iter().map(|load| load.producer.acknowledged()).collect();
         let has_grown = |(load, before): (&Load, &i32)| load.producer.acknowledged() > before + 1;
-        self.run_until("writes are acknowledged", |it| it.loads.iter().zip(&before).all(has_grown))
+        self.run_until("writes are acknowledged", |it| {
+            it.loads.iter().zip(&before).all(has_grown)
+        })?;
+        let Some(before) = self.transactions.as_ref().map(transactions::Clients::commits) else {
+            return Ok(());
+        };
+        self.run_until("transactions are committed", |world| {
+            world
+                .transactions
+                .iter()
+                .flat_map(|it| it.commits())
+                .zip(before)
+                .all(|(now, then)| now > then + 1)
+        })
     }
 
     fn run_until(&mut self, goal: &str, holds: impl Fn(&Self) -> bool) -> Result<(), String> {
@@ -203,6 +247,13 @@ impl World {
         self.wires.deliver(&mut self.random);
         if self.is_loaded {
             (0..PARTITIONS).for_each(|at| self.send_requests(at));
+        }
+        if let Some(clients) = &mut self.transactions {
+            if self.is_loaded {
+                clients.produce(&self.machines, &mut self.random, self.now_ms);
+            }
+            clients.consume(&self.machines, &mut self.random);
+            clients.verdict().map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
         }
         for at in 0..self.machines.len() {
             let operations =
@@ -348,10 +399,10 @@ impl World {
         self.heal();
         let until_ms = self.now_ms + 1_000;
         let is_replicated = |world: &Self| {
-            let is_full = |(_, it): (_, &PartitionState)| {
-                it.isr.len() == it.replicas.len() && !it.is_reassigning()
-            };
-            world.is_online() && (0..PARTITIONS).all(|at| world.state(at).is_some_and(is_full))
+            let is_full =
+                |it: &PartitionState| it.isr.len() == it.replicas.len() && !it.is_reassigning();
+            let mut topics = world.image.iter().flat_map(|image| image.topics());
+            world.is_online() && topics.all(|topic| topic.partitions.iter().all(is_full))
         };
         // A violation stays in the history, and the next step reports it.
         let stable = self.run_until("", |world| world.now_ms >= until_ms || !is_replicated(world));

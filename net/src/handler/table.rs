@@ -273,6 +273,35 @@ pub const HANDLERS: &[Row] = &[
         65,
         api::offset_for_leader_epoch::offset_for_leader_epoch
     ),
+    typed_row!(
+        AddPartitionsToTxn,
+        To(Write, TransactionalId),
+        Changes,
+        65,
+        api::transactions::add_partitions_to_txn
+    ),
+    typed_row!(
+        AddOffsetsToTxn,
+        To(Write, TransactionalId),
+        Changes,
+        2,
+        api::transactions::add_offsets_to_txn
+    ),
+    typed_row!(EndTxn, To(Write, TransactionalId), Changes, 2, api::transactions::end_txn),
+    typed_row!(
+        WriteTxnMarkers,
+        To(Alter, Cluster),
+        Changes,
+        65,
+        api::transactions::write_txn_markers
+    ),
+    typed_row!(
+        TxnOffsetCommit,
+        To(Write, TransactionalId),
+        Changes,
+        72,
+        api::groups::txn_offset_commit
+    ),
     typed_row!(DescribeAcls, To(Describe, Cluster), Reads, 2, api::describe_acls::describe_acls),
     typed_row!(
         DescribeConfigs,

@@ -50,6 +50,7 @@ impl Traffic {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Load {
     pub(crate) activity: Activity,
+    pub(crate) transactions: millrace_engine::txn::Statistics,
     pub(crate) hops: u64,
     pub(crate) buffer_bytes: u64,
     pub(crate) buffer_budget_bytes: u64,
@@ -98,6 +99,7 @@ async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: Syn
     loop {
         let load = Load {
             activity: shard.activity(),
+            transactions: shard.transaction_statistics(),
             hops: shard.counters().hops,
             buffer_bytes: shard.pool().in_use_bytes() as u64,
             buffer_budget_bytes: shard.pool().budget_bytes() as u64,

@@ -51,6 +51,14 @@ error_fields! {
     delete_records::DeleteRecordsResponse: topics.partitions.error_code;
     init_producer_id::InitProducerIdResponse: error_code;
     offset_for_leader_epoch::OffsetForLeaderEpochResponse: topics.partitions.error_code;
+    add_partitions_to_txn::AddPartitionsToTxnResponse:
+        results_by_topic_v3_and_below.results_by_partition.partition_error_code;
+    add_offsets_to_txn::AddOffsetsToTxnResponse: error_code;
+    end_txn::EndTxnResponse: error_code;
+    write_txn_markers::WriteTxnMarkersResponse: markers.topics.partitions.error_code;
+    txn_offset_commit::TxnOffsetCommitResponse: topics.partitions.error_code;
+    add_raft_voter::AddRaftVoterResponse: error_code;
+    remove_raft_voter::RemoveRaftVoterResponse: error_code;
     describe_acls::DescribeAclsResponse: error_code;
     describe_configs::DescribeConfigsResponse: results.error_code;
     alter_configs::AlterConfigsResponse: responses.error_code;

@@ -40,7 +40,7 @@ const ENGINE: [(&str, &[&str]); 23] = [
     ("quota", &["limits"]),
     ("meta", &["crc", "io", "config", "quota", "types", "limits", "error", "notice", "planted"]),
     ("group", &["log", "batch", "config", "types", "limits", "error"]),
-    ("txn", &["log", "batch", "config", "types", "limits", "error"]),
+    ("txn", &["group", "log", "batch", "config", "types", "limits", "error"]),
     ("import", &["log", "meta", "io", "config", "types", "error", "notice", "planted"]),
     ("metrics", &["io", "types", "limits", "notice"]),
     ("shard", &["*"]),

@@ -1,7 +1,7 @@
 //! `millrace cluster balance`: spreads replicas and leaders evenly over brokers and racks.
 
 use clap::Args;
-use millrace_engine::group::OFFSETS_TOPIC;
+use millrace_engine::{group::OFFSETS_TOPIC, txn::TRANSACTION_STATE_TOPIC};
 use millrace_net::client::admin::{Admin, Election};
 
 use super::{
@@ -77,7 +77,9 @@ impl Balance {
         let chosen: Vec<_> =
             layout.partitions.keys().filter(|id| self.includes(id)).cloned().collect();
         let mut planner = Planner::new(usable, layout.assignment());
-        for id in chosen.iter().filter(|id| *id.0 != *OFFSETS_TOPIC || !self.topic.is_empty()) {
+        for id in chosen.iter().filter(|id| {
+            ![OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].contains(&&*id.0) || !self.topic.is_empty()
+        }) {
             factor.into_iter().for_each(|factor| planner.resize(id, factor));
         }
         planner.balance(&chosen);

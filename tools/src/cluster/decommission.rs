@@ -70,7 +70,8 @@ impl Decommission {
         self.print(fields, &text)
     }
 
-    /// A topic may have been created on the broker since the plan, so this plans until none is left.
+    /// A topic may have been created on the broker since the plan, so this plans until none is
+    /// left.
     fn empty(&self, admin: &mut Admin, mut layout: Layout, mut plan: Plan) -> Outcome {
         set_listed(admin, DECOMMISSIONED_BROKERS, self.broker, true)?;
         loop {
@@ -87,7 +88,8 @@ impl Decommission {
         usable.remove(&id);
         if usable.is_empty() {
             let text = format!(
-                "broker {id} is the last one online, and holds the last copy of its partitions; add a broker first"
+                "broker {id} is the last one online, and holds the last copy of its partitions; \
+                 add a broker first"
             );
             return Err(Failure::line(text));
         }
@@ -120,7 +122,8 @@ impl Decommission {
                 "node {id} is the quorum's last voter; add a node with the controller role first"
             ))),
             all if up * 2 <= all => Err(Failure::line(format!(
-                "removing node {id} would break the quorum: only {up} of the other {all} voters can be reached"
+                "removing node {id} would break the quorum: only {up} of the other {all} voters \
+                 can be reached"
             ))),
             _ => Ok(true),
         }

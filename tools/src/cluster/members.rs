@@ -1,4 +1,5 @@
-//! `millrace cluster add-voter`, `remove-voter` and `unregister`, which print what Kafka's tools do.
+//! `millrace cluster add-voter`, `remove-voter` and `unregister`, which print what Kafka's tools
+//! do.
 
 use clap::Args;
 use millrace_engine::types::uuid_text;

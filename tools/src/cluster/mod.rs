@@ -1,8 +1,8 @@
 //! `millrace cluster`: describes a cluster, and moves partitions, leaders and votes between its
 //! nodes.
 //!
-//! `layout` reads the cluster, `planner` decides where replicas go, and `moves` and `throttle` carry
-//! a plan out. Each other file is a subcommand.
+//! `layout` reads the cluster, `planner` decides where replicas go, and `moves` and `throttle`
+//! carry a plan out. Each other file is a subcommand.
 
 mod balance;
 mod decommission;

@@ -304,7 +304,8 @@ impl Session {
             thread::sleep(POLL);
         }
         self.output.escaped_line(&format!(
-            "Successfully started moving log directory to {path} for replica {} with broker {broker}",
+            "Successfully started moving log directory to {path} for replica {} with broker \
+             {broker}",
             name(id)
         ))
     }

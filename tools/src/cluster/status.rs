@@ -90,7 +90,8 @@ impl Status {
         output.escaped_line(&format!("Cluster:     {}", layout.cluster_id))?;
         output.line(&format!("Controller:  {controller}"))?;
         output.line(&format!(
-            "Partitions:  {} in all, {short} under-replicated, {offline} offline, {} being reassigned",
+            "Partitions:  {} in all, {short} under-replicated, {offline} offline, {} being \
+             reassigned",
             layout.partitions.len(),
             layout.moving.len()
         ))?;

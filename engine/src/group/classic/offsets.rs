@@ -35,6 +35,15 @@ impl Group {
         Ok(())
     }
 
+    /// Whether a producer may commit offsets for this consumer. It may during a rebalance too.
+    pub(in super::super) fn check_transactional_commit(
+        &self,
+        caller: &Caller,
+    ) -> Result<(), Refusal> {
+        let is_unmanaged = caller.generation < 0 && self.state == State::Empty;
+        if is_unmanaged { Ok(()) } else { self.check_caller(caller) }
+    }
+
     /// Offsets can be deleted while there are no members, or their topics are known.
     pub(in super::super) fn check_delete_offsets(&self) -> Result<(), Refusal> {
         let is_open = self.members.is_empty() || self.is_of_consumers();

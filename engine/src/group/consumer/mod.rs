@@ -28,7 +28,7 @@ use std::{
 
 use self::tally::Tally;
 pub use self::{
-    search::check_expression,
+    search::{check_expression, matcher},
     work::{Done, Work},
 };
 use super::{

@@ -90,6 +90,14 @@ pub fn check_expression(text: &str) -> Result<(), Refusal> {
     compile(text).map(drop)
 }
 
+/// A test of whole names against a regular expression. Building it may take milliseconds.
+///
+/// # Errors
+/// `InvalidExpression`, with the reason.
+pub fn matcher(text: &str) -> Result<impl Fn(&str) -> bool + Send + use<>, Refusal> {
+    compile(text).map(|expression| move |name: &str| expression.is_match(name.as_bytes()))
+}
+
 /// An expression that matches whole names.
 fn compile(text: &str) -> Result<Regex, Refusal> {
     let invalid = |reason: String| Refusal::InvalidExpression(reason);

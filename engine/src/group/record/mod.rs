@@ -13,7 +13,7 @@ mod writer;
 
 use std::sync::Arc;
 
-use self::{reader::Reader, writer::Writer};
+pub(crate) use self::{reader::Reader, writer::Writer};
 use super::call::{Committed, Opaque};
 
 /// Versions of a value, up to which one can be read; the last has compact lengths and tags.
@@ -49,7 +49,7 @@ pub struct RecordError;
 
 impl std::fmt::Display for RecordError {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.write_str("malformed consumer group record")
+        out.write_str("malformed coordinator record")
     }
 }
 

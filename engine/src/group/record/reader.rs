@@ -3,18 +3,18 @@
 use super::{FLEXIBLE_FROM, RecordError};
 use crate::types::TopicId;
 
-pub(super) struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     bytes: &'a [u8],
     is_flexible: bool,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(bytes: &'a [u8]) -> Self {
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, is_flexible: false }
     }
 
     /// The version that a value begins with; the rest is read accordingly.
-    pub(super) fn version(&mut self) -> Result<i16, RecordError> {
+    pub(crate) fn version(&mut self) -> Result<i16, RecordError> {
         let version = self.i16()?;
         self.is_flexible = version >= FLEXIBLE_FROM;
         // Newer versions add tagged fields only, as Kafka's own rule for these records says.
@@ -22,7 +22,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The version of a value of one of the newer kinds, whose lengths are all compact.
-    pub(super) fn flexible_version(&mut self) -> Result<i16, RecordError> {
+    pub(crate) fn flexible_version(&mut self) -> Result<i16, RecordError> {
         let version = self.version()?;
         self.is_flexible = true;
         Ok(version)
@@ -38,23 +38,23 @@ impl<'a> Reader<'a> {
         self.take(N)?.try_into().map_err(|_| RecordError)
     }
 
-    pub(super) fn i8(&mut self) -> Result<i8, RecordError> {
+    pub(crate) fn i8(&mut self) -> Result<i8, RecordError> {
         self.array().map(i8::from_be_bytes)
     }
 
-    pub(super) fn i16(&mut self) -> Result<i16, RecordError> {
+    pub(crate) fn i16(&mut self) -> Result<i16, RecordError> {
         self.array().map(i16::from_be_bytes)
     }
 
-    pub(super) fn i32(&mut self) -> Result<i32, RecordError> {
+    pub(crate) fn i32(&mut self) -> Result<i32, RecordError> {
         self.array().map(i32::from_be_bytes)
     }
 
-    pub(super) fn i64(&mut self) -> Result<i64, RecordError> {
+    pub(crate) fn i64(&mut self) -> Result<i64, RecordError> {
         self.array().map(i64::from_be_bytes)
     }
 
-    pub(super) fn id(&mut self) -> Result<TopicId, RecordError> {
+    pub(crate) fn id(&mut self) -> Result<TopicId, RecordError> {
         self.array().map(TopicId)
     }
 
@@ -84,30 +84,35 @@ impl<'a> Reader<'a> {
         usize::try_from(length).map(Some).map_err(|_| RecordError)
     }
 
-    pub(super) fn nullable_string(&mut self) -> Result<Option<&'a str>, RecordError> {
+    pub(crate) fn nullable_string(&mut self) -> Result<Option<&'a str>, RecordError> {
         let Some(length) = self.length(true)? else { return Ok(None) };
         let text = std::str::from_utf8(self.take(length)?);
         text.map(Some).map_err(|_| RecordError)
     }
 
-    pub(super) fn string(&mut self) -> Result<&'a str, RecordError> {
+    pub(crate) fn string(&mut self) -> Result<&'a str, RecordError> {
         self.nullable_string()?.ok_or(RecordError)
     }
 
-    pub(super) fn bytes(&mut self) -> Result<&'a [u8], RecordError> {
+    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], RecordError> {
         let length = self.length(false)?.ok_or(RecordError)?;
         self.take(length)
     }
 
     /// Of elements that follow; each takes a byte at least, so a larger one is a lie.
-    pub(super) fn count(&mut self) -> Result<usize, RecordError> {
+    pub(crate) fn count(&mut self) -> Result<usize, RecordError> {
         let count = self.length(false)?.ok_or(RecordError)?;
         if count > self.bytes.len() { Err(RecordError) } else { Ok(count) }
     }
 
     /// Passes over the tagged fields behind a struct, where the version has such. Returns the one
     /// with the tag 0, if it is there.
-    pub(super) fn tags(&mut self) -> Result<Option<Self>, RecordError> {
+    pub(crate) fn tags(&mut self) -> Result<Option<Self>, RecordError> {
+        self.tag(0)
+    }
+
+    /// As [`Reader::tags`], for the field with another tag.
+    pub(crate) fn tag(&mut self, wanted: u32) -> Result<Option<Self>, RecordError> {
         let mut first = None;
         if !self.is_flexible {
             return Ok(first);
@@ -116,7 +121,7 @@ impl<'a> Reader<'a> {
             let tag = self.unsigned_varint()?;
             let length = usize::try_from(self.unsigned_varint()?).map_err(|_| RecordError)?;
             let bytes = self.take(length)?;
-            if tag == 0 {
+            if tag == wanted {
                 first = Some(Self { bytes, is_flexible: true });
             }
         }

@@ -4,34 +4,43 @@
 use crate::types::TopicId;
 
 /// A key or value that begins with its kind or version.
-pub(super) struct Writer {
+pub(crate) struct Writer {
     bytes: Vec<u8>,
     is_flexible: bool,
 }
 
 impl Writer {
-    pub(super) fn new(version: i16) -> Self {
+    pub(crate) fn new(version: i16) -> Self {
         Self { bytes: version.to_be_bytes().to_vec(), is_flexible: false }
     }
 
     /// A value whose lengths are compact (KIP-482), of version 0.
-    pub(super) fn flexible() -> Self {
-        Self { is_flexible: true, ..Self::new(0) }
+    pub(crate) fn flexible() -> Self {
+        Self::flexible_of(0)
     }
 
-    pub(super) fn i8(&mut self, value: i8) {
+    /// As [`Writer::flexible`], of another version.
+    pub(crate) fn flexible_of(version: i16) -> Self {
+        Self { is_flexible: true, ..Self::new(version) }
+    }
+
+    pub(crate) fn i16(&mut self, value: i16) {
         self.bytes.extend(value.to_be_bytes());
     }
 
-    pub(super) fn i32(&mut self, value: i32) {
+    pub(crate) fn i8(&mut self, value: i8) {
         self.bytes.extend(value.to_be_bytes());
     }
 
-    pub(super) fn i64(&mut self, value: i64) {
+    pub(crate) fn i32(&mut self, value: i32) {
         self.bytes.extend(value.to_be_bytes());
     }
 
-    pub(super) fn id(&mut self, id: TopicId) {
+    pub(crate) fn i64(&mut self, value: i64) {
+        self.bytes.extend(value.to_be_bytes());
+    }
+
+    pub(crate) fn id(&mut self, id: TopicId) {
         self.bytes.extend(id.0);
     }
 
@@ -53,7 +62,7 @@ impl Writer {
     }
 
     /// Cut where it is longer than its length can say, which no string off the wire is.
-    pub(super) fn string(&mut self, text: &str) {
+    pub(crate) fn string(&mut self, text: &str) {
         let text = &text[..text.floor_char_boundary(usize::from(i16::MAX.unsigned_abs()))];
         if self.is_flexible {
             self.compact(Some(text.len()));
@@ -64,7 +73,7 @@ impl Writer {
         self.bytes.extend(text.as_bytes());
     }
 
-    pub(super) fn nullable_string(&mut self, text: Option<&str>) {
+    pub(crate) fn nullable_string(&mut self, text: Option<&str>) {
         match text {
             Some(text) => self.string(text),
             None if self.is_flexible => self.compact(None),
@@ -72,7 +81,7 @@ impl Writer {
         }
     }
 
-    pub(super) fn count(&mut self, count: usize) {
+    pub(crate) fn count(&mut self, count: usize) {
         if self.is_flexible {
             self.compact(Some(count));
         } else {
@@ -80,27 +89,32 @@ impl Writer {
         }
     }
 
-    pub(super) fn bytes(&mut self, bytes: &[u8]) {
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.count(bytes.len());
         self.bytes.extend(bytes);
     }
 
     /// The end of a struct without tagged fields.
-    pub(super) fn no_tags(&mut self) {
+    pub(crate) fn no_tags(&mut self) {
         self.unsigned_varint(0);
     }
 
     /// The end of a struct with the tagged field 0, which `fill` writes.
-    pub(super) fn only_tag(&mut self, fill: impl FnOnce(&mut Self)) {
+    pub(crate) fn only_tag(&mut self, fill: impl FnOnce(&mut Self)) {
+        self.tag(0, fill);
+    }
+
+    /// The end of a struct with one tagged field, which `fill` writes.
+    pub(crate) fn tag(&mut self, tag: u32, fill: impl FnOnce(&mut Self)) {
         let mut field = Self { bytes: Vec::new(), is_flexible: true };
         fill(&mut field);
         self.unsigned_varint(1);
-        self.unsigned_varint(0);
+        self.unsigned_varint(tag);
         self.unsigned_varint(u32::try_from(field.bytes.len()).expect("shorter than a request"));
         self.bytes.extend(field.bytes);
     }
 
-    pub(super) fn finish(self) -> Vec<u8> {
+    pub(crate) fn finish(self) -> Vec<u8> {
         self.bytes
     }
 }

@@ -9,10 +9,20 @@ use super::{
     names::{LOG_SUFFIX, PRODUCERS_SUFFIX, file_name},
     snapshot,
 };
-use crate::{limits::DIRECT_ALIGNMENT_BYTES, log::producers::Producers, types::Offset};
+use crate::{
+    limits::DIRECT_ALIGNMENT_BYTES,
+    log::producers::{Producers, transactions::AbortedIndex},
+    types::Offset,
+};
 
 /// Names and bytes of the files to lay beside segments of a log from `log_start` to `end`.
-pub(crate) fn adoption(log_start: Offset, end: Offset) -> [(String, Vec<u8>); 3] {
+pub(crate) fn adoption(
+    log_start: Offset,
+    end: Offset,
+    aborted: AbortedIndex,
+) -> [(String, Vec<u8>); 3] {
+    let mut producers = Producers::default();
+    producers.transactions_mut().restore_aborted(aborted);
     assert!(log_start <= end, "a log does not end before it begins");
     let slots = [0, 1].map(|sequence| {
         let mut slot = Checkpoint {
@@ -28,7 +38,7 @@ pub(crate) fn adoption(log_start: Offset, end: Offset) -> [(String, Vec<u8>); 3]
     });
     [
         (durable_end::FILE_NAME.to_owned(), slots.concat()),
-        (file_name(end, PRODUCERS_SUFFIX), snapshot::encode(&Producers::default(), end)),
+        (file_name(end, PRODUCERS_SUFFIX), snapshot::encode(&producers, end)),
         // A snapshot counts at the border of a segment.
         (file_name(end, LOG_SUFFIX), Vec::new()),
     ]

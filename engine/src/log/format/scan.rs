@@ -11,13 +11,14 @@ use std::io;
 
 use super::{in_memory, recycle_guard::RecycleGuard};
 use crate::{
-    batch::{HEADER_BYTES, Header},
+    batch::{EndMarker, HEADER_BYTES, Header},
     crc::crc32c_append,
     io::{
         DiskFile,
         buf::{Chain, Slice},
     },
     limits::{OFFSETS, READ_CHUNK_BYTES, SEGMENT_OFFSETS_MAX},
+    log::producers::Producers,
     planted::{Bug, is_planted},
     types::Offset,
 };
@@ -169,6 +170,25 @@ impl<F: DiskFile> Scanner<F> {
             payload.push(self.file.read_at(at, left.min(READ_CHUNK_BYTES)).await?);
         }
         Ok(payload)
+    }
+
+    /// Adds the batch that the walk has just passed to the state of the producers.
+    pub(crate) async fn replay(
+        &self,
+        header: &Header,
+        producers: &mut Producers,
+    ) -> io::Result<()> {
+        if !header.is_control() {
+            producers.remember(header);
+            return Ok(());
+        }
+        let loaded = self.loaded(self.position - header.payload_bytes() as u64);
+        let marker = match loaded.len() >= header.payload_bytes() {
+            true => EndMarker::parse(header, loaded),
+            false => EndMarker::parse(header, &self.payload(header).await?.to_vec()),
+        };
+        marker.inspect(|marker| producers.remember_marker(header, *marker));
+        Ok(())
     }
 
     /// The next header that fits the chain, without a look at the records.

@@ -9,11 +9,17 @@ use smallvec::SmallVec;
 use super::frame::{Fields, Format};
 use crate::{
     limits::{OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG},
-    log::producers::{Producer, ProducerBatch, Producers},
+    log::producers::{
+        Producer, ProducerBatch, Producers,
+        transactions::{Aborted, AbortedIndex},
+    },
     types::{Offset, ProducerId},
 };
 
 const FORMAT: Format = Format { magic: *b"MRPS", version: 1 };
+
+/// Version 2 appends the aborted-transaction index. It is written only if that is not empty.
+const WITH_ABORTED: Format = Format { version: 2, ..FORMAT };
 
 /// The bytes of a snapshot of `producers` at `end`.
 pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
@@ -37,12 +43,18 @@ pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
             content.extend_from_slice(&batch.timestamp_ms.to_be_bytes());
         }
     }
-    FORMAT.encode(&content)
+    let aborted = producers.transactions().aborted().entries();
+    for it in aborted {
+        let fields = [it.producer.0, it.first_offset.0, it.marker_offset.0, it.stable_offset.0];
+        content.extend(fields.into_iter().flat_map(i64::to_be_bytes));
+    }
+    if aborted.is_empty() { FORMAT.encode(&content) } else { WITH_ABORTED.encode(&content) }
 }
 
 /// The producers in a snapshot's bytes and the offset it was taken at; `None` if they are corrupt.
 pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
-    let mut fields = Fields(FORMAT.decode(bytes)?);
+    let with_aborted = WITH_ABORTED.decode(bytes);
+    let mut fields = Fields(with_aborted.or_else(|| FORMAT.decode(bytes))?);
     let end = Offset(fields.i64()?);
     let count = usize::try_from(fields.u32()?).ok()?;
     if !OFFSETS.contains(&end.0) || count > PRODUCERS_PER_LOG {
@@ -54,7 +66,26 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
         let producer = producer(&mut fields).filter(|producer| is_plausible(producer, end))?;
         producers.restore(id, producer);
     }
+    if with_aborted.is_some() {
+        producers.transactions_mut().restore_aborted(aborted(&mut fields, end)?);
+    }
     fields.0.is_empty().then_some((producers, end))
+}
+
+fn aborted(fields: &mut Fields<'_>, end: Offset) -> Option<AbortedIndex> {
+    let mut entries = Vec::new();
+    while !fields.0.is_empty() {
+        entries.push(Aborted {
+            producer: ProducerId(fields.i64()?),
+            first_offset: Offset(fields.i64()?),
+            marker_offset: Offset(fields.i64()?),
+            stable_offset: Offset(fields.i64()?),
+        });
+    }
+    let is_inside = |it: &Aborted| (Offset(0)..it.marker_offset).contains(&it.first_offset);
+    let is_plausible = entries.iter().all(|it| is_inside(it) && it.marker_offset < end)
+        && entries.is_sorted_by_key(|it| it.marker_offset);
+    is_plausible.then(|| AbortedIndex::of(entries))
 }
 
 /// Whether a log can know this of a producer at `end`: what follows is appended behind it.

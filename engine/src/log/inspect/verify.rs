@@ -26,6 +26,7 @@ use crate::{
             seal_record::{SealRecord, load_indexes},
             snapshot,
         },
+        producers::{Producers, transactions::AbortedIndex},
         recovery::inventory::{FoundSegment, Inventory},
     },
     types::Offset,
@@ -50,8 +51,9 @@ pub struct Verified {
     pub(crate) files: Vec<(PathBuf, u64)>,
     /// The largest leader epoch of any batch, and 0 at least.
     pub(crate) leader_epoch: i32,
-    /// Whether a batch is part of a transaction.
-    pub(crate) has_transactions: bool,
+    /// Whether a transaction has no marker.
+    pub(crate) has_open_transaction: bool,
+    pub(crate) aborted: AbortedIndex,
 }
 
 /// Reads all of the log in `dir`; once more where something is found, as a broker at work makes a
@@ -76,7 +78,7 @@ pub async fn verify(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
 async fn pass(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
     let inventory = &while_files_go(async || take_stock(disk, dir).await).await?;
     let seen = Verified { stats: Stats::before_batches(inventory), ..Verified::default() };
-    let mut pass = Pass { disk, dir, inventory, seen };
+    let mut pass = Pass { disk, dir, inventory, seen, producers: Producers::default() };
     for (at, found) in inventory.segments.iter().enumerate() {
         let next = inventory.segments.get(at + 1).map(|next| next.base);
         if let Err(error) = pass.segment(found, next).await {
@@ -88,6 +90,9 @@ async fn pass(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
         pass.check_continued(pass.seen.stats.log_start, None);
     }
     pass.side_files().await?;
+    let transactions = pass.producers.transactions();
+    pass.seen.has_open_transaction = transactions.first_open().is_some();
+    pass.seen.aborted = transactions.aborted().clone();
     Ok(pass.seen)
 }
 
@@ -96,6 +101,8 @@ struct Pass<'a, D> {
     dir: &'a Path,
     inventory: &'a Inventory,
     seen: Verified,
+    /// Those that have written transactions.
+    producers: Producers,
 }
 
 impl<D: Disk> Pass<'_, D> {
@@ -122,6 +129,10 @@ impl<D: Disk> Pass<'_, D> {
             match is_intact {
                 true => {
                     self.count(&header);
+                    // During a swap, old and new segments repeat each other's offsets.
+                    if header.is_transactional() && header.base_offset >= self.seen.stats.log_end {
+                        scanner.replay(&header, &mut self.producers).await?;
+                    }
                     self.check_records(&path, &header, &scanner.payload(&header).await?);
                 }
                 false if end < durable_end => {
@@ -159,7 +170,6 @@ impl<D: Disk> Pass<'_, D> {
     fn count(&mut self, header: &Header) {
         self.seen.records += u64::try_from(header.record_count).expect("it is plausible");
         self.seen.leader_epoch = self.seen.leader_epoch.max(header.partition_leader_epoch.0);
-        self.seen.has_transactions |= header.is_transactional();
     }
 
     fn check_records(&mut self, path: &Path, header: &Header, payload: &Chain) {

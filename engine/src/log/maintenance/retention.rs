@@ -70,6 +70,10 @@ pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
         }
         let expiration_ms = state.settings.producer_id_expiration_ms;
         state.producers.expire(now_ms, expiration_ms);
+        // Compaction has removed the aborted records before the first dirty offset.
+        let first = state.segments.front().map_or(Offset(0), |segment| segment.base);
+        let gone = first.max(state.tasks.cleaner.first_dirty());
+        state.producers.transactions_mut().forget_aborted_before(gone);
         roll_when_aged(&mut state, now_ms)
     };
     if flush {

@@ -4,21 +4,23 @@
 //! offsets. Any other batch must continue the sequence, a higher producer epoch must start at
 //! sequence 0, and a lower epoch is refused.
 //!
-//! Invariant: the state follows from the batch headers alone, so recovery can rebuild it. An
+//! Invariant: the state follows from batch headers and markers, so recovery can rebuild it. An
 //! unknown producer may start at any sequence, because retention or eviction may have removed its
 //! state. A retry from an evicted producer is appended again, so the longest idle ones are evicted
 //! first.
 
 pub(crate) mod cow_map;
+pub(crate) mod transactions;
 
 use smallvec::SmallVec;
 
 use crate::{
-    batch::Header,
+    batch::{EndMarker, Header},
     limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG},
     types::{Offset, ProducerId},
 };
 use cow_map::CowMap;
+use transactions::Transactions;
 
 /// One remembered batch of a producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,17 @@ pub(crate) struct Producer {
 }
 
 impl Producer {
+    fn describe(&self, id: ProducerId) -> ActiveProducer {
+        ActiveProducer {
+            id,
+            epoch: self.epoch,
+            last_sequence: self.batches.last().map_or(-1, |batch| batch.last_sequence),
+            last_timestamp_ms: self.last_timestamp_ms,
+            coordinator_epoch: self.coordinator_epoch,
+            transaction_start: self.transaction_start,
+        }
+    }
+
     /// Offset of its last record; before all others where no batch is remembered.
     fn last_offset(&self) -> Offset {
         self.batches.last().map_or(Offset(-1), |batch| batch.last_offset)
@@ -88,12 +101,17 @@ pub(crate) enum SequenceCheck {
         /// The epoch in force.
         current: i16,
     },
+    /// The batch is not transactional, and its producer has an open transaction.
+    TransactionOpen,
+    /// The batch would begin a transaction, and the log has too many.
+    TooManyTransactions,
 }
 
 /// The producers of one log. A copy costs little.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Producers {
     known: CowMap<Producer>,
+    transactions: Transactions,
     /// Those that were not known before, since they were last asked for.
     new_count: usize,
     /// The time, by the broker's clock, as far as it was told.
@@ -108,9 +126,28 @@ impl Producers {
         if !header.is_idempotent() || header.is_control() {
             return SequenceCheck::New;
         }
-        let Some(producer) = self.known.get(header.producer_id) else { return SequenceCheck::New };
+        let producer = self.known.get(header.producer_id);
+        let is_open = producer.is_some_and(|it| it.transaction_start.is_some());
+        match producer.map_or(SequenceCheck::New, |it| Self::check_known(it, header)) {
+            SequenceCheck::New if is_open && !header.is_transactional() => {
+                SequenceCheck::TransactionOpen
+            }
+            SequenceCheck::New
+                if !is_open && header.is_transactional() && !self.transactions.has_capacity() =>
+            {
+                SequenceCheck::TooManyTransactions
+            }
+            check => check,
+        }
+    }
+
+    fn check_known(producer: &Producer, header: &Header) -> SequenceCheck {
         if header.producer_epoch < producer.epoch {
             return SequenceCheck::OldEpoch { current: producer.epoch };
+        }
+        // The broker's own batches in a transaction have no sequence numbers.
+        if header.is_transactional() && header.base_sequence < 0 {
+            return SequenceCheck::New;
         }
         if header.producer_epoch > producer.epoch {
             return if header.base_sequence == 0 {
@@ -125,8 +162,9 @@ impl Producers {
         if let Some(batch) = producer.batches.iter().find(same) {
             return SequenceCheck::Duplicate(*batch);
         }
-        match producer.batches.last().map(|batch| next_sequence(batch.last_sequence)) {
-            Some(expected) if expected != first => SequenceCheck::OutOfOrder { expected },
+        // Without a batch, a marker has begun this epoch.
+        match producer.batches.last().map_or(0, |batch| next_sequence(batch.last_sequence)) {
+            expected if expected != first => SequenceCheck::OutOfOrder { expected },
             _ => SequenceCheck::New,
         }
     }
@@ -142,6 +180,51 @@ impl Producers {
         if !header.is_idempotent() || header.is_control() {
             return;
         }
+        let (producer, transactions) = self.touch(header);
+        if producer.epoch != header.producer_epoch {
+            producer.epoch = header.producer_epoch;
+            producer.batches.clear();
+        }
+        if header.is_transactional() && producer.transaction_start.is_none() {
+            producer.transaction_start = Some(header.base_offset);
+            transactions.begin(header.base_offset);
+        }
+        if header.is_transactional() && header.base_sequence < 0 {
+            return;
+        }
+        if producer.batches.len() == PRODUCER_BATCHES_KEPT {
+            producer.batches.remove(0);
+        }
+        let is_in_order =
+            producer.batches.last().is_none_or(|last| last.last_offset < header.base_offset);
+        assert!(is_in_order, "batches are remembered in the order of their offsets");
+        producer.batches.push(ProducerBatch {
+            first_sequence: header.base_sequence,
+            last_sequence: header.last_sequence(),
+            base_offset: header.base_offset,
+            last_offset: header.last_offset(),
+            timestamp_ms: header.max_timestamp_ms,
+        });
+    }
+
+    /// Remembers a transaction marker that was just appended, or found at recovery.
+    pub(crate) fn remember_marker(&mut self, header: &Header, marker: EndMarker) {
+        if !header.is_idempotent() {
+            return;
+        }
+        let (producer, transactions) = self.touch(header);
+        if header.producer_epoch > producer.epoch {
+            producer.epoch = header.producer_epoch;
+            producer.batches.clear();
+        }
+        producer.coordinator_epoch = producer.coordinator_epoch.max(marker.coordinator_epoch);
+        if let Some(first_offset) = producer.transaction_start.take() {
+            transactions.end(first_offset, header, marker.outcome);
+        }
+    }
+
+    /// The producer of a batch, which is added if it is new.
+    fn touch(&mut self, header: &Header) -> (&mut Producer, &mut Transactions) {
         if self.known.len() >= PRODUCERS_PER_LOG && self.known.get(header.producer_id).is_none() {
             self.evict_oldest();
         }
@@ -157,25 +240,17 @@ impl Producers {
                 batches: SmallVec::new(),
             }
         });
-        if producer.epoch != header.producer_epoch {
-            producer.epoch = header.producer_epoch;
-            producer.batches.clear();
-        }
-        if producer.batches.len() == PRODUCER_BATCHES_KEPT {
-            producer.batches.remove(0);
-        }
-        let is_in_order =
-            producer.batches.last().is_none_or(|last| last.last_offset < header.base_offset);
-        assert!(is_in_order, "batches are remembered in the order of their offsets");
         producer.last_timestamp_ms = header.max_timestamp_ms;
         producer.heard_ms = now_ms;
-        producer.batches.push(ProducerBatch {
-            first_sequence: header.base_sequence,
-            last_sequence: header.last_sequence(),
-            base_offset: header.base_offset,
-            last_offset: header.last_offset(),
-            timestamp_ms: header.max_timestamp_ms,
-        });
+        (producer, &mut self.transactions)
+    }
+
+    pub(crate) fn transactions(&self) -> &Transactions {
+        &self.transactions
+    }
+
+    pub(crate) fn transactions_mut(&mut self) -> &mut Transactions {
+        &mut self.transactions
     }
 
     /// Forgets producers silent for `expiration_ms`, but none with an open transaction. Those that
@@ -230,22 +305,21 @@ impl Producers {
 
     /// All producers as others are told of them, by ascending id.
     pub(crate) fn describe(&self) -> Vec<ActiveProducer> {
-        let described = self.known.iter().map(|(id, producer)| ActiveProducer {
-            id,
-            epoch: producer.epoch,
-            last_sequence: producer.batches.last().map_or(-1, |batch| batch.last_sequence),
-            last_timestamp_ms: producer.last_timestamp_ms,
-            coordinator_epoch: producer.coordinator_epoch,
-            transaction_start: producer.transaction_start,
-        });
+        let described = self.known.iter().map(|(id, producer)| producer.describe(id));
         let mut described: Vec<_> = described.collect();
         described.sort_unstable_by_key(|producer| producer.id.0);
         described
     }
 
+    /// One producer, if it is known.
+    pub(crate) fn describe_one(&self, id: ProducerId) -> Option<ActiveProducer> {
+        self.known.get(id).map(|producer| producer.describe(id))
+    }
+
     /// Puts a producer back as a snapshot has it.
     pub(crate) fn restore(&mut self, id: ProducerId, producer: Producer) {
         self.new_count += 1;
+        producer.transaction_start.inspect(|start| self.transactions.begin(*start));
         self.known.insert(id, producer);
     }
 }

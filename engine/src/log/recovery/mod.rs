@@ -252,7 +252,7 @@ impl<E: Env> Recovery<'_, E> {
             segment.add(&header, self.settings.index_interval_bytes);
             inventory.epochs.note(header.partition_leader_epoch, header.base_offset);
             if header.base_offset >= inventory.replay_from {
-                inventory.producers.remember(&header);
+                scanner.replay(&header, &mut inventory.producers).await?;
             }
         }
         assert!(segment.size == scanner.position(), "what counts is what was walked");
@@ -322,6 +322,7 @@ impl<E: Env> Recovery<'_, E> {
         let offsets = LogOffsets::recovered(log_start, log_end)
             .with_stored_high_watermark(inventory.checkpoint.high_watermark);
         let mut state = State::new(self.settings.clone(), offsets, segments, tail);
+        state.offsets.set_first_open(inventory.producers.transactions().first_open());
         state.producers = inventory.producers;
         state.epochs = EpochCache::recovered(inventory.epochs, log_end);
         state.tasks.checkpointer.resume_after(inventory.checkpoint.sequence);

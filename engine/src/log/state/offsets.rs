@@ -6,11 +6,14 @@
 
 use crate::types::Offset;
 
+const NO_TRANSACTION: Offset = Offset(i64::MAX);
+
 /// The offsets of one log. A copy is a consistent picture of one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOffsets {
     log_start: Offset,
-    last_stable_offset: Offset,
+    /// The first offset of the oldest open transaction, or `NO_TRANSACTION`.
+    first_open: Offset,
     high_watermark: Offset,
     ack_end: Offset,
     durable_end: Offset,
@@ -29,7 +32,7 @@ impl LogOffsets {
     pub fn recovered(log_start: Offset, log_end: Offset) -> Self {
         let offsets = Self {
             log_start,
-            last_stable_offset: log_end,
+            first_open: NO_TRANSACTION,
             high_watermark: log_end,
             ack_end: log_end,
             durable_end: log_end,
@@ -47,10 +50,11 @@ impl LogOffsets {
         self.log_start
     }
 
-    /// End of what a `read_committed` consumer sees; the high watermark until transactions land.
+    /// End of what a `read_committed` consumer sees: the start of the oldest open transaction,
+    /// or the high watermark.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
-        self.last_stable_offset
+        self.first_open.clamp(self.log_start, self.high_watermark)
     }
 
     /// End of what consumers see.
@@ -84,6 +88,10 @@ impl LogOffsets {
         self.assert_order();
     }
 
+    pub(in crate::log) fn set_first_open(&mut self, first_open: Option<Offset>) {
+        self.first_open = first_open.unwrap_or(NO_TRANSACTION);
+    }
+
     pub(in crate::log) fn set_durable(&mut self, durable_end: Offset) {
         assert!(durable_end >= self.durable_end, "durable bytes stay durable");
         self.durable_end = durable_end;
@@ -104,7 +112,6 @@ impl LogOffsets {
     fn advance_high_watermark(&mut self) {
         let allowed = self.commit_limit.map_or(self.ack_end, |limit| limit.min(self.ack_end));
         self.high_watermark = self.high_watermark.max(allowed);
-        self.last_stable_offset = self.high_watermark;
         self.assert_order();
     }
 
@@ -135,8 +142,7 @@ impl LogOffsets {
     }
 
     fn assert_order(&self) {
-        assert!(self.log_start <= self.last_stable_offset, "log start passes stable: {self:?}");
-        assert!(self.last_stable_offset <= self.high_watermark, "unstable beyond hw: {self:?}");
+        assert!(self.log_start <= self.high_watermark, "log start beyond hw: {self:?}");
         assert!(self.high_watermark <= self.ack_end, "visible but not acknowledged: {self:?}");
         assert!(self.ack_end <= self.log_end, "acknowledged beyond the end: {self:?}");
         assert!(self.durable_end <= self.log_end, "durable beyond the end: {self:?}");

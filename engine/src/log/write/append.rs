@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use super::{journal, periodic_check, producer_limit, recycle, writer};
 use crate::{
-    batch::{Header, TimestampType},
+    batch::{EndMarker, Header, TimestampType},
     error::Error,
     io::{Env, buf::Chain},
     limits::{TAIL_CHUNK_MAX_BYTES, UNWRITTEN_PER_LOG_BYTES},
@@ -51,8 +51,10 @@ pub enum AppendError {
         /// The epoch in force.
         current: i16,
     },
-    /// Transactional batches are not taken yet.
+    /// The batch is not transactional, and its producer has an open transaction.
     TransactionalRefused,
+    /// The batch would begin a transaction, and the log has too many open or aborted ones.
+    TooManyTransactions,
     /// The log is failed, read-only, closing or deleted. If the kind is `Full`, it is out of space
     /// or descriptors and will resume.
     Failed(Error),
@@ -130,9 +132,6 @@ fn try_append<E: Env>(
     if let Some(error) = state.status.refusal().or(state.tasks.out_of_space.error()) {
         return Err(AppendError::Failed(error.clone()));
     }
-    if header.is_transactional() || header.is_control() {
-        return Err(AppendError::TransactionalRefused);
-    }
     match state.producers.check_sequence(header) {
         SequenceCheck::New => {}
         SequenceCheck::Duplicate(known) => {
@@ -150,6 +149,8 @@ fn try_append<E: Env>(
         SequenceCheck::OldEpoch { current } => {
             return Err(AppendError::InvalidProducerEpoch { current });
         }
+        SequenceCheck::TransactionOpen => return Err(AppendError::TransactionalRefused),
+        SequenceCheck::TooManyTransactions => return Err(AppendError::TooManyTransactions),
     }
     header.base_offset = state.offsets.log_end();
     reserve(shared, state, header, now_ms)?;
@@ -244,6 +245,14 @@ pub(super) fn store<E: Env>(state: &mut State<E>, header: &Header, payload: &Cha
     segment.age.note_append(now_ms);
     let (segment_end, end) = (segment.end, segment.virtual_end());
     state.producers.at(now_ms).remember(header);
+    if header.is_control()
+        && let Some(marker) = EndMarker::parse(header, &payload.to_vec())
+    {
+        state.producers.remember_marker(header, marker);
+    }
+    if header.is_transactional() {
+        state.offsets.set_first_open(state.producers.transactions().first_open());
+    }
     state.epochs.note(header.partition_leader_epoch, header.base_offset);
     state.offsets.append_to(header.next_offset());
     assert!(segment_end == state.offsets.log_end(), "the log ends with its last segment");

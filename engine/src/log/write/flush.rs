@@ -32,6 +32,7 @@ use crate::{
         },
     },
     planted::{Bug, is_planted},
+    types::Offset,
 };
 
 /// Requests a flush now, or starts the `flush.ms` timer, as the current settings require.
@@ -244,4 +245,17 @@ fn end<E: Env>(log: &Rc<Shared<E>>) {
     log.changed.notify();
     log.notify_listener(&offsets);
     seal::start(log);
+}
+
+/// Fsyncs the records before `end`. Returns `false` if the log fails or runs out of space first.
+pub(crate) async fn up_to<E: Env>(shared: &Rc<Shared<E>>, end: Offset) -> bool {
+    let is_durable = || shared.state.borrow().offsets.durable_end() >= end;
+    if !is_durable() {
+        request(shared);
+    }
+    let outcome = || match shared.failure() {
+        Some(_) => Some(false),
+        None => is_durable().then_some(true),
+    };
+    shared.changed.wait_for(outcome).await
 }

@@ -71,22 +71,10 @@ async fn write_when_durable<E: Env>(
     point: RecoveryPoint,
 ) -> io::Result<()> {
     let SealRecord { base, end, .. } = point.record;
-    if shared.state.borrow().offsets.durable_end() < end {
-        flush::request(shared);
-    }
-    if !reaches(shared, |state| state.offsets.durable_end() >= end).await {
+    if !flush::up_to(shared, end).await {
         return Ok(());
     }
     seal::write_epochs(shared).await?;
     let bytes = shared.env.run_long(move || point.encode()).await;
     shared.disk().write_file(&shared.dir.join(file_name(base, RECOVERY_POINT_SUFFIX)), &bytes).await
-}
-
-/// Waits until the log is `there`; `false` where it fails or runs out of space before.
-async fn reaches<E: Env>(shared: &Shared<E>, there: impl Fn(&State<E>) -> bool) -> bool {
-    let outcome = || match shared.failure() {
-        Some(_) => Some(false),
-        None => there(&shared.state.borrow()).then_some(true),
-    };
-    shared.changed.wait_for(outcome).await
 }

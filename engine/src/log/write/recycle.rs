@@ -49,7 +49,10 @@ pub(crate) fn guard_for<E: Env>(
     now_ms: i64,
 ) -> Option<RecycleGuard> {
     let is_fast = now_ms.saturating_sub(state.active().begun_ms()) < RECYCLED_SEGMENT_MS / 2;
-    let pays = is_fast && shared.disk().has_cheap_overwrites();
+    // A transactional batch would end a guarded segment early.
+    let pays = is_fast
+        && !state.producers.transactions().is_used()
+        && shared.disk().has_cheap_overwrites();
     let newest_stale_ms = state.tasks.recycler.oldest()?.max_timestamp_ms;
     let guard = RecycleGuard { newest_stale_ms, leader_epoch: first.partition_leader_epoch };
     (pays && guard.admits(first)).then_some(guard)

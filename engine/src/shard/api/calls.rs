@@ -121,6 +121,8 @@ impl<E: Env> Partition<E> {
             timestamp_ms: -1,
             leader_epoch: self.epoch().0,
         };
+        let is_isolated = matches!(call, Call::StableAtTimestamp | Call::StableMaxTimestamp);
+        let end = if is_isolated { marks.last_stable_offset() } else { marks.high_watermark() };
         match call {
             _ if !self.leads() => Err(Failure::NotOwner),
             // KIP-207: an offset must not go back after an election.
@@ -128,6 +130,8 @@ impl<E: Env> Partition<E> {
             | Call::LatestStable
             | Call::AtTimestamp
             | Call::MaxTimestamp
+            | Call::StableAtTimestamp
+            | Call::StableMaxTimestamp
             | Call::DeleteRecords
                 if !self.knows_high_watermark() =>
             {
@@ -139,10 +143,12 @@ impl<E: Env> Partition<E> {
             }),
             Call::Latest => Ok(at(marks.high_watermark())),
             Call::LatestStable => Ok(at(marks.last_stable_offset())),
-            Call::AtTimestamp => {
-                self.found(self.log().offset_for_timestamp(argument, marks.high_watermark()).await)
+            Call::AtTimestamp | Call::StableAtTimestamp => {
+                self.found(self.log().offset_for_timestamp(argument, end).await, end)
             }
-            Call::MaxTimestamp => self.found(self.log().max_timestamp_offset().await),
+            Call::MaxTimestamp | Call::StableMaxTimestamp => {
+                self.found(self.log().max_timestamp_offset().await, end)
+            }
             // The shard's to do.
             Call::MoveTo => Err(Failure::Invalid),
             Call::DeleteRecords => self.delete_records(argument).await,
@@ -161,11 +167,12 @@ impl<E: Env> Partition<E> {
     fn found(
         &self,
         found: crate::error::Result<Option<crate::batch::TimestampedOffset>>,
+        end: Offset,
     ) -> Result<CallResponse, Failure> {
         let Some(found) = found.map_err(|error| Failure::from(error.kind()))? else {
             return Ok(CallResponse::NONE);
         };
-        if found.offset >= self.log().offsets().high_watermark() {
+        if found.offset >= end {
             return Ok(CallResponse::NONE);
         }
         Ok(CallResponse {

@@ -6,7 +6,7 @@
 
 pub mod calls;
 mod connections;
-mod produce;
+pub(super) mod produce;
 pub mod query;
 pub(super) mod quotas;
 pub mod reads;

@@ -12,9 +12,13 @@ use smallvec::SmallVec;
 pub use crate::shard::messaging::frame::ReadSpec;
 use crate::{
     batch,
-    io::{Env, buf::Chain, race},
+    io::{
+        Env,
+        buf::{Chain, Slice},
+        race,
+    },
     limits,
-    log::{ColdRead, LogOffsets},
+    log::{AbortedIndex, ColdRead, LogOffsets},
     shard::{
         PendingRequest, Shard,
         failure::Failure,
@@ -25,7 +29,7 @@ use crate::{
             signal::Signal,
         },
     },
-    types::{ShardId, TopicPartition},
+    types::{Offset, ProducerId, ShardId, TopicPartition},
 };
 
 /// What a fetch wants of one partition.
@@ -61,6 +65,9 @@ pub struct Fetched {
     pub log_start: i64,
     /// Whole record batches as they lie in the log.
     pub records: Chain,
+    /// For a `read_committed` fetch, the producer and the first offset of each aborted transaction
+    /// in the records.
+    pub aborted: Option<Box<[(ProducerId, Offset)]>>,
     /// Where the reader's log parts from this one, so that nothing was read: the last leader epoch
     /// that they share, and where it ends here. Rare, and in the way of every read.
     pub diverging: Option<Box<(i32, i64)>>,
@@ -77,8 +84,8 @@ pub type FetchedAll = SmallVec<[Fetched; 1]>;
 pub(in crate::shard) enum Reading {
     /// Nothing is left to do.
     Done(Fetched),
-    /// The records are on disk.
-    Cold(Fetched, ColdRead),
+    /// The records are on disk. These are the aborted transactions that the reader must skip.
+    Cold(Fetched, ColdRead, AbortedIndex),
 }
 
 impl Fetched {
@@ -89,10 +96,17 @@ impl Fetched {
             last_stable_offset: marks.last_stable_offset().0,
             log_start: marks.log_start().0,
             records: Chain::new(),
+            aborted: None,
             diverging: None,
             is_redirected: false,
             readable_bytes: 0,
         }
+    }
+
+    pub(in crate::shard) fn set_records(&mut self, records: Chain, aborted: &AbortedIndex) {
+        let aborted = aborted.within(&records);
+        self.aborted = (!aborted.is_empty()).then(|| aborted.into());
+        self.records = records;
     }
 
     /// Whether there is nothing to wait for: the reader has to do something else first.
@@ -113,6 +127,7 @@ impl Fetched {
             last_stable_offset: -1,
             log_start: -1,
             records: Chain::new(),
+            aborted: None,
             diverging: None,
             is_redirected: false,
             readable_bytes: 0,
@@ -128,16 +143,36 @@ impl Fetched {
             readable_bytes: self.readable_bytes as u64,
             diverging: self.diverging.as_deref().copied(),
             is_redirected: self.is_redirected,
+            record_bytes: self.records.len() as u64,
         }
     }
 
-    fn from_code(code: ReadCode, records: Chain) -> Self {
+    /// The records, followed by the aborted transactions, for the way to another shard.
+    fn into_payload(self) -> Chain {
+        let mut payload = self.records;
+        if let Some(aborted) = self.aborted {
+            let numbers = aborted.iter().flat_map(|(producer, first)| [producer.0, first.0]);
+            payload.push(Slice::copy_of(&numbers.flat_map(i64::to_le_bytes).collect::<Vec<_>>()));
+        }
+        payload
+    }
+
+    fn from_code(code: ReadCode, mut records: Chain) -> Self {
+        let end = usize::try_from(code.record_bytes).expect("it was a length in this process");
+        let aborted = (end < records.len()).then(|| {
+            let bytes = records.sub(end..records.len()).to_vec();
+            records = records.sub(0..end);
+            let pairs =
+                bytes.as_chunks().0.as_chunks().0.iter().map(|it| it.map(i64::from_le_bytes));
+            pairs.map(|[producer, first]| (ProducerId(producer), Offset(first))).collect()
+        });
         Self {
             failure: Failure::from_code(code.failure),
             high_watermark: code.high_watermark,
             last_stable_offset: code.last_stable_offset,
             log_start: code.log_start,
             records,
+            aborted,
             diverging: code.diverging.map(Box::new),
             is_redirected: code.is_redirected,
             readable_bytes: usize::try_from(code.readable_bytes).unwrap_or(usize::MAX),
@@ -336,10 +371,10 @@ impl<E: Env> Shard<E> {
         }
         match partition.read_memory(&read) {
             Reading::Done(fetched) => self.post_read(to, token, fetched),
-            Reading::Cold(begun, cold) => {
+            Reading::Cold(begun, cold, aborted) => {
                 let shard = self.clone();
                 self.inner.env.spawn(async move {
-                    let fetched = partition.read_disk(&read, begun, cold).await;
+                    let fetched = partition.read_disk(&read, begun, cold, aborted).await;
                     shard.post_read(to, token, fetched);
                 });
             }
@@ -348,7 +383,7 @@ impl<E: Env> Shard<E> {
 
     fn post_read(&self, to: ShardId, token: u64, fetched: Fetched) {
         let result = fetched.code();
-        self.post(to, &Header::ReadDone { token, result }, fetched.records);
+        self.post(to, &Header::ReadDone { token, result }, fetched.into_payload());
     }
 
     pub(in crate::shard) fn read_done(&self, token: u64, result: ReadCode, records: Chain) {

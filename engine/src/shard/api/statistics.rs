@@ -33,6 +33,10 @@ pub struct LogSample {
     pub start: Offset,
     /// Its log end offset.
     pub end: Offset,
+    /// Its transactions that have no marker yet.
+    pub open_transactions: usize,
+    /// The committed records that those hold back from `read_committed` consumers.
+    pub stable_lag: i64,
     /// Whether it refuses appends, because it is corrupt, has failed or is out of space.
     pub has_failed: bool,
 }
@@ -70,6 +74,8 @@ impl<E: Env> Shard<E> {
             size_bytes: log.size_bytes(),
             start: offsets.log_start(),
             end: offsets.log_end(),
+            open_transactions: log.open_transactions(),
+            stable_lag: offsets.high_watermark().distance_from(offsets.last_stable_offset()),
             has_failed: log.failure().is_some(),
         })
     }

@@ -6,29 +6,27 @@
 //! answer is ahead of the log. Failure behaviour: a coordinator that is not here, or no more, says
 //! so, and its callers look it up again.
 
-mod alarm;
-mod batches;
-mod driver;
 mod load;
-mod serving;
+mod logic;
 mod topics;
 
 use std::{
     cell::{OnceCell, RefCell},
     collections::BTreeMap,
-    rc::Rc,
     sync::Arc,
     time::Duration,
 };
 
-use self::driver::Driver;
+use self::logic::{GroupDriver, Groups};
 use super::{
     PendingRequest, Shard,
+    coordinator::Driver,
     failure::Failure,
     messaging::message::Message,
     sync::join::{Join, Slot},
 };
 use crate::{
+    batch::Marker,
     group::{
         Coordinator, Memory, OFFSETS_TOPIC, Rebalance, Settings,
         call::{Call, Outcome, Refusal},
@@ -41,7 +39,7 @@ use crate::{
     },
     meta::{Image, Topic},
     notice::{Level, RateLimit},
-    types::{PartitionIndex, ShardId, TopicPartition},
+    types::{PartitionIndex, ProducerId, ShardId, TopicPartition},
 };
 
 /// The coordinators of one shard; sorted, so that a simulation repeats itself.
@@ -53,7 +51,7 @@ pub(super) struct Coordinators<E: Env> {
     memory: Memory,
     /// The first metadata of this process.
     first_image: OnceCell<Arc<Image>>,
-    drivers: RefCell<BTreeMap<TopicPartition, Rc<Driver<E>>>>,
+    drivers: RefCell<BTreeMap<TopicPartition, GroupDriver<E>>>,
     rebalance_lines: RefCell<RateLimit>,
 }
 
@@ -94,12 +92,17 @@ impl<E: Env> Coordinators<E> {
         }
     }
 
-    fn find(&self, partition: TopicPartition) -> Option<Rc<Driver<E>>> {
+    /// The longest batch that a coordinator may append.
+    pub(super) fn batch_bytes_max(&self) -> usize {
+        self.batch_bytes_max
+    }
+
+    fn find(&self, partition: TopicPartition) -> Option<GroupDriver<E>> {
         self.drivers.borrow().get(&partition).cloned()
     }
 
     /// All of them. They may come and go while they are called.
-    fn all(&self) -> Vec<Rc<Driver<E>>> {
+    fn all(&self) -> Vec<GroupDriver<E>> {
         self.drivers.borrow().values().cloned().collect()
     }
 }
@@ -168,7 +171,9 @@ impl<E: Env> Shard<E> {
     ) {
         assert_eq!(self.owner(partition), self.id(), "a call comes to the coordinator's shard");
         if let Some(driver) = self.inner.coordinators.find(partition) {
-            return driver.call(call, requester);
+            let shard = self.clone();
+            return driver
+                .call(call, Box::new(move |outcome| shard.answer_group(requester, outcome)));
         }
         let refusal = match self.absence(partition) {
             Failure::NotOwner => Refusal::NotCoordinator,
@@ -211,20 +216,25 @@ impl<E: Env> Shard<E> {
     }
 
     pub(super) fn has_coordinator(&self, partition: TopicPartition) -> bool {
-        self.inner.coordinators.find(partition).is_some()
+        self.inner.coordinators.find(partition).is_some() || self.inner.transactions.has(partition)
     }
 
-    /// Begins to read the coordinator of a partition that has just been opened, if it has one.
-    pub(super) fn begin_groups(&self, topic: &Topic, partition: TopicPartition) {
+    /// Begins to load the group or transaction coordinator of a partition that this shard has come
+    /// to lead, if it has one.
+    pub(super) fn begin_coordinator(&self, topic: &Topic, partition: TopicPartition) {
+        self.begin_transactions(topic, partition);
         if &*topic.name == OFFSETS_TOPIC {
-            let driver = Driver::start(self.clone(), partition);
+            let first_image = self.inner.coordinators.first_image.get().cloned();
+            let groups = Groups::new(first_image.unwrap_or_else(|| self.image()));
+            let driver = Driver::start(self.clone(), partition, groups);
             let other = self.inner.coordinators.drivers.borrow_mut().insert(partition, driver);
             assert!(other.is_none(), "a partition has one coordinator");
         }
     }
 
     /// The partition is served here no more: all who wait for its coordinator are told.
-    pub(super) fn end_groups(&self, partition: TopicPartition) {
+    pub(super) fn end_coordinator(&self, partition: TopicPartition) {
+        self.inner.transactions.end(partition);
         let driver = self.inner.coordinators.drivers.borrow_mut().remove(&partition);
         if let Some(driver) = driver {
             driver.end();
@@ -232,15 +242,30 @@ impl<E: Env> Shard<E> {
     }
 
     /// The same for all partitions.
-    pub(super) fn end_all_groups(&self) {
+    pub(super) fn end_all_coordinators(&self) {
+        self.inner.transactions.end_all();
         for driver in self.inner.coordinators.drivers.take().into_values() {
             driver.end();
         }
     }
 
+    /// Tells the group coordinator of `partition`, if there is one, of a marker that was just
+    /// appended there. A coordinator that is loading finds the marker in the log.
+    pub(super) fn end_pending_offsets(
+        &self,
+        partition: TopicPartition,
+        producer: ProducerId,
+        outcome: Marker,
+    ) {
+        if let Some(driver) = self.inner.coordinators.find(partition) {
+            driver.with_state(|loaded, _| loaded.coordinator.end_transaction(producer, outcome));
+        }
+    }
+
     /// Answers all who wait for other members, which may take minutes: the shard is stopping. What
     /// is decided already is still written and answered.
-    pub(super) fn dismiss_groups(&self) {
+    pub(super) fn dismiss_coordinators(&self) {
+        self.inner.transactions.dismiss();
         for driver in self.inner.coordinators.all() {
             driver.dismiss();
         }
@@ -255,7 +280,7 @@ impl<E: Env> Shard<E> {
         }
         let are_new = image.topics().any(|topic| before.topic_by_id(topic.id).is_none());
         for driver in drivers {
-            driver.set_topics(image, are_new);
+            driver.with_state(|loaded, _| loaded.coordinator.set_topics(image.clone(), are_new));
         }
     }
 
@@ -263,7 +288,8 @@ impl<E: Env> Shard<E> {
     /// mean nothing for the next topics of their names.
     pub(super) fn forget_committed(&self, gone: &[Arc<Topic>]) {
         for driver in self.inner.coordinators.all() {
-            driver.forget_topics(gone.iter().map(|topic| &topic.name));
+            let topics = gone.iter().map(|topic| &topic.name);
+            driver.decide(|loaded, now| logic::forget_topics(&driver, loaded, now, topics));
         }
     }
 }

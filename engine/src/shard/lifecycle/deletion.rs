@@ -151,7 +151,7 @@ impl<E: Env> Shard<E> {
         let leftover = Leftover::new(topic, partition);
         let found = self.inner.partitions.borrow_mut().remove(&partition);
         if let Some(found) = found {
-            self.end_groups(partition);
+            self.end_coordinator(partition);
             found.retire();
             if let Err(error) = found.log().delete().await {
                 report_failure(&leftover.name, &error);

@@ -316,7 +316,7 @@ impl<E: Env> Shard<E> {
         assert!(other.is_none(), "a partition is opened once");
         match opened.is_replicated() {
             true => self.replica_opened(&opened),
-            false => self.begin_groups(topic, partition),
+            false => self.begin_coordinator(topic, partition),
         }
         Ok(())
     }

@@ -33,7 +33,7 @@ impl<E: Env> Shard<E> {
         self.inner.stopping.set(true);
         self.inner.stop.fire();
         self.inner.connection_came.fire();
-        self.dismiss_groups();
+        self.dismiss_coordinators();
     }
 
     /// Completes when the shard is told to stop.
@@ -69,7 +69,7 @@ impl<E: Env> Shard<E> {
     /// failure; the others are closed all the same.
     pub async fn close(&self) -> Result<()> {
         self.begin_stop();
-        self.end_all_groups();
+        self.end_all_coordinators();
         self.close_logs().await?;
         let close_journals = async {
             for directory in &self.inner.directories {

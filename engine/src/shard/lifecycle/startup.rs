@@ -18,6 +18,7 @@ use crate::{
         partition::stalled::StalledMemory,
         replication::Replicator,
         sync::signal::Signal,
+        transactions,
     },
     types::ShardId,
 };
@@ -77,6 +78,7 @@ impl<E: Env> Shard<E> {
             fn drop(&mut self) {
                 self.0.inner.partitions.take();
                 self.0.inner.coordinators.forget();
+                self.0.inner.transactions.forget();
                 self.0.inner.replicator.get().into_iter().for_each(Replicator::forget);
             }
         }
@@ -126,6 +128,7 @@ impl<E: Env> Shard<E> {
             connection_came: Signal::default(),
             applied: Applied::new(count),
             coordinators,
+            transactions: transactions::Coordinators::default(),
             accounts: Accounts::new(parts.quotas),
             unopened: Unopened::new(parts.offline),
             moves: Moves::default(),

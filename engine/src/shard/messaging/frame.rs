@@ -16,7 +16,7 @@ use rkyv::{
 use crate::limits::HOP_FRAME_BYTES;
 
 /// Names the layout of [`Header`]; grows with every change to it.
-pub const SCHEMA: u32 = 5;
+pub const SCHEMA: u32 = 6;
 
 /// What one shard asks or answers another. Integers only: their meaning is the caller's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -174,6 +174,8 @@ pub struct ReadCode {
     pub diverging: Option<(i32, i64)>,
     /// Whether the requester is to read from its preferred replica.
     pub is_redirected: bool,
+    /// The length of the records in the payload. Aborted transactions follow them.
+    pub record_bytes: u64,
 }
 
 /// Questions off the hot path.
@@ -195,6 +197,10 @@ pub enum CallCode {
     EpochEnd,
     /// Have the log moved to the log directory of this index, in the background.
     MoveTo,
+    /// As `AtTimestamp`, below the last stable offset.
+    StableAtTimestamp,
+    /// As `MaxTimestamp`, if that record is below the last stable offset.
+    StableMaxTimestamp,
 }
 
 /// The response to a call, as integers.

@@ -31,6 +31,15 @@ impl<E: Env> Shard<E> {
                     self.take_group_call(partition, *call, Requester::There(from, token));
                 }
                 Message::GroupAnswer { token, outcome } => self.group_answered(token, *outcome),
+                Message::Claimed { from, token, batch } => {
+                    self.take_claimed(*batch, ProduceReply::Remote(from, token))
+                }
+                Message::TransactionRequest { from, token, partition, request } => {
+                    self.take_transaction_request(from, token, partition, *request)
+                }
+                Message::TransactionResponse { token, response } => {
+                    self.take_transaction_response(token, *response)
+                }
                 Message::Question { from, token, question } => {
                     self.handle_query(from, token, question);
                 }

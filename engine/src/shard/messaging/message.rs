@@ -8,8 +8,12 @@ use crate::{
     meta::Image,
     quota::Usage,
     shard::{
-        api::query::{Query, QueryResponse},
+        api::{
+            produce::ClaimedBatch,
+            query::{Query, QueryResponse},
+        },
         messaging::frame::Frame,
+        transactions::{Request, Response},
     },
     types::{ShardId, TopicPartition},
 };
@@ -58,6 +62,33 @@ pub enum Message {
         token: u64,
         /// What the coordinator answers.
         outcome: Box<Outcome>,
+    },
+    /// A transactional batch. Its response is that of any other produce.
+    Claimed {
+        /// Who asks.
+        from: ShardId,
+        /// The asking shard's token.
+        token: u64,
+        /// The request.
+        batch: Box<ClaimedBatch>,
+    },
+    /// Any other request about a transaction.
+    TransactionRequest {
+        /// Who asks.
+        from: ShardId,
+        /// The asking shard's token.
+        token: u64,
+        /// The partition that is asked, or whose coordinator is.
+        partition: TopicPartition,
+        /// The request.
+        request: Box<Request>,
+    },
+    /// The response to `TransactionRequest`.
+    TransactionResponse {
+        /// The asking shard's token.
+        token: u64,
+        /// The response.
+        response: Box<Response>,
     },
     /// A cross-shard query, whose response can have any size.
     Question {

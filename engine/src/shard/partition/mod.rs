@@ -9,6 +9,7 @@ mod append_pause;
 pub(super) mod role;
 pub(super) mod settings;
 pub(super) mod stalled;
+pub(super) mod transactions;
 
 use std::{
     cell::{Cell, RefCell},
@@ -18,12 +19,18 @@ use std::{
     rc::Rc,
 };
 
-use self::{append_pause::AppendPause, role::Role, stalled::Reserved};
+use self::{
+    append_pause::AppendPause,
+    role::Role,
+    stalled::Reserved,
+    transactions::{Purpose, Writers},
+};
 use crate::{
     batch::Accepted,
     error::Kind,
     io::Env,
-    log::{Appended, ColdRead, Log, LogOffsets, Read},
+    log::{AbortedIndex, Appended, ColdRead, Log, LogOffsets, Read},
+    planted::{Bug, is_planted},
     replica::Leader,
     shard::{
         Shard,
@@ -62,6 +69,8 @@ struct Wanted {
     acks: i8,
     now_ms: i64,
     reply: ProduceReply,
+    /// Why a transactional batch or a marker is written.
+    purpose: Option<Box<Purpose>>,
 }
 
 pub(in crate::shard) struct Partition<E: Env> {
@@ -81,6 +90,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     uncommitted: Waiters,
     /// Batches that found no room, in their order, with the memory that they hold.
     stalled: RefCell<VecDeque<(Wanted, Reserved)>>,
+    writers: RefCell<Writers>,
     watchers: RefCell<Watchers>,
     notified: Cell<Offset>,
     shard: Shard<E>,
@@ -108,6 +118,7 @@ impl<E: Env> Partition<E> {
             unanswered: RefCell::default(),
             uncommitted: RefCell::default(),
             stalled: RefCell::default(),
+            writers: RefCell::default(),
             watchers: RefCell::default(),
             notified: Cell::default(),
             shard,
@@ -182,7 +193,10 @@ impl<E: Env> Partition<E> {
         now_ms: i64,
         reply: ProduceReply,
     ) {
-        let wanted = Wanted { batch, acks, now_ms, reply };
+        self.enqueue(Wanted { batch, acks, now_ms, reply, purpose: None });
+    }
+
+    fn enqueue(&self, wanted: Wanted) {
         // A batch that overtook a stalled one would break the producer's order.
         let is_next = self.stalled.borrow().is_empty();
         let left = if is_next { self.append(wanted) } else { Some(wanted) };
@@ -200,6 +214,13 @@ impl<E: Env> Partition<E> {
         if self.append_pause.is_on() {
             return Some(wanted);
         }
+        if wanted.batch.header.is_transactional() {
+            return self.append_transactional(wanted);
+        }
+        self.append_to_log(wanted)
+    }
+
+    fn append_to_log(&self, wanted: Wanted) -> Option<Wanted> {
         self.shard.pool().grow_for_batch(wanted.batch.header.size_bytes());
         match self.log().append(&wanted.batch, self.epoch.get(), wanted.now_ms) {
             Ok(appended) => self.appended(appended, wanted.acks, wanted.reply),
@@ -242,11 +263,7 @@ impl<E: Env> Partition<E> {
     }
 
     fn answer(&self, reply: ProduceReply, produced: Produced) {
-        match reply {
-            ProduceReply::Local(slot) => slot.fulfil(produced),
-            ProduceReply::Remote(to, token) => self.shard.post_produced(to, token, &produced),
-            ProduceReply::Then(then) => then(produced),
-        }
+        self.shard.reply_to_produce(reply, produced);
     }
 
     fn advanced(&self, marks: &LogOffsets) {
@@ -296,7 +313,8 @@ impl<E: Env> Partition<E> {
             let kept = waiters.partition_point(|(other, _, _)| *other <= end);
             waiters.split_off(kept)
         });
-        let stalled = self.stalled.take();
+        let mut stalled = self.stalled.take();
+        stalled.extend(self.writers.borrow_mut().take_waiting());
         // A producer of a partition that is gone must refresh its metadata instead.
         let after_append =
             if failure == Failure::NotOwner { failure } else { Failure::PossiblyStored };
@@ -358,7 +376,7 @@ impl<E: Env> Partition<E> {
     pub(in crate::shard) async fn read(&self, read: &ReadSpec) -> Fetched {
         match self.read_memory(read) {
             Reading::Done(fetched) => fetched,
-            Reading::Cold(begun, cold) => self.read_disk(read, begun, cold).await,
+            Reading::Cold(begun, cold, aborted) => self.read_disk(read, begun, cold, aborted).await,
         }
     }
 
@@ -372,11 +390,11 @@ impl<E: Env> Partition<E> {
         match self.log().read(from, read.max_bytes as usize, up_to) {
             Read::Ready(chain) => {
                 assert!(!chain.is_empty(), "a ready read holds a batch at least");
-                fetched.records = chain;
+                fetched.set_records(chain, &self.aborted_for(read));
             }
             Read::Empty => {}
             Read::OutOfRange => fetched = fetched.failed(Failure::OffsetOutOfRange),
-            Read::Cold(cold) => return Reading::Cold(fetched, cold),
+            Read::Cold(cold) => return Reading::Cold(fetched, cold, self.aborted_for(read)),
         }
         Reading::Done(fetched)
     }
@@ -387,9 +405,10 @@ impl<E: Env> Partition<E> {
         read: &ReadSpec,
         mut begun: Fetched,
         cold: ColdRead,
+        aborted: AbortedIndex,
     ) -> Fetched {
         match self.log().read_cold(cold).await {
-            Ok(chain) => begun.records = chain,
+            Ok(chain) => begun.set_records(chain, &aborted),
             // Retention may have taken the segment between the look-up and the read.
             Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
                 let leads = self.leads();
@@ -421,10 +440,16 @@ impl<E: Env> Partition<E> {
         fetched
     }
 
+    /// The aborted transactions that a reader of this kind must skip.
+    fn aborted_for(&self, read: &ReadSpec) -> AbortedIndex {
+        if read.read_committed { self.log().aborted() } else { AbortedIndex::default() }
+    }
+
     /// Offset up to which a reader of this kind may read.
     fn readable_end(&self, read: &ReadSpec) -> Offset {
         let marks = self.log().offsets();
-        if read.read_committed { marks.last_stable_offset() } else { marks.high_watermark() }
+        let is_isolated = read.read_committed && !is_planted(Bug::ReadPastStableOffset);
+        if is_isolated { marks.last_stable_offset() } else { marks.high_watermark() }
     }
 
     /// What a read would say of the partition, without reading: for answers that are full.

@@ -36,8 +36,9 @@ impl<E: Env> Partition<E> {
             Role::Idle => {}
             Role::Leader(_, feeds) => {
                 feeds.iter().for_each(|feed| feed.end());
-                self.shard.end_groups(self.id);
+                self.shard.end_coordinator(self.id);
                 self.fail_behind(Offset(0), Failure::NotOwner);
+                self.writers.borrow_mut().end_leadership();
                 self.notify_watchers();
             }
             Role::Follower(_) if is_planted(Bug::FollowOldLeader) => {}

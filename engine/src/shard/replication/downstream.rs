@@ -16,14 +16,23 @@ use super::feed::Feed;
 use crate::{
     error::Kind,
     io::{Env, buf::Chain, link::Link, race},
-    limits::{PARTITIONS_MAX, PEER_IDLE_MS, REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES},
+    limits::{
+        PARTITIONS_MAX, PEER_IDLE_MS, REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES,
+        TRANSACTION_REQUESTS_PER_LINK,
+    },
     log::{ColdRead, Event},
     peer::{
         frame::{self, FrameError, FrameReader},
         replication::{Subscribe, ToFollower, ToLeader},
     },
     replica::{self, FollowerLog, LeaderLog, Verdict},
-    shard::{Shard, partition::Partition, sync::signal::Signal},
+    shard::{
+        Shard,
+        failure::Failure,
+        partition::{Partition, transactions::Permit},
+        sync::signal::Signal,
+        transactions::peer::PeerRequest,
+    },
     types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition},
 };
 
@@ -41,6 +50,8 @@ pub(super) struct Downstream<E: Env> {
     in_flight: Cell<usize>,
     /// Whether the follower has sent an empty frame, which asks for a sign of life.
     owes_frame: Cell<bool>,
+    /// Requests about transactions that are being served.
+    calls: Cell<usize>,
     silent_ms: Cell<u64>,
     has_work: Signal,
     cold_changed: Event,
@@ -58,6 +69,7 @@ impl<E: Env> Downstream<E> {
             frame: RefCell::default(),
             in_flight: Cell::new(0),
             owes_frame: Cell::new(false),
+            calls: Cell::new(0),
             silent_ms: Cell::new(0),
             has_work: Signal::default(),
             cold_changed: Event::default(),
@@ -110,8 +122,8 @@ impl<E: Env> Downstream<E> {
     async fn receive(self: &Rc<Self>) -> FrameError {
         let mut reader = FrameReader::new(self.link.clone());
         loop {
-            let messages = match reader.next::<Vec<ToLeader>>().await {
-                Ok((messages, _)) => messages,
+            let (messages, mut payload) = match reader.next::<Vec<ToLeader>>().await {
+                Ok(frame) => frame,
                 Err(error) => return error,
             };
             self.silent_ms.set(0);
@@ -119,14 +131,14 @@ impl<E: Env> Downstream<E> {
                 self.owes_frame.set(true);
                 self.has_work.fire();
             }
-            if !messages.into_iter().all(|message| self.take(message)) {
+            if !messages.into_iter().all(|message| self.take(message, &mut payload)) {
                 return FrameError::Corrupt;
             }
         }
     }
 
     /// Returns `false` if the message breaks the protocol.
-    fn take(self: &Rc<Self>, message: ToLeader) -> bool {
+    fn take(self: &Rc<Self>, message: ToLeader, payload: &mut Chain) -> bool {
         let feed = |session| self.feeds.borrow().get(&session).cloned();
         match message {
             ToLeader::Subscribe(request) => {
@@ -144,6 +156,9 @@ impl<E: Env> Downstream<E> {
                 return feed(session)
                     .is_none_or(|it| it.acknowledge(Offset(ack_end), Offset(log_start)));
             }
+            ToLeader::Call { call, bytes } => {
+                return self.serve_call(call, bytes as usize, payload);
+            }
             ToLeader::Credit { bytes } => {
                 if self.in_flight.get() >= REPLICATION_WINDOW_BYTES / 2 {
                     self.has_work.fire();
@@ -152,6 +167,31 @@ impl<E: Env> Downstream<E> {
                 self.in_flight.set(self.in_flight.get().saturating_sub(bytes as usize));
             }
         }
+        true
+    }
+
+    /// Serves the request in the first `bytes` of `payload`, and takes them off. Returns `false` if
+    /// it breaks the protocol.
+    fn serve_call(self: &Rc<Self>, call: u64, bytes: usize, payload: &mut Chain) -> bool {
+        if bytes > payload.len() || self.calls.get() >= TRANSACTION_REQUESTS_PER_LINK {
+            return false;
+        }
+        let Ok((target, request)) = PeerRequest::decode(&payload.sub(0..bytes).to_vec()) else {
+            return false;
+        };
+        *payload = payload.sub(bytes..payload.len());
+        self.calls.update(|calls| calls + 1);
+        let link = self.clone();
+        self.shard.env().spawn(async move {
+            let reply = link.shard.serve_peer(target, request).await;
+            let (failure, permit) = (Failure::code_of(&reply), reply.unwrap_or_default());
+            let Permit { number, coordinator_epoch } = permit;
+            link.calls.update(|calls| calls - 1);
+            link.push(
+                ToFollower::Reply { call, number, coordinator_epoch, failure },
+                &Chain::new(),
+            );
+        });
         true
     }
 

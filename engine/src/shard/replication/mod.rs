@@ -3,6 +3,7 @@
 //! - `roles`: makes each replica a leader or a follower, as the newest metadata says.
 //! - `feed`, `downstream`: a leader's side of one subscription, and of one link.
 //! - `subscription`, `upstream`: a follower's side of the same.
+//! - `calls`: requests about transactions, which use the same links.
 //! - `throttles`: the rates at which followers that are not in sync are fed.
 //! - `faults`: replicas that must not be elected, until the controller knows.
 //! - `repair`: truncating a follower's log, or starting it again.
@@ -10,6 +11,7 @@
 //! The decisions are in `crate::replica`. Roles change as soon as an image arrives, ahead of the
 //! queue that opens and deletes partitions, because that queue waits for disks.
 
+mod calls;
 mod downstream;
 mod faults;
 pub(in crate::shard) mod feed;
@@ -135,7 +137,8 @@ impl<E: Env> Replicator<E> {
         self.image.borrow().clone()
     }
 
-    /// The bytes per second that a follower may be sent. One that commits wait for is not throttled.
+    /// The bytes per second that a follower may be sent. One that commits wait for is not
+    /// throttled.
     fn rate(&self, id: TopicPartition, follower: NodeId, leader: &Leader) -> Option<u64> {
         self.throttles.borrow().rate(id, follower).filter(|_| !leader.waits_for(follower))
     }

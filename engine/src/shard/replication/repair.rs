@@ -10,7 +10,7 @@ use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env},
     limits::REPAIRS_AT_ONCE,
-    log::{Log, adoption},
+    log::{AbortedIndex, Log, adoption},
     meta::Topic,
     shard::{Shard, lifecycle::images::Work, partition::Partition, sync::join::Join},
     types::{LeaderEpoch, Offset, TopicPartition},
@@ -121,7 +121,7 @@ impl<E: Env> Shard<E> {
         let at = self.locate(topic, id).await?;
         if start > Offset(0) {
             let (directory, [(file, bytes), ..]) =
-                (&self.inner.directories[at], adoption(start, start));
+                (&self.inner.directories[at], adoption(start, start, AbortedIndex::default()));
             let path = directory.path.join(self.name_of(id)).join(file);
             let written = directory.disk.write_file(&path, &bytes).await;
             written.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;

@@ -15,8 +15,11 @@ use crate::{
         Shard, owner_in_cluster,
         partition::{Partition, role::Role},
     },
+    txn::TRANSACTION_STATE_TOPIC,
     types::TopicPartition,
 };
+
+const COORDINATOR_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC];
 
 impl<E: Env> Shard<E> {
     pub(super) fn update_roles(&self, before: &Image, image: &Image) {
@@ -84,20 +87,25 @@ impl<E: Env> Shard<E> {
     /// Starts the coordinators of the partitions that this shard has come to lead.
     pub(in crate::shard) fn start_coordinators(&self) {
         let image = self.image();
-        let Some(topic) = image.topic(OFFSETS_TOPIC).filter(|_| image.is_replicated()) else {
-            return;
-        };
-        self.owned(topic).filter_map(|id| self.find(id)).for_each(|it| self.start_coordinator(&it));
+        let topics = COORDINATOR_TOPICS.iter().filter_map(|name| image.topic(name));
+        for topic in topics.filter(|_| image.is_replicated()) {
+            self.owned(topic)
+                .filter_map(|id| self.find(id))
+                .for_each(|it| self.start_coordinator(&it));
+        }
     }
 
     /// A coordinator forgets the offsets of topics that its shard's image does not have. It starts
     /// only once that image is as new as its leadership, and so has every topic with offsets.
     fn start_coordinator(&self, partition: &Partition<E>) {
         let (image, id) = (self.image(), partition.id);
-        let Some(topic) = image.topic(OFFSETS_TOPIC).filter(|it| it.id == id.topic) else { return };
+        let topic = image.topic_by_id(id.topic);
+        let Some(topic) = topic.filter(|it| COORDINATOR_TOPICS.contains(&&*it.name)) else {
+            return;
+        };
         let is_current = hosted(&image, id).is_some_and(|it| it.leader_epoch == partition.epoch());
         if partition.leads() && is_current && !self.has_coordinator(id) {
-            self.begin_groups(topic, id);
+            self.begin_coordinator(topic, id);
         }
     }
 }

@@ -1,5 +1,5 @@
 //! A follower shard's side of one replication link. It connects for as long as it has
-//! subscriptions, and sends their reports in one frame per round.
+//! subscriptions or calls about transactions, and sends their messages in one frame per round.
 
 use std::{
     cell::{Cell, RefCell},
@@ -7,12 +7,12 @@ use std::{
     rc::Rc,
 };
 
-use super::subscription::Subscription;
+use super::{calls::Calls, subscription::Subscription};
 use crate::{
     batch::Header,
     io::{
         Env,
-        buf::Chain,
+        buf::{Chain, Slice},
         link::{Destination, Link},
         race,
     },
@@ -21,7 +21,12 @@ use crate::{
         frame::{self, FrameError, FrameReader},
         replication::{ToFollower, ToLeader},
     },
-    shard::{Shard, sync::signal::Signal},
+    shard::{
+        Shard,
+        failure::Failure,
+        partition::transactions::Permit,
+        sync::{join::Slot, signal::Signal},
+    },
 };
 
 /// The interval of the empty frames with which both sides show that they are there.
@@ -32,6 +37,7 @@ pub(super) struct Upstream<E: Env> {
     subscriptions: RefCell<BTreeMap<u64, Rc<Subscription<E>>>>,
     ready: RefCell<Vec<Rc<Subscription<E>>>>,
     unsubscribed: RefCell<Vec<u64>>,
+    calls: RefCell<Calls>,
     /// Record bytes that have been appended or dropped since the last frame.
     credit: Cell<usize>,
     /// The time since the last frame came, since the last keepalive, and without a subscription.
@@ -50,6 +56,7 @@ impl<E: Env> Upstream<E> {
             subscriptions: RefCell::default(),
             ready: RefCell::default(),
             unsubscribed: RefCell::default(),
+            calls: RefCell::default(),
             credit: Cell::new(0),
             silent_ms: Cell::new(0),
             keepalive_ms: Cell::new(0),
@@ -80,6 +87,13 @@ impl<E: Env> Upstream<E> {
         self.has_work.fire();
     }
 
+    /// Sends a request about a transaction. The slot is dropped if the connection breaks.
+    pub(super) fn call(&self, request: Vec<u8>, slot: Slot<Result<Permit, Failure>>) {
+        self.unused_ms.set(0);
+        self.calls.borrow_mut().add(request, slot);
+        self.has_work.fire();
+    }
+
     /// Small amounts go with the next acknowledgement.
     pub(super) fn return_credit(&self, bytes: usize) {
         self.credit.set(self.credit.get() + bytes);
@@ -92,9 +106,8 @@ impl<E: Env> Upstream<E> {
     pub(super) fn tick(&self, elapsed_ms: u64) -> bool {
         let subscriptions = self.subscriptions.borrow();
         subscriptions.values().filter(|it| it.is_stalled()).for_each(Subscription::wake);
-        let unused_ms =
-            if subscriptions.is_empty() { self.unused_ms.get() + elapsed_ms } else { 0 };
-        self.unused_ms.set(unused_ms);
+        let is_unused = subscriptions.is_empty() && self.calls.borrow().is_empty();
+        self.unused_ms.set(if is_unused { self.unused_ms.get() + elapsed_ms } else { 0 });
         self.silent_ms.set(self.silent_ms.get() + elapsed_ms);
         self.keepalive_ms.set(self.keepalive_ms.get() + elapsed_ms);
         if self.keepalive_ms.get() >= KEEPALIVE_MS {
@@ -118,6 +131,7 @@ impl<E: Env> Upstream<E> {
                 self.converse(shard, address, link).await;
             }
             self.unsubscribed.take();
+            self.calls.borrow_mut().abandon();
             env.sleep(PEER_RECONNECT_PAUSE).await;
         }
     }
@@ -152,12 +166,21 @@ impl<E: Env> Upstream<E> {
                 let bytes = u32::try_from(self.credit.take()).unwrap_or(u32::MAX);
                 messages.push(ToLeader::Credit { bytes });
             }
+            let requests = self.calls.borrow_mut().take_unsent(&mut messages);
+            if self.calls.borrow().has_unsent() {
+                self.has_work.fire();
+            }
+            let mut payload = Chain::new();
+            if !requests.is_empty() {
+                payload.push(Slice::copy_of(&requests));
+            }
             let keepalive = (self.keepalive_ms.get() >= KEEPALIVE_MS).then(|| {
                 self.keepalive_ms.set(0);
                 Vec::new()
             });
             for header in Some(messages).filter(|it| !it.is_empty()).into_iter().chain(keepalive) {
-                if link.send(&frame::encode(&header, &Chain::new())).await.is_err() {
+                if link.send(&frame::encode(&header, &std::mem::take(&mut payload))).await.is_err()
+                {
                     return;
                 }
             }
@@ -174,6 +197,13 @@ impl<E: Env> Upstream<E> {
             self.silent_ms.set(0);
             let mut at = 0;
             for message in messages {
+                if let ToFollower::Reply { call, number, coordinator_epoch, failure } = message {
+                    let permit = Permit { number, coordinator_epoch };
+                    self.calls
+                        .borrow_mut()
+                        .finish(call, Failure::from_code(failure).map_or(Ok(permit), Err));
+                    continue;
+                }
                 let Some((session, batches)) = checked(message, &payload, at) else {
                     return FrameError::Corrupt;
                 };
@@ -198,6 +228,7 @@ fn checked(message: ToFollower, payload: &Chain, at: usize) -> Option<(u64, Chai
         ToFollower::Records { session, bytes, log_start, .. } => {
             (session, bytes as usize, log_start)
         }
+        ToFollower::Reply { .. } => return None,
     };
     let is_in_range = crate::limits::SEGMENT_BASES.contains(&offset) && at + bytes <= payload.len();
     let batches = is_in_range.then(|| payload.sub(at..at + bytes))?;

@@ -15,8 +15,11 @@ use crate::{
     },
 };
 
-const SUPPORTED: &[SupportedFeature<'static>] =
-    &[supported(Feature::GroupVersion), supported(Feature::MetadataVersion)];
+const SUPPORTED: &[SupportedFeature<'static>] = &[
+    supported(Feature::GroupVersion),
+    supported(Feature::MetadataVersion),
+    supported(Feature::TransactionVersion),
+];
 
 const fn supported(feature: Feature) -> SupportedFeature<'static> {
     let (min_version, max_version) = feature.levels();

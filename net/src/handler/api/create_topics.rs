@@ -2,7 +2,6 @@
 
 use millrace_engine::{
     config::{Entry, TopicConfig},
-    group::OFFSETS_TOPIC,
     io::Spawn,
     meta::{Command, NewTopic, Outcome},
 };
@@ -14,7 +13,7 @@ use crate::{
         duplicates::{TOPIC_NAMED_TWICE, repeated},
         errors::code_of_refusal,
         filled,
-        internal_topics::OFFSETS_TOPIC_IS_FIXED,
+        internal_topics::why_fixed,
         metadata_commands::{Deadline, change_each, submit_within},
         quota_charge::QuotaCharge,
     },
@@ -232,9 +231,9 @@ async fn grow(
     };
     let before = broker.image().topic(&topic.name).map_or(0, |known| known.partitions.len());
     let mut result = filled!(CreatePartitionsTopicResult { name: topic.name.clone() });
-    if &*topic.name == OFFSETS_TOPIC && broker.image().topic(OFFSETS_TOPIC).is_some() {
+    if let Some(reason) = why_fixed(&topic.name).filter(|_| before > 0) {
         result.error_code = ErrorCode::InvalidPartitions.code();
-        result.error_message = Some(OFFSETS_TOPIC_IS_FIXED.into());
+        result.error_message = Some(reason.into());
         return result;
     }
     match submit_within(broker, command, deadline).await {

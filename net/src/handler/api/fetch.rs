@@ -32,7 +32,8 @@ use crate::{
     wire::{
         Decode, ErrorCode, Grouped, Item, List, Topic as WireTopic,
         fetch::{
-            EpochEndOffset, FetchPartition as Asked, FetchRequest, FetchResponse, PartitionData,
+            AbortedTransaction, EpochEndOffset, FetchPartition as Asked, FetchRequest,
+            FetchResponse, PartitionData,
         },
     },
 };
@@ -92,8 +93,9 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
         Poll::Pending if request.replica_id >= 0 => Poll::Ready(None),
         Poll::Pending => read.as_mut().poll(context).map(Some),
     });
-    let fetched = fetched.await;
-    let mut answers = answers(&call, &request, &plan, fetched.unwrap_or_default());
+    let fetched = fetched.await.unwrap_or_default();
+    let aborted = aborted_in(&fetched);
+    let mut answers = answers(&call, &request, &plan, fetched, &aborted);
     let bytes = answers.iter().map(|data| data.records.len()).sum();
     let decision = call.quota.fetched(call.broker, call.peer, bytes);
     let told_ms = decision.throttle_time_ms;
@@ -314,12 +316,23 @@ fn rules(call: &Call<'_>, request: &FetchRequest<'_>, plan: &Plan<'_>) -> FetchR
     }
 }
 
+/// The aborted transactions of all partitions, one after the other.
+fn aborted_in(fetched: &FetchedAll) -> Vec<AbortedTransaction> {
+    let all = fetched.iter().flat_map(|it| it.aborted.as_deref().unwrap_or_default());
+    all.map(|(producer, first)| AbortedTransaction {
+        producer_id: producer.0,
+        first_offset: first.0,
+    })
+    .collect()
+}
+
 /// One for each entry of the plan, in order.
 fn answers<'a>(
     call: &Call<'_>,
     request: &FetchRequest<'_>,
     plan: &Plan<'_>,
     fetched: FetchedAll,
+    mut aborted: &'a [AbortedTransaction],
 ) -> Answers<'a> {
     let read_committed = request.isolation_level == READ_COMMITTED;
     let mut reads = plan.reads.iter();
@@ -330,7 +343,9 @@ fn answers<'a>(
         }
         let (read, fetched) = (reads.next().expect("what is not refused is read"), fetched.next());
         let is_redirected = fetched.as_ref().is_some_and(|it| it.is_redirected);
-        let mut data = answer(entry.index, fetched, read_committed);
+        let count = fetched.as_ref().and_then(|it| it.aborted.as_deref()).map_or(0, <[_]>::len);
+        let own = aborted.split_off(..count).filter(|_| read_committed);
+        let mut data = answer(entry.index, fetched, own);
         if is_redirected {
             let (image, host) = (call.broker.image(), NodeId(read.read.preferred_replica));
             data.preferred_read_replica = call.broker.replica_id(&image, host, read.partition);
@@ -347,7 +362,11 @@ fn answers<'a>(
     plan.entries.iter().map(answer).collect()
 }
 
-fn answer<'a>(index: i32, fetched: Option<Fetched>, read_committed: bool) -> PartitionData<'a> {
+fn answer<'a>(
+    index: i32,
+    fetched: Option<Fetched>,
+    aborted: Option<&'a [AbortedTransaction]>,
+) -> PartitionData<'a> {
     let Some(fetched) = fetched else {
         return PartitionData::refused(index, ErrorCode::NotLeaderOrFollower);
     };
@@ -364,7 +383,6 @@ fn answer<'a>(index: i32, fetched: Option<Fetched>, read_committed: bool) -> Par
         let (epoch, end_offset) = *diverging;
         EpochEndOffset { epoch, end_offset }
     });
-    // No transaction is ever aborted here; a reader of committed records is told an empty list.
-    data.aborted_transactions = read_committed.then(List::default);
+    data.aborted_transactions = aborted.map(List::Values);
     data
 }

@@ -1,19 +1,13 @@
-//! FindCoordinator (key 10): the node that coordinates a group. The first request creates
-//! `__consumer_offsets`.
+//! FindCoordinator (key 10): the node that coordinates a group or a transactional ID. The first
+//! request of each kind creates `__consumer_offsets` or `__transaction_state`.
 //!
-//! There is no transaction coordinator. A request for one gets an error that is not retriable,
-//! because clients would otherwise wait forever. The API must be offered from version 0: librdkafka
-//! takes that as the sign that a broker supports LZ4, and otherwise sends such batches
-//! uncompressed.
+//! The API must be offered from version 0: librdkafka takes that as the sign that a broker supports
+//! LZ4, and otherwise sends such batches uncompressed.
 
-use millrace_engine::{group::OFFSETS_TOPIC, meta::Command};
+use millrace_engine::{group::OFFSETS_TOPIC, txn::TRANSACTION_STATE_TOPIC};
 
 use crate::{
-    handler::shared::{
-        Broker, Peer, filled, internal_topics,
-        metadata_commands::{Deadline, submit_within},
-    },
-    limits,
+    handler::shared::{Broker, Peer, filled},
     wire::{
         ErrorCode,
         typed::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse},
@@ -31,7 +25,7 @@ const TRANSACTION: i8 = 1;
 type Missing = (ErrorCode, &'static str);
 
 const NOT_READY: Missing =
-    (ErrorCode::CoordinatorNotAvailable, "The group coordinator is not available yet; retry.");
+    (ErrorCode::CoordinatorNotAvailable, "The coordinator is not available yet; retry.");
 
 pub(in crate::handler) async fn find_coordinator(
     broker: &Broker,
@@ -40,7 +34,7 @@ pub(in crate::handler) async fn find_coordinator(
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
     broker.wait_for_election().await;
-    let ready = prepare(broker, request.key_type).await;
+    let ready = prepare(broker, request.key_type).await.map(|()| request.key_type);
     if version < MANY_KEYS_SINCE {
         let answer = answer(broker, peer, ready, &request.key);
         return filled!(FindCoordinatorResponse {
@@ -61,44 +55,34 @@ pub(in crate::handler) async fn find_coordinator(
 
 /// Sees to it that keys of that type have coordinators, where they can have any.
 async fn prepare(broker: &Broker, key_type: i8) -> Result<(), Missing> {
-    match key_type {
-        GROUP if has_offsets_topic(broker).await => Ok(()),
-        GROUP => Err(NOT_READY),
+    let topic = match key_type {
+        GROUP => OFFSETS_TOPIC,
+        TRANSACTION if broker.image().supports_transactions() => TRANSACTION_STATE_TOPIC,
         TRANSACTION => {
-            let text = "Millrace does not support transactions.";
-            Err((ErrorCode::TransactionalIdAuthorizationFailed, text))
+            let text = "Transactions are available once every node runs a release that has them.";
+            return Err((ErrorCode::CoordinatorNotAvailable, text));
         }
-        _ => Err((ErrorCode::InvalidRequest, "This coordinator key type is not supported.")),
-    }
+        _ => {
+            return Err((ErrorCode::InvalidRequest, "This coordinator key type is not supported."));
+        }
+    };
+    broker.create_internal_topic(topic).await;
+    Ok(())
 }
 
-/// Makes the topic of the groups' records where there is none, whatever
-/// `auto.create.topics.enable` says; `false` where that takes too long or fails.
-async fn has_offsets_topic(broker: &Broker) -> bool {
-    let is_there = || broker.image().topic(OFFSETS_TOPIC).is_some();
-    if !is_there() {
-        let brokers = broker.image().unfenced_brokers().len();
-        let command = Command::CreateTopic(internal_topics::new_topic(
-            &broker.config,
-            brokers,
-            OFFSETS_TOPIC,
-        ));
-        let deadline = Deadline::after(broker, limits::OFFSETS_TOPIC_WAIT_MS);
-        // Another client may have made it meanwhile, which is as good.
-        let _ = submit_within(broker, command, deadline).await;
-    }
-    is_there()
-}
-
-/// The node of the shard that coordinates the group `key`, once there can be any.
-fn answer(broker: &Broker, peer: &Peer, ready: Result<(), Missing>, key: &str) -> Coordinator {
-    let coordinator = || {
-        let (image, partition) = (broker.image(), broker.shard.coordinator_of(key)?);
+/// The node of the shard that coordinates `key`. `ready` is its type, if that has coordinators.
+fn answer(broker: &Broker, peer: &Peer, ready: Result<i8, Missing>, key: &str) -> Coordinator {
+    let coordinator = |key_type| {
+        let partition = match key_type {
+            GROUP => broker.shard.coordinator_of(key)?,
+            _ => broker.shard.transaction_coordinator_of(key)?,
+        };
+        let image = broker.image();
         let state = image.topic_by_id(partition.topic)?.partition(partition.partition)?;
         let id = broker.replica_id(&image, state.leader, partition);
         broker.online_nodes(peer).into_iter().find(|node| node.id == id)
     };
-    match ready.and_then(|()| coordinator().ok_or(NOT_READY)) {
+    match ready.and_then(|key_type| coordinator(key_type).ok_or(NOT_READY)) {
         Ok(node) => {
             filled!(Coordinator { node_id: node.id, host: node.host.into(), port: node.port })
         }

@@ -1,12 +1,11 @@
-//! InitProducerId (key 22): ids for idempotent producers (KIP-98).
+//! InitProducerId (key 22): ids for idempotent and transactional producers (KIP-98).
 //!
 //! As in Kafka 4, a request without a transactional id always gets a new producer id with epoch 0,
 //! even if it names its current id. Such a producer bumps its own epoch (KIP-360).
 
-use millrace_engine::meta::{Command, Outcome};
-
+use super::transactions::init_producer;
 use crate::{
-    handler::shared::{Broker, Peer, filled, metadata_commands::submit},
+    handler::shared::{Broker, Peer, filled, producer_ids::next_id},
     wire::{
         ErrorCode,
         typed::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},
@@ -20,38 +19,17 @@ const NONE_EPOCH: i16 = -1;
 pub(in crate::handler) async fn init_producer_id(
     broker: &Broker,
     _peer: &Peer,
-    _version: i16,
+    version: i16,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
-    match request.transactional_id.as_deref() {
-        None => {}
-        Some("") => return failed(ErrorCode::InvalidRequest),
-        // No coordinator will ever come in this version: a retriable error would loop for ever.
-        Some(_) => return failed(ErrorCode::TransactionalIdAuthorizationFailed),
-    }
     if (request.producer_id == NONE) != (request.producer_epoch == NONE_EPOCH) {
         return failed(ErrorCode::InvalidRequest);
     }
-    match next_id(broker).await {
-        Ok(id) => granted(id, 0),
-        Err(error) => failed(error),
-    }
-}
-
-/// An id from this shard's block, or from a new block once that is used up.
-async fn next_id(broker: &Broker) -> Result<i64, ErrorCode> {
-    loop {
-        if let Some(id) = broker.producer_ids.take() {
-            return Ok(id);
-        }
-        match submit(broker, Command::ReserveProducerIds).await {
-            Ok(Outcome::ProducerIds { first, count }) => broker.producer_ids.refill(first.0, count),
-            Ok(_) => return Err(ErrorCode::UnknownServerError),
-            // The metadata log is busy, out of space or shutting down. Older Java clients retry
-            // this code, and treat REQUEST_TIMED_OUT and KAFKA_STORAGE_ERROR as fatal here.
-            Err(_) => return Err(ErrorCode::CoordinatorLoadInProgress),
-        }
-    }
+    let producer = match request.transactional_id.as_deref() {
+        Some(id) => init_producer(broker, version, id, &request).await.map(|it| (it.id, it.epoch)),
+        None => next_id(broker).await.map(|id| (id, 0)),
+    };
+    producer.map_or_else(failed, |(id, epoch)| granted(id.0, epoch))
 }
 
 fn granted(producer_id: i64, producer_epoch: i16) -> InitProducerIdResponse {

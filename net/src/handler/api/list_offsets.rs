@@ -44,11 +44,13 @@ fn wanted(version: i16, timestamp: i64, read_committed: bool) -> Wanted {
         -1 if read_committed => Wanted::Ask(Call::LatestStable),
         -1 => Wanted::Ask(Call::Latest),
         -2 => Wanted::Ask(Call::Earliest),
+        -3 if read_committed => since(7, Wanted::Ask(Call::StableMaxTimestamp)),
         -3 => since(7, Wanted::Ask(Call::MaxTimestamp)),
         // Without tiers, the earliest local offset is the earliest.
         -4 => since(8, Wanted::Ask(Call::Earliest)),
         -5 => since(9, Wanted::Nothing),
         -6 => since(11, Wanted::Nothing),
+        time if time >= 0 && read_committed => Wanted::Ask(Call::StableAtTimestamp),
         time if time >= 0 => Wanted::Ask(Call::AtTimestamp),
         _ => Wanted::Unsupported,
     }

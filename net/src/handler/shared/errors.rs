@@ -23,7 +23,10 @@ pub fn code_of_failure(failure: Failure) -> ErrorCode {
         Failure::UnknownLeaderEpoch => ErrorCode::UnknownLeaderEpoch,
         Failure::OutOfOrderSequence => ErrorCode::OutOfOrderSequenceNumber,
         Failure::InvalidProducerEpoch => ErrorCode::InvalidProducerEpoch,
-        Failure::Transactional => ErrorCode::InvalidTxnState,
+        Failure::Transactional | Failure::NotInTransaction => ErrorCode::InvalidTxnState,
+        Failure::UnknownProducer => ErrorCode::InvalidProducerIdMapping,
+        Failure::CoordinatorFenced => ErrorCode::TransactionCoordinatorFenced,
+        Failure::TransactionLimit => ErrorCode::PolicyViolation,
         Failure::Full | Failure::Storage | Failure::Corrupt | Failure::Busy => {
             ErrorCode::KafkaStorageError
         }

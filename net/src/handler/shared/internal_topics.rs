@@ -1,20 +1,40 @@
 //! Kafka's internal topics: how they are created, and what clients may not do with them.
 
-use std::collections::BTreeMap;
+use millrace_engine::{
+    config::BrokerConfig,
+    group::OFFSETS_TOPIC,
+    meta::{Command, NewTopic},
+    txn::TRANSACTION_STATE_TOPIC,
+};
 
-use millrace_engine::{config::BrokerConfig, group::OFFSETS_TOPIC, meta::NewTopic};
+use super::{
+    Broker,
+    metadata_commands::{Deadline, submit_within},
+};
+use crate::limits;
 
 /// The client id with which Kafka's own tools may write to such topics.
 const ADMIN_CLIENT: &str = "__admin_client";
 
-/// What is told of an attempt to give groups other coordinators.
-pub(in crate::handler) const OFFSETS_TOPIC_IS_FIXED: &str = "Cannot add partitions to \
-    __consumer_offsets: groups would map to other partitions and lose their committed offsets.";
+/// Why a topic of coordinators cannot get more partitions, if it is one.
+pub(in crate::handler) fn why_fixed(topic: &str) -> Option<&'static str> {
+    match topic {
+        OFFSETS_TOPIC => Some(
+            "Cannot add partitions to __consumer_offsets: groups would map to other partitions and \
+             lose their committed offsets.",
+        ),
+        TRANSACTION_STATE_TOPIC => Some(
+            "Cannot add partitions to __transaction_state: transactional IDs would map to other \
+             partitions, and their producers would not be fenced.",
+        ),
+        _ => None,
+    }
+}
 
 /// Whether a topic of that name is one, whether there is it or not: those of groups, transactions
 /// and share groups.
 pub(in crate::handler) fn is_internal(topic: &str) -> bool {
-    matches!(topic, OFFSETS_TOPIC | "__transaction_state" | "__share_group_state")
+    matches!(topic, OFFSETS_TOPIC | TRANSACTION_STATE_TOPIC | "__share_group_state")
 }
 
 /// Whether a client of that id may write to such topics.
@@ -25,23 +45,54 @@ pub(in crate::handler) fn may_write(client_id: Option<&str>) -> bool {
 /// A topic that is made because somebody asks for it, while so many `brokers` are online.
 pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name: &str) -> NewTopic {
     let mut topic = NewTopic::with_defaults(name);
-    if name == OFFSETS_TOPIC {
-        topic.partitions = config.groups.offsets_topic_num_partitions;
-        // The controller adds replicas when more brokers come online.
-        let factor = config.cluster.offsets_replication_factor.min(brokers).max(1);
-        topic.replication_factor = i16::try_from(factor).unwrap_or(1);
-        let segment_bytes = config.groups.offsets_topic_segment_bytes.to_string();
-        let configs = [
-            ("cleanup.policy", "compact"),
-            ("compression.type", "producer"),
-            // Also where topics are relaxed by default.
-            ("flush.messages", "1"),
-            ("segment.bytes", segment_bytes.as_str()),
-        ];
-        let owned = |(name, value): (&str, &str)| (name.to_owned(), Some(value.to_owned()));
-        topic.configs = BTreeMap::from(configs.map(owned));
+    let (groups, transactions) = (&config.groups, &config.transactions);
+    let (partitions, replicas, segment_bytes) = match name {
+        OFFSETS_TOPIC => (
+            groups.offsets_topic_num_partitions,
+            config.cluster.offsets_replication_factor,
+            groups.offsets_topic_segment_bytes,
+        ),
+        TRANSACTION_STATE_TOPIC => (
+            transactions.topic_partitions,
+            transactions.topic_replication_factor,
+            transactions.topic_segment_bytes,
+        ),
+        _ => return topic,
+    };
+    topic.partitions = partitions;
+    // The controller adds replicas when more brokers come online.
+    topic.replication_factor = i16::try_from(replicas.min(brokers).max(1)).unwrap_or(1);
+    let (segment_bytes, min_isr) =
+        (segment_bytes.to_string(), transactions.topic_min_isr.to_string());
+    let mut configs = vec![
+        ("cleanup.policy", "compact"),
+        ("compression.type", "producer"),
+        // Also where topics are relaxed by default.
+        ("flush.messages", "1"),
+        ("segment.bytes", segment_bytes.as_str()),
+    ];
+    if name == TRANSACTION_STATE_TOPIC {
+        configs.extend([
+            ("min.insync.replicas", &*min_isr),
+            ("unclean.leader.election.enable", "false"),
+        ]);
     }
+    let owned = |(name, value): (&str, &str)| (name.to_owned(), Some(value.to_owned()));
+    topic.configs = configs.into_iter().map(owned).collect();
     topic
+}
+
+impl Broker {
+    /// Creates an internal topic if it does not exist, whatever `auto.create.topics.enable` says.
+    /// The topic may still be missing afterwards, if that fails or takes long.
+    pub(in crate::handler) async fn create_internal_topic(&self, name: &str) {
+        if self.image().topic(name).is_none() {
+            let topic = new_topic(&self.config, self.image().unfenced_brokers().len(), name);
+            let deadline = Deadline::after(self, limits::OFFSETS_TOPIC_WAIT_MS);
+            // Another client may have created it meanwhile, which is as good.
+            let _ = submit_within(self, Command::CreateTopic(topic), deadline).await;
+        }
+    }
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ mod tests {
 
     /// What `KafkaApis` and `ControllerApis` of Apache Kafka 4.4 ask the authorizer for, where
     /// nothing of transactions is asked for.
-    const IN_KAFKA: [(ApiKey, Permission); 44] = [
+    const IN_KAFKA: [(ApiKey, Permission); 51] = [
         (ApiKey::Produce, To(Write, Topic)),
         (ApiKey::Fetch, To(Read, Topic)),
         (ApiKey::ListOffsets, To(Describe, Topic)),
@@ -126,6 +126,11 @@ mod tests {
         (ApiKey::DeleteRecords, To(Delete, Topic)),
         (ApiKey::InitProducerId, To(IdempotentWrite, Cluster)),
         (ApiKey::OffsetForLeaderEpoch, To(Describe, Topic)),
+        (ApiKey::AddPartitionsToTxn, To(Write, TransactionalId)),
+        (ApiKey::AddOffsetsToTxn, To(Write, TransactionalId)),
+        (ApiKey::EndTxn, To(Write, TransactionalId)),
+        (ApiKey::WriteTxnMarkers, To(Alter, Cluster)),
+        (ApiKey::TxnOffsetCommit, To(Write, TransactionalId)),
         (ApiKey::DescribeAcls, To(Describe, Cluster)),
         (ApiKey::DescribeConfigs, To(DescribeConfigs, Topic)),
         (ApiKey::AlterConfigs, To(AlterConfigs, Topic)),

@@ -20,6 +20,7 @@ pub(super) fn respond(view: &View<'_>) -> Response {
     node::replicas(&mut page, view, &census);
     node::shards(&mut page, view.collector);
     node::compaction(&mut page, view.collector);
+    node::transactions(&mut page, view.collector);
     node::disks(&mut page, view.collector);
     traffic::topics(&mut page, &topics);
     traffic::requests(&mut page, view.collector);

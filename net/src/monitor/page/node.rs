@@ -121,6 +121,22 @@ pub(super) fn compaction(page: &mut Page, collector: &Collector) {
     page.one("millrace_compaction_due_logs", help, sum(|it| it.compactions_due));
 }
 
+pub(super) fn transactions(page: &mut Page, collector: &Collector) {
+    let each = || collector.shards().iter().map(|shard| shard.load.transactions);
+    let ids: usize = each().map(|it| it.ids).sum();
+    page.one("millrace_transactional_ids", "Transactional IDs that this node coordinates.", ids);
+    let open: usize = each().map(|it| it.open).sum();
+    page.one("millrace_open_transactions", "Their transactions that have not completed.", open);
+    let seconds = each().map(|it| it.oldest_ms).max().unwrap_or(0) as f64 / 1e3;
+    page.one("millrace_oldest_transaction_age_seconds", "Age of the oldest of those.", seconds);
+    let replicas = collector.logs().filter(|log| log.open_transactions > 0).count();
+    let help = "Replicas on this node that have an open transaction.";
+    page.one("millrace_replicas_with_open_transactions", help, replicas);
+    let lag = collector.logs().map(|log| log.stable_lag).max().unwrap_or(0);
+    let help = "Most records of a replica between its last stable offset and its high watermark.";
+    page.one("millrace_last_stable_offset_lag_records", help, lag);
+}
+
 pub(super) fn disks(page: &mut Page, collector: &Collector) {
     let of_directory = |disk: &DiskMetrics| label("log_dir", disk.directory());
     let help = "Duration above which an fsync counts as slow.";

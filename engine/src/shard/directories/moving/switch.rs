@@ -158,7 +158,7 @@ impl<E: Env> Shard<E> {
         crate::notice!("millrace: cannot reopen partition {} for a move: {error}", handover.name);
         self.raise_fault(id, FaultKind::Stale);
         self.inner.partitions.borrow_mut().remove(&id);
-        self.end_groups(id);
+        self.end_coordinator(id);
         handover.partition.retire();
         if let Err(error) = self.open_or_note(handover.topic, id).await {
             self.report_unopened(&error);

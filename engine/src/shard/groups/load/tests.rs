@@ -2,12 +2,18 @@
 
 use super::*;
 use crate::{
-    batch::{BatchBuilder, BatchOptions, NewRecord},
+    batch::{BatchBuilder, BatchOptions, Codec, NewRecord},
+    error::{Kind, Result},
     group::{
         Now, Ticket,
         call::{Call, Committed, FetchOffsets, GroupResponse},
     },
-    io::{buf::Slice, fake::Sim},
+    io::{
+        buf::{Chain, Slice},
+        fake::Sim,
+    },
+    shard::coordinator::load::replay,
+    types::{Offset, ProducerId},
 };
 
 const GROUP: &str = "readers";
@@ -48,7 +54,7 @@ impl Batches {
         let (env, next) = (sim.env(), self.next);
         let mut coordinator = sim.block_on(async move {
             let mut loaded = Loaded::new(Coordinator::default());
-            assert_eq!(loaded.take(&env, &batches).await?, Offset(next));
+            assert_eq!(replay(&env, &mut loaded, &batches).await?, Offset(next));
             Result::Ok(loaded.coordinator)
         })?;
         let fetch = FetchOffsets { group: GROUP.to_owned(), ..FetchOffsets::default() };

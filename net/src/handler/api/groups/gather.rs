@@ -66,6 +66,9 @@ where
 fn held_bytes(outcome: &Outcome) -> usize {
     let told = match outcome {
         Ok(GroupResponse::Offsets(offsets)) => offsets.iter().map(offset_bytes).sum(),
+        Ok(GroupResponse::StableOffsets(offsets)) => {
+            offsets.iter().map(|it| offset_bytes(&it.0)).sum()
+        }
         Ok(GroupResponse::Described(group)) => described_bytes(group),
         Ok(GroupResponse::ConsumersDescribed(group)) => consumers_bytes(group),
         Ok(GroupResponse::Listed(groups)) => groups.iter().map(listed_bytes).sum(),

@@ -12,6 +12,7 @@ mod members;
 mod offset_commit;
 mod offset_fetch;
 mod sync;
+mod txn_offset_commit;
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,6 +32,7 @@ pub(in crate::handler) use self::{
     offset_commit::{offset_commit, offset_delete},
     offset_fetch::offset_fetch,
     sync::{sync_group, syncing},
+    txn_offset_commit::txn_offset_commit,
 };
 use crate::{
     handler::shared::{Broker, errors::code_of_group_refusal},

@@ -35,16 +35,21 @@ const GROUP_ERROR_SINCE: i16 = 2;
 /// From this version on a request may ask about several groups (KIP-709).
 const MANY_GROUPS_SINCE: i16 = 8;
 
+/// An offset, and whether it may be told: with `require_stable`, no open transaction may replace
+/// it.
+type Judged = (Committed, bool);
+
 pub(in crate::handler) async fn offset_fetch(
     broker: &Broker,
     _peer: &Peer,
     version: i16,
     request: OffsetFetchRequest,
 ) -> OffsetFetchResponse {
+    let call = if request.require_stable { Call::FetchStableOffsets } else { Call::FetchOffsets };
     let groups =
         if version < MANY_GROUPS_SINCE { vec![only_group(request)] } else { once(request.groups) };
     let image = broker.image();
-    let ask = |group| fetch(broker, &image, version, group);
+    let ask = |group| fetch(broker, &image, version, group, call);
     let outcomes = gather(&broker.describing, &groups, ask).await;
     let answer = |(group, outcome)| answer(&image, version, group, outcome);
     let mut answers = groups.iter().zip(outcomes).map(answer);
@@ -111,6 +116,7 @@ async fn fetch(
     image: &Image,
     version: i16,
     group: &OffsetFetchRequestGroup,
+    call: fn(FetchOffsets) -> Call,
 ) -> Outcome {
     let partitions = group.topics.as_ref().map(|topics| {
         let named =
@@ -125,7 +131,7 @@ async fn fetch(
     let member_id = group.member_id.as_ref().map(ToString::to_string).unwrap_or_default();
     let member = says_who.then_some((member_id, group.member_epoch));
     let fetch = FetchOffsets { group: group.group_id.to_string(), partitions, member };
-    ask_when_ready(broker, Call::FetchOffsets(fetch)).await
+    ask_when_ready(broker, call(fetch)).await
 }
 
 /// Under which name a group has offsets of a topic; it may have them though the topic is gone.
@@ -145,7 +151,10 @@ fn answer(
     outcome: Option<Outcome>,
 ) -> OffsetFetchResponseGroup {
     let offsets = match outcome {
-        Some(Ok(GroupResponse::Offsets(offsets))) => offsets,
+        Some(Ok(GroupResponse::Offsets(offsets))) => {
+            offsets.into_iter().map(|it| (it, true)).collect()
+        }
+        Some(Ok(GroupResponse::StableOffsets(offsets))) => offsets,
         Some(Ok(_)) => return refused(version, group, ErrorCode::UnknownServerError),
         Some(Err(refusal)) => return refused(version, group, code_of_group_refusal(&refusal)),
         None => return refused(version, group, ErrorCode::InvalidRequest),
@@ -162,7 +171,7 @@ fn asked_for(
     image: &Image,
     version: i16,
     topics: &[OffsetFetchRequestTopics],
-    offsets: Vec<Committed>,
+    offsets: Vec<Judged>,
 ) -> Vec<OffsetFetchResponseTopics> {
     let mut offsets = offsets.into_iter();
     let answer = |topic: &OffsetFetchRequestTopics| {
@@ -184,10 +193,10 @@ fn asked_for(
 }
 
 /// All `offsets` of a group by topic. Where topics go by id, one that is gone has none.
-fn all(image: &Image, version: i16, offsets: Vec<Committed>) -> Vec<OffsetFetchResponseTopics> {
-    let mut topics: BTreeMap<Arc<str>, Vec<Committed>> = BTreeMap::new();
+fn all(image: &Image, version: i16, offsets: Vec<Judged>) -> Vec<OffsetFetchResponseTopics> {
+    let mut topics: BTreeMap<Arc<str>, Vec<Judged>> = BTreeMap::new();
     for offset in offsets {
-        topics.entry(offset.topic.clone()).or_default().push(offset);
+        topics.entry(offset.0.topic.clone()).or_default().push(offset);
     }
     let is_told = |name: &Arc<str>| version < TOPIC_IDS_SINCE || image.topic(name).is_some();
     let told = topics.into_iter().filter(|(name, _)| is_told(name));
@@ -201,7 +210,10 @@ fn all(image: &Image, version: i16, offsets: Vec<Committed>) -> Vec<OffsetFetchR
     answers.collect()
 }
 
-fn found(offset: Committed) -> OffsetFetchResponsePartitions {
+fn found((offset, is_stable): Judged) -> OffsetFetchResponsePartitions {
+    if !is_stable {
+        return missing(offset.partition, ErrorCode::UnstableOffsetCommit);
+    }
     filled!(OffsetFetchResponsePartitions {
         partition_index: offset.partition,
         committed_offset: offset.offset,

@@ -22,7 +22,7 @@ use millrace_engine::{
     },
     limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
     meta::{PartitionState, Topic},
-    shard::{Produced, failure::Failure, join::Join},
+    shard::{Claim, ClaimedBatch, Produced, failure::Failure, join::Join},
     types::{PartitionIndex, TopicId, TopicPartition},
 };
 use smallvec::SmallVec;
@@ -56,6 +56,12 @@ const ZSTD_SINCE: i16 = 7;
 /// From this version on an answer says who leads a partition that is not led here (KIP-951).
 const LEADER_HINTS_SINCE: i16 = 10;
 
+/// From this version on a producer knows TRANSACTION_ABORTABLE (KIP-890).
+const ABORTABLE_SINCE: i16 = 11;
+
+/// From this version on a transactional batch adds its partition to the transaction (KIP-890).
+const ADDS_PARTITIONS_SINCE: i16 = 12;
+
 /// From this version on topics are named by their ids (KIP-516).
 const TOPIC_IDS_SINCE: i16 = 13;
 
@@ -70,6 +76,7 @@ pub struct Started {
     acks: Option<i8>,
     /// Whether it may write to the topics that are written from within.
     may_write_internal: bool,
+    transactional_id: Option<Arc<str>>,
     /// When the producer stops waiting for the acks rule, on the monotonic clock.
     deadline_ns: u64,
     topics: SmallVec<[StartedTopic; 1]>,
@@ -175,11 +182,13 @@ impl Started {
             correlation_id: header.correlation_id,
             acks: i8::try_from(request.acks).ok().filter(|acks| (-1..=1).contains(acks)),
             may_write_internal: internal_topics::may_write(header.client_id.as_deref()),
+            transactional_id: request.transactional_id.as_deref().map(Arc::from),
             deadline_ns: broker.shard.env().monotonic_ns() + timeout_ms * 1_000_000,
             topics: SmallVec::new(),
             partitions: SmallVec::with_capacity(count),
             named: Named::default(),
-            bytes: count * (size_of::<StartedPartition>() + size_of::<Option<Produced>>()),
+            bytes: count * (size_of::<StartedPartition>() + size_of::<Option<Produced>>())
+                + request.transactional_id.as_deref().map_or(0, str::len),
             throttle_time_ms: 0,
             join: Join::new(count),
         }
@@ -293,8 +302,19 @@ async fn start_partition(
         Err(rejection) => return Some(Some(Refused::of(rejection))),
     };
     let key = TopicPartition { topic: topic.id, partition: PartitionIndex(data.index) };
-    let slot = started.join.slot(started.partitions.len());
-    broker.shard.produce(key, accepted, started.acks(), now_ms, slot).await;
+    let slot = || started.join.slot(started.partitions.len());
+    match &started.transactional_id {
+        _ if !accepted.header.is_transactional() => {
+            broker.shard.produce(key, accepted, started.acks(), now_ms, slot()).await
+        }
+        Some(id) => {
+            let adds_partition = started.version >= ADDS_PARTITIONS_SINCE;
+            let (claim, acks) = (Claim { id: id.clone(), adds_partition }, started.acks());
+            let claimed = ClaimedBatch { partition: key, batch: accepted, claim, acks, now_ms };
+            Box::pin(broker.shard.produce_claimed(claimed, slot())).await;
+        }
+        None => return Some(Some(Refused::plain(ErrorCode::TransactionalIdAuthorizationFailed))),
+    }
     Some(None)
 }
 
@@ -467,7 +487,7 @@ impl Started {
             .zip(&produced)
             .zip(&errors)
             .map(|((partition, produced), errors)| {
-                answer(partition, produced.as_ref(), errors, missing)
+                answer(partition, produced.as_ref(), errors, missing, version)
             })
             .collect();
         if version >= LEADER_HINTS_SINCE {
@@ -530,6 +550,7 @@ fn answer<'a>(
     produced: Option<&Produced>,
     errors: &'a [RecordError<'a>],
     missing: ErrorCode,
+    version: i16,
 ) -> PartitionProduceResponse<'a> {
     let index = partition.index;
     if let Some(refused) = &partition.refused {
@@ -545,6 +566,9 @@ fn answer<'a>(
             appended.log_append_time_ms,
             appended.log_start.0,
         ),
+        Some(Err(Failure::NotInTransaction)) if version >= ABORTABLE_SINCE => {
+            PartitionProduceResponse::refused(index, ErrorCode::TransactionAbortable)
+        }
         Some(Err(failure)) => {
             let mut answer = PartitionProduceResponse::refused(index, code_of_failure(*failure));
             let is_appended = *failure == Failure::PossiblyStored;

@@ -17,7 +17,7 @@ use crate::{
 
 /// The record header with the ID of the topic that an offset was committed for. By it, the next
 /// coordinator tells offsets of a deleted topic from those of a new one with the same name.
-pub(super) const TOPIC_ID_HEADER: &[u8] = b"topic.id";
+pub(in crate::shard) const TOPIC_ID_HEADER: &[u8] = b"topic.id";
 
 fn topic_of(record: &Record, image: &Image) -> Option<TopicId> {
     match record::parse(&record.key, None).ok().filter(|_| record.value.is_some())? {
@@ -28,23 +28,37 @@ fn topic_of(record: &Record, image: &Image) -> Option<TopicId> {
 
 /// What is to be appended for one decision.
 #[derive(Default)]
-pub(super) struct Batches {
+pub(in crate::shard) struct Batches {
     /// In their order; most decisions need one or none.
-    pub(super) all: SmallVec<[Accepted; 1]>,
+    pub(in crate::shard) all: SmallVec<[Accepted; 1]>,
     /// A record was longer than allowed, and is in none of them.
-    pub(super) is_short: bool,
+    pub(in crate::shard) is_short: bool,
 }
 
 impl Batches {
     /// The batches of `records`, written at `now_ms` (wall time). A record that alone would make
     /// one longer than `longest_bytes` is left out. With an `image`, offsets carry their topic IDs.
-    pub(super) fn of(
+    pub(in crate::shard) fn of(
         records: &[Record],
         now_ms: i64,
         longest_bytes: usize,
         image: Option<&Image>,
     ) -> Self {
-        let (mut batches, mut builder) = (Self::default(), BatchBuilder::new());
+        let mut batches = Self::default();
+        batches.add(records, &BatchOptions::default(), now_ms, longest_bytes, image);
+        batches
+    }
+
+    /// Adds more batches as [`Batches::of`] does, with these `options`.
+    pub(in crate::shard) fn add(
+        &mut self,
+        records: &[Record],
+        options: &BatchOptions,
+        now_ms: i64,
+        longest_bytes: usize,
+        image: Option<&Image>,
+    ) {
+        let mut builder = BatchBuilder::new();
         for record in records {
             let id = image.and_then(|image| topic_of(record, image));
             let header = id.as_ref().map(|id| (TOPIC_ID_HEADER, Some(&id.0[..])));
@@ -55,25 +69,24 @@ impl Batches {
                 headers: header.as_slice(),
             };
             if builder.size_with_bytes(&record) > GROUP_BATCH_BYTES {
-                batches.end(&mut builder);
+                self.end(&mut builder, options);
             }
             if builder.size_with_bytes(&record) > longest_bytes {
-                batches.is_short = true;
+                self.is_short = true;
                 continue;
             }
             builder.push(&record).expect("a batch is far shorter than its format allows");
         }
-        batches.end(&mut builder);
-        batches
+        self.end(&mut builder, options);
     }
 
     /// Ends the batch that `builder` holds, if it has a record.
-    fn end(&mut self, builder: &mut BatchBuilder) {
+    fn end(&mut self, builder: &mut BatchBuilder, options: &BatchOptions) {
         if builder.is_empty() {
             return;
         }
         let mut bytes = Vec::new();
-        let header = builder.finish(&BatchOptions::default(), &mut bytes);
+        let header = builder.finish(options, &mut bytes);
         let header = header.expect("there is a record, and nothing to compress");
         let payload = Slice::copy_of(&bytes[HEADER_BYTES..]).into();
         self.all.push(Accepted { header, payload });

@@ -1,0 +1,53 @@
+//! The bounds of transactions that are not settings.
+
+use std::time::Duration;
+
+/// Open transactions in one partition. Beyond this, a new one gets POLICY_VIOLATION.
+pub const OPEN_TRANSACTIONS_PER_LOG: usize = 50_000;
+
+/// Aborted transactions whose records one partition still has, at 32 bytes each in memory and in
+/// every producer snapshot. Beyond this, a new transaction gets POLICY_VIOLATION.
+pub const ABORTED_TRANSACTIONS_PER_LOG: usize = 1_000_000;
+
+/// How long a request waits for the markers of the previous transaction, in milliseconds. Then it
+/// gets CONCURRENT_TRANSACTIONS.
+pub const TRANSACTION_HOLD_MS: u64 = 1_000;
+
+/// Requests that wait for markers at one coordinator.
+pub const TRANSACTION_CALLS_HELD: usize = 10_000;
+
+/// A transactional ID counts once more towards its limit for each this many bytes of its length.
+pub const TRANSACTIONAL_ID_BYTES: usize = 256;
+
+/// Transactional IDs that one coordinator expires at a time.
+pub const TRANSACTIONAL_IDS_EXPIRED_AT_ONCE: usize = 10_000;
+
+/// How long a partition tries to reach a transaction coordinator, in milliseconds. Then the batch
+/// gets NOT_ENOUGH_REPLICAS, which producers retry.
+pub const TRANSACTION_VERIFY_MS: u64 = 5_000;
+
+/// How long a request between a coordinator and a partition waits for its response.
+pub const TRANSACTION_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The first and the longest pause before such a request is sent again.
+pub const TRANSACTION_RETRY_PAUSES: (Duration, Duration) =
+    (Duration::from_millis(5), Duration::from_millis(200));
+
+/// Such requests that are in progress for one link between two shards.
+pub const TRANSACTION_REQUESTS_PER_LINK: usize = 100_000;
+
+/// Markers of one transaction that are sent at a time.
+pub const MARKERS_AT_ONCE: usize = 256;
+
+/// How long a leader remembers a producer's last transaction, in milliseconds. By that it refuses
+/// delayed markers and verifications of older ones.
+pub const TRANSACTION_MEMORY_MS: u64 = 600_000;
+
+// A snapshot of the largest producer state can be read again.
+const _: () = assert!(
+    (ABORTED_TRANSACTIONS_PER_LOG + OPEN_TRANSACTIONS_PER_LOG) * 32
+        + super::PRODUCERS_PER_LOG * 192
+        < 64 << 20
+        && super::SMALL_FILE_CAP_BYTES >= 64 << 20
+);
+const _: () = assert!(OPEN_TRANSACTIONS_PER_LOG < super::PRODUCERS_PER_LOG);

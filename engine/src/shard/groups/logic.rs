@@ -1,0 +1,159 @@
+//! Connects a group coordinator to the driver of its partition.
+
+use std::{cell::RefCell, rc::Rc, sync::Arc};
+
+use super::load::Loaded;
+use crate::{
+    batch::BatchOptions,
+    group::{
+        Actions, Now, Ticket, Work,
+        call::{Call, GroupResponse, Refusal},
+    },
+    io::Env,
+    meta::Image,
+    shard::{
+        Shard,
+        coordinator::{Absence, Decision, Driver, Logic, batches::Batches},
+    },
+    types::{ProducerIdAndEpoch, TopicId},
+};
+
+/// The driver of a group coordinator.
+pub(super) type GroupDriver<E> = Rc<Driver<E, Groups>>;
+
+/// What outlives the reloads of a group coordinator.
+pub(in crate::shard) struct Groups {
+    /// The metadata when the newest record was decided that is on the disk, or at the start of the
+    /// process. What the log holds for topics that were not there then was committed for others of
+    /// their names, whose end it may have missed.
+    image_written: RefCell<Arc<Image>>,
+}
+
+impl Groups {
+    pub(super) fn new(image: Arc<Image>) -> Self {
+        Self { image_written: RefCell::new(image) }
+    }
+}
+
+impl From<Absence> for Refusal {
+    fn from(absence: Absence) -> Self {
+        match absence {
+            Absence::Gone => Self::NotCoordinator,
+            Absence::Loading => Self::Unavailable,
+            Absence::Unreadable => Self::Unreadable,
+        }
+    }
+}
+
+impl<E: Env> Logic<E> for Groups {
+    type State = Loaded;
+    type Call = Call;
+    type Response = GroupResponse;
+    type Refusal = Refusal;
+
+    const NAMES: (&'static str, &'static str) = ("group coordinator", "groups");
+
+    fn empty(shard: &Shard<E>) -> Loaded {
+        Loaded::new(shard.inner.coordinators.make())
+    }
+
+    /// The coordinator begins, and forgets the topics that no longer exist.
+    fn begin(driver: &GroupDriver<E>, loaded: &mut Loaded, now: Now) -> Decision<E, Self> {
+        let (before, image) =
+            (driver.logic().image_written.borrow().clone(), driver.shard().image());
+        loaded.coordinator.set_topics(image.clone(), true);
+        loaded.coordinator.begin(now);
+        let is_gone = |(topic, stored): &(&Arc<str>, &Option<TopicId>)| {
+            let known = image.topic(topic).map(|topic| topic.id);
+            known.is_none() || known != stored.or(before.topic(topic).map(|topic| topic.id))
+        };
+        let topics = std::mem::take(&mut loaded.topics);
+        forget_topics(driver, loaded, now, topics.iter().filter(is_gone).map(|(topic, _)| topic))
+    }
+
+    fn call(
+        driver: &GroupDriver<E>,
+        loaded: &mut Loaded,
+        now: Now,
+        ticket: Ticket,
+        call: Call,
+    ) -> Decision<E, Self> {
+        let env = driver.shard().env();
+        let fresh_id = u128::from(env.next_u64()) << 64 | u128::from(env.next_u64());
+        let producer = match call {
+            Call::CommitInTransaction(producer, _) => Some(producer),
+            _ => None,
+        };
+        let actions = loaded.coordinator.call(now, ticket, fresh_id.to_be_bytes(), call);
+        decision(driver, now, actions, producer)
+    }
+
+    fn wake_at_ms(loaded: &Loaded) -> Option<u64> {
+        loaded.coordinator.wake_at_ms()
+    }
+
+    fn wake(driver: &GroupDriver<E>, loaded: &mut Loaded, now: Now) -> Decision<E, Self> {
+        decision(driver, now, loaded.coordinator.wake(now), None)
+    }
+
+    fn is_immediate(refusal: &Refusal) -> bool {
+        refusal.is_to_join()
+    }
+}
+
+/// Deletes the offsets that were committed for deleted topics, all by one decision.
+pub(super) fn forget_topics<'a, E: Env>(
+    driver: &GroupDriver<E>,
+    loaded: &mut Loaded,
+    now: Now,
+    topics: impl IntoIterator<Item = &'a Arc<str>>,
+) -> Decision<E, Groups> {
+    let mut all = Actions::default();
+    for topic in topics {
+        all.records.extend(loaded.coordinator.forget_topic(topic).records);
+    }
+    decision(driver, now, all, None)
+}
+
+/// What the driver is to do for `actions`, whose transactional records are those of `producer`.
+fn decision<E: Env>(
+    driver: &GroupDriver<E>,
+    now: Now,
+    actions: Actions,
+    producer: Option<ProducerIdAndEpoch>,
+) -> Decision<E, Groups> {
+    let Actions { records, transactional_records, answers, withdrawn, work, rebalances } = actions;
+    rebalances.iter().for_each(|rebalance| driver.shard().report_rebalance(rebalance));
+    work.into_iter().for_each(|work| do_elsewhere(driver, work));
+    if answers.iter().any(|(_, outcome)| *outcome == Err(Refusal::GroupTooLarge)) {
+        driver.report(
+            "a group's metadata exceeds the maximum record size, so its members were refused; use \
+             fewer members or smaller subscriptions",
+        );
+    }
+    let (shard, image) = (driver.shard(), driver.shard().image());
+    let longest_bytes = shard.inner.coordinators.batch_bytes_max;
+    let with_ids = Some(&*image).filter(|image| image.is_replicated());
+    let mut batches = Batches::of(&records, now.wall_ms, longest_bytes, with_ids);
+    if let Some(options) = producer.map(BatchOptions::in_transaction) {
+        batches.add(&transactional_records, &options, now.wall_ms, longest_bytes, with_ids);
+    }
+    let then = (!batches.all.is_empty()).then(|| -> Box<dyn FnOnce()> {
+        let driver = driver.clone();
+        Box::new(move || drop(driver.logic().image_written.replace(image)))
+    });
+    Decision { batches, answers, withdrawn, then }
+}
+
+/// Does what takes long on another thread, and gives the result to the coordinator.
+fn do_elsewhere<E: Env>(driver: &GroupDriver<E>, work: Work) {
+    let (env, driver, life) = (driver.shard().env(), driver.clone(), driver.life());
+    env.spawn_background(async move {
+        let done = driver.shard().env().run_long(move || work.run()).await;
+        if driver.life() == life {
+            driver.decide(|loaded, now| {
+                decision(&driver, now, loaded.coordinator.done(now, done), None)
+            });
+        }
+    });
+}

@@ -1,0 +1,285 @@
+//! Decides whether a leader may append a transactional batch or a marker (KIP-890).
+//!
+//! Invariant: a batch opens a transaction in the log only if a marker will follow it. So the first
+//! batch waits for a [`Permit`] from the coordinator, and the transaction's marker revokes that
+//! permit. Every check is made at the moment of the append, because a batch may wait before it.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+
+use super::{Partition, ProduceReply, Wanted, stalled, stalled::Reserved};
+use crate::{
+    batch::{Accepted, EndMarker, Header},
+    io::Env,
+    limits::TRANSACTION_MEMORY_MS,
+    planted::{Bug, is_planted},
+    shard::failure::Failure,
+    types::{ProducerId, ProducerIdAndEpoch},
+};
+
+/// What a producer says about the transaction that its write belongs to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim {
+    /// Its transactional ID.
+    pub id: Arc<str>,
+    /// Whether the write adds the partition to the transaction, as in the second protocol. In the
+    /// first one, the producer has added it before.
+    pub adds_partition: bool,
+}
+
+/// A coordinator's word that a partition is in an open transaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Permit {
+    /// The number of the transaction.
+    pub(in crate::shard) number: i64,
+    pub(in crate::shard) coordinator_epoch: i32,
+}
+
+/// Why a batch with the transactional flag is written.
+pub(super) enum Purpose {
+    Records(Claim),
+    /// It ends the transaction with this number. An operator's abort has no number.
+    Marker(EndMarker, Option<i64>),
+}
+
+/// What this leader knows of one transactional producer, beyond what the log knows.
+#[derive(Default)]
+struct Writer {
+    /// Transactions with lower numbers have ended.
+    floor: i64,
+    /// The newest permit, with the producer epoch that it is for.
+    permit: Option<(i16, Permit)>,
+    /// The batches that wait for the coordinator, in order.
+    waiting: VecDeque<(Wanted, Reserved)>,
+    used_ms: u64,
+}
+
+/// The transactional producers of one leader.
+#[derive(Default)]
+pub(super) struct Writers {
+    all: BTreeMap<ProducerId, Writer>,
+    /// Changes when requests to coordinators that are in progress no longer count.
+    generation: u64,
+    pruned_ms: u64,
+}
+
+impl Writers {
+    fn of(&mut self, id: ProducerId, now_ms: u64) -> &mut Writer {
+        if now_ms - self.pruned_ms > TRANSACTION_MEMORY_MS {
+            self.pruned_ms = now_ms;
+            let is_recent = |it: &Writer| now_ms - it.used_ms <= TRANSACTION_MEMORY_MS;
+            self.all.retain(|_, it| is_recent(it) || !it.waiting.is_empty());
+        }
+        let writer = self.all.entry(id).or_default();
+        writer.used_ms = now_ms;
+        writer
+    }
+
+    /// Takes out all batches that wait for a coordinator.
+    pub(super) fn take_waiting(&mut self) -> Vec<(Wanted, Reserved)> {
+        self.generation += 1;
+        self.all.values_mut().flat_map(|writer| writer.waiting.drain(..)).collect()
+    }
+
+    /// Forgets all permits: their markers may go to the next leader.
+    pub(super) fn end_leadership(&mut self) {
+        assert!(self.take_waiting().is_empty(), "the batches that waited have been refused");
+        self.all.clear();
+    }
+}
+
+fn producer_of(header: &Header) -> ProducerIdAndEpoch {
+    ProducerIdAndEpoch { id: header.producer_id, epoch: header.producer_epoch }
+}
+
+impl<E: Env> Partition<E> {
+    /// As [`Partition::produce`], for a batch of a transactional producer.
+    pub(in crate::shard) fn produce_claimed(
+        &self,
+        batch: Accepted,
+        claim: Claim,
+        acks: i8,
+        now_ms: i64,
+        reply: ProduceReply,
+    ) {
+        let purpose = Some(Box::new(Purpose::Records(claim)));
+        self.enqueue(Wanted { batch, acks, now_ms, reply, purpose });
+    }
+
+    /// Appends the marker of the transaction with this `number`, and replies when it is committed.
+    pub(in crate::shard) fn produce_marker(
+        &self,
+        producer: ProducerIdAndEpoch,
+        marker: EndMarker,
+        number: Option<i64>,
+        reply: ProduceReply,
+    ) {
+        let now_ms = self.shard.env().wall_ms();
+        let purpose = Some(Box::new(Purpose::Marker(marker, number)));
+        self.enqueue(Wanted {
+            batch: marker.batch(producer, now_ms),
+            acks: -1,
+            now_ms,
+            reply,
+            purpose,
+        });
+    }
+
+    /// Gets what `producer` needs to write here without a claim, as a group coordinator does for
+    /// it.
+    pub(in crate::shard) async fn verify(
+        &self,
+        producer: ProducerIdAndEpoch,
+        claim: &Claim,
+    ) -> Result<(), Failure> {
+        let generation = self.writers.borrow().generation;
+        while !self.may_write(producer)? {
+            let permit = self.shard.ask_coordinator(self.id, producer, claim).await?;
+            if self.writers.borrow().generation != generation {
+                return Err(Failure::NotOwner);
+            }
+            self.grant(producer, permit)?;
+        }
+        Ok(())
+    }
+
+    fn with_writer<T>(&self, id: ProducerId, work: impl FnOnce(&mut Writer) -> T) -> T {
+        work(self.writers.borrow_mut().of(id, self.shard.env().monotonic_ns() / 1_000_000))
+    }
+
+    /// Whether a marker is certain to follow a batch that `producer` appends now.
+    fn may_write(&self, producer: ProducerIdAndEpoch) -> Result<bool, Failure> {
+        let known = self.log().producer(producer.id);
+        if known.is_some_and(|it| producer.epoch < it.epoch) {
+            return Err(Failure::InvalidProducerEpoch);
+        }
+        if known.is_some_and(|it| it.epoch == producer.epoch && it.transaction_start.is_some()) {
+            return Ok(true);
+        }
+        let writers = self.writers.borrow();
+        let permit = writers.all.get(&producer.id).and_then(|writer| writer.permit);
+        let is_permitted = permit.is_some_and(|(epoch, _)| epoch == producer.epoch);
+        Ok(is_permitted || is_planted(Bug::SkipVerification))
+    }
+
+    /// Keeps a permit, unless its transaction's marker or a newer coordinator has been here.
+    fn grant(&self, producer: ProducerIdAndEpoch, permit: Permit) -> Result<(), Failure> {
+        let newest = self.log().producer(producer.id).map_or(-1, |it| it.coordinator_epoch);
+        self.with_writer(producer.id, |writer| {
+            if permit.number < writer.floor || permit.coordinator_epoch < newest {
+                // The producer retries this, and the coordinator is asked again.
+                return Err(Failure::NotEnoughReplicas);
+            }
+            (writer.floor, writer.permit) = (permit.number, Some((producer.epoch, permit)));
+            Ok(())
+        })
+    }
+
+    /// As [`Partition::append`], for a batch with the transactional flag.
+    pub(super) fn append_transactional(&self, wanted: Wanted) -> Option<Wanted> {
+        let header = wanted.batch.header;
+        let (producer, purpose) = (producer_of(&header), wanted.purpose.as_deref());
+        let claim = match purpose {
+            Some(&Purpose::Marker(marker, number)) => {
+                return self.append_marker(wanted, marker, number);
+            }
+            Some(Purpose::Records(claim)) => Some(claim.clone()),
+            None => None,
+        };
+        let waits =
+            self.writers.borrow().all.get(&producer.id).is_some_and(|it| !it.waiting.is_empty());
+        // In the second protocol every transaction begins at sequence 0, so a gap can be seen even
+        // if the producer is new here.
+        let has_gap = claim.as_ref().is_some_and(|it| it.adds_partition)
+            && header.base_sequence != 0
+            && self.log().producer(producer.id).is_none();
+        let failure = match (self.may_write(producer), claim) {
+            (Err(failure), _) => failure,
+            (Ok(may_write), Some(claim)) if waits || !may_write => {
+                self.wait_for_coordinator(wanted, claim);
+                return None;
+            }
+            (Ok(true), _) if has_gap => Failure::OutOfOrderSequence,
+            (Ok(true), _) => return self.append_to_log(wanted),
+            (Ok(false), _) => Failure::Transactional,
+        };
+        self.answer(wanted.reply, Err(failure));
+        None
+    }
+
+    /// Queues a batch behind the others of its producer. The first one asks the coordinator.
+    fn wait_for_coordinator(&self, mut wanted: Wanted, claim: Claim) {
+        let producer = producer_of(&wanted.batch.header);
+        wanted.batch.payload = stalled::compact(wanted.batch.payload);
+        let Some(reserved) = self.shard.inner.stalled_memory.reserve(&wanted.batch.payload) else {
+            return self.answer(wanted.reply, Err(Failure::Full));
+        };
+        let is_first = self.with_writer(producer.id, |writer| {
+            writer.waiting.push_back((wanted, reserved));
+            writer.waiting.len() == 1
+        });
+        let Some(partition) = self.shard.find(self.id).filter(|_| is_first) else { return };
+        let generation = self.writers.borrow().generation;
+        self.shard.env().spawn(async move {
+            let permit = partition.shard.ask_coordinator(partition.id, producer, &claim).await;
+            if partition.writers.borrow().generation == generation {
+                partition.resume(producer, permit.and_then(|it| partition.grant(producer, it)));
+            }
+        });
+    }
+
+    /// Appends or refuses the batches that have waited. They came before all stalled ones.
+    fn resume(&self, producer: ProducerIdAndEpoch, verdict: Result<(), Failure>) {
+        let waiting = self.with_writer(producer.id, |writer| std::mem::take(&mut writer.waiting));
+        assert!(!waiting.is_empty(), "the batch that asked has waited");
+        let is_refused = |(wanted, _): &(Wanted, Reserved)| {
+            verdict.is_err() && wanted.batch.header.producer_epoch == producer.epoch
+        };
+        let (refused, others): (Vec<_>, Vec<_>) = waiting.into_iter().partition(is_refused);
+        others.into_iter().rev().for_each(|it| self.stalled.borrow_mut().push_front(it));
+        if let Err(failure) = verdict {
+            refused.into_iter().for_each(|(wanted, _)| self.answer(wanted.reply, Err(failure)));
+        }
+        self.retry_stalled();
+    }
+
+    fn append_marker(
+        &self,
+        wanted: Wanted,
+        marker: EndMarker,
+        number: Option<i64>,
+    ) -> Option<Wanted> {
+        let producer = producer_of(&wanted.batch.header);
+        let known = self.log().producer(producer.id);
+        let is_open = known.is_some_and(|it| it.transaction_start.is_some());
+        let floor = self.with_writer(producer.id, |writer| writer.floor);
+        let is_late = number.is_some_and(|number| number < floor);
+        let refusal = match known {
+            Some(it) if marker.coordinator_epoch < it.coordinator_epoch => {
+                Some(Failure::CoordinatorFenced)
+            }
+            // Without an open transaction, a repeated marker ends nothing. It is appended, because
+            // its sender must wait until the first one is committed.
+            Some(_) if is_open && is_late => Some(Failure::CoordinatorFenced),
+            Some(it) if producer.epoch < it.epoch => Some(Failure::InvalidProducerEpoch),
+            _ => None,
+        };
+        if let Some(failure) = refusal {
+            self.answer(wanted.reply, Err(failure));
+            return None;
+        }
+        if let Some(number) = number.filter(|_| !is_late) {
+            self.with_writer(producer.id, |writer| {
+                (writer.floor, writer.permit) = (number + 1, None)
+            });
+        }
+        let end = self.log().offsets().log_end();
+        let left = self.append_to_log(wanted);
+        if is_open && self.log().offsets().log_end() > end {
+            self.shard.end_pending_offsets(self.id, producer.id, marker.outcome);
+        }
+        left
+    }
+}

@@ -1,0 +1,96 @@
+//! Requests about transactions to the shards of other nodes. They share the replication links.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Upstream;
+use crate::{
+    io::Env,
+    limits::{REPLICATION_READ_BYTES, TRANSACTION_REQUESTS_PER_LINK},
+    peer::replication::ToLeader,
+    shard::{
+        Shard,
+        failure::Failure,
+        owner_in_cluster,
+        partition::transactions::Permit,
+        sync::join::{Join, Slot},
+    },
+    types::{NodeId, TopicPartition},
+};
+
+/// The calls of one link that have no reply yet.
+#[derive(Default)]
+pub(super) struct Calls {
+    last: u64,
+    unsent: VecDeque<(u64, Vec<u8>)>,
+    waiting: BTreeMap<u64, Slot<Result<Permit, Failure>>>,
+}
+
+impl Calls {
+    pub(super) fn add(&mut self, request: Vec<u8>, slot: Slot<Result<Permit, Failure>>) {
+        if self.waiting.len() >= TRANSACTION_REQUESTS_PER_LINK {
+            return slot.fulfil(Err(Failure::Busy));
+        }
+        self.last += 1;
+        self.unsent.push_back((self.last, request));
+        self.waiting.insert(self.last, slot);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    pub(super) fn has_unsent(&self) -> bool {
+        !self.unsent.is_empty()
+    }
+
+    /// Adds the calls for the next frame to its `messages`, and returns its payload.
+    pub(super) fn take_unsent(&mut self, messages: &mut Vec<ToLeader>) -> Vec<u8> {
+        let mut payload = Vec::new();
+        while payload.len() < REPLICATION_READ_BYTES
+            && let Some((call, request)) = self.unsent.pop_front()
+        {
+            let bytes = u32::try_from(request.len()).expect("a request is small");
+            messages.push(ToLeader::Call { call, bytes });
+            payload.extend(request);
+        }
+        payload
+    }
+
+    pub(super) fn finish(&mut self, call: u64, reply: Result<Permit, Failure>) {
+        self.waiting.remove(&call).into_iter().for_each(|slot| slot.fulfil(reply));
+    }
+
+    /// Fails all calls, because the connection has broken or could not be made.
+    pub(super) fn abandon(&mut self) {
+        self.unsent.clear();
+        self.waiting.clear();
+    }
+}
+
+impl<E: Env> Shard<E> {
+    fn leader_of(&self, id: TopicPartition) -> Option<NodeId> {
+        Some(self.replicator().image().topic_by_id(id.topic)?.partition(id.partition)?.leader)
+    }
+
+    /// Whether the newest metadata has this node lead `id`. A single node leads everything.
+    pub(in crate::shard) fn leads_here(&self, id: TopicPartition) -> bool {
+        self.inner.replicator.get().is_none() || self.leader_of(id) == Some(self.image().node_id())
+    }
+
+    /// Sends an encoded request to the shard of another node that leads `id`.
+    pub(in crate::shard) async fn call_remote_leader(
+        &self,
+        id: TopicPartition,
+        request: Vec<u8>,
+    ) -> Result<Permit, Failure> {
+        let (image, join) = (self.replicator().image(), Join::new(1));
+        let leader = self.leader_of(id).and_then(|leader| image.broker(leader));
+        let leader = leader.filter(|_| image.supports_transactions()).ok_or(Failure::NotOwner)?;
+        assert_ne!(leader.node, image.node_id(), "a node has no link to itself");
+        let key = (leader.peer_address.clone(), owner_in_cluster(id, leader.shards).0);
+        let start = || Upstream::start(self, key.clone());
+        let upstreams = &self.replicator().upstreams;
+        upstreams.borrow_mut().entry(key.clone()).or_insert_with(start).call(request, join.slot(0));
+        join.wait().await.pop().flatten().unwrap_or(Err(Failure::NotOwner))
+    }
+}

@@ -1,0 +1,163 @@
+//! Connects a transaction coordinator to the driver of its partition, and sends its markers.
+
+use std::rc::Rc;
+
+use futures_util::{StreamExt, stream};
+
+use super::peer::PeerRequest;
+use crate::{
+    batch::{EndMarker, Header, Record},
+    group::{Now, Ticket, record::RecordError},
+    io::Env,
+    limits::{
+        EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES, MARKERS_AT_ONCE, TRANSACTION_RETRY_PAUSES,
+    },
+    shard::{
+        Shard,
+        coordinator::{Absence, Decision, Driver, Logic, batches::Batches, load::Replay},
+        failure::Failure,
+    },
+    txn::{
+        Actions, Coordinator, Markers,
+        call::{Call, Partition, Refusal, Response},
+    },
+    types::{PartitionIndex, TopicPartition},
+};
+
+/// The driver of a transaction coordinator.
+pub(super) type TransactionDriver<E> = Rc<Driver<E, Transactions>>;
+
+/// What outlives the reloads of a transaction coordinator.
+pub(super) struct Transactions {
+    /// The leader epoch of its partition.
+    epoch: i32,
+}
+
+impl Transactions {
+    pub(super) fn new(epoch: i32) -> Self {
+        Self { epoch }
+    }
+
+    pub(super) fn epoch(&self) -> i32 {
+        self.epoch
+    }
+}
+
+impl From<Absence> for Refusal {
+    fn from(absence: Absence) -> Self {
+        if absence == Absence::Loading { Self::Loading } else { Self::NotCoordinator }
+    }
+}
+
+impl Replay for Coordinator {
+    fn replay(&mut self, _: &Header, record: &Record<'_>) -> Result<(), RecordError> {
+        self.replay(record.key.ok_or(RecordError)?, record.value)
+    }
+}
+
+impl<E: Env> Logic<E> for Transactions {
+    type State = Coordinator;
+    type Call = Call;
+    type Response = Response;
+    type Refusal = Refusal;
+
+    const NAMES: (&'static str, &'static str) = ("transaction coordinator", "transactions");
+
+    fn empty(shard: &Shard<E>) -> Coordinator {
+        let batch_bytes_max = shard.inner.coordinators.batch_bytes_max();
+        let record_bytes_max = batch_bytes_max.saturating_sub(GROUP_RECORD_FRAME_BYTES);
+        Coordinator::new(shard.image().config().transactions, record_bytes_max)
+    }
+
+    fn begin(
+        driver: &TransactionDriver<E>,
+        state: &mut Coordinator,
+        now: Now,
+    ) -> Decision<E, Self> {
+        decision(driver, now, state.begin(now))
+    }
+
+    fn call(
+        driver: &TransactionDriver<E>,
+        state: &mut Coordinator,
+        now: Now,
+        ticket: Ticket,
+        call: Call,
+    ) -> Decision<E, Self> {
+        decision(driver, now, state.call(now, ticket, call))
+    }
+
+    fn wake_at_ms(state: &Coordinator) -> Option<u64> {
+        state.wake_at_ms()
+    }
+
+    fn wake(driver: &TransactionDriver<E>, state: &mut Coordinator, now: Now) -> Decision<E, Self> {
+        decision(driver, now, state.wake(now))
+    }
+
+    fn is_immediate(refusal: &Refusal) -> bool {
+        *refusal == Refusal::Concurrent
+    }
+}
+
+fn decision<E: Env>(
+    driver: &TransactionDriver<E>,
+    now: Now,
+    actions: Actions,
+) -> Decision<E, Transactions> {
+    let Actions { records, answers, markers, timed_out } = actions;
+    if let Some(first) = timed_out.first() {
+        let count = timed_out.len();
+        driver.report(&format!(
+            "aborting {count} transaction(s) that exceeded transaction.timeout.ms; the first has \
+             the ID {first:.EVENT_TEXT_CHARS$}"
+        ));
+    }
+    let longest_bytes = driver.shard().inner.coordinators.batch_bytes_max();
+    let then = (!markers.is_empty()).then(|| -> Box<dyn FnOnce()> {
+        let (driver, life) = (driver.clone(), driver.life());
+        Box::new(move || {
+            for markers in markers {
+                driver.shard().env().spawn(complete(driver.clone(), life, markers));
+            }
+        })
+    });
+    let batches = Batches::of(&records, now.wall_ms, longest_bytes, None);
+    Decision { batches, answers, withdrawn: Vec::new(), then }
+}
+
+/// Writes the markers of a prepared transaction, and then completes it.
+async fn complete<E: Env>(driver: TransactionDriver<E>, life: u64, markers: Markers) {
+    let write = |partition| write_marker(&driver, life, &markers, partition);
+    stream::iter(&markers.partitions).for_each_concurrent(MARKERS_AT_ONCE, write).await;
+    if driver.life() == life {
+        driver.decide(|state, now| decision(&driver, now, state.markers_written(now, &markers.id)));
+    }
+}
+
+/// Returns when the partition has the marker or needs none, or when the coordinator's `life` ends.
+async fn write_marker<E: Env>(
+    driver: &TransactionDriver<E>,
+    life: u64,
+    markers: &Markers,
+    (topic, index): &Partition,
+) {
+    let (shard, partition) = (driver.shard(), PartitionIndex(*index));
+    let marker = EndMarker { outcome: markers.outcome, coordinator_epoch: driver.logic().epoch };
+    let (mut pause, longest_pause) = TRANSACTION_RETRY_PAUSES;
+    while driver.life() == life {
+        let image = shard.image();
+        // The coordinator's metadata had the partition when it was added, so it has been deleted.
+        let Some(topic) = image.topic(topic) else { return };
+        let Some(state) = topic.partition(partition) else { return };
+        let (producer, number, leader_epoch) =
+            (markers.producer, markers.number, state.leader_epoch);
+        let request = PeerRequest::Marker { producer, marker, number, leader_epoch };
+        match shard.ask_leader(TopicPartition { topic: topic.id, partition }, request).await {
+            // A newer epoch can only have come with a later transaction, or with the abort of one.
+            Ok(_) | Err(Failure::InvalidProducerEpoch) => return,
+            Err(_) => shard.env().sleep(pause).await,
+        }
+        pause = (pause * 2).min(longest_pause);
+    }
+}

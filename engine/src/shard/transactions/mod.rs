@@ -1,0 +1,152 @@
+//! Transactions on this shard: the coordinators of the partitions of `__transaction_state` that it
+//! leads, and the requests between coordinators and partitions.
+//!
+//! - `logic`: connects a coordinator to its driver, and sends its markers.
+//! - `peer`: the two requests that may go to another node, and their bytes.
+//! - `routing`: takes a request to the shard that leads a partition, on this node or another.
+//! - `serve`: what that shard does with it.
+//!
+//! The decisions are in `crate::txn`, and a leader's checks in `partition::transactions`.
+
+mod logic;
+pub(super) mod peer;
+mod routing;
+mod serve;
+
+use std::{cell::RefCell, collections::BTreeMap};
+
+use self::logic::{TransactionDriver, Transactions};
+pub use self::serve::{Request, Response};
+use super::{Claim, Shard, coordinator::Driver, failure::Failure};
+use crate::{
+    group::{self, call::CommitOffsets, partition_of},
+    io::Env,
+    meta::Topic,
+    txn::{
+        Statistics, TRANSACTION_STATE_TOPIC,
+        call::{Call, Outcome, Refusal},
+    },
+    types::{PartitionIndex, ProducerIdAndEpoch, TopicPartition},
+};
+
+/// The transaction coordinators of one shard; sorted, so that a simulation repeats itself.
+pub(super) struct Coordinators<E: Env> {
+    drivers: RefCell<BTreeMap<TopicPartition, TransactionDriver<E>>>,
+}
+
+impl<E: Env> Default for Coordinators<E> {
+    fn default() -> Self {
+        Self { drivers: RefCell::default() }
+    }
+}
+
+impl<E: Env> Coordinators<E> {
+    /// Drops them all, as a kill does.
+    #[cfg(any(test, feature = "fake-io"))]
+    pub(super) fn forget(&self) {
+        self.drivers.take();
+    }
+
+    pub(super) fn has(&self, partition: TopicPartition) -> bool {
+        self.drivers.borrow().contains_key(&partition)
+    }
+
+    fn find(&self, partition: TopicPartition) -> Option<TransactionDriver<E>> {
+        self.drivers.borrow().get(&partition).cloned()
+    }
+
+    pub(super) fn end(&self, partition: TopicPartition) {
+        let driver = self.drivers.borrow_mut().remove(&partition);
+        driver.inspect(|driver| driver.end());
+    }
+
+    pub(super) fn end_all(&self) {
+        self.drivers.take().values().for_each(|driver| driver.end());
+    }
+
+    /// Refuses the calls that wait for markers or for the log to be loaded.
+    pub(super) fn dismiss(&self) {
+        let drivers = self.drivers.borrow().clone();
+        drivers.values().for_each(|driver| driver.dismiss());
+    }
+}
+
+impl<E: Env> Shard<E> {
+    pub(super) fn begin_transactions(&self, topic: &Topic, partition: TopicPartition) {
+        if &*topic.name == TRANSACTION_STATE_TOPIC {
+            let epoch = self.find(partition).map_or(0, |it| it.epoch().0);
+            let driver = Driver::start(self.clone(), partition, Transactions::new(epoch));
+            let other = self.inner.transactions.drivers.borrow_mut().insert(partition, driver);
+            assert!(other.is_none(), "a partition has one coordinator");
+        }
+    }
+
+    /// The partition of `__transaction_state` that coordinates a transactional ID. `None` if the
+    /// topic does not exist yet.
+    #[must_use]
+    pub fn transaction_coordinator_of(&self, id: &str) -> Option<TopicPartition> {
+        let image = self.image();
+        let topic = image.topic(TRANSACTION_STATE_TOPIC)?;
+        let partition =
+            PartitionIndex(partition_of(id, i32::try_from(topic.partitions.len()).ok()?));
+        Some(TopicPartition { topic: topic.id, partition })
+    }
+
+    /// Calls the transaction coordinator of that partition, if this node has it.
+    ///
+    /// # Errors
+    /// The coordinator's refusal.
+    pub async fn call_transactions(&self, coordinator: TopicPartition, call: Call) -> Outcome {
+        match self.ask_owner(coordinator, Request::Coordinator(call)).await {
+            Some(Response::Coordinator(outcome)) => outcome,
+            _ => Err(Refusal::NotCoordinator),
+        }
+    }
+
+    /// Commits offsets in the transaction of `producer`, if this node has the group's coordinator.
+    ///
+    /// # Errors
+    /// Why the producer may not write to the coordinator's partition.
+    pub async fn commit_in_transaction(
+        &self,
+        coordinator: TopicPartition,
+        producer: ProducerIdAndEpoch,
+        claim: Claim,
+        offsets: CommitOffsets,
+    ) -> Result<group::call::Outcome, Failure> {
+        match self.ask_owner(coordinator, Request::Offsets(producer, claim, offsets)).await {
+            Some(Response::Offsets(outcome)) => outcome,
+            _ => Err(Failure::NotOwner),
+        }
+    }
+
+    /// Aborts the transaction of `producer` in one partition that this node leads, without its
+    /// coordinator. An operator does that to a hanging transaction (KIP-664).
+    ///
+    /// # Errors
+    /// The producer or the coordinator has a newer epoch, or the append has failed.
+    pub async fn abort_in_partition(
+        &self,
+        partition: TopicPartition,
+        producer: ProducerIdAndEpoch,
+        coordinator_epoch: i32,
+    ) -> Result<(), Failure> {
+        match self.ask_owner(partition, Request::Abort(producer, coordinator_epoch)).await {
+            Some(Response::Partition(outcome)) => outcome.map(drop),
+            _ => Err(Failure::NotOwner),
+        }
+    }
+
+    /// The figures of all transaction coordinators of this shard.
+    #[must_use]
+    pub fn transaction_statistics(&self) -> Statistics {
+        let drivers = self.inner.transactions.drivers.borrow();
+        let each =
+            drivers.values().filter_map(|it| it.with_state(|state, now| state.statistics(now)));
+        each.fold(Statistics::default(), |sum, one| Statistics {
+            ids: sum.ids + one.ids,
+            open: sum.open + one.open,
+            oldest_ms: sum.oldest_ms.max(one.oldest_ms),
+        })
+    }
+}

@@ -1,0 +1,219 @@
+//! DescribeTransactions (key 65), ListTransactions (66) and WriteTxnMarkers (27), with which tools
+//! find and abort transactions (KIP-664).
+
+use std::collections::{BTreeSet, HashSet};
+
+use millrace_engine::{
+    group::matcher,
+    io::{Clock, Spawn},
+    txn::{
+        State, TRANSACTION_STATE_TOPIC,
+        call::{Call, Partition, Refusal, Response, Summary},
+    },
+    types::{PartitionIndex, ProducerId, ProducerIdAndEpoch, TopicPartition},
+};
+
+use super::{ask, code_of};
+use crate::{
+    handler::shared::{Broker, Peer, errors::code_of_failure, fan_out::by_topic, filled},
+    limits::DESCRIBED_BYTES_MAX,
+    wire::{
+        ErrorCode,
+        typed::{
+            StrBytes,
+            describe_transactions::{
+                DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData,
+                TransactionState as Described,
+            },
+            list_transactions::{
+                ListTransactionsRequest, ListTransactionsResponse, TransactionState as Listed,
+            },
+            write_txn_markers::{
+                WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
+                WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+            },
+        },
+    },
+};
+
+/// States that requests may name, and that Kafka never stores either.
+const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
+
+pub(in crate::handler) async fn describe_transactions(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: DescribeTransactionsRequest,
+) -> DescribeTransactionsResponse {
+    let (mut states, mut bytes) = (Vec::new(), 0);
+    for id in request.transactional_ids {
+        let outcome = match id.is_empty() || bytes > DESCRIBED_BYTES_MAX {
+            true => Err(ErrorCode::InvalidRequest),
+            false => ask(broker, &id, Call::Describe(id.as_str().into()))
+                .await
+                .map_err(|it| code_of(it, true)),
+        };
+        let mut state = match outcome {
+            Ok(Response::Described(summary, partitions)) => described(&summary, &partitions),
+            other => {
+                let error = other.err().unwrap_or(ErrorCode::UnknownServerError);
+                filled!(Described { error_code: error.code() })
+            }
+        };
+        let topic_bytes =
+            |it: &TopicData| size_of::<TopicData>() + it.topic.len() + 4 * it.partitions.len();
+        bytes += state.topics.iter().map(topic_bytes).sum::<usize>();
+        state.transactional_id = id;
+        states.push(state);
+    }
+    filled!(DescribeTransactionsResponse { transaction_states: states })
+}
+
+fn described(summary: &Summary, partitions: &BTreeSet<Partition>) -> Described {
+    let partitions: Vec<_> = partitions.iter().collect();
+    let topics = partitions.chunk_by(|one, other| one.0 == other.0).map(|topic| {
+        filled!(TopicData {
+            topic: (&*topic[0].0).into(),
+            partitions: topic.iter().map(|it| it.1).collect()
+        })
+    });
+    filled!(Described {
+        transaction_state: summary.state.name().into(),
+        transaction_timeout_ms: summary.timeout_ms,
+        transaction_start_time_ms: summary.started_ms,
+        producer_id: summary.producer.id.0,
+        producer_epoch: summary.producer.epoch,
+        topics: topics.collect(),
+    })
+}
+
+pub(in crate::handler) async fn list_transactions(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: ListTransactionsRequest,
+) -> ListTransactionsResponse {
+    let is_unknown = |name: &&StrBytes| {
+        !State::ALL.map(State::name).iter().chain(&TRANSIENT_STATES).any(|it| *it == name.as_str())
+    };
+    let unknown: BTreeSet<StrBytes> =
+        request.state_filters.iter().filter(is_unknown).cloned().collect();
+    // One listing at a time holds its memory.
+    let _permit = broker.describing.acquire(1).await;
+    match list(broker, &request).await {
+        Ok(states) => filled!(ListTransactionsResponse {
+            unknown_state_filters: unknown.into_iter().collect(),
+            transaction_states: states
+        }),
+        Err(error) => filled!(ListTransactionsResponse { error_code: error.code() }),
+    }
+}
+
+async fn list(
+    broker: &Broker,
+    request: &ListTransactionsRequest,
+) -> Result<Vec<Listed>, ErrorCode> {
+    let (env, image) = (broker.shard.env(), broker.image());
+    let pattern = request
+        .transactional_id_pattern
+        .as_ref()
+        .map(ToString::to_string)
+        .filter(|it| !it.is_empty());
+    let is_match = match pattern {
+        Some(text) => Some(
+            env.run_long(move || matcher(&text))
+                .await
+                .map_err(|_| ErrorCode::InvalidRegularExpression)?,
+        ),
+        None => None,
+    };
+    let states: HashSet<_> = request.state_filters.iter().map(StrBytes::as_str).collect();
+    let producers: HashSet<_> = request.producer_id_filters.iter().collect();
+    let now_ms = env.wall_ms();
+    let is_wanted = |it: &&Summary| {
+        (states.is_empty() || states.contains(it.state.name()))
+            && (producers.is_empty() || producers.contains(&it.producer.id.0))
+            && (request.duration_filter < 0
+                || now_ms.saturating_sub(it.started_ms) > request.duration_filter)
+            && is_match.as_ref().is_none_or(|is_match| is_match(&it.id))
+    };
+    let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) else { return Ok(Vec::new()) };
+    let partitions = (0..).map(PartitionIndex).take(topic.partitions.len());
+    let coordinators = partitions.map(|partition| TopicPartition { topic: topic.id, partition });
+    let (mut listed, mut bytes) = (Vec::new(), 0);
+    for coordinator in coordinators.filter(|it| broker.is_asked_about(*it)) {
+        let all = match broker.shard.call_transactions(coordinator, Call::List).await {
+            Ok(Response::Listed(all)) => all,
+            // Another node lists those.
+            Ok(_) | Err(Refusal::NotCoordinator) => continue,
+            Err(refusal) => return Err(code_of(refusal, true)),
+        };
+        for it in all.iter().filter(is_wanted) {
+            bytes += size_of::<Listed>() + it.id.len();
+            listed.push(filled!(Listed {
+                transactional_id: (&*it.id).into(),
+                producer_id: it.producer.id.0,
+                transaction_state: it.state.name().into()
+            }));
+        }
+        if bytes > DESCRIBED_BYTES_MAX {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        env.yield_now().await;
+    }
+    Ok(listed)
+}
+
+/// Coordinators use the peer protocol, so this API only lets an operator abort a transaction.
+pub(in crate::handler) async fn write_txn_markers(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: WriteTxnMarkersRequest,
+) -> WriteTxnMarkersResponse {
+    let mut results = Vec::new();
+    for marker in &request.markers {
+        let write = async |(topic, index): (&str, &i32)| {
+            let error = abort(broker, marker, topic, PartitionIndex(*index)).await.err();
+            filled!(WritableTxnMarkerPartitionResult {
+                partition_index: *index,
+                error_code: error.unwrap_or(ErrorCode::None).code()
+            })
+        };
+        let named = marker.topics.iter().map(|it| (it.name.as_str(), &it.partition_indexes[..]));
+        let topics =
+            marker.topics.iter().zip(by_topic(named, write).await).map(|(topic, partitions)| {
+                filled!(WritableTxnMarkerTopicResult {
+                    name: topic.name.clone(),
+                    partitions: partitions
+                })
+            });
+        results.push(filled!(WritableTxnMarkerResult {
+            producer_id: marker.producer_id,
+            topics: topics.collect()
+        }));
+    }
+    filled!(WriteTxnMarkersResponse { markers: results })
+}
+
+async fn abort(
+    broker: &Broker,
+    marker: &WritableTxnMarker,
+    topic: &str,
+    partition: PartitionIndex,
+) -> Result<(), ErrorCode> {
+    let image = broker.image();
+    let topic = image.topic(topic).filter(|it| it.partition(partition).is_some());
+    let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?.id;
+    if marker.transaction_result {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let producer =
+        ProducerIdAndEpoch { id: ProducerId(marker.producer_id), epoch: marker.producer_epoch };
+    let aborted = broker.shard.abort_in_partition(
+        TopicPartition { topic, partition },
+        producer,
+        marker.coordinator_epoch,
+    );
+    aborted.await.map_err(code_of_failure)
+}
