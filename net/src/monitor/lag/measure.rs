@@ -31,7 +31,7 @@ use crate::{
 const PARTITIONS_PER_REQUEST: usize = 3_000;
 
 /// How long the records of one group and topic may take to arrive.
-const FETCH_TIMEOUT: Duration = Duration::from_millis(500);
+const FETCH_TIMEOUT: Duration = Duration::from_millis(LAG_CALL_TIMEOUT_MS);
 
 pub(in crate::monitor) struct GroupLag {
     pub(in crate::monitor) id: String,
