@@ -160,3 +160,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot measure consumer lag"
           description: "It must be able to reach the advertised address of every broker."
+
+      - alert: MillraceOldTransaction
+        expr: millrace_oldest_transaction_age_seconds > 1200
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A transaction on {{ $labels.instance }} has been open for {{ $value | humanizeDuration }}"
+          description: "It holds back read_committed consumers. `millrace transactions list` shows it. A partition without a leader keeps it from completing."

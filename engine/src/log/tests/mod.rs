@@ -9,6 +9,7 @@ mod foreign;
 mod hostile_files;
 mod hostile_start;
 mod indexes;
+mod isolation;
 mod journal;
 mod many_logs;
 mod misplaced;
