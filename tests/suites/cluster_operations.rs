@@ -95,6 +95,8 @@ fn one_node_grows_to_three_replicas_and_is_decommissioned_under_load() {
     assert_refused(&mut cluster, "cluster decommission --broker 1", "--allow-fewer-replicas");
     run(&mut cluster, "cluster decommission --broker 1 --allow-fewer-replicas");
     cluster.wait_for_voters(&[2, 3]);
+    let placed = "topics create --topic late --replica-assignment 1";
+    assert_refused(&mut cluster, placed, "broker 1, which is decommissioned");
     wait_for_status(&mut cluster, "replicas", [0, 4, 4]);
     traffic.wait_for_progress();
     assert!(cluster.node(1).stop(Signal::Terminate).success());

@@ -1,6 +1,6 @@
 //! The committed offsets of one group, and those that wait for their transactions to end.
 //!
-//! Invariant: of the offsets of one partition that count, the last in the log wins, whenever its
+//! Invariant: of the committed offsets of one partition, the last in the log wins, whenever its
 //! transaction commits. Compaction keeps the same one.
 
 use std::{
@@ -59,12 +59,15 @@ impl Use {
     }
 }
 
+/// The offsets of one partition in open transactions, each with its producer.
+type Pending = Vec<(ProducerId, StoredOffset)>;
+
 /// By topic and partition.
 #[derive(Debug, Default)]
 pub(super) struct Offsets {
     by_topic: BTreeMap<Arc<str>, BTreeMap<i32, StoredOffset>>,
     /// The offsets of open transactions that are newer than the committed one, in log order.
-    pending: BTreeMap<(Arc<str>, i32), Vec<(ProducerId, StoredOffset)>>,
+    pending: BTreeMap<(Arc<str>, i32), Pending>,
     /// The sum of their [`offset_bytes`].
     bytes: usize,
 }

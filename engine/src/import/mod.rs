@@ -66,7 +66,7 @@ impl Import {
     /// Where a source cannot be read or none has a partition, and as for a start of the node.
     pub fn begin(sources: &[PathBuf], broker: BrokerConfig) -> Result<Self> {
         let (mut found, log_dirs) = (source::topics(sources)?, broker.log_dirs.clone());
-        // This cluster gives the producer IDs in it to other clients.
+        // Kafka's transactional IDs are not imported, because no producer state is.
         found.remove(TRANSACTION_STATE_TOPIC);
         if found.is_empty() {
             return Err(invalid(
@@ -114,6 +114,11 @@ impl Import {
             .iter()
             .map(|(index, it)| self.plan_transfer(&format!("{name}-{index}"), id, it));
         let transfers = transfers.collect::<Result<Vec<_>>>()?;
+        // Followers learn Kafka's producers from the batches, and would take new ones for those. An
+        // ID in the upper half is made up, and reserving it could leave none.
+        let used = transfers.iter().map(|it| it.seen.next_producer_id);
+        self.node
+            .reserve_producer_ids(used.filter(|next| *next < i64::MAX / 2).max().unwrap_or(0))?;
         let copied = transfers.iter().try_for_each(|it| it.copy(id).map_err(at(&it.target)));
         copied
             .and_then(|()| transfers.iter().try_for_each(|it| it.rename(&it.unfinished, &it.stray)))

@@ -29,19 +29,25 @@ pub const TRANSACTION_VERIFY_MS: u64 = 5_000;
 /// How long a request between a coordinator and a partition waits for its response.
 pub const TRANSACTION_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The first and the longest pause before such a request is sent again.
+/// The first and the longest pause before a verification or a marker is sent again.
 pub const TRANSACTION_RETRY_PAUSES: (Duration, Duration) =
     (Duration::from_millis(5), Duration::from_millis(200));
 
-/// Such requests that are in progress for one link between two shards.
+/// Verifications and markers that are in progress for one link between two shards.
 pub const TRANSACTION_REQUESTS_PER_LINK: usize = 100_000;
 
 /// Markers of one transaction that are sent at a time.
 pub const MARKERS_AT_ONCE: usize = 256;
 
-/// How long a leader remembers a producer's last transaction, in milliseconds. By that it refuses
-/// delayed markers and verifications of older ones.
+/// How long a leader remembers a producer's last transaction, in milliseconds. It uses that to
+/// detect delayed markers and verifications of older ones.
 pub const TRANSACTION_MEMORY_MS: u64 = 600_000;
+
+/// Transactional producers of one partition above which the leader keeps nothing of a refused one.
+pub const REFUSED_PRODUCERS_KEPT: usize = 1_000;
+
+/// The failed attempts to write a marker after which the coordinator logs a warning.
+pub const MARKER_WARNING_ATTEMPTS: u64 = 100;
 
 // A snapshot of the largest producer state can be read again.
 const _: () = assert!(

@@ -103,6 +103,7 @@ pub(super) fn assign(
     factor: usize,
 ) -> Result<PartitionState, Refusal> {
     check_replicas(image, nodes)?;
+    check_not_decommissioned(image, nodes.iter())?;
     if nodes.len() != factor {
         return Err(Refusal::InvalidReplicaAssignment(format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is \
@@ -117,6 +118,29 @@ pub(super) fn assign(
         Refusal::InvalidReplicaAssignment(message.to_owned())
     })?;
     Ok(PartitionState::new(leader, LeaderEpoch(0), nodes.iter().copied().collect(), isr))
+}
+
+/// Checks brokers that are to get a new replica. An operator may wipe a decommissioned one.
+pub(super) fn check_not_decommissioned<'a>(
+    image: &Image,
+    mut nodes: impl Iterator<Item = &'a NodeId>,
+) -> Result<(), Refusal> {
+    let states = &image.config().cluster.nodes;
+    match nodes.find(|node| image.is_replicated() && states.is_decommissioned(**node)) {
+        Some(node) => Err(Refusal::InvalidReplicaAssignment(format!(
+            "The assignment includes broker {}, which is decommissioned.",
+            node.0
+        ))),
+        None => Ok(()),
+    }
+}
+
+impl Image {
+    /// The number of online brokers that may get new replicas.
+    #[must_use]
+    pub fn usable_broker_count(&self) -> usize {
+        usable_brokers(self).0.len()
+    }
 }
 
 /// Checks the replicas of one partition: each is a registered broker, and is named once. What is

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    assignment::check_replicas,
+    assignment::{check_not_decommissioned, check_replicas},
     command::{PartitionChange, PartitionRefusal, Refusal},
     controller,
     partition::{NO_LEADER, PartitionState},
@@ -50,6 +50,9 @@ impl State {
             PartitionChange::Reassign { replicas, may_resize } => {
                 let invalid = |text: &str| PartitionRefusal::InvalidAssignment(text.to_owned());
                 check_replicas(self.image(), replicas).map_err(|it| invalid(it.message()))?;
+                let added = replicas.iter().filter(|node| !state.replicas.contains(node));
+                check_not_decommissioned(self.image(), added)
+                    .map_err(|it| invalid(it.message()))?;
                 if !may_resize && replicas.len() != state.replicas.len() - state.removing.len() {
                     return Err(PartitionRefusal::ReplicationFactorChanged);
                 }

@@ -52,6 +52,14 @@ impl Stopped {
         opening::commit(&mut self.0.state, &mut self.0.store, &records)
     }
 
+    /// Durably keeps the producer IDs below `next` from being handed out.
+    pub(crate) fn reserve_producer_ids(&mut self, next: i64) -> Result<()> {
+        if next <= self.0.state.image().next_producer_id() {
+            return Ok(());
+        }
+        opening::commit(&mut self.0.state, &mut self.0.store, &[Record::ProducerIdsReserved(next)])
+    }
+
     fn plan(&self, topic: &NewTopic, id: TopicId) -> Result<Vec<Record>> {
         let plan = self.0.state.plan(&Command::CreateTopic(topic.clone()), id);
         let refused = |refusal| Error::new(Kind::Invalid, format!("{}: {refusal}", topic.name));

@@ -13,6 +13,7 @@ mod notices;
 mod shortage;
 mod stalled;
 mod starting;
+mod transactions;
 mod unmarked;
 
 use std::{

@@ -9,7 +9,8 @@ use crate::{
     types::{ProducerId, ProducerIdAndEpoch},
 };
 
-/// A topic's name and a partition's index. A transaction goes by names, as Kafka's does.
+/// A topic's name and a partition's index. A transaction identifies topics by name, as Kafka's
+/// does.
 pub type Partition = (Arc<str>, i32);
 
 /// A request to a coordinator.
@@ -56,7 +57,7 @@ pub struct End {
     pub fresh_id: Option<ProducerId>,
 }
 
-/// What a coordinator answers.
+/// A coordinator's response or refusal.
 pub type Outcome = Result<Response, Refusal>;
 
 /// The response to a [`Call`].
@@ -108,4 +109,6 @@ pub enum Refusal {
     NotCoordinator,
     /// The coordinator is loading its log.
     Loading,
+    /// The coordinator's log cannot be loaded.
+    Unreadable,
 }

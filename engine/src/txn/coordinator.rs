@@ -26,7 +26,7 @@ use crate::{
     types::{ProducerId, ProducerIdAndEpoch},
 };
 
-/// What the driver is to do.
+/// The effects of one decision, which the driver carries out.
 #[derive(Debug, Default)]
 pub struct Actions {
     /// To be appended in order.
@@ -74,7 +74,7 @@ struct Held {
     until_ms: u64,
 }
 
-/// See the module.
+/// The state machine of one partition of `__transaction_state`.
 #[derive(Debug)]
 pub struct Coordinator {
     settings: TransactionConfig,
@@ -89,7 +89,7 @@ pub struct Coordinator {
     next_expiry_check_ms: u64,
 }
 
-/// How often an ID counts towards `millrace.transaction.max.ids`.
+/// How many times an ID counts towards `millrace.transaction.max.ids`.
 fn weight(id: &str) -> usize {
     1 + id.len() / TRANSACTIONAL_ID_BYTES
 }

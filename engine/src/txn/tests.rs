@@ -39,14 +39,20 @@ struct Rig {
 impl Rig {
     /// With one producer, which has the ID 1 and this epoch.
     fn new(epoch: i16) -> Self {
-        let first = Transaction { producer: producer(1, epoch), ..Transaction::new(ProducerId(1), TIMEOUT_MS) };
-        let (settings, log) = (BrokerConfig::default().transactions, vec![record::encode(ID, Some(&first))]);
+        let first = Transaction {
+            producer: producer(1, epoch),
+            ..Transaction::new(ProducerId(1), TIMEOUT_MS)
+        };
+        let (settings, log) =
+            (BrokerConfig::default().transactions, vec![record::encode(ID, Some(&first))]);
         Self { settings, log, now: Now::default(), last_id: 1, markers: Vec::new() }
     }
 
     fn load(&self) -> Coordinator {
         let mut coordinator = Coordinator::new(self.settings, 1_000);
-        self.log.iter().for_each(|it| coordinator.replay(&it.key, it.value.as_deref()).expect("ours"));
+        self.log
+            .iter()
+            .for_each(|it| coordinator.replay(&it.key, it.value.as_deref()).expect("ours"));
         coordinator
     }
 
@@ -119,7 +125,10 @@ fn the_first_protocol_keeps_the_epoch_and_verifies_only_added_partitions() {
     rig.add(caller, 1).expect("added");
     assert_eq!(rig.call(ID, verify(0)), Ok(Response::Added(1)));
     assert_eq!(rig.call(ID, verify(1)), Err(Refusal::InvalidState));
-    assert_eq!([rig.end(caller, Abort, false), rig.end(caller, Abort, false)], [is(1, 0), is(1, 0)]);
+    assert_eq!(
+        [rig.end(caller, Abort, false), rig.end(caller, Abort, false)],
+        [is(1, 0), is(1, 0)]
+    );
     assert_eq!(rig.end(caller, Commit, false), Err(Refusal::InvalidState));
     assert_eq!(rig.call(ID, verify(0)), Err(Refusal::InvalidState));
     assert_eq!(rig.add(producer(9, 0), 1), Err(Refusal::UnknownProducer));
@@ -145,7 +154,10 @@ fn a_timed_out_transaction_cannot_commit_and_its_producer_can_recover() {
     assert_eq!(rig.markers, []);
     rig.wait(1);
     assert_eq!(rig.markers, [(producer(1, 1), Abort)]);
-    assert_eq!([true, false].map(|bumps| rig.end(caller, Commit, bumps)), [const { Err(Refusal::Fenced) }; 2]);
+    assert_eq!(
+        [true, false].map(|bumps| rig.end(caller, Commit, bumps)),
+        [const { Err(Refusal::Fenced) }; 2]
+    );
     assert_eq!([rig.init(ID, Some(caller)), rig.init(ID, Some(caller))], [is(1, 1), is(1, 1)]);
 }
 
@@ -161,7 +173,10 @@ fn exhausted_epochs_give_a_new_producer_id() {
     let mut rig = Rig::new(last.epoch);
     rig.add(last, 1).expect("added");
     rig.wait(6_000);
-    assert_eq!([rig.add(fenced, 1), rig.end(last, Abort, true)], [const { Err(Refusal::Fenced) }; 2]);
+    assert_eq!(
+        [rig.add(fenced, 1), rig.end(last, Abort, true)],
+        [const { Err(Refusal::Fenced) }; 2]
+    );
     assert_eq!(rig.init(ID, Some(last)), is(3, 0));
 }
 
@@ -170,22 +185,33 @@ fn a_call_waits_for_the_markers_and_a_new_coordinator_sends_them_again() {
     let (mut rig, caller) = (Rig::new(0), producer(1, 0));
     rig.add(caller, 2).expect("added");
     let end = End { producer: caller, outcome: Commit, bumps_epoch: false, fresh_id: None };
-    let prepared = rig.load().call(rig.now, Ticket(1), Call::Producer(ID.into(), ProducerCall::End(end)));
+    let prepared =
+        rig.load().call(rig.now, Ticket(1), Call::Producer(ID.into(), ProducerCall::End(end)));
     rig.log.extend(prepared.records);
     let mut next = rig.load();
     assert_eq!(next.begin(rig.now).markers, prepared.markers);
     let call = |ticket| (Ticket(ticket), Call::Producer(ID.into(), add(caller, 1)));
     assert!(next.call(rig.now, call(2).0, call(2).1).answers.is_empty());
-    let late = Now { monotonic_ms: next.wake_at_ms().expect("a deadline"), wall_ms: 60_000, ..rig.now };
+    let late =
+        Now { monotonic_ms: next.wake_at_ms().expect("a deadline"), wall_ms: 60_000, ..rig.now };
     assert_eq!(next.wake(late).answers, [(Ticket(2), Err(Refusal::Concurrent))]);
     assert!(next.call(late, call(3).0, call(3).1).answers.is_empty());
-    assert_eq!(next.markers_written(late, &ID.into()).answers, [(Ticket(3), Ok(Response::Added(2)))]);
+    assert_eq!(
+        next.markers_written(late, &ID.into()).answers,
+        [(Ticket(3), Ok(Response::Added(2)))]
+    );
 }
 
 #[test]
 fn limits_refuse_what_is_new_and_idle_ids_expire() {
     let (mut rig, caller) = (Rig::new(0), producer(1, 0));
-    rig.settings = TransactionConfig { max_ids: 2, max_open: 1, max_partitions: 2, id_expiration_ms: 100, ..rig.settings };
+    rig.settings = TransactionConfig {
+        max_ids: 2,
+        max_open: 1,
+        max_partitions: 2,
+        id_expiration_ms: 100,
+        ..rig.settings
+    };
     assert_eq!(rig.init(&"x".repeat(300), None), Err(Refusal::LimitReached));
     assert_eq!(rig.init("other", None), is(3, 0));
     assert_eq!(rig.init("third", None), Err(Refusal::LimitReached));
@@ -200,7 +226,8 @@ fn limits_refuse_what_is_new_and_idle_ids_expire() {
 
 #[test]
 fn hostile_records_are_refused_or_served_without_a_panic() {
-    let open = Transaction::new(ProducerId(1), TIMEOUT_MS).add(&[("a".into(), 0), ("a".into(), 1), ("b".into(), 7)], 5);
+    let open = Transaction::new(ProducerId(1), TIMEOUT_MS)
+        .add(&[("a".into(), 0), ("a".into(), 1), ("b".into(), 7)], 5);
     let corpus = [open.fence(true), open.fence(false).complete(), open].map(|it| {
         let stored = record::encode(ID, Some(&it));
         assert_eq!(record::parse(&stored.key, stored.value.as_deref()), Ok((ID.into(), Some(it))));
@@ -209,8 +236,14 @@ fn hostile_records_are_refused_or_served_without_a_panic() {
     let mut rig = Rig::new(0);
     reaching_runs(|random| {
         let (mut stored, other) = (random.choose(&corpus).clone(), random.choose(&corpus));
-        damage(random, stored.value.as_mut().expect("a value"), other.value.as_ref().expect("a value"));
-        let Ok((_, Some(parsed))) = record::parse(&stored.key, stored.value.as_deref()) else { return false };
+        damage(
+            random,
+            stored.value.as_mut().expect("a value"),
+            other.value.as_ref().expect("a value"),
+        );
+        let Ok((_, Some(parsed))) = record::parse(&stored.key, stored.value.as_deref()) else {
+            return false;
+        };
         rig.log = vec![stored];
         if !matches!(parsed.state, State::Prepare(_)) {
             let _any = (rig.add(parsed.producer, 1), rig.end(parsed.producer, Commit, true));

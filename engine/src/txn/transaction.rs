@@ -73,7 +73,7 @@ pub(super) struct Transaction {
     /// bumped the epoch, until the next transaction begins.
     pub(super) previous: Option<ProducerIdAndEpoch>,
     pub(super) state: State,
-    /// Counts the transactions of the ID. Partitions tell delayed messages by it.
+    /// Counts the transactions of the ID. Leaders use it to detect delayed messages.
     pub(super) number: i64,
     /// Whether the coordinator has aborted the last transaction, and the producer has not.
     pub(super) was_fenced: bool,

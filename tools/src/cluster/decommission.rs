@@ -22,7 +22,8 @@ const SILENCE_MAX_MS: i64 = 2_000;
 /// Move all replicas off a broker and remove it from the quorum's voters
 ///
 /// The broker may be running or dead. Once the command has ended, stop the broker, and the cluster
-/// forgets it. If the command is interrupted the moves go on, and running it again resumes it.
+/// unregisters it. If the command is interrupted the moves continue, and running it again resumes
+/// it.
 #[derive(Debug, Args)]
 pub struct Decommission {
     /// The node ID of the broker
@@ -50,7 +51,7 @@ impl Decommission {
         let layout = Layout::read(&mut admin)?;
         layout.node(id)?;
         let plan = self.plan(&mut admin, &layout)?;
-        let votes = self.check_quorum(&admin.describe_quorum()?)?;
+        let votes = check_quorum(&admin.describe_quorum()?, id)?;
         if !self.moving.json {
             plan.print(self.moving.dry_run)?;
         }
@@ -60,9 +61,11 @@ impl Decommission {
             return self.print(fields, &format!("Node {id} {vote}."));
         }
         self.empty(&mut admin, layout, plan)?;
-        if votes {
+        // The moves may have taken hours, and an observer may be about to become a voter.
+        if check_quorum(&admin.describe_quorum()?, id)? {
             admin.remove_voter(id, [0; 16])?;
         }
+        set_listed(&mut admin, REMOVED_VOTERS, id, true)?;
         set_listed(&mut admin, DRAINED_BROKERS, id, false)?;
         let text = format!(
             "Broker {id} has no replicas and no vote. It is unregistered once it has stopped."
@@ -108,27 +111,6 @@ impl Decommission {
         Ok(plan)
     }
 
-    /// Returns whether the node votes. The broker checks the majority again before it removes one.
-    fn check_quorum(&self, quorum: &Quorum) -> Outcome<bool> {
-        let id = self.broker;
-        let others: Vec<_> = quorum.voters.iter().filter(|it| it.node_id != id).collect();
-        // The times are by the broker's clock, which has just heard at least the quorum's leader.
-        let latest_ms = quorum.voters.iter().filter_map(|it| it.last_fetch_ms).max();
-        let since_ms = latest_ms.unwrap_or_else(now_ms) - SILENCE_MAX_MS;
-        let up = others.iter().filter(|it| it.last_fetch_ms >= Some(since_ms)).count();
-        match others.len() {
-            all if all == quorum.voters.len() => Ok(false),
-            0 => Err(Failure::line(format!(
-                "node {id} is the quorum's last voter; add a node with the controller role first"
-            ))),
-            all if up * 2 <= all => Err(Failure::line(format!(
-                "removing node {id} would break the quorum: only {up} of the other {all} voters \
-                 can be reached"
-            ))),
-            _ => Ok(true),
-        }
-    }
-
     fn print(&self, fields: Vec<(&'static str, Json)>, text: &str) -> Outcome {
         if self.moving.json {
             let common =
@@ -138,5 +120,25 @@ impl Decommission {
         let mut output = Output::new();
         output.line(text)?;
         output.flush()
+    }
+}
+
+/// Returns whether the node votes. The broker checks the majority again before it removes one.
+pub(super) fn check_quorum(quorum: &Quorum, id: i32) -> Outcome<bool> {
+    let others: Vec<_> = quorum.voters.iter().filter(|it| it.node_id != id).collect();
+    // The times are by the broker's clock, which has just heard at least the quorum's leader.
+    let latest_ms = quorum.voters.iter().filter_map(|it| it.last_fetch_ms).max();
+    let since_ms = latest_ms.unwrap_or_else(now_ms) - SILENCE_MAX_MS;
+    let up = others.iter().filter(|it| it.last_fetch_ms >= Some(since_ms)).count();
+    match others.len() {
+        all if all == quorum.voters.len() => Ok(false),
+        0 => Err(Failure::line(format!(
+            "node {id} is the quorum's last voter; add a node with the controller role first"
+        ))),
+        all if up * 2 <= all => Err(Failure::line(format!(
+            "removing node {id} would break the quorum: only {up} of the other {all} voters \
+                 can be reached"
+        ))),
+        _ => Ok(true),
     }
 }

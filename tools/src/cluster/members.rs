@@ -72,8 +72,8 @@ impl AddVoter {
 impl RemoveVoter {
     pub fn run(self) -> Outcome {
         let (mut admin, id) = (self.administration.connect()?, self.node);
-        let voters = admin.describe_quorum()?.voters;
-        let voter = voters.iter().find(|voter| voter.node_id == id);
+        let quorum = admin.describe_quorum()?;
+        let voter = quorum.voters.iter().find(|voter| voter.node_id == id);
         let voter = voter.ok_or_else(|| Failure::line(format!("node {id} is not a voter")))?;
         let directory = uuid_text(&voter.directory_id);
         if let Some(given) = self.directory_id.filter(|given| *given != directory) {
@@ -81,7 +81,9 @@ impl RemoveVoter {
                 "voter {id} has the directory ID {directory}, not {given}"
             )));
         }
-        if !self.dry_run {
+        if self.dry_run {
+            super::decommission::check_quorum(&quorum, id)?;
+        } else {
             admin.remove_voter(id, voter.directory_id)?;
         }
         let action = if self.dry_run { "DRY RUN of removing" } else { "Removed" };

@@ -148,13 +148,25 @@ impl Moving {
         if let Some(rate) = self.throttle {
             throttle::set(admin, layout, &targets, rate)?;
         }
-        start(admin, &targets)?;
-        let after = follow(admin, &targets)?;
-        if self.throttle.is_some() {
-            let topics = targets.keys().chain(layout.moving.keys()).map(|id| &*id.0);
-            throttle::clear(admin, &after, &topics.collect::<BTreeSet<_>>())?;
+        let outcome = start(admin, &targets).and_then(|()| follow(admin, &targets));
+        if self.throttle.is_none() {
+            return outcome;
         }
-        Ok(after)
+        // A throttle that stayed would keep followers from catching up later.
+        let cleared = Layout::read(admin).and_then(|now| {
+            if !now.moving.is_empty() {
+                return Err(Failure::line("other reassignments are in progress"));
+            }
+            let topics = targets.keys().chain(layout.moving.keys()).map(|id| &*id.0);
+            throttle::clear(admin, &now, &topics.collect::<BTreeSet<_>>())
+        });
+        if cleared.is_err() {
+            millrace_engine::notice!(
+                "millrace: the throttle is still set; repeat the command with --throttle to \
+                 remove it"
+            );
+        }
+        outcome
     }
 }
 

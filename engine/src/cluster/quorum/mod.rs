@@ -22,7 +22,12 @@ use openraft::{
 };
 
 pub(super) use self::file::DiskQuorumFile;
-use self::{file::QuorumFile, network::RaftLinks, runtime::RaftRuntime, store::Store};
+use self::{
+    file::QuorumFile,
+    network::{Addresses, RaftLinks},
+    runtime::RaftRuntime,
+    store::Store,
+};
 use super::{metadata::Metadata, peers::Peers, runtime::Runtime};
 use crate::{
     error::{Error, Kind, Result},
@@ -69,6 +74,7 @@ pub(super) struct QuorumView {
 pub(super) struct Quorum {
     member: MemberId,
     raft: Raft<Types, Store>,
+    addresses: Addresses,
 }
 
 fn config(snapshot_entries: u64) -> Config {
@@ -100,7 +106,8 @@ impl Quorum {
     ) -> Result<Self> {
         let config = config(metadata.image().config().cluster.snapshot_entries);
         let store = Store::open(node, file, metadata).await?;
-        let (member, links) = (store.member(), RaftLinks::new(peers));
+        let addresses = Addresses::default();
+        let (member, links) = (store.member(), RaftLinks::new(peers, addresses.clone()));
         let config = Arc::new(config.validate().expect("the constants are valid together"));
         let raft = Raft::new(member, config, links, store.clone(), store).await;
         let raft = raft.map_err(|e| Error::new(Kind::Fatal, format!("cannot start Raft: {e}")))?;
@@ -112,7 +119,7 @@ impl Quorum {
         });
         // The first metrics come from Raft's task, and until then the log would look empty.
         let _failure_is_in_the_view = raft.is_initialized().await;
-        Ok(Self { member, raft })
+        Ok(Self { member, raft, addresses })
     }
 
     pub(super) fn member(&self) -> MemberId {
@@ -175,11 +182,10 @@ impl Quorum {
         let old: BTreeSet<_> = same_node().map(|it| it.id).filter(|id| *id != member).collect();
         let change = match same_node().find(|it| it.id == member) {
             None => ChangeMembers::AddNodes(node),
-            // Raft keeps replicating to a member's first address, so a learner is added anew.
-            Some(known) if known.address != address && !known.is_voter => {
-                ChangeMembers::RemoveNodes([member].into())
+            Some(known) if known.address != address => {
+                self.addresses.borrow_mut().insert(member, address);
+                ChangeMembers::SetNodes(node)
             }
-            Some(known) if known.address != address => ChangeMembers::SetNodes(node),
             Some(_) if !is_controller => ChangeMembers::RemoveNodes(old),
             Some(_) if self.lag_of(member).is_none_or(|lag| lag > PROMOTION_LAG_MAX) => return,
             Some(_) if self.is_sole_voter_of_its_node(member) => ChangeMembers::RemoveNodes(old),

@@ -1,6 +1,6 @@
 //! Sends the library's requests over the control links, and answers those of other members.
 
-use std::{future::Future, rc::Rc, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, future::Future, rc::Rc, time::Duration};
 
 use openraft::{
     Raft, RaftNetworkFactory, RaftNetworkV2,
@@ -25,11 +25,14 @@ use crate::{
     peer::control::{MemberId, RaftRequest, RaftResponse, Snapshot},
 };
 
-pub(super) struct RaftLinks(Rc<Peers>);
+/// The newest address of each member. The library keeps a link when its member's address changes.
+pub(super) type Addresses = Rc<RefCell<BTreeMap<MemberId, String>>>;
+
+pub(super) struct RaftLinks(Rc<Peers>, Addresses);
 
 impl RaftLinks {
-    pub(super) fn new(peers: Rc<Peers>) -> Self {
-        Self(peers)
+    pub(super) fn new(peers: Rc<Peers>, addresses: Addresses) -> Self {
+        Self(peers, addresses)
     }
 }
 
@@ -37,7 +40,8 @@ impl RaftNetworkFactory<Types> for RaftLinks {
     type Network = RaftLink;
 
     async fn new_client(&mut self, to: MemberId, address: &String) -> RaftLink {
-        RaftLink { peers: self.0.clone(), to, address: address.clone() }
+        self.1.borrow_mut().insert(to, address.clone());
+        RaftLink { peers: self.0.clone(), to, addresses: self.1.clone() }
     }
 }
 
@@ -45,19 +49,23 @@ impl RaftNetworkFactory<Types> for RaftLinks {
 pub(super) struct RaftLink {
     peers: Rc<Peers>,
     to: MemberId,
-    address: String,
+    addresses: Addresses,
 }
 
 impl RaftLink {
+    fn address(&self) -> String {
+        self.addresses.borrow()[&self.to].clone()
+    }
+
     /// The library's time limit for an append is the heartbeat interval. That would fail a member
     /// with a slow disk, so the limit is at least that of an idle link.
     async fn call(&self, request: RaftRequest, option: &RPCOption) -> Option<RaftResponse> {
         let limit = option.hard_ttl().max(Duration::from_millis(PEER_IDLE_MS));
-        Runtime::current().within(limit, self.peers.call(&self.address, self.to, request)).await?
+        Runtime::current().within(limit, self.peers.call(&self.address(), self.to, request)).await?
     }
 
     fn unreachable(&self) -> Unreachable<Types> {
-        Unreachable::from_string(&self.address)
+        Unreachable::from_string(self.address())
     }
 
     async fn ask_for_vote(

@@ -53,6 +53,8 @@ pub struct Verified {
     pub(crate) leader_epoch: i32,
     /// Whether a transaction has no marker.
     pub(crate) has_open_transaction: bool,
+    /// One more than the highest producer ID of any batch, and 0 at least.
+    pub(crate) next_producer_id: i64,
     pub(crate) aborted: AbortedIndex,
 }
 
@@ -101,7 +103,7 @@ struct Pass<'a, D> {
     dir: &'a Path,
     inventory: &'a Inventory,
     seen: Verified,
-    /// Those that have written transactions.
+    /// The producers that have written transactions.
     producers: Producers,
 }
 
@@ -169,6 +171,8 @@ impl<D: Disk> Pass<'_, D> {
 
     fn count(&mut self, header: &Header) {
         self.seen.records += u64::try_from(header.record_count).expect("it is plausible");
+        let next_producer_id = header.producer_id.0.saturating_add(1);
+        self.seen.next_producer_id = self.seen.next_producer_id.max(next_producer_id);
         self.seen.leader_epoch = self.seen.leader_epoch.max(header.partition_leader_epoch.0);
     }
 

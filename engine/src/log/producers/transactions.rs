@@ -75,7 +75,7 @@ impl AbortedIndex {
     }
 }
 
-/// See the module.
+/// The open and the aborted transactions of a log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transactions {
     /// The first offsets of the open ones.

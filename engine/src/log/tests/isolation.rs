@@ -31,8 +31,14 @@ fn append(world: &World, log: &Log<FakeEnv>, model: &mut Model, random: &mut Ran
             (batch.header, batch.payload)
         }
         None => {
-            let (key, mut builder, mut bytes) = (model.len().to_be_bytes(), BatchBuilder::new(), Vec::new());
-            let record = NewRecord { timestamp_ms: now_ms, key: Some(&key), value: Some(&[7; 150]), headers: &[] };
+            let (key, mut builder, mut bytes) =
+                (model.len().to_be_bytes(), BatchBuilder::new(), Vec::new());
+            let record = NewRecord {
+                timestamp_ms: now_ms,
+                key: Some(&key),
+                value: Some(&[7; 150]),
+                headers: &[],
+            };
             builder.push(&record).expect("it fits");
             let header = builder.finish(&BatchOptions::in_transaction(producer), &mut bytes);
             (header.expect("it has a record"), Slice::copy_of(&bytes[HEADER_BYTES..]).into())
@@ -53,7 +59,10 @@ fn delivered(log: &Log<FakeEnv>, batches: &Chain) -> (Vec<i64>, Option<Offset>) 
         aborted.extend(listed.extract_if(.., |it| it.1 <= header.base_offset).map(|it| it.0));
         if EndMarker::parse(&header, &payload).is_some_and(|it| it.outcome == Marker::Abort) {
             aborted.remove(&header.producer_id);
-        } else if !header.is_control() && header.record_count > 0 && !aborted.contains(&header.producer_id) {
+        } else if !header.is_control()
+            && header.record_count > 0
+            && !aborted.contains(&header.producer_id)
+        {
             offsets.push(header.base_offset.0);
         }
     }
@@ -78,12 +87,16 @@ async fn read_committed(log: Log<FakeEnv>, max_bytes: usize) -> Vec<i64> {
 
 fn check(world: &World, log: &Log<FakeEnv>, model: &Model, max_bytes: usize) {
     let start = log.offsets().log_start().0;
-    let records = || (0..).zip(0..model.len()).filter(|(offset, at)| *offset >= start && model[*at].1.is_none());
+    let records = || {
+        (0..).zip(0..model.len()).filter(|(offset, at)| *offset >= start && model[*at].1.is_none())
+    };
     let stable = log.offsets().last_stable_offset().0;
-    let first_open = records().find(|it| outcome(model, it.1).is_none()).map_or(end(log).0, |it| it.0);
+    let first_open =
+        records().find(|it| outcome(model, it.1).is_none()).map_or(end(log).0, |it| it.0);
     // A transaction whose records were deleted holds consumers back until its marker comes.
     assert!(stable == first_open || stable == start, "{stable} for {first_open}");
-    let committed = records().filter(|it| it.0 < stable && outcome(model, it.1) == Some(Marker::Commit));
+    let committed =
+        records().filter(|it| it.0 < stable && outcome(model, it.1) == Some(Marker::Commit));
     let expected: Vec<i64> = committed.map(|it| it.0).collect();
     assert_eq!(world.sim.block_on(read_committed(log.clone(), max_bytes)), expected);
 }
@@ -99,7 +112,8 @@ fn maintain(world: &World, log: &Log<FakeEnv>, model: &mut Model, random: &mut R
             model.truncate(usize::try_from(back.0).expect("an offset"));
         }
         2 if back.0 > 30 => {
-            let deleted = world.sim.block_on(async move { handle.delete_records(back.plus(-30)).await });
+            let deleted =
+                world.sim.block_on(async move { handle.delete_records(back.plus(-30)).await });
             deleted.expect("deleted");
             retention::apply(world, log);
             return false;

@@ -10,7 +10,7 @@ fn levels(updates: Vec<FeatureUpdate>, validate_only: bool) -> Command {
     Command::UpdateFeatures { updates, validate_only }
 }
 
-fn told(image: &Image) -> [i16; 2] {
+fn told(image: &Image) -> [i16; 3] {
     Feature::ALL.map(|feature| image.feature_level(feature))
 }
 
@@ -20,7 +20,7 @@ fn levels_survive_restarts() {
     let temp = tempfile::tempdir().expect("a directory");
     let start = || writer::start(broker(&[temp.path()]), &DiskHealth::new(), silent());
     let (handle, image) = start().expect("starts");
-    assert_eq!(told(&image), [1, 29]);
+    assert_eq!(told(&image), [1, 29, 2]);
     let down = || vec![update("group.version", 0, UnsafeDowngrade)];
     for (updates, validate_only) in [
         (down(), true),
@@ -35,7 +35,7 @@ fn levels_survive_restarts() {
     }
     handle.stop();
     let (handle, image) = start().expect("starts again");
-    assert_eq!(told(&image), [0, 23]);
+    assert_eq!(told(&image), [0, 23, 2]);
     assert_eq!(image.version(), 5, "three records of a new log, and two changes");
     handle.stop();
 }
@@ -47,12 +47,12 @@ fn a_snapshot_holds_the_levels() {
     state.execute(&down, TopicId([9; 16])).expect("it can be");
     let mut loaded = State::new(broker_with(&[]));
     loaded.load(&state.snapshot(), 7).expect("loads");
-    assert_eq!(told(loaded.image()), [0, 29]);
+    assert_eq!(told(loaded.image()), [0, 29, 2]);
     let up = levels(vec![update("group.version", 1, UpgradeType::Upgrade)], false);
     state.execute(&up, TopicId([9; 16])).expect("it can be");
     let mut loaded = State::new(broker_with(&[]));
     loaded.load(&state.snapshot(), 7).expect("loads");
-    assert_eq!(told(loaded.image()), [1, 29]);
+    assert_eq!(told(loaded.image()), [1, 29, 2]);
 }
 
 #[test]

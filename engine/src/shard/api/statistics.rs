@@ -35,7 +35,7 @@ pub struct LogSample {
     pub end: Offset,
     /// Its transactions that have no marker yet.
     pub open_transactions: usize,
-    /// The committed records that those hold back from `read_committed` consumers.
+    /// The committed records that open transactions hold back from `read_committed` consumers.
     pub stable_lag: i64,
     /// Whether it refuses appends, because it is corrupt, has failed or is out of space.
     pub has_failed: bool,

@@ -1,9 +1,9 @@
 //! One coordinator on its shard: read from its log, called, woken, and its decisions appended.
 //!
-//! Owns the coordinator's life. Invariant: no borrow is held while the log
+//! Invariant: no borrow is held while the log
 //! is called, which may answer at once. Failure behaviour: where an append fails, the coordinator
 //! knows what its log may not have. It is dropped, all who wait are told to look it up again, and
-//! the next call has it read anew.
+//! it is read anew after a pause.
 
 use std::{
     cell::{Cell, RefCell},
@@ -43,7 +43,7 @@ pub(in crate::shard) struct Driver<E: Env, L: Logic<E>> {
     shard: Shard<E>,
     phase: RefCell<Phase<E, L>>,
     /// Grows with each coordinator: what one has appended is not the next one's.
-    life: Cell<u64>,
+    generation: Cell<u64>,
     /// How long the log is let be after the next failure.
     pause_ms: Cell<u64>,
     /// The last try to read the log has failed, of which the operator knows.
@@ -83,7 +83,7 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
             logic,
             shard,
             phase: RefCell::new(Phase::Unread { until_ms: 0 }),
-            life: Cell::new(0),
+            generation: Cell::new(0),
             pause_ms: Cell::new(GROUP_RELOAD_PAUSE_MIN_MS),
             is_unreadable: Cell::new(false),
             alarm: Alarm::default(),
@@ -117,9 +117,13 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
         &self.shard
     }
 
+    pub(in crate::shard) fn partition(&self) -> TopicPartition {
+        self.partition
+    }
+
     /// Changes whenever the state is dropped. What was begun for an earlier state must stop.
-    pub(in crate::shard) fn life(&self) -> u64 {
-        self.life.get()
+    pub(in crate::shard) fn generation(&self) -> u64 {
+        self.generation.get()
     }
 
     /// Carries out a decision that no call has asked for, if the state is loaded.
@@ -171,7 +175,7 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
 
     /// Drops what there is of the coordinator, and refuses all who wait.
     fn give_up(&self, next: Phase<E, L>, refusal: Absence) {
-        self.life.set(self.life.get() + 1);
+        self.generation.set(self.generation.get() + 1);
         match self.phase.replace(next) {
             Phase::Unread { .. } | Phase::Ended => {}
             Phase::Reading(waiting) => {
@@ -181,13 +185,14 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
         }
     }
 
-    /// As [`Driver::give_up`], until a call comes after a pause, which grows until an append
+    /// As [`Driver::give_up`], until it is reloaded after a pause, which grows until an append
     /// succeeds: reading takes as long as the log is.
-    fn give_up_for_now(&self, refusal: Absence) {
+    fn give_up_for_now(self: &Rc<Self>, refusal: Absence) {
         let pause_ms = self.pause_ms.get();
         self.pause_ms.set((pause_ms * 2).min(GROUP_RELOAD_PAUSE_MAX_MS));
         let until_ms = self.now().monotonic_ms + pause_ms;
         self.give_up(Phase::Unread { until_ms }, refusal);
+        self.set_alarm();
     }
 }
 
@@ -274,7 +279,7 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
 impl<E: Env, L: Logic<E>> Driver<E, L> {
     /// Carries out what the coordinator decides, if it is there.
     fn act(self: &Rc<Self>, now: Now, decide: impl FnOnce(&mut Serving<E, L>) -> Decision<E, L>) {
-        let life = self.life.get();
+        let generation = self.generation.get();
         let (batches, replies, mut then) = {
             let mut phase = self.phase.borrow_mut();
             let Phase::Serving(serving) = &mut *phase else { return };
@@ -296,8 +301,8 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
         for (number, batch) in (1..).zip(batches.all) {
             let then = then.take_if(|_| number == count);
             // Where one fails, the others would be of a coordinator that is gone.
-            if self.life.get() == life {
-                self.append(life, batch, now.wall_ms, then);
+            if self.generation.get() == generation {
+                self.append(generation, batch, now.wall_ms, then);
             }
         }
         then.into_iter().for_each(|then| then());
@@ -307,7 +312,7 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
     /// Appends a batch. The last one of a decision comes with what is to follow that decision.
     fn append(
         self: &Rc<Self>,
-        life: u64,
+        generation: u64,
         batch: Accepted,
         now_ms: i64,
         then: Option<Box<dyn FnOnce()>>,
@@ -316,13 +321,19 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
             return self.give_up_for_now(Absence::Gone);
         };
         let driver = self.clone();
-        let reply = Box::new(move |produced: Produced| driver.appended(life, then, &produced));
+        let reply =
+            Box::new(move |produced: Produced| driver.appended(generation, then, &produced));
         partition.produce(batch, ACKS_ALL, now_ms, ProduceReply::Then(reply));
     }
 
-    /// A batch of the coordinator `life` is acknowledged, or never will be.
-    fn appended(&self, life: u64, then: Option<Box<dyn FnOnce()>>, produced: &Produced) {
-        if self.life.get() != life {
+    /// A batch of the coordinator `generation` is acknowledged, or never will be.
+    fn appended(
+        self: &Rc<Self>,
+        generation: u64,
+        then: Option<Box<dyn FnOnce()>>,
+        produced: &Produced,
+    ) {
+        if self.generation.get() != generation {
             return;
         }
         if produced.is_err() {
@@ -332,7 +343,7 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
         then.into_iter().for_each(|then| then());
         let replies = match &mut *self.phase.borrow_mut() {
             Phase::Serving(serving) => serving.written(),
-            _ => unreachable!("a life ends with its coordinator"),
+            _ => unreachable!("a generation ends with its coordinator"),
         };
         Self::answer(replies);
     }
@@ -348,7 +359,8 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
     fn due_ms(&self) -> Option<u64> {
         match &*self.phase.borrow() {
             _ if self.shard.is_stopping() => None,
-            Phase::Unread { .. } | Phase::Ended => None,
+            Phase::Unread { until_ms } => L::RELOADS_WITHOUT_CALLS.then_some(*until_ms),
+            Phase::Ended => None,
             Phase::Reading(waiting) => waiting.front().map(|waiting| waiting.until_ms),
             Phase::Serving(serving) => serving.wake_at_ms(),
         }
@@ -369,6 +381,9 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
 
     fn wake(self: &Rc<Self>) {
         let now = self.now();
+        if L::RELOADS_WITHOUT_CALLS {
+            self.read_if_due(now);
+        }
         Self::refuse(self.overdue(now), self.refusal_unread());
         self.act(now, |serving| L::wake(self, serving.state(), now));
     }

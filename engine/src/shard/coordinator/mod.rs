@@ -31,6 +31,10 @@ pub(super) trait Logic<E: Env>: Sized + 'static {
     /// What the broker's log calls it, and what it coordinates.
     const NAMES: (&'static str, &'static str);
 
+    /// Whether it has work that no caller waits for, so that a dropped state must be loaded again
+    /// even if no call comes.
+    const RELOADS_WITHOUT_CALLS: bool;
+
     /// The state before the first record.
     fn empty(shard: &Shard<E>) -> Self::State;
 

@@ -52,6 +52,7 @@ impl<E: Env> Logic<E> for Groups {
     type Refusal = Refusal;
 
     const NAMES: (&'static str, &'static str) = ("group coordinator", "groups");
+    const RELOADS_WITHOUT_CALLS: bool = false;
 
     fn empty(shard: &Shard<E>) -> Loaded {
         Loaded::new(shard.inner.coordinators.make())
@@ -84,7 +85,17 @@ impl<E: Env> Logic<E> for Groups {
             Call::CommitInTransaction(producer, _) => Some(producer),
             _ => None,
         };
-        let actions = loaded.coordinator.call(now, ticket, fresh_id.to_be_bytes(), call);
+        let admits = |producer| {
+            let partition = driver.shard().find(driver.partition());
+            partition.is_some_and(|partition| partition.admits_offsets(producer))
+        };
+        let actions = match producer.is_none_or(admits) {
+            true => loaded.coordinator.call(now, ticket, fresh_id.to_be_bytes(), call),
+            // Its transaction has ended since it was verified. The retry is verified again.
+            false => {
+                Actions { answers: vec![(ticket, Err(Refusal::Unavailable))], ..Actions::default() }
+            }
+        };
         decision(driver, now, actions, producer)
     }
 
@@ -147,10 +158,10 @@ fn decision<E: Env>(
 
 /// Does what takes long on another thread, and gives the result to the coordinator.
 fn do_elsewhere<E: Env>(driver: &GroupDriver<E>, work: Work) {
-    let (env, driver, life) = (driver.shard().env(), driver.clone(), driver.life());
+    let (env, driver, generation) = (driver.shard().env(), driver.clone(), driver.generation());
     env.spawn_background(async move {
         let done = driver.shard().env().run_long(move || work.run()).await;
-        if driver.life() == life {
+        if driver.generation() == generation {
             driver.decide(|loaded, now| {
                 decision(&driver, now, loaded.coordinator.done(now, done), None)
             });

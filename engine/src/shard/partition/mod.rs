@@ -23,7 +23,7 @@ use self::{
     append_pause::AppendPause,
     role::Role,
     stalled::Reserved,
-    transactions::{Purpose, Writers},
+    transactions::{Purpose, TransactionalProducers},
 };
 use crate::{
     batch::Accepted,
@@ -90,7 +90,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     uncommitted: Waiters,
     /// Batches that found no room, in their order, with the memory that they hold.
     stalled: RefCell<VecDeque<(Wanted, Reserved)>>,
-    writers: RefCell<Writers>,
+    producers: RefCell<TransactionalProducers>,
     watchers: RefCell<Watchers>,
     notified: Cell<Offset>,
     shard: Shard<E>,
@@ -118,7 +118,7 @@ impl<E: Env> Partition<E> {
             unanswered: RefCell::default(),
             uncommitted: RefCell::default(),
             stalled: RefCell::default(),
-            writers: RefCell::default(),
+            producers: RefCell::default(),
             watchers: RefCell::default(),
             notified: Cell::default(),
             shard,
@@ -314,7 +314,7 @@ impl<E: Env> Partition<E> {
             waiters.split_off(kept)
         });
         let mut stalled = self.stalled.take();
-        stalled.extend(self.writers.borrow_mut().take_waiting());
+        stalled.extend(self.producers.borrow_mut().take_waiting());
         // A producer of a partition that is gone must refresh its metadata instead.
         let after_append =
             if failure == Failure::NotOwner { failure } else { Failure::PossiblyStored };

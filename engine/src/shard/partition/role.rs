@@ -38,7 +38,7 @@ impl<E: Env> Partition<E> {
                 feeds.iter().for_each(|feed| feed.end());
                 self.shard.end_coordinator(self.id);
                 self.fail_behind(Offset(0), Failure::NotOwner);
-                self.writers.borrow_mut().end_leadership();
+                self.producers.borrow_mut().end_leadership();
                 self.notify_watchers();
             }
             Role::Follower(_) if is_planted(Bug::FollowOldLeader) => {}

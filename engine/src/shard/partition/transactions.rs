@@ -13,7 +13,7 @@ use super::{Partition, ProduceReply, Wanted, stalled, stalled::Reserved};
 use crate::{
     batch::{Accepted, EndMarker, Header},
     io::Env,
-    limits::TRANSACTION_MEMORY_MS,
+    limits::{REFUSED_PRODUCERS_KEPT, TRANSACTION_MEMORY_MS},
     planted::{Bug, is_planted},
     shard::failure::Failure,
     types::{ProducerId, ProducerIdAndEpoch},
@@ -29,7 +29,7 @@ pub struct Claim {
     pub adds_partition: bool,
 }
 
-/// A coordinator's word that a partition is in an open transaction.
+/// A coordinator's confirmation that a partition is in an open transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Permit {
     /// The number of the transaction.
@@ -46,11 +46,13 @@ pub(super) enum Purpose {
 
 /// What this leader knows of one transactional producer, beyond what the log knows.
 #[derive(Default)]
-struct Writer {
+struct TransactionalProducer {
     /// Transactions with lower numbers have ended.
-    floor: i64,
+    min_number: i64,
     /// The newest permit, with the producer epoch that it is for.
     permit: Option<(i16, Permit)>,
+    /// The lowest sequence number that has waited for a permit, with its producer epoch.
+    first_sequence: Option<(i16, i32)>,
     /// The batches that wait for the coordinator, in order.
     waiting: VecDeque<(Wanted, Reserved)>,
     used_ms: u64,
@@ -58,29 +60,40 @@ struct Writer {
 
 /// The transactional producers of one leader.
 #[derive(Default)]
-pub(super) struct Writers {
-    all: BTreeMap<ProducerId, Writer>,
+pub(super) struct TransactionalProducers {
+    all: BTreeMap<ProducerId, TransactionalProducer>,
     /// Changes when requests to coordinators that are in progress no longer count.
     generation: u64,
     pruned_ms: u64,
 }
 
-impl Writers {
-    fn of(&mut self, id: ProducerId, now_ms: u64) -> &mut Writer {
+impl TransactionalProducers {
+    fn of(&mut self, id: ProducerId, now_ms: u64) -> &mut TransactionalProducer {
         if now_ms - self.pruned_ms > TRANSACTION_MEMORY_MS {
             self.pruned_ms = now_ms;
-            let is_recent = |it: &Writer| now_ms - it.used_ms <= TRANSACTION_MEMORY_MS;
+            let is_recent =
+                |it: &TransactionalProducer| now_ms - it.used_ms <= TRANSACTION_MEMORY_MS;
             self.all.retain(|_, it| is_recent(it) || !it.waiting.is_empty());
         }
-        let writer = self.all.entry(id).or_default();
-        writer.used_ms = now_ms;
-        writer
+        let entry = self.all.entry(id).or_default();
+        entry.used_ms = now_ms;
+        entry
+    }
+
+    /// Drops the entry of a producer whose batches were refused, so that invented producer IDs take
+    /// no memory. If the producer `retries`, its first sequence number is kept while there is room.
+    fn forget_refused(&mut self, id: ProducerId, retries: bool) {
+        let is_unused = |it: &TransactionalProducer| it.min_number == 0 && it.waiting.is_empty();
+        let is_kept = retries && self.all.len() <= REFUSED_PRODUCERS_KEPT;
+        if !is_kept && self.all.get(&id).is_some_and(is_unused) {
+            self.all.remove(&id);
+        }
     }
 
     /// Takes out all batches that wait for a coordinator.
     pub(super) fn take_waiting(&mut self) -> Vec<(Wanted, Reserved)> {
         self.generation += 1;
-        self.all.values_mut().flat_map(|writer| writer.waiting.drain(..)).collect()
+        self.all.values_mut().flat_map(|entry| entry.waiting.drain(..)).collect()
     }
 
     /// Forgets all permits: their markers may go to the next leader.
@@ -127,17 +140,17 @@ impl<E: Env> Partition<E> {
         });
     }
 
-    /// Gets what `producer` needs to write here without a claim, as a group coordinator does for
-    /// it.
+    /// Gets a permit for `producer` if it needs one, so that the group coordinator can append its
+    /// offsets.
     pub(in crate::shard) async fn verify(
         &self,
         producer: ProducerIdAndEpoch,
         claim: &Claim,
     ) -> Result<(), Failure> {
-        let generation = self.writers.borrow().generation;
+        let generation = self.producers.borrow().generation;
         while !self.may_write(producer)? {
             let permit = self.shard.ask_coordinator(self.id, producer, claim).await?;
-            if self.writers.borrow().generation != generation {
+            if self.producers.borrow().generation != generation {
                 return Err(Failure::NotOwner);
             }
             self.grant(producer, permit)?;
@@ -145,8 +158,12 @@ impl<E: Env> Partition<E> {
         Ok(())
     }
 
-    fn with_writer<T>(&self, id: ProducerId, work: impl FnOnce(&mut Writer) -> T) -> T {
-        work(self.writers.borrow_mut().of(id, self.shard.env().monotonic_ns() / 1_000_000))
+    fn with_producer<T>(
+        &self,
+        id: ProducerId,
+        work: impl FnOnce(&mut TransactionalProducer) -> T,
+    ) -> T {
+        work(self.producers.borrow_mut().of(id, self.shard.env().monotonic_ns() / 1_000_000))
     }
 
     /// Whether a marker is certain to follow a batch that `producer` appends now.
@@ -158,21 +175,21 @@ impl<E: Env> Partition<E> {
         if known.is_some_and(|it| it.epoch == producer.epoch && it.transaction_start.is_some()) {
             return Ok(true);
         }
-        let writers = self.writers.borrow();
-        let permit = writers.all.get(&producer.id).and_then(|writer| writer.permit);
+        let producers = self.producers.borrow();
+        let permit = producers.all.get(&producer.id).and_then(|entry| entry.permit);
         let is_permitted = permit.is_some_and(|(epoch, _)| epoch == producer.epoch);
         Ok(is_permitted || is_planted(Bug::SkipVerification))
     }
 
-    /// Keeps a permit, unless its transaction's marker or a newer coordinator has been here.
+    /// Keeps a permit, unless its transaction has ended or a marker has a newer coordinator epoch.
     fn grant(&self, producer: ProducerIdAndEpoch, permit: Permit) -> Result<(), Failure> {
         let newest = self.log().producer(producer.id).map_or(-1, |it| it.coordinator_epoch);
-        self.with_writer(producer.id, |writer| {
-            if permit.number < writer.floor || permit.coordinator_epoch < newest {
+        self.with_producer(producer.id, |entry| {
+            if permit.number < entry.min_number || permit.coordinator_epoch < newest {
                 // The producer retries this, and the coordinator is asked again.
                 return Err(Failure::NotEnoughReplicas);
             }
-            (writer.floor, writer.permit) = (permit.number, Some((producer.epoch, permit)));
+            (entry.min_number, entry.permit) = (permit.number, Some((producer.epoch, permit)));
             Ok(())
         })
     }
@@ -189,12 +206,8 @@ impl<E: Env> Partition<E> {
             None => None,
         };
         let waits =
-            self.writers.borrow().all.get(&producer.id).is_some_and(|it| !it.waiting.is_empty());
-        // In the second protocol every transaction begins at sequence 0, so a gap can be seen even
-        // if the producer is new here.
-        let has_gap = claim.as_ref().is_some_and(|it| it.adds_partition)
-            && header.base_sequence != 0
-            && self.log().producer(producer.id).is_none();
+            self.producers.borrow().all.get(&producer.id).is_some_and(|it| !it.waiting.is_empty());
+        let has_gap = claim.as_ref().is_some_and(|claim| self.skips_first_batch(&header, claim));
         let failure = match (self.may_write(producer), claim) {
             (Err(failure), _) => failure,
             (Ok(may_write), Some(claim)) if waits || !may_write => {
@@ -209,22 +222,49 @@ impl<E: Env> Partition<E> {
         None
     }
 
-    /// Queues a batch behind the others of its producer. The first one asks the coordinator.
+    /// Whether a producer that the log does not know has sent an earlier batch, which must be
+    /// appended first. The log would take any sequence number from such a producer.
+    fn skips_first_batch(&self, header: &Header, claim: &Claim) -> bool {
+        let producers = self.producers.borrow();
+        let seen = producers.all.get(&header.producer_id).and_then(|it| it.first_sequence);
+        let seen = seen.filter(|it| it.0 == header.producer_epoch).map(|it| it.1);
+        // In the second protocol every transaction begins at sequence 0.
+        let first = if claim.adds_partition { Some(0) } else { seen };
+        first.is_some_and(|first| header.base_sequence > first)
+            && self.log().producer(header.producer_id).is_none()
+    }
+
+    /// Whether the group coordinator can append offsets for `producer` now. A refused append would
+    /// make it reload all its groups.
+    pub(in crate::shard) fn admits_offsets(&self, producer: ProducerIdAndEpoch) -> bool {
+        let is_its_marker =
+            |header: &Header| header.is_control() && header.producer_id == producer.id;
+        self.may_write(producer) == Ok(true)
+            && !self.stalled.borrow().iter().any(|(wanted, _)| is_its_marker(&wanted.batch.header))
+    }
+
+    /// Queues a batch after the others of its producer. The first one asks the coordinator.
     fn wait_for_coordinator(&self, mut wanted: Wanted, claim: Claim) {
         let producer = producer_of(&wanted.batch.header);
+        let sequence = (producer.epoch, wanted.batch.header.base_sequence);
+        self.with_producer(producer.id, |entry| {
+            let earlier = entry.first_sequence.filter(|it| it.0 == producer.epoch);
+            entry.first_sequence = Some(earlier.map_or(sequence, |it| it.min(sequence)));
+        });
         wanted.batch.payload = stalled::compact(wanted.batch.payload);
         let Some(reserved) = self.shard.inner.stalled_memory.reserve(&wanted.batch.payload) else {
+            self.producers.borrow_mut().forget_refused(producer.id, true);
             return self.answer(wanted.reply, Err(Failure::Full));
         };
-        let is_first = self.with_writer(producer.id, |writer| {
-            writer.waiting.push_back((wanted, reserved));
-            writer.waiting.len() == 1
+        let is_first = self.with_producer(producer.id, |entry| {
+            entry.waiting.push_back((wanted, reserved));
+            entry.waiting.len() == 1
         });
         let Some(partition) = self.shard.find(self.id).filter(|_| is_first) else { return };
-        let generation = self.writers.borrow().generation;
+        let generation = self.producers.borrow().generation;
         self.shard.env().spawn(async move {
             let permit = partition.shard.ask_coordinator(partition.id, producer, &claim).await;
-            if partition.writers.borrow().generation == generation {
+            if partition.producers.borrow().generation == generation {
                 partition.resume(producer, permit.and_then(|it| partition.grant(producer, it)));
             }
         });
@@ -232,7 +272,7 @@ impl<E: Env> Partition<E> {
 
     /// Appends or refuses the batches that have waited. They came before all stalled ones.
     fn resume(&self, producer: ProducerIdAndEpoch, verdict: Result<(), Failure>) {
-        let waiting = self.with_writer(producer.id, |writer| std::mem::take(&mut writer.waiting));
+        let waiting = self.with_producer(producer.id, |entry| std::mem::take(&mut entry.waiting));
         assert!(!waiting.is_empty(), "the batch that asked has waited");
         let is_refused = |(wanted, _): &(Wanted, Reserved)| {
             verdict.is_err() && wanted.batch.header.producer_epoch == producer.epoch
@@ -240,6 +280,8 @@ impl<E: Env> Partition<E> {
         let (refused, others): (Vec<_>, Vec<_>) = waiting.into_iter().partition(is_refused);
         others.into_iter().rev().for_each(|it| self.stalled.borrow_mut().push_front(it));
         if let Err(failure) = verdict {
+            let retries = failure == Failure::NotEnoughReplicas;
+            self.producers.borrow_mut().forget_refused(producer.id, retries);
             refused.into_iter().for_each(|(wanted, _)| self.answer(wanted.reply, Err(failure)));
         }
         self.retry_stalled();
@@ -254,8 +296,8 @@ impl<E: Env> Partition<E> {
         let producer = producer_of(&wanted.batch.header);
         let known = self.log().producer(producer.id);
         let is_open = known.is_some_and(|it| it.transaction_start.is_some());
-        let floor = self.with_writer(producer.id, |writer| writer.floor);
-        let is_late = number.is_some_and(|number| number < floor);
+        let min_number = self.with_producer(producer.id, |entry| entry.min_number);
+        let is_late = number.is_some_and(|number| number < min_number);
         let refusal = match known {
             Some(it) if marker.coordinator_epoch < it.coordinator_epoch => {
                 Some(Failure::CoordinatorFenced)
@@ -270,14 +312,18 @@ impl<E: Env> Partition<E> {
             self.answer(wanted.reply, Err(failure));
             return None;
         }
-        if let Some(number) = number.filter(|_| !is_late) {
-            self.with_writer(producer.id, |writer| {
-                (writer.floor, writer.permit) = (number + 1, None)
-            });
-        }
         let end = self.log().offsets().log_end();
         let left = self.append_to_log(wanted);
-        if is_open && self.log().offsets().log_end() > end {
+        // A marker that must wait or has failed comes here again, and must not look late then.
+        if self.log().offsets().log_end() == end {
+            return left;
+        }
+        if let Some(number) = number.filter(|_| !is_late) {
+            self.with_producer(producer.id, |entry| {
+                (entry.min_number, entry.permit, entry.first_sequence) = (number + 1, None, None);
+            });
+        }
+        if is_open {
             self.shard.end_pending_offsets(self.id, producer.id, marker.outcome);
         }
         left

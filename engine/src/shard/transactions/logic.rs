@@ -10,7 +10,8 @@ use crate::{
     group::{Now, Ticket, record::RecordError},
     io::Env,
     limits::{
-        EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES, MARKERS_AT_ONCE, TRANSACTION_RETRY_PAUSES,
+        EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES, MARKER_WARNING_ATTEMPTS, MARKERS_AT_ONCE,
+        TRANSACTION_RETRY_PAUSES,
     },
     shard::{
         Shard,
@@ -45,7 +46,11 @@ impl Transactions {
 
 impl From<Absence> for Refusal {
     fn from(absence: Absence) -> Self {
-        if absence == Absence::Loading { Self::Loading } else { Self::NotCoordinator }
+        match absence {
+            Absence::Gone => Self::NotCoordinator,
+            Absence::Loading => Self::Loading,
+            Absence::Unreadable => Self::Unreadable,
+        }
     }
 }
 
@@ -62,6 +67,7 @@ impl<E: Env> Logic<E> for Transactions {
     type Refusal = Refusal;
 
     const NAMES: (&'static str, &'static str) = ("transaction coordinator", "transactions");
+    const RELOADS_WITHOUT_CALLS: bool = true;
 
     fn empty(shard: &Shard<E>) -> Coordinator {
         let batch_bytes_max = shard.inner.coordinators.batch_bytes_max();
@@ -115,10 +121,10 @@ fn decision<E: Env>(
     }
     let longest_bytes = driver.shard().inner.coordinators.batch_bytes_max();
     let then = (!markers.is_empty()).then(|| -> Box<dyn FnOnce()> {
-        let (driver, life) = (driver.clone(), driver.life());
+        let (driver, generation) = (driver.clone(), driver.generation());
         Box::new(move || {
             for markers in markers {
-                driver.shard().env().spawn(complete(driver.clone(), life, markers));
+                driver.shard().env().spawn(complete(driver.clone(), generation, markers));
             }
         })
     });
@@ -127,25 +133,26 @@ fn decision<E: Env>(
 }
 
 /// Writes the markers of a prepared transaction, and then completes it.
-async fn complete<E: Env>(driver: TransactionDriver<E>, life: u64, markers: Markers) {
-    let write = |partition| write_marker(&driver, life, &markers, partition);
+async fn complete<E: Env>(driver: TransactionDriver<E>, generation: u64, markers: Markers) {
+    let write = |partition| write_marker(&driver, generation, &markers, partition);
     stream::iter(&markers.partitions).for_each_concurrent(MARKERS_AT_ONCE, write).await;
-    if driver.life() == life {
+    if driver.generation() == generation {
         driver.decide(|state, now| decision(&driver, now, state.markers_written(now, &markers.id)));
     }
 }
 
-/// Returns when the partition has the marker or needs none, or when the coordinator's `life` ends.
+/// Returns when the partition has the marker or needs none, or when the coordinator's `generation`
+/// ends.
 async fn write_marker<E: Env>(
     driver: &TransactionDriver<E>,
-    life: u64,
+    generation: u64,
     markers: &Markers,
     (topic, index): &Partition,
 ) {
     let (shard, partition) = (driver.shard(), PartitionIndex(*index));
     let marker = EndMarker { outcome: markers.outcome, coordinator_epoch: driver.logic().epoch };
     let (mut pause, longest_pause) = TRANSACTION_RETRY_PAUSES;
-    while driver.life() == life {
+    for attempt in (1..).take_while(|_: &u64| driver.generation() == generation) {
         let image = shard.image();
         // The coordinator's metadata had the partition when it was added, so it has been deleted.
         let Some(topic) = image.topic(topic) else { return };
@@ -156,8 +163,14 @@ async fn write_marker<E: Env>(
         match shard.ask_leader(TopicPartition { topic: topic.id, partition }, request).await {
             // A newer epoch can only have come with a later transaction, or with the abort of one.
             Ok(_) | Err(Failure::InvalidProducerEpoch) => return,
-            Err(_) => shard.env().sleep(pause).await,
+            Err(failure) if attempt == MARKER_WARNING_ATTEMPTS => driver.report(&format!(
+                "cannot write a marker to {}-{index} ({failure:?}), so the transaction of \
+                 {:.EVENT_TEXT_CHARS$} stays open; retrying",
+                topic.name, markers.id
+            )),
+            Err(_) => {}
         }
+        shard.env().sleep(pause).await;
         pause = (pause * 2).min(longest_pause);
     }
 }

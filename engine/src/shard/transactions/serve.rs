@@ -152,7 +152,7 @@ impl<E: Env> Shard<E> {
 }
 
 /// Completes when the marker is committed, and is durable on this leader. A marker that a power cut
-/// took back after its transaction was completed would leave that transaction hanging.
+/// lost after its transaction was completed would leave that transaction hanging.
 async fn write_marker<E: Env>(
     partition: &Partition<E>,
     producer: ProducerIdAndEpoch,

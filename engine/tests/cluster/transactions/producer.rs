@@ -191,9 +191,12 @@ impl Request {
             _ => match shard.call_transactions(to, Call::Producer(claim.id, self.call())).await {
                 Ok(Response::Producer(identity)) => Reply::Done(Some(identity)),
                 Ok(_) => Reply::Done(None),
-                Err(Refusal::Concurrent | Refusal::NotCoordinator | Refusal::Loading) => {
-                    Reply::Retry
-                }
+                Err(
+                    Refusal::Concurrent
+                    | Refusal::NotCoordinator
+                    | Refusal::Loading
+                    | Refusal::Unreadable,
+                ) => Reply::Retry,
                 Err(_) => Reply::Failed,
             },
         };

@@ -223,10 +223,12 @@ fn plan<'a>(call: &Call<'_>, request: &FetchRequest<'a>, session_use: &SessionUs
     let (image, version) = (call.broker.image(), call.header.version);
     let read_committed = request.isolation_level == READ_COMMITTED;
     let mut plan = Plan::default();
-    let allows_follower = version >= FOLLOWERS_SINCE && call.broker.shard.serves_from_followers();
+    // A follower serves a consumer with a rack whatever its own setting is: during a rolling
+    // restart, a leader may have the setting first.
+    let allows_follower = version >= FOLLOWERS_SINCE && !request.rack_id.is_empty();
+    let redirects = allows_follower && call.broker.shard.serves_from_followers();
     let spec = |partition: TopicPartition, asked: &Asked| {
-        let preferred =
-            allows_follower.then(|| follower_in_rack(&image, partition, &request.rack_id));
+        let preferred = redirects.then(|| follower_in_rack(&image, partition, &request.rack_id));
         ReadSpec {
             offset: asked.fetch_offset,
             max_bytes: u32::try_from(asked.max_bytes).unwrap_or(0),

@@ -191,7 +191,7 @@ async fn create(
     name: String,
 ) -> Result<Arc<Topic>, Missing> {
     let command =
-        Command::CreateTopic(new_topic(&broker.config, image.unfenced_brokers().len(), &name));
+        Command::CreateTopic(new_topic(&broker.config, image.usable_broker_count(), &name));
     let outcome = submit(broker, command).await;
     if let Ok(Outcome::TopicCreated(made)) = &outcome {
         quota.mutations.count(broker, made.partitions.len());

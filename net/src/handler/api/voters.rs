@@ -139,7 +139,9 @@ async fn wait_until(
     let limit_ns = env.monotonic_ns() + 2_000_000_000 * COMMAND_TIMEOUT.as_secs();
     while status.quorum().members.iter().any(|it| it.node.0 == id && it.is_voter) != votes {
         if deadline.left(broker).is_zero() || env.monotonic_ns() > limit_ns {
-            return Err((ErrorCode::RequestTimedOut, format!("Node {id} {pending}.")));
+            let text =
+                format!("The request timed out, but the change stands: node {id} {pending}.");
+            return Err((ErrorCode::RequestTimedOut, text));
         }
         env.sleep(HEARTBEAT_INTERVAL / 4).await;
     }

@@ -87,7 +87,7 @@ impl Broker {
     /// The topic may still be missing afterwards, if that fails or takes long.
     pub(in crate::handler) async fn create_internal_topic(&self, name: &str) {
         if self.image().topic(name).is_none() {
-            let topic = new_topic(&self.config, self.image().unfenced_brokers().len(), name);
+            let topic = new_topic(&self.config, self.image().usable_broker_count(), name);
             let deadline = Deadline::after(self, limits::OFFSETS_TOPIC_WAIT_MS);
             // Another client may have created it meanwhile, which is as good.
             let _ = submit_within(self, Command::CreateTopic(topic), deadline).await;

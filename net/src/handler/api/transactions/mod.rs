@@ -19,7 +19,7 @@ use crate::{handler::shared::Broker, wire::ErrorCode};
 /// Makes a call about the transactional ID `id` to its coordinator.
 async fn ask(broker: &Broker, id: &str, call: Call) -> Outcome {
     let coordinator = broker.shard.transaction_coordinator_of(id);
-    // Whoever looks the coordinator up creates its topic.
+    // The client then sends FindCoordinator, which creates the topic.
     broker.shard.call_transactions(coordinator.ok_or(Refusal::NotCoordinator)?, call).await
 }
 
@@ -35,6 +35,7 @@ fn code_of(refusal: Refusal, knows_fenced: bool) -> ErrorCode {
         Refusal::NotFound => ErrorCode::TransactionalIdNotFound,
         Refusal::LimitReached => ErrorCode::PolicyViolation,
         Refusal::NotCoordinator => ErrorCode::NotCoordinator,
+        Refusal::Unreadable => ErrorCode::CoordinatorNotAvailable,
         Refusal::Loading => ErrorCode::CoordinatorLoadInProgress,
     }
 }
