@@ -89,6 +89,33 @@ fn advice_on_groups(code: ErrorCode) -> &'static str {
         ErrorCode::UnstableOffsetCommit => {
             "an open transaction has a pending commit for this offset"
         }
+        _ => advice_on_transactions(code),
+    }
+}
+
+/// The same for transactions.
+fn advice_on_transactions(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::InvalidTxnState => "the transaction is not open; it may have timed out",
+        ErrorCode::InvalidProducerIdMapping => {
+            "the transactional ID has expired or belongs to another producer ID"
+        }
+        ErrorCode::InvalidTransactionTimeout => {
+            "transaction.timeout.ms must be between 1 and the broker's transaction.max.timeout.ms"
+        }
+        ErrorCode::ConcurrentTransactions => {
+            "the previous transaction is still ending, or too many transactions are open"
+        }
+        ErrorCode::TransactionCoordinatorFenced => "the coordinator epoch is outdated",
+        ErrorCode::TransactionalIdAuthorizationFailed => {
+            "not authorized to use this transactional ID"
+        }
+        ErrorCode::ProducerFenced => {
+            "the producer was fenced by another with the same transactional.id, or its \
+             transaction timed out"
+        }
+        ErrorCode::TransactionalIdNotFound => "the transactional ID does not exist",
+        ErrorCode::TransactionAbortable => "the transaction has failed; abort it",
         _ => "the broker rejected the request; see the broker's log",
     }
 }
@@ -125,6 +152,18 @@ impl ClientError {
     #[must_use]
     pub fn is_unknown_group(&self) -> bool {
         self.code() == ErrorCode::GroupIdNotFound
+    }
+
+    /// Whether the broker says that there is no such transactional ID.
+    #[must_use]
+    pub fn is_unknown_transactional_id(&self) -> bool {
+        self.code() == ErrorCode::TransactionalIdNotFound
+    }
+
+    /// Whether the broker says that the producer's epoch is outdated.
+    #[must_use]
+    pub fn is_fenced(&self) -> bool {
+        matches!(self.code(), ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch)
     }
 
     /// Whether a retry may succeed. This is true for retriable error codes, timeouts and connection

@@ -201,7 +201,7 @@ impl ProducerConfig {
         self.enable_idempotence.unwrap_or_else(|| self.idempotence_obstacle().is_none())
     }
 
-    fn idempotence_obstacle(&self) -> Option<&'static str> {
+    pub(super) fn idempotence_obstacle(&self) -> Option<&'static str> {
         if self.acks != Acks::All {
             return Some("acks=all");
         }
@@ -363,6 +363,11 @@ fn known(found: bool, name: &str) -> Result<()> {
         return Err(ClientError::invalid(format!(
             "{name}: this client does not support TLS or SASL; remove the setting and connect to a \
              PLAINTEXT listener"
+        )));
+    }
+    if ["transactional.id", "transaction.timeout.ms"].contains(&name) {
+        return Err(ClientError::invalid(format!(
+            "{name} is not a setting of this client, which sends no transactions; remove it"
         )));
     }
     Err(ClientError::invalid(format!(

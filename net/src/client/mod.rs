@@ -1,7 +1,8 @@
 //! A blocking Kafka client library with a producer, a consumer and an admin client.
 //!
 //! It works with any Kafka-compatible broker. Start with [`producer::Producer`],
-//! [`consumer::Consumer`] or [`admin::Admin`]; their settings are in [`config`].
+//! [`consumer::Consumer`] or [`admin::Admin`]; their settings are in [`config`]. For transactions,
+//! use [`transaction::TransactionalProducer`].
 //!
 //! The accumulator, the partitioner and the sequence numbers do no I/O and take the time as an
 //! argument. Like Kafka's Java client, the library retries until `delivery.timeout.ms` or
@@ -24,6 +25,7 @@ pub mod producer;
 pub mod protocol;
 #[cfg(test)]
 mod tests;
+pub mod transaction;
 
 /// CPU affinity functions, for callers that pin a client thread to a core.
 pub use millrace_engine::io::{allowed_cpus, keep_on};

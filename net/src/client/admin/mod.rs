@@ -1,4 +1,4 @@
-//! The admin client: topics, settings, groups, offsets and brokers.
+//! The admin client: topics, settings, groups, offsets, transactions and brokers.
 //!
 //! Each call is retried until it succeeds, fails with a non-retriable error or exceeds
 //! `default.api.timeout.ms`. A call for several topics or partitions returns one result for each,
@@ -15,6 +15,7 @@ mod quotas;
 mod reassignments;
 mod records;
 mod topics;
+mod transactions;
 
 use std::time::Instant;
 
@@ -42,6 +43,10 @@ pub use reassignments::{Reassignment, Reassignments};
 pub(super) use records::list_offset;
 pub use records::{ListedOffset, ListedOffsets, OffsetSpec};
 pub use topics::{NewTopic, TopicCreated};
+pub use transactions::{
+    PartitionProducers, ProducerState, TransactionDescription, TransactionFilter,
+    TransactionListing,
+};
 
 /// An admin client.
 #[derive(Debug)]

@@ -257,7 +257,7 @@ pub(super) fn leader_of(
 }
 
 /// The partition with its leader, as last heard.
-fn known_leader(links: &Links, topic: &str, partition: i32) -> Result<PartitionInfo> {
+pub(super) fn known_leader(links: &Links, topic: &str, partition: i32) -> Result<PartitionInfo> {
     let info = links.cluster().topics.get(topic).ok_or_else(|| missing("the topic"))?;
     info.failure().map_or(Ok(()), Err)?;
     let Some(found) = info.partition(partition) else {

@@ -18,8 +18,8 @@ use crate::{
         config::ConsumerConfig,
         error::{ClientError, Result},
         group::{
-            Committed, Coordinator, GroupConfig, HeartbeatThread, Identity, LAST_COMMIT_MAX,
-            Membership, Offsets, Partitions, fetch,
+            Committed, Coordinator, GroupConfig, GroupMetadata, HeartbeatThread, Identity,
+            LAST_COMMIT_MAX, Membership, Offsets, Partitions, fetch,
         },
         links::Backoff,
     },
@@ -188,8 +188,22 @@ impl Consumer {
         result
     }
 
-    /// The offset behind the last record returned, of each partition where there is one.
-    fn consumed(&self) -> Offsets {
+    /// Returns this consumer's group and membership, for committing offsets in a transaction.
+    ///
+    /// # Errors
+    /// `Invalid` if `group.id` is not set, and `UNKNOWN_MEMBER_ID` as for [`Consumer::commit`].
+    pub fn group_metadata(&mut self) -> Result<GroupMetadata> {
+        let Some(group) = &mut self.group else { return Err(no_group()) };
+        if std::mem::take(&mut group.has_lost) {
+            return Err(group.lost());
+        }
+        Ok(GroupMetadata::of_member(&group.id, group.identity()?))
+    }
+
+    /// Returns the offsets that [`Consumer::commit`] would commit: the position after the last
+    /// returned record, for each assigned partition whose position is known.
+    #[must_use]
+    pub fn consumed(&self) -> Offsets {
         let mut offsets: Offsets = self
             .positions
             .iter()

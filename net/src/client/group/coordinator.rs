@@ -1,4 +1,4 @@
-//! The broker that coordinates a group: found once, asked until it says that it is another.
+//! The coordinator of a group or a transactional ID. It is looked up again after a failure.
 
 use std::time::Instant;
 
@@ -17,10 +17,15 @@ use crate::{
 /// Since this version FindCoordinator names several keys (KIP-699).
 const KEYS_SINCE: i16 = 4;
 
-/// A group, and who coordinates it.
+/// The key types of FindCoordinator.
+const GROUP: i8 = 0;
+const TRANSACTION: i8 = 1;
+
+/// A group or a transactional ID, and its coordinator.
 #[derive(Clone, Debug)]
 pub struct Coordinator {
-    group_id: String,
+    key: String,
+    key_type: i8,
     node_id: Option<i32>,
 }
 
@@ -28,13 +33,51 @@ impl Coordinator {
     /// That of a group, not known yet.
     #[must_use]
     pub fn of(group_id: &str) -> Self {
-        Self { group_id: group_id.to_owned(), node_id: None }
+        Self { key: group_id.to_owned(), key_type: GROUP, node_id: None }
     }
 
-    /// Its group.
+    /// The coordinator of a transactional ID, not known yet.
     #[must_use]
-    pub fn group_id(&self) -> &str {
-        &self.group_id
+    pub fn of_transactions(transactional_id: &str) -> Self {
+        Self { key: transactional_id.to_owned(), key_type: TRANSACTION, node_id: None }
+    }
+
+    /// The group ID or the transactional ID.
+    #[must_use]
+    pub fn key(&self) -> &str {
+        &self.key
+    }
+
+    fn subject(&self) -> String {
+        let kind = if self.key_type == GROUP { "group" } else { "transactional ID" };
+        format!("{kind} {}", self.key)
+    }
+
+    /// Repeats [`Coordinator::with`] until it succeeds, fails for good, or `deadline` passes.
+    ///
+    /// # Errors
+    /// The last error, with the group or the transactional ID in its message.
+    pub fn retry<T>(
+        &mut self,
+        links: &mut Links,
+        deadline: Instant,
+        mut attempt: impl FnMut(&mut Links, i32) -> Result<T>,
+    ) -> Result<T> {
+        let (mut is_broker_lost, mut was_found) = (false, false);
+        let result = links.retry(deadline, |links| {
+            was_found = false;
+            // The lost broker may be the only bootstrap server, so connect to another one first.
+            if is_broker_lost {
+                links.refresh(Some(&[]), false, deadline)?;
+            }
+            let result = self.with(links, deadline, |links, node_id| {
+                was_found = true;
+                attempt(links, node_id)
+            });
+            is_broker_lost = result.as_ref().is_err_and(|error| error.kind() != Kind::Refused);
+            result
+        });
+        result.map_err(|error| if was_found { error.during(&self.subject()) } else { error })
     }
 
     /// Runs `attempt` with the coordinator's node id. After a failure that may pass it is looked
@@ -81,9 +124,10 @@ impl Coordinator {
     }
 
     fn find(&mut self, links: &mut Links, deadline: Instant) -> Result<i32> {
-        let key = StrBytes::from(self.group_id.as_str());
+        let key = StrBytes::from(self.key.as_str());
         let make = |version| {
             let mut request = FindCoordinatorRequest::default();
+            request.key_type = self.key_type;
             if version >= KEYS_SINCE {
                 request.coordinator_keys = vec![key];
             } else {
@@ -99,8 +143,7 @@ impl Coordinator {
         };
         let code = ErrorCode::from_i16(code);
         if !code.is_none() {
-            let group = format!("group {}", self.group_id);
-            return Err(ClientError::refused(code, None).during(&group));
+            return Err(ClientError::refused(code, None).during(&self.subject()));
         }
         links.learn(Broker { node_id, host: host.as_str().to_owned(), port, rack: None });
         self.node_id = Some(node_id);

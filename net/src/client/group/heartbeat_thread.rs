@@ -230,7 +230,7 @@ impl Worker {
     }
 
     fn commit(&mut self, commit: PendingCommit, deadline: Instant) {
-        let group_id = self.coordinator.group_id().to_owned();
+        let group_id = self.coordinator.key().to_owned();
         let deadline = deadline.min(commit.deadline);
         let result = self.coordinator.with(&mut self.links, deadline, |links, node_id| {
             let (identity, offsets) = (&commit.identity, &commit.offsets);
@@ -263,7 +263,7 @@ impl Worker {
     /// outlasts several.
     fn heartbeat(&mut self, identity: &Identity, deadline: Instant) {
         let mut request = HeartbeatRequest::default();
-        request.group_id = self.coordinator.group_id().into();
+        request.group_id = self.coordinator.key().into();
         request.generation_id = identity.generation;
         request.member_id = identity.member_id.as_str().into();
         request.group_instance_id = identity.instance_id.as_deref().map(Into::into);
@@ -292,7 +292,7 @@ impl Worker {
 
     /// Where it does not get through, the session ends by itself.
     fn leave(&mut self, identity: &Identity, deadline: Instant) {
-        let group_id = self.coordinator.group_id().to_owned();
+        let group_id = self.coordinator.key().to_owned();
         let leaving = members::Leaving::Dynamic(identity.member_id.clone());
         let _ = self.coordinator.with(&mut self.links, deadline, |links, node_id| {
             members::remove(links, node_id, &group_id, &[leaving], None, deadline)

@@ -23,7 +23,7 @@ pub use member::{Member, Need};
 pub use members::Leaving;
 pub(super) use members::remove;
 pub(super) use membership::{LAST_COMMIT_MAX, Membership};
-pub use offsets::{Committed, Offsets};
+pub use offsets::{Committed, GroupMetadata, Offsets};
 pub(super) use offsets::{Identity, by_topic, commit, fetch};
 pub use settings::GroupConfig;
 pub use subscription::Partitions;

@@ -73,6 +73,36 @@ impl Identity {
     }
 }
 
+/// The group, and the member of it, for which a transaction commits offsets. The coordinator
+/// rejects the offsets if the member's generation is outdated (KIP-447).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupMetadata {
+    group_id: String,
+    identity: Identity,
+}
+
+impl GroupMetadata {
+    /// Names a group but no member, for a consumer that assigns its own partitions.
+    #[must_use]
+    pub fn new(group_id: &str) -> Self {
+        Self::of_member(group_id, Identity::nobody())
+    }
+
+    pub(crate) fn of_member(group_id: &str, identity: Identity) -> Self {
+        Self { group_id: group_id.to_owned(), identity }
+    }
+
+    /// Returns the `group.id`.
+    #[must_use]
+    pub fn group_id(&self) -> &str {
+        &self.group_id
+    }
+
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.identity
+    }
+}
+
 /// One attempt to commit `offsets` at the coordinator `node_id`; the refusal of each partition that
 /// was refused.
 ///

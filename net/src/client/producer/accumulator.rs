@@ -6,6 +6,8 @@
 //! Invariants: if the producer is idempotent or has one request in flight, a partition's batches
 //! are sent in serial number order, including retries. Every record gets exactly one result.
 
+mod transaction;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -119,6 +121,9 @@ pub struct Accumulator<O = Callback> {
     spare: Vec<BatchBuilder>,
     /// Id and epoch that new partitions start with.
     producer: Option<(i64, i16)>,
+    is_transactional: bool,
+    /// Why the open transaction cannot commit.
+    transaction_failure: Option<ClientError>,
 }
 
 impl<O> Accumulator<O> {
@@ -143,6 +148,8 @@ impl<O> Accumulator<O> {
             flushes_in_progress: 0,
             spare: Vec::new(),
             producer: None,
+            is_transactional: false,
+            transaction_failure: None,
         }
     }
 
@@ -175,6 +182,9 @@ impl<O> Accumulator<O> {
         record: &NewRecord<'_>,
         owner: &mut Option<O>,
     ) -> Result<Added> {
+        if let Some(error) = &self.transaction_failure {
+            return Err(error.clone());
+        }
         let queue = &mut self.queues[slot];
         let open = queue.batches.back_mut().filter(|it| !it.is_sealed() && it.stamp.is_none());
         let grown = open.map(|batch| (batch.builder.size_with_bytes(record), batch));
@@ -280,6 +290,7 @@ impl<O> Accumulator<O> {
                 && batch.stamp.is_none()
             {
                 batch.stamp = Some(queue.sequences.number(producer_id, epoch, batch.count()));
+                batch.is_transactional = self.is_transactional;
             }
             batch.closed.get_or_insert(now);
             batch.attempts += 1;
@@ -350,7 +361,7 @@ impl<O> Accumulator<O> {
                     OutOfOrder::Lost => return Some(self.fail(batch, error)),
                 }
             }
-            (ErrorCode::UnknownProducerId, Some(stamp)) => {
+            (ErrorCode::UnknownProducerId, Some(stamp)) if !self.is_transactional => {
                 sequences.renumber(stamp);
                 batch.stamp = None;
             }
@@ -417,6 +428,7 @@ impl<O> Accumulator<O> {
         if let Some(stamp) = batch.stamp {
             self.queues[batch.slot].sequences.failed(stamp);
         }
+        self.fail_transaction(&error);
         self.done(batch, Err(error))
     }
 
@@ -444,7 +456,7 @@ impl<O> Accumulator<O> {
     /// Fails the waiting batches whose `delivery.timeout.ms` is over at `now`.
     pub fn expire(&mut self, now: Instant) -> Vec<Done<O>> {
         let limit = self.delivery_timeout;
-        self.fail_where(
+        let mut done = self.fail_where(
             |batch| now >= batch.created + limit,
             |batch| {
                 let message = format!(
@@ -455,7 +467,9 @@ impl<O> Accumulator<O> {
                 );
                 ClientError::new(Kind::TimedOut, message)
             },
-        )
+        );
+        self.fail_rest_of_transaction(&mut done);
+        done
     }
 
     /// Fails everything that waits, with `error`.
@@ -508,7 +522,8 @@ impl<O> Accumulator<O> {
     /// Whether records wait for a producer id.
     #[must_use]
     pub fn wants_producer_id(&self) -> bool {
-        self.idempotent && self.producer.is_none() && !self.incomplete.is_empty()
+        let lacks_one = self.idempotent && self.producer.is_none() && !self.is_transactional;
+        lacks_one && !self.incomplete.is_empty()
     }
 
     /// Sets a new producer ID and epoch. Negative values are ignored, because the broker could not

@@ -95,6 +95,7 @@ pub struct Batch<O = Callback> {
     pub stamp: Option<Stamp>,
     /// The broker's error if an attempt was appended without becoming durable.
     pub(super) possibly_stored: Option<ClientError>,
+    pub(super) is_transactional: bool,
     pub(super) builder: BatchBuilder,
     sealed: Option<Slice>,
 }
@@ -122,6 +123,7 @@ impl<O> Batch<O> {
             retry_at: None,
             stamp: None,
             possibly_stored: None,
+            is_transactional: false,
             builder,
             sealed: None,
         }
@@ -159,7 +161,7 @@ impl<O> Batch<O> {
         scratch.clear();
         match self.sealed.take() {
             None => {
-                let options = options(codec, self.stamp);
+                let options = self.options(codec);
                 let sealed = self.builder.finish_shared(&options, scratch);
                 self.sealed = Some(sealed.map_err(unencodable)?);
             }
@@ -199,6 +201,7 @@ impl<O> Batch<O> {
         let mut other = Self::new(self.slot, self.serial, self.created, BatchBuilder::new());
         other.part = self.part + half;
         other.closed = self.closed;
+        other.is_transactional = self.is_transactional;
         other.possibly_stored.clone_from(&self.possibly_stored);
         other.pending = self.pending.split_off(half);
         other.stamp = self.stamp.map(|stamp| Stamp {
@@ -231,9 +234,20 @@ impl<O> Batch<O> {
             builders[usize::from(index >= half)].push(&copy).map_err(unencodable)?;
         }
         let [first, second] = builders.map(|mut builder| {
-            builder.finish_shared(&options(codec, None), &mut Vec::new()).map_err(unencodable)
+            builder.finish_shared(&self.options(codec), &mut Vec::new()).map_err(unencodable)
         });
         Ok((first?, second?))
+    }
+
+    fn options(&self, codec: Codec) -> BatchOptions {
+        let transactional = self.is_transactional;
+        let plain = BatchOptions { codec, transactional, ..BatchOptions::default() };
+        self.stamp.map_or(plain, |stamp| BatchOptions {
+            producer_id: ProducerId(stamp.producer_id),
+            producer_epoch: stamp.epoch,
+            base_sequence: stamp.base_sequence,
+            ..plain
+        })
     }
 }
 
@@ -273,16 +287,6 @@ pub struct Appended {
 impl Appended {
     /// An acknowledgement without an offset, for a duplicate or for `acks=0`.
     pub const UNKNOWN_OFFSET: Self = Self { base_offset: -1, log_append_time_ms: -1 };
-}
-
-fn options(codec: Codec, stamp: Option<Stamp>) -> BatchOptions {
-    let plain = BatchOptions { codec, ..BatchOptions::default() };
-    stamp.map_or(plain, |stamp| BatchOptions {
-        producer_id: ProducerId(stamp.producer_id),
-        producer_epoch: stamp.epoch,
-        base_sequence: stamp.base_sequence,
-        ..plain
-    })
 }
 
 /// The same batch under another stamp, or the very same when it has not changed.

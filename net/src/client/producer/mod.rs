@@ -14,6 +14,7 @@ mod request;
 mod sender;
 pub mod sequences;
 mod state;
+mod transactional;
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -26,7 +27,7 @@ use accumulator::Added;
 pub use batch::{Callback, RecordMetadata, Timings};
 pub use direct::DirectProducer;
 use millrace_engine::batch::{NewRecord, NewRecordHeader};
-use state::{Shared, State};
+use state::{Shared, State, Transactional};
 
 use super::{
     config::ProducerConfig,
@@ -64,12 +65,16 @@ impl Producer {
     /// # Errors
     /// `Invalid` when settings contradict each other; at once when no bootstrap server answers.
     pub fn connect(config: ProducerConfig) -> Result<Self> {
+        Self::start(config, None)
+    }
+
+    fn start(config: ProducerConfig, transactional: Option<Transactional>) -> Result<Self> {
         config.validate()?;
         let mut links = Links::new(config.client.clone());
         let deadline = links.deadline();
         links.refresh(Some(&[]), false, deadline)?;
         let seed = RandomState::new().hash_one(0);
-        let shared = Arc::new(Shared::new(config, seed));
+        let shared = Arc::new(Shared::new(config, transactional, seed));
         let theirs = shared.clone();
         let control =
             control::spawn("producer-control".to_owned(), move || control::run(theirs, links))?;
@@ -160,7 +165,7 @@ impl Producer {
     }
 
     /// As [`Producer::flush`] until `deadline`; whether all came to its end.
-    fn flush_until(&self, deadline: Instant) -> bool {
+    pub(super) fn flush_until(&self, deadline: Instant) -> bool {
         self.while_flushing(|| {
             let mut state = self.shared.lock();
             let mark = state.queues.mark();

@@ -129,9 +129,14 @@ fn send(
     };
     let now = Instant::now();
     batches.iter_mut().for_each(|batch| batch.sent = Some(now));
-    let request = contents.request(&shared.config);
+    let mut request = contents.request(&shared.config);
+    let mut version_cap = PRODUCE_VERSION_CAP;
+    if let Some(transactional) = &shared.transactional {
+        request.transactional_id = Some(transactional.id.as_str().into());
+        version_cap = transactional.produce_version_cap;
+    }
     if shared.config.acks == Acks::None {
-        let sent = connection.writer.send(&request, PRODUCE_VERSION_CAP);
+        let sent = connection.writer.send(&request, version_cap);
         let verdict = match &sent {
             Ok(_) => Verdict::Appended(Appended::UNKNOWN_OFFSET),
             Err(error) => Verdict::Lost(error.clone()),
@@ -140,7 +145,7 @@ fn send(
         shared.settle(node, batches.into_iter().map(outcome).collect());
         return sent.is_ok();
     }
-    let (id, version) = match connection.writer.next(ApiKey::Produce, PRODUCE_VERSION_CAP) {
+    let (id, version) = match connection.writer.next(ApiKey::Produce, version_cap) {
         Ok(next) => next,
         Err(error) => {
             let outcome = |batch| (batch, Verdict::Refused(error.clone()));

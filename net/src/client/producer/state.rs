@@ -77,10 +77,21 @@ pub enum Work<O = Callback> {
     Stop,
 }
 
+/// What the Produce requests of a transactional producer need.
+#[derive(Debug)]
+pub struct Transactional {
+    /// The `transactional.id`.
+    pub id: String,
+    /// The highest version of Produce, which selects the transaction protocol.
+    pub produce_version_cap: i16,
+}
+
 /// Shared by all threads of a producer.
 pub struct Shared {
     /// The settings.
     pub config: ProducerConfig,
+    /// `None` for a producer without transactions.
+    pub transactional: Option<Transactional>,
     state: Mutex<State>,
     /// Senders wait here.
     work: Condvar,
@@ -98,10 +109,11 @@ impl std::fmt::Debug for Shared {
 
 impl Shared {
     /// Nothing sent yet.
-    pub fn new(config: ProducerConfig, seed: u64) -> Self {
+    pub fn new(config: ProducerConfig, transactional: Option<Transactional>, seed: u64) -> Self {
         Self {
             state: Mutex::new(State::new(&config, seed)),
             config,
+            transactional,
             work: Condvar::new(),
             control: Condvar::new(),
             progress: Condvar::new(),
@@ -243,6 +255,7 @@ impl<O> State<O> {
             self.metadata_wanted |= hints_at_change(&verdict);
             done.extend(self.queues.settle(now, batch, verdict));
         }
+        self.queues.fail_rest_of_transaction(done);
     }
 
     /// What is to be done for the node `id` at `now`, whose answers may take `request_timeout`.
