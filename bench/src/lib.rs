@@ -29,3 +29,4 @@ pub mod spread;
 mod tally;
 pub mod target;
 mod topic;
+mod transactions;

@@ -35,6 +35,7 @@ mod systemd;
 mod table;
 mod topics;
 mod tune;
+mod transactions;
 mod usage;
 
 use std::process::ExitCode;
@@ -69,6 +70,9 @@ enum Command {
     /// List, describe and delete consumer groups, and reset their offsets
     #[command(subcommand)]
     Groups(Box<groups::Groups>),
+    /// List and describe transactions, and find and abort hanging ones
+    #[command(subcommand)]
+    Transactions(Box<transactions::Transactions>),
     /// Look up partition offsets
     #[command(subcommand)]
     Offsets(offsets::Offsets),
@@ -108,6 +112,7 @@ impl Command {
             Self::Log(command) => command.run(),
             Self::Topics(command) => command.run(),
             Self::Groups(command) => command.run(),
+            Self::Transactions(command) => command.run(),
             Self::Offsets(command) => command.run(),
             Self::Configs(command) => command.run(),
             Self::Cluster(command) => command.run(),

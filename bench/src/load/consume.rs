@@ -173,16 +173,18 @@ fn positioned(load: &Load, topic: &Topic) -> Result<(Consumer, u64)> {
     Ok((consumer, held))
 }
 
+/// Returns what was read, and the time at the end that does not count because nothing was left.
 fn read_alone(
     load: &Load,
     consumer: &mut Consumer,
     wanted: u64,
     progress: Option<Progress>,
-) -> Result<Drained> {
+) -> Result<(Drained, Duration)> {
     let mut window = progress.map(ReadWindow::begin);
     let start = Instant::now();
     let limit = load.duration.map(Duration::from_secs);
     let (mut read, mut idle_since) = (Drained::default(), start);
+    let mut waited = Duration::ZERO;
     let mut is_joining = load.group.is_some();
     while read.records < wanted && limit.is_none_or(|limit| start.elapsed() < limit) {
         let count = consumer.poll_each(POLL, &mut |record| {
@@ -203,13 +205,15 @@ fn read_alone(
         let timeout = if is_joining { JOIN_LIMIT } else { POLL * 20 };
         if idle_since.elapsed() > load.wait_ms.map_or(timeout, Duration::from_millis) {
             // Offsets without a record, as behind compaction or a marker, or read by the group.
+            waited = idle_since.elapsed();
             break;
         }
     }
     if let Some(window) = &mut window {
         window.flush(start.elapsed(), read);
     }
-    Ok(read)
+    // Kafka's perf test counts its timeout as part of the run.
+    Ok((read, if load.wait_ms.is_some() { Duration::ZERO } else { waited }))
 }
 
 /// Reads what the topic holds, up to its present end, or `--records` of it; with `--wait-ms` also
@@ -223,8 +227,9 @@ pub fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Re
     let start = Instant::now();
     let broker = load.broker_pid.and_then(Usage::of);
     let own = Usage::own();
-    let Drained { records, bytes, joining } = read_alone(load, &mut consumer, wanted, progress)?;
-    let elapsed = start.elapsed();
+    let (Drained { records, bytes, joining }, waited) =
+        read_alone(load, &mut consumer, wanted, progress)?;
+    let elapsed = start.elapsed().saturating_sub(waited);
     if load.group.is_some() {
         consumer.close()?;
     }
@@ -243,5 +248,6 @@ pub fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Re
         broker: used_between(broker, load.broker_pid.and_then(Usage::of)),
         own: used_between(own, Usage::own()),
         first_error: None,
+        commits: None,
     })
 }

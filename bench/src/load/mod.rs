@@ -13,6 +13,7 @@ mod produce;
 mod progress;
 mod report;
 mod schedule;
+mod sender;
 mod values;
 
 use std::{path::PathBuf, time::Duration};
@@ -22,6 +23,7 @@ use millrace_net::client::{
     admin::{Admin, NewTopic},
     config::{ClientConfig, ConsumerConfig, ProducerConfig},
     error::{ClientError, Result},
+    transaction::TransactionConfig,
 };
 pub use progress::Progress;
 pub use report::Report;
@@ -102,6 +104,17 @@ pub struct Load {
     /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(long, default_value = "none")]
     pub compression_type: String,
+    /// Send in transactions with this transactional.id [default: a random ID if another
+    /// transaction flag is given]
+    #[arg(long, value_name = "ID")]
+    pub transactional_id: Option<String>,
+    /// Commit each transaction after this many ms [default: 3000, unless --transaction-records is
+    /// given]
+    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
+    pub transaction_duration_ms: Option<u64>,
+    /// Commit each transaction after this many records
+    #[arg(long, value_name = "N", value_parser = quantity::count)]
+    pub transaction_records: Option<u64>,
     /// Any other producer setting, with Kafka's name; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub producer_property: Vec<String>,
@@ -153,6 +166,12 @@ impl Load {
             (self.record_size <= 1 << 30, "--record-size must be at most 1 GiB"),
             (i32::try_from(self.batch_size).is_ok(), "--batch-size must be below 2 GiB"),
             (u32::try_from(longest_s).is_ok(), "--duration and --warmup must be below 2^32 s"),
+            (self.transaction_duration_ms != Some(0), "--transaction-duration-ms must be above 0"),
+            (self.transaction_records != Some(0), "--transaction-records must be above 0"),
+            (
+                self.mode != Mode::Consume || !self.has_transaction_flag(),
+                "transactions need --mode produce or --mode both",
+            ),
         ])?;
         if self.mode == Mode::Both && self.record_size < payload::MIN_BYTES {
             return Err(ClientError::invalid(format!(
@@ -177,6 +196,11 @@ impl Load {
         Ok(())
     }
 
+    fn has_transaction_flag(&self) -> bool {
+        self.transactional_id.is_some()
+            || self.transaction_duration_ms.or(self.transaction_records).is_some()
+    }
+
     /// The topic, made if it is not there.
     fn topic(&self) -> Result<Topic> {
         let mut topic = NewTopic::new(&self.topic);
@@ -198,6 +222,9 @@ impl Load {
         let mut config = ConsumerConfig::new(self.servers());
         config.client.client_id = "millrace-bench".to_owned();
         config.max_partition_fetch_bytes = partition_fetch_bytes;
+        if self.mode == Mode::Both && self.producer_config()?.1.transactional_id.is_some() {
+            config.set("isolation.level", "read_committed")?;
+        }
         for property in &self.consumer_property {
             let (name, value) = setting("--consumer-property", property)?;
             config.set(name, value)?;
@@ -205,7 +232,8 @@ impl Load {
         Ok(config)
     }
 
-    fn producer_config(&self) -> Result<ProducerConfig> {
+    fn producer_config(&self) -> Result<(ProducerConfig, TransactionConfig)> {
+        let mut transactions = TransactionConfig::default();
         let mut config = ProducerConfig::new(self.servers());
         config.client.client_id = "millrace-bench".to_owned();
         config.set("acks", &self.acks)?;
@@ -215,10 +243,17 @@ impl Load {
         config.max_request_size = config.max_request_size.max(self.batch_size + 1024);
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
-            config.set(name, value)?;
+            if !transactions.set_if_known(name, value)? {
+                config.set(name, value)?;
+            }
         }
         config.validate()?;
-        Ok(config)
+        if self.has_transaction_flag() {
+            let given = self.transactional_id.clone().or(transactions.transactional_id.take());
+            let random = || format!("performance-producer-{:08x}", payload::new_run());
+            transactions.transactional_id = Some(given.unwrap_or_else(random));
+        }
+        Ok((config, transactions))
     }
 
     fn warmup(&self) -> Duration {

@@ -5,14 +5,14 @@ use std::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
-    thread,
     time::{Duration, Instant},
 };
 
 use millrace_net::client::{
     config::ProducerConfig,
     error::{ClientError, Result},
-    producer::{Producer, ProducerRecord},
+    producer::ProducerRecord,
+    transaction::TransactionConfig,
 };
 
 use super::{
@@ -22,6 +22,7 @@ use super::{
     progress::{Progress, SentWindow},
     report::{Punctuality, Report, count_as_f64},
     schedule::{Next, Schedule},
+    sender::Sender,
     values::Values,
 };
 use crate::{
@@ -76,7 +77,7 @@ impl Snapshot {
 /// Runs the load with a producer, and a consumer behind it if asked for.
 pub fn run(
     load: &Load,
-    config: ProducerConfig,
+    config: (ProducerConfig, TransactionConfig),
     topic: Topic,
     progress: Option<Progress>,
 ) -> Result<Report> {
@@ -88,8 +89,7 @@ pub fn run(
     let run = new_run();
     let values = Values::of(load, run)?;
     let schedule = Schedule::of(load);
-    let producer = Producer::connect(config)?;
-    producer.partitions(&load.topic)?;
+    let mut producer = Sender::connect(load, config)?;
     let tail = match load.mode {
         Mode::Both => Some(Tail::start(load, &topic, run, schedule)?),
         Mode::Produce | Mode::Consume => None,
@@ -100,19 +100,20 @@ pub fn run(
     if let Some(tail) = &tail {
         tail.begin(start);
     }
-    let sent = send_all(load, &producer, schedule, values, start, &acknowledged);
-    producer.flush();
+    let sent = send_all(load, &mut producer, schedule, values, start, &acknowledged);
+    let since = sent.as_ref().map_or(start, |sent| start + sent.at_warmup.elapsed);
+    let commits = producer.finish(since);
     let end = Snapshot::take(load, start);
-    let sent = sent?;
+    let (sent, commits) = (sent?, commits?);
     let wanted = acknowledged.count.load(Ordering::Relaxed);
     let read = tail.map(|tail| tail.finish(wanted, DRAIN_LIMIT)).transpose()?;
     drop(producer);
-    Ok(report(load, topic, schedule, &sent, &acknowledged, end, read))
+    Ok(Report { commits, ..report(load, topic, schedule, &sent, &acknowledged, end, read) })
 }
 
 fn send_all(
     load: &Load,
-    producer: &Producer,
+    producer: &mut Sender,
     schedule: Schedule,
     mut values: Values,
     start: Instant,
@@ -126,14 +127,14 @@ fn send_all(
     };
     for number in 0.. {
         let Next::Due(due) = schedule.next(number, sent.measured, start.elapsed()) else { break };
-        thread::sleep(due.saturating_sub(start.elapsed()));
+        producer.wait(start, due)?;
         let is_measured = schedule.is_measured(due);
         if is_measured {
             if sent.measured == 0 {
                 sent.at_warmup = Snapshot::take(load, start);
             }
             sent.measured += 1;
-            let late = start.elapsed().saturating_sub(due);
+            let late = start.elapsed().saturating_sub(producer.sendable_at(start, due));
             sent.late += u64::from(late > LATE_AFTER);
             if schedule.is_open_loop() {
                 sent.lateness.record(late);
@@ -146,11 +147,12 @@ fn send_all(
             ProducerRecord { topic: &load.topic, value: Some(value), ..ProducerRecord::default() };
         producer.send(
             &record,
-            Some(Box::new(move |result| {
+            Box::new(move |result| {
                 if is_measured {
                     told.take(start, due, bytes, result.err());
                 }
-            })),
+            }),
+            is_measured,
         )?;
     }
     Ok(sent)
@@ -220,6 +222,7 @@ fn report(
         broker: used_between(sent.at_warmup.broker, end.broker),
         own: used_between(sent.at_warmup.own, end.own),
         first_error,
+        commits: None,
     }
 }
 

@@ -27,6 +27,15 @@ impl Punctuality {
     }
 }
 
+/// The transactions that a run committed after its warm-up.
+#[derive(Clone, Copy, Debug)]
+pub struct Commits {
+    /// Their count, and how long each commit took.
+    pub latency: Quantiles,
+    /// The time until the last one was committed.
+    pub elapsed: Duration,
+}
+
 /// The figures of a run, warm-up left out.
 #[derive(Clone, Debug)]
 pub struct Report {
@@ -46,6 +55,7 @@ pub struct Report {
     pub(super) broker: Option<Usage>,
     pub(super) own: Option<Usage>,
     pub(super) first_error: Option<String>,
+    pub(super) commits: Option<Commits>,
 }
 
 impl Report {
@@ -132,7 +142,13 @@ impl fmt::Display for Report {
             per_second(self.bytes, self.elapsed) / 1e6,
             self.failed
         )?;
+        if let Some(Commits { latency, elapsed }) = self.commits {
+            let (count, seconds) = (latency.count, elapsed.as_secs_f64());
+            let rate = per_second(count, elapsed);
+            writeln!(out, "commits     {count} in {seconds:.2} s: {rate:.1}/s")?;
+        }
         write_latency(out, "ack         ", self.ack)?;
+        write_latency(out, "commit      ", self.commits.map(|commits| commits.latency))?;
         write_latency(out, "end-to-end  ", self.end_to_end)?;
         if let Some(punctuality) = self.punctuality {
             writeln!(

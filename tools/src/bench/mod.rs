@@ -10,7 +10,10 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
 use millrace_bench::load::{Load, Mode, Progress};
-use millrace_net::client::config::{ConsumerConfig, ProducerConfig};
+use millrace_net::client::{
+    config::{ConsumerConfig, ProducerConfig},
+    transaction::TransactionConfig,
+};
 
 use crate::{
     bootstrap,
@@ -163,6 +166,7 @@ impl Single {
                 consumer.set_if_known(name, value)?
             } else {
                 producer.set_if_known(name, value)?
+                    || TransactionConfig::default().set_if_known(name, value)?
             };
             if is_known {
                 properties.push(format!("{name}={value}"));

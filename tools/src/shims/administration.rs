@@ -6,7 +6,7 @@ use super::tool::{
 };
 
 /// What tools take that ask a cluster something.
-const CLIENT: &[Flag] = &[
+pub const CLIENT: &[Flag] = &[
     same("bootstrap-server"),
     same("command-config"),
     // Of before Kafka 4, and still in many scripts.

@@ -20,7 +20,6 @@ const SERVERS: &[Flag] = &[
 ];
 
 const BUFFERS: &str = "the kernel sizes the socket buffers";
-const TRANSACTIONS: &str = "omit it; Millrace has no transactions yet";
 const THREADS: &str = "one thread reads, as in Kafka since 2.0";
 
 const CONSOLE_PRODUCER: Tool = Tool {
@@ -104,8 +103,8 @@ const PRODUCER_PERF_TEST: Tool = Tool {
             same("payload-file"),
             same("payload-delimiter"),
             switch("payload-monotonic"),
-            refused_value("transactional-id", TRANSACTIONS),
-            refused_value("transaction-duration-ms", TRANSACTIONS),
+            same("transactional-id"),
+            same("transaction-duration-ms"),
             same("reporting-interval"),
             switch("print-metrics"),
         ],

@@ -10,6 +10,7 @@ mod clients;
 mod install;
 mod server;
 mod tool;
+mod transactions;
 mod translate;
 
 use std::ffi::OsString;
@@ -27,7 +28,9 @@ const KAFKA_VERSION: &str = "4.2.0";
 
 /// All tools.
 fn tools() -> impl Iterator<Item = &'static Tool> {
-    [administration::TOOLS, clients::TOOLS, server::TOOLS].into_iter().flatten()
+    [administration::TOOLS, clients::TOOLS, server::TOOLS, transactions::TOOLS]
+        .into_iter()
+        .flatten()
 }
 
 /// The command line for our own commands to read: `arguments` as they are or, where the first of
