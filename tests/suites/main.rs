@@ -48,6 +48,7 @@ mod systemd;
 mod text_files;
 mod tidy;
 mod tools;
+mod transaction_tools;
 mod tune;
 mod virtual_brokers;
 mod without_io_uring;

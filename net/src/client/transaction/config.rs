@@ -13,11 +13,14 @@ pub struct TransactionConfig {
     pub transactional_id: Option<String>,
     /// `transaction.timeout.ms`: the coordinator aborts a transaction that is open for longer.
     pub transaction_timeout_ms: i32,
+    /// The highest version of the transaction protocol to use: 1, or by default 2. It has no
+    /// setting in Kafka.
+    pub max_protocol_version: i16,
 }
 
 impl Default for TransactionConfig {
     fn default() -> Self {
-        Self { transactional_id: None, transaction_timeout_ms: 60_000 }
+        Self { transactional_id: None, transaction_timeout_ms: 60_000, max_protocol_version: 2 }
     }
 }
 

@@ -63,8 +63,7 @@ impl TransactionalProducer {
     pub fn connect(mut config: ProducerConfig, transactions: &TransactionConfig) -> Result<Self> {
         let id = transactions.id_for(&mut config)?;
         let max_block = Duration::from_millis(config.max_block_ms);
-        let timeout_ms = transactions.transaction_timeout_ms;
-        let session = Session::open(&config.client, id, timeout_ms, Instant::now() + max_block)?;
+        let session = Session::open(&config.client, id, transactions, Instant::now() + max_block)?;
         let producer = Producer::for_transactions(config, id, session.produce_version_cap())?;
         producer.restart(session.producer());
         Ok(Self {
@@ -85,7 +84,7 @@ impl TransactionalProducer {
     }
 
     /// Returns the version of the transaction protocol in use: 2 if the cluster had finalized
-    /// `transaction.version` 2 when the producer connected, and otherwise 1.
+    /// `transaction.version` 2 when the producer connected and the settings allow it, or else 1.
     #[must_use]
     pub fn protocol_version(&self) -> i16 {
         match self.session.protocol() {

@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Instant};
 
+use super::TransactionConfig;
 use crate::{
     client::{
         config::ClientConfig,
@@ -74,9 +75,10 @@ impl Session {
     pub fn open(
         client: &ClientConfig,
         id: &str,
-        timeout_ms: i32,
+        config: &TransactionConfig,
         deadline: Instant,
     ) -> Result<Self> {
+        let timeout_ms = config.transaction_timeout_ms;
         let retry_backoff_ms = client.retry_backoff_ms.min(FIRST_BACKOFF_MAX_MS);
         let mut links = Links::new(ClientConfig { retry_backoff_ms, ..client.clone() });
         links.refresh(Some(&[]), false, deadline)?;
@@ -84,6 +86,7 @@ impl Session {
         let producer = init_producer_id(&mut links, &mut coordinator, timeout_ms, None, deadline)?;
         let protocol = coordinator
             .retry(&mut links, deadline, |links, node_id| protocol_of(links, node_id, deadline))?;
+        let protocol = if config.max_protocol_version < 2 { Protocol::V1 } else { protocol };
         let (group, added, awaits_epoch) = (None, Partitions::new(), false);
         Ok(Self { links, coordinator, group, timeout_ms, protocol, producer, added, awaits_epoch })
     }
