@@ -34,8 +34,8 @@ mod storage;
 mod systemd;
 mod table;
 mod topics;
-mod tune;
 mod transactions;
+mod tune;
 mod usage;
 
 use std::process::ExitCode;

@@ -104,6 +104,8 @@ fn other_settings(earlier: &RunResult, later: &RunResult) -> Vec<String> {
         let lines = run.manifest.scenario_toml.lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         // Results from before these keys have their defaults without saying so.
+        let lines =
+            lines.filter(|line| !(line.starts_with("transaction_") && line.ends_with("= 0")));
         let lines = lines.filter(|line| !["topics = 1", "faults = []"].contains(line));
         lines.filter(|line| !line.starts_with("description =")).map(str::to_owned).collect()
     };

@@ -31,6 +31,13 @@ const THROUGHPUT: [Figure; 3] = [
     ("records per batch", |it| units::or_missing(it.records_per_batch, units::number)),
 ];
 
+const COMMITS: [Figure; 4] = [
+    ("commits/s", |it| units::or_missing(it.commits_per_s, units::number)),
+    ("commit p50", |it| commit(it, |latency| latency.p50)),
+    ("commit p99", |it| commit(it, |latency| latency.p99)),
+    ("commit max", |it| commit(it, |latency| latency.max)),
+];
+
 const DELIVERY: [Figure; 7] = [
     ("sent", |it| units::whole(it.delivery.sent as f64)),
     ("acknowledged", |it| units::whole(it.delivery.acknowledged as f64)),
@@ -57,6 +64,10 @@ const ESTIMATES: [Figure; 5] = [
     ("broker CPU per record", |it| estimate(it, "broker_cpu_us_per_record", units::duration)),
 ];
 
+fn commit(target: &TargetResult, pick: fn(&Latency) -> Option<f64>) -> String {
+    units::or_missing(target.commit_latency_us.as_ref().and_then(pick), units::duration)
+}
+
 fn estimate(target: &TargetResult, key: &str, format: fn(f64) -> String) -> String {
     let Some(it) = target.estimates.get(key) else { return units::MISSING.to_owned() };
     format!("{} ({} to {})", format(it.median), format(it.low), format(it.high))
@@ -77,6 +88,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
     let end_to_end = has_consumer
         .then(|| latency("End-to-end latency", views, |it| it.end_to_end_latency_us.as_ref()));
     let service = latency("Service time", views, |it| Some(&it.service_latency_us));
+    let has_commits = views.iter().any(|it| it.target.commits_per_s.is_some());
     let fits = views.len() == 1
         || views.len() == 2
             && views.iter().all(|it| it.name.chars().count() <= HALF_PAGE_NAME_LETTERS);
@@ -87,6 +99,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
         .child(service)
         .child(group("Delivery (records)", &DELIVERY, views))
         .child(group("Throughput", &THROUGHPUT, views))
+        .children(has_commits.then(|| group("Transactions", &COMMITS, views)))
         .child(group("Cost", &COST, views))
 }
 

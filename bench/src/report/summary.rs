@@ -78,6 +78,9 @@ fn target(view: &TargetView<'_>) -> String {
     if let Some(p99) = end_to_end {
         text += &format!(", end to end p99 {}", units::duration(p99));
     }
+    if let (Some(rate), Some(latency)) = (target.commits_per_s, &target.commit_latency_us) {
+        text += &format!(", {} commits/s, commit{}", units::number(rate), figures(latency));
+    }
     if let Some(us) = target.broker_cpu_us_per_record {
         text += &format!(", {} CPU per record", units::duration(us));
     }

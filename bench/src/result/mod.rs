@@ -142,6 +142,10 @@ pub struct TargetResult {
     pub broker_resident_bytes: Option<u64>,
     /// Mean number of records in a batch, where the driver knows it.
     pub records_per_batch: Option<f64>,
+    /// Committed transactions per second after the warm-up; `None` without transactions.
+    pub commits_per_s: Option<f64>,
+    /// The duration of each commit, including the wait for its records' acknowledgements.
+    pub commit_latency_us: Option<Latency>,
     /// What dominated, in plain words: linger, batch fill, flush, CPU, network.
     pub note: String,
     /// Each second of the run, warm-up included.
@@ -180,6 +184,7 @@ impl TargetResult {
             .into_iter()
             .flatten()
             .chain(&mut self.end_to_end_latency_us)
+            .chain(&mut self.commit_latency_us)
             .chain([&mut self.ack_latency_us, &mut self.service_latency_us])
             .for_each(|latency| latency.curve.clear());
         Self {
@@ -210,6 +215,8 @@ pub struct Repetition {
     pub valid: Option<bool>,
     /// Whether this host's disks were idle when it started; `None` if no target is on this host.
     pub disk_was_idle: Option<bool>,
+    /// Committed transactions per second; `None` without transactions.
+    pub commits_per_s: Option<f64>,
 }
 
 /// Records counted one by one.

@@ -84,7 +84,9 @@ fn full() -> RunResult {
         invalid_reason: Some("why".to_owned()),
         broker: [("a".to_owned(), "b".to_owned())].into(),
         ack_latency_us: latency.clone(),
-        end_to_end_latency_us: known,
+        end_to_end_latency_us: known.clone(),
+        commit_latency_us: known,
+        commits_per_s: some,
         service_latency_us: latency,
         stages,
         broker_cpu_us_per_record: some,
@@ -161,6 +163,7 @@ fn repetition() -> Repetition {
         broker_cpu_us_per_record: some,
         valid: Some(true),
         disk_was_idle: Some(true),
+        commits_per_s: some,
         ..Repetition::default()
     }
 }

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::job::{Clock, Job};
 use crate::{
     arrivals::LATE_AFTER,
+    latency::Distribution,
     payload::Stamp,
     recording::{Acknowledgements, Gaps, Partition, Way},
     tally::Tally,
@@ -42,6 +43,8 @@ pub struct Handed {
     pub first: Vec<u64>,
     /// Why a producer took no more.
     pub refused: Option<String>,
+    /// How long the commits that count took, in a load with transactions.
+    pub commits: Option<Distribution>,
     /// The records that count, by their due time. This and the next fields are filled only in a
     /// load with faults.
     pub counted_by_time: Tally,
@@ -168,6 +171,9 @@ impl Handed {
         self.late_by_time.add(&other.late_by_time);
         self.failed_by_time.add(&other.failed_by_time);
         self.gaps.add(&other.gaps);
+        if let Some(commits) = &other.commits {
+            self.commits.get_or_insert_default().add(commits);
+        }
         self.refused = self.refused.take().or(other.refused);
     }
 }

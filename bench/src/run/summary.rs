@@ -60,6 +60,8 @@ pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetR
         client_cpu_us_per_record: cpu_us(loads, scenario, |spent| spent.client_cpu),
         broker_resident_bytes: resident.map(|usage| usage.rss_bytes).max(),
         records_per_batch,
+        commits_per_s: commits_per_s(loads, scenario),
+        commit_latency_us: commits(loads).map(|latency| latency.published()),
         seconds: over_time(loads, scenario),
         ack_heat_map: heat_map(loads),
         repetition_ack_p99_us: loads
@@ -93,6 +95,7 @@ fn repetition(scenario: &Scenario, load: &Measurement) -> Repetition {
         broker_cpu_us_per_record: cpu_us(alone, scenario, |spent| spent.broker_cpu),
         valid: Some(verdict::invalid(load, &verdict::fate(load), scenario).is_none()),
         disk_was_idle: load.disk_was_idle,
+        commits_per_s: commits_per_s(alone, scenario),
     }
 }
 
@@ -128,9 +131,26 @@ fn worked(loads: &[Measurement], scenario: &Scenario) -> u64 {
 /// Records per second from the end of the warm-up to that of the load, or the last
 /// acknowledgement if that is later.
 fn throughput(loads: &[Measurement], scenario: &Scenario) -> f64 {
+    per_second(worked(loads, scenario), loads, scenario)
+}
+
+fn commits_per_s(loads: &[Measurement], scenario: &Scenario) -> Option<f64> {
+    commits(loads).map(|commits| per_second(commits.count(), loads, scenario))
+}
+
+/// How long the commits took, if the loads had transactions.
+fn commits(loads: &[Measurement]) -> Option<Distribution> {
+    let each = loads.iter().filter_map(|load| load.handed.commits.clone());
+    each.reduce(|mut all, one| {
+        all.add(&one);
+        all
+    })
+}
+
+fn per_second(count: u64, loads: &[Measurement], scenario: &Scenario) -> f64 {
     let measured = loads.iter().map(|load| load.acks.last.max(scenario.end()) - scenario.warmup());
     let seconds = measured.sum::<Duration>().as_secs_f64();
-    if seconds > 0.0 { worked(loads, scenario) as f64 / seconds } else { 0.0 }
+    if seconds > 0.0 { count as f64 / seconds } else { 0.0 }
 }
 
 /// From when records were due to their delivery, if consumers read along.

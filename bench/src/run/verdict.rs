@@ -80,7 +80,9 @@ fn behind_schedule(load: &Measurement, scenario: &Scenario) -> Option<String> {
         return None;
     }
     let blocked = handed.blocked.as_secs_f64();
-    let cause = if was_blocked(load, scenario) {
+    let cause = if scenario.has_transactions() && was_blocked(load, scenario) {
+        format!("the producer waited {blocked:.1} s for commits, so use larger transactions")
+    } else if was_blocked(load, scenario) {
         format!(
             "the producer blocked for {blocked:.1} s, probably on a full buffer.memory, so \
             the broker cannot keep up with this rate"

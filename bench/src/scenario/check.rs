@@ -5,6 +5,7 @@ use std::time::Duration;
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
     error::Result,
+    transaction::TransactionConfig,
 };
 
 use super::{Driver, Durability, Mode, Pattern, Scenario};
@@ -60,6 +61,10 @@ impl Scenario {
                 "--subscriptions must be 1 to 4096; use --consumers 0 to run without consumers",
             ),
             (i32::try_from(self.linger_ms).is_ok(), "--linger-ms must be below 2^31"),
+            (
+                i32::try_from(self.transaction_records | self.transaction_duration_ms).is_ok(),
+                "--transaction-records and --transaction-duration-ms must be below 2^31",
+            ),
             (self.partitions > 0, "--partitions must be at least 1"),
             (
                 self.consumer_delay_s < self.end().as_secs(),
@@ -72,6 +77,7 @@ impl Scenario {
             self.validate_schedule()?;
         }
         self.validate_faults()?;
+        self.validate_transactions()?;
         self.producer("")?;
         self.consumer("")?;
         self.topic_configs().map(drop)
@@ -144,6 +150,7 @@ impl Scenario {
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
             match self.driver {
+                _ if TransactionConfig::default().set_if_known(name, value)? => {}
                 Driver::Native => config.set(name, value)?,
                 _ => drop(config.set_if_known(name, value)),
             }
@@ -175,6 +182,9 @@ impl Scenario {
     pub fn consumer(&self, servers: &str) -> Result<ConsumerConfig> {
         let mut config = ConsumerConfig::new(servers);
         CLIENT_ID.clone_into(&mut config.client.client_id);
+        if self.has_transactions() {
+            config.set("isolation.level", "read_committed")?;
+        }
         for property in &self.consumer_property {
             let (name, value) = setting("--consumer-property", property)?;
             match self.driver {

@@ -34,6 +34,7 @@ impl fmt::Display for Scenario {
             write!(out, "{} subscriptions of ", self.subscriptions)?;
         }
         write!(out, "{}, {} driver", counted(self.consumers, "consumer"), self.driver)?;
+        out.write_str(&self.describe_transactions())?;
         if self.pacer == super::Pacer::Spin {
             write!(out, ", spinning pacer")?;
         }
@@ -76,6 +77,8 @@ impl Scenario {
             "burst_period_ms" => pattern == Some(Pattern::Bursts),
             "ramp_from" => pattern == Some(Pattern::Ramp),
             "trace" => pattern == Some(Pattern::Trace),
+            "transaction_records" => self.transaction_records > 0,
+            "transaction_duration_ms" => self.transaction_duration_ms > 0,
             "subscriptions" | "consumer_delay_s" => self.consumers > 0,
             _ => true,
         }

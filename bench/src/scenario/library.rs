@@ -1,7 +1,7 @@
 //! The scenarios that have a name.
 
 /// Name and file of each, in the order in which they are listed.
-const SCENARIOS: [(&str, &str); 14] = [
+const SCENARIOS: [(&str, &str); 15] = [
     ("small-latency", include_str!("../../scenarios/small-latency.toml")),
     ("throughput-1k", include_str!("../../scenarios/throughput-1k.toml")),
     ("durable", include_str!("../../scenarios/durable.toml")),
@@ -12,6 +12,7 @@ const SCENARIOS: [(&str, &str); 14] = [
     ("batching-sweep", include_str!("../../scenarios/batching-sweep.toml")),
     ("acks-sweep", include_str!("../../scenarios/acks-sweep.toml")),
     ("failover", include_str!("../../scenarios/failover.toml")),
+    ("transactions", include_str!("../../scenarios/transactions.toml")),
     ("steady-1k", include_str!("../../scenarios/steady-1k.toml")),
     ("full-rate", include_str!("../../scenarios/full-rate.toml")),
     ("hop", include_str!("../../scenarios/hop.toml")),

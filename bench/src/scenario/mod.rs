@@ -13,6 +13,7 @@ mod library;
 mod openmessaging;
 mod overrides;
 mod sweep;
+mod transactions;
 mod yaml;
 
 use std::{fmt, time::Duration};
@@ -201,6 +202,14 @@ pub struct Scenario {
     /// Compression codec: none, gzip, snappy, lz4 or zstd; the payloads are incompressible
     #[arg(long, value_name = "CODEC")]
     pub compression_type: String,
+    /// Send in transactions, and commit each after this many records; 0 sets no such limit
+    #[arg(long, value_name = "N", value_parser = quantity::count)]
+    #[serde(deserialize_with = "field::count")]
+    pub transaction_records: u64,
+    /// Send in transactions, and commit each after this many ms; 0 sets no such limit
+    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
+    #[serde(deserialize_with = "field::milliseconds")]
+    pub transaction_duration_ms: u64,
     /// Any other producer setting, with Kafka's name; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub producer_property: Vec<String>,
@@ -260,6 +269,8 @@ impl Default for Scenario {
             batch_size_bytes: 16_384,
             max_in_flight: 5,
             compression_type: "none".to_owned(),
+            transaction_records: 0,
+            transaction_duration_ms: 0,
             producer_property: Vec::new(),
             consumer_property: Vec::new(),
             driver: Driver::Native,

@@ -7,6 +7,7 @@ mod foreign;
 mod native;
 mod process;
 mod settings;
+mod transactional;
 
 use std::time::Duration;
 
@@ -58,6 +59,7 @@ pub struct Arrival {
 pub fn producer(job: &Job, process: Option<&Process>, number: u32) -> Result<Box<dyn Producing>> {
     Ok(match process {
         Some(process) => Box::new(foreign::Client::producer(job, process, number)?),
+        None if job.scenario.has_transactions() => Box::new(transactional::producer(job, number)?),
         None => Box::new(native::producer(job, number)?),
     })
 }
