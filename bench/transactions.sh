@@ -6,18 +6,19 @@
 #   kafka-flush     Apache Kafka with log.flush.interval.messages=1, also for __transaction_state
 #   kafka-default   Apache Kafka with its defaults, which acknowledge before fsync
 #
+# Both Kafka variants are the same three JVMs, whose cluster-wide setting is changed between runs.
 # Writes every run to OUT/runs.tsv, medians and ranges to OUT/medians.tsv, and ratios to
 # OUT/ratios.tsv. The brokers' data is in OUT meanwhile. Takes about 5 minutes.
 #
-# MILLRACE_BIN names the binary (default: `millrace` on the PATH). Needs JDK 17, ss, 8 GiB of memory,
-# and 130 ports from PORT (9592) on. Kafka's jars are in MILLRACE_KAFKA_LIB, or where a first
+# MILLRACE_BIN names the binary (default: `millrace` on the PATH). Needs JDK 17, ss, 4 GiB of memory,
+# and 113 ports from PORT (9592) on. Kafka's jars are in MILLRACE_KAFKA_LIB, or where a first
 # `millrace bench run --targets kafka` has put them. For a quick check, lower RUNS (5), DURATION (6 s)
-# and PREHEAT (60 s of load on each Kafka cluster).
+# and PREHEAT (90 s of load on Kafka).
 set -euo pipefail
 out=${1:?usage: transactions.sh OUT}
 here=$(dirname "$(realpath "$0")")
 millrace=${MILLRACE_BIN:-millrace}
-runs=${RUNS:-5} duration=${DURATION:-6} preheat=${PREHEAT:-60} port=${PORT:-9592}
+runs=${RUNS:-5} duration=${DURATION:-6} preheat=${PREHEAT:-90} port=${PORT:-9592}
 cache=$HOME/.cache/millrace
 version=$(grep -oP 'VERSION: &str = "\K[^"]+' "$here/src/kafka.rs")
 lib=${MILLRACE_KAFKA_LIB:-$cache/kafka-$version/lib}
@@ -28,7 +29,7 @@ for program in "$millrace" java ss; do
   command -v "$program" > /dev/null || fail "cannot find $program"
 done
 [ -d "$lib" ] || fail "Kafka's jars are not in $lib; set MILLRACE_KAFKA_LIB"
-for first in 0 10 20 100 110 120; do
+for first in 0 10 50 100 110; do
   used=$(ss -Hltn "sport >= :$((port + first)) and sport < :$((port + first + 3))")
   [ -z "$used" ] || fail "a port from $((port + first)) on is in use; set PORT"
 done
@@ -45,22 +46,25 @@ broker_jvm=(-Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHea
 replication=(min.insync.replicas=2 transaction.state.log.replication.factor=3
   transaction.state.log.min.isr=2)
 
-# Name, first port, settings. The controller ports are 100 higher, as in `millrace dev-cluster`.
+# The controller ports are 100 above the client ports, as in `millrace dev-cluster`.
 start_kafka() {
-  local node folder voters
-  voters=1@127.0.0.1:$(($2 + 100)),2@127.0.0.1:$(($2 + 101)),3@127.0.0.1:$(($2 + 102))
+  local node first=$((port + 10)) voters
+  voters=1@127.0.0.1:$((first + 100)),2@127.0.0.1:$((first + 101)),3@127.0.0.1:$((first + 102))
   for node in 1 2 3; do
-    folder=$work/$1-$node
-    mkdir -p "$folder"
     printf '%s\n' process.roles=broker,controller node.id=$node "controller.quorum.voters=$voters" \
-      controller.listener.names=CONTROLLER "log.dirs=$folder/data" "${replication[@]}" "${@:3}" \
-      "listeners=PLAINTEXT://127.0.0.1:$(($2 + node - 1)),CONTROLLER://127.0.0.1:$(($2 + node + 99))" \
-      > "$folder/server.properties"
-    {
-      "${java[@]}" -XX:TieredStopAtLevel=1 kafka.tools.StorageTool format -t bWlsbHJhY2UtY29tcGFyZQ \
-        -c "$folder/server.properties"
-      exec "${java[@]}" "${broker_jvm[@]}" kafka.Kafka "$folder/server.properties"
-    } &> "$out/$1-$node.log" &
+      controller.listener.names=CONTROLLER "log.dirs=$work/kafka-$node" "${replication[@]}" \
+      "listeners=PLAINTEXT://127.0.0.1:$((first + node - 1)),CONTROLLER://127.0.0.1:$((first + node + 99))" \
+      > "$work/kafka-$node.properties"
+  done
+  "${java[@]}" -XX:TieredStopAtLevel=1 kafka.tools.StorageTool format -t bWlsbHJhY2UtY29tcGFyZQ \
+    -c "$work/kafka-1.properties" &> "$out/kafka-format.log" || fail "see $out/kafka-format.log"
+  # A copy saves the start of a JVM. A node without a directory ID makes one at startup.
+  for node in 2 3; do
+    cp -r "$work/kafka-1" "$work/kafka-$node"
+    sed -i "s/^node.id=.*/node.id=$node/; /^directory.id=/d" "$work/kafka-$node/meta.properties"
+  done
+  for node in 1 2 3; do
+    "${java[@]}" "${broker_jvm[@]}" kafka.Kafka "$work/kafka-$node.properties" &> "$out/kafka-$node.log" &
     kafka_pids+=($!)
   done
 }
@@ -83,14 +87,14 @@ spread() {
 }
 
 start_millrace
-start_kafka kafka-flush $((port + 10)) log.flush.interval.messages=1
-start_kafka kafka-default $((port + 20))
+start_kafka
 
 # Millrace has no JIT compiler. Its warm-up creates the internal topic and warms the client.
 "${java[@]}" -Xmx512m "$here/kafka/Commits.java" "$runs" "$duration" \
-  millrace "127.0.0.1:$port" $((preheat / 12)) \
-  kafka-flush "127.0.0.1:$((port + 10))" "$preheat" \
-  kafka-default "127.0.0.1:$((port + 20))" "$preheat" 2> "$out/client.log" | tee "$out/runs.tsv" ||
+  millrace "127.0.0.1:$port" $((preheat / 18)) unchanged \
+  kafka-flush "127.0.0.1:$((port + 10))" $((preheat / 2)) 1 \
+  kafka-default "127.0.0.1:$((port + 10))" $((preheat / 2)) default \
+  2> "$out/client.log" | tee "$out/runs.tsv" ||
   fail "the client failed; see $out/client.log"
 
 {

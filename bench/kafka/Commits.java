@@ -1,9 +1,11 @@
 // The client of bench/transactions.sh. It prints one line for each run against each cluster.
-// Arguments: RUNS SECONDS, then NAME BOOTSTRAP WARM_UP_SECONDS for each cluster.
+// Arguments: RUNS SECONDS, then NAME BOOTSTRAP WARM_UP_SECONDS FLUSH for each cluster. FLUSH is the
+// log.flush.interval.messages to set before each load, or "default", or "unchanged".
 
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -11,6 +13,8 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -22,6 +26,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 public class Commits {
     static final String TOPIC = "commits";
+    static final String FLUSH = "log.flush.interval.messages";
     // One partition for each node, so that a run does not depend on where its coordinator is.
     static final int NODES = 3;
     // Several producers give the JIT compiler more calls in the same time.
@@ -29,24 +34,29 @@ public class Commits {
     static final long SECOND = 1_000_000_000L;
     static final long TIMEOUT = 120 * SECOND;
 
-    record Cluster(String name, String servers, int warmUpSeconds, AtomicLong committed) {}
+    record Cluster(String name, String servers, int warmUpSeconds, String flush, AtomicLong committed) {}
 
     public static void main(String[] arguments) throws Exception {
         int runs = Integer.parseInt(arguments[0]);
         int seconds = Integer.parseInt(arguments[1]);
         var clusters = new ArrayList<Cluster>();
-        for (int at = 2; at < arguments.length; at += 3) {
+        var byServers = new LinkedHashMap<String, Cluster>();
+        for (int at = 2; at < arguments.length; at += 4) {
             int warmUp = Integer.parseInt(arguments[at + 2]);
-            clusters.add(new Cluster(arguments[at], arguments[at + 1], warmUp, new AtomicLong()));
+            var same = byServers.get(arguments[at + 1]);
+            var committed = same == null ? new AtomicLong() : same.committed;
+            var cluster = new Cluster(arguments[at], arguments[at + 1], warmUp, arguments[at + 3], committed);
+            clusters.add(cluster);
+            byServers.putIfAbsent(cluster.servers, cluster);
         }
-        for (var cluster : clusters) createTopic(cluster);
+        for (var cluster : byServers.values()) createTopic(cluster);
         for (var cluster : clusters) warmUp(cluster);
         System.out.println("broker\trun\tcommits\tcommits_per_s\tp50_ms\tp99_ms\tflush.messages");
         for (int run = 1; run <= runs; run++) {
             for (var cluster : clusters) measure(cluster, run, seconds);
             Collections.rotate(clusters, 1);
         }
-        for (var cluster : clusters) checkRecords(cluster);
+        for (var cluster : byServers.values()) checkRecords(cluster);
     }
 
     static Admin admin(Cluster cluster) {
@@ -64,7 +74,32 @@ public class Commits {
         }
     }
 
+    // Returns after every node has applied the setting.
+    static void setFlush(Cluster cluster) throws Exception {
+        if (cluster.flush.equals("unchanged")) return;
+        boolean isDefault = cluster.flush.equals("default");
+        var entry = new ConfigEntry(FLUSH, isDefault ? String.valueOf(Long.MAX_VALUE) : cluster.flush);
+        var change = new AlterConfigOp(entry, isDefault ? AlterConfigOp.OpType.DELETE : AlterConfigOp.OpType.SET);
+        try (var admin = admin(cluster)) {
+            var allNodes = new ConfigResource(ConfigResource.Type.BROKER, "");
+            admin.incrementalAlterConfigs(Map.of(allNodes, List.of(change))).all().get();
+            long start = System.nanoTime();
+            for (int id = 1; id <= NODES; id++) {
+                var node = new ConfigResource(ConfigResource.Type.BROKER, String.valueOf(id));
+                while (!entry.value().equals(setting(admin, node, FLUSH))) {
+                    if (System.nanoTime() - start > TIMEOUT) throw new Exception(FLUSH + " did not change");
+                    Thread.sleep(100);
+                }
+            }
+        }
+    }
+
+    static String setting(Admin admin, ConfigResource resource, String name) throws Exception {
+        return admin.describeConfigs(List.of(resource)).all().get().get(resource).get(name).value();
+    }
+
     static void warmUp(Cluster cluster) throws Exception {
+        setFlush(cluster);
         var producers = new ArrayList<Callable<List<Long>>>();
         for (int number = 0; number < WARM_UP_PRODUCERS; number++) {
             String id = "warm-up-" + number;
@@ -79,6 +114,7 @@ public class Commits {
     }
 
     static void measure(Cluster cluster, int run, int seconds) throws Exception {
+        setFlush(cluster);
         // Otherwise the dirty pages of one cluster are written during the next one's run.
         new ProcessBuilder("sync").start().waitFor();
         Thread.sleep(500);
@@ -123,8 +159,7 @@ public class Commits {
         try (var admin = admin(cluster)) {
             for (String name : List.of(TOPIC, "__transaction_state")) {
                 var topic = new ConfigResource(ConfigResource.Type.TOPIC, name);
-                var settings = admin.describeConfigs(List.of(topic)).all().get().get(topic);
-                values.add(settings.get("flush.messages").value());
+                values.add(setting(admin, topic, "flush.messages"));
             }
         }
         return String.join(",", values.stream().distinct().toList());

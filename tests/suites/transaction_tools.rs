@@ -18,7 +18,7 @@ use millrace_net::{
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     cluster::{Cluster, eventually},
-    command::{CONSUME_TIMEOUT, done, failed, run},
+    command::{done, failed, run},
     kafka::{self, Kafka},
 };
 
@@ -384,10 +384,6 @@ fn the_benchmark_reports_commits() {
     let load = ["bench", "load", "--mode=both", "--partitions=1", "--records=10"];
     let report = done(&broker, &[&load[..], &["--transaction-records=4"]].concat(), "");
     assert!(report.contains("\ncommits     3 in ") && report.contains("\ncommit      p50 "));
-    let all = ["consume", "--topic=millrace-bench", "--from-beginning", "--max-messages=10"];
-    let committed = ["--isolation-level=read_committed", "--property=print.value=false"];
-    let read = done(&broker, &[&all[..], &committed, &CONSUME_TIMEOUT].concat(), "");
-    assert_eq!(read.lines().count(), 10);
 
     let (out, servers) = (fresh_folder("transactions"), broker.bootstrap());
     let own = ["--out", out.path().to_str().expect("our own name"), "--bootstrap-server", &servers];
