@@ -179,17 +179,16 @@ impl BrokerConfig {
         let mut settings = given.settings.clone();
         dynamic::put_over(&mut settings, &dynamic)?;
         let texts = texts_of(&settings);
-        let topic_defaults = topic_defaults(&settings, &texts)?;
-        let reader = Reader(&settings);
+        let (topic_defaults, reader) = (topic_defaults(&settings, &texts)?, Reader(&settings));
         let dedupe_bytes = reader.integer("log.cleaner.dedupe.buffer.size");
+        let is = |name, value| reader.text(name).as_deref() == Some(value);
         Ok(Self {
             node_id: node_id(&reader)?,
             broker_rack: reader.text("broker.rack").filter(|rack| !rack.is_empty()),
             listeners: listeners(&reader)?,
             cluster: cluster::read(&reader),
-            listeners_per_core: reader.text("millrace.listeners.mode").as_deref()
-                == Some("per-core"),
-            logging_json: reader.text("millrace.logging.format").as_deref() == Some("json"),
+            listeners_per_core: is("millrace.listeners.mode", "per-core"),
+            logging_json: is("millrace.logging.format", "json"),
             log_dirs: log_dirs(&reader)?,
             num_partitions: reader.number("num.partitions"),
             default_replication_factor: reader.number("default.replication.factor"),
@@ -217,7 +216,7 @@ impl BrokerConfig {
             ballast_bytes: reader.number("millrace.ballast.bytes"),
             check_records: reader.boolean("millrace.check.records"),
             cpu_list: cpu_list(&reader)?,
-            executor_glommio: reader.text("millrace.executor").as_deref() == Some("glommio"),
+            executor_glommio: is("millrace.executor", "glommio"),
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
             journal: journal(&reader),
             metrics: super::metrics::read(&reader),

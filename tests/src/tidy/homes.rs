@@ -34,6 +34,7 @@ const HOMES: &[(&str, &[&str])] = &[
     (
         "futures_util",
         &[
+            "engine/src/shard/transactions/logic.rs",
             "net/src/handler/shared/fan_out.rs",
             "net/src/handler/shared/metadata_commands.rs",
             "net/src/broker/replay.rs",
