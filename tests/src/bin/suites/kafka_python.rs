@@ -31,10 +31,6 @@ pub const TERMS: Terms = Terms {
             tests: &["test_admin_integration.py::test_create_describe_delete_acls"],
             reason: "an authorizer",
         },
-        LeftOut {
-            tests: &["test_producer_integration.py::test_transactional_*"],
-            reason: "transactions, which Millrace does not have yet",
-        },
     ],
     ..Terms::PLAIN
 };

@@ -37,10 +37,6 @@ pub const TERMS: Terms = Terms {
             reason: "an authorizer",
         },
         LeftOut { tests: &["0101_fetch_from_follower"], reason: SEVERAL_BROKERS },
-        LeftOut {
-            tests: &["0098_consumer_txn", "0103_transactions"],
-            reason: "transactions, which Millrace does not have yet",
-        },
     ],
     ..Terms::PLAIN
 };
@@ -179,15 +175,23 @@ pub fn no_auto_create_cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> 
     Ok(cases)
 }
 
-/// A folder with the one script of Apache Kafka's distribution that tests call.
+/// A folder with the parts of Apache Kafka's distribution that tests use: two scripts, and the jars
+/// against which they compile their Java producer.
 fn distribution(home: &Path) -> Outcome<PathBuf> {
     let folder = home.join("distribution");
-    let script = folder.join("bin/kafka-topics.sh");
+    let installation = Installation::fetch()?;
+    let jars = installation.lib();
+    let java = "exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx256m";
+    let java = format!("{java} -cp \"${{CLASSPATH:-.}}\":'{}/*'", jars.display());
     fs::create_dir_all(folder.join("bin"))?;
-    let java = format!("java -Xmx256m -cp '{}/*'", Installation::fetch()?.lib().display());
-    let text = format!("#!/bin/sh\nexec {java} org.apache.kafka.tools.TopicCommand \"$@\"\n");
-    fs::write(&script, text)?;
-    fs::set_permissions(&script, Permissions::from_mode(0o755))?;
+    for (name, class) in
+        [("kafka-topics.sh", "org.apache.kafka.tools.TopicCommand"), ("kafka-run-class.sh", "")]
+    {
+        let script = folder.join("bin").join(name);
+        fs::write(&script, format!("#!/bin/sh\n{java} {class} \"$@\"\n"))?;
+        fs::set_permissions(&script, Permissions::from_mode(0o755))?;
+    }
+    run(Command::new("ln").arg("-sfn").arg(jars).arg(folder.join("libs")))?;
     Ok(folder)
 }
 

@@ -12,17 +12,13 @@ use millrace_tests::install::{self, Outcome, run};
 use crate::{
     case::{Case, Verdict},
     librdkafka,
-    terms::{LeftOut, Terms},
+    terms::Terms,
 };
 
 /// What the authors' compose file and the script that goes with it give a broker.
 pub const TERMS: Terms = Terms {
     settings: &[("num.partitions", "1"), ("group.initial.rebalance.delay.ms", "0")],
     topics: &["test", "test2", "test3", "test4", "test5", "test6"],
-    left_out: &[LeftOut {
-        tests: &["Transactional Producer *"],
-        reason: "transactions, which Millrace does not have yet",
-    }],
     ..Terms::PLAIN
 };
 

@@ -7,21 +7,12 @@ use std::{
 
 use millrace_tests::install::Outcome;
 
-use crate::{
-    case::Case,
-    crate_tests::Package,
-    librdkafka,
-    terms::{LeftOut, Terms},
-};
+use crate::{case::Case, crate_tests::Package, librdkafka, terms::Terms};
 
 /// What the authors' compose file gives a broker, and what the tests have written down of it.
 pub const TERMS: Terms = Terms {
     port: Some(9092),
     settings: &[("node.id", "0"), ("num.partitions", "3")],
-    left_out: &[LeftOut {
-        tests: &["test_transactions::test_transaction_*"],
-        reason: "transactions, which Millrace does not have yet",
-    }],
     ..Terms::PLAIN
 };
 

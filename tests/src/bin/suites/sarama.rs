@@ -39,15 +39,6 @@ pub const TERMS: Terms = Terms {
             ],
             reason: "brokers in containers",
         },
-        LeftOut {
-            tests: &[
-                "TestFuncDescribeTransactions",
-                "TestFuncInitProducerId3",
-                "TestFuncListTransactions",
-                "TestFuncTxn*",
-            ],
-            reason: "transactions, which Millrace does not have yet",
-        },
     ],
     ..Terms::PLAIN
 };

@@ -192,8 +192,8 @@ mod tests {
         use Verdict::{Failed, Passed, Skipped};
         assert!(line(Some(Passed), Failed, ""));
         assert!(line(None, Failed, ""), "nobody knows whether it can be passed");
-        assert!(line(Some(Passed), Passed, "no transactions yet"));
-        assert!(!line(Some(Passed), Failed, "no transactions yet"));
+        assert!(line(Some(Passed), Passed, "SASL"));
+        assert!(!line(Some(Passed), Failed, "SASL"));
         assert!(!line(Some(Failed), Failed, "") && !line(Some(Passed), Passed, ""));
         assert!(line(Some(Passed), Skipped, ""), "it may skip itself for what we lack");
         assert!(!line(Some(Passed), Skipped, "share groups") && !line(Some(Skipped), Skipped, ""));
