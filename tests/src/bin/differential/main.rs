@@ -42,11 +42,13 @@ struct Options {
 }
 
 /// What both are started with, beside their address.
-const SETTINGS: [(&str, &str); 10] = [
+const SETTINGS: [(&str, &str); 12] = [
     ("process.roles", "broker,controller"),
     ("node.id", "1"),
     ("transaction.state.log.replication.factor", "1"),
     ("transaction.state.log.min.isr", "1"),
+    ("transaction.state.log.num.partitions", "1"),
+    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "100"),
     ("num.partitions", "3"),
     // The records of the script are from 1970.
     ("log.retention.ms", "-1"),

@@ -90,6 +90,12 @@ impl Session {
         Self { address, link, correlation_id: 0, area: "", answers, settled: 0 }
     }
 
+    /// The broker's port, or 0 in a rehearsal.
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.address.map_or(0, |address| address.port())
+    }
+
     /// Goes on to another area of the script.
     pub fn enter(&mut self, area: &'static str) {
         self.area = area;

@@ -1,9 +1,11 @@
-//! DescribeCluster and DescribeQuorum: who is there, and who writes the metadata.
+//! DescribeCluster, DescribeQuorum, AddRaftVoter and RemoveRaftVoter: the nodes and the quorum.
 
 use kafka_wire::{
-    DescribeClusterRequest, DescribeQuorumRequest,
+    AddRaftVoterRequest, DescribeClusterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest,
+    add_raft_voter_request::Listener,
     describe_quorum_request::{PartitionData, TopicData},
 };
+use kafka_wire_core::Uuid;
 
 use crate::{filled::filled, session::Session};
 
@@ -35,6 +37,37 @@ pub(super) fn run(session: &mut Session) {
         session.call(&format!("the quorum of {case}"), 2, &about(topic, partitions));
     }
     session.call("the quorum of nothing", 2, &DescribeQuorumRequest::default());
+    change_voters(session);
+}
+
+/// Neither broker's quorum can change here. The new voter's address is the broker's own.
+fn change_voters(session: &mut Session) {
+    let directory = Uuid::from_bytes([2; 16]);
+    let listener = filled!(Listener {
+        name: "CONTROLLER".into(),
+        host: "127.0.0.1".into(),
+        port: session.port()
+    });
+    let mut add = filled!(AddRaftVoterRequest {
+        cluster_id: None,
+        timeout_ms: 1_000,
+        voter_id: 2,
+        voter_directory_id: directory,
+        listeners: vec![listener],
+    });
+    for version in 0..=1 {
+        session.call("add a voter", version, &add);
+    }
+    let mut remove = filled!(RemoveRaftVoterRequest {
+        cluster_id: None,
+        voter_id: 2,
+        voter_directory_id: directory,
+    });
+    session.call("remove a voter", 0, &remove);
+    add.cluster_id = Some("another".into());
+    session.call("add a voter to another cluster", 1, &add);
+    remove.cluster_id = Some("another".into());
+    session.call("remove a voter from another cluster", 0, &remove);
 }
 
 fn about(topic: &str, partitions: &[i32]) -> DescribeQuorumRequest {

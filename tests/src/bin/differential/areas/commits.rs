@@ -52,7 +52,7 @@ fn committing(group: &str, topic: &Topic, partitions: &[i32]) -> OffsetCommitReq
 
 /// Asks for what these groups have, of a topic's partitions 0 to 3 or of all. Before several could
 /// be named, the first counts.
-fn fetching(version: i16, groups: &[&str], topic: Option<&Topic>) -> OffsetFetchRequest {
+pub(super) fn fetching(version: i16, groups: &[&str], topic: Option<&Topic>) -> OffsetFetchRequest {
     let partitions = vec![0, 1, 2, 3];
     if version < MANY_GROUPS {
         let topic = topic.map(|topic| {

@@ -12,6 +12,7 @@ mod consumer_groups;
 mod epochs;
 mod fetch;
 mod groups;
+mod isolation;
 mod log_dirs;
 mod members;
 mod metadata;
@@ -24,6 +25,8 @@ mod records;
 mod replicas;
 mod sessions;
 mod topics;
+mod transactional_commits;
+mod transactional_producer;
 mod transactions;
 mod versions;
 
@@ -44,8 +47,8 @@ use crate::{
 type Area = (&'static str, fn(&mut Session));
 
 /// Every area. Coordinators make topics of their own, which lists of all topics then
-/// tell of: those of groups are asked last, and of transactions, which only Kafka has, behind them.
-const AREAS: [Area; 22] = [
+/// tell of: so the areas of groups and transactions come last.
+const AREAS: [Area; 24] = [
     ("versions", versions::run),
     ("topics", topics::run),
     ("partitions", partitions::run),
@@ -68,6 +71,8 @@ const AREAS: [Area; 22] = [
     ("commits", commits::run),
     ("consumer-groups", consumer_groups::run),
     ("transactions", transactions::run),
+    ("isolation", isolation::run),
+    ("transactional-commits", transactional_commits::run),
 ];
 
 /// What the broker at that address answers to all calls whose names begin so, in order. Whole areas
