@@ -7,7 +7,6 @@ use rdkafka::{
     Message, Offset, TopicPartitionList,
     config::ClientConfig,
     consumer::{BaseConsumer, Consumer},
-    error::KafkaError,
     message::{BorrowedMessage, Header, Headers, OwnedHeaders},
     producer::{BaseProducer, BaseRecord, Producer},
 };
@@ -221,12 +220,8 @@ fn a_waiting_consumer_gets_a_record_as_soon_as_it_is_acknowledged() {
 
 /// Flink, Quix Streams and others begin so, and by default they wait for ever.
 #[test]
-fn librdkafka_has_a_transaction_or_is_told_that_there_are_none() {
+fn librdkafka_initializes_transactions() {
     let server = Server::start(None);
     let producer = producer(&server.bootstrap(), &[("transactional.id", "first use")]);
-    match producer.init_transactions(TIMEOUT / 2) {
-        Ok(()) => {}
-        Err(KafkaError::Transaction(error)) => assert!(error.is_fatal(), "{error}"),
-        Err(error) => panic!("{error}"),
-    }
+    producer.init_transactions(TIMEOUT / 2).expect("a producer ID");
 }

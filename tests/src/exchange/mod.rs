@@ -11,6 +11,7 @@ mod records;
 mod settings;
 mod stage;
 mod topics;
+mod transactions;
 
 use millrace_engine::io::buf::Chain;
 use millrace_net::wire::{ApiKey, DecodeError, ErrorCode, Request};
@@ -50,6 +51,7 @@ impl Exchange {
             records::EXCHANGES,
             settings::EXCHANGES,
             topics::EXCHANGES,
+            transactions::EXCHANGES,
         ];
         areas.into_iter().flatten().find(|exchange| exchange.key == key)
     }

@@ -8,10 +8,8 @@ use millrace_net::wire::{
     typed::{
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
         describe_producers::{DescribeProducersRequest, request::TopicRequest},
-        describe_transactions::DescribeTransactionsRequest,
         init_producer_id::InitProducerIdRequest,
         list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
-        list_transactions::ListTransactionsRequest,
         offset_for_leader_epoch::{
             OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
         },
@@ -106,24 +104,6 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         },
         expected: ErrorCode::None,
     },
-    Exchange {
-        key: ApiKey::DescribeTransactions,
-        request: describe_transactions,
-        codes: |answer, version| {
-            read::<DescribeTransactionsRequest>(answer, version, |answer| {
-                answer.transaction_states.iter().map(|state| state.error_code).collect()
-            })
-        },
-        expected: ErrorCode::TransactionalIdNotFound,
-    },
-    Exchange {
-        key: ApiKey::ListTransactions,
-        request: |stage, version| stage.frame(version, &ListTransactionsRequest::default()),
-        codes: |answer, version| {
-            read::<ListTransactionsRequest>(answer, version, |answer| vec![answer.error_code])
-        },
-        expected: ErrorCode::None,
-    },
 ];
 
 fn produce(stage: &mut Stage, version: i16) -> Vec<u8> {
@@ -177,11 +157,5 @@ fn offset_for_leader_epoch(stage: &mut Stage, version: i16) -> Vec<u8> {
 fn describe_producers(stage: &mut Stage, version: i16) -> Vec<u8> {
     let topic = filled!(TopicRequest { name: RECORDS.into(), partition_indexes: vec![0] });
     let request = filled!(DescribeProducersRequest { topics: vec![topic] });
-    stage.frame(version, &request)
-}
-
-fn describe_transactions(stage: &mut Stage, version: i16) -> Vec<u8> {
-    let request =
-        filled!(DescribeTransactionsRequest { transactional_ids: vec!["nobody's".into()] });
     stage.frame(version, &request)
 }

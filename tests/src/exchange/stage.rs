@@ -14,7 +14,7 @@ use millrace_net::wire::{
     },
 };
 
-use super::{filled, groups, settings, topics};
+use super::{filled, groups, settings, topics, transactions};
 use crate::wire::Connection;
 
 /// A topic whose partition 0 has records.
@@ -47,7 +47,7 @@ impl Stage {
     #[must_use]
     pub fn set(address: SocketAddr) -> Self {
         let mut link = Connection::open(address).expect("the broker listens");
-        for topic in [RECORDS, settings::ALTERED, topics::GROWING] {
+        for topic in [RECORDS, settings::ALTERED, topics::GROWING, transactions::MARKED] {
             link.create_topic(topic, 2).expect("made");
         }
         link.produce(RECORDS, 0, b"value").expect("acknowledged");
