@@ -20,6 +20,8 @@ mod group_offsets;
 mod groups;
 #[path = "kafka_rules/internal_topics.rs"]
 mod internal_topics;
+#[path = "kafka_rules/late_requests.rs"]
+mod late_requests;
 #[path = "kafka_rules/leaders.rs"]
 mod leaders;
 #[path = "kafka_rules/listings.rs"]
@@ -64,6 +66,8 @@ mod speed;
 mod times;
 #[path = "kafka_rules/topic_partitions.rs"]
 mod topic_partitions;
+#[path = "kafka_rules/transactional_producer.rs"]
+mod transactional_producer;
 
 use millrace_engine::types::TopicId;
 use millrace_net::wire::{

@@ -50,10 +50,9 @@ fn the_versions_that_are_offered_are_those_of_one_release() {
     assert!(!offered.is_empty() && others.is_empty(), "not of Apache Kafka 4.2: {others:?}");
 }
 
-/// Where version 2 of transactions is told, clients leave it to the broker to add partitions to
-/// them, whatever versions of Produce there are (KIP-890).
+/// Clients then leave it to the broker to add partitions to a transaction (KIP-890).
 #[test]
-fn no_transactions_are_told_that_are_not_served() {
+fn transaction_version_2_is_finalized() {
     let rig = Rig::start();
     let request = ApiVersionsRequest {
         client_software_name: "rules".into(),
@@ -62,7 +61,8 @@ fn no_transactions_are_told_that_are_not_served() {
     rig.connect().call(4, &request, |response| {
         let mut finalized = response.finalized_features.iter();
         assert!(response.finalized_features_epoch >= 0, "else clients look at none of them");
-        assert!(finalized.all(|feature| feature.name != "transaction.version"));
+        let feature = finalized.find(|feature| feature.name == "transaction.version");
+        assert_eq!(feature.map(|feature| feature.max_version_level), Some(2));
     });
 }
 

@@ -66,15 +66,15 @@ fn who_looks_for_a_coordinator_finds_this_node() {
         let found = find(&link, version, 0, &["a group"]);
         assert_eq!(found, std::slice::from_ref(&this), "version {version}");
     }
-    assert_eq!(find(&link, 6, 0, &["a", "b", "", "a"]), vec![this; 4]);
+    assert_eq!(find(&link, 6, 0, &["a", "b", "", "a"]), vec![this.clone(); 4]);
     assert_eq!(look(&link, OFFSETS, false), (0, true, 50));
     let none = |error: ErrorCode| (error.code(), -1, String::new(), -1);
     for version in 1..=6 {
-        // There never will be one: a client that may try again does so for ever.
         let found = find(&link, version, 1, &["a transaction"]);
-        assert_eq!(found, [none(ErrorCode::TransactionalIdAuthorizationFailed)]);
+        assert_eq!(found, std::slice::from_ref(&this));
         assert_eq!(find(&link, version, 2, &["a share"]), [none(ErrorCode::InvalidRequest)]);
     }
+    assert_eq!(look(&link, "__transaction_state", false), (0, true, 50));
 }
 
 #[test]

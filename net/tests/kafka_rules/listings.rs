@@ -1,4 +1,4 @@
-//! What there is to ask about: resources with settings, and transactions, of which there are none.
+//! Listings of resources with settings, and of transactions before there are any.
 //! All answers are those of Apache Kafka 4.2.
 
 use millrace_net::wire::{
@@ -10,7 +10,10 @@ use millrace_net::wire::{
     },
 };
 
-use crate::rig::{Connection, Rig};
+use crate::{
+    internal_topics::find,
+    rig::{Connection, Rig},
+};
 
 /// Kafka's types of resources.
 const TOPIC: i8 = 2;
@@ -53,9 +56,10 @@ fn topics_and_the_broker_have_settings() {
 }
 
 #[test]
-fn there_is_no_transaction_to_describe() {
+fn an_unknown_transactional_id_is_not_described_or_listed() {
     let rig = Rig::start();
     let link = rig.connect();
+    assert_eq!(find(&link, 6, 1, &["x"])[0].0, 0);
     let mut request = DescribeTransactionsRequest::default();
     request.transactional_ids = vec!["x".into(), "".into()];
     let told = link.call(0, &request, |response| {

@@ -20,6 +20,7 @@ use millrace_net::wire::{
     },
 };
 
+use crate::internal_topics::find;
 use crate::rig::{BY_NAME, Connection, Rig, batch};
 use crate::speed::TIMEOUT;
 
@@ -222,12 +223,15 @@ fn an_idempotent_batch_has_its_place_or_is_refused() {
     }
 }
 
-/// A retriable error would make the client ask for ever.
 #[test]
-fn a_transactional_id_is_refused_for_good() {
+fn a_transactional_id_keeps_its_producer_id() {
     let rig = Rig::start();
-    let refused = ErrorCode::TransactionalIdAuthorizationFailed.code();
-    assert_eq!(init_producer_id(&rig.connect(), Some("orders-writer")), (refused, -1));
+    let link = rig.connect();
+    assert_eq!(find(&link, 6, 1, &["orders-writer"])[0].0, 0);
+    let (error, id) = init_producer_id(&link, Some("orders-writer"));
+    assert!(error == 0 && id >= 0, "error {error}, ID {id}");
+    assert_eq!(init_producer_id(&link, Some("orders-writer")), (0, id));
+    assert_ne!(init_producer_id(&link, Some("another")).1, id);
     let invalid = ErrorCode::InvalidRequest.code();
     assert_eq!(init_producer_id(&rig.connect(), Some("")), (invalid, -1));
 }
