@@ -36,7 +36,10 @@ pub const TERMS: Terms = Terms {
             ],
             reason: "an authorizer",
         },
-        LeftOut { tests: &["0101_fetch_from_follower"], reason: SEVERAL_BROKERS },
+        LeftOut {
+            tests: &["0098_consumer_txn", "0101_fetch_from_follower", "0103_transactions"],
+            reason: SEVERAL_BROKERS,
+        },
     ],
     ..Terms::PLAIN
 };

@@ -30,6 +30,9 @@ const LIMIT: Duration = Duration::from_secs(90);
 /// late.
 const TEST_LIMIT_MS: &str = "60000";
 
+/// A group of tests of which each continues the one before it. They run as one test.
+const IN_SEQUENCE: &str = "Transactional Producer";
+
 /// Fetches the package, which has its tests, and builds it.
 ///
 /// # Errors
@@ -63,12 +66,14 @@ pub fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
         command
     };
     let list = install::output(mocha().arg("--dry-run"))?;
-    let case = |name: &str| {
+    let case = |name: &str, titles: &str| {
         let mut command = mocha();
-        command.args(["--exit", "--timeout", TEST_LIMIT_MS, "--grep", &exactly(name)]);
+        command.args(["--exit", "--timeout", TEST_LIMIT_MS, "--grep", titles]);
         Case { name: name.to_owned(), command, limit: LIMIT, read: verdict }
     };
-    Ok(listed(&list).map(case).collect())
+    let alone = listed(&list).filter(|name| !name.starts_with(IN_SEQUENCE));
+    let alone = alone.map(|name| case(name, &exactly(name)));
+    Ok(alone.chain([case(IN_SEQUENCE, &format!("^{IN_SEQUENCE} "))]).collect())
 }
 
 /// The titles that mocha's reporter for the Test Anything Protocol prints.
@@ -93,7 +98,7 @@ fn exactly(title: &str) -> String {
     expression
 }
 
-/// What the same reporter says of the one test that is run.
+/// What the same reporter says of the first test. If any test fails, so does the process.
 fn verdict(said: &str) -> Verdict {
     match said.lines().find(|line| line.starts_with("ok 1 ")) {
         Some(line) if line.ends_with(SKIP) => Verdict::Skipped,
