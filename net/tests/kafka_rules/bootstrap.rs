@@ -31,7 +31,11 @@ const KAFKA_4_2: &str = "\
     16:0-5 17:0-1 18:0-4 19:2-7 20:1-6 21:0-2 22:0-5 23:2-4 24:0-5 25:0-4 26:0-5 27:1-2 \
     28:0-5 29:1-3 30:1-3 31:1-3 32:1-4 33:0-2 34:1-2 35:1-4 36:0-2 37:0-3 38:1-3 39:1-2 \
     40:1-2 41:1-3 42:0-2 43:0-2 44:0-1 45:0-1 46:0-0 47:0-0 48:0-1 49:0-1 50:0-0 51:0-0 \
-    55:0-2 57:0-2 60:0-2 61:0-0 64:0-0 65:0-0 66:0-2 68:0-1 69:0-1 71:0-0 74:0-1 75:0-0";
+    55:0-2 57:0-2 60:0-2 61:0-0 64:0-0 65:0-0 66:0-2 68:0-1 69:0-1 71:0-0 74:0-1 75:0-0 \
+    80:0-1 81:0-0";
+
+/// AddPartitionsToTxn without versions 4 and 5, which only Kafka's brokers send to each other.
+const FOR_CLIENTS_ONLY: &str = "24:0-3";
 
 /// Kafka's resource type of topics.
 const TOPIC: i8 = 2;
@@ -45,8 +49,8 @@ fn the_versions_that_are_offered_are_those_of_one_release() {
         let apis = apis.map(|it| format!("{}:{}-{}", it.api_key, it.min_version, it.max_version));
         apis.collect::<Vec<_>>()
     });
-    let others: Vec<_> =
-        offered.iter().filter(|api| !KAFKA_4_2.split(' ').any(|known| known == *api)).collect();
+    let is_known = |api: &str| KAFKA_4_2.split(' ').chain([FOR_CLIENTS_ONLY]).any(|it| it == api);
+    let others: Vec<_> = offered.iter().filter(|api| !is_known(api)).collect();
     assert!(!offered.is_empty() && others.is_empty(), "not of Apache Kafka 4.2: {others:?}");
 }
 

@@ -109,6 +109,22 @@ fn a_late_batch_opens_no_transaction_even_after_a_restart() {
     }
 }
 
+/// Flink ends a transaction from a checkpoint, on a new connection and without InitProducerId.
+#[test]
+fn an_open_transaction_can_be_ended_after_a_restart() {
+    for (protocol, commit) in ENDINGS {
+        let (mut rig, link) = start();
+        let producer = Producer::start(&link, protocol);
+        producer.write(&link, 0, 0);
+        drop(link);
+        rig.restart(|_| {});
+        let link = rig.connect();
+        assert_eq!((&*settled_state(&link), read(&link, 0)), ("Ongoing", (0, 1, vec![])));
+        producer.finish(&link, commit);
+        assert_eq!(read(&link, 0), ended(commit), "{producer:?}");
+    }
+}
+
 /// A partition's first batch is appended before the marker or not at all.
 #[test]
 fn a_batch_that_races_with_the_abort_leaves_nothing_open() {

@@ -174,7 +174,8 @@ fn a_batch_is_refused_as_what_it_does_not_keep_to() {
             Produce { version: 6, ..Produce::to("orders", &zstd) },
             ErrorCode::UnsupportedCompressionType,
         ),
-        (Produce::to("orders", &transactional), ErrorCode::InvalidTxnState),
+        // The request has no transactional ID.
+        (Produce::to("orders", &transactional), ErrorCode::TransactionalIdAuthorizationFailed),
         (
             Produce { partition: 4, ..Produce::to("orders", &one) },
             ErrorCode::UnknownTopicOrPartition,

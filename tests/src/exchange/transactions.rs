@@ -1,7 +1,13 @@
 //! Transactions. Each request has a producer of its own, which no earlier request has disturbed.
 
+use millrace_engine::{
+    batch::{BatchBuilder, BatchOptions, NewRecord},
+    io::buf::{Chain, Slice},
+    types::{ProducerId, TopicId},
+};
 use millrace_net::wire::{
-    ApiKey, ErrorCode,
+    ApiKey, ErrorCode, Grouped, Topic,
+    produce::{PartitionProduceData, ProduceRequest},
     typed::{
         add_offsets_to_txn::AddOffsetsToTxnRequest,
         add_partitions_to_txn::{AddPartitionsToTxnRequest, request::AddPartitionsToTxnTopic},
@@ -125,6 +131,30 @@ impl Producer {
         stage.ask(5, &request, |it| Self { name, id: it.producer_id, epoch: it.producer_epoch })
     }
 
+    /// Opens a transaction with one record in a partition of [`MARKED`].
+    fn write(&self, stage: &mut Stage, index: i32) {
+        let options = BatchOptions {
+            producer_id: ProducerId(self.id),
+            producer_epoch: self.epoch,
+            base_sequence: 0,
+            transactional: true,
+            ..BatchOptions::default()
+        };
+        let (mut builder, mut batch) = (BatchBuilder::new(), Vec::new());
+        builder.push(&NewRecord::default()).expect("a small record");
+        builder.finish(&options, &mut batch).expect("a small batch");
+        let records = Chain::from(Slice::copy_of(&batch));
+        let partitions = [PartitionProduceData { index, records }];
+        let topics = [Topic { name: MARKED.into(), topic_id: TopicId::NONE, partitions: 1 }];
+        let request = ProduceRequest {
+            transactional_id: Some(self.name.as_str().into()),
+            acks: -1,
+            timeout_ms: 30_000,
+            topics: Grouped::Values { topics: &topics, partitions: &partitions },
+        };
+        stage.ask(12, &request, |_| ());
+    }
+
     fn adding_partition(&self) -> AddPartitionsToTxnRequest {
         let topic = filled!(AddPartitionsToTxnTopic { name: MARKED.into(), partitions: vec![0] });
         filled!(AddPartitionsToTxnRequest {
@@ -160,6 +190,7 @@ fn end_txn(stage: &mut Stage, version: i16) -> Vec<u8> {
 /// An abort marker, as `kafka-transactions.sh abort` sends it.
 fn write_txn_markers(stage: &mut Stage, version: i16) -> Vec<u8> {
     let producer = Producer::start(stage);
+    producer.write(stage, 1);
     let topic = filled!(WritableTxnMarkerTopic { name: MARKED.into(), partition_indexes: vec![1] });
     let marker = filled!(WritableTxnMarker {
         producer_id: producer.id,
