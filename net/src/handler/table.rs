@@ -447,7 +447,7 @@ pub const HANDLERS: &[Row] = &[
         69,
         api::describe_topic_partitions::describe_topic_partitions
     ),
-    typed_row!(AddRaftVoter, To(Alter, Cluster), Changes, 48, api::voters::add_raft_voter),
+    typed_row!(AddRaftVoter, To(Alter, Cluster), Changes, 52, api::voters::add_raft_voter),
     typed_row!(RemoveRaftVoter, To(Alter, Cluster), Changes, 2, api::voters::remove_raft_voter),
 ];
 
