@@ -201,7 +201,11 @@ impl Coordinator {
             }
             ProducerCall::End(end) => {
                 let known = known?;
-                let next = known.end(end)?;
+                let mut next = known.end(end)?;
+                if let Some(next) = next.as_mut().filter(|_| known.state != State::Ongoing) {
+                    // An empty transaction begins with its abort.
+                    next.started_ms = now.wall_ms;
+                }
                 let producer = next.as_ref().unwrap_or(known).current();
                 (next, Some(Response::Producer(producer)))
             }
@@ -243,7 +247,8 @@ impl Coordinator {
         partitions: &[Partition],
         now: Now,
     ) -> Result<Option<Transaction>, Refusal> {
-        if partitions.iter().all(|partition| known.partitions.contains(partition)) {
+        let has_all = partitions.iter().all(|partition| known.partitions.contains(partition));
+        if known.state == State::Ongoing && has_all {
             return Ok(None);
         }
         if !known.state.is_open() && self.open.len() >= self.settings.max_open {

@@ -385,6 +385,6 @@ fn answer<'a>(
         let (epoch, end_offset) = *diverging;
         EpochEndOffset { epoch, end_offset }
     });
-    data.aborted_transactions = aborted.map(List::Values);
+    data.aborted_transactions = aborted.filter(|_| fetched.failure.is_none()).map(List::Values);
     data
 }

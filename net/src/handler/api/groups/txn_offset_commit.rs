@@ -75,6 +75,9 @@ async fn commit(
     if offsets.is_empty() {
         return Ok(Vec::new());
     }
+    if request.group_id.is_empty() {
+        return Err(ErrorCode::InvalidGroupId);
+    }
     let coordinator =
         broker.shard.coordinator_of(&request.group_id).ok_or(ErrorCode::NotCoordinator)?;
     let producer =

@@ -571,8 +571,13 @@ fn answer<'a>(
         }
         Some(Err(failure)) => {
             let mut answer = PartitionProduceResponse::refused(index, code_of_failure(*failure));
-            let is_appended = *failure == Failure::PossiblyStored;
-            answer.error_message = is_appended.then_some(Cow::Borrowed(POSSIBLY_STORED));
+            answer.error_message = match failure {
+                Failure::PossiblyStored => Some(POSSIBLY_STORED.into()),
+                Failure::NotInTransaction => {
+                    Some("Partition was not added to the transaction".into())
+                }
+                _ => None,
+            };
             answer
         }
         None => PartitionProduceResponse::refused(index, missing),
