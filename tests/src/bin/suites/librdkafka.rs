@@ -185,13 +185,14 @@ fn distribution(home: &Path) -> Outcome<PathBuf> {
     let installation = Installation::fetch()?;
     let jars = installation.lib();
     let java = "exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx256m";
-    let java = format!("{java} -cp \"${{CLASSPATH:-.}}\":'{}/*'", jars.display());
+    let topics = r#"-cp "./*" org.apache.kafka.tools.TopicCommand"#;
+    // One test starts the producer many times, which is much quicker without a logging back end.
+    let producer = r#"-cp "$CLASSPATH:$(echo kafka-clients-*.jar slf4j-api-*.jar | tr ' ' :)""#;
     fs::create_dir_all(folder.join("bin"))?;
-    for (name, class) in
-        [("kafka-topics.sh", "org.apache.kafka.tools.TopicCommand"), ("kafka-run-class.sh", "")]
-    {
+    for (name, arguments) in [("kafka-topics.sh", topics), ("kafka-run-class.sh", producer)] {
         let script = folder.join("bin").join(name);
-        fs::write(&script, format!("#!/bin/sh\n{java} {class} \"$@\"\n"))?;
+        let text = format!("#!/bin/sh\ncd '{}' && {java} {arguments} \"$@\"\n", jars.display());
+        fs::write(&script, text)?;
         fs::set_permissions(&script, Permissions::from_mode(0o755))?;
     }
     run(Command::new("ln").arg("-sfn").arg(jars).arg(folder.join("libs")))?;
