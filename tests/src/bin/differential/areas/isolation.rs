@@ -22,6 +22,10 @@ use crate::{
 
 const READ_COMMITTED: i8 = 1;
 
+/// The records are from 1970 and the markers are from today. By default Kafka would begin a new
+/// segment between them, and end each Fetch there.
+const ONE_SEGMENT: &[(&str, &str)] = &[("segment.ms", "9000000000000")];
+
 pub(super) fn run(session: &mut Session) {
     await_coordinator(session);
     let topic = Topic::make(session, "verified", 2, &[]);
@@ -60,10 +64,10 @@ fn produce_in_first_protocol(session: &mut Session, topic: &Topic) {
     producer.end(session, "commit", true);
     describe_producers(session, "after a commit", topic);
     session.call("produce after the commit", 11, &record(1));
-    session.call("repeat a batch after the commit", 11, &record(0));
     session.ask(3, &producer.adding(topic.name, &[0]));
     session.call("produce in the next transaction", 11, &record(1));
     producer.end(session, "abort", false);
+    session.call("repeat a batch after the abort", 11, &record(1));
 }
 
 fn produce_in_second_protocol(session: &mut Session, topic: &Topic) {
@@ -93,7 +97,7 @@ fn produce_in_second_protocol(session: &mut Session, topic: &Topic) {
 
 /// Two producers interleave their transactions with plain records.
 fn read(session: &mut Session) {
-    let topic = Topic::make(session, "isolated", 1, &[]);
+    let topic = Topic::make(session, "isolated", 1, ONE_SEGMENT);
     let [one, two] = [FIRST, SECOND].map(|protocol| Producer::start(session, "read", protocol));
     session.ask(12, &producing(&topic, 0, batches::one("before")));
     one.write(session, &topic, 0, 0);
@@ -154,7 +158,7 @@ fn describe_producers(session: &mut Session, case: &str, topic: &Topic) {
 
 /// What `kafka-transactions.sh abort` sends.
 fn write_markers(session: &mut Session) {
-    let topic = Topic::make(session, "marked", 2, &[]);
+    let topic = Topic::make(session, "marked", 2, ONE_SEGMENT);
     Producer::start(session, "marked", FIRST);
     let producer = Producer::start(session, "marked", FIRST);
     producer.write(session, &topic, 0, 0);
