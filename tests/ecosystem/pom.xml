@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The libraries of the programs in Java, a profile for each folder. tests/src/bin/ecosystem/java.rs
-     has Maven copy them and compiles the one source file beside them. -->
+<!-- The libraries of the programs in Java, a profile for each folder. tests/src/java.rs
+     has Maven copy them and compiles the sources beside them. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>millrace</groupId>

@@ -26,6 +26,7 @@ use crate::{
     cluster_admin::partitions_at,
     command,
     speed::TIMEOUT,
+    transactions::Isolation,
     wire::{ApiKey, Connection, Reader, Writer},
 };
 
@@ -87,6 +88,35 @@ pub fn produce(
 /// A record's offset, key and value. A null key or value is empty.
 pub type Record = (i64, String, String);
 
+/// The records of a partition, as librdkafka reads them at this isolation level.
+#[must_use]
+pub fn read_partition(
+    bootstrap: &str,
+    (topic, partition): (&str, i32),
+    isolation: Isolation,
+) -> Vec<Record> {
+    let mut config = librdkafka(bootstrap);
+    config.set("isolation.level", isolation.name());
+    config.set("group.id", "unused").set("enable.auto.commit", "false");
+    config.set("enable.partition.eof", "true").set("check.crcs", "true");
+    config.set("fetch.wait.max.ms", "10").set("fetch.error.backoff.ms", "20");
+    let consumer: BaseConsumer = config.create().expect("a consumer");
+    // Without metadata, the first offset lookup waits half a second.
+    consumer.fetch_metadata(Some(topic), TIMEOUT).expect("metadata");
+    let mut list = TopicPartitionList::new();
+    list.add_partition_offset(topic, partition, Offset::Beginning).expect("a valid offset");
+    consumer.assign(&list).expect("an assignment");
+    let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or(&[])).into();
+    let mut records = Vec::new();
+    loop {
+        match consumer.poll(TIMEOUT).expect("the end of the partition comes") {
+            Ok(it) => records.push((it.offset(), text(it.key()), text(it.payload()))),
+            Err(KafkaError::PartitionEOF(_)) => return records,
+            Err(error) => println!("{error}"),
+        }
+    }
+}
+
 impl Node {
     /// The segment files of a partition such as `orders-0`, in order.
     #[must_use]
@@ -142,25 +172,7 @@ impl Cluster {
     /// The records of a partition, as librdkafka reads them.
     pub fn read(&mut self, topic: &str, partition: i32) -> Vec<Record> {
         let brokers: Vec<_> = self.brokers().iter().map(ToString::to_string).collect();
-        let mut config = librdkafka(&brokers.join(","));
-        config.set("group.id", "unused").set("enable.auto.commit", "false");
-        config.set("enable.partition.eof", "true").set("check.crcs", "true");
-        config.set("fetch.wait.max.ms", "10").set("fetch.error.backoff.ms", "20");
-        let consumer: BaseConsumer = config.create().expect("a consumer");
-        // Without metadata, the first offset lookup waits half a second.
-        consumer.fetch_metadata(Some(topic), TIMEOUT).expect("metadata");
-        let mut list = TopicPartitionList::new();
-        list.add_partition_offset(topic, partition, Offset::Beginning).expect("a valid offset");
-        consumer.assign(&list).expect("an assignment");
-        let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or(&[])).into();
-        let mut records = Vec::new();
-        loop {
-            match consumer.poll(TIMEOUT).expect("the end of the partition comes") {
-                Ok(it) => records.push((it.offset(), text(it.key()), text(it.payload()))),
-                Err(KafkaError::PartitionEOF(_)) => return records,
-                Err(error) => println!("{error}"),
-            }
-        }
+        read_partition(&brokers.join(","), (topic, partition), Isolation::Committed)
     }
 
     /// The values of partition 0.

@@ -11,13 +11,13 @@ use std::{
 use millrace_tests::{
     broker::fresh_folder,
     install::{self, Outcome, run, venv},
+    java::Java,
     kernel,
     server::Server,
     transcript::{Transcript, tail},
 };
 
 use crate::{
-    java::Java,
     results::{self, Results},
     unpacked::{MODULES, Unpacked},
     words::{LINES, Wanted},
@@ -44,8 +44,6 @@ pub struct Case {
     pub wanted: fn(i64) -> Wanted,
     /// Whether it ends by itself.
     pub ends: bool,
-    /// What Millrace lacks for it.
-    pub pending: Option<&'static str>,
 }
 
 /// A kind of program.

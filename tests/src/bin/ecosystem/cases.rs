@@ -1,26 +1,17 @@
 //! All cases, in the order in which they run.
 
+use millrace_tests::java::{FLINK_OPTIONS, Java};
+
 use crate::{
     case::{Case, Program},
-    java::Java,
     unpacked::Unpacked,
     words,
 };
 
-/// What Millrace lacks for those that write each result exactly once.
-const TRANSACTIONS: Option<&str> = Some("transactions");
-
 const STREAMS: Program = Program::Java(Java { class: "WordCount", heap_mib: 384, options: &[] });
 
-/// Flink's own serializer looks into the classes of the Java machine.
-const FLINK: Program = Program::Java(Java {
-    class: "WordCount",
-    heap_mib: 640,
-    options: &[
-        "--add-opens=java.base/java.lang=ALL-UNNAMED",
-        "--add-opens=java.base/java.util=ALL-UNNAMED",
-    ],
-});
+const FLINK: Program =
+    Program::Java(Java { class: "WordCount", heap_mib: 640, options: FLINK_OPTIONS });
 
 /// Spark refuses to start with less than 450 MiB, and sees to more than its own classes.
 const SPARK: Program = Program::Java(Java {
@@ -54,7 +45,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "at_least_once"],
         wanted: words::counts_by_minute_and_colours,
         ends: false,
-        pending: None,
     },
     Case {
         name: "streams-exactly-once",
@@ -63,7 +53,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "exactly_once_v2"],
         wanted: words::counts_by_minute_and_colours,
         ends: false,
-        pending: TRANSACTIONS,
     },
     Case {
         name: "connect",
@@ -76,7 +65,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["worker.properties", "source.properties", "sink.properties"],
         wanted: words::shipped_and_copied,
         ends: false,
-        pending: None,
     },
     Case {
         name: "connect-distributed",
@@ -85,7 +73,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["distributed.properties", "sink.properties", "source.properties"],
         wanted: words::shipped_and_copied,
         ends: false,
-        pending: None,
     },
     Case {
         name: "quixstreams",
@@ -94,7 +81,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "at-least-once"],
         wanted: words::counts,
         ends: false,
-        pending: None,
     },
     Case {
         name: "quixstreams-exactly-once",
@@ -103,7 +89,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "exactly-once"],
         wanted: words::counts,
         ends: false,
-        pending: TRANSACTIONS,
     },
     Case {
         name: "rsyslog",
@@ -116,7 +101,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["-n", "-i", "@FOLDER@/pid", "-M", "@MODULES@", "-f", "@FOLDER@/rsyslog.conf"],
         wanted: words::shipped,
         ends: false,
-        pending: None,
     },
     Case {
         name: "syslog-ng",
@@ -138,7 +122,6 @@ pub const ALL: [Case; 14] = [
         ],
         wanted: words::shipped,
         ends: false,
-        pending: None,
     },
     Case {
         name: "spring",
@@ -147,7 +130,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@"],
         wanted: words::counts,
         ends: false,
-        pending: None,
     },
     Case {
         name: "spark",
@@ -156,7 +138,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@", "@FOLDER@/checkpoints"],
         wanted: words::counts,
         ends: true,
-        pending: None,
     },
     Case {
         name: "flink",
@@ -165,7 +146,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@", "AT_LEAST_ONCE"],
         wanted: words::counts,
         ends: true,
-        pending: None,
     },
     Case {
         name: "flink-exactly-once",
@@ -174,7 +154,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@", "EXACTLY_ONCE"],
         wanted: words::counts,
         ends: true,
-        pending: TRANSACTIONS,
     },
     Case {
         name: "consoles",
@@ -183,7 +162,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@"],
         wanted: words::nothing,
         ends: true,
-        pending: None,
     },
     Case {
         name: "platformatic",
@@ -192,7 +170,6 @@ pub const ALL: [Case; 14] = [
         arguments: &["@BOOTSTRAP@"],
         wanted: words::nothing,
         ends: true,
-        pending: None,
     },
 ];
 

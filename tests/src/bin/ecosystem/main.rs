@@ -6,7 +6,6 @@
 
 mod case;
 mod cases;
-mod java;
 mod results;
 mod unpacked;
 mod words;
@@ -23,7 +22,7 @@ use millrace_tests::{
 /// Programs of others beside a broker
 #[derive(Parser)]
 struct Options {
-    /// Cases to run, also those that are pending [default: all that are not]
+    /// Cases to run [default: all]
     #[arg(value_parser = PossibleValuesParser::new(cases::ALL.map(|case| case.name)))]
     cases: Vec<String>,
     /// The broker that is put to the test
@@ -54,10 +53,6 @@ fn run(options: &Options) -> Outcome<bool> {
     for case in &cases::ALL {
         let is_named = options.cases.iter().any(|name| name == case.name);
         if !is_named && !options.cases.is_empty() {
-            continue;
-        }
-        if let Some(lack) = case.pending.filter(|_| !is_kafka && !is_named) {
-            println!("{:22} pending: {lack}", case.name);
             continue;
         }
         let begun = Instant::now();

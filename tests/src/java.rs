@@ -1,5 +1,5 @@
-//! Programs in Java: their libraries by a profile of `tests/ecosystem/pom.xml`, their one source
-//! file compiled.
+//! The Java programs of `tests/ecosystem`: fetches their libraries by a profile of its `pom.xml`,
+//! and compiles their sources.
 
 use std::{
     fs,
@@ -7,7 +7,11 @@ use std::{
     process::Command,
 };
 
-use millrace_tests::install::{self, Outcome, debian, run};
+use crate::install::{self, Outcome, debian, run};
+
+/// Flink's serializer uses reflection on the JVM's own classes.
+pub const FLINK_OPTIONS: &[&str] =
+    &["--add-opens=java.base/java.lang=ALL-UNNAMED", "--add-opens=java.base/java.util=ALL-UNNAMED"];
 
 /// One program.
 pub struct Java {
@@ -20,8 +24,7 @@ pub struct Java {
 }
 
 impl Java {
-    /// Fetches the libraries of `name` into `home` and compiles the source in `folder`, if it has
-    /// one.
+    /// Fetches the libraries of `name` into `home` and compiles the sources in `folder`.
     ///
     /// # Errors
     /// Maven's and the compiler's.
@@ -63,5 +66,8 @@ impl Java {
 fn sources(folder: &Path) -> Outcome<Vec<PathBuf>> {
     let entries: Result<Vec<_>, _> = fs::read_dir(folder)?.collect();
     let paths = entries?.into_iter().map(|entry| entry.path());
-    Ok(paths.filter(|path| path.extension().is_some_and(|it| it == "java")).collect())
+    let is_source = |path: &PathBuf| path.extension().is_some_and(|it| it == "java");
+    let mut sources: Vec<_> = paths.filter(is_source).collect();
+    sources.sort();
+    Ok(sources)
 }
