@@ -47,7 +47,11 @@ impl Java {
             }
             let mut compiler = Command::new("javac");
             compiler.arg("-d").arg(home.join("classes")).arg("-cp").arg(home.join("lib/*"));
-            run(compiler.args(&sources))
+            run(compiler.args(&sources))?;
+            // Class data sharing works only if the class path has no folders.
+            run(Command::new("jar")
+                .args(["cf", "lib/own.jar", "-C", "classes", "."])
+                .current_dir(home))
         })
     }
 
@@ -58,7 +62,7 @@ impl Java {
         java.arg("-XX:+UseSerialGC").arg(format!("-Xmx{}m", self.heap_mib));
         java.arg(format!("-Djava.io.tmpdir={}", folder.display()));
         java.arg("-Dlog4j2.level=WARN").args(self.options);
-        java.arg("-cp").arg(format!("{0}/classes:{0}/lib/*", home.display())).arg(self.class);
+        java.arg("-cp").arg(home.join("lib/*")).arg(self.class);
         java
     }
 }

@@ -24,7 +24,7 @@ use millrace_tests::{
     cluster_records::{librdkafka, read_partition},
     install,
     java::{FLINK_OPTIONS, Java},
-    kernel,
+    kernel::{self, Signal},
     random::Random,
     speed::TIMEOUT,
     transactions::Isolation,
@@ -44,7 +44,7 @@ const PARTITIONS: i32 = 2;
 const KEYS: i64 = 12;
 
 /// The time between two numbers, and between their timestamps.
-const STEP_MS: u8 = 25;
+const STEP_MS: u8 = 50;
 
 /// As in `SumsAndPairs.java`.
 const WINDOW_MS: i64 = 5000;
@@ -55,6 +55,10 @@ const COMMIT_INTERVAL_MS: u64 = 300;
 
 /// Holds the bootstrap servers if this process is librdkafka's worker.
 const WORKER_VARIABLE: &str = "MILLRACE_TEST_WORKER_OF";
+
+/// A Java worker lives for seconds, so its startup is most of the cost.
+const QUICK_START: &str = "-XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xmn96m \
+                           -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote";
 
 const SETTINGS: [(&str, &str); 8] = [
     ("default.replication.factor", "3"),
@@ -143,6 +147,11 @@ struct Worker {
 
 impl Worker {
     fn start(&mut self) {
+        // The first JVM archives its classes when it stops, and the later ones map that archive.
+        let archive = self.log.with_file_name("classes.jsa");
+        let option = if archive.exists() { "SharedArchiveFile" } else { "ArchiveClassesAtExit" };
+        let options = format!("{QUICK_START} \"-XX:{option}={}\"", archive.display());
+        self.command.env("JDK_JAVA_OPTIONS", options);
         let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
         self.command.stdin(Stdio::null()).stdout(log.try_clone().expect("a descriptor"));
         self.process = Some(self.command.stderr(log).spawn().expect("the worker starts"));
@@ -151,6 +160,12 @@ impl Worker {
     fn assert_runs(&mut self) {
         let ended = self.process.as_mut().and_then(|it| it.try_wait().expect("our own child"));
         assert_eq!(ended, None, "the worker gave up");
+    }
+
+    fn stop(&mut self) {
+        let mut process = self.process.take().expect("the worker runs");
+        assert!(kernel::signal(process.id(), Signal::Terminate), "the worker runs");
+        kernel::wait_within(TIMEOUT, &mut process).expect("our own child").expect("it stops");
     }
 
     fn kill(&mut self) {
@@ -340,6 +355,9 @@ fn check(
     let started = Instant::now();
     run.worker.start();
     run.wait_for_commit();
+    run.worker.stop();
+    run.worker.start();
+    run.wait_for_commit();
     for round in 0..kills {
         run.kill_both(round, &mut random);
         println!("round {round} ended after {:.1?}", started.elapsed());
@@ -373,10 +391,7 @@ fn java_worker(name: &str, program: Java) -> impl Fn(&str, &Path) -> Command {
     Java::install(name, &sources, &home).expect("the worker is installed");
     move |bootstrap, folder| {
         let mut command = program.command(&home, folder);
-        // A worker lives for seconds, so its startup is most of the cost.
-        let quick = "-XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xmn96m \
-                     -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote";
-        command.env("JDK_JAVA_OPTIONS", quick).arg(bootstrap).arg(folder.join("state"));
+        command.arg(bootstrap).arg(folder.join("state"));
         command
     }
 }
