@@ -57,7 +57,7 @@ const COMMIT_INTERVAL_MS: u64 = 300;
 const WORKER_VARIABLE: &str = "MILLRACE_TEST_WORKER_OF";
 
 /// A Java worker lives for seconds, so its startup is most of the cost.
-const QUICK_START: &str = "-XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xmn96m \
+const QUICK_START: &str = "-XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xmn96m -Xlog:disable \
                            -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote";
 
 const SETTINGS: [(&str, &str); 8] = [

@@ -6,6 +6,7 @@ import java.util.Comparator;
 import java.util.Optional;
 import java.util.stream.Stream;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
+import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.api.common.serialization.SimpleStringSchema;
 import org.apache.flink.api.common.typeinfo.Types;
 import org.apache.flink.api.java.tuple.Tuple2;
@@ -81,11 +82,24 @@ public final class SumsAndCopies {
                 .setProperty("transaction.timeout.ms", "900000")
                 .setRecordSerializer(KafkaRecordSerializationSchema.<Tuple2<String, Long>>builder()
                         .setTopic(topic)
-                        .setKeySerializationSchema((Tuple2<String, Long> it) -> it.f0.getBytes(UTF_8))
-                        .setValueSerializationSchema(
-                                (Tuple2<String, Long> it) -> it.f1.toString().getBytes(UTF_8))
+                        .setKeySerializationSchema(new Field(0))
+                        .setValueSerializationSchema(new Field(1))
                         .build())
                 .build();
+    }
+
+    /** One field as text. Flink cannot find the types of a lambda. */
+    private static final class Field implements SerializationSchema<Tuple2<String, Long>> {
+        private final int index;
+
+        Field(int index) {
+            this.index = index;
+        }
+
+        @Override
+        public byte[] serialize(Tuple2<String, Long> record) {
+            return record.getField(index).toString().getBytes(UTF_8);
+        }
     }
 
     /** Checkpoints are in JOB_ID/chk-NUMBER, and their numbers continue from job to job. */
