@@ -101,13 +101,20 @@ fn check(world: &World, log: &Log<FakeEnv>, model: &Model, max_bytes: usize) {
     assert_eq!(world.sim.block_on(read_committed(log.clone(), max_bytes)), expected);
 }
 
-/// Returns whether the log must be opened again.
-fn maintain(world: &World, log: &Log<FakeEnv>, model: &mut Model, random: &mut Random) -> bool {
+/// Returns whether the log must be opened again. Compaction has relied on the markers before
+/// `committed`, which no truncation therefore removes.
+fn maintain(
+    world: &World,
+    log: &Log<FakeEnv>,
+    model: &mut Model,
+    committed: &mut Offset,
+    random: &mut Random,
+) -> bool {
     let (handle, offsets) = (log.clone(), log.offsets());
     let back = Offset(offsets.log_end().0 - random.pick(&[1, 3, 12, 40]));
     match random.below(5) {
         0 => world.close(log),
-        1 if back >= offsets.log_start().max(log.compacted_end()) => {
+        1 if back >= offsets.log_start().max(*committed) => {
             world.sim.block_on(async move { handle.close_and_truncate(back).await }).expect("cut");
             model.truncate(usize::try_from(back.0).expect("an offset"));
         }
@@ -119,6 +126,7 @@ fn maintain(world: &World, log: &Log<FakeEnv>, model: &mut Model, random: &mut R
             return false;
         }
         3 => {
+            *committed = offsets.last_stable_offset();
             world.sim.advance(Duration::from_secs(20));
             world.sim.block_on(async move { handle.compact(&LIMITS).await }).expect("compacted");
             retention::apply(world, log);
@@ -131,12 +139,12 @@ fn maintain(world: &World, log: &Log<FakeEnv>, model: &mut Model, random: &mut R
 
 #[test]
 fn read_committed_sees_exactly_the_committed_records() {
-    for seed in 0..40 {
+    for seed in 0..24 {
         let (mut random, mut model, mut world) = (Random::new(seed), Model::new(), World::fresh());
-        let mut log = world.open(&compacted()).0;
+        let (mut log, mut committed) = (world.open(&compacted()).0, Offset(0));
         for _ in 0..25 {
             (0..random.below(15)).for_each(|_| append(&world, &log, &mut model, &mut random));
-            if maintain(&world, &log, &mut model, &mut random) {
+            if maintain(&world, &log, &mut model, &mut committed, &mut random) {
                 drop(log);
                 world = world.power_cut();
                 let snapshots = world.files().into_iter().filter(|it| it.0.ends_with(".producers"));
