@@ -25,6 +25,9 @@ pub const BUDGET_BYTES: u64 = 32 << 20;
 /// What the broker may hold beside its buffers: code, stacks, tables, thousands of connections.
 pub const REST_BYTES: u64 = 96 << 20;
 
+/// The part of that for code. An unoptimized build has more, and the excess does not count.
+const CODE_BYTES: u64 = 32 << 20;
+
 /// The longest that the well-behaved client may wait for a response, if speed is checked.
 const SLOWEST_ANSWER: Duration = Duration::from_secs(3);
 
@@ -72,7 +75,9 @@ pub fn withstand(options: Options, attack: impl FnOnce(SocketAddr)) {
     let bystander = Bystander::start(broker.address());
     attack(broker.address());
     let (count, slowest) = bystander.stop();
+    let code = kernel::resident_file_bytes(broker.pid()).expect("it still runs");
     let peak = kernel::peak_resident_bytes(broker.pid()).expect("it still runs");
+    let peak = peak - code.saturating_sub(CODE_BYTES);
     println!(
         "{count} requests beside it, slowest answer {slowest:?}; peak memory {} MiB",
         peak >> 20

@@ -258,6 +258,14 @@ pub fn peak_resident_bytes(pid: u32) -> io::Result<u64> {
     status_kib(pid, "VmHWM:")
 }
 
+/// The resident pages of a process that are mapped files, which is mostly its code, in bytes.
+///
+/// # Errors
+/// The process has ended.
+pub fn resident_file_bytes(pid: u32) -> io::Result<u64> {
+    status_kib(pid, "RssFile:")
+}
+
 fn status_kib(pid: u32, field: &str) -> io::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let value = status.lines().find_map(|line| line.strip_prefix(field));

@@ -43,6 +43,7 @@ pub(super) fn place(
 ) -> Result<Vec<PartitionState>, Refusal> {
     let factor = check_replication_factor(image, factor)?;
     let (unfenced, fenced) = usable_brokers(image);
+    assert!(!unfenced.is_empty(), "a new partition has a broker that can lead it");
     let unfenced = alternate_racks(image, &unfenced);
     let place_one = |number: usize| {
         let mut ring = unfenced.clone();
@@ -51,6 +52,7 @@ pub(super) fn place(
         let mut replicas = Replicas::new();
         spread(image, &mut replicas, &ring, factor);
         spread(image, &mut replicas, &fenced, factor);
+        assert_eq!(replicas.len(), factor, "the replication factor was checked");
         assign(image, &replicas, factor)
     };
     (image.partition_count()..).take(count).map(place_one).collect()

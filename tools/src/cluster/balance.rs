@@ -24,7 +24,8 @@ pub struct Balance {
     /// Only these topics, comma-separated
     #[arg(long, value_delimiter = ',')]
     topic: Vec<String>,
-    /// Also give each partition this many replicas; without --topic, __consumer_offsets is left out
+    /// Also give each partition this many replicas; without --topic, all topics but the internal
+    /// ones
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
     #[command(flatten)]

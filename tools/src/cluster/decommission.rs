@@ -68,7 +68,7 @@ impl Decommission {
         set_listed(&mut admin, REMOVED_VOTERS, id, true)?;
         set_listed(&mut admin, DRAINED_BROKERS, id, false)?;
         let text = format!(
-            "Broker {id} has no replicas and no vote. It is unregistered once it has stopped."
+            "Broker {id} has no replicas and no vote. Stop it now, and the cluster unregisters it."
         );
         self.print(fields, &text)
     }
@@ -103,7 +103,7 @@ impl Decommission {
         let shrunk: Vec<_> = shrunk.map(|(partition, _)| partition).collect();
         if !shrunk.is_empty() && !self.allow_fewer_replicas {
             return Err(Failure::line(format!(
-                "no other online broker is free to take broker {id}'s replicas of {}; add a \
+                "every other online broker already has a replica of {}; add a \
                  broker, or pass --allow-fewer-replicas",
                 some_names(&shrunk)
             )));

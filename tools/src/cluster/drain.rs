@@ -45,8 +45,10 @@ impl Drain {
             set_listed(&mut admin, DRAINED_BROKERS, id, false)?;
             let prefers = |it: &Partition| layout.partitions[it].replicas.first() == Some(&id);
             let moved = elect_preferred(&mut admin, &layout, prefers)?;
-            let text =
-                format!("Broker {id} is not drained. Moved {} to it.", counted(moved, "leader"));
+            let text = format!(
+                "Broker {id} is no longer drained. Moved {} to it.",
+                counted(moved, "leader")
+            );
             return self.print(moved, &[], &text);
         }
         let moved = self.led(&layout, true).len();
@@ -96,8 +98,10 @@ impl Drain {
         output.line(text)?;
         if !stay.is_empty() {
             let names = some_names(stay);
-            output
-                .escaped_line(&format!("It keeps {names}, which no other broker can lead now."))?;
+            output.escaped_line(&format!(
+                "It still leads {names}, whose other replicas are missing, out of sync or drained. \
+                 A partition without another in-sync replica goes offline if the broker stops."
+            ))?;
         }
         output.flush()
     }

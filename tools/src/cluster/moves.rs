@@ -112,6 +112,11 @@ impl Plan {
         let bytes = HumanBytes(self.moves.iter().map(|it| it.3).sum());
         let partitions = counted(self.moves.len(), "partition");
         output.line(&format!("Plan: reassign {partitions} and copy {bytes}."))?;
+        if let fewer @ 1.. = self.moves.iter().filter(|it| it.2.len() < it.1.len()).count() {
+            let partitions = counted(fewer, "partition");
+            output
+                .line(&format!("Warning: this lowers the replication factor of {partitions}."))?;
+        }
         output.flush()
     }
 }

@@ -32,6 +32,8 @@ impl Load {
 pub struct Planner {
     /// The rack of each broker that may get replicas.
     usable: BTreeMap<i32, Option<String>>,
+    /// Where the replicas are now.
+    present: Assignment,
     assignment: Assignment,
     load: Load,
 }
@@ -43,7 +45,7 @@ impl Planner {
         for ((topic, _), replicas) in &assignment {
             replicas.iter().for_each(|broker| load.add(topic, *broker, 1));
         }
-        Self { usable, assignment, load }
+        Self { usable, present: assignment.clone(), assignment, load }
     }
 
     pub fn assignment(&self) -> &Assignment {
@@ -100,7 +102,10 @@ impl Planner {
 
     /// Evens out the replicas of these partitions, and then their preferred leaders.
     pub fn balance(&mut self, partitions: &[Partition]) {
-        while partitions.iter().filter(|id| self.improve(id)).count() > 0 {}
+        // A replica that is only planned costs nothing to move, so those go first.
+        for may_copy in [false, true] {
+            while partitions.iter().filter(|id| self.improve(id, may_copy)).count() > 0 {}
+        }
         let mut leaders = Load::default();
         for ((topic, _), replicas) in &self.assignment {
             replicas.first().into_iter().for_each(|broker| leaders.add(topic, *broker, 1));
@@ -109,9 +114,11 @@ impl Planner {
     }
 
     /// Moves the worst replica for which there is a better broker. Returns whether there was one.
-    fn improve(&mut self, id: &Partition) -> bool {
+    fn improve(&mut self, id: &Partition, may_copy: bool) -> bool {
         self.edit(id, |planner, replicas| {
             let mut worst_first: Vec<_> = (0..replicas.len()).rev().collect();
+            let exists = |at: &usize| planner.present[id].contains(&replicas[*at]);
+            worst_first.retain(|at| may_copy || !exists(at));
             worst_first.sort_by_key(|at| Reverse(planner.cost(&id.0, replicas, replicas[*at])));
             worst_first.into_iter().any(|at| {
                 let old = replicas.remove(at);
@@ -187,6 +194,14 @@ mod tests {
                 assert_eq!(balanced(racks, plan.clone(), factor), plan, "{case}");
             }
         }
+    }
+
+    #[test]
+    fn a_higher_factor_keeps_the_replicas_of_an_even_topic() {
+        let before: Assignment =
+            (0..3).map(|index| (("t".into(), index), vec![index + 1])).collect();
+        let after = balanced("aaa", before.clone(), 2);
+        assert!(before.iter().all(|(id, old)| after[id].contains(&old[0])), "{after:?}");
     }
 
     #[test]

@@ -86,15 +86,21 @@ impl Status {
         let (mut output, layout, (short, offline)) =
             (Output::new(), &self.layout, self.unhealthy());
         let controller = self.quorum.as_ref().map(|it| format!("node {}", it.leader_id));
-        let controller = controller.unwrap_or_else(|| "none; most voters cannot be reached".into());
+        let controller = controller
+            .unwrap_or_else(|| "none; most voters are unreachable, so this may be stale".into());
         output.escaped_line(&format!("Cluster:     {}", layout.cluster_id))?;
         output.line(&format!("Controller:  {controller}"))?;
         output.line(&format!(
-            "Partitions:  {} in all, {short} under-replicated, {offline} offline, {} being \
+            "Partitions:  {} total, {short} under-replicated, {offline} offline, {} being \
              reassigned",
             layout.partitions.len(),
             layout.moving.len()
         ))?;
+        if short + offline > 0 {
+            output.line(
+                "             See `millrace topics describe --under-replicated-partitions`.",
+            )?;
+        }
         let columns = ["NODE", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "SIZE"];
         let mut table = Table::new(&columns.map(|name| (name, 0)));
         self.rows().into_iter().for_each(|row| table.row(row.cells()));

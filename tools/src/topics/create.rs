@@ -63,7 +63,9 @@ impl Create {
     /// The broker's error, and the replication factor that would work if that was too high.
     fn failure(&self, admin: &mut Admin, error: &ClientError) -> Failure {
         let message = format!("topic {}: {error}", self.topic);
-        let is_factor = error.code() == ErrorCode::InvalidReplicationFactor;
+        // The metadata lists decommissioned brokers too, and then the broker's message says more.
+        let is_factor = error.code() == ErrorCode::InvalidReplicationFactor
+            && !message.contains("decommissioned");
         let cluster = is_factor.then(|| admin.metadata(Some(&[])).ok()).flatten();
         let advice = match cluster.map(|cluster| cluster.brokers.len()) {
             None | Some(0) => return Failure::line(message),

@@ -6,6 +6,10 @@ use super::{
     super::call::{CommitOffsets, Committed, DeleteOffsets, FetchOffsets},
     *,
 };
+use crate::{
+    batch::Marker,
+    types::{ProducerId, ProducerIdAndEpoch},
+};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -197,4 +201,37 @@ fn there_are_no_more_offsets_than_memory_for_them() {
         end(&mut rig);
         assert_eq!(memory.of_offsets().held_bytes(), 0);
     }
+}
+
+fn commit_in_transaction(rig: &mut Rig, producer: i64, offset: i64) {
+    let producer = ProducerIdAndEpoch { id: ProducerId(producer), epoch: 0 };
+    let offsets = vec![committed("t", 0, offset)];
+    let commit = CommitOffsets { caller: nobody(), offsets, ..CommitOffsets::default() };
+    let outcome = rig.ask(Call::CommitInTransaction(producer, commit));
+    assert_eq!(outcome, Ok(GroupResponse::Committed(vec![Ok(())])));
+}
+
+#[test]
+fn expiry_spares_a_partition_with_an_offset_in_an_open_transaction() {
+    let mut rig = Rig::quick();
+    rig.ask(commit(nobody(), vec![committed("t", 0, 1), committed("t", 1, 2)])).expect("taken");
+    commit_in_transaction(&mut rig, 1, 5);
+    rig.pass(8 * DAY_MS);
+    assert_eq!(all(&mut rig), [1]);
+    rig.coordinator.end_transaction(ProducerId(1), Marker::Commit);
+    assert_eq!(all(&mut rig), [5]);
+}
+
+#[test]
+fn of_two_committed_offsets_the_later_one_in_the_log_wins() {
+    let mut rig = Rig::quick();
+    (1..=3).for_each(|producer| commit_in_transaction(&mut rig, producer, producer * 10));
+    for (producer, outcome) in [(2, Marker::Commit), (1, Marker::Commit), (3, Marker::Abort)] {
+        rig.coordinator.end_transaction(ProducerId(producer), outcome);
+        assert_eq!(all(&mut rig), [20]);
+    }
+    commit_in_transaction(&mut rig, 1, 40);
+    rig.ask(commit(nobody(), vec![committed("t", 0, 50)])).expect("taken");
+    rig.coordinator.end_transaction(ProducerId(1), Marker::Commit);
+    assert_eq!(all(&mut rig), [50]);
 }

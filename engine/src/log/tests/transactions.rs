@@ -88,5 +88,6 @@ fn aborted_records_go_at_once_and_markers_after_their_records() {
 #[test]
 fn nothing_from_an_open_transaction_on_counts_or_goes() {
     let batches = [(1, "a"), (1, "a"), (2, "a"), (1, "a"), (1, "a"), (1, COMMIT)];
-    assert_eq!(passes(&batches, 1_500)[2], [1, 2, 3, 4, 5]);
+    // The marker of the first transaction is after the last stable offset, so that one waits too.
+    assert_eq!(passes(&batches, 1_500)[2], [0, 1, 2, 3, 4, 5]);
 }
