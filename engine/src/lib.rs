@@ -5,6 +5,7 @@
 
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
+pub mod acl;
 pub mod batch;
 pub mod cluster;
 pub mod config;
@@ -31,6 +32,7 @@ pub mod planted;
 pub mod quota;
 mod replica;
 pub mod shard;
+mod sorted;
 #[cfg(test)]
 #[path = "../../tests/src/speed.rs"]
 mod speed;

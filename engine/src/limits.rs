@@ -2,6 +2,7 @@
 //!
 //! A queue, cache, buffer or wait without a limit from here does not pass review.
 
+mod acl;
 mod cluster;
 mod log;
 mod renamed;
@@ -9,7 +10,7 @@ mod transactions;
 
 use std::time::Duration;
 
-pub use self::{cluster::*, log::*, renamed::*, transactions::*};
+pub use self::{acl::*, cluster::*, log::*, renamed::*, transactions::*};
 
 /// The largest properties, TOML or YAML file that is read, in bytes.
 pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;

@@ -77,8 +77,9 @@ impl Controller {
             return true;
         }
         let voters = self.quorum.view().members.iter().filter(|it| it.is_voter).count();
-        if self.converted.is_empty() {
-            return voters >= self.node.options().member.seeds.len();
+        let have_joined = voters >= self.node.options().member.seeds.len();
+        if self.converted.is_empty() || !have_joined {
+            return have_joined;
         }
         self.commit(self.metadata.change(&self.converted)).await;
         false

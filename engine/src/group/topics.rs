@@ -8,7 +8,7 @@ use std::{fmt::Debug, sync::Arc};
 
 use twox_hash::XxHash3_64;
 
-use crate::types::TopicId;
+use crate::{acl::Identity, types::TopicId};
 
 /// A topic that there is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +43,11 @@ pub trait Topics: Debug + Send + Sync {
 
     /// The names of all.
     fn names(&self) -> Vec<Arc<str>>;
+
+    /// Whether the client may describe the topic of that name.
+    fn is_visible(&self, _name: &str, _to: &Identity) -> bool {
+        true
+    }
 
     /// The times of a group that has some of its own; `None` where those of all groups hold.
     fn times_of(&self, group: &str) -> Option<GroupTimes>;

@@ -152,6 +152,10 @@ impl<D: Disk> Disk for StickyDisk<D> {
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         change(&self.health, &self.metering, path, self.disk.write_file(path, bytes)).await
     }
+
+    async fn write_private_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
+        change(&self.health, &self.metering, path, self.disk.write_private_file(path, bytes)).await
+    }
 }
 
 impl<F: DiskFile> StickyFile<F> {

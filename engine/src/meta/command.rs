@@ -5,8 +5,9 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use super::image::Topic;
+use super::{image::Topic, security::scram::CredentialChange};
 use crate::{
+    acl::{Acl, Filter},
     config::{Change, Operation, Overrides},
     quota::{Alteration, Key},
     types::{NodeId, ProducerId, TopicId, TopicPartition},
@@ -68,6 +69,12 @@ pub enum Command {
     ChangePartitions(Vec<(TopicPartition, PartitionChange)>),
     /// Forgets a broker that has stopped and has no replicas.
     UnregisterBroker(NodeId),
+    /// Creates ACLs, all or none. One that exists stays as it is.
+    CreateAcls(Vec<Acl>),
+    /// Deletes the ACLs that match any of the filters.
+    DeleteAcls(Vec<Filter>),
+    /// Sets and deletes SCRAM credentials, all or none.
+    AlterCredentials(Vec<CredentialChange>),
 }
 
 /// What an operator wants for one partition of a cluster.
@@ -141,6 +148,16 @@ impl Command {
             Self::DeleteTopic(TopicRef::Id(_))
             | Self::ReserveProducerIds
             | Self::UnregisterBroker(_) => 0,
+            Self::CreateAcls(acls) => {
+                2 * size_of_val(&acls[..]) + acls.iter().map(Acl::text_bytes).sum::<usize>()
+            }
+            Self::DeleteAcls(filters) => {
+                2 * size_of_val(&filters[..])
+                    + filters.iter().map(Filter::text_bytes).sum::<usize>()
+            }
+            Self::AlterCredentials(changes) => {
+                changes.iter().map(CredentialChange::held_bytes).sum()
+            }
             Self::ChangePartitions(changes) => 2 * size_of_val(&changes[..]),
             Self::CreatePartitions { topic, assignments, .. } => {
                 let nodes = assignments.iter().flatten().map(|nodes| nodes_bytes(nodes));
@@ -285,6 +302,12 @@ pub enum Outcome {
     PartitionsChanged(Vec<Result<(), PartitionRefusal>>),
     /// The broker is no longer registered.
     BrokerUnregistered,
+    /// The ACLs exist.
+    AclsCreated,
+    /// The ACLs that each filter matched.
+    AclsDeleted(Vec<Vec<Acl>>),
+    /// For each change, whether the user had such a credential before.
+    CredentialsAltered(Vec<bool>),
     /// Producer ids from `first`, `count` of them, belong to the caller.
     ProducerIds {
         /// The first.
@@ -317,6 +340,8 @@ pub enum Refusal {
     InvalidRequest(String),
     /// A feature cannot have that level (INVALID_UPDATE_VERSION).
     InvalidUpdateVersion(String),
+    /// Not every node of the cluster supports it yet (UNSUPPORTED_VERSION).
+    Unsupported(String),
     /// It would be more than this node takes (POLICY_VIOLATION).
     TooMany(String),
     /// The broker's settings forbid deletion (TOPIC_DELETION_DISABLED).
@@ -345,6 +370,7 @@ impl Refusal {
             | Self::InvalidConfig(message)
             | Self::InvalidRequest(message)
             | Self::InvalidUpdateVersion(message)
+            | Self::Unsupported(message)
             | Self::TooMany(message)
             | Self::TopicDeletionDisabled(message)
             | Self::Busy(message)

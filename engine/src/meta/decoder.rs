@@ -7,8 +7,12 @@ pub(super) fn put_count(out: &mut Vec<u8>, count: usize) {
 }
 
 pub(super) fn put_text(out: &mut Vec<u8>, text: &str) {
-    put_count(out, text.len());
-    out.extend(text.as_bytes());
+    put_bytes(out, text.as_bytes());
+}
+
+pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_count(out, bytes.len());
+    out.extend(bytes);
 }
 
 /// The bytes not yet decoded.
@@ -64,9 +68,19 @@ impl<'a> Decoder<'a> {
     }
 
     pub(super) fn text(&mut self, most: usize) -> Result<String, String> {
+        String::from_utf8(self.bytes(most)?).map_err(|_| "text is not UTF-8".to_owned())
+    }
+
+    pub(super) fn bytes(&mut self, most: usize) -> Result<Vec<u8>, String> {
         let length = self.count(1, most)?;
-        let (text, tail) = self.0.split_at(length);
+        let (bytes, tail) = self.0.split_at(length);
         self.0 = tail;
-        String::from_utf8(text.to_vec()).map_err(|_| "text is not UTF-8".to_owned())
+        Ok(bytes.to_vec())
+    }
+
+    /// The value that one byte stands for.
+    pub(super) fn code<T>(&mut self, what: &str, of: fn(i8) -> Option<T>) -> Result<T, String> {
+        let code = self.take().map(i8::from_le_bytes)?;
+        of(code).ok_or_else(|| format!("unknown {what} {code}"))
     }
 }

@@ -11,11 +11,13 @@ use super::{
     name,
     partition::PartitionState,
     registration::Registration,
-    sorted::Sorted,
+    security::scram::{CredentialChange, ScramCredential, ScramMechanism},
 };
 use crate::{
+    acl::Acls,
     config::{BrokerConfig, GroupSettings, Overrides, TopicConfig},
     quota::{Entity, Quotas, Values},
+    sorted::Sorted,
     types::{NodeId, PartitionIndex, TopicId},
 };
 
@@ -54,6 +56,9 @@ impl Topic {
 /// The settings that were changed of each broker, and with `None` of all.
 pub(super) type BrokerOverrides = BTreeMap<Option<NodeId>, Overrides>;
 
+/// The SCRAM credentials of each mechanism, by user.
+type Credentials = BTreeMap<ScramMechanism, Sorted<Arc<str>, Arc<ScramCredential>>>;
+
 /// The cluster at one point of the metadata log.
 #[derive(Clone)]
 pub struct Image {
@@ -66,6 +71,8 @@ pub struct Image {
     directories: Arc<[Directory]>,
     brokers: Arc<BTreeMap<NodeId, Registration>>,
     quotas: Arc<Quotas>,
+    acls: Arc<Acls>,
+    credentials: Arc<Credentials>,
     features: Levels,
     partitions: usize,
     config: Arc<BrokerConfig>,
@@ -95,6 +102,8 @@ impl Image {
             directories: Arc::default(),
             brokers: Arc::default(),
             quotas: Arc::default(),
+            acls: Arc::default(),
+            credentials: Arc::default(),
             features: Levels::default(),
             partitions: 0,
             config: Arc::default(),
@@ -222,6 +231,45 @@ impl Image {
     #[must_use]
     pub fn quotas(&self) -> &Arc<Quotas> {
         &self.quotas
+    }
+
+    /// The ACLs.
+    #[must_use]
+    pub fn acls(&self) -> &Acls {
+        &self.acls
+    }
+
+    pub(super) fn acls_mut(&mut self) -> &mut Acls {
+        Arc::make_mut(&mut self.acls)
+    }
+
+    /// The credential of `user` for one mechanism.
+    #[must_use]
+    pub fn scram_credential(
+        &self,
+        user: &str,
+        mechanism: ScramMechanism,
+    ) -> Option<&ScramCredential> {
+        self.credentials.get(&mechanism)?.get(user).map(|credential| &**credential)
+    }
+
+    /// All credentials with their users.
+    pub fn scram_credentials(
+        &self,
+    ) -> impl Iterator<Item = (&str, ScramMechanism, &ScramCredential)> {
+        self.credentials.iter().flat_map(|(mechanism, users)| {
+            users.iter().map(|(user, credential)| (&**user, *mechanism, &**credential))
+        })
+    }
+
+    pub(super) fn set_credential(&mut self, change: &CredentialChange) {
+        let users = Arc::make_mut(&mut self.credentials).entry(change.mechanism).or_default();
+        match &change.credential {
+            Some(credential) => {
+                users.insert(Arc::from(&*change.user), Arc::new(credential.clone()))
+            }
+            None => drop(users.remove(&*change.user)),
+        }
     }
 
     /// The level of a feature of the cluster.

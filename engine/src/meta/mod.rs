@@ -1,5 +1,5 @@
 //! The metadata of the cluster: topics, their ids, partitions and settings, settings of brokers and
-//! groups, producer-id blocks.
+//! groups, producer-id blocks, ACLs and SCRAM credentials.
 //!
 //! Owns the records, the state machine that applies them (sans-I/O), the log that keeps them and
 //! the thread that writes it. Knows no socket, no Kafka error code and no record batch.
@@ -33,7 +33,7 @@ mod reassignment;
 mod record;
 mod registration;
 pub(crate) mod replicated;
-mod sorted;
+mod security;
 mod state;
 mod stopped;
 mod store;
@@ -49,11 +49,12 @@ pub(crate) use identity::uuid;
 pub use image::{Directory, Image, Topic};
 pub use local::LocalMetadata;
 pub use name::{CLUSTER_METADATA, check as check_topic_name};
-pub use opening::{begin, new_cluster_id};
+pub use opening::{begin, begin_with_users, new_cluster_id};
 pub use partition::{NO_LEADER, PartitionState, Replicas};
 pub use plan::Plan;
 pub use record::Record;
 pub use registration::{Endpoint, Registration};
+pub use security::scram::{CredentialChange, ScramCredential, ScramMechanism};
 pub use state::State;
 pub(crate) use stopped::Stopped;
 pub use writer::MetaHandle;
@@ -61,7 +62,7 @@ pub use writer::MetaHandle;
 /// The highest protocol level that this release supports. A cluster starts at level 1. A release
 /// that adds a replicated record or a peer message raises this, and uses the addition only once
 /// [`Image::protocol_level`] has followed, which it does when every member supports it.
-pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 2;
+pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 3;
 
 /// The format level of a cluster member's metadata. A single node stays at level 3.
 const CLUSTER_FORMAT_LEVEL: u16 = 4;

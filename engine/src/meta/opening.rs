@@ -8,6 +8,7 @@ use super::{
     CLUSTER_FORMAT_LEVEL,
     directories::{self, Directories},
     record::Record,
+    security::scram::CredentialChange,
     state::{FORMAT_LEVEL, State},
     store::{self, Lock, Store},
     writer::Journal,
@@ -44,13 +45,29 @@ pub fn new_cluster_id() -> Result<String> {
 /// # Errors
 /// As for a start: a directory in use, of something else, or unusable.
 pub fn begin(broker: BrokerConfig, cluster_id: &str) -> Result<Option<String>> {
+    begin_with_users(broker, cluster_id, &[])
+}
+
+/// As [`begin`], with the first SCRAM credentials. A cluster takes those of its first controller.
+///
+/// # Errors
+/// As [`begin`], or a credential is invalid.
+pub fn begin_with_users(
+    broker: BrokerConfig,
+    cluster_id: &str,
+    users: &[CredentialChange],
+) -> Result<Option<String>> {
     let first = broker.log_dirs.first().expect("the configuration has a directory");
     if let Some(identity) = store::read_identity(first)? {
         return Ok(Some(identity.cluster_id));
     }
     let level =
         if broker.cluster.names_other_nodes() { CLUSTER_FORMAT_LEVEL } else { FORMAT_LEVEL };
-    let opened = open_as(Arc::new(broker), &DiskHealth::new(), Some(cluster_id), level)?;
+    let broker = Arc::new(broker);
+    let plan = State::new(broker.clone()).plan_credentials(users);
+    let records = plan.map_err(|refusal| Error::new(Kind::Invalid, refusal.message()))?.records;
+    let new = Some((Some(cluster_id), level, &records[..]));
+    let opened = open_or_begin(broker, &DiskHealth::new(), new)?.expect("it is formatted");
     let found = opened.state.image().cluster_id();
     Ok((found != cluster_id).then(|| found.to_owned()))
 }
@@ -78,7 +95,7 @@ pub(super) fn open_as(
     cluster_id: Option<&str>,
     level: u16,
 ) -> Result<Opened> {
-    let opened = open_or_begin(broker, health, Some((cluster_id, level)))?;
+    let opened = open_or_begin(broker, health, Some((cluster_id, level, &[])))?;
     Ok(opened.expect("new directories are formatted"))
 }
 
@@ -93,7 +110,7 @@ pub(super) fn open_existing(
 fn open_or_begin(
     broker: Arc<BrokerConfig>,
     health: &DiskHealth,
-    new: Option<(Option<&str>, u16)>,
+    new: Option<(Option<&str>, u16, &[Record])>,
 ) -> Result<Option<Opened>> {
     let dirs = broker.log_dirs.clone();
     let locks = dirs.iter().map(|dir| store::lock(dir, health)).collect::<Result<Vec<_>>>()?;
@@ -112,11 +129,12 @@ fn open_or_begin(
     };
     if state.image().version() == 0 {
         directories::refuse_lost_log(&dirs, &found)?;
-        let Some((cluster_id, level)) = new else { return Ok(None) };
+        let Some((cluster_id, level, first)) = new else { return Ok(None) };
         let cluster_id = cluster_id.map_or_else(new_cluster_id, |id| Ok(id.to_owned()))?;
         let identity =
             Record::Identity { cluster_id, node_id: broker.node_id.unwrap_or(FIRST_NODE_ID) };
-        commit(&mut state, &mut store, &[Record::FormatLevel(level), identity])?;
+        let records = [&[Record::FormatLevel(level), identity], first].concat();
+        commit(&mut state, &mut store, &records)?;
     }
     let directories = directories::find(state.image(), &broker, found, health)?;
     // An older program is to refuse what it would not understand by the first of them.

@@ -40,6 +40,7 @@ pub(super) enum PlanOutcome {
     ProducerIds(i64),
     Partitions(Vec<Result<(), PartitionRefusal>>),
     Unregistered,
+    Known(Outcome),
 }
 
 impl Plan {
@@ -61,6 +62,7 @@ impl Plan {
             PlanOutcome::Quotas => Outcome::QuotasAltered,
             PlanOutcome::Features => Outcome::FeaturesUpdated,
             PlanOutcome::Partitions(ref results) => Outcome::PartitionsChanged(results.clone()),
+            PlanOutcome::Known(ref outcome) => outcome.clone(),
             PlanOutcome::Unregistered => Outcome::BrokerUnregistered,
             PlanOutcome::ProducerIds(first) => {
                 Outcome::ProducerIds { first: ProducerId(first), count: limits::PRODUCER_ID_BLOCK }
@@ -96,6 +98,9 @@ impl State {
             Command::ReserveProducerIds => self.plan_producer_ids(),
             Command::ChangePartitions(changes) => Ok(self.plan_partitions(changes)),
             Command::UnregisterBroker(node) => self.plan_unregister(*node),
+            Command::CreateAcls(acls) => self.plan_create_acls(acls),
+            Command::DeleteAcls(filters) => self.plan_delete_acls(filters),
+            Command::AlterCredentials(changes) => self.plan_credentials(changes),
         }
     }
 

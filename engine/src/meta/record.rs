@@ -12,8 +12,10 @@ use super::{
     partition::PartitionState,
     quotas,
     registration::Registration,
+    security::{acls, scram::CredentialChange},
 };
 use crate::{
+    acl::Acl,
     config::Overrides,
     limits,
     quota::{Entity, Values},
@@ -115,6 +117,12 @@ pub enum Record {
     BrokerRemoved(NodeId),
     /// Every member of the cluster supports this protocol level, so it takes effect.
     ProtocolLevel(u16),
+    /// An ACL was created.
+    AclCreated(Acl),
+    /// An ACL was deleted.
+    AclDeleted(Acl),
+    /// A SCRAM credential was set or deleted.
+    CredentialChanged(CredentialChange),
 }
 
 const VERSION: u16 = 1;
@@ -135,6 +143,9 @@ const PARTITIONS_CHANGED: u16 = 15;
 const BROKER_CHANGED: u16 = 16;
 const BROKER_REMOVED: u16 = 17;
 const PROTOCOL_LEVEL: u16 = 18;
+const ACL_CREATED: u16 = 19;
+const ACL_DELETED: u16 = 20;
+const CREDENTIAL_CHANGED: u16 = 21;
 
 /// Stands for all brokers; no node has a negative id.
 const ALL_BROKERS: i32 = -1;
@@ -193,6 +204,8 @@ impl Record {
             Self::PartitionsChanged { id, changes } => put_changes(out, *id, changes),
             Self::BrokerChanged(registration) => registration.put(out),
             Self::BrokerRemoved(node) => out.extend(node.0.to_le_bytes()),
+            Self::AclCreated(acl) | Self::AclDeleted(acl) => acls::put(out, acl),
+            Self::CredentialChanged(change) => change.put(out),
         }
     }
 
@@ -216,6 +229,9 @@ impl Record {
             Self::BrokerChanged(_) => BROKER_CHANGED,
             Self::BrokerRemoved(_) => BROKER_REMOVED,
             Self::ProtocolLevel(_) => PROTOCOL_LEVEL,
+            Self::AclCreated(_) => ACL_CREATED,
+            Self::AclDeleted(_) => ACL_DELETED,
+            Self::CredentialChanged(_) => CREDENTIAL_CHANGED,
         }
     }
 
@@ -269,6 +285,9 @@ impl Record {
             BROKER_CHANGED => Self::BrokerChanged(Registration::take(&mut rest)?),
             PROTOCOL_LEVEL => Self::ProtocolLevel(rest.u16()?),
             BROKER_REMOVED => Self::BrokerRemoved(rest.node()?),
+            ACL_CREATED => Self::AclCreated(acls::take(&mut rest)?),
+            ACL_DELETED => Self::AclDeleted(acls::take(&mut rest)?),
+            CREDENTIAL_CHANGED => Self::CredentialChanged(CredentialChange::take(&mut rest)?),
             other => return Err(format!("unknown record type {other}")),
         };
         match rest.remaining() {

@@ -63,9 +63,6 @@ impl State {
         let mut records = self.snapshot();
         records.retain(|record| !is_local(record));
         let image = self.image();
-        if image.protocol_level() > 1 {
-            records.insert(0, Record::ProtocolLevel(image.protocol_level()));
-        }
         records.extend(image.brokers().cloned().map(Record::BrokerChanged));
         records.extend(image.topics().map(|topic| Record::PartitionsChanged {
             id: topic.id,

@@ -16,8 +16,10 @@ use super::{
     partition::PartitionState,
     record::Record,
     registration::Registration,
+    security::scram::CredentialChange,
 };
 use crate::{
+    acl::{Acl, Acls, Filter},
     config::{BrokerConfig, DynamicSettings, Overrides, TopicConfig},
     error::{Error, Kind, Result},
     limits,
@@ -138,6 +140,14 @@ impl State {
             },
             Record::ProducerIdsReserved(image.next_producer_id()),
         ];
+        if image.protocol_level() > 1 {
+            records.insert(1, Record::ProtocolLevel(image.protocol_level()));
+        }
+        records.extend(image.acls().matching(&Filter::default()).map(Record::AclCreated));
+        records.extend(image.scram_credentials().map(|(user, mechanism, credential)| {
+            let (user, credential) = (user.to_owned(), Some(credential.clone()));
+            Record::CredentialChanged(CredentialChange { user, mechanism, credential })
+        }));
         records.extend(image.directories().iter().cloned().map(Record::DirectoryAdded));
         // Before the topics, whose settings may hold only on them.
         let brokers = image.broker_overrides().iter();
@@ -173,18 +183,13 @@ impl State {
                 self.image.set_identity(cluster_id, *node_id);
                 Ok(())
             }
-            Record::TopicCreated { name, id, partitions, overrides } => {
-                if self.image.topic(name).is_some() || self.image.topic_by_id(*id).is_some() {
-                    return Err(corrupt(format!("the metadata log creates topic {name} twice")));
-                }
-                self.put(Topic {
-                    name: Arc::from(name.as_str()),
-                    id: *id,
-                    partitions: partitions.clone(),
-                    config: self.config(name, overrides)?,
-                    overrides: overrides.clone(),
-                })
-            }
+            Record::TopicCreated { name, id, partitions, overrides } => self.create_topic(Topic {
+                name: Arc::from(name.as_str()),
+                id: *id,
+                partitions: partitions.clone(),
+                config: self.config(name, overrides)?,
+                overrides: overrides.clone(),
+            }),
             Record::TopicRemoved(id) => self.remove_topic(*id),
             Record::PartitionsAdded { id, partitions } => {
                 let mut topic = self.topic(*id)?;
@@ -203,6 +208,9 @@ impl State {
                 Ok(())
             }
             Record::DirectoryRemoved(id) => self.remove_directory(id),
+            Record::AclCreated(acl) => self.change_acl(acl, Acls::insert),
+            Record::AclDeleted(acl) => self.change_acl(acl, Acls::remove),
+            Record::CredentialChanged(change) => self.set_credential(change),
             Record::BrokerChanged(broker) => self.set_broker(broker.node, Some(broker)),
             Record::ProtocolLevel(level) => self.raise_protocol_level(*level),
             Record::BrokerRemoved(node) => self.set_broker(*node, None),
@@ -284,6 +292,23 @@ impl State {
     fn set_quotas(&mut self, entity: &Entity, values: Values) -> Result<()> {
         self.image.set_quotas(entity, values);
         Ok(())
+    }
+
+    fn change_acl(&mut self, acl: &Acl, change: fn(&mut Acls, &Acl) -> bool) -> Result<()> {
+        let repeated = || corrupt("the metadata log creates or deletes an ACL twice".to_owned());
+        change(self.image.acls_mut(), acl).then_some(()).ok_or_else(repeated)
+    }
+
+    fn set_credential(&mut self, change: &CredentialChange) -> Result<()> {
+        self.image.set_credential(change);
+        Ok(())
+    }
+
+    fn create_topic(&mut self, topic: Topic) -> Result<()> {
+        if self.image.topic(&topic.name).is_some() || self.image.topic_by_id(topic.id).is_some() {
+            return Err(corrupt(format!("the metadata log creates topic {} twice", topic.name)));
+        }
+        self.put(topic)
     }
 
     fn remove_topic(&mut self, id: TopicId) -> Result<()> {

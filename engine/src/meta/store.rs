@@ -97,6 +97,7 @@ impl Store {
     pub fn open(data_dir: &Path, health: &DiskHealth, state: &mut State) -> Result<Self> {
         let dir = data_dir.join(DIRECTORY);
         let (logs, snapshots) = list(&dir)?;
+        make_private(&dir);
         state.settle_later();
         let mut next_index = 0;
         let mut snapshot_bytes = 0;
@@ -279,6 +280,17 @@ impl super::writer::Journal for Store {
 
     fn finish(&mut self) -> Result<()> {
         self.once(|store| store.flush())
+    }
+}
+
+/// The files may hold credentials, and older releases created them readable for all.
+fn make_private(dir: &Path) {
+    if let Err(error) = files().make_private(dir) {
+        crate::notice!(
+            "millrace: cannot set mode 0600 on the files in {}: {error}; other users may read the \
+             SCRAM credentials in them; make this user their owner",
+            dir.display()
+        );
     }
 }
 
@@ -501,7 +513,8 @@ fn temporary(path: &Path) -> PathBuf {
 
 fn write_temporary(dir: &Path, name: &str, bytes: &[u8], health: &DiskHealth) -> Result<()> {
     let path = temporary(&dir.join(name));
-    let file = files().open(&path, Opening::Emptied).map_err(|error| failed(&path, &error))?;
+    let how = if name == identity::FILE_NAME { Opening::Emptied } else { Opening::Private };
+    let file = files().open(&path, how).map_err(|error| failed(&path, &error))?;
     file.write_all_at(bytes, 0).map_err(|error| failed(&path, &error))?;
     health.flush(&path, || file.sync_all())
 }

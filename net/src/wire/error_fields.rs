@@ -46,6 +46,7 @@ error_fields! {
     sync_group::SyncGroupResponse: error_code;
     describe_groups::DescribeGroupsResponse: groups.error_code;
     list_groups::ListGroupsResponse: error_code;
+    sasl_handshake::SaslHandshakeResponse: error_code;
     create_topics::CreateTopicsResponse: topics.error_code;
     delete_topics::DeleteTopicsResponse: responses.error_code;
     delete_records::DeleteRecordsResponse: topics.partitions.error_code;
@@ -60,11 +61,19 @@ error_fields! {
     add_raft_voter::AddRaftVoterResponse: error_code;
     remove_raft_voter::RemoveRaftVoterResponse: error_code;
     describe_acls::DescribeAclsResponse: error_code;
+    create_acls::CreateAclsResponse: results.error_code;
+    delete_acls::DeleteAclsResponse: filter_results.error_code,
+        filter_results.matching_acls.error_code;
     describe_configs::DescribeConfigsResponse: results.error_code;
     alter_configs::AlterConfigsResponse: responses.error_code;
     alter_replica_log_dirs::AlterReplicaLogDirsResponse: results.partitions.error_code;
     describe_log_dirs::DescribeLogDirsResponse: error_code, results.error_code;
+    sasl_authenticate::SaslAuthenticateResponse: error_code;
     create_partitions::CreatePartitionsResponse: results.error_code;
+    create_delegation_token::CreateDelegationTokenResponse: error_code;
+    renew_delegation_token::RenewDelegationTokenResponse: error_code;
+    expire_delegation_token::ExpireDelegationTokenResponse: error_code;
+    describe_delegation_token::DescribeDelegationTokenResponse: error_code;
     delete_groups::DeleteGroupsResponse: results.error_code;
     elect_leaders::ElectLeadersResponse: error_code,
         replica_election_results.partition_result.error_code;
@@ -75,6 +84,9 @@ error_fields! {
     offset_delete::OffsetDeleteResponse: error_code, topics.partitions.error_code;
     describe_client_quotas::DescribeClientQuotasResponse: error_code;
     alter_client_quotas::AlterClientQuotasResponse: entries.error_code;
+    describe_user_scram_credentials::DescribeUserScramCredentialsResponse: error_code,
+        results.error_code;
+    alter_user_scram_credentials::AlterUserScramCredentialsResponse: results.error_code;
     describe_quorum::DescribeQuorumResponse: error_code, topics.partitions.error_code;
     update_features::UpdateFeaturesResponse: error_code, results.error_code;
     describe_cluster::DescribeClusterResponse: error_code;

@@ -52,7 +52,7 @@ pub fn topic_id(uuid: Uuid) -> TopicId {
 
 /// An answer that tells its client for how long it is held back.
 pub trait Throttled {
-    /// Tells a time in milliseconds, in the versions that can. Two responses cannot at all.
+    /// Tells a time in milliseconds, in the versions that can. Four responses cannot at all.
     fn set_throttle_time_ms(&mut self, throttle_time_ms: i32);
 }
 
@@ -132,15 +132,21 @@ fn encode_error(error: &kafka_wire_core::EncodeError) -> EncodeError {
 }
 
 /// Has an answer tell for how long its client is held back, if it has a field for that.
-#[allow(unused_macro_rules, reason = "the first is for an API that need not be served")]
 macro_rules! throttled {
     ($module:ident, DescribeQuorumResponse) => {
-        impl Throttled for $module::DescribeQuorumResponse {
-            fn set_throttle_time_ms(&mut self, _: i32) {}
-        }
+        throttled!(@never $module::DescribeQuorumResponse);
     };
     ($module:ident, WriteTxnMarkersResponse) => {
-        impl Throttled for $module::WriteTxnMarkersResponse {
+        throttled!(@never $module::WriteTxnMarkersResponse);
+    };
+    ($module:ident, SaslHandshakeResponse) => {
+        throttled!(@never $module::SaslHandshakeResponse);
+    };
+    ($module:ident, SaslAuthenticateResponse) => {
+        throttled!(@never $module::SaslAuthenticateResponse);
+    };
+    (@never $response:ty) => {
+        impl Throttled for $response {
             fn set_throttle_time_ms(&mut self, _: i32) {}
         }
     };
@@ -242,6 +248,9 @@ typed_apis! {
         DescribeGroupsResponse in describe_groups_response;
     list_groups: ListGroups, ListGroupsRequest in list_groups_request,
         ListGroupsResponse in list_groups_response;
+    sasl_handshake: SaslHandshake,
+        SaslHandshakeRequest in sasl_handshake_request,
+        SaslHandshakeResponse in sasl_handshake_response;
     create_topics: CreateTopics, CreateTopicsRequest in create_topics_request,
         CreateTopicsResponse in create_topics_response;
     delete_topics: DeleteTopics, DeleteTopicsRequest in delete_topics_request,
@@ -270,6 +279,12 @@ typed_apis! {
         TxnOffsetCommitResponse in txn_offset_commit_response;
     describe_acls: DescribeAcls, DescribeAclsRequest in describe_acls_request,
         DescribeAclsResponse in describe_acls_response;
+    create_acls: CreateAcls,
+        CreateAclsRequest in create_acls_request,
+        CreateAclsResponse in create_acls_response;
+    delete_acls: DeleteAcls,
+        DeleteAclsRequest in delete_acls_request,
+        DeleteAclsResponse in delete_acls_response;
     describe_configs: DescribeConfigs, DescribeConfigsRequest in describe_configs_request,
         DescribeConfigsResponse in describe_configs_response;
     alter_configs: AlterConfigs, AlterConfigsRequest in alter_configs_request,
@@ -279,8 +294,23 @@ typed_apis! {
         AlterReplicaLogDirsResponse in alter_replica_log_dirs_response;
     describe_log_dirs: DescribeLogDirs, DescribeLogDirsRequest in describe_log_dirs_request,
         DescribeLogDirsResponse in describe_log_dirs_response;
+    sasl_authenticate: SaslAuthenticate,
+        SaslAuthenticateRequest in sasl_authenticate_request,
+        SaslAuthenticateResponse in sasl_authenticate_response;
     create_partitions: CreatePartitions, CreatePartitionsRequest in create_partitions_request,
         CreatePartitionsResponse in create_partitions_response;
+    create_delegation_token: CreateDelegationToken,
+        CreateDelegationTokenRequest in create_delegation_token_request,
+        CreateDelegationTokenResponse in create_delegation_token_response;
+    renew_delegation_token: RenewDelegationToken,
+        RenewDelegationTokenRequest in renew_delegation_token_request,
+        RenewDelegationTokenResponse in renew_delegation_token_response;
+    expire_delegation_token: ExpireDelegationToken,
+        ExpireDelegationTokenRequest in expire_delegation_token_request,
+        ExpireDelegationTokenResponse in expire_delegation_token_response;
+    describe_delegation_token: DescribeDelegationToken,
+        DescribeDelegationTokenRequest in describe_delegation_token_request,
+        DescribeDelegationTokenResponse in describe_delegation_token_response;
     delete_groups: DeleteGroups, DeleteGroupsRequest in delete_groups_request,
         DeleteGroupsResponse in delete_groups_response;
     elect_leaders: ElectLeaders, ElectLeadersRequest in elect_leaders_request,
@@ -302,6 +332,12 @@ typed_apis! {
     alter_client_quotas: AlterClientQuotas,
         AlterClientQuotasRequest in alter_client_quotas_request,
         AlterClientQuotasResponse in alter_client_quotas_response;
+    describe_user_scram_credentials: DescribeUserScramCredentials,
+        DescribeUserScramCredentialsRequest in describe_user_scram_credentials_request,
+        DescribeUserScramCredentialsResponse in describe_user_scram_credentials_response;
+    alter_user_scram_credentials: AlterUserScramCredentials,
+        AlterUserScramCredentialsRequest in alter_user_scram_credentials_request,
+        AlterUserScramCredentialsResponse in alter_user_scram_credentials_response;
     describe_quorum: DescribeQuorum, DescribeQuorumRequest in describe_quorum_request,
         DescribeQuorumResponse in describe_quorum_response;
     update_features: UpdateFeatures, UpdateFeaturesRequest in update_features_request,

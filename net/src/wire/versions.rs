@@ -70,6 +70,7 @@ api_table! {
     SyncGroup = 14: 0 - 5, flexible 4;
     DescribeGroups = 15: 0 - 6, flexible 5;
     ListGroups = 16: 0 - 5, flexible 3;
+    SaslHandshake = 17: 0 - 1, flexible 2;
     ApiVersions = 18: 0 - 4, flexible 3;
     CreateTopics = 19: 2 - 7, flexible 5;
     DeleteTopics = 20: 1 - 6, flexible 4;
@@ -82,11 +83,18 @@ api_table! {
     WriteTxnMarkers = 27: 1 - 2, flexible 1;
     TxnOffsetCommit = 28: 0 - 5, flexible 3;
     DescribeAcls = 29: 1 - 3, flexible 2;
+    CreateAcls = 30: 1 - 3, flexible 2;
+    DeleteAcls = 31: 1 - 3, flexible 2;
     DescribeConfigs = 32: 1 - 4, flexible 4;
     AlterConfigs = 33: 0 - 2, flexible 2;
     AlterReplicaLogDirs = 34: 1 - 2, flexible 2;
     DescribeLogDirs = 35: 1 - 4, flexible 2;
+    SaslAuthenticate = 36: 0 - 2, flexible 2;
     CreatePartitions = 37: 0 - 3, flexible 2;
+    CreateDelegationToken = 38: 1 - 3, flexible 2;
+    RenewDelegationToken = 39: 1 - 2, flexible 2;
+    ExpireDelegationToken = 40: 1 - 2, flexible 2;
+    DescribeDelegationToken = 41: 1 - 3, flexible 2;
     DeleteGroups = 42: 0 - 2, flexible 2;
     ElectLeaders = 43: 0 - 2, flexible 2;
     IncrementalAlterConfigs = 44: 0 - 1, flexible 1;
@@ -95,6 +103,8 @@ api_table! {
     OffsetDelete = 47: 0 - 0, flexible 1;
     DescribeClientQuotas = 48: 0 - 1, flexible 1;
     AlterClientQuotas = 49: 0 - 1, flexible 1;
+    DescribeUserScramCredentials = 50: 0 - 0, flexible 0;
+    AlterUserScramCredentials = 51: 0 - 0, flexible 0;
     DescribeQuorum = 55: 0 - 2, flexible 0;
     UpdateFeatures = 57: 0 - 2, flexible 0;
     DescribeCluster = 60: 0 - 2, flexible 0;

@@ -15,7 +15,7 @@ const CRATES: [(&str, &[&str]); 5] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 23] = [
+const ENGINE: [(&str, &[&str]); 25] = [
     ("crc", &[]),
     ("notice", &[]),
     ("planted", &[]),
@@ -38,8 +38,16 @@ const ENGINE: [(&str, &[&str]); 23] = [
         ],
     ),
     ("quota", &["limits"]),
-    ("meta", &["crc", "io", "config", "quota", "types", "limits", "error", "notice", "planted"]),
-    ("group", &["log", "batch", "config", "types", "limits", "error"]),
+    ("sorted", &[]),
+    ("acl", &["sorted", "config", "limits"]),
+    (
+        "meta",
+        &[
+            "acl", "sorted", "crc", "io", "config", "quota", "types", "limits", "error", "notice",
+            "planted",
+        ],
+    ),
+    ("group", &["acl", "log", "batch", "config", "types", "limits", "error"]),
     ("txn", &["group", "log", "batch", "config", "types", "limits", "error", "planted"]),
     ("import", &["log", "meta", "txn", "io", "config", "types", "error", "notice", "planted"]),
     ("metrics", &["io", "types", "limits", "notice"]),

@@ -100,7 +100,7 @@ impl<D: Disk> QuorumFile for DiskQuorumFile<D> {
     fn replace(&self, records: Vec<Stored>) -> LocalFuture<'_, io::Result<()>> {
         Box::pin(async move {
             let bytes = whole_file(&records);
-            self.retrying(|| self.disk.write_file(&self.path, &bytes)).await?;
+            self.retrying(|| self.disk.write_private_file(&self.path, &bytes)).await?;
             let file =
                 self.retrying(|| self.disk.open(&self.path, OpenMode::WriteExisting)).await?;
             self.open.replace(Some((file, bytes.len() as u64)));

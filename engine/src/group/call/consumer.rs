@@ -1,6 +1,9 @@
 //! What members of the consumer protocol (KIP-848) say and are told, and how tools see them.
 
-use crate::group::{assignor::Assignment, record::consumer::Profile, state::State};
+use crate::{
+    acl::Identity,
+    group::{assignor::Assignment, record::consumer::Profile, state::State},
+};
 
 /// The epochs by which a member says that it comes or goes.
 pub mod epoch {
@@ -29,6 +32,8 @@ pub struct HeartbeatRequest {
     pub client_id: String,
     /// Where the client is, as Kafka writes it: a slash and the address.
     pub client_host: String,
+    /// The client, if ACLs restrict it. Expressions match only the topics that it may describe.
+    pub identity: Option<Box<Identity>>,
     /// How long it may take to give up partitions, in ms.
     pub rebalance_timeout_ms: Option<i32>,
     /// Names of the topics that it reads.

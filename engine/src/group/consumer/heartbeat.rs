@@ -34,7 +34,7 @@ impl Group {
         context: &mut Context<'_>,
     ) -> Result<HeartbeatResponse, Refusal> {
         let member_id = std::mem::take(&mut request.member_id);
-        let id = member_id.as_str();
+        let (id, identity) = (member_id.as_str(), request.identity.take());
         let membership = self.membership_of(&request, id, context)?;
         let before = self.profile_at(&membership, id).cloned();
         let is_whole = request.rebalance_timeout_ms.is_some()
@@ -47,6 +47,7 @@ impl Group {
         // Nothing fails from here on.
         self.apply_membership(id, &membership, context);
         let has_others = self.settle(id, profile, owned.as_ref(), context);
+        self.search(identity, context);
         let (now_ms, times) = (context.now.monotonic_ms, context.times_of(&self.id));
         self.time(id, |member| {
             member.heard_of(now_ms, times.session_timeout_ms);
@@ -68,7 +69,6 @@ impl Group {
         context: &mut Context<'_>,
     ) -> bool {
         let change = self.set_profile(id, profile, context);
-        self.search(context);
         self.follow_topics(change.is_news || self.epoch.epoch == 0, context);
         self.assign(context);
         self.reconcile(id, owned, change.has_resubscribed, context)

@@ -22,8 +22,11 @@ use super::{
     size::names_bytes,
     work::Work,
 };
-use crate::limits::{
-    GROUP_EXPRESSION_BYTES_MAX, GROUP_EXPRESSION_PROGRAM_BYTES_MAX, GROUP_FOUND_BYTES_MAX,
+use crate::{
+    acl::Identity,
+    limits::{
+        GROUP_EXPRESSION_BYTES_MAX, GROUP_EXPRESSION_PROGRAM_BYTES_MAX, GROUP_FOUND_BYTES_MAX,
+    },
 };
 
 /// The least time between two looks of a group, and the most where topics may have changed hands.
@@ -36,6 +39,8 @@ pub struct Search {
     group: String,
     expressions: BTreeSet<String>,
     topics: Arc<dyn Topics>,
+    /// As in Kafka, the ACLs of the member whose heartbeat began it apply to the whole group.
+    identity: Option<Box<Identity>>,
     /// When it began, in ms since the Unix epoch.
     timestamp_ms: i64,
 }
@@ -59,7 +64,8 @@ struct Match {
 impl Search {
     /// Looks. What takes too much memory together is left for the next search.
     pub(super) fn run(self) -> Found {
-        let all = self.topics.names();
+        let mut all = self.topics.names();
+        all.retain(|name| self.identity.as_ref().is_none_or(|it| self.topics.is_visible(name, it)));
         let look = |text: &str| -> BTreeSet<String> {
             let Ok(expression) = compile(text) else { return BTreeSet::new() };
             let is_match = |name: &&Arc<str>| expression.is_match(name.as_bytes());
@@ -124,7 +130,7 @@ fn compile(text: &str) -> Result<Regex, Refusal> {
 
 impl Group {
     /// Has the members' expressions looked up if there is a reason to.
-    pub(super) fn search(&mut self, context: &mut Context<'_>) {
+    pub(super) fn search(&mut self, identity: Option<Box<Identity>>, context: &mut Context<'_>) {
         let now_ms = context.now.monotonic_ms;
         let passed_ms = self.searched_at_ms.map_or(u64::MAX, |at_ms| now_ms.saturating_sub(at_ms));
         let Some(topics) = context.view.topics() else { return };
@@ -145,7 +151,8 @@ impl Group {
             return;
         }
         let (group, topics) = (self.id.clone(), topics.clone());
-        let search = Search { group, expressions, topics, timestamp_ms: context.now.wall_ms };
+        let search =
+            Search { group, expressions, topics, identity, timestamp_ms: context.now.wall_ms };
         context.out.work.push(Work::Search(search));
         (self.is_searching, self.searched_at_ms) = (true, Some(now_ms));
     }

@@ -35,6 +35,9 @@ use crate::{
     },
 };
 
+/// The mode of a file that holds secrets.
+pub(super) const PRIVATE_MODE: u32 = 0o600;
+
 /// A disk of one shard; clones share it. Every shard opens its own.
 #[derive(Clone)]
 pub struct RealDisk {
@@ -201,7 +204,12 @@ impl Disk for RealDisk {
 
     async fn write_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let (path, bytes) = (path.to_owned(), bytes.to_owned());
-        self.blocking(move || replace_file(&path, &bytes)).await
+        self.blocking(move || replace_file(&path, &bytes, 0o666)).await
+    }
+
+    async fn write_private_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
+        let (path, bytes) = (path.to_owned(), bytes.to_owned());
+        self.blocking(move || replace_file(&path, &bytes, PRIVATE_MODE)).await
     }
 }
 
@@ -226,10 +234,11 @@ pub(super) fn read_file(path: &Path, cap_bytes: u64) -> io::Result<Vec<u8>> {
     Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }
 
-fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn replace_file(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(TEMPORARY_SUFFIX);
-    let mut file = File::create(&temporary)?;
+    let mut file =
+        File::options().write(true).create(true).truncate(true).mode(mode).open(&temporary)?;
     if let Err(error) = file.write_all(bytes) {
         // On a full disk it takes what others could use, and its directory could not be removed.
         let _may_stay = fs::remove_file(&temporary);

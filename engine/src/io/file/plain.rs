@@ -9,7 +9,7 @@ use std::{
     fmt,
     fs::{self, File, TryLockError},
     io::{self, Read},
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt},
     path::Path,
 };
 
@@ -33,6 +33,8 @@ pub(crate) enum Opening {
     Any,
     /// The same, emptied.
     Emptied,
+    /// The same, and only its owner can read a new one.
+    Private,
     /// A file for writing that must not be there yet.
     New,
     /// A directory, to be synced.
@@ -51,6 +53,10 @@ pub(crate) trait Files {
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
     /// Renames a file or a directory.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Lets only the owner read the files in `dir`, if they have modes.
+    fn make_private(&self, _dir: &Path) -> io::Result<()> {
+        Ok(())
+    }
     /// Removes a file.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     /// Makes one directory, which must not be there yet.
@@ -87,6 +93,9 @@ impl Files for Host {
             Opening::Existing => options.write(true),
             Opening::Any => options.write(true).create(true).truncate(false),
             Opening::Emptied => options.write(true).create(true).truncate(true),
+            Opening::Private => {
+                options.write(true).create(true).truncate(true).mode(disk::PRIVATE_MODE)
+            }
             Opening::New => options.write(true).create_new(true),
             Opening::Directory => options.read(true),
         };
@@ -109,6 +118,17 @@ impl Files for Host {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         fs::rename(from, to)
+    }
+
+    fn make_private(&self, dir: &Path) -> io::Result<()> {
+        for entry in fs::read_dir(dir)? {
+            let entry = entry?;
+            let found = entry.metadata()?;
+            if found.is_file() && found.permissions().mode() & 0o077 != 0 {
+                fs::set_permissions(entry.path(), fs::Permissions::from_mode(disk::PRIVATE_MODE))?;
+            }
+        }
+        Ok(())
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {

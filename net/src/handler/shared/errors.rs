@@ -67,6 +67,7 @@ pub fn code_of_refusal(refusal: &Refusal) -> ErrorCode {
         Refusal::InvalidConfig(_) => ErrorCode::InvalidConfig,
         Refusal::InvalidRequest(_) => ErrorCode::InvalidRequest,
         Refusal::InvalidUpdateVersion(_) => ErrorCode::InvalidUpdateVersion,
+        Refusal::Unsupported(_) => ErrorCode::UnsupportedVersion,
         Refusal::TooMany(_) => ErrorCode::PolicyViolation,
         Refusal::TopicDeletionDisabled(_) => ErrorCode::TopicDeletionDisabled,
         // The next try may find the writer free, or another broker.

@@ -99,7 +99,7 @@ impl Files for Mounted {
             }
             (None, Opening::Existing) => Err(DiskState::missing(path)),
             (Some(_), Opening::New) => Err(io::ErrorKind::AlreadyExists.into()),
-            (Some(inode), Opening::Emptied) => {
+            (Some(inode), Opening::Emptied | Opening::Private) => {
                 change(state, inode, Change::Length(0));
                 Ok(Opened::File(inode))
             }

@@ -62,6 +62,7 @@ pub(in crate::handler) fn beating(
         rack_id: text(request.rack_id.as_ref()),
         client_id: call.header.client_id.as_deref().unwrap_or_default().to_owned(),
         client_host: call.peer.host(),
+        identity: None,
         rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|time_ms| *time_ms != -1),
         topics: names.map(|names| names.iter().map(ToString::to_string).collect()),
         expression: text(request.subscribed_topic_regex.as_ref()),

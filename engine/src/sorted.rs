@@ -11,7 +11,7 @@ const RUN_LENGTH: usize = 128;
 
 /// The map; a clone shares all runs.
 #[derive(Clone, Debug)]
-pub(super) struct Sorted<K, V> {
+pub(crate) struct Sorted<K, V> {
     runs: Vec<Arc<Vec<(K, V)>>>,
     length: usize,
 }
@@ -41,6 +41,15 @@ impl<K: Ord + Clone, V: Clone> Sorted<K, V> {
         let run = self.runs.get(self.run_of(key))?;
         let at = run.binary_search_by(|(known, _)| known.borrow().cmp(key)).ok()?;
         run.get(at).map(|(_, value)| value)
+    }
+
+    /// The entry with the greatest key that is not above `key`.
+    pub fn floor<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&(K, V)>
+    where
+        K: Borrow<Q>,
+    {
+        let run = self.runs.get(self.run_of(key))?;
+        run.get(run.partition_point(|(known, _)| known.borrow() <= key).checked_sub(1)?)
     }
 
     /// Sets the value of `key`, whether it was there or not.
@@ -121,6 +130,7 @@ mod tests {
             }
             assert_eq!(ours.get(&key), theirs.get(&key));
             assert_eq!(ours.len(), theirs.len());
+            assert_eq!(ours.floor(&key).map(|it| (&it.0, &it.1)), theirs.range(..=key).next_back());
             if let Some((ours, theirs)) = before {
                 assert!(ours.iter().eq(theirs.iter()));
             }

@@ -1,0 +1,131 @@
+//! All ACLs of a cluster, indexed by resource. A look-up is logarithmic and allocates nothing.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{
+    binding::{Acl, Entry, PatternType, Resource, ResourceType, WILDCARD},
+    filter::{Filter, PatternFilter},
+};
+use crate::sorted::Sorted;
+
+/// The sorted entries of each name. No list is empty.
+type Table = Sorted<Arc<str>, Arc<Vec<Entry>>>;
+
+/// A name or prefix, and its sorted entries.
+type Row<'a> = (&'a Arc<str>, &'a [Entry]);
+
+/// A set of ACLs. A clone shares nearly all of its memory.
+#[derive(Clone, Debug, Default)]
+pub struct Acls {
+    tables: BTreeMap<(ResourceType, PatternType), Table>,
+    count: usize,
+    text_bytes: usize,
+}
+
+impl Acls {
+    /// The number of ACLs.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The bytes of all resource names, principals and hosts.
+    pub(crate) fn text_bytes(&self) -> usize {
+        self.text_bytes
+    }
+
+    /// Adds an ACL, and returns whether it is new.
+    pub(crate) fn insert(&mut self, acl: &Acl) -> bool {
+        let Err(at) = self.position(acl) else { return false };
+        self.change(acl, |entries| entries.insert(at, acl.entry.clone()));
+        self.count += 1;
+        self.text_bytes += acl.text_bytes();
+        true
+    }
+
+    /// Removes an ACL, and returns whether it was there.
+    pub(crate) fn remove(&mut self, acl: &Acl) -> bool {
+        let Ok(at) = self.position(acl) else { return false };
+        self.change(acl, |entries| drop(entries.remove(at)));
+        self.count -= 1;
+        self.text_bytes -= acl.text_bytes();
+        true
+    }
+
+    fn position(&self, acl: &Acl) -> Result<usize, usize> {
+        let row = self.row(acl.kind.named(&acl.name), acl.pattern);
+        row.map_or(Err(0), |(_, entries)| entries.binary_search(&acl.entry))
+    }
+
+    fn change(&mut self, acl: &Acl, change: impl FnOnce(&mut Vec<Entry>)) {
+        let table = self.tables.entry((acl.kind, acl.pattern)).or_default();
+        let mut entries = table.get(&acl.name).cloned().unwrap_or_default();
+        // Without the table's reference, a list is copied only for the first of many changes.
+        table.remove(&acl.name);
+        change(Arc::make_mut(&mut entries));
+        if !entries.is_empty() {
+            table.insert(acl.name.clone(), entries);
+        }
+    }
+
+    /// The ACLs that `filter` selects. Those of one pattern are adjacent.
+    pub fn matching<'a>(&'a self, filter: &'a Filter) -> impl Iterator<Item = Acl> + 'a {
+        let types = self.tables.keys().filter(|it| filter.matches_types(it.0, it.1));
+        types.flat_map(move |&(kind, pattern)| {
+            let resource = filter.name.as_deref().map(|name| kind.named(name));
+            let rows: Box<dyn Iterator<Item = Row<'a>>> = match (resource, filter.pattern, pattern)
+            {
+                (None, ..) => Box::new(self.rows(kind, pattern)),
+                (Some(it), PatternFilter::Match, PatternType::Literal) => {
+                    Box::new(self.literals(it))
+                }
+                (Some(it), PatternFilter::Match, _) => Box::new(self.prefixes(it)),
+                (Some(it), ..) => Box::new(self.row(it, pattern).into_iter()),
+            };
+            rows.flat_map(move |(name, entries)| {
+                let entries = entries.iter().filter(|entry| filter.matches_entry(entry)).cloned();
+                entries.map(move |entry| Acl { kind, pattern, name: name.clone(), entry })
+            })
+        })
+    }
+
+    /// All rows of these types.
+    pub(super) fn rows(
+        &self,
+        kind: ResourceType,
+        pattern: PatternType,
+    ) -> impl Iterator<Item = Row<'_>> {
+        let rows = self.tables.get(&(kind, pattern)).into_iter().flat_map(Sorted::iter);
+        rows.map(|(name, entries)| (name, &entries[..]))
+    }
+
+    fn row(&self, resource: Resource<'_>, pattern: PatternType) -> Option<Row<'_>> {
+        let (name, entries) = self.tables.get(&(resource.kind, pattern))?.floor(resource.name)?;
+        (**name == *resource.name).then_some((name, &entries[..]))
+    }
+
+    /// The literal rows that apply to `resource`: its own and the wildcard's.
+    pub(super) fn literals<'a>(&'a self, resource: Resource<'a>) -> impl Iterator<Item = Row<'a>> {
+        let wildcard = (resource.name != WILDCARD).then_some(resource.kind.named(WILDCARD));
+        wildcard.into_iter().chain([resource]).filter_map(|it| self.row(it, PatternType::Literal))
+    }
+
+    /// The prefixed rows that apply to `resource`, the longest first.
+    pub(super) fn prefixes<'a>(&'a self, resource: Resource<'a>) -> impl Iterator<Item = Row<'a>> {
+        let table = self.tables.get(&(resource.kind, PatternType::Prefixed));
+        let mut rest = resource.name;
+        std::iter::from_fn(move || {
+            while !rest.is_empty() {
+                // Any further prefix of `rest` is also a prefix of the nearest name below it.
+                let (name, entries) = table?.floor(rest)?;
+                let common = name.bytes().zip(rest.bytes()).take_while(|(a, b)| a == b).count();
+                let is_prefix = common == name.len();
+                rest = &rest[..rest.floor_char_boundary(common.saturating_sub(is_prefix.into()))];
+                if is_prefix {
+                    return Some((name, &entries[..]));
+                }
+            }
+            None
+        })
+    }
+}

@@ -1,0 +1,38 @@
+//! The limits of ACLs and SCRAM credentials.
+
+use super::{METADATA_FRAME_BYTES_MAX, METADATA_GROUP_BYTES, PEER_FRAME_BYTES_MAX};
+
+/// The ACLs of a cluster.
+pub const ACLS_MAX: usize = 100_000;
+
+/// The resource names, principals and hosts of all ACLs together, in bytes.
+pub const ACL_TOTAL_BYTES_MAX: usize = 16 << 20;
+
+/// The resource name, the principal or the host of one ACL, in bytes.
+pub const ACL_TEXT_BYTES_MAX: usize = 4096;
+
+/// The filters of one DeleteAcls request that name no resource. Each is compared with every ACL.
+pub const ACL_SCANS_MAX: usize = 100;
+
+/// The ACLs or credentials that one request changes, as in Kafka.
+pub const SECURITY_CHANGES_MAX: usize = 10_000;
+
+/// The metadata records of those changes, in bytes.
+pub const SECURITY_CHANGES_BYTES_MAX: usize = 2 << 20;
+
+/// The SCRAM credentials of a cluster. A user has one for each mechanism.
+pub const SCRAM_CREDENTIALS_MAX: usize = 50_000;
+
+/// The name of a user with a SCRAM credential, in bytes.
+pub const SCRAM_USER_BYTES_MAX: usize = 1024;
+
+/// The salt or a key of a SCRAM credential, in bytes.
+pub const SCRAM_FIELD_BYTES_MAX: usize = 256;
+
+// A change fits into a frame of the log, and all of it into half a snapshot.
+const _: () = {
+    assert!(METADATA_GROUP_BYTES + SECURITY_CHANGES_BYTES_MAX < METADATA_FRAME_BYTES_MAX);
+    let credential_bytes = SCRAM_USER_BYTES_MAX + 3 * SCRAM_FIELD_BYTES_MAX + 32;
+    let acl_bytes = ACL_TOTAL_BYTES_MAX + ACLS_MAX * 32;
+    assert!(acl_bytes + SCRAM_CREDENTIALS_MAX * credential_bytes < PEER_FRAME_BYTES_MAX / 2);
+};
