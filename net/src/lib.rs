@@ -14,7 +14,9 @@ mod counting;
 pub mod handler;
 pub mod limits;
 mod monitor;
+mod peer;
 pub mod recorder;
+pub mod security;
 pub mod session;
 pub mod sink;
 #[cfg(test)]

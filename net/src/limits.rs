@@ -326,6 +326,42 @@ pub const SINK_BUDGET_BYTES: usize = 8 << 20;
 /// What a sink reads ahead on each connection, in bytes.
 pub const SINK_READ_BYTES: usize = 16 << 10;
 
+/// The memory of a shard's client connections that have not authenticated yet, in bytes.
+pub const UNAUTHENTICATED_BYTES_PER_SHARD: usize = 32 << 20;
+
+/// The same for the connections of other nodes, on each shard and on the control thread.
+pub const UNAUTHENTICATED_PEERS_BYTES: usize = 8 << 20;
+
+/// What such a connection is charged before it has sent anything, in bytes.
+pub const UNAUTHENTICATED_BASE_BYTES: usize = 24 << 10;
+
+/// The bytes after which a handshake between nodes must be complete.
+pub const PEER_HANDSHAKE_BYTES_MAX: usize = 64 << 10;
+
+/// The pause before a node tries again to authenticate to another.
+pub const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(500);
+
+/// The largest buffer for encrypted or decrypted bytes.
+pub const TLS_BUFFER_BYTES: usize = 64 << 10;
+
+/// The bytes that a connection encrypts before it sends them: 15 records, which fit four buffers.
+pub const TLS_SEND_BYTES: usize = 240 << 10;
+
+/// The longest SASL session that a client is told, in ms. Clients convert it to nanoseconds.
+pub const SASL_SESSION_MAX_MS: u64 = 365 * 24 * 3_600_000;
+
+/// The largest key store, trust store, key set or token response, in bytes.
+pub const SECURITY_FILE_BYTES_MAX: usize = 4 << 20;
+
+/// The time for one call to an OAuth provider.
+pub const IDENTITY_PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The pause before keys are fetched again after a failure, or for a token with an unknown key.
+pub const KEY_SET_PAUSE: Duration = Duration::from_secs(10);
+
+/// The characters of a name or a reason that an audit line shows.
+pub const AUDIT_TEXT_CHARS: usize = 300;
+
 /// The old name of [`PRODUCE_TIME_SLICE_NS`].
 #[deprecated(note = "renamed to `PRODUCE_TIME_SLICE_NS`")]
 pub const PRODUCE_TURN_NS: u64 = PRODUCE_TIME_SLICE_NS;

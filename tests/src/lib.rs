@@ -23,6 +23,7 @@ pub mod manifest;
 pub mod mount;
 mod native_load;
 pub mod pattern;
+pub mod pki;
 pub mod port;
 pub mod power;
 pub mod proxy;

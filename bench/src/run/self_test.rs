@@ -79,7 +79,9 @@ pub fn wall_time() -> Result<Vec<Check>> {
         let before = answers.len() as u64;
         let stalls = [(2_000, MS * 600), (7_000, MS * 100)].into_iter();
         let stall = stalls.filter(|(at, _)| (before..before + records).contains(at)).map(|it| it.1);
-        thread::sleep(MS * 3 + (MS * 3).mul_f64(-Random::new(before).share().ln()) + stall.sum());
+        thread::sleep(
+            MS * 3 + (MS * 3).mul_f64(-Random::new(before).share().ln()) + stall.sum::<Duration>(),
+        );
         let now = Instant::now();
         answers.extend((0..records).map(|_| now));
     });

@@ -230,6 +230,7 @@ impl Peers {
         let peer = self.peer(address);
         let is_usable = || peer.contact.borrow().is_usable.then_some(());
         self.runtime.within(HEARTBEAT_INTERVAL, peer.changed.wait_for(is_usable)).await?;
+        peer.contact.borrow().heartbeat.as_ref().filter(|it| it.node == to.node)?;
         let call = Call(&peer, self.last_call.get() + 1);
         self.last_call.set(call.1);
         peer.calls.borrow_mut().insert(call.1, None);
@@ -284,6 +285,11 @@ impl Peers {
         let read = async {
             loop {
                 match reader.next::<Response>().await {
+                    Ok((Response { body: ResponseBody::Heartbeat(theirs, _), .. }, _))
+                        if !link.may_be(theirs.node) =>
+                    {
+                        return FrameError::Corrupt;
+                    }
                     Ok((response, _)) => self.receive(peer, response),
                     Err(error) => return error,
                 }

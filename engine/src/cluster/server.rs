@@ -9,8 +9,9 @@ use super::{node::Shared, outbox::Outbox};
 use crate::{
     io::{link::Link, race},
     limits::{PEER_IDLE_MS, PEER_REQUESTS_MAX},
+    meta::{Record, replicated::decode_records},
     peer::{
-        control::{Request, RequestBody, Response, ResponseBody},
+        control::{ControllerRequest, RaftRequest, Request, RequestBody, Response, ResponseBody},
         frame::{FrameError, FrameReader},
     },
 };
@@ -29,6 +30,13 @@ pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
     let read = async {
         loop {
             match node.runtime().within(idle, reader.next::<Request>()).await {
+                Some(Ok((request, _)))
+                    if sender(&request.body).is_some_and(|it| !link.may_be(it)) =>
+                {
+                    return crate::notice!(
+                        "millrace: closing a peer link that poses as another node"
+                    );
+                }
                 Some(Ok((request, _))) => handle(&node, &connection, request),
                 None | Some(Err(FrameError::Closed)) => return,
                 Some(Err(error)) => {
@@ -39,6 +47,32 @@ pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
     };
     race(read, connection.outbox.send_on(&*link)).await;
     link.close();
+}
+
+/// The node that a request claims to be from, if it names one.
+fn sender(request: &RequestBody) -> Option<i32> {
+    use {ControllerRequest as Controller, RaftRequest as Raft};
+    match request {
+        RequestBody::Heartbeat(heartbeat) => Some(heartbeat.node),
+        RequestBody::Raft(
+            _,
+            Raft::Append { vote, .. }
+            | Raft::Vote { vote, .. }
+            | Raft::Snapshot { vote, .. }
+            | Raft::TransferLeader { vote, .. },
+        ) => Some(vote.candidate.node),
+        RequestBody::Controller(request) => match request {
+            Controller::Join { member, .. } => Some(member.node),
+            Controller::Unfence { node, .. }
+            | Controller::Fence { node, .. }
+            | Controller::Partitions { node, .. } => Some(*node),
+            Controller::Register(bytes) => match decode_records(bytes).as_deref() {
+                Ok([Record::BrokerChanged(broker)]) => Some(broker.node.0),
+                _ => None,
+            },
+            Controller::Commit(_) => None,
+        },
+    }
 }
 
 fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: Request) {

@@ -13,8 +13,8 @@ const MAX: i64 = i64::MAX;
 const INT_MIN: i64 = i32::MIN as i64;
 const INT_MAX: i64 = i32::MAX as i64;
 
-const SECURITY: &str = "Millrace does not support authentication or authorization yet.";
-const TLS: &str = "Millrace does not support TLS yet.";
+const SECURITY: &str = "Millrace does not need or does not support this authentication setting.";
+const TLS: &str = "This setting applies to the TLS library of the JVM broker.";
 const SHARE: &str = "Millrace does not support share groups.";
 const STREAMS: &str = "Millrace does not support streams groups.";
 const GROUPS: &str = "Millrace does not delay the assignments of a group.";
@@ -36,17 +36,6 @@ const fn row(
     Definition { name, rule, default, synonyms: &[], usage: Usage::Accepted, doc }
 }
 
-const fn refused(name: &'static str, reason: &'static str) -> Definition {
-    Definition {
-        name,
-        rule: Rule::Text,
-        default: Some(""),
-        synonyms: &[],
-        usage: Usage::Refused(reason),
-        doc: SECURITY,
-    }
-}
-
 /// The settings that are known and not acted on.
 #[rustfmt::skip] // one row a line: it is a table, and formatted it would be four times as long
 pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
@@ -58,15 +47,11 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Int, 1, INT_MAX), Some("11"), REPL),
     row("alter.log.dirs.replication.quota.window.size.seconds",
         Rule::Integer(Int, 1, INT_MAX), Some("1"), REPL),
-    refused("authorizer.class.name", "authorization is not supported yet"),
     row("background.threads", Rule::Integer(Int, 1, INT_MAX), Some("10"), OTHER),
     row("broker.heartbeat.interval.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("2000"), REPL),
     row("broker.session.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("9000"), REPL),
     row("client.quota.callback.class", Rule::Class, None, QUOTA),
     row("compression.lz4.level", Rule::Integer(Int, 1, 17), Some("9"), LOG),
-    row("connection.failed.authentication.delay.ms",
-        Rule::Integer(Int, 0, INT_MAX), Some("100"), SECURITY),
-    row("connections.max.reauth.ms", Rule::Integer(Long, MIN, MAX), Some("0"), SECURITY),
     row("controlled.shutdown.enable", Rule::Boolean, Some("true"), REPL),
     row("controller.quorum.append.linger.ms", Rule::Integer(Int, 0, INT_MAX), Some("25"), QUORUM),
     row("controller.quorum.auto.join.enable", Rule::Boolean, Some("false"), QUORUM),
@@ -211,9 +196,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("offsets.commit.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("5000"), OTHER),
     row("offsets.load.buffer.size", Rule::Integer(Int, 1, INT_MAX), Some("5242880"), OTHER),
     row("offsets.topic.compression.codec", Rule::Integer(Int, INT_MIN, INT_MAX), Some("0"), OTHER),
-    row("principal.builder.class", Rule::Class,
-        Some("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
-        SECURITY),
     row("producer.purgatory.purge.interval.requests",
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("1000"), OTHER),
     row("queued.max.request.bytes", Rule::Integer(Long, MIN, MAX), Some("-1"), QUOTA),
@@ -272,8 +254,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("replication.quota.window.size.seconds", Rule::Integer(Int, 1, INT_MAX), Some("1"), REPL),
     row("request.timeout.ms", Rule::Integer(Int, INT_MIN, INT_MAX), Some("30000"), OTHER),
     row("sasl.client.callback.handler.class", Rule::Class, None, SECURITY),
-    row("sasl.enabled.mechanisms", Rule::List, Some("GSSAPI"), SECURITY),
-    row("sasl.jaas.config", Rule::Password, None, SECURITY),
     row("sasl.kerberos.kinit.cmd", Rule::Text, Some("/usr/bin/kinit"), SECURITY),
     row("sasl.kerberos.min.time.before.relogin",
         Rule::Integer(Long, MIN, MAX), Some("60000"), SECURITY),
@@ -297,8 +277,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
         Rule::Double(f64::MIN, f64::MAX), Some("0.05"), SECURITY),
     row("sasl.login.retry.backoff.max.ms", Rule::Integer(Long, MIN, MAX), Some("10000"), SECURITY),
     row("sasl.login.retry.backoff.ms", Rule::Integer(Long, MIN, MAX), Some("100"), SECURITY),
-    row("sasl.mechanism.controller.protocol", Rule::Text, Some("GSSAPI"), SECURITY),
-    row("sasl.mechanism.inter.broker.protocol", Rule::Text, Some("GSSAPI"), SECURITY),
     row("sasl.oauthbearer.allow.unverified.audience", Rule::Boolean, Some("false"), SECURITY),
     row("sasl.oauthbearer.allow.unverified.issuer", Rule::Boolean, Some("false"), SECURITY),
     row("sasl.oauthbearer.assertion.algorithm", Rule::Text, Some("RS256"), SECURITY),
@@ -316,31 +294,17 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("sasl.oauthbearer.assertion.template.file", Rule::Text, None, SECURITY),
     row("sasl.oauthbearer.client.credentials.client.id", Rule::Text, None, SECURITY),
     row("sasl.oauthbearer.client.credentials.client.secret", Rule::Password, None, SECURITY),
-    row("sasl.oauthbearer.clock.skew.seconds",
-        Rule::Integer(Int, INT_MIN, INT_MAX), Some("30"), SECURITY),
-    row("sasl.oauthbearer.expected.audience", Rule::List, Some(""), SECURITY),
-    row("sasl.oauthbearer.expected.issuer", Rule::Text, None, SECURITY),
-    row("sasl.oauthbearer.jwks.endpoint.refresh.ms",
-        Rule::Integer(Long, MIN, MAX), Some("3600000"), SECURITY),
     row("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
         Rule::Integer(Long, MIN, MAX), Some("10000"), SECURITY),
     row("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
         Rule::Integer(Long, MIN, MAX), Some("100"), SECURITY),
-    row("sasl.oauthbearer.jwks.endpoint.url", Rule::Text, None, SECURITY),
     row("sasl.oauthbearer.jwt.retriever.class", Rule::Class,
         Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever"), SECURITY),
-    row("sasl.oauthbearer.jwt.validator.class", Rule::Class,
-        Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"), SECURITY),
     row("sasl.oauthbearer.scope", Rule::Text, None, SECURITY),
     row("sasl.oauthbearer.scope.claim.name", Rule::Text, Some("scope"), SECURITY),
-    row("sasl.oauthbearer.sub.claim.name", Rule::Text, Some("sub"), SECURITY),
     row("sasl.oauthbearer.token.endpoint.url", Rule::Text, None, SECURITY),
-    row("sasl.server.callback.handler.class", Rule::Class, None, SECURITY),
     row("sasl.server.max.receive.size",
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("524288"), SECURITY),
-    row("security.inter.broker.protocol",
-        Rule::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]),
-        Some("PLAINTEXT"), SECURITY),
     row("security.providers", Rule::Text, None, SECURITY),
     row("share.coordinator.append.linger.ms", Rule::Integer(Int, -1, INT_MAX), Some("-1"), SHARE),
     row("share.coordinator.cached.buffer.max.bytes",
@@ -369,27 +333,11 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("socket.send.buffer.bytes", Rule::Integer(Int, INT_MIN, INT_MAX), Some("102400"), OTHER),
     row("ssl.allow.dn.changes", Rule::Boolean, Some("false"), TLS),
     row("ssl.allow.san.changes", Rule::Boolean, Some("false"), TLS),
-    row("ssl.cipher.suites", Rule::List, Some(""), TLS),
-    row("ssl.client.auth", Rule::OneOf(&["required", "requested", "none"]), Some("none"), TLS),
-    row("ssl.enabled.protocols", Rule::List, Some("TLSv1.2,TLSv1.3"), TLS),
-    row("ssl.endpoint.identification.algorithm", Rule::Text, Some("https"), TLS),
-    row("ssl.engine.factory.class", Rule::Class, None, TLS),
-    row("ssl.key.password", Rule::Password, None, TLS),
     row("ssl.keymanager.algorithm", Rule::Text, Some("SunX509"), TLS),
-    row("ssl.keystore.certificate.chain", Rule::Password, None, TLS),
-    row("ssl.keystore.key", Rule::Password, None, TLS),
-    row("ssl.keystore.location", Rule::Text, None, TLS),
-    row("ssl.keystore.password", Rule::Password, None, TLS),
-    row("ssl.keystore.type", Rule::Text, Some("JKS"), TLS),
-    row("ssl.principal.mapping.rules", Rule::Text, Some("DEFAULT"), TLS),
     row("ssl.protocol", Rule::Text, Some("TLSv1.3"), TLS),
     row("ssl.provider", Rule::Text, None, TLS),
     row("ssl.secure.random.implementation", Rule::Text, None, TLS),
     row("ssl.trustmanager.algorithm", Rule::Text, Some("PKIX"), TLS),
-    row("ssl.truststore.certificates", Rule::Password, None, TLS),
-    row("ssl.truststore.location", Rule::Text, None, TLS),
-    row("ssl.truststore.password", Rule::Password, None, TLS),
-    row("ssl.truststore.type", Rule::Text, Some("JKS"), TLS),
     row("telemetry.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("1048576"), METRICS),
     row("transaction.partition.verification.enable", Rule::Boolean, Some("true"), TXN),
     row("transaction.state.log.load.buffer.size",

@@ -99,6 +99,8 @@ pub struct BrokerConfig {
     pub forgotten_directories: Vec<String>,
     /// `None` if `millrace.journal.bytes` turns journals off.
     pub journal: Option<JournalConfig>,
+    /// The authorizer, and what TLS and SASL need besides the settings of each listener.
+    pub security: super::SecurityConfig,
     /// The settings of transactions.
     pub transactions: super::TransactionConfig,
     /// `millrace.logging.format`: whether log lines are JSON.
@@ -164,7 +166,6 @@ impl BrokerConfig {
     }
 
     fn at_startup(startup: Startup) -> Result<Self, ConfigError> {
-        refuse_dangerous(&startup.settings)?;
         super::node_states::refuse_at_startup(&startup.settings)?;
         Self::of(Arc::new(startup), DynamicSettings::default())
     }
@@ -178,8 +179,7 @@ impl BrokerConfig {
     fn of(given: Arc<Startup>, dynamic: DynamicSettings) -> Result<Self, ConfigError> {
         let mut settings = given.settings.clone();
         dynamic::put_over(&mut settings, &dynamic)?;
-        let texts = texts_of(&settings);
-        let (topic_defaults, reader) = (topic_defaults(&settings, &texts)?, Reader(&settings));
+        let (texts, reader) = (texts_of(&settings), Reader(&settings));
         let dedupe_bytes = reader.integer("log.cleaner.dedupe.buffer.size");
         let is = |name, value| reader.text(name).as_deref() == Some(value);
         Ok(Self {
@@ -220,6 +220,7 @@ impl BrokerConfig {
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
             journal: journal(&reader),
             metrics: super::metrics::read(&reader),
+            security: super::security::read(&reader, &given)?,
             transactions: super::transactions::read(&reader),
             metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
@@ -228,7 +229,7 @@ impl BrokerConfig {
             shards_share_cpus: reader.boolean("millrace.shards.share.cpus"),
             buffer_bytes: reader.number("millrace.buffer.bytes"),
             spin_us: reader.number("millrace.spin.us"),
-            topic_defaults: Arc::new(topic_defaults),
+            topic_defaults: Arc::new(topic_defaults(&settings, &texts)?),
             given,
             dynamic,
             texts,
@@ -252,6 +253,10 @@ impl BrokerConfig {
     #[must_use]
     pub fn is_set(&self, name: &str) -> bool {
         self.settings.contains_key(name)
+    }
+
+    pub(super) fn startup(&self) -> &Startup {
+        &self.given
     }
 
     /// What the start was given, with origins.
@@ -317,7 +322,7 @@ impl BrokerConfig {
 }
 
 /// Values by name, given or default.
-pub(super) struct Reader<'a>(&'a Settings);
+pub(super) struct Reader<'a>(pub(super) &'a Settings);
 
 impl Reader<'_> {
     fn value(&self, name: &str) -> Option<Value> {
@@ -374,18 +379,6 @@ impl Reader<'_> {
             None => error,
         }
     }
-}
-
-fn refuse_dangerous(settings: &Settings) -> Result<(), ConfigError> {
-    for given in settings.values() {
-        let Usage::Refused(reason) = given.definition.usage else { continue };
-        if given.value != Value::Text(String::new()) {
-            let name = given.definition.name;
-            let message = format!("{}: {name}: {reason}; remove this setting", given.origin);
-            return Err(ConfigError::new(name, message));
-        }
-    }
-    Ok(())
 }
 
 fn node_id(reader: &Reader<'_>) -> Result<Option<NodeId>, ConfigError> {

@@ -32,6 +32,9 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("advertised.listeners", Rule::List, None,
         "The addresses that clients are told to connect to, one per listener. Required if a \
          listener binds all interfaces. By default the bound address is advertised."),
+    row("authorizer.class.name", Rule::Text, Some(""),
+        "`org.apache.kafka.metadata.authorizer.StandardAuthorizer` turns ACLs on, together with \
+         `super.users` and `allow.everyone.if.no.acl.found`."),
     row("auto.create.topics.enable", Rule::Boolean, Some("true"),
         "Whether a topic is created when a client requests its metadata and it does not exist."),
     row("auto.leader.rebalance.enable", Rule::Boolean, Some("true"),
@@ -49,9 +52,15 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("config.providers", Rule::List, Some(""),
         "The names of the config providers. References are resolved only at \
          startup, so a change at run time has no effect."),
+    row("connection.failed.authentication.delay.ms",
+        Rule::Integer(Int, 0, INT_MAX), Some("100"),
+        "How long the response to a failed SASL login is delayed."),
     row("connections.max.idle.ms", Rule::Integer(Long, i64::MIN, MAX), Some("600000"),
         "The broker closes a connection that sends no request for this long. A negative value \
          disables the timeout."),
+    row("connections.max.reauth.ms", Rule::Integer(Long, i64::MIN, MAX), Some("0"),
+        "The longest SASL session. A client must authenticate again within this time. With 0, \
+         only the expiry of a token ends a session."),
     row("controller.listener.names", Rule::List, Some(""),
         "The names of controller listeners. A cluster member binds the first for its peers, \
          and a single node binds none."),
@@ -110,7 +119,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The minimum `session.timeout.ms` for members of classic groups."),
     row("inter.broker.listener.name", Rule::Text, None,
         "The listener whose host other nodes use to reach the peer port of a broker without a \
-         controller listener. By default it is the first one."),
+         controller listener. By default it is the first one. If it is set, the peer listener \
+         must be as protected as this one."),
     row("leader.imbalance.check.interval.seconds", Rule::Integer(Long, 1, MAX), Some("300"),
         "How often the controller returns leadership to preferred replicas."),
     row("leader.replication.throttled.rate",
@@ -120,7 +130,7 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("listener.security.protocol.map",
         Rule::Text,
         Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"),
-        "Maps listener names to security protocols. Only PLAINTEXT is supported."),
+        "Maps listener names to security protocols."),
     row("listeners", Rule::List, Some("PLAINTEXT://127.0.0.1:9092"),
         "The addresses to bind, each as NAME://HOST:PORT. An empty host binds all interfaces, and \
          0.0.0.0 binds all IPv4 interfaces; both require `advertised.listeners`. Unlike Kafka, \
@@ -208,6 +218,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The default for the topic setting `max.message.bytes`. A batch larger than half of \
          `millrace.buffer.bytes` is always rejected, and the broker warns at startup if this \
          value is above that."),
+    row("millrace.authentication.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("10000"),
+        "The time in which a new connection must complete TLS and SASL."),
     row("millrace.ballast.bytes", Rule::Integer(Long, 0, MAX), Some("0"),
         "The size of a file named `ballast` in each data directory. Delete the file to free space \
          on a full disk. The broker recreates it at startup if twice its size is free."),
@@ -233,7 +245,7 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.console.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
         "Whether `millrace.metrics.listener` serves the read-only web console. With `auto` it \
          does if it is bound to a loopback address, and only to requests for `localhost` or an IP \
-         address. With `true`, anyone who can reach the listener can open the console."),
+         address. With `true` it always does. Only an authorizer makes it ask for a login."),
     row("millrace.cpu.list", Rule::Text, None,
         "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. \
          By default the broker uses every CPU that the process may use."),
@@ -277,8 +289,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          console. 0 turns them off."),
     row("millrace.metrics.listener", Rule::Text, None,
         "The `HOST:PORT` that serves Prometheus metrics at `/metrics`, the health checks `/livez` \
-         and `/readyz`, and the web console, over HTTP without authentication. An empty host \
-         binds all interfaces. By default none of them is served."),
+         and `/readyz`, and the web console, over HTTP. An empty host binds all interfaces. \
+         By default none of them is served."),
     row("millrace.metrics.max.groups", Rule::Integer(Int, 0, 100_000), Some("1000"),
         "The most pairs of a group and a topic that have their own lag series on this node. Those \
          with the least lag are added up as `(other)`."),
@@ -287,9 +299,18 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          rest are added up as `(other)`."),
     row("millrace.metrics.max.topics", Rule::Integer(Int, 0, 100_000), Some("1000"),
         "The most topics that have their own series. The rest are added up as `(other)`."),
+    row("millrace.metrics.ssl.enable", Rule::Boolean, Some("false"),
+        "Whether `millrace.metrics.listener` uses HTTPS. Its own `ssl.*` settings have the \
+         prefix `listener.name.metrics.`."),
+    row("millrace.peer.allow.plaintext", Rule::Boolean, Some("false"),
+        "Whether a secured peer listener also works with nodes that do not authenticate. Use it \
+         only while a running cluster moves to TLS or SCRAM."),
     row("millrace.peer.listener", Rule::Text, None,
         "The `HOST:PORT` on which other nodes reach this one. By default it is the controller \
          listener, or a free port on a node without one."),
+    row("millrace.peer.principals", Rule::Text, Some("node-{id};CN=node-{id}"),
+        "The user names of the nodes, separated by semicolons. Each is `ID:NAME`, or a name in \
+         which `{id}` stands for the node ID."),
     row("millrace.quorum.snapshot.entries", Rule::Integer(Int, 1, 100_000), Some("1000"),
         "A cluster member replaces its metadata log with a snapshot after this many entries."),
     row("millrace.removed.voters", Rule::NodeIds, Some(""),
@@ -316,6 +337,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The longest time that an idle pinned shard busy-polls before it sleeps, in microseconds. \
          It polls only while that tends to find work. 0 disables polling. The epoll backend \
          never polls."),
+    row("millrace.ssl.reload.interval.ms", Rule::Integer(Int, 10, INT_MAX), Some("5000"),
+        "How often key stores and trust stores are checked for new contents."),
     row("millrace.transaction.max.ids", Rule::Integer(Int, 1, INT_MAX), Some("100000"),
         "The most transactional IDs in one partition of `__transaction_state`. Beyond it, \
          InitProducerId for a new ID gets POLICY_VIOLATION."),
@@ -346,6 +369,9 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          and grows when brokers join."),
     row("offsets.topic.segment.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
         "The `segment.bytes` that `__consumer_offsets` is created with, raised to 1 MiB if lower."),
+    row("principal.builder.class", Rule::Class,
+        Some("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
+        "Only Kafka's own classes are accepted. Any other stops the startup."),
     row("process.roles", Rule::ListOf(&["broker", "controller"]), None,
         "Whether this node stores partitions, votes in the metadata quorum, or both, which is \
          the default."),
@@ -364,11 +390,80 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "With `org.apache.kafka.common.replica.RackAwareReplicaSelector`, a consumer that sets \
          `client.rack` fetches from an in-sync replica in that rack. With any other class, \
          consumers fetch from the leader."),
+    row("sasl.enabled.mechanisms", Rule::List, Some("GSSAPI"),
+        "The mechanisms of a SASL listener: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or \
+         `OAUTHBEARER`. Kafka's default, Kerberos, stops the startup."),
+    row("sasl.jaas.config", Rule::Password, None,
+        "A login module with the users of PLAIN or of the peer listener, and with this node's \
+         own `username` and `password`."),
+    row("sasl.mechanism.controller.protocol", Rule::Text, Some("GSSAPI"),
+        "The SCRAM mechanism between nodes, if the controller listener uses SASL."),
+    row("sasl.mechanism.inter.broker.protocol", Rule::Text, Some("GSSAPI"),
+        "The mechanism with which a broker logs in to measure consumer lag."),
+    row("sasl.oauthbearer.clock.skew.seconds",
+        Rule::Integer(Int, INT_MIN, INT_MAX), Some("30"),
+        "The tolerance for the `exp` and `nbf` claims of a token."),
+    row("sasl.oauthbearer.expected.audience", Rule::List, Some(""),
+        "A token's `aud` must include one of these. Required for OAUTHBEARER."),
+    row("sasl.oauthbearer.expected.issuer", Rule::Text, None,
+        "The `iss` of every token. Required for OAUTHBEARER."),
+    row("sasl.oauthbearer.jwks.endpoint.refresh.ms",
+        Rule::Integer(Long, i64::MIN, MAX), Some("3600000"),
+        "How often the keys are fetched again."),
+    row("sasl.oauthbearer.jwks.endpoint.url", Rule::Text, None,
+        "The `https://`, `http://` or `file:` URL of the keys that sign tokens. Required for \
+         OAUTHBEARER."),
+    row("sasl.oauthbearer.jwt.validator.class", Rule::Class,
+        Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"),
+        "Only Kafka's own classes are accepted. Any other stops the startup."),
+    row("sasl.oauthbearer.sub.claim.name", Rule::Text, Some("sub"),
+        "The claim that names the user."),
+    row("sasl.server.callback.handler.class", Rule::Class, None,
+        "Only Kafka's own classes are accepted. Any other stops the startup."),
+    row("security.inter.broker.protocol",
+        Rule::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]),
+        Some("PLAINTEXT"),
+        "The least protection that the peer listener must have, unless \
+         `inter.broker.listener.name` is set."),
     row("socket.listen.backlog.size", Rule::Integer(Int, 1, INT_MAX), Some("4096"),
         "The listen backlog, which the kernel caps at `net.core.somaxconn`. Kafka's default of 50 \
          makes a burst of new connections wait a second for a retry."),
     row("socket.request.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("104857600"),
         "The maximum size of a request. The broker closes a connection that sends a larger one."),
+    row("ssl.cipher.suites", Rule::List, Some(""),
+        "The allowed cipher suites, by Java's names. By default all supported ones are."),
+    row("ssl.client.auth", Rule::OneOf(&["required", "requested", "none"]), Some("none"),
+        "Whether clients must or may show a certificate. For SASL_SSL and the metrics listener, \
+         it needs the listener's prefix."),
+    row("ssl.enabled.protocols", Rule::List, Some("TLSv1.2,TLSv1.3"),
+        "The allowed TLS versions. Those before 1.2 are never used."),
+    row("ssl.endpoint.identification.algorithm", Rule::Text, Some("https"),
+        "If empty, this node does not check the host name in the certificate of a node that it \
+         connects to."),
+    row("ssl.engine.factory.class", Rule::Class, None,
+        "Only Kafka's own classes are accepted. Any other stops the startup."),
+    row("ssl.key.password", Rule::Password, None,
+        "The password of the private key, if it differs from the store's."),
+    row("ssl.keystore.certificate.chain", Rule::Password, None,
+        "The certificate chain as PEM text, instead of a file."),
+    row("ssl.keystore.key", Rule::Password, None,
+        "The private key as PEM text, instead of a file."),
+    row("ssl.keystore.location", Rule::Text, None,
+        "The PEM, PKCS12 or JKS file with the private key and its certificate chain."),
+    row("ssl.keystore.password", Rule::Password, None,
+        "The password of the key store."),
+    row("ssl.keystore.type", Rule::Text, Some("JKS"),
+        "Any value is accepted, because the contents of the file decide."),
+    row("ssl.principal.mapping.rules", Rule::Text, Some("DEFAULT"),
+        "The rules that turn the subject of a certificate into a user name."),
+    row("ssl.truststore.certificates", Rule::Password, None,
+        "The trusted certificates as PEM text, instead of a file."),
+    row("ssl.truststore.location", Rule::Text, None,
+        "The PEM, PKCS12 or JKS file with the trusted certificates."),
+    row("ssl.truststore.password", Rule::Password, None,
+        "The password of the trust store."),
+    row("ssl.truststore.type", Rule::Text, Some("JKS"),
+        "Any value is accepted, because the contents of the file decide."),
     row("transaction.abort.timed.out.transaction.cleanup.interval.ms",
         Rule::Integer(Int, 1, INT_MAX), Some("10000"),
         "How often the coordinator aborts transactions that have exceeded their timeout."),

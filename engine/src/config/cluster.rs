@@ -4,7 +4,7 @@
 //! keeps starting with any values here, as it did when they had no effect.
 
 use super::{
-    BrokerConfig, ConfigError, NodeStates,
+    BrokerConfig, ConfigError, NodeStates, SecurityProtocol,
     broker::Reader,
     listener::{self, Address},
 };
@@ -48,6 +48,7 @@ pub struct ClusterConfig {
     bootstrap: Vec<String>,
     peer_listener: Option<String>,
     inter_broker_listener: Option<String>,
+    inter_broker_protocol: SecurityProtocol,
     controller_listeners: Vec<String>,
     listeners: Vec<String>,
     advertised: Vec<String>,
@@ -93,6 +94,9 @@ pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
         bootstrap: reader.list(BOOTSTRAP),
         peer_listener: text(PEER_LISTENER),
         inter_broker_listener: text("inter.broker.listener.name"),
+        inter_broker_protocol: text("security.inter.broker.protocol")
+            .and_then(|name| name.parse().ok())
+            .unwrap_or(SecurityProtocol::Plaintext),
         controller_listeners: reader.list("controller.listener.names"),
         listeners: reader.list("listeners"),
         advertised: reader.list("advertised.listeners"),
@@ -146,20 +150,6 @@ impl ClusterConfig {
         let mut addresses = texts.iter().filter_map(|text| Address::parse("listeners", text).ok());
         addresses.find(|it| it.name.eq_ignore_ascii_case(name)).map(|it| (it.host, it.port))
     }
-
-    /// Peers talk in plain text, so a listener that asks for more must not carry their traffic.
-    fn refuse_protected_controller_listener(&self) -> Result<(), ConfigError> {
-        let Some(name) = self.controller_listeners.first() else { return Ok(()) };
-        let mut pairs = self.protocols.split(',').filter_map(|pair| pair.split_once(':'));
-        let mapped = pairs.find(|(key, _)| key.trim().eq_ignore_ascii_case(name));
-        match mapped.map(|(_, protocol)| protocol.trim()) {
-            Some(protocol) if !protocol.eq_ignore_ascii_case("PLAINTEXT") => {
-                let reason = format!("{name} uses {protocol}, but only PLAINTEXT is supported");
-                Err(error("controller.listener.names", &reason))
-            }
-            _ => Ok(()),
-        }
-    }
 }
 
 impl BrokerConfig {
@@ -170,7 +160,6 @@ impl BrokerConfig {
     pub fn member(&self) -> Result<MemberConfig, ConfigError> {
         let cluster = &self.cluster;
         let node = self.node_id.ok_or_else(|| error("node.id", "a cluster member needs an ID"))?;
-        cluster.refuse_protected_controller_listener()?;
         let voters = cluster.parse_voters()?;
         let own = voters.iter().find(|(id, _)| *id == node).map(|(_, address)| address.clone());
         if !voters.is_empty() && own.is_some() != cluster.is_controller {
@@ -195,6 +184,46 @@ impl BrokerConfig {
             advertised: own.map_or_else(|| self.peer_advertised_address(&bind), Ok)?,
             bind,
         })
+    }
+
+    /// The name and protocol of the peer listener, which are those of the controller listener.
+    ///
+    /// # Errors
+    /// Replication uses this listener too, so it must not be weaker than the inter-broker one.
+    pub fn peer_protocol(&self) -> Result<(String, SecurityProtocol), ConfigError> {
+        use SecurityProtocol::Plaintext;
+        let cluster = &self.cluster;
+        let name = listener::peer_name(&cluster.controller_listeners);
+        let protocol = listener::mapped(&name, &cluster.protocols)?;
+        let is_secured = self.listeners.iter().any(|it| it.protocol != Plaintext);
+        let wanted = match &cluster.inter_broker_listener {
+            Some(name) => listener::mapped(name, &cluster.protocols)?.unwrap_or(Plaintext),
+            None => cluster.inter_broker_protocol,
+        };
+        let reason = match protocol.unwrap_or(Plaintext) {
+            _ if protocol.is_none() && is_secured => {
+                format!("listener {name} has no protocol; add {name}:SSL or {name}:PLAINTEXT")
+            }
+            actual if actual.has_tls() || actual == wanted || wanted == Plaintext => {
+                return Ok((name, actual));
+            }
+            actual => format!(
+                "the inter-broker protocol is {1}, but Millrace replicates over the listener \
+                 {name}, which is {0}; use {name}:{1}",
+                actual.name(),
+                wanted.name()
+            ),
+        };
+        Err(error("listener.security.protocol.map", &reason))
+    }
+
+    /// The index of the client listener through which a broker calls the others.
+    #[must_use]
+    pub fn inter_broker_index(&self) -> usize {
+        let cluster = &self.cluster;
+        let name = cluster.inter_broker_listener.as_deref();
+        let name = name.unwrap_or(cluster.inter_broker_protocol.name());
+        self.listeners.iter().position(|it| it.name.eq_ignore_ascii_case(name)).unwrap_or(0)
     }
 
     fn inter_broker_listener(&self) -> Result<Option<&listener::Listener>, ConfigError> {

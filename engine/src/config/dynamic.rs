@@ -242,6 +242,11 @@ impl BrokerConfig {
              listener prefix",
             &|name| OF_A_LISTENER.binary_search(&name).is_ok(),
         )?;
+        refuse(
+            "These security configs change only with a restart; the broker reloads key stores and \
+             trust stores when their files change",
+            &|name| changes.get(name).is_some_and(|text| self.changes_security(name, text)),
+        )?;
         for (name, text) in changes {
             if let Some(definition) = ruling_definition(name) {
                 let value = checked(name, definition, text)?;
@@ -312,6 +317,7 @@ impl BrokerConfig {
 
 fn is_honoured(name: &str) -> bool {
     broker_definition(name).is_some_and(|known| known.usage == super::Usage::Honoured)
+        && super::security::definition(name).is_none()
 }
 
 /// Whether the metadata log takes them: names that nobody knows come without bound otherwise.

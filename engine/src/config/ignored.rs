@@ -1,9 +1,8 @@
 //! The settings that were given at startup and have no effect, and the one line that lists them.
 
 use super::{
-    ACCEPTED_DEFINITIONS, ConfigError, Origin, TOPIC_DEFINITIONS, Usage, broker_definition,
-    dynamic::ruling_definition, environment_name, layers::Written, nearest::nearest,
-    source::all_names,
+    ConfigError, Origin, TOPIC_DEFINITIONS, broker_definition, dynamic::ruling_definition,
+    environment_name, layers::Written, nearest::nearest, security::AUTHORIZER, source::all_names,
 };
 use crate::limits::IGNORED_SETTINGS_NAMED_MAX;
 
@@ -66,14 +65,14 @@ pub(super) struct Ignored {
 
 impl Ignored {
     /// Adds a setting that has no effect. Fails if it was meant to be one of Millrace's own,
-    /// or a security setting that is refused.
+    /// or to turn ACLs on.
     pub(super) fn add(&mut self, written: &Written) -> Result<(), ConfigError> {
         let Written { name, origin, .. } = written;
         let is_variable = matches!(origin, Origin::Environment(variable) if variable == name);
         let setting = name.strip_prefix("MILLRACE_").filter(|_| is_variable).unwrap_or(name);
-        if let Some((meant, reason)) = resembled_refusal(setting) {
+        if resembles_authorizer(setting) {
             let message =
-                format!("{origin}: {name} looks like {meant}: {reason}; remove this setting");
+                format!("{origin}: {name} looks like {AUTHORIZER}, so authorization would be off");
             return Err(ConfigError::new(name, message));
         }
         if !is_variable && is_meant_for_millrace(name) {
@@ -126,20 +125,17 @@ fn unknown_setting(name: &str) -> String {
 
 /// Whether an unknown setting of this name is an error instead of a warning.
 pub(super) fn stops_startup(name: &str) -> bool {
-    is_meant_for_millrace(name) || resembled_refusal(name).is_some()
+    is_meant_for_millrace(name) || resembles_authorizer(name)
 }
 
-/// The refused setting that `name` is a typing error away from, and why it is refused.
-fn resembled_refusal(name: &str) -> Option<(&'static str, &'static str)> {
+/// Whether `name` is a typing error away from the setting that turns ACLs on.
+fn resembles_authorizer(name: &str) -> bool {
     // A no-break space does not end a name in a properties file.
-    let word = name.split_whitespace().next()?.to_ascii_lowercase().replace(['_', '-'], ".");
-    ACCEPTED_DEFINITIONS.iter().find_map(|definition| {
-        let Usage::Refused(reason) = definition.usage else { return None };
-        let resembles = word.len() < 2 * definition.name.len()
-            && nearest(&word, [definition.name].into_iter()).is_some()
-            && !is_known_elsewhere(name);
-        resembles.then_some((definition.name, reason))
-    })
+    let word = name.split_whitespace().next().unwrap_or_default();
+    let word = word.to_ascii_lowercase().replace(['_', '-'], ".");
+    word.len() < 2 * AUTHORIZER.len()
+        && nearest(&word, [AUTHORIZER].into_iter()).is_some()
+        && !is_known_elsewhere(name)
 }
 
 /// Whether the first word is `millrace`, or a typing error away from it.

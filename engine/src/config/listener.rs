@@ -24,11 +24,49 @@ pub struct Listener {
     pub advertised_port: u16,
 }
 
-/// How a listener talks. The other protocols of Kafka are refused at start.
+/// Whether a listener encrypts, and whether it asks for a login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecurityProtocol {
     /// Neither encrypted nor authenticated.
     Plaintext,
+    /// TLS, with or without client certificates.
+    Ssl,
+    /// SASL without encryption.
+    SaslPlaintext,
+    /// SASL over TLS.
+    SaslSsl,
+}
+
+impl SecurityProtocol {
+    /// Kafka's name for it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        KAFKA_PROTOCOLS[self as usize]
+    }
+
+    /// Whether it uses TLS.
+    #[must_use]
+    pub fn has_tls(self) -> bool {
+        matches!(self, Self::Ssl | Self::SaslSsl)
+    }
+
+    /// Whether it uses SASL.
+    #[must_use]
+    pub fn has_sasl(self) -> bool {
+        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
+    }
+}
+
+impl std::str::FromStr for SecurityProtocol {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let all = [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl];
+        all.into_iter().find(|it| it.name().eq_ignore_ascii_case(name)).ok_or_else(|| {
+            let all = KAFKA_PROTOCOLS.join(", ");
+            format!("{name} is not a security protocol; the valid ones are {all}")
+        })
+    }
 }
 
 impl fmt::Display for Listener {
@@ -55,10 +93,11 @@ pub(super) struct Texts<'a> {
     pub controllers: &'a [String],
 }
 
+const MAP: &str = "listener.security.protocol.map";
 const KAFKA_PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
 /// The listeners to bind. Refuses what cannot work: no listener, the same name or port twice, a
-/// protocol that is not supported, every address bound but none to tell.
+/// protocol that is unknown, every address bound but none to tell.
 pub(super) fn parse(texts: &Texts<'_>) -> Result<Vec<Listener>, ConfigError> {
     let ours = |name: &str| !texts.controllers.iter().any(|other| other.eq_ignore_ascii_case(name));
     let mut advertised = Vec::new();
@@ -125,33 +164,27 @@ fn refuse_twice(listeners: &[Listener], new: &Listener) -> Result<(), ConfigErro
 }
 
 fn protocol(name: &str, map: &str) -> Result<SecurityProtocol, ConfigError> {
-    const SETTING: &str = "listener.security.protocol.map";
+    let missing = || error(MAP, &format!("listener {name} has no protocol; add {name}:PLAINTEXT"));
+    mapped(name, map)?.ok_or_else(missing)
+}
+
+/// The protocol that `map` gives the listener `name`.
+pub(super) fn mapped(name: &str, map: &str) -> Result<Option<SecurityProtocol>, ConfigError> {
     let mut found = None;
     for pair in map.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
         let (key, value) = pair
             .split_once(':')
-            .ok_or_else(|| error(SETTING, &format!("{pair} is not NAME:PROTOCOL")))?;
+            .ok_or_else(|| error(MAP, &format!("{pair} is not NAME:PROTOCOL")))?;
         if key.trim().eq_ignore_ascii_case(name) {
             found = Some(value.trim().to_ascii_uppercase());
         }
     }
-    match found.as_deref() {
-        Some("PLAINTEXT") => Ok(SecurityProtocol::Plaintext),
-        Some(other) if KAFKA_PROTOCOLS.contains(&other) => {
-            let reason = format!("{name} uses {other}, but only PLAINTEXT is supported");
-            Err(error("listeners", &reason))
-        }
-        Some(other) => {
-            let all = KAFKA_PROTOCOLS.join(", ");
-            Err(error(
-                SETTING,
-                &format!("{other} is not a security protocol; the valid ones are {all}"),
-            ))
-        }
-        None => {
-            Err(error(SETTING, &format!("listener {name} has no protocol; add {name}:PLAINTEXT")))
-        }
-    }
+    found.map(|name| name.parse().map_err(|why: String| error(MAP, &why))).transpose()
+}
+
+/// The name of the listener that other nodes connect to, given `controller.listener.names`.
+pub(super) fn peer_name(controllers: &[String]) -> String {
+    controllers.first().map_or("CONTROLLER", String::as_str).to_ascii_uppercase()
 }
 
 /// Whether the host stands for every address of the machine.

@@ -32,6 +32,7 @@ mod node_states;
 mod properties;
 mod providers;
 mod quotas;
+mod security;
 mod source;
 mod startup;
 mod topic;
@@ -59,6 +60,7 @@ pub use nearest::nearest;
 pub use node_states::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOVED_VOTERS};
 pub use properties::{Property, parse as parse_properties};
 pub use quotas::QuotaConfig;
+pub use security::{AuthorizerConfig, METRICS_LISTENER, SecurityConfig};
 pub use source::{Flag, Origin, Sources, broker_definition};
 pub use topic::{
     CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,

@@ -90,5 +90,7 @@ pub fn broker_definition(name: &str) -> Option<&'static Definition> {
 
 /// The names of all broker settings.
 pub(super) fn all_names() -> impl Iterator<Item = &'static str> {
-    BROKER_DEFINITIONS.iter().chain(ACCEPTED_DEFINITIONS).map(|definition| definition.name)
+    let tables =
+        [BROKER_DEFINITIONS, ACCEPTED_DEFINITIONS, &super::security::AUTHORIZER_DEFINITIONS];
+    tables.into_iter().flatten().map(|definition| definition.name)
 }

@@ -1,20 +1,33 @@
 //! From the text that a startup was given to checked values, and what is ignored on the way.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ConfigError, Definition, Rule, Sources, Usage, Value, broker_definition,
+    ConfigError, Definition, Origin, Rule, Sources, Usage, Value,
+    broker::Reader,
+    broker_definition,
     definition::split_list,
+    dynamic::ruling_definition,
     environment::KafkaVariables,
     host_name,
     ignored::Ignored,
     layers::{self, Written},
     providers::Providers,
+    security::{self, AUTHORIZER, AUTHORIZER_DEFINITIONS},
     source::{Given, Settings},
 };
 use crate::text::{escape_controls, shown_value};
 
 const STRICT: &str = "millrace.config.strict";
+
+/// The settings that decide whether those of TLS, SASL and the authorizer are in use.
+const DECIDE_SECURITY: [&str; 5] = [
+    AUTHORIZER,
+    "controller.listener.names",
+    "listener.security.protocol.map",
+    "listeners",
+    "millrace.metrics.ssl.enable",
+];
 
 /// The settings of a startup.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +36,12 @@ pub(super) struct Startup {
     pub settings: Settings,
     /// Each `listener.name.NAME.max.connections`, by the listener's name in upper case.
     pub connection_limits: BTreeMap<String, Given>,
+    /// The settings of TLS, SASL and the authorizer that are in use, by their names in lower case.
+    pub security: BTreeMap<String, Given>,
+    /// The files that hold the secrets among them.
+    pub files_with_secrets: BTreeSet<String>,
+    /// Whether some listener uses TLS or SASL.
+    pub is_secured: bool,
     /// One line about the ignored settings, and one about an advertised host name.
     pub warnings: Vec<String>,
 }
@@ -33,8 +52,14 @@ impl Startup {
         let all = layers::collect(sources, kafka)?;
         let providers = Providers::new(&all, &sources.environment);
         let (mut startup, mut ignored) = (Self::default(), Ignored::default());
+        for written in all.iter().filter(|it| DECIDE_SECURITY.contains(&it.name.as_str())) {
+            startup.take(written, &providers)?;
+        }
+        startup.is_secured = security::is_in_use(&Reader(&startup.settings));
         for written in all.iter().filter(|it| !providers.is_configured_by(&it.name)) {
-            if !startup.take(written, &providers)? && limited_listener(&written.name).is_none() {
+            let has_effect =
+                startup.take(written, &providers)? | startup.take_security(written, &providers)?;
+            if !has_effect && limited_listener(&written.name).is_none() {
                 ignored.add(written)?;
             }
         }
@@ -63,12 +88,50 @@ impl Startup {
     /// Keeps a setting that the tables know, and returns whether it has an effect.
     fn take(&mut self, written: &Written, providers: &Providers<'_>) -> Result<bool, ConfigError> {
         let Some(definition) = broker_definition(&written.name) else { return Ok(false) };
-        let has_effect = definition.usage != Usage::Accepted;
+        let has_effect = definition.usage != Usage::Accepted
+            && (self.is_secured || security::definition(&written.name).is_none());
         // Most references are to passwords. A broker that does not use them need not read them.
         if has_effect || !providers.are_used_in(&written.text) {
             self.settings.insert(definition.name, check(definition, written, providers)?);
         }
         Ok(has_effect)
+    }
+
+    /// Keeps a setting of TLS, SASL or the authorizer, and returns whether it has an effect. A
+    /// mistake in its name is an error, because ignoring it could leave a listener open.
+    fn take_security(
+        &mut self,
+        written: &Written,
+        providers: &Providers<'_>,
+    ) -> Result<bool, ConfigError> {
+        let (Written { name, origin, .. }, reader) = (written, Reader(&self.settings));
+        let wrong = |why: &str| Err(ConfigError::new(name, format!("{origin}: {name} {why}")));
+        let has_authorizer = reader.text(AUTHORIZER).is_some_and(|class| !class.is_empty());
+        let own = AUTHORIZER_DEFINITIONS.iter().find(|it| has_authorizer && it.name == name);
+        let Some(definition) = own.or(security::definition(name).filter(|_| self.is_secured))
+        else {
+            let is_unknown = self.is_secured && ruling_definition(name).is_none();
+            return match is_unknown.then(|| security::resembled(name)).flatten() {
+                Some(meant) => wrong(&format!("is unknown, but looks like {meant}; correct it")),
+                None => Ok(false),
+            };
+        };
+        if !security::has_known_prefix(&reader, name, definition) {
+            return wrong("names an unknown listener or SASL mechanism; correct or remove it");
+        }
+        let given = check(definition, written, providers)?;
+        let is_literal = !providers.are_used_in(&written.text);
+        let is_secret =
+            name.ends_with("password") || name.ends_with(".key") || written.text.contains('"');
+        self.files_with_secrets.extend(match (definition.name, definition.rule, origin) {
+            ("ssl.keystore.location", ..) => Some(given.value.to_string()),
+            (_, Rule::Password, Origin::File(file, _)) if is_literal && is_secret => {
+                Some(file.clone())
+            }
+            _ => None,
+        });
+        self.security.insert(name.to_ascii_lowercase(), given);
+        Ok(definition.usage == Usage::Honoured)
     }
 
     /// Whether `name`, in upper case, is a listener for clients.

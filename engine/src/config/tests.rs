@@ -138,8 +138,8 @@ fn a_wrong_setting_is_one_line_with_origin_and_nearest_name() {
         ("k\\u12=1", "server.properties:1: malformed \\uXXXX escape"),
         (
             "authorizer.class.name=a.B",
-            "server.properties:1: authorizer.class.name: authorization is not supported yet; \
-             remove this setting",
+            "server.properties:1: authorizer.class.name: authorization works only with \
+             org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         ),
         (
             "broker.id=1\nnode.id=2",
@@ -311,10 +311,6 @@ fn listeners_that_cannot_work_are_refused_in_one_line() {
             "listeners=PLAINTEXT://[::]:9092",
             "listeners: PLAINTEXT binds all interfaces and needs an address for clients: set \
              advertised.listeners=PLAINTEXT://HOST:9092 (or --advertise HOST:9092)",
-        ),
-        (
-            "listeners=SSL://localhost:9093",
-            "listeners: SSL uses SSL, but only PLAINTEXT is supported",
         ),
         ("listeners=localhost:9092", "listeners: localhost:9092 is not NAME://HOST:PORT"),
         ("listeners=PLAINTEXT://h:99999", "listeners: PLAINTEXT://h:99999 is not NAME://HOST:PORT"),

@@ -2,7 +2,10 @@
 
 use std::{future::Future, io, pin::Pin, rc::Rc};
 
-use super::buf::{Chain, Slice};
+use super::{
+    buf::{Chain, Slice},
+    net::{Handshake, Incoming},
+};
 
 /// A boxed future that stays on its thread.
 pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
@@ -24,6 +27,14 @@ pub trait Link {
     fn send<'a>(&'a self, bytes: &'a Chain) -> LocalFuture<'a, io::Result<()>>;
     /// Closes both directions.
     fn close(&self);
+    /// The node ID that the other side has authenticated as, unless the link is plaintext.
+    fn node(&self) -> Option<i32> {
+        None
+    }
+    /// Whether the other side may speak as `node`.
+    fn may_be(&self, node: i32) -> bool {
+        self.node().is_none_or(|proven| proven == node)
+    }
 }
 
 /// Opens links to other nodes.
@@ -35,4 +46,10 @@ pub trait Network {
         address: &'a str,
         destination: Destination,
     ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>>;
+
+    /// Completes a connection that another node has opened. `None` if it is refused.
+    fn accept(&self, incoming: Incoming) -> LocalFuture<'_, Option<Rc<dyn Link>>> {
+        let is_plain = incoming.handshake() == Handshake::None;
+        Box::pin(async move { is_plain.then(|| Rc::new(incoming.attach()) as Rc<dyn Link>) })
+    }
 }

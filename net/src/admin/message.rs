@@ -1,7 +1,8 @@
 //! Requests and responses as a [`Site`] sees them, and their translation from and to hyper's.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, net::IpAddr};
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use http_body_util::Full;
 pub(crate) use hyper::StatusCode as Status;
 use hyper::{
@@ -26,16 +27,50 @@ const HEADERS: [(&str, &str); 5] = [
     ("x-content-type-options", "nosniff"),
 ];
 
+/// The other side of a connection.
+pub(super) struct Client {
+    pub(super) address: IpAddr,
+    /// The user of its verified certificate.
+    pub(super) user: Option<String>,
+}
+
+/// What a client logs in with. Only the user of a certificate is verified already.
+pub(crate) enum Credentials<'a> {
+    Certificate(&'a str),
+    Password { user: String, password: String },
+    Token(&'a str),
+}
+
 /// A GET or HEAD request.
 pub(crate) struct Request<'a> {
     path: &'a str,
     query: &'a str,
     host: &'a str,
+    authorization: &'a str,
+    client: &'a Client,
 }
 
 impl Request<'_> {
     pub(crate) fn path(&self) -> &str {
         self.path
+    }
+
+    pub(crate) fn address(&self) -> IpAddr {
+        self.client.address
+    }
+
+    /// The `Authorization` header, or else the client's certificate.
+    pub(crate) fn credentials(&self) -> Option<Credentials<'_>> {
+        let (scheme, value) = self.authorization.split_once(' ').unwrap_or_default();
+        match scheme.to_ascii_lowercase().as_str() {
+            "basic" => {
+                let text = String::from_utf8(BASE64_STANDARD.decode(value.trim()).ok()?).ok()?;
+                let (user, password) = text.split_once(':')?;
+                Some(Credentials::Password { user: user.into(), password: password.into() })
+            }
+            "bearer" => Some(Credentials::Token(value.trim())),
+            _ => self.client.user.as_deref().map(Credentials::Certificate),
+        }
     }
 
     /// The `Host` header; empty if there is none.
@@ -82,19 +117,26 @@ impl Response {
 
 pub(super) fn exchange<B>(
     site: &dyn Site,
+    client: &Client,
     request: &hyper::Request<B>,
 ) -> hyper::Response<Full<Bytes>> {
     let Response { status, content_type, body } = match *request.method() {
         Method::GET | Method::HEAD => {
-            let (uri, host) = (request.uri(), request.headers().get(header::HOST));
-            let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
-            site.respond(&Request { path: uri.path(), query: uri.query().unwrap_or(""), host })
+            let [host, authorization] = [header::HOST, header::AUTHORIZATION].map(|name| {
+                request.headers().get(name).and_then(|it| it.to_str().ok()).unwrap_or_default()
+            });
+            let (path, query) = (request.uri().path(), request.uri().query().unwrap_or(""));
+            site.respond(&Request { path, query, host, authorization, client })
         }
         _ => Response::line(Status::METHOD_NOT_ALLOWED, "Only GET and HEAD are served."),
     };
     let mut response = hyper::Response::new(Full::from(body));
     *response.status_mut() = status;
-    for (name, value) in HEADERS.into_iter().chain([("content-type", content_type)]) {
+    let challenge = ("www-authenticate", "Basic realm=\"Millrace\", charset=\"UTF-8\"");
+    let challenge = (status == Status::UNAUTHORIZED).then_some(challenge);
+    for (name, value) in
+        HEADERS.into_iter().chain([("content-type", content_type)]).chain(challenge)
+    {
         response
             .headers_mut()
             .insert(HeaderName::from_static(name), HeaderValue::from_static(value));

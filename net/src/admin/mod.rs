@@ -10,7 +10,7 @@ use std::{
     collections::VecDeque,
     convert::Infallible,
     future, io,
-    net::{SocketAddr, TcpListener},
+    net::{IpAddr, SocketAddr, TcpListener},
     sync::Arc,
     thread::{self, JoinHandle},
     time::Duration,
@@ -18,13 +18,21 @@ use std::{
 
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
-use tokio::{runtime, sync::oneshot, time};
+use millrace_engine::config::METRICS_LISTENER;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    runtime,
+    sync::oneshot,
+    time,
+};
 
-pub(crate) use self::message::{Request, Response, Status};
+use self::message::Client;
+pub(crate) use self::message::{Credentials, Request, Response, Status};
 use crate::limits::{
     ACCEPT_PAUSE, METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_REQUEST_BYTES,
     REPORT_INTERVAL,
 };
+use crate::security::{audit, tls};
 
 /// The pages of a server. Both methods run on its only thread, so they must not wait.
 pub(crate) trait Site: Send + Sync {
@@ -44,13 +52,18 @@ pub(crate) struct Server {
 
 impl Server {
     /// Serves `site` on `listener`. Fails if threads or descriptors are short.
-    pub(crate) fn start(listener: TcpListener, site: Arc<dyn Site>) -> io::Result<Self> {
-        Self::with_timeout(listener, site, METRICS_DEADLINE)
+    pub(crate) fn start(
+        listener: TcpListener,
+        tls: Option<Arc<tls::Context>>,
+        site: Arc<dyn Site>,
+    ) -> io::Result<Self> {
+        Self::with_timeout(listener, tls, site, METRICS_DEADLINE)
     }
 
     /// As [`Server::start`], where each client has `timeout` for its request and response.
     fn with_timeout(
         listener: TcpListener,
+        tls: Option<Arc<tls::Context>>,
         site: Arc<dyn Site>,
         timeout: Duration,
     ) -> io::Result<Self> {
@@ -62,7 +75,7 @@ impl Server {
             tokio::net::TcpListener::from_std(listener)?
         };
         runtime.spawn(tick(site.clone()));
-        runtime.spawn(accept(listener, site, timeout));
+        runtime.spawn(accept(listener, tls, site, timeout));
         let (stop, stopped) = oneshot::channel();
         let run = move || {
             let _sender_is_dropped = runtime.block_on(stopped);
@@ -95,10 +108,15 @@ async fn tick(site: Arc<dyn Site>) {
     }
 }
 
-async fn accept(listener: tokio::net::TcpListener, site: Arc<dyn Site>, timeout: Duration) {
+async fn accept(
+    listener: tokio::net::TcpListener,
+    tls: Option<Arc<tls::Context>>,
+    site: Arc<dyn Site>,
+    timeout: Duration,
+) {
     let mut clients = VecDeque::<tokio::task::JoinHandle<_>>::new();
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, address)) = listener.accept().await else {
             // Descriptors or memory are short.
             time::sleep(ACCEPT_PAUSE).await;
             continue;
@@ -106,15 +124,38 @@ async fn accept(listener: tokio::net::TcpListener, site: Arc<dyn Site>, timeout:
         clients.retain(|client| !client.is_finished());
         let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
         clients.drain(..surplus).for_each(|oldest| oldest.abort());
-        clients.push_back(tokio::spawn(time::timeout(timeout, serve(stream, site.clone()))));
+        let serving = Box::pin(open(stream, address.ip(), tls.clone(), site.clone()));
+        clients.push_back(tokio::spawn(time::timeout(timeout, serving)));
         // In a burst of connections, each gets its turn before later ones can replace it.
         tokio::task::yield_now().await;
     }
 }
 
-async fn serve(stream: tokio::net::TcpStream, site: Arc<dyn Site>) {
+async fn open(
+    stream: tokio::net::TcpStream,
+    address: IpAddr,
+    tls: Option<Arc<tls::Context>>,
+    site: Arc<dyn Site>,
+) {
+    let Some(tls) = tls else { return serve(stream, Client { address, user: None }, site).await };
+    let refuse = |reason: &str| audit::failed_login(METRICS_LISTENER, address, None, reason);
+    let stream = match tokio_rustls::TlsAcceptor::from(tls.server_config()).accept(stream).await {
+        Ok(stream) => Box::new(stream),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            return refuse(&format!("TLS: {error}"));
+        }
+        Err(_) => return,
+    };
+    let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    match certificate.map(|der| tls.user(der)).transpose() {
+        Ok(user) => serve(stream, Client { address, user }, site).await,
+        Err(reason) => refuse(&reason),
+    }
+}
+
+async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, client: Client, site: Arc<dyn Site>) {
     let service = service_fn(move |request| {
-        future::ready(Ok::<_, Infallible>(message::exchange(&*site, &request)))
+        future::ready(Ok::<_, Infallible>(message::exchange(&*site, &client, &request)))
     });
     let connection = http1::Builder::new()
         .keep_alive(false)

@@ -28,7 +28,7 @@ impl Site for Pages {
 
 fn start(timeout: Duration) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    Server::with_timeout(listener, Arc::new(Pages), timeout).expect("started")
+    Server::with_timeout(listener, None, Arc::new(Pages), timeout).expect("started")
 }
 
 fn send(server: &Server, request: &str) -> TcpStream {

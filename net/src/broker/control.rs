@@ -19,11 +19,12 @@ use millrace_engine::{
     error::{Error, Kind, Result},
     io::{
         Clock, Spawn,
+        buf::Pool,
         file::RealDisk,
         health::DiskHealth,
-        link::Destination,
+        link::{Destination, Network},
         mesh::{Mesh, Remote},
-        net::{Listener, Stream, TcpNetwork},
+        net::Listener,
         race,
         runtime::{IoBackend, RealEnv, RuntimeOptions, ShardContext, Shards, run_shards},
     },
@@ -33,7 +34,12 @@ use millrace_engine::{
     types::ShardId,
 };
 
-use crate::{limits::ACCEPT_PAUSE, monitor::MetadataWatch};
+use crate::{
+    limits::{ACCEPT_PAUSE, UNAUTHENTICATED_BYTES_PER_SHARD},
+    monitor::MetadataWatch,
+    peer,
+    security::{Admission, PeerSecurity},
+};
 
 /// The only thread of the control plane's runtime.
 const THREAD: ShardId = ShardId(0);
@@ -56,6 +62,8 @@ enum Order {
 pub(super) struct Setup {
     pub(super) options: NodeOptions,
     pub(super) listener: Listener,
+    /// `None` if the listener is plaintext.
+    pub(super) security: Option<Arc<PeerSecurity>>,
     /// `None` if the log directories are new.
     pub(super) local: Option<LocalMetadata>,
     pub(super) health: DiskHealth,
@@ -75,14 +83,15 @@ pub(super) struct ControlLink {
     remote: Remote<Order>,
     incarnation: u64,
     history: History,
+    security: Option<Arc<PeerSecurity>>,
 }
 
 impl ControlLink {
-    pub(super) fn replication(&self) -> Replication {
+    pub(super) fn replication(&self, env: &RealEnv, pool: &Pool) -> Replication {
         let remote = self.remote.clone();
         let forward = move |requests| drop(remote.try_send(THREAD, Order::Forward(requests)));
         Replication {
-            network: Rc::new(TcpNetwork),
+            network: peer::network(self.security.clone(), env, pool),
             controller: Box::new(forward),
             incarnation: self.incarnation,
             history: self.history,
@@ -135,7 +144,7 @@ impl Control {
         watch: Arc<MetadataWatch>,
         io_backend: IoBackend,
     ) -> Result<(Self, Arc<Image>)> {
-        let incarnation = setup.options.incarnation;
+        let (incarnation, security) = (setup.options.incarnation, setup.security.clone());
         let (sender, reports) = mpsc::sync_channel(3);
         let handed = Mutex::new(Some((setup, watch, sender)));
         let buffer_budget_bytes = SCALED_BUDGET_MIN_BYTES;
@@ -154,7 +163,7 @@ impl Control {
         })?;
         match reports.recv().ok() {
             Some(Report::Joined(local, (image, history))) => {
-                let link = ControlLink { remote: thread.remote(), incarnation, history };
+                let link = ControlLink { remote: thread.remote(), incarnation, history, security };
                 Ok((Self { thread, link, reports, local }, image))
             }
             other => thread.join().and(Err(failure_of(other))),
@@ -237,10 +246,11 @@ async fn run(
     watch: Arc<MetadataWatch>,
     reports: mpsc::SyncSender<Report>,
 ) {
-    let Setup { options, listener, local, health, published } = setup;
+    let Setup { options, listener, security, local, health, published } = setup;
     let (env, config, feed) = (context.env, options.config.clone(), Rc::<ShardFeed>::default());
-    let node = Node::new(env.clone(), Rc::new(TcpNetwork), options);
-    env.spawn(accept(env.clone(), listener, node.clone(), feed.clone()));
+    let network = peer::network(security, &env, &context.pool);
+    let node = Node::new(env.clone(), network.clone(), options);
+    env.spawn(accept(env.clone(), listener, network, node.clone(), feed.clone()));
     let publishing = feed.clone();
     let publish = Box::new(move |image: Arc<Image>| {
         published.store(image.version(), Ordering::Release);
@@ -306,18 +316,28 @@ async fn obey(
     }
 }
 
-async fn accept(env: RealEnv, listener: Listener, node: Node, feed: Rc<ShardFeed>) {
+async fn accept(
+    env: RealEnv,
+    listener: Listener,
+    network: Rc<dyn Network>,
+    node: Node,
+    feed: Rc<ShardFeed>,
+) {
+    let silent = Admission::new(UNAUTHENTICATED_BYTES_PER_SHARD, PEER_CONNECT_TIMEOUT * 5);
     loop {
         let Ok(accepted) = listener.accept().await else {
             env.sleep(ACCEPT_PAUSE).await;
             continue;
         };
         let (waiting, node, feed) = (env.clone(), node.clone(), feed.clone());
+        let (network, ticket) = (network.clone(), silent.admit(accepted.peer().ip()));
         env.spawn(async move {
-            let limit = waiting.sleep(PEER_CONNECT_TIMEOUT * 5);
+            let limit = async move {
+                ticket.expired(&waiting).await;
+            };
             match race(accepted.read_destination(), limit).await {
                 Some(Ok((socket, Destination::Control))) => {
-                    node.accept(Rc::new(Stream::attach(socket)))
+                    network.accept(socket).await.into_iter().for_each(|link| node.accept(link));
                 }
                 Some(Ok((socket, Destination::Shard(shard)))) => {
                     // A follower whose link is dropped connects again.

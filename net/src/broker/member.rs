@@ -14,12 +14,14 @@ use super::{
     control::{self, Setup},
     sockets,
 };
+use crate::security::NodeSecurity;
 
 /// What the control thread needs; `None` for a node that runs alone. A single node's directories
 /// stay a single node's until `millrace.cluster.enable=true` says otherwise, because earlier
 /// releases ignored the quorum's settings.
 pub(super) fn prepare(
     config: &Arc<BrokerConfig>,
+    security: &NodeSecurity,
     health: &DiskHealth,
     clients: &[Vec<Listener>],
     shards: usize,
@@ -37,6 +39,8 @@ pub(super) fn prepare(
     }
     let member = config.member().map_err(|error| Error::new(Kind::Invalid, error.to_string()))?;
     let listener = sockets::bind_peers(config, &member.bind)?;
+    let security = security.load_peers(member.node.0, listener.local_address());
+    let security = security.map_err(|why| Error::new(Kind::Invalid, why))?;
     if let Some(local) = local.as_mut().filter(|local| !local.is_member()) {
         convert(local, member.seeds.len() <= 1 && cluster.is_controller && cluster.is_broker)?;
     }
@@ -69,6 +73,7 @@ pub(super) fn prepare(
     Ok(Some(Setup {
         options,
         listener,
+        security,
         local,
         health: health.clone(),
         published: published.clone(),

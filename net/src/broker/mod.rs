@@ -51,11 +51,13 @@ use crate::{
     handler::Nodes,
     monitor::{MetadataWatch, Monitor},
     recorder::ShardFeed,
+    security::NodeSecurity,
 };
 
 /// What every shard is started from.
 struct Plan {
     config: Arc<BrokerConfig>,
+    security: Arc<NodeSecurity>,
     meta: MetaHandle,
     /// In a cluster: the way to the control thread, and what it knows of the quorum.
     member: Option<(ControlLink, SharedStatus)>,
@@ -107,14 +109,14 @@ pub struct Running {
 /// One line: what, where, what to do. Nothing is left running.
 pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let config = Arc::new(config);
-    probe::machine(&options)?;
-    prepare_directories(&config)?;
+    let security = check_host(&config, &options)?;
     let sockets = sockets::bind(&config, options.shards)?;
     let addresses: Vec<_> = sockets.iter().flatten().map(Listener::local_address).collect();
     let (route, published) = (Arc::<Route<Arc<Image>>>::default(), Arc::<AtomicU64>::default());
     let health = DiskHealth::of_directories(&config.log_dirs)?;
-    let mut running = Running::begin(&config, &health, addresses)?;
-    let setup = member::prepare(&config, &health[0], &sockets, options.shards, &published)?;
+    let mut running = Running::begin(&config, &security, &health, addresses)?;
+    let setup =
+        member::prepare(&config, &security, &health[0], &sockets, options.shards, &published)?;
     let watch = running.monitor.metadata();
     let (meta, image, member) = match setup {
         None => {
@@ -148,6 +150,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         offline: OfflinePartitions::default(),
         quotas: quota_settings(&config.quotas),
         config,
+        security,
         meta: meta.clone(),
         member,
         image,
@@ -161,6 +164,14 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         Ok(()) => Ok(running),
         Err(error) => Err(running.abort(&meta, error)),
     }
+}
+
+/// Loads keys and users, and checks the kernel and the log directories.
+fn check_host(config: &Arc<BrokerConfig>, options: &RuntimeOptions) -> Result<Arc<NodeSecurity>> {
+    let security = NodeSecurity::load(config).map_err(|why| Error::new(Kind::Invalid, why))?;
+    probe::machine(options)?;
+    prepare_directories(config)?;
+    Ok(Arc::new(security))
 }
 
 fn warn_about_dynamic_settings(image: &Image) {
@@ -188,14 +199,18 @@ impl Running {
     /// while it recovers its logs or waits for the quorum.
     fn begin(
         config: &Arc<BrokerConfig>,
+        security: &Arc<NodeSecurity>,
         health: &[DiskHealth],
         addresses: Vec<SocketAddr>,
     ) -> Result<Self> {
         let socket = sockets::bind_metrics(config)?;
         let address = socket.as_ref().and_then(|socket| socket.local_addr().ok());
-        let monitor = Arc::new(Monitor::new(config.clone(), health.to_vec(), address));
-        let metrics =
-            socket.map(|socket| admin::Server::start(socket, monitor.clone())).transpose();
+        security.warn_about_listeners(&addresses, address);
+        let monitor =
+            Arc::new(Monitor::new(config.clone(), security.clone(), health.to_vec(), address));
+        let metrics = socket
+            .map(|socket| admin::Server::start(socket, security.metrics_tls(), monitor.clone()))
+            .transpose();
         let metrics = metrics.map_err(|it| Error::from_io("starting the metrics thread", &it))?;
         Ok(Self {
             broker: None,
@@ -227,8 +242,7 @@ impl Running {
         }
         let ready = wait_ready(reports, options.shards)?;
         if self.metrics.is_some() {
-            let watching =
-                self.monitor.watch_shards(ready.metrics, &plan.offline, self.addresses[0]);
+            let watching = self.monitor.watch_shards(ready.metrics, &plan.offline, &self.addresses);
             watching.map_err(|error| Error::from_io("starting the lag thread", &error))?;
         }
         self.control.as_ref().map_or(Ok(()), Control::go_online)?;
@@ -237,7 +251,8 @@ impl Running {
             millrace_engine::notice!("millrace: {line}");
         }
         self.summary = summarize(&plan, &self.addresses, options.shards, &ready.disks);
-        let page = |it: &admin::Server| format!(", metrics on http://{}/metrics", it.address());
+        let scheme = if plan.config.security.metrics_tls { "https" } else { "http" };
+        let page = |it: &admin::Server| format!(", metrics on {scheme}://{}/metrics", it.address());
         self.summary.extend(self.metrics.iter().map(page));
         self.summary.push_str(&membership(&plan.image));
         Ok(())

@@ -113,6 +113,8 @@ async fn open(
         }
         directories.push(directory);
     }
+    let replication =
+        plan.member.as_ref().map(|(control, _)| control.replication(&context.env, &context.pool));
     let parts = Parts {
         id: context.id,
         count: u16::try_from(context.count).expect("shards are bounded"),
@@ -126,8 +128,8 @@ async fn open(
         groups: plan.config.groups.coordinator,
         quotas: plan.quotas,
     };
-    let shard = match &plan.member {
-        Some((control, _)) => Box::pin(Shard::start_replicated(parts, control.replication())).await,
+    let shard = match replication {
+        Some(replication) => Box::pin(Shard::start_replicated(parts, replication)).await,
         None => Shard::start(parts).await,
     };
     race(shard.faults_reported(), shard.stopped()).await;
@@ -177,6 +179,8 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         producer_ids: ProducerIds::default(),
         nodes: plan.nodes.clone(),
         recorder,
+        listeners: plan.security.listeners().to_vec(),
+        logins: Semaphore::new(1),
     }
 }
 

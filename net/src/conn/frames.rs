@@ -73,11 +73,36 @@ impl Frames {
         if length > self.kind().frame_cap_bytes() {
             return Err(BadLength);
         }
-        if self.bytes < LENGTH_PREFIX_BYTES + length {
+        Ok(self.take_frame(length))
+    }
+
+    /// As [`Frames::next`], for a SASL message without a request header.
+    pub fn next_raw(&mut self) -> Result<Option<Chain>, BadLength> {
+        if self.bytes < LENGTH_PREFIX_BYTES {
             return Ok(None);
         }
-        self.skip(LENGTH_PREFIX_BYTES);
-        Ok(Some(self.take(length)))
+        let length = u32::from_be_bytes(self.front()) as usize;
+        if length > self.cap_bytes {
+            return Err(BadLength);
+        }
+        Ok(self.take_frame(length))
+    }
+
+    fn take_frame(&mut self, length: usize) -> Option<Chain> {
+        (self.bytes >= LENGTH_PREFIX_BYTES + length).then(|| {
+            self.skip(LENGTH_PREFIX_BYTES);
+            self.take(length)
+        })
+    }
+
+    /// Takes all bytes, whether they are frames or not.
+    pub fn take_all(&mut self) -> Vec<u8> {
+        self.take(self.bytes).to_vec()
+    }
+
+    /// Changes the limit on the length of a frame.
+    pub fn set_cap(&mut self, cap_bytes: usize) {
+        self.cap_bytes = cap_bytes;
     }
 
     /// The first `N` bytes, which are there.

@@ -7,20 +7,22 @@
 
 mod frames;
 mod listener_limit;
+mod login;
 mod memory;
 mod slow_client;
 pub mod sweep;
 #[cfg(test)]
 mod tests;
-mod transform;
 mod wait;
 mod writer;
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     collections::{BTreeMap, VecDeque},
+    io,
     pin::pin,
     rc::{Rc, Weak},
+    time::Duration,
 };
 
 use millrace_engine::{
@@ -39,13 +41,13 @@ use self::{
     listener_limit::ListenerLimits,
     memory::MemoryUse,
     slow_client::SendDeadline,
-    transform::{Identity, Transform},
     wait::{Wait, pause_reading},
 };
 use crate::{
     handler::{self, Broker, Peer, ProduceTimeout, QuotaCharge, produce},
     limits,
     recorder::Refusal,
+    security::{Admission, Ticket, tls::Transport},
     wire::{ApiKey, Cursor, RequestHeader, frame::cap_bytes},
 };
 
@@ -76,7 +78,10 @@ struct Shared {
     connections: Rc<Connections>,
     stream: Stream,
     peer: Peer,
-    transform: RefCell<Identity>,
+    /// Set after a TLS handshake.
+    tls: OnceCell<Transport>,
+    /// Held until the client has authenticated.
+    ticket: RefCell<Option<Rc<Ticket>>>,
     queue: RefCell<VecDeque<Queued>>,
     /// Fired by the reader when there is work, or when there will be no more.
     came: Signal,
@@ -128,6 +133,25 @@ impl Shared {
         self.broker.recorder.refused(Refusal::InvalidRequest, self.peer.address, now_ns);
     }
 
+    /// Adds received bytes to `frames`. An invalid TLS record ends the connection.
+    fn received(&self, slice: Slice, frames: &mut Frames) {
+        if let Some(ticket) = &*self.ticket.borrow() {
+            ticket.received(slice.len());
+        }
+        match self.tls.get().map(|tls| tls.decrypt(&slice)) {
+            None => frames.push(slice),
+            Some(Ok(plain)) => plain.slices().iter().for_each(|it| frames.push(it.clone())),
+            Some(Err(_)) => self.end(),
+        }
+    }
+
+    async fn send(&self, plain: &Chain) -> io::Result<()> {
+        match self.tls.get() {
+            None => self.stream.send(plain).await,
+            Some(tls) => Box::pin(tls.send(&self.stream, plain)).await,
+        }
+    }
+
     /// Closes without waiting for answers to be taken.
     fn end(&self) {
         self.close();
@@ -142,6 +166,8 @@ pub struct Connections {
     memory_scale: MemoryScale,
     /// The free places of each listener.
     listener_limits: ListenerLimits,
+    /// Those that have not authenticated yet.
+    admission: Rc<Admission>,
     /// Those that live.
     list: RefCell<BTreeMap<u64, Weak<Shared>>>,
     /// The number of the connection that came last.
@@ -170,6 +196,10 @@ impl Connections {
     pub fn scaled(broker: Rc<Broker>, memory_scale: MemoryScale) -> Rc<Self> {
         Rc::new(Self {
             listener_limits: ListenerLimits::of(&broker),
+            admission: Admission::new(
+                memory_scale.apply(limits::UNAUTHENTICATED_BYTES_PER_SHARD),
+                Duration::from_millis(broker.config.security.authentication_timeout_ms),
+            ),
             broker,
             memory_scale,
             list: RefCell::default(),
@@ -215,11 +245,12 @@ impl Shared {
         broker.recorder.connected(arrival.listener);
         let shared = Rc::new(Self {
             number,
-            peer: Peer::of(arrival.listener, arrival.accepted.peer().ip()),
+            peer: broker.new_peer(arrival.listener, arrival.accepted.peer().ip()),
             broker,
             connections: connections.clone(),
             stream: Stream::attach(arrival.accepted),
-            transform: RefCell::new(Identity),
+            tls: OnceCell::new(),
+            ticket: RefCell::default(),
             queue: RefCell::default(),
             came: Signal::default(),
             done: Signal::default(),
@@ -260,6 +291,10 @@ pub async fn serve(connections: Rc<Connections>, arrival: Arrival) {
 async fn read(shared: &Rc<Shared>) {
     let frame_cap_bytes = shared.broker.settings.frame_cap_bytes;
     let mut frames = Frames::new(cap_bytes(shared.peer.authenticated, frame_cap_bytes));
+    if !shared.peer.authenticated && !Box::pin(login::run(shared, &mut frames)).await {
+        return;
+    }
+    frames.set_cap(frame_cap_bytes);
     while !shared.closing.get() {
         loop {
             if shared.peer.throttle.is_unread() {
@@ -278,9 +313,7 @@ async fn read(shared: &Rc<Shared>) {
             }
         }
         match receive(shared, &mut frames).await {
-            Some(slice) => {
-                shared.transform.borrow_mut().received(slice, |slice| frames.push(slice))
-            }
+            Some(slice) => shared.received(slice, &mut frames),
             None => return,
         }
     }
@@ -323,6 +356,9 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
         return false;
     };
     let (kind, api, received_ns) = (row.kind, header.key, shared.heard_ns.get());
+    if !shared.peer.admits(api, received_ns) {
+        return false;
+    }
     let frame_bytes = frame.len();
     let queued = match kind {
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
@@ -363,6 +399,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
         handler::Kind::Fetch | handler::Kind::Member | handler::Kind::Plain => 1,
     };
     pause_reading(shared, frames, wait_for(shared, || shared.open.get() < open_max)).await
+        && !shared.peer.login.has_failed()
 }
 
 /// A copy of a request outside the shared receive buffers. Most are small and find a small buffer

@@ -15,7 +15,7 @@ use std::{
 
 use millrace_engine::io::{Clock, race};
 
-use super::{Shared, frames::Frames, transform::Transform};
+use super::{Shared, frames::Frames};
 
 /// Whether a reader waits.
 #[derive(Default)]
@@ -76,7 +76,7 @@ impl Shared {
             frames.clear();
         } else {
             for slice in unread {
-                self.transform.borrow_mut().received(slice, |slice| frames.push(slice));
+                self.received(slice, frames);
             }
             frames.settle();
         }

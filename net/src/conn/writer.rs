@@ -8,7 +8,7 @@ use millrace_engine::io::{
     race,
 };
 
-use super::{Queued, Shared, Transform, Work};
+use super::{Queued, Shared, Work};
 use crate::{handler, limits};
 
 /// Takes the connection's work in order, waits for each answer and sends it.
@@ -65,15 +65,15 @@ async fn answer(shared: &Rc<Shared>, work: Work) -> Option<Option<Chain>> {
 /// Sends an answer piece by piece, and lets go of each that the client has taken.
 async fn send(shared: &Rc<Shared>, answer: Chain) -> bool {
     let (env, pool) = (shared.broker.shard.env(), shared.broker.shard.pool());
-    let mut left = shared.transform.borrow_mut().sending(answer);
+    let mut left = answer;
     while !left.is_empty() {
         let piece_bytes = piece_bytes(pool);
         shared.unsent(&left, piece_bytes, env.monotonic_ns());
         let count = left.len().min(piece_bytes);
         let sent = if count == left.len() {
-            shared.stream.send(&left).await
+            shared.send(&left).await
         } else {
-            shared.stream.send(&left.sub(0..count)).await
+            shared.send(&left.sub(0..count)).await
         };
         if sent.is_err() {
             break;

@@ -15,6 +15,7 @@ use millrace_engine::{
     shard::signal::Signal,
 };
 
+pub(crate) use self::api::sasl::step as sasl_step;
 use self::shared::call::Call;
 #[cfg(test)]
 pub(crate) use self::shared::filled;

@@ -237,6 +237,8 @@ pub const HANDLERS: &[Row] = &[
         decoded_factor: 0,
         run: |call| Box::pin(api::api_versions::api_versions(call)),
     },
+    typed_row!(SaslHandshake, Anyone, Reads, 2, api::sasl::sasl_handshake),
+    typed_row!(SaslAuthenticate, Anyone, Reads, 2, api::sasl::sasl_authenticate),
     typed_row!(ListOffsets, To(Describe, Topic), Reads, 65, api::list_offsets::list_offsets),
     // It makes topics where `auto.create.topics.enable` says so.
     mutating_row!(Metadata, To(Describe, Topic), 77, api::metadata::metadata),

@@ -5,6 +5,7 @@
 //! | `metadata` | the newest image, and what changed between images |
 //! | `collector` | the shards' reports, added up |
 //! | `lag` | consumer lag, measured through the native client on a thread of its own |
+//! | `login` | who may read the pages if there is an authorizer |
 //! | `process` | CPU time, memory and descriptors from `/proc` |
 //! | `view` | all of these at one moment |
 //! | `page`, `console` | a view as Prometheus text, and as the console's JSON |
@@ -14,6 +15,7 @@
 mod collector;
 mod console;
 mod lag;
+mod login;
 mod metadata;
 mod page;
 mod process;
@@ -39,11 +41,13 @@ use self::{collector::Collector, console::Access, lag::LagWatch, view::View};
 use crate::{
     admin::{Request, Response, Site, Status},
     recorder::ShardFeed,
+    security::NodeSecurity,
 };
 
 /// The pages of one node. The composition root attaches each source when it exists.
 pub(crate) struct Monitor {
     config: Arc<BrokerConfig>,
+    security: Arc<NodeSecurity>,
     console: Access,
     started_ms: i64,
     /// One for each log directory.
@@ -61,6 +65,7 @@ impl Monitor {
     /// A node that is starting. `listener` is the address of its metrics listener.
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
+        security: Arc<NodeSecurity>,
         disks: Vec<DiskHealth>,
         listener: Option<SocketAddr>,
     ) -> Self {
@@ -68,6 +73,7 @@ impl Monitor {
             console: Access::new(config.metrics.console, listener),
             collector: Mutex::new(Collector::new(config.metrics.topics_max)),
             config,
+            security,
             started_ms: wall_ms(),
             disks,
             metadata: Arc::default(),
@@ -89,18 +95,26 @@ impl Monitor {
         self.quorum.get_or_init(|| status);
     }
 
-    /// The shards serve clients at `address`. Fails if the lag thread cannot be started.
+    /// The shards serve clients at `addresses`. Fails if the lag thread cannot be started.
     pub(crate) fn watch_shards(
         &self,
         feeds: Vec<ShardFeed>,
         offline: &OfflinePartitions,
-        address: SocketAddr,
+        addresses: &[SocketAddr],
     ) -> io::Result<()> {
         lock(&self.collector).attach(feeds);
         self.offline.get_or_init(|| offline.clone());
         let interval_ms = self.config.metrics.lag_interval_ms;
         if interval_ms > 0 {
-            let watch = LagWatch::start(address, interval_ms, self.metadata())?;
+            let index = self.config.inter_broker_index();
+            let _security = match self.security.own_client(index) {
+                Ok(security) => security,
+                Err(why) => {
+                    millrace_engine::notice!("millrace: consumer lag is not measured: {why}");
+                    return Ok(());
+                }
+            };
+            let watch = LagWatch::start(addresses[index], interval_ms, self.metadata())?;
             self.lag.get_or_init(|| watch);
         }
         Ok(())
@@ -151,6 +165,7 @@ impl Monitor {
     fn view<'a>(&'a self, image: Option<&'a Image>, collector: &'a Collector) -> View<'a> {
         View {
             config: &self.config,
+            security: &self.security,
             started_ms: self.started_ms,
             why_not_ready: self.why_not_ready(image, collector),
             image,
@@ -167,6 +182,13 @@ impl Site for Monitor {
     fn respond(&self, request: &Request<'_>) -> Response {
         let (image, mut collector) = (self.metadata.image(), lock(&self.collector));
         let image = image.as_deref();
+        let is_health_check = matches!(request.path(), "/livez" | "/readyz");
+        if self.config.security.authorizer.is_some()
+            && !is_health_check
+            && let Err(refusal) = login::check(&self.security, image, request)
+        {
+            return refusal;
+        }
         collector.receive(image);
         match request.path() {
             "/livez" => check(self.why_not_live(&collector)),

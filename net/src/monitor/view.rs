@@ -10,9 +10,11 @@ use millrace_engine::{
 };
 
 use super::{collector::Collector, lag::LagWatch, metadata::ChangeCounts};
+use crate::security::NodeSecurity;
 
 pub(super) struct View<'a> {
     pub(super) config: &'a BrokerConfig,
+    pub(super) security: &'a NodeSecurity,
     pub(super) started_ms: i64,
     pub(super) why_not_ready: Option<String>,
     /// `None` until the node has caught up with the metadata.

@@ -24,6 +24,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "engine/src/group/consumer/search.rs",
             "engine/src/config/providers.rs",
             "tools/src/pattern.rs",
+            "net/src/security/principal_rules.rs",
         ],
     ),
     ("twox_hash", &["engine/src/group/topics.rs", "engine/src/batch/"]),
@@ -42,10 +43,21 @@ const HOMES: &[(&str, &[&str])] = &[
             "engine/src/log/recovery/journal.rs",
         ],
     ),
-    ("hyper", &["net/src/admin/"]),
-    ("hyper_util", &["net/src/admin/"]),
-    ("http_body_util", &["net/src/admin/"]),
-    ("tokio", &["net/src/admin/"]),
+    ("hyper", HTTP),
+    ("hyper_util", HTTP),
+    ("http_body_util", HTTP),
+    ("tokio", HTTP),
+    ("tokio_rustls", HTTP),
+    ("rustls", &["net/src/security/"]),
+    ("rustls_native_certs", &["net/src/security/tls/config.rs"]),
+    ("aws_lc_rs", &["net/src/security/"]),
+    ("p12_keystore", &["net/src/security/keystore/"]),
+    ("pkcs8", &["net/src/security/keystore/"]),
+    ("x509_cert", &["net/src/security/certificate.rs"]),
+    ("jsonwebtoken", &["net/src/security/", "tests/src/pki.rs"]),
+    ("rcgen", &["net/src/security/tests.rs", "tests/src/pki.rs"]),
+    ("zeroize", &["net/src/security/"]),
+    ("base64", &["net/src/security/", "net/src/admin/", "tools/src/", "tests/"]),
     ("prometheus_client", &["net/src/monitor/page/writer.rs"]),
     ("kafka_wire", &["net/src/wire/typed.rs", DIFFERENTIAL]),
     ("kafka_wire_core", &["net/src/wire/typed.rs", "net/src/wire/encoder.rs", DIFFERENTIAL]),
@@ -61,6 +73,8 @@ const HOMES: &[(&str, &[&str])] = &[
             "tools/src/places.rs",
             "tools/src/cluster/plan_file.rs",
             "net/src/monitor/console/",
+            "net/src/security/",
+            "tests/src/pki.rs",
             "tests/suites/monitoring/",
             "bench/src/",
             "tools/src/tune/state.rs",
@@ -97,6 +111,9 @@ const HOMES: &[(&str, &[&str])] = &[
     ("smallvec", SMALLVEC),
     ("libc", LIBC),
 ];
+
+/// The metrics listener, and calls to an OAuth provider.
+const HTTP: &[&str] = &["net/src/admin/", "net/src/security/endpoint.rs"];
 
 /// Commands, and what is a flag of one wherever it is defined.
 const CLAP: &[&str] = &[

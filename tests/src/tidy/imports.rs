@@ -59,15 +59,15 @@ const ENGINE: [(&str, &[&str]); 25] = [
 const NET: [(&str, &[&str]); 15] = [
     ("limits", &[]),
     ("wire", &[]),
-    ("auth", &["wire", "limits"]),
-    ("conn", &["wire", "auth", "handler", "route", "recorder", "limits"]),
+    ("security", &["wire", "limits"]),
+    ("conn", &["wire", "security", "handler", "route", "recorder", "limits"]),
     ("route", &["wire", "limits"]),
     ("session", &["wire", "limits"]),
-    ("handler", &["wire", "auth", "route", "session", "recorder", "limits"]),
-    ("peer", &["wire", "limits"]),
-    ("admin", &["limits"]),
+    ("handler", &["wire", "security", "route", "session", "recorder", "limits"]),
+    ("peer", &["handler", "security", "limits"]),
+    ("admin", &["security", "limits"]),
     ("recorder", &["wire", "limits"]),
-    ("monitor", &["admin", "client", "recorder", "wire", "limits"]),
+    ("monitor", &["admin", "client", "recorder", "security", "wire", "limits"]),
     ("client", &["wire"]),
     ("sink", &["wire", "limits"]),
     ("broker", &["*"]),
@@ -79,7 +79,7 @@ const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
     ("sink", &["batch", "io"]),
     ("wire", &["types", "batch", "limits", "error", "io"]),
     ("client", &["types", "batch", "limits", "error", "io", "text"]),
-    ("admin", &["types", "metrics", "error"]),
+    ("admin", &["types", "metrics", "error", "config"]),
 ];
 
 /// What the sources of `bench` may name of `net`: a broker is seen through the protocol only.

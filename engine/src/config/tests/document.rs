@@ -58,12 +58,7 @@ fn tables() -> String {
     let names = ACCEPTED_DEFINITIONS.iter().filter(|it| it.usage == Usage::Accepted);
     let names: Vec<_> = names.map(|it| shown(it.name)).collect();
     out.push_str(&names.join(",\n"));
-    out.push_str(".\n\n## Broker settings that stop the start\n\n");
-    for definition in ACCEPTED_DEFINITIONS {
-        if let Usage::Refused(reason) = definition.usage {
-            writeln!(out, "- `{}`, unless empty: {reason}.", definition.name).expect("a text");
-        }
-    }
+    out.push_str(".\n");
     out
 }
 

@@ -12,7 +12,7 @@ mod stream;
 pub(super) use self::listener::Acceptors;
 pub use self::{
     listener::{Accepted, Listener, remedy},
-    peer::TcpNetwork,
+    peer::{Handshake, Incoming, TcpNetwork},
     poller::{Poller, wait_readable},
     stream::Stream,
 };

@@ -19,12 +19,72 @@ use crate::io::{
     sys,
 };
 
-const MAGIC: [u8; 4] = *b"MRPL";
 const CONTROL: u16 = u16::MAX;
 
-/// The real network, for the calling shard or control thread.
+/// What follows the first bytes of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Handshake {
+    /// Frames follow at once.
+    None,
+    /// Both nodes authenticate first.
+    Secure,
+}
+
+impl Handshake {
+    fn magic(self) -> [u8; 4] {
+        if self == Self::Secure { *b"MRPS" } else { *b"MRPL" }
+    }
+}
+
+/// A connection to the peer listener whose first bytes are read. It can still change threads.
+pub struct Incoming(Accepted, Handshake);
+
+impl Incoming {
+    /// What the other node has announced.
+    #[must_use]
+    pub fn handshake(&self) -> Handshake {
+        self.1
+    }
+
+    /// Takes the connection over to the calling thread.
+    #[must_use]
+    pub fn attach(self) -> Stream {
+        Stream::attach(self.0)
+    }
+}
+
+/// The real network without authentication, for the calling shard or control thread.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TcpNetwork;
+
+impl TcpNetwork {
+    /// Connects and sends the first bytes.
+    ///
+    /// # Errors
+    /// As [`Network::connect`].
+    pub async fn open(
+        address: &str,
+        destination: Destination,
+        handshake: Handshake,
+    ) -> io::Result<Stream> {
+        let socket = Arc::new(sys::start_connect(resolve(address).await?)?);
+        let socket = TcpStream::from(wait_until(socket, libc::POLLOUT).await?);
+        socket.take_error()?.map_or(Ok(()), Err)?;
+        socket.set_nonblocking(false)?;
+        // A connection to a closed local port can be given that very port as its own.
+        if socket.local_addr()? == socket.peer_addr()? {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        let stream = Stream::attach(Accepted::try_from(socket)?);
+        let number = match destination {
+            Destination::Control => CONTROL,
+            Destination::Shard(shard) => shard,
+        };
+        let preamble = [&handshake.magic()[..], &number.to_le_bytes()].concat();
+        stream.send(&Chain::from(Slice::copy_of(&preamble))).await?;
+        Ok(stream)
+    }
+}
 
 impl Network for TcpNetwork {
     fn connect<'a>(
@@ -33,21 +93,7 @@ impl Network for TcpNetwork {
         destination: Destination,
     ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>> {
         Box::pin(async move {
-            let socket = Arc::new(sys::start_connect(resolve(address).await?)?);
-            let socket = TcpStream::from(wait_until(socket, libc::POLLOUT).await?);
-            socket.take_error()?.map_or(Ok(()), Err)?;
-            socket.set_nonblocking(false)?;
-            // A connection to a closed local port can be given that very port as its own.
-            if socket.local_addr()? == socket.peer_addr()? {
-                return Err(io::ErrorKind::ConnectionRefused.into());
-            }
-            let stream = Stream::attach(Accepted::try_from(socket)?);
-            let number = match destination {
-                Destination::Control => CONTROL,
-                Destination::Shard(shard) => shard,
-            };
-            let preamble = [&MAGIC[..], &number.to_le_bytes()].concat();
-            stream.send(&Chain::from(Slice::copy_of(&preamble))).await?;
+            let stream = Self::open(address, destination, Handshake::None).await?;
             Ok(Rc::new(stream) as Rc<dyn Link>)
         })
     }
@@ -78,7 +124,7 @@ impl Accepted {
     ///
     /// # Errors
     /// `InvalidData` if the other side is not a Millrace node, or the error of the socket.
-    pub async fn read_destination(self) -> io::Result<(Self, Destination)> {
+    pub async fn read_destination(self) -> io::Result<(Incoming, Destination)> {
         let Self { mut socket, peer, local } = self;
         let (mut preamble, mut length) = ([0; 6], 0);
         while length < preamble.len() {
@@ -89,14 +135,14 @@ impl Accepted {
             }
             socket = stream.into();
         }
-        if preamble[..4] != MAGIC {
-            return Err(io::ErrorKind::InvalidData.into());
-        }
+        let mut known = [Handshake::None, Handshake::Secure].into_iter();
+        let handshake =
+            known.find(|it| preamble[..4] == it.magic()).ok_or(io::ErrorKind::InvalidData)?;
         let destination = match u16::from_le_bytes([preamble[4], preamble[5]]) {
             CONTROL => Destination::Control,
             shard => Destination::Shard(shard),
         };
-        Ok((Self { socket, peer, local }, destination))
+        Ok((Incoming(Self { socket, peer, local }, handshake), destination))
     }
 }
 

@@ -1,10 +1,8 @@
 //! Receives the messages of a shard in order and dispatches each to its handler.
 
-use std::rc::Rc;
-
 use crate::{
     batch::{self, Accepted},
-    io::{Env, buf::Chain, net::Stream},
+    io::{Env, buf::Chain},
     shard::{
         Shard,
         groups::Requester,
@@ -25,7 +23,7 @@ impl<E: Env> Shard<E> {
                     self.take(from, header, payload);
                 }
                 Message::Image(image) => self.receive_image(image),
-                Message::Follower(socket) => self.serve_follower(Rc::new(Stream::attach(socket))),
+                Message::Follower(socket) => self.accept_follower(socket),
                 Message::Connection(arrival) => self.connection_came(arrival),
                 Message::GroupCall { from, token, partition, call } => {
                     self.take_group_call(partition, *call, Requester::There(from, token));

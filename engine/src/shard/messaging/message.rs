@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use crate::{
     group::call::{Call, Outcome},
-    io::{buf::Chain, net::Accepted},
+    io::{
+        buf::Chain,
+        net::{Accepted, Incoming},
+    },
     meta::Image,
     quota::Usage,
     shard::{
@@ -43,7 +46,7 @@ pub enum Message {
     /// A connection to serve, from the shard that accepted it.
     Connection(Arrival),
     /// A replication link that a follower has opened, from the control thread.
-    Follower(Accepted),
+    Follower(Incoming),
     /// A request to a group coordinator. It and its response are not frames, because they are off
     /// the hot path.
     GroupCall {

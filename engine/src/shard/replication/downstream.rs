@@ -141,6 +141,7 @@ impl<E: Env> Downstream<E> {
     fn take(self: &Rc<Self>, message: ToLeader, payload: &mut Chain) -> bool {
         let feed = |session| self.feeds.borrow().get(&session).cloned();
         match message {
+            ToLeader::Subscribe(request) if !self.link.may_be(request.node) => return false,
             ToLeader::Subscribe(request) => {
                 let is_new = feed(request.session).is_none();
                 if is_new && !self.admit(&request) {

@@ -202,6 +202,17 @@ impl<E: Env> Shard<E> {
         Some(Duration::from_nanos(now_ns - fenced_ns))
     }
 
+    /// Serves a connection that a follower has opened, once the follower has authenticated.
+    pub(super) fn accept_follower(&self, incoming: crate::io::net::Incoming) {
+        let Some(replicator) = self.inner.replicator.get() else { return };
+        let (shard, network) = (self.clone(), replicator.options.network.clone());
+        self.env().spawn(async move {
+            if let Some(link) = network.accept(incoming).await {
+                shard.serve_follower(link);
+            }
+        });
+    }
+
     /// Serves a replication link that a follower has opened.
     pub fn serve_follower(&self, link: Rc<dyn Link>) {
         let Some(replicator) = self.inner.replicator.get() else { return };

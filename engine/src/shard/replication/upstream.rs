@@ -125,9 +125,17 @@ impl<E: Env> Upstream<E> {
 
     async fn run(&self, shard: &Shard<E>, address: &str, number: u16) {
         let (network, env) = (&shard.replicator().options.network, shard.env());
+        let is_at_address = |node| {
+            shard
+                .image()
+                .broker(crate::types::NodeId(node))
+                .is_some_and(|it| it.peer_address == address)
+        };
         while self.is_needed() {
             let connecting = network.connect(address, Destination::Shard(number));
-            if let Some(Ok(link)) = race(connecting, env.sleep(PEER_CONNECT_TIMEOUT)).await {
+            if let Some(Ok(link)) = race(connecting, env.sleep(PEER_CONNECT_TIMEOUT)).await
+                && link.node().is_none_or(is_at_address)
+            {
                 self.converse(shard, address, link).await;
             }
             self.unsubscribed.take();

@@ -121,6 +121,8 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
         encoder: RefCell::new(Encoder::for_answers(Pool::new(1 << 20))),
         long_frames: Semaphore::new(LONG_FRAMES_BYTES),
         decoded: DecodedRequests::default(),
+        listeners: vec![Arc::default()],
+        logins: Semaphore::new(1),
         describing: Semaphore::new(1),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(Sessions::new(ShardId(0), 1, 1)),

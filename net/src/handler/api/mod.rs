@@ -27,6 +27,7 @@ pub(super) mod metadata;
 pub(super) mod offset_for_leader_epoch;
 pub mod produce;
 pub(super) mod reassignments;
+pub(super) mod sasl;
 pub(super) mod transactions;
 pub(super) mod unregister_broker;
 pub(super) mod update_features;

@@ -20,7 +20,12 @@ use super::{
     decode_budget::DecodedRequests, nodes::Nodes, producer_ids::ProducerIds,
     quota_charge::Throttle, semaphore::Semaphore,
 };
-use crate::{recorder::Recorder, session::Sessions, wire::Encoder};
+use crate::{
+    recorder::Recorder,
+    security::{ListenerSecurity, Login, audit},
+    session::Sessions,
+    wire::{ApiKey, Encoder},
+};
 
 /// What every handler of a shard works with.
 pub struct Broker {
@@ -58,6 +63,10 @@ pub struct Broker {
     pub nodes: Arc<Nodes>,
     /// Counts requests, traffic and connections.
     pub recorder: Rc<Recorder>,
+    /// What each listener asks of its clients, in the order of `listeners`.
+    pub(crate) listeners: Vec<Arc<ListenerSecurity>>,
+    /// One permit for a step of a login on the compute pool, so that batches do not wait for many.
+    pub(crate) logins: Semaphore,
 }
 
 /// Settings resolved from the broker's configuration at start.
@@ -78,9 +87,10 @@ pub struct Settings {
 pub struct Peer {
     /// Index of the listener that the client came through.
     pub listener: usize,
-    /// Whether the client has said who it is, as far as its listener asks. PLAINTEXT asks nobody,
-    /// and there is no other listener yet.
+    /// Whether the connection needs neither TLS nor SASL before its requests.
     pub authenticated: bool,
+    /// Its user and the state of its SASL session; clones share it.
+    pub(crate) login: Rc<Login>,
     /// Where it is.
     pub address: IpAddr,
     /// Whether the client is throttled for exceeding a quota.
@@ -96,16 +106,28 @@ impl Peer {
         Self {
             listener,
             authenticated: true,
+            login: Rc::default(),
             address,
             throttle: Throttle::default(),
             has_deleted_topics: Rc::default(),
         }
     }
 
-    /// Kafka's name of its user, to whom quotas belong: all that nobody asks who they are are one.
+    /// The name of its user without `User:`, or `ANONYMOUS`.
     #[must_use]
     pub fn user(&self) -> &str {
-        "ANONYMOUS"
+        self.login.user()
+    }
+
+    /// Whether its SASL session allows the request. If not, the connection must be closed.
+    pub(crate) fn admits(&self, api: ApiKey, now_ns: u64) -> bool {
+        let admitted = self.login.admit(api, now_ns);
+        admitted.map_err(|reason| self.audit_failure(Some(self.user()), reason)).is_ok()
+    }
+
+    /// Writes a failed login to the audit log.
+    pub(crate) fn audit_failure(&self, user: Option<&str>, reason: &str) {
+        audit::failed_login(self.login.listener().name(), self.address, user, reason);
     }
 
     /// Where it is, as Kafka's tools show it: a slash, and the address as Java writes it.
@@ -121,6 +143,16 @@ impl Peer {
 }
 
 impl Broker {
+    /// The peer of a new connection to the listener with this index.
+    pub(crate) fn new_peer(&self, listener: usize, address: IpAddr) -> Peer {
+        let security = self.listeners[listener].clone();
+        Peer {
+            authenticated: security.tls().is_none() && security.sasl().is_none(),
+            login: Rc::new(Login::new(security)),
+            ..Peer::of(listener, address)
+        }
+    }
+
     /// The metadata in force.
     #[must_use]
     pub fn image(&self) -> Arc<Image> {

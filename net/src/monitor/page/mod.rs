@@ -16,6 +16,7 @@ const OTHER: &str = "(other)";
 pub(super) fn respond(view: &View<'_>) -> Response {
     let (mut page, census, topics) = (Page::default(), view.census(), traffic::topic_rows(view));
     node::process(&mut page, view);
+    node::security(&mut page, view);
     node::cluster(&mut page, view, &census);
     node::replicas(&mut page, view, &census);
     node::shards(&mut page, view.collector);

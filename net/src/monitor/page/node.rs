@@ -16,6 +16,7 @@ use crate::{
         process,
         view::{Census, View},
     },
+    security::audit::{self, Event},
     wire::API_TABLE,
 };
 
@@ -36,6 +37,18 @@ pub(super) fn process(page: &mut Page, view: &View<'_>) {
     page.one("process_max_fds", "The limit on file descriptors.", process::descriptor_limit());
     let started = view.started_ms / 1_000;
     page.one("process_start_time_seconds", "When the node started, in Unix time.", started);
+}
+
+pub(super) fn security(page: &mut Page, view: &View<'_>) {
+    let help = "Connections that failed TLS or a login.";
+    page.one("millrace_authentication_failures_total", help, audit::count(Event::FailedLogin));
+    let help = "Operations that the authorizer denied.";
+    page.one("millrace_authorization_denials_total", help, audit::count(Event::Denial));
+    let expiries = view.security.expiries().into_iter().map(|(listener, store, expiry_s)| {
+        ([label("listener", listener), label("store", store)].concat(), expiry_s)
+    });
+    let help = "When the first certificate of a store expires, in Unix time.";
+    page.each("millrace_certificate_expiry_timestamp_seconds", help, expiries);
 }
 
 pub(super) fn cluster(page: &mut Page, view: &View<'_>, census: &Census) {

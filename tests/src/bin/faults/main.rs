@@ -70,7 +70,7 @@ fn run(arguments: &Arguments) -> Outcome<()> {
     let seed = arguments.seed.unwrap_or(UNIX_EPOCH.elapsed()?.as_secs());
     println!("seed {seed}, {}", broker::binary().display());
     let share =
-        Duration::from_secs(arguments.budget_s.into()) / arguments.suites.len().try_into()?;
+        Duration::from_secs(arguments.budget_s.into()) / u32::try_from(arguments.suites.len())?;
     let (cycles, port) = (arguments.cycles.unwrap_or(usize::MAX), free_port());
     for &suite in &arguments.suites {
         let (name, started) = (suite.name(), Instant::now());

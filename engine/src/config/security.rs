@@ -1,0 +1,178 @@
+//! The settings of TLS, SASL and the authorizer. They are fixed at startup.
+//!
+//! This module selects the text that applies to each listener. The broker loads keys and users from
+//! it. If no listener is secured, the TLS and SASL settings are ignored with a warning.
+
+use std::collections::BTreeMap;
+
+use super::{
+    BROKER_DEFINITIONS, BrokerConfig, ConfigError, Definition, Rule, SecurityProtocol, Usage,
+    broker::Reader, dynamic::ruling_definition, listener, nearest::nearest, startup::Startup,
+};
+
+pub(super) const AUTHORIZER: &str = "authorizer.class.name";
+const AUTHORIZERS: [&str; 2] = [
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "kafka.security.authorizer.AclAuthorizer",
+];
+const SUPER_USERS: &str = "super.users";
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const CLIENT_AUTH: &str = "ssl.client.auth";
+
+/// The name of `millrace.metrics.listener` in `listener.name.NAME.` prefixes.
+pub const METRICS_LISTENER: &str = "METRICS";
+
+/// The authorizer's own settings. As in Kafka, DescribeConfigs has no definition for them.
+pub(super) static AUTHORIZER_DEFINITIONS: [Definition; 2] =
+    [of_authorizer(ALLOW_EVERYONE, Rule::Boolean), of_authorizer(SUPER_USERS, Rule::Text)];
+
+const fn of_authorizer(name: &'static str, rule: Rule) -> Definition {
+    Definition { name, rule, default: None, synonyms: &[], usage: Usage::Honoured, doc: "" }
+}
+
+/// The security settings that belong to no listener.
+#[derive(Clone, Debug, Default)]
+pub struct SecurityConfig {
+    /// `None` allows every request.
+    pub authorizer: Option<AuthorizerConfig>,
+    /// `millrace.authentication.timeout.ms`.
+    pub authentication_timeout_ms: u64,
+    /// `millrace.ssl.reload.interval.ms`.
+    pub reload_interval_ms: u64,
+    /// `millrace.metrics.ssl.enable`.
+    pub metrics_tls: bool,
+    /// `millrace.peer.allow.plaintext`.
+    pub allows_plaintext_peers: bool,
+    /// `millrace.peer.principals`.
+    pub peer_principals: String,
+}
+
+/// The settings of the authorizer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AuthorizerConfig {
+    /// `super.users`, each as `User:NAME`.
+    pub super_users: Vec<String>,
+    /// `allow.everyone.if.no.acl.found`.
+    pub allow_everyone_if_no_acl: bool,
+}
+
+pub(super) fn read(reader: &Reader<'_>, startup: &Startup) -> Result<SecurityConfig, ConfigError> {
+    Ok(SecurityConfig {
+        authorizer: authorizer(reader, startup)?,
+        authentication_timeout_ms: reader.number("millrace.authentication.timeout.ms"),
+        reload_interval_ms: reader.number("millrace.ssl.reload.interval.ms"),
+        metrics_tls: reader.boolean("millrace.metrics.ssl.enable"),
+        allows_plaintext_peers: reader.boolean("millrace.peer.allow.plaintext"),
+        peer_principals: reader.text("millrace.peer.principals").unwrap_or_default(),
+    })
+}
+
+fn authorizer(
+    reader: &Reader<'_>,
+    startup: &Startup,
+) -> Result<Option<AuthorizerConfig>, ConfigError> {
+    let Some(class) = reader.text(AUTHORIZER).filter(|it| !it.is_empty()) else { return Ok(None) };
+    if !AUTHORIZERS.contains(&class.as_str()) {
+        let text = format!("{AUTHORIZER}: authorization works only with {}", AUTHORIZERS[0]);
+        return Err(reader.placed(ConfigError::new(AUTHORIZER, text)));
+    }
+    let text = |name| startup.security.get(name).map(|it| it.value.to_string()).unwrap_or_default();
+    let users = text(SUPER_USERS);
+    let users: Vec<_> = users.split(';').map(str::trim).filter(|it| !it.is_empty()).collect();
+    let is_wrong = |user: &&&str| user.strip_prefix("User:").is_none_or(|it| it.contains("User:"));
+    if let Some(user) = users.iter().find(is_wrong) {
+        let text =
+            format!("{SUPER_USERS}: {user} is not User:NAME; separate users with semicolons");
+        return Err(ConfigError::new(SUPER_USERS, text));
+    }
+    Ok(Some(AuthorizerConfig {
+        super_users: users.into_iter().map(str::to_owned).collect(),
+        allow_everyone_if_no_acl: text(ALLOW_EVERYONE) == "true",
+    }))
+}
+
+fn is_of_listeners(setting: &str) -> bool {
+    let starts = ["ssl.", "sasl.", "principal.builder.", "delegation.token."];
+    let others = ["connections.max.reauth.ms", "connection.failed.authentication.delay.ms"];
+    starts.iter().any(|start| setting.starts_with(start)) || others.contains(&setting)
+}
+
+/// The definition of a TLS or SASL setting, with or without the prefix of a listener.
+pub(super) fn definition(name: &str) -> Option<&'static Definition> {
+    ruling_definition(name).filter(|definition| is_of_listeners(definition.name))
+}
+
+/// The TLS or SASL setting that the unknown `name` is a typing error away from.
+pub(super) fn resembled(name: &str) -> Option<&'static str> {
+    let name = name.strip_prefix("MILLRACE_").unwrap_or(name).split_whitespace().next()?;
+    let name = name.to_ascii_lowercase().replace(['_', '-'], ".");
+    let known = || BROKER_DEFINITIONS.iter().map(|it| it.name).filter(|it| is_of_listeners(it));
+    let tails = name.match_indices('.').map(|(at, _)| &name[at + 1..]);
+    let tails = tails.filter(|_| name.starts_with("listen"));
+    [name.as_str()].into_iter().chain(tails).find_map(|tail| nearest(tail, known()))
+}
+
+/// Whether some listener of this node uses TLS or SASL.
+pub(super) fn is_in_use(reader: &Reader<'_>) -> bool {
+    let map = reader.text("listener.security.protocol.map").unwrap_or_default();
+    let mut names = reader.list("listeners");
+    names.push(listener::peer_name(&reader.list("controller.listener.names")));
+    let protocol = |text: &String| listener::mapped(text.split("://").next()?, &map).ok()?;
+    names.iter().filter_map(protocol).any(|it| it != SecurityProtocol::Plaintext)
+        || reader.boolean("millrace.metrics.ssl.enable")
+}
+
+/// Whether the prefix of a setting names a known listener, and at most a SASL mechanism after it.
+pub(super) fn has_known_prefix(reader: &Reader<'_>, name: &str, definition: &Definition) -> bool {
+    let Some(rest) = name.strip_prefix("listener.name.") else { return true };
+    let prefix = rest.strip_suffix(definition.name).unwrap_or_default().to_ascii_uppercase();
+    let (listener, mechanism) = prefix.split_once('.').unwrap_or_default();
+    let map = reader.text("listener.security.protocol.map").unwrap_or_default();
+    let mechanisms = ["", "PLAIN.", "SCRAM-SHA-256.", "SCRAM-SHA-512.", "OAUTHBEARER.", "GSSAPI."];
+    let is_known =
+        listener == METRICS_LISTENER || !matches!(listener::mapped(listener, &map), Ok(None));
+    is_known && mechanisms.contains(&mechanism)
+}
+
+impl BrokerConfig {
+    /// The TLS and SASL settings of a listener, with defaults and secrets. A setting with the
+    /// listener's prefix replaces the general one, and keeps the prefix of its SASL mechanism.
+    ///
+    /// As in Kafka (KIP-684), a general `ssl.client.auth` applies only to the protocol `SSL`.
+    #[must_use]
+    pub fn listener_security(
+        &self,
+        listener: &str,
+        protocol: SecurityProtocol,
+    ) -> BTreeMap<String, String> {
+        let prefix = format!("listener.name.{}.", listener.to_ascii_lowercase());
+        let given = self.startup().security.iter();
+        let given = given.map(|(name, given)| (name.as_str(), given.value.to_string()));
+        let is_http =
+            listener == METRICS_LISTENER && self.listeners.iter().all(|it| it.name != listener);
+        let is_ssl = protocol == SecurityProtocol::Ssl && !is_http;
+        let defaults =
+            BROKER_DEFINITIONS.iter().filter_map(|it| Some((it.name, it.default?.into())));
+        let general = defaults
+            .chain(given.clone())
+            .filter(|(name, _)| is_of_listeners(name) && (*name != CLIENT_AUTH || is_ssl));
+        let own = given.filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?, text)));
+        general.chain(own).map(|(name, text)| (name.to_owned(), text)).collect()
+    }
+
+    /// The key stores in use, and the settings file if it has a password in it.
+    pub fn files_with_secrets(&self) -> impl Iterator<Item = &String> {
+        self.startup().files_with_secrets.iter()
+    }
+
+    /// Whether a dynamic change would seem to alter TLS or SASL. Setting the path that is in use,
+    /// which is how Kafka is told to reload a store, is no such change.
+    pub(super) fn changes_security(&self, name: &str, text: &str) -> bool {
+        let Some(definition) = definition(name) else { return false };
+        let (given, dynamic) = (&self.startup().security, self.dynamic());
+        let current = given.get(&name.to_ascii_lowercase()).or_else(|| given.get(definition.name));
+        self.startup().is_secured
+            && current.is_none_or(|it| it.value.to_string() != text)
+            && dynamic.own.get(name).is_none_or(|stored| stored != text)
+    }
+}

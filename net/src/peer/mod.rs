@@ -1,0 +1,94 @@
+//! Links between nodes with TLS and authentication, behind the engine's `Network`.
+
+mod handshake;
+mod link;
+
+use std::{io, rc::Rc, sync::Arc};
+
+use millrace_engine::io::{
+    Clock,
+    buf::Pool,
+    link::{Destination, Link, LocalFuture, Network},
+    net::{Handshake, Incoming, TcpNetwork},
+    race,
+    runtime::RealEnv,
+};
+
+use self::handshake::{Failure, Handshaker};
+use crate::{
+    handler::Semaphore,
+    limits::{PEER_REFUSED_PAUSE, UNAUTHENTICATED_PEERS_BYTES},
+    security::{Admission, PeerSecurity, audit},
+};
+
+/// The network of one shard or of the control thread.
+pub(crate) fn network(
+    security: Option<Arc<PeerSecurity>>,
+    env: &RealEnv,
+    pool: &Pool,
+) -> Rc<dyn Network> {
+    let Some(security) = security else { return Rc::new(TcpNetwork) };
+    let (env, pool, turns) = (env.clone(), pool.clone(), Semaphore::new(1));
+    let admission = Admission::new(UNAUTHENTICATED_PEERS_BYTES, security.timeout());
+    Rc::new(SecureNetwork { security, env, pool, admission, turns })
+}
+
+struct SecureNetwork {
+    security: Arc<PeerSecurity>,
+    env: RealEnv,
+    pool: Pool,
+    admission: Rc<Admission>,
+    /// Incoming connections use the compute pool one at a time.
+    turns: Semaphore,
+}
+
+impl Network for SecureNetwork {
+    fn connect<'a>(
+        &'a self,
+        address: &'a str,
+        destination: Destination,
+    ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>> {
+        Box::pin(async move {
+            let stream = TcpNetwork::open(address, destination, Handshake::Secure).await?;
+            let (ip, host) = (stream.peer().ip(), address.rsplit_once(':').unwrap_or_default().0);
+            let reason = match Handshaker::new(self, stream, None).connect(host).await {
+                Ok(link) => return Ok(Rc::new(link) as Rc<dyn Link>),
+                Err(Failure::Silent) if self.security.allows_plaintext() => {
+                    return TcpNetwork.connect(address, destination).await;
+                }
+                Err(Failure::Silent) => {
+                    return Err(io::Error::other("it closed the connection; it may be PLAINTEXT"));
+                }
+                Err(Failure::Refused(reason)) => format!("connecting to {address}: {reason}"),
+            };
+            audit::failed_login(self.security.name(), ip, None, &reason);
+            self.env.sleep(PEER_REFUSED_PAUSE).await;
+            Err(io::Error::other(reason))
+        })
+    }
+
+    fn accept(&self, incoming: Incoming) -> LocalFuture<'_, Option<Rc<dyn Link>>> {
+        let is_plain = incoming.handshake() == Handshake::None;
+        if is_plain && self.security.allows_plaintext() {
+            return TcpNetwork.accept(incoming);
+        }
+        Box::pin(async move {
+            let stream = incoming.attach();
+            let address = stream.peer().ip();
+            let refuse = |why: &str| audit::failed_login(self.security.name(), address, None, why);
+            if is_plain {
+                refuse("the other node uses PLAINTEXT");
+                return None;
+            }
+            let ticket = self.admission.admit(address);
+            let expired = async { refuse(ticket.expired(&self.env).await) };
+            let handshake = Box::pin(Handshaker::new(self, stream, Some(&ticket)).accept());
+            match race(handshake, expired).await? {
+                Ok(link) => return Some(Rc::new(link) as Rc<dyn Link>),
+                Err(Failure::Refused(reason)) => refuse(&reason),
+                Err(Failure::Silent) => {}
+            }
+            None
+        })
+    }
+}

@@ -1,0 +1,140 @@
+//! Who a client connection is, and which requests it may send now (KIP-43, KIP-152, KIP-368).
+
+use std::{
+    cell::{Cell, OnceCell, RefCell},
+    fmt,
+    sync::Arc,
+};
+
+use super::{
+    ListenerSecurity,
+    sasl::{Identity, Mechanism, Rejection, ServerExchange},
+};
+use crate::wire::ApiKey;
+
+/// The default is that of a plaintext listener.
+#[derive(Default)]
+pub(crate) struct Login {
+    listener: Arc<ListenerSecurity>,
+    stage: Cell<Stage>,
+    /// Neither the user nor the mechanism changes when a client authenticates again.
+    user: OnceCell<String>,
+    mechanism: OnceCell<Mechanism>,
+    exchange: RefCell<Option<ServerExchange>>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    /// The listener has no SASL.
+    #[default]
+    Open,
+    AwaitsHandshake,
+    AwaitsAuthenticate,
+    /// After version 0 of SaslHandshake, messages come without a request header.
+    AwaitsRawMessage,
+    Authenticated {
+        expiry_ns: u64,
+    },
+    Failed,
+}
+
+/// Why SaslHandshake fails.
+pub(crate) enum HandshakeError {
+    Unexpected,
+    UnsupportedMechanism,
+}
+
+impl fmt::Debug for Login {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "Login({:?}, {:?})", self.user(), self.stage.get())
+    }
+}
+
+impl Login {
+    pub(crate) fn new(listener: Arc<ListenerSecurity>) -> Self {
+        let stage = if listener.sasl().is_some() { Stage::AwaitsHandshake } else { Stage::Open };
+        Self { listener, stage: stage.into(), ..Self::default() }
+    }
+
+    pub(crate) fn listener(&self) -> &ListenerSecurity {
+        &self.listener
+    }
+
+    pub(crate) fn user(&self) -> &str {
+        self.user.get().map_or("ANONYMOUS", String::as_str)
+    }
+
+    /// Names the user of a listener without SASL.
+    pub(crate) fn set_certificate_user(&self, user: String) {
+        assert_eq!(self.stage.get(), Stage::Open, "SASL names the user otherwise");
+        self.user.get_or_init(|| user);
+    }
+
+    pub(crate) fn needs_sasl(&self) -> bool {
+        !matches!(self.stage.get(), Stage::Open | Stage::Authenticated { .. })
+    }
+
+    pub(crate) fn awaits_raw_message(&self) -> bool {
+        self.stage.get() == Stage::AwaitsRawMessage
+    }
+
+    /// Whether the connection must be closed after the current response.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.stage.get() == Stage::Failed
+    }
+
+    /// Whether the client may send this request. If not, its connection must be closed.
+    pub(crate) fn admit(&self, api: ApiKey, now_ns: u64) -> Result<(), &'static str> {
+        match (self.stage.get(), api) {
+            (Stage::Open, _)
+            | (Stage::AwaitsHandshake, ApiKey::ApiVersions)
+            | (Stage::AwaitsHandshake | Stage::Authenticated { .. }, ApiKey::SaslHandshake)
+            | (Stage::AwaitsAuthenticate, ApiKey::SaslAuthenticate) => Ok(()),
+            (Stage::Authenticated { expiry_ns }, _) if now_ns < expiry_ns => Ok(()),
+            (Stage::Authenticated { .. }, _) => Err("the SASL session has expired"),
+            _ => Err("a request came before the SASL login; check the client's security.protocol"),
+        }
+    }
+
+    /// Begins a login or a re-authentication.
+    pub(crate) fn handshake(&self, name: &str, is_raw: bool) -> Result<(), HandshakeError> {
+        let sasl = self.listener.sasl().filter(|_| !is_raw || self.user.get().is_none());
+        let sasl = sasl.ok_or(HandshakeError::Unexpected)?;
+        self.stage.set(Stage::Failed);
+        let mechanism = sasl.mechanisms().find(|it| it.name() == name);
+        let mechanism = mechanism.filter(|it| self.mechanism.get_or_init(|| *it) == it);
+        let mechanism = mechanism.ok_or(HandshakeError::UnsupportedMechanism)?;
+        self.exchange.replace(Some(ServerExchange::new(sasl.clone(), mechanism)));
+        self.stage.set(if is_raw { Stage::AwaitsRawMessage } else { Stage::AwaitsAuthenticate });
+        Ok(())
+    }
+
+    /// The exchange in progress, for its next step. [`Login::advance`] takes the outcome.
+    pub(crate) fn take_exchange(&self) -> Option<ServerExchange> {
+        self.exchange.take()
+    }
+
+    /// Returns the lifetime of the session in ms, or 0 if it has none or has not begun.
+    pub(crate) fn advance(
+        &self,
+        exchange: ServerExchange,
+        identity: Option<Identity>,
+        now_ns: u64,
+    ) -> Result<u64, Rejection> {
+        let Some(Identity { user, lifetime_ms }) = identity else {
+            self.exchange.replace(Some(exchange));
+            return Ok(0);
+        };
+        if *self.user.get_or_init(|| user.clone()) != user {
+            let reason = "The user cannot change during re-authentication";
+            return Err(Rejection { user: Some(user), reason });
+        }
+        let lifetime_ns = lifetime_ms.map_or(u64::MAX, |ms| ms.saturating_mul(1_000_000));
+        self.stage.set(Stage::Authenticated { expiry_ns: now_ns.saturating_add(lifetime_ns) });
+        Ok(lifetime_ms.unwrap_or(0))
+    }
+
+    pub(crate) fn fail(&self) {
+        self.stage.set(Stage::Failed);
+    }
+}

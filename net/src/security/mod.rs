@@ -1,0 +1,52 @@
+//! TLS and authentication for brokers and clients. Libraries do all cryptography.
+//!
+//! | Part | Contents |
+//! |---|---|
+//! | `settings`, `jaas`, `keystore`, `certificate`, `principal_rules` | Kafka's settings and files |
+//! | `tls`, `sasl`, `scram` | The protocols, without I/O |
+//! | `endpoint`, `key_set`, `token_source` | Calls to an OAuth provider |
+//! | `client`, `listener`, `peers`, `node`, `reload` | What a client or a node loads at startup |
+//! | `login`, `admission`, `audit` | The state, the budget and the log of logins |
+//!
+//! Invariant: no type that holds a secret implements `Debug` with it, and no error quotes one.
+
+mod admission;
+pub(crate) mod audit;
+mod certificate;
+mod client;
+mod endpoint;
+pub mod jaas;
+mod key_set;
+pub mod keystore;
+mod listener;
+mod login;
+mod node;
+mod peers;
+mod principal_rules;
+mod reload;
+pub mod sasl;
+pub mod scram;
+mod settings;
+pub mod tls;
+mod token_source;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub(crate) use self::{
+    admission::{Admission, Ticket},
+    listener::ListenerSecurity,
+    login::{HandshakeError, Login},
+    node::NodeSecurity,
+    peers::PeerSecurity,
+};
+pub use self::{client::ClientSecurity, settings::Settings};
+
+/// The error is one line for a person.
+pub type Result<T, E = String> = std::result::Result<T, E>;
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

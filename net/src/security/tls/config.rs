@@ -1,0 +1,161 @@
+//! From Kafka's `ssl.*` settings to the configurations of rustls.
+//!
+//! Sessions are never resumed, so every connection checks certificates against the current time.
+
+use std::sync::Arc;
+
+use rustls::{
+    ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion,
+    client::Resumption,
+    crypto::{CryptoProvider, aws_lc_rs},
+    server::{NoServerSessionStorage, WebPkiClientVerifier},
+    sign::SingleCertAndKey,
+    version::{TLS12, TLS13},
+};
+
+use super::verifier::ServerVerifier;
+use crate::security::{Result, Settings, certificate::Certificate, keystore::Store};
+
+/// `ssl.client.auth`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::security) enum ClientAuth {
+    None,
+    Requested,
+    Required,
+}
+
+/// Which side of connections a context is for.
+#[derive(Clone, Copy)]
+pub(in crate::security) enum Role {
+    Server(ClientAuth),
+    Client,
+    /// Both sides.
+    Peer(ClientAuth),
+}
+
+pub(super) struct Loaded {
+    pub(super) server: Option<Arc<ServerConfig>>,
+    pub(super) client: Option<Arc<ClientConfig>>,
+    pub(super) expiries: Vec<(&'static str, u64)>,
+}
+
+struct Parts {
+    provider: Arc<CryptoProvider>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    key: Option<Arc<SingleCertAndKey>>,
+    roots: Option<Arc<RootCertStore>>,
+}
+
+impl ClientAuth {
+    pub(in crate::security) fn of(settings: &Settings) -> Self {
+        match settings.get("ssl.client.auth") {
+            None | Some("none") => Self::None,
+            Some("requested") => Self::Requested,
+            Some(_) => Self::Required,
+        }
+    }
+}
+
+pub(super) fn load(settings: &Settings, role: Role) -> Result<Loaded> {
+    settings.refuse_plug_in("ssl.engine.factory.class", &["DefaultSslEngineFactory"])?;
+    let (identity, trusted) = (Store::identity(settings)?, Store::trusted(settings)?);
+    let key = identity.as_ref().map(Store::certified_key).transpose()?;
+    let parts = Parts {
+        provider: provider(settings)?,
+        versions: versions(settings)?,
+        key: key.map(|key| Arc::new(key.into())),
+        roots: trusted.as_ref().map(roots).transpose()?,
+    };
+    let (server, client) = match role {
+        Role::Server(auth) => (Some(parts.server(auth)?), None),
+        Role::Client => (None, Some(parts.client(settings)?)),
+        Role::Peer(auth) => (Some(parts.server(auth)?), Some(parts.client(settings)?)),
+    };
+    let expiry = |(name, store): (&'static str, Option<Store>)| {
+        let expiry = |der: &[u8]| Some(Certificate::parse(der).ok()?.expiry_s());
+        Some((name, store?.certificates().iter().filter_map(|der| expiry(der)).min()?))
+    };
+    let stores = [("keystore", identity), ("truststore", trusted)];
+    Ok(Loaded { server, client, expiries: stores.into_iter().filter_map(expiry).collect() })
+}
+
+const NO_SUITE: &str = "ssl.cipher.suites has no supported suite for ssl.enabled.protocols; \
+                        those of TLS 1.3, and ECDHE with GCM or CHACHA20, are supported";
+
+impl Parts {
+    fn server(&self, auth: ClientAuth) -> Result<Arc<ServerConfig>> {
+        let key = self.key.clone().ok_or("TLS needs a certificate; set ssl.keystore.location")?;
+        let builder = ServerConfig::builder_with_provider(self.provider.clone());
+        let builder = builder.with_protocol_versions(&self.versions).map_err(|_| NO_SUITE)?;
+        let builder = if auth == ClientAuth::None {
+            builder.with_no_client_auth()
+        } else {
+            // The system's authorities would let anyone with a public certificate log in.
+            let roots =
+                self.roots.clone().ok_or("client certificates need ssl.truststore.location");
+            let mut verifier =
+                WebPkiClientVerifier::builder_with_provider(roots?, self.provider.clone());
+            if auth == ClientAuth::Requested {
+                verifier = verifier.allow_unauthenticated();
+            }
+            builder.with_client_cert_verifier(verifier.build().map_err(|it| it.to_string())?)
+        };
+        let mut config = builder.with_cert_resolver(key);
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok(Arc::new(config))
+    }
+
+    fn client(&self, settings: &Settings) -> Result<Arc<ClientConfig>> {
+        const CHECK: &str = "ssl.endpoint.identification.algorithm";
+        let is_empty = settings.has(CHECK) && settings.get(CHECK).is_none();
+        let checks_host = !is_empty && !settings.is(CHECK, "none");
+        let roots = self.roots.clone().unwrap_or_else(system_roots);
+        let verifier = Arc::new(ServerVerifier::new(roots, &self.provider, checks_host));
+        let builder = ClientConfig::builder_with_provider(self.provider.clone());
+        let builder = builder.with_protocol_versions(&self.versions).map_err(|_| NO_SUITE)?;
+        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
+        let mut config = match self.key.clone() {
+            Some(key) => builder.with_client_cert_resolver(key),
+            None => builder.with_no_client_auth(),
+        };
+        config.resumption = Resumption::disabled();
+        Ok(Arc::new(config))
+    }
+}
+
+fn provider(settings: &Settings) -> Result<Arc<CryptoProvider>> {
+    let (mut provider, wanted) =
+        (aws_lc_rs::default_provider(), settings.list("ssl.cipher.suites"));
+    provider.cipher_suites.retain(|suite| {
+        let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
+        wanted.is_empty() || wanted.contains(&name.as_str())
+    });
+    if provider.cipher_suites.is_empty() { Err(NO_SUITE.into()) } else { Ok(Arc::new(provider)) }
+}
+
+fn versions(settings: &Settings) -> Result<Vec<&'static SupportedProtocolVersion>> {
+    let wanted = settings.list("ssl.enabled.protocols");
+    let all = [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)].into_iter();
+    let enabled = all.filter(|(name, _)| wanted.is_empty() || wanted.contains(name));
+    let versions: Vec<_> = enabled.map(|(_, version)| version).collect();
+    match versions.is_empty() {
+        true => Err("ssl.enabled.protocols must include TLSv1.2 or TLSv1.3".into()),
+        false => Ok(versions),
+    }
+}
+
+fn roots(store: &Store) -> Result<Arc<RootCertStore>> {
+    let mut roots = RootCertStore::empty();
+    for certificate in store.certificates() {
+        let added = roots.add(certificate.clone());
+        added.map_err(|error| format!("the trust store has an unusable certificate: {error}"))?;
+    }
+    Ok(Arc::new(roots))
+}
+
+fn system_roots() -> Arc<RootCertStore> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    Arc::new(roots)
+}
