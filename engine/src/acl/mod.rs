@@ -8,10 +8,13 @@ mod binding;
 mod filter;
 mod index;
 
-pub use access::{Identity};
+pub use access::{Access, Identity};
 pub use binding::{
     Acl, CLUSTER_NAME, Entry, Operation, PatternType, PermissionType, Resource, ResourceType,
     WILDCARD,
 };
 pub use filter::{Filter, PatternFilter};
 pub use index::Acls;
+
+#[cfg(test)]
+mod tests;

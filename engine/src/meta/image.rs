@@ -3,7 +3,7 @@
 //! Immutable and shared: a reader keeps the image that it has and is handed a newer one. Making a
 //! new one per change is cheap, since topics and most of the indexes are shared between images.
 
-use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, fmt, net::IpAddr, path::PathBuf, sync::Arc};
 
 use super::{
     CLUSTER_FORMAT_LEVEL,
@@ -14,7 +14,7 @@ use super::{
     security::scram::{CredentialChange, ScramCredential, ScramMechanism},
 };
 use crate::{
-    acl::Acls,
+    acl::{Access, Acls},
     config::{BrokerConfig, GroupSettings, Overrides, TopicConfig},
     quota::{Entity, Quotas, Values},
     sorted::Sorted,
@@ -241,6 +241,12 @@ impl Image {
 
     pub(super) fn acls_mut(&mut self) -> &mut Acls {
         Arc::make_mut(&mut self.acls)
+    }
+
+    /// What `user` (without `User:`) may do from `address`: everything, without an authorizer.
+    #[must_use]
+    pub fn access<'a>(&'a self, user: &'a str, address: IpAddr) -> Access<'a> {
+        Access::new(&self.acls, self.config.security.authorizer.as_ref(), user, address)
     }
 
     /// The credential of `user` for one mechanism.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
+    acl::{Identity, Operation, ResourceType},
     group::{GroupTimes, KnownTopic, Topics},
     meta::{Image, Topic},
     types::TopicId,
@@ -31,6 +32,11 @@ impl Topics for Image {
 
     fn names(&self) -> Vec<Arc<str>> {
         self.topics().map(|topic| topic.name.clone()).collect()
+    }
+
+    fn is_visible(&self, name: &str, to: &Identity) -> bool {
+        self.access(&to.user, to.address)
+            .allows(Operation::Describe, ResourceType::Topic.named(name))
     }
 
     fn times_of(&self, group: &str) -> Option<GroupTimes> {
