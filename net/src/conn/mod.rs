@@ -365,7 +365,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
         handler::Kind::Produce => {
             let (broker, peer) = (&shared.broker, &shared.peer);
             let quota = QuotaCharge::of(broker, peer, &header);
-            let start = pin!(produce::start(broker, frame, |bytes| shared.takes(bytes)));
+            let start = pin!(produce::start(broker, peer, frame, |bytes| shared.takes(bytes)));
             let start = quota.measure(broker.shard.env(), start);
             match pause_reading(shared, frames, start).await {
                 Some(mut started) => {

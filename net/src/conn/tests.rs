@@ -226,7 +226,8 @@ fn others_have_turns_while_records_are_looked_at() {
             turns.update(|turns| turns + 1);
             true
         };
-        let started = produce::start(&broker, Slice::copy_of(&frame[4..]).into(), keeps).await;
+        let started =
+            produce::start(&broker, &client(), Slice::copy_of(&frame[4..]).into(), keeps).await;
         assert!(started.is_some());
         // Turns go by the clock, so a faster host needs fewer.
         let least = if crate::speed::is_checked() { BATCHES / 20 } else { 2 };
@@ -434,7 +435,8 @@ fn who_takes_less_than_the_least_rate_is_ended_where_buffers_are_short() {
 
 /// The error of the only partition of a Produce, which is a whole frame with its length.
 async fn error_of(broker: &Rc<Broker>, frame: &[u8]) -> ErrorCode {
-    let started = produce::start(broker, Slice::copy_of(&frame[4..]).into(), |_| true).await;
+    let started =
+        produce::start(broker, &client(), Slice::copy_of(&frame[4..]).into(), |_| true).await;
     let started = started.expect("a valid request");
     let answer = started.finish(broker, &client(), &ProduceTimeout::default()).await;
     let answer = answer.flatten().expect("an answer");

@@ -1,10 +1,11 @@
 //! Request handlers: they turn Kafka requests into shard and metadata calls, and build responses.
 //!
-//! `table` has one row per API, with its permission, memory cost and function. `api` holds those
-//! functions, and `shared` the machinery that they share. Imports go in that order only. A handler
-//! never panics on what a client sent.
+//! `table` has one row per API, with its permission, memory cost and function. `authorize` applies
+//! the permission, `api` holds the functions, and `shared` the machinery that they share. Imports
+//! go in that order only. A handler never panics on what a client sent.
 
 mod api;
+mod authorize;
 mod shared;
 mod table;
 
@@ -26,7 +27,7 @@ pub use self::{
         decode_budget::DecodedRequests,
         errors,
         nodes::{Advertised, Node, Nodes},
-        permission::{Operation, Permission, Resource},
+        permission::{Operation, Permission, ResourceType as Resource},
         produce_timeout::ProduceTimeout,
         producer_ids::ProducerIds,
         quota_charge::{QuotaCharge, Throttle},
@@ -61,7 +62,15 @@ pub async fn run(
     let header = RequestHeader::read(&mut body).ok()?;
     let row = row(header.key)?;
     let quota = QuotaCharge::of(broker, peer, &header);
-    let mut run = (row.run)(Call { broker, peer, header, body, closed, quota: &quota });
+    let mut run = (row.run)(Call {
+        broker,
+        peer,
+        header,
+        body,
+        permission: row.permission,
+        closed,
+        quota: &quota,
+    });
     let mut run = pin!(quota.measure(broker.shard.env(), run.as_mut()));
     match row.effect {
         Effect::Changes => run.await,

@@ -1,5 +1,6 @@
 //! The table of APIs: how each is ordered in its connection, what it may cost, who may call it, and
-//! its handler. A row without a permission does not compile.
+//! its handler. A row without a permission, or a typed request without a [`Rule`], does not
+//! compile.
 
 use std::{future::Future, pin::Pin};
 
@@ -15,6 +16,7 @@ use super::{
     Permission::{Anyone, Authenticated, To},
     Resource::{Cluster, Group, Topic, TransactionalId},
     api,
+    authorize::{self, Rule},
     shared::{call::Call, semaphore::Permit},
 };
 use crate::limits;
@@ -96,13 +98,17 @@ async fn typed_call<'a, Q, R, F>(
     handler: impl FnOnce(&'a Broker, &'a Peer, i16, Q) -> F,
 ) -> Option<Chain>
 where
-    Q: Decode<'a> + Decoded,
+    Q: Decode<'a> + Decoded + Rule<R>,
     R: Message + Throttled + ErrorCodes,
     F: Future<Output = R>,
 {
-    let (request, _permit) = decode(&call, factor).await?;
+    let (mut request, _permit) = decode(&call, factor).await?;
+    let admitted = match authorize::screen(&call, &mut request) {
+        Ok(admitted) => admitted,
+        Err(denial) => return encode(&call, *denial),
+    };
     let response = handler(call.broker, call.peer, call.header.version, request).await;
-    encode(&call, response)
+    encode(&call, admitted.complete(&call, response))
 }
 
 /// As [`typed_call`], for a request that may wait for other clients as long as these like. `ask`
@@ -114,16 +120,19 @@ async fn waiting_call<'a, Q, A, R, F>(
     handler: impl FnOnce(&'a Broker, A) -> F,
 ) -> Option<Chain>
 where
-    Q: Decode<'a> + Decoded,
+    Q: Decode<'a> + Decoded + Rule<R>,
     R: Message + Throttled + ErrorCodes,
     F: Future<Output = R>,
 {
-    let asked = {
-        let (request, _permit) = decode(&call, factor).await?;
-        ask(&call, request)
+    let (admitted, asked) = {
+        let (mut request, _permit) = decode(&call, factor).await?;
+        match authorize::screen(&call, &mut request) {
+            Ok(admitted) => (admitted, ask(&call, request)),
+            Err(denial) => return encode(&call, *denial),
+        }
     };
     let response = handler(call.broker, asked).await;
-    encode(&call, response)
+    encode(&call, admitted.complete(&call, response))
 }
 
 /// The decoded request with its memory. The body, which decodes to at most `factor` times its
@@ -304,7 +313,9 @@ pub const HANDLERS: &[Row] = &[
         72,
         api::groups::txn_offset_commit
     ),
-    typed_row!(DescribeAcls, To(Describe, Cluster), Reads, 2, api::describe_acls::describe_acls),
+    typed_row!(DescribeAcls, To(Describe, Cluster), Reads, 2, api::acls::describe_acls),
+    typed_row!(CreateAcls, To(Alter, Cluster), Changes, 38, api::acls::create_acls),
+    typed_row!(DeleteAcls, To(Alter, Cluster), Changes, 43, api::acls::delete_acls),
     typed_row!(
         DescribeConfigs,
         To(DescribeConfigs, Topic),
@@ -334,6 +345,10 @@ pub const HANDLERS: &[Row] = &[
         api::describe_log_dirs::describe_log_dirs
     ),
     mutating_row!(CreatePartitions, To(Alter, Topic), 65, api::create_topics::create_partitions),
+    typed_row!(CreateDelegationToken, Authenticated, Reads, 69, api::delegation_tokens::create),
+    typed_row!(RenewDelegationToken, Authenticated, Reads, 2, api::delegation_tokens::renew),
+    typed_row!(ExpireDelegationToken, Authenticated, Reads, 2, api::delegation_tokens::expire),
+    typed_row!(DescribeDelegationToken, Authenticated, Reads, 69, api::delegation_tokens::describe),
     typed_row!(DeleteGroups, To(Delete, Group), Changes, 65, api::groups::delete_groups),
     typed_row!(ElectLeaders, To(Alter, Cluster), Changes, 65, api::elect_leaders::elect_leaders),
     typed_row!(
@@ -371,6 +386,20 @@ pub const HANDLERS: &[Row] = &[
         Changes,
         69,
         api::client_quotas::alter_client_quotas
+    ),
+    typed_row!(
+        DescribeUserScramCredentials,
+        To(Describe, Cluster),
+        Reads,
+        69,
+        api::scram_credentials::describe
+    ),
+    typed_row!(
+        AlterUserScramCredentials,
+        To(Alter, Cluster),
+        Changes,
+        59,
+        api::scram_credentials::alter
     ),
     typed_row!(
         DescribeQuorum,

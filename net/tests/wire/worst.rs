@@ -105,6 +105,29 @@ pub fn bodies() -> Vec<Body> {
     bodies.extend(of_consumer_groups());
     bodies.extend(of_quotas());
     bodies.extend(of_transactions());
+    bodies.extend(of_security());
+    bodies
+}
+
+/// Those about logins, ACLs, credentials and tokens.
+fn of_security() -> Vec<Body> {
+    let mechanism = [&[0x10, 0][..], &[b'a'; 0x1000]].concat();
+    let mut bodies = vec![
+        Body { key: ApiKey::SaslHandshake, version: 1, bytes: mechanism },
+        long_tags(ApiKey::SaslAuthenticate, 2, &[1]),
+        long_tags(ApiKey::RenewDelegationToken, 2, &[1; 9]),
+        long_tags(ApiKey::ExpireDelegationToken, 2, &[1; 9]),
+    ];
+    bodies.extend(Body::both(ApiKey::CreateAcls, 2, &[], &[1; 7]));
+    bodies.extend(Body::both(ApiKey::DeleteAcls, 2, &[], &[1; 7]));
+    bodies.extend(
+        Body::both(ApiKey::CreateDelegationToken, 2, &[], EMPTY).map(|it| it.ending(&[0; 9])),
+    );
+    bodies.extend(Body::both(ApiKey::DescribeDelegationToken, 2, &[], EMPTY));
+    bodies.extend(Body::both(ApiKey::DescribeUserScramCredentials, 0, &[], &[1]));
+    let deletions = Body::both(ApiKey::AlterUserScramCredentials, 0, &[], EMPTY);
+    bodies.extend(deletions.map(|it| it.ending(&[1, 0])));
+    bodies.extend(Body::both(ApiKey::AlterUserScramCredentials, 0, &[1], &[1; 8]));
     bodies
 }
 

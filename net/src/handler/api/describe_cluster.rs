@@ -1,9 +1,11 @@
 //! DescribeCluster (key 60): the cluster id, the controller and the brokers.
 
+use millrace_engine::acl::Resource;
+
 use crate::{
-    handler::shared::{Broker, Peer, Resource, filled},
+    handler::shared::{Broker, Guard, Peer, filled},
     wire::{
-        ErrorCode,
+        ApiKey, ErrorCode,
         typed::describe_cluster::{
             DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
         },
@@ -49,8 +51,8 @@ pub(in crate::handler) async fn describe_cluster(
         cluster_id: image.cluster_id().into(),
         controller_id: broker.controller_id(),
         brokers: brokers.collect(),
-        cluster_authorized_operations: Resource::Cluster
-            .authorized_operations(request.include_cluster_authorized_operations),
+        cluster_authorized_operations: Guard::new(&image, peer, ApiKey::DescribeCluster)
+            .operations(Resource::CLUSTER, request.include_cluster_authorized_operations),
     })
 }
 

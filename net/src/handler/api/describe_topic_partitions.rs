@@ -9,9 +9,11 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, Resource, filled, internal_topics::is_internal},
+    handler::shared::{
+        Broker, Guard, Operation, Peer, ResourceType, filled, internal_topics::is_internal,
+    },
     wire::{
-        ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             describe_topic_partitions::{
                 DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
@@ -25,7 +27,7 @@ use crate::{
 
 pub(in crate::handler) async fn describe_topic_partitions(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     _version: i16,
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
@@ -33,14 +35,32 @@ pub(in crate::handler) async fn describe_topic_partitions(
     let most = broker.config.max_request_partition_size_limit;
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, most);
     let image = broker.image();
+    let guard = Guard::new(&image, peer, ApiKey::DescribeTopicPartitions);
     if request.topics.is_empty() {
         let names = image.topics().map(|topic| &*topic.name).filter(|name| *name >= start.topic);
-        return page(broker, &image, names, start, limit);
+        return page(
+            broker,
+            &image,
+            guard,
+            names.filter(|name| guard.sees_topic(name)),
+            start,
+            limit,
+        );
     }
     // Each topic once, however often it is named.
     let names = request.topics.iter().map(|topic| topic.name.as_str());
     let names: BTreeSet<&str> = names.filter(|name| *name >= start.topic).collect();
-    page(broker, &image, names.into_iter(), start, limit)
+    let is_allowed =
+        |name: &&str| guard.require(Operation::Describe, ResourceType::Topic.named(name)).is_ok();
+    let (allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(is_allowed);
+    let mut response = page(broker, &image, guard, allowed.into_iter(), start, limit);
+    response.topics.extend(denied.into_iter().map(|name| {
+        filled!(DescribeTopicPartitionsResponseTopic {
+            error_code: ErrorCode::TopicAuthorizationFailed.code(),
+            name: Some(name.into())
+        })
+    }));
+    response
 }
 
 /// Where an answer begins.
@@ -78,6 +98,7 @@ fn refused(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsR
 fn page<'a>(
     broker: &Broker,
     image: &Image,
+    guard: Guard<'_>,
     names: impl Iterator<Item = &'a str>,
     start: Start<'_>,
     limit: usize,
@@ -102,6 +123,10 @@ fn page<'a>(
             response.next_cursor = Some(cursor(name, end));
             break;
         }
+    }
+    for topic in &mut response.topics {
+        let resource = ResourceType::Topic.named(topic.name.as_deref().unwrap_or_default());
+        topic.topic_authorized_operations = guard.operations(resource, true);
     }
     response
 }
@@ -129,7 +154,6 @@ fn describe(
         topic_id: uuid(topic.id),
         is_internal: is_internal(&topic.name),
         partitions: partitions.collect(),
-        topic_authorized_operations: Resource::Topic.authorized_operations(true),
     })
 }
 
@@ -164,6 +188,5 @@ fn missing(name: &str) -> DescribeTopicPartitionsResponseTopic {
         error_code: error.code(),
         name: Some(name.into()),
         is_internal: is_internal(name),
-        topic_authorized_operations: Resource::Topic.authorized_operations(true),
     })
 }

@@ -10,6 +10,7 @@ use std::{
 };
 
 use millrace_engine::{
+    acl::Resource,
     config::CompressionType,
     io::{Clock, buf::Chain},
     meta::Image,
@@ -23,7 +24,7 @@ use smallvec::SmallVec;
 
 use crate::{
     handler::shared::{
-        Broker,
+        Broker, Guard, Operation, ResourceType,
         call::Call,
         errors::code_of_failure,
         leader_hints::{endpoints_of, leader_of},
@@ -145,7 +146,10 @@ fn now_ms(broker: &Broker) -> u64 {
 fn session_use(call: &Call<'_>, request: &FetchRequest<'_>) -> Result<SessionUse, ErrorCode> {
     let reader = Reader {
         names_ids: call.header.version >= TOPIC_IDS_SINCE,
-        is_follower: request.replica_id >= 0,
+        // The sessions of followers evict those of consumers.
+        is_follower: request.replica_id >= 0
+            && Guard::new(&call.broker.image(), call.peer, call.header.key)
+                .allows(Operation::ClusterAction, Resource::CLUSTER),
     };
     let mut sessions = call.broker.sessions.borrow_mut();
     if !request.session.is_full() {
@@ -240,19 +244,32 @@ fn plan<'a>(call: &Call<'_>, request: &FetchRequest<'a>, session_use: &SessionUs
             preferred_replica: preferred.flatten().map_or(-1, |node| node.0),
         }
     };
+    let guard = Guard::new(&image, call.peer, call.header.key);
+    let authorize = |topic: &WireTopic<'_>| match guard.is_restricted() {
+        true => authorize(&image, guard, request.replica_id, topic, version),
+        false => Ok(()),
+    };
+    let mut decision = Ok(());
     if let SessionUse::Next(active) = session_use {
         let partitions = active.partitions().expect("this fetch has just become active");
+        let mut decided = None;
         for (topic, asked) in partitions.iter() {
-            plan.add(locate(&image, topic, version, asked), asked, spec);
+            if !decided.replace(topic).is_some_and(|last| std::ptr::eq(last, topic)) {
+                decision = authorize(topic);
+            }
+            plan.add(decision.and_then(|()| locate(&image, topic, version, asked)), asked, spec);
         }
         return plan;
     }
     for item in request.topics.iter() {
         match item {
-            Item::Topic(topic) => plan.topics.push(topic),
+            Item::Topic(topic) => {
+                decision = authorize(&topic);
+                plan.topics.push(topic);
+            }
             Item::Partition(asked) => {
                 let topic = plan.topics.last().expect("a partition comes behind its topic");
-                let located = locate(&image, topic, version, &asked);
+                let located = decision.and_then(|()| locate(&image, topic, version, &asked));
                 plan.add(located, &asked, spec);
             }
         }
@@ -280,6 +297,25 @@ fn follower_in_rack(image: &Image, id: TopicPartition, rack: &str) -> Option<Nod
     let is_near =
         |node: &NodeId| image.broker(*node).is_some_and(|it| it.rack.as_deref() == Some(rack));
     state.isr.iter().copied().find(is_near).filter(|_| !is_near(&state.leader))
+}
+
+/// A consumer needs Read on the topic. A client with a replica ID needs ClusterAction instead.
+fn authorize(
+    image: &Image,
+    guard: Guard<'_>,
+    replica_id: i32,
+    named: &WireTopic<'_>,
+    version: i16,
+) -> Result<(), ErrorCode> {
+    if replica_id >= 0 {
+        let decision = guard.require(Operation::ClusterAction, Resource::CLUSTER);
+        return decision.map_err(|_| ErrorCode::TopicAuthorizationFailed);
+    }
+    let name: &str = match version >= TOPIC_IDS_SINCE {
+        true => &image.topic_by_id(named.topic_id).ok_or(ErrorCode::UnknownTopicId)?.name,
+        false => &named.name,
+    };
+    guard.require(Operation::Read, ResourceType::Topic.named(name))
 }
 
 fn locate(

@@ -15,11 +15,11 @@ use crate::{
 };
 
 /// From this version on a request names several keys.
-const MANY_KEYS_SINCE: i16 = 4;
+pub(in crate::handler) const MANY_KEYS_SINCE: i16 = 4;
 
 /// The types of keys (KIP-98); share groups, 2, are not known here.
 const GROUP: i8 = 0;
-const TRANSACTION: i8 = 1;
+pub(in crate::handler) const TRANSACTION: i8 = 1;
 
 /// Why there is no coordinator.
 type Missing = (ErrorCode, &'static str);

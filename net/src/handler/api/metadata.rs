@@ -6,13 +6,14 @@ use std::{
 };
 
 use millrace_engine::{
+    acl::Resource,
     meta::{Command, Image, Outcome, PartitionState, Refusal, Topic, check_topic_name},
     types::{NodeId, PartitionIndex, TopicId, TopicPartition},
 };
 
 use crate::{
     handler::shared::{
-        Broker, Peer, Resource,
+        Broker, Guard, Operation, Peer, ResourceType,
         errors::code_of_refusal,
         filled,
         internal_topics::{is_internal, new_topic},
@@ -21,7 +22,7 @@ use crate::{
         quota_charge::QuotaCharge,
     },
     wire::{
-        ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             metadata::{
                 MetadataRequest, MetadataResponse, MetadataResponseBroker,
@@ -48,11 +49,12 @@ pub(in crate::handler) async fn metadata(
     }
     broker.wait_for_election().await;
     let mut image = broker.image();
-    // A topic that there is not has the same: nobody may learn from them which there are.
-    let operations =
-        Resource::Topic.authorized_operations(request.include_topic_authorized_operations);
     let topics = match wanted(version, &request) {
-        None => image.topics().map(|topic| describe(broker, topic)).collect::<Vec<_>>(),
+        None => {
+            let guard = Guard::new(&image, peer, ApiKey::Metadata);
+            let visible = image.topics().filter(|topic| guard.sees_topic(&topic.name));
+            visible.map(|topic| describe(broker, topic)).collect::<Vec<_>>()
+        }
         Some(wanted) => {
             let may_create =
                 request.allow_auto_topic_creation && broker.settings.auto_create_topics;
@@ -68,8 +70,12 @@ pub(in crate::handler) async fn metadata(
                 .collect()
         }
     };
+    let guard = Guard::new(&image, peer, ApiKey::Metadata);
     let with_operations = |mut topic: MetadataResponseTopic| {
-        topic.topic_authorized_operations = operations;
+        let is_told = request.include_topic_authorized_operations
+            && topic.error_code != ErrorCode::TopicAuthorizationFailed.code();
+        let resource = ResourceType::Topic.named(topic.name.as_deref().unwrap_or_default());
+        topic.topic_authorized_operations = guard.operations(resource, is_told);
         topic
     };
     filled!(MetadataResponse {
@@ -77,8 +83,8 @@ pub(in crate::handler) async fn metadata(
         cluster_id: Some(image.cluster_id().into()),
         controller_id: broker.controller_id(),
         topics: topics.into_iter().map(with_operations).collect(),
-        cluster_authorized_operations: Resource::Cluster
-            .authorized_operations(request.include_cluster_authorized_operations),
+        cluster_authorized_operations: guard
+            .operations(Resource::CLUSTER, request.include_cluster_authorized_operations),
     })
 }
 
@@ -143,6 +149,28 @@ fn brokers(broker: &Broker, peer: &Peer, names_topics: bool) -> Vec<MetadataResp
 /// A topic that is not there, and why.
 type Missing = (Wanted, ErrorCode);
 
+/// A client may learn of a topic that it may describe, and cause one that it may also create.
+fn authorize(
+    image: &Image,
+    peer: &Peer,
+    wanted: &Wanted,
+    may_create: bool,
+) -> Result<(), ErrorCode> {
+    let guard = Guard::new(image, peer, ApiKey::Metadata);
+    let topic = ResourceType::Topic.named(match wanted {
+        Wanted::Name(name) => name,
+        Wanted::Id(id) => &image.topic_by_id(*id).ok_or(ErrorCode::UnknownTopicId)?.name,
+    });
+    guard.require(Operation::Describe, topic)?;
+    if !may_create
+        || guard.allows(Operation::Create, Resource::CLUSTER)
+        || image.topic(topic.name).is_some()
+    {
+        return Ok(());
+    }
+    guard.require(Operation::Create, topic)
+}
+
 async fn find(
     broker: &Broker,
     peer: &Peer,
@@ -151,6 +179,9 @@ async fn find(
     wanted: Wanted,
     may_create: bool,
 ) -> Result<Arc<Topic>, Missing> {
+    if let Err(error) = authorize(image, peer, &wanted, may_create) {
+        return Err((wanted, error));
+    }
     let name = match wanted {
         Wanted::Id(id) => {
             let known = image.topic_by_id(id).cloned();
@@ -254,7 +285,7 @@ fn failed((wanted, error): Missing) -> MetadataResponseTopic {
     filled!(MetadataResponseTopic {
         error_code: error.code(),
         is_internal: name.as_deref().is_some_and(is_internal),
-        // Null is for an unknown id only: versions below 12 cannot carry it.
+        // Null is only for a topic asked for by its ID: versions below 12 cannot carry it.
         name: name.map(Into::into),
         topic_id: uuid(id),
     })

@@ -1,14 +1,15 @@
 //! The handlers of the Kafka APIs. A module is named after its API, or after a family of APIs.
 
+pub(super) mod acls;
 pub(super) mod alter_configs;
 pub(super) mod alter_replica_log_dirs;
 pub(super) mod api_versions;
 mod broker_loggers;
 pub(super) mod client_quotas;
 pub(super) mod create_topics;
+pub(super) mod delegation_tokens;
 pub(super) mod delete_records;
 pub(super) mod delete_topics;
-pub(super) mod describe_acls;
 pub(super) mod describe_cluster;
 pub(super) mod describe_configs;
 pub(super) mod describe_log_dirs;
@@ -28,6 +29,7 @@ pub(super) mod offset_for_leader_epoch;
 pub mod produce;
 pub(super) mod reassignments;
 pub(super) mod sasl;
+pub(super) mod scram_credentials;
 pub(super) mod transactions;
 pub(super) mod unregister_broker;
 pub(super) mod update_features;

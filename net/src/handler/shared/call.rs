@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use millrace_engine::shard::signal::Signal;
 
-use super::{Broker, Peer, quota_charge::QuotaCharge};
+use super::{Broker, Peer, permission::Permission, quota_charge::QuotaCharge};
 use crate::wire::{Cursor, RequestHeader};
 
 /// A request whose header is parsed and whose body is not.
@@ -13,6 +13,8 @@ pub struct Call<'a> {
     pub(in crate::handler) peer: &'a Peer,
     pub(in crate::handler) header: RequestHeader<'a>,
     pub(in crate::handler) body: Cursor<'a>,
+    /// What its row of the table asks for.
+    pub(in crate::handler) permission: Permission,
     /// Fired at the end of the connection.
     pub(in crate::handler) closed: &'a Signal,
     /// The quotas that the request is charged to.

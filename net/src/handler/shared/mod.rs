@@ -21,14 +21,14 @@ pub(super) mod semaphore;
 
 pub(super) use self::{
     context::{Broker, Peer},
-    permission::Resource,
+    permission::{Guard, Operation, ResourceType},
 };
 
 /// Fills the named fields of a message and leaves the rest at the protocol's defaults.
 macro_rules! filled {
-    ($kind:ident { $($field:ident: $value:expr),* $(,)? }) => {{
+    ($kind:ty { $($field:ident: $value:expr),* $(,)? }) => {{
         #[allow(unused_mut, reason = "a message without a filled field is the default")]
-        let mut message = $kind::default();
+        let mut message = <$kind>::default();
         $(message.$field = $value;)*
         message
     }};

@@ -1,7 +1,16 @@
-//! The ACL operation and resource that each request needs (KIP-11).
-//!
-//! There is no authorizer yet, so nothing checks them. As in Kafka without an authorizer, every
-//! client may do everything.
+//! The permission that an API needs (KIP-11), and the [`Guard`] that asks the authorizer for it.
+
+pub use millrace_engine::acl::{Operation, ResourceType};
+use millrace_engine::{
+    acl::{Access, Identity, Resource},
+    meta::Image,
+};
+
+use super::Peer;
+use crate::{
+    security::audit,
+    wire::{ApiKey, ErrorCode},
+};
 
 /// What a client must be allowed to send a request of one API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,172 +19,85 @@ pub enum Permission {
     Anyone,
     /// Nothing, once it has said who it is.
     Authenticated,
-    /// The operation on each resource that the request names.
-    To(Operation, Resource),
+    /// The operation on each resource of this type that the request names. The API's rule adds
+    /// further resources, and wider permissions that do as well.
+    To(Operation, ResourceType),
 }
 
-/// What is done to a resource, with Kafka's number of it. Where Kafka takes a wider right as well,
-/// such as CREATE on the cluster for CREATE on a topic, the narrower one stands here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum Operation {
-    /// READ
-    Read = 3,
-    /// WRITE
-    Write = 4,
-    /// CREATE
-    Create = 5,
-    /// DELETE
-    Delete = 6,
-    /// ALTER
-    Alter = 7,
-    /// DESCRIBE
-    Describe = 8,
-    /// CLUSTER_ACTION
-    ClusterAction = 9,
-    /// DESCRIBE_CONFIGS
-    DescribeConfigs = 10,
-    /// ALTER_CONFIGS
-    AlterConfigs = 11,
-    /// IDEMPOTENT_WRITE
-    IdempotentWrite = 12,
+/// The authorized operations in a response that does not tell them.
+const NOT_TOLD: i32 = i32::MIN;
+
+/// What the sender of one request may do.
+#[derive(Clone, Copy)]
+pub(in crate::handler) struct Guard<'a> {
+    access: Access<'a>,
+    peer: &'a Peer,
+    key: ApiKey,
 }
 
-/// What it is done to. Settings of brokers are of the cluster, whatever stands here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Resource {
-    /// TOPIC
-    Topic,
-    /// GROUP
-    Group,
-    /// CLUSTER
-    Cluster,
-    /// TRANSACTIONAL_ID
-    TransactionalId,
-}
+impl<'a> Guard<'a> {
+    pub(in crate::handler) fn new(image: &'a Image, peer: &'a Peer, key: ApiKey) -> Self {
+        Self { access: image.access(peer.user(), peer.address), peer, key }
+    }
 
-impl Resource {
-    /// All that can be done to one.
-    const fn operations(self) -> &'static [Operation] {
-        use Operation::{
-            Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
-            IdempotentWrite, Read, Write,
-        };
-        match self {
-            Self::Topic => {
-                &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs]
+    /// Whether there is an authorizer, and the client is no super user.
+    pub(in crate::handler) fn is_restricted(&self) -> bool {
+        !self.access.is_unrestricted()
+    }
+
+    /// The client, if it is restricted.
+    pub(in crate::handler) fn identity(&self) -> Option<Box<Identity>> {
+        let identity =
+            || Identity { user: self.peer.user().to_owned(), address: self.peer.address };
+        self.is_restricted().then(identity).map(Box::new)
+    }
+
+    /// For listings, and for one of several permissions that do: a denial is not logged.
+    pub(in crate::handler) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.access.allows(operation, resource)
+    }
+
+    /// Whether the operation is allowed on any resource of this type.
+    pub(in crate::handler) fn allows_any(&self, operation: Operation, kind: ResourceType) -> bool {
+        self.access.allows_any(operation, kind)
+    }
+
+    /// Whether listings may show this topic.
+    pub(in crate::handler) fn sees_topic(&self, name: &str) -> bool {
+        self.allows(Operation::Describe, ResourceType::Topic.named(name))
+    }
+
+    /// For what the client has asked for: a denial goes to the audit log.
+    pub(in crate::handler) fn require(
+        &self,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Result<(), ErrorCode> {
+        if self.allows(operation, resource) {
+            return Ok(());
+        }
+        audit::denied(self.peer.user(), self.peer.address, self.key, operation.name(), &resource);
+        Err(match resource.kind {
+            ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
+            ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
+            ResourceType::Cluster => ErrorCode::ClusterAuthorizationFailed,
+            ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            ResourceType::DelegationToken | ResourceType::User => {
+                ErrorCode::DelegationTokenAuthorizationFailed
             }
-            Self::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
-            Self::Cluster => &[
-                Create,
-                Alter,
-                Describe,
-                ClusterAction,
-                DescribeConfigs,
-                AlterConfigs,
-                IdempotentWrite,
-            ],
-            Self::TransactionalId => &[Write, Describe],
-        }
+        })
     }
 
-    /// What a client may do to one, a bit for the number of each operation, where it has asked for
-    /// that (KIP-430); else the number that says
-    /// so. All, as there is no authorizer.
-    pub(in crate::handler) fn authorized_operations(self, is_asked: bool) -> i32 {
+    /// A bit for each operation that the client may do, if it has asked for them (KIP-430). It must
+    /// be allowed to describe the resource.
+    pub(in crate::handler) fn operations(&self, resource: Resource<'_>, is_asked: bool) -> i32 {
         if !is_asked {
-            return i32::MIN;
+            return NOT_TOLD;
         }
-        self.operations().iter().fold(0, |bits, operation| bits | 1 << (*operation as u8))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{
-        Operation::{
-            Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
-            Write,
-        },
-        Permission::{Anyone, Authenticated, To},
-        Resource::{Cluster, Group, Topic, TransactionalId},
-        *,
-    };
-    use crate::handler::HANDLERS;
-    use crate::wire::ApiKey;
-
-    /// What `KafkaApis` and `ControllerApis` of Apache Kafka 4.4 ask the authorizer for, where
-    /// nothing of transactions is asked for.
-    const IN_KAFKA: [(ApiKey, Permission); 51] = [
-        (ApiKey::Produce, To(Write, Topic)),
-        (ApiKey::Fetch, To(Read, Topic)),
-        (ApiKey::ListOffsets, To(Describe, Topic)),
-        (ApiKey::Metadata, To(Describe, Topic)),
-        (ApiKey::OffsetCommit, To(Read, Group)),
-        (ApiKey::OffsetFetch, To(Describe, Group)),
-        (ApiKey::FindCoordinator, To(Describe, Group)),
-        (ApiKey::JoinGroup, To(Read, Group)),
-        (ApiKey::Heartbeat, To(Read, Group)),
-        (ApiKey::LeaveGroup, To(Read, Group)),
-        (ApiKey::SyncGroup, To(Read, Group)),
-        (ApiKey::DescribeGroups, To(Describe, Group)),
-        (ApiKey::ListGroups, To(Describe, Group)),
-        (ApiKey::ApiVersions, Anyone),
-        (ApiKey::CreateTopics, To(Create, Topic)),
-        (ApiKey::DeleteTopics, To(Delete, Topic)),
-        (ApiKey::DeleteRecords, To(Delete, Topic)),
-        (ApiKey::InitProducerId, To(IdempotentWrite, Cluster)),
-        (ApiKey::OffsetForLeaderEpoch, To(Describe, Topic)),
-        (ApiKey::AddPartitionsToTxn, To(Write, TransactionalId)),
-        (ApiKey::AddOffsetsToTxn, To(Write, TransactionalId)),
-        (ApiKey::EndTxn, To(Write, TransactionalId)),
-        (ApiKey::WriteTxnMarkers, To(Alter, Cluster)),
-        (ApiKey::TxnOffsetCommit, To(Write, TransactionalId)),
-        (ApiKey::DescribeAcls, To(Describe, Cluster)),
-        (ApiKey::DescribeConfigs, To(DescribeConfigs, Topic)),
-        (ApiKey::AlterConfigs, To(AlterConfigs, Topic)),
-        (ApiKey::AlterReplicaLogDirs, To(Alter, Cluster)),
-        (ApiKey::DescribeLogDirs, To(Describe, Cluster)),
-        (ApiKey::CreatePartitions, To(Alter, Topic)),
-        (ApiKey::DeleteGroups, To(Delete, Group)),
-        (ApiKey::ElectLeaders, To(Alter, Cluster)),
-        (ApiKey::IncrementalAlterConfigs, To(AlterConfigs, Topic)),
-        (ApiKey::AlterPartitionReassignments, To(Alter, Cluster)),
-        (ApiKey::ListPartitionReassignments, To(Describe, Cluster)),
-        (ApiKey::OffsetDelete, To(Delete, Group)),
-        (ApiKey::DescribeClientQuotas, To(DescribeConfigs, Cluster)),
-        (ApiKey::AlterClientQuotas, To(AlterConfigs, Cluster)),
-        (ApiKey::DescribeQuorum, To(Describe, Cluster)),
-        (ApiKey::UpdateFeatures, To(Alter, Cluster)),
-        (ApiKey::DescribeCluster, Authenticated),
-        (ApiKey::DescribeProducers, To(Read, Topic)),
-        (ApiKey::UnregisterBroker, To(Alter, Cluster)),
-        (ApiKey::DescribeTransactions, To(Describe, TransactionalId)),
-        (ApiKey::ListTransactions, To(Describe, TransactionalId)),
-        (ApiKey::ConsumerGroupHeartbeat, To(Read, Group)),
-        (ApiKey::ConsumerGroupDescribe, To(Describe, Group)),
-        (ApiKey::ListConfigResources, To(DescribeConfigs, Cluster)),
-        (ApiKey::DescribeTopicPartitions, To(Describe, Topic)),
-        (ApiKey::AddRaftVoter, To(Alter, Cluster)),
-        (ApiKey::RemoveRaftVoter, To(Alter, Cluster)),
-    ];
-
-    /// The numbers that Apache Kafka 4.2 answers without an authorizer.
-    #[test]
-    fn what_may_be_done_is_told_in_kafkas_numbers() {
-        let told = [Topic, Group, Cluster].map(|resource| resource.authorized_operations(true));
-        assert_eq!(told, [3576, 3400, 8096]);
-        assert_eq!(Topic.authorized_operations(false), i32::MIN);
-    }
-
-    /// "Topic" alone stood for all that may be done to one, and anybody could ask for a group's
-    /// coordinator.
-    #[test]
-    fn every_row_needs_what_kafka_asks_for() {
-        for row in HANDLERS {
-            let expected = IN_KAFKA.iter().find(|(key, _)| *key == row.api_key);
-            assert_eq!(expected, Some(&(row.api_key, row.permission)));
+        if !self.allows(Operation::Describe, resource) {
+            return 0;
         }
-        assert_eq!(HANDLERS.len(), IN_KAFKA.len());
+        let allowed = resource.kind.operations().iter().filter(|it| self.allows(**it, resource));
+        allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
 }

@@ -13,9 +13,9 @@ use millrace_engine::{
 
 use super::{Broker, ask, bytes, code_of_group_refusal, gather::gather};
 use crate::{
-    handler::shared::{Peer, Resource, fan_out, filled},
+    handler::shared::{Guard, Peer, ResourceType, fan_out, filled},
     wire::{
-        ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             StrBytes,
             delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
@@ -39,7 +39,7 @@ pub(super) fn once(groups: &[StrBytes]) -> Vec<&str> {
 
 pub(in crate::handler) async fn describe_groups(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     version: i16,
     request: DescribeGroupsRequest,
 ) -> DescribeGroupsResponse {
@@ -48,9 +48,12 @@ pub(in crate::handler) async fn describe_groups(
     let outcomes = gather(&broker.describing, &groups, ask).await;
     let described = groups.iter().zip(outcomes);
     let described = described.map(|(group, outcome)| describe(version, group, outcome));
+    let image = broker.image();
+    let guard = Guard::new(&image, peer, ApiKey::DescribeGroups);
     let with_operations = described.map(|mut group| {
         let is_asked = request.include_authorized_operations && group.error_code == 0;
-        group.authorized_operations = Resource::Group.authorized_operations(is_asked);
+        group.authorized_operations =
+            guard.operations(ResourceType::Group.named(&group.group_id), is_asked);
         group
     });
     filled!(DescribeGroupsResponse { groups: with_operations.collect() })

@@ -14,9 +14,9 @@ use millrace_engine::{
 
 use super::{Broker, admin::once, ask, code_of_group_refusal, gather::gather, text};
 use crate::{
-    handler::shared::{Peer, Resource, call, filled},
+    handler::shared::{Guard, Peer, ResourceType, call, filled},
     wire::{
-        ErrorCode,
+        ApiKey, ErrorCode,
         typed::{
             consumer_group_describe::{
                 self as describe, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
@@ -62,7 +62,7 @@ pub(in crate::handler) fn beating(
         rack_id: text(request.rack_id.as_ref()),
         client_id: call.header.client_id.as_deref().unwrap_or_default().to_owned(),
         client_host: call.peer.host(),
-        identity: None,
+        identity: Guard::new(&call.broker.image(), call.peer, call.header.key).identity(),
         rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|time_ms| *time_ms != -1),
         topics: names.map(|names| names.iter().map(ToString::to_string).collect()),
         expression: text(request.subscribed_topic_regex.as_ref()),
@@ -177,7 +177,7 @@ fn refused(error: ErrorCode, text: &str) -> ConsumerGroupHeartbeatResponse {
 
 pub(in crate::handler) async fn consumer_group_describe(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     _version: i16,
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
@@ -191,9 +191,11 @@ pub(in crate::handler) async fn consumer_group_describe(
     let image = broker.image();
     let described = groups.iter().zip(outcomes);
     let described = described.map(|(group, outcome)| describe_one(&image, group, outcome));
+    let guard = Guard::new(&image, peer, ApiKey::ConsumerGroupDescribe);
     let with_operations = described.map(|mut group| {
         let is_asked = request.include_authorized_operations && group.error_code == 0;
-        group.authorized_operations = Resource::Group.authorized_operations(is_asked);
+        group.authorized_operations =
+            guard.operations(ResourceType::Group.named(&group.group_id), is_asked);
         group
     });
     filled!(ConsumerGroupDescribeResponse { groups: with_operations.collect() })

@@ -30,7 +30,7 @@ pub(in crate::handler) use self::{
     join::{join_group, joining},
     members::{heartbeat, leave_group},
     offset_commit::{offset_commit, offset_delete},
-    offset_fetch::offset_fetch,
+    offset_fetch::{GROUP_ERROR_SINCE, MANY_GROUPS_SINCE, offset_fetch},
     sync::{sync_group, syncing},
     txn_offset_commit::txn_offset_commit,
 };
@@ -43,7 +43,7 @@ use crate::{
 };
 
 /// From this version on OffsetCommit and OffsetFetch name topics by their ids (KIP-848).
-const TOPIC_IDS_SINCE: i16 = 10;
+pub(in crate::handler) const TOPIC_IDS_SINCE: i16 = 10;
 
 /// How often [`ask_when_ready`] tries.
 const READY_POLL: Duration = Duration::from_millis(10);

@@ -30,10 +30,10 @@ use crate::{
 };
 
 /// The first version whose answer has an error code for the whole.
-const GROUP_ERROR_SINCE: i16 = 2;
+pub(in crate::handler) const GROUP_ERROR_SINCE: i16 = 2;
 
 /// From this version on a request may ask about several groups (KIP-709).
-const MANY_GROUPS_SINCE: i16 = 8;
+pub(in crate::handler) const MANY_GROUPS_SINCE: i16 = 8;
 
 /// An offset, and whether it may be told: with `require_stable`, no open transaction may replace
 /// it.

@@ -1,14 +1,15 @@
 //! Produce (key 0): validates each batch, has the owning shard append it in arrival order, and
 //! responds when `acks` is satisfied.
 //!
-//! The first failed check decides the error of a partition. The order is: `acks`, unknown topic or
-//! partition, internal topic, in-sync replicas, the batch itself, and last the producer's epoch and
-//! sequence. The request frame is released after the append, so a request that waits for the disk
-//! holds no receive buffer.
+//! The first failed check decides the error of a partition. The order is: ACLs, `acks`, unknown
+//! topic or partition, internal topic, in-sync replicas, the batch itself, and last the producer's
+//! epoch and sequence. The request frame is released after the append, so a request that waits for
+//! the disk holds no receive buffer.
 
 mod metrics;
 mod refused;
 mod time_slice;
+mod topic;
 
 use std::{borrow::Cow, rc::Rc, sync::Arc};
 
@@ -23,13 +24,14 @@ use millrace_engine::{
     limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
     meta::{PartitionState, Topic},
     shard::{Claim, ClaimedBatch, Produced, failure::Failure, join::Join},
-    types::{PartitionIndex, TopicId, TopicPartition},
+    types::{PartitionIndex, TopicPartition},
 };
 use smallvec::SmallVec;
 
 use self::{
     refused::{Named, Refused},
     time_slice::TimeSlice,
+    topic::{StartedName, StartedTopic, find_topic},
 };
 use crate::{
     handler::shared::{
@@ -89,28 +91,6 @@ pub struct Started {
     join: Join<Produced>,
 }
 
-/// The topic as the request named it, independent of the request's frame.
-enum StartedName {
-    Known(Arc<Topic>),
-    Unknown(String, TopicId),
-}
-
-struct StartedTopic {
-    name: StartedName,
-    partitions: usize,
-}
-
-impl StartedTopic {
-    /// Memory that it takes, in bytes.
-    fn held_bytes(&self) -> usize {
-        let name = match &self.name {
-            StartedName::Known(_) => 0,
-            StartedName::Unknown(name, _) => name.len(),
-        };
-        size_of::<Self>() + name
-    }
-}
-
 struct StartedPartition {
     index: i32,
     /// The size of its batch as it was sent.
@@ -125,24 +105,27 @@ struct StartedPartition {
 /// takes by then; `false` gives it up.
 pub async fn start(
     broker: &Broker,
+    peer: &Peer,
     frame: Chain,
     keeps: impl Fn(usize) -> bool,
 ) -> Option<Started> {
     let (header, request) = request_of(&frame).ok()?;
     let mut started = Started::new(broker, &header, &request);
-    if started.take_items(broker, &request, FrameMemory::Shared, &keeps).await? == Taken::All {
+    if started.take_items(broker, peer, &request, FrameMemory::Shared, &keeps).await? == Taken::All
+    {
         return Some(started);
     }
     // Until each batch is with its owner, who counts those that have to wait for room.
     let Some(_permit) = broker.long_frames.try_acquire(frame.len()) else {
-        let taken = started.take_items(broker, &request, FrameMemory::Crowded, &keeps).await?;
+        let taken =
+            started.take_items(broker, peer, &request, FrameMemory::Crowded, &keeps).await?;
         assert!(taken == Taken::All, "what would stop there is refused");
         return Some(started);
     };
     // While long work waits for its turn, the frame holds no receive buffers.
     let frame = moved_out(broker.shard.env(), frame).await;
     let (_, request) = request_of(&frame).ok()?;
-    let taken = started.take_items(broker, &request, FrameMemory::Own, &keeps).await?;
+    let taken = started.take_items(broker, peer, &request, FrameMemory::Own, &keeps).await?;
     assert!(taken == Taken::All, "nothing stops work on a frame in a place of its own");
     Some(started)
 }
@@ -199,6 +182,7 @@ impl Started {
     async fn take_items(
         &mut self,
         broker: &Broker,
+        peer: &Peer,
         request: &ProduceRequest<'_>,
         memory: FrameMemory,
         keeps: &impl Fn(usize) -> bool,
@@ -215,7 +199,7 @@ impl Started {
             }
             match item {
                 Item::Topic(topic) => {
-                    let topic = find_topic(broker, &topic);
+                    let topic = find_topic(broker, peer, self.transactional_id.as_deref(), &topic);
                     self.bytes += topic.held_bytes();
                     self.topics.push(topic);
                 }
@@ -253,20 +237,6 @@ async fn moved_out(env: &RealEnv, frame: Chain) -> Chain {
         env.yield_now().await;
     }
     moved
-}
-
-fn find_topic(broker: &Broker, topic: &WireTopic<'_>) -> StartedTopic {
-    let image = broker.image();
-    let known = if topic.topic_id == TopicId::NONE {
-        image.topic(&topic.name)
-    } else {
-        image.topic_by_id(topic.topic_id)
-    };
-    let name = match known {
-        Some(known) => StartedName::Known(known.clone()),
-        None => StartedName::Unknown(topic.name.to_string(), topic.topic_id),
-    };
-    StartedTopic { name, partitions: topic.partitions }
 }
 
 /// Checks one batch and hands it to its owner; what is returned was not appended. `None` is long
@@ -320,6 +290,9 @@ async fn start_partition(
 
 /// The topic named last, if it has the partition and as many replicas as the acks ask for.
 fn find_partition(started: &Started, index: i32) -> Result<&Topic, ErrorCode> {
+    if let Some(error) = started.topics.last().and_then(|topic| topic.denial) {
+        return Err(error);
+    }
     if started.acks.is_none() {
         return Err(ErrorCode::InvalidRequiredAcks);
     }
