@@ -1,5 +1,9 @@
 //! `millrace storage`: what `kafka-storage.sh` does. A start needs none of it; it is for those who
-//! choose the id of a cluster themselves.
+//! choose the id of a cluster themselves, or need a first user.
+
+mod scram;
+
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use millrace_engine::{meta, types::parse_uuid};
@@ -30,6 +34,11 @@ pub struct Format {
     /// Succeed without changes if the directories are already formatted
     #[arg(long)]
     ignore_formatted: bool,
+    #[arg(long, value_name = "USER", help = format!("Add a user: {} (repeatable)", scram::FORM))]
+    add_scram: Vec<String>,
+    /// Read such users from a file, one on each line, to keep passwords off the command line
+    #[arg(long, value_name = "FILE")]
+    add_scram_file: Option<PathBuf>,
 }
 
 impl Storage {
@@ -48,6 +57,8 @@ impl Storage {
 impl Format {
     /// Returns what was done.
     fn run(self) -> Outcome<String> {
+        let users =
+            scram::users(&self.add_scram, self.add_scram_file.as_deref()).map_err(Failure::line)?;
         let broker = self.settings.load()?;
         let dirs: Vec<String> =
             broker.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
@@ -56,10 +67,11 @@ impl Format {
             Some(id) => id,
             None => meta::new_cluster_id()?,
         };
-        match meta::begin(broker, &id)? {
+        match meta::begin_with_users(broker, &id, &users)? {
             None => Ok(format!("Formatting {dirs} for cluster {id}.")),
             Some(old) if self.ignore_formatted => {
-                Ok(format!("{dirs} is already formatted for cluster {old}."))
+                let note = if users.is_empty() { "" } else { " No user was added." };
+                Ok(format!("{dirs} is already formatted for cluster {old}.{note}"))
             }
             Some(old) => Err(Failure::line(format!(
                 "{dirs} is already formatted for cluster {old}; pass --ignore-formatted to keep \
