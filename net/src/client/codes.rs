@@ -31,6 +31,8 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::InvalidRequiredAcks => "acks must be 0, 1 or all",
         ErrorCode::TopicAuthorizationFailed => "not authorized to access this topic",
         ErrorCode::ClusterAuthorizationFailed => "not authorized for this cluster operation",
+        ErrorCode::SaslAuthenticationFailed => "authentication failed; check the credentials",
+        ErrorCode::SecurityDisabled => "the broker has no authorizer; set authorizer.class.name",
         ErrorCode::InvalidTimestamp => "the timestamp is outside the range that the topic allows",
         ErrorCode::UnsupportedVersion => "the broker does not support this API version",
         ErrorCode::TopicAlreadyExists => "the topic already exists",
@@ -164,6 +166,25 @@ impl ClientError {
     #[must_use]
     pub fn is_fenced(&self) -> bool {
         matches!(self.code(), ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch)
+    }
+
+    /// Whether the TLS handshake or the SASL exchange failed. Both have the code
+    /// `SASL_AUTHENTICATION_FAILED`, because Kafka has none for TLS.
+    #[must_use]
+    pub fn is_authentication_failure(&self) -> bool {
+        self.code() == ErrorCode::SaslAuthenticationFailed
+    }
+
+    /// Whether the broker says that the principal lacks a permission.
+    #[must_use]
+    pub fn is_authorization_failure(&self) -> bool {
+        matches!(
+            self.code(),
+            ErrorCode::TopicAuthorizationFailed
+                | ErrorCode::GroupAuthorizationFailed
+                | ErrorCode::ClusterAuthorizationFailed
+                | ErrorCode::TransactionalIdAuthorizationFailed
+        )
     }
 
     /// Whether a retry may succeed. This is true for retriable error codes, timeouts and connection

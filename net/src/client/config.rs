@@ -9,6 +9,7 @@ use super::{
     error::{ClientError, Result},
     group::GroupConfig,
     partitioner::Strategy,
+    security::ClientSecurity,
 };
 
 /// The settings that producers, consumers and admin clients share.
@@ -359,11 +360,8 @@ fn known(found: bool, name: &str) -> Result<()> {
     if found {
         return Ok(());
     }
-    if ["ssl.", "sasl.", "security.providers"].iter().any(|prefix| name.starts_with(prefix)) {
-        return Err(ClientError::invalid(format!(
-            "{name}: this client does not support TLS or SASL; remove the setting and connect to a \
-             PLAINTEXT listener"
-        )));
+    if ClientSecurity::is_setting(name) {
+        return Err(ClientError::invalid(format!("{name} belongs in SecuritySettings")));
     }
     if ["transactional.id", "transaction.timeout.ms"].contains(&name) {
         return Err(ClientError::invalid(format!(
@@ -392,7 +390,8 @@ fn plaintext(value: &str) -> Result<()> {
         return Ok(());
     }
     Err(ClientError::invalid(format!(
-        "security.protocol={value} is not supported; connect to a PLAINTEXT listener"
+        "security.protocol={value} belongs in SecuritySettings; without them a client can only \
+         use a PLAINTEXT listener"
     )))
 }
 

@@ -2,6 +2,8 @@
 
 use std::{fmt, io, sync::Arc};
 
+use millrace_engine::text::escape_controls;
+
 use crate::wire::ErrorCode;
 
 /// The category of an error.
@@ -40,6 +42,20 @@ impl ClientError {
 
     pub(super) fn coded(kind: Kind, code: ErrorCode, message: String) -> Self {
         Self { kind, code, message: message.into() }
+    }
+
+    /// A failed TLS handshake or SASL exchange, which is not retried. The peer's text is escaped.
+    pub(super) fn unauthenticated(message: &str) -> Self {
+        let message = escape_controls(message).into_owned();
+        Self::coded(Kind::Refused, ErrorCode::SaslAuthenticationFailed, message)
+    }
+
+    /// Appends `advice` if this error of an open connection means that the peer closed it.
+    pub(super) fn if_dropped(self, advice: &str) -> Self {
+        match self.kind {
+            Kind::Unreachable => Self::new(self.kind, format!("{self}; {advice}")),
+            _ => self,
+        }
     }
 
     /// A bad argument or setting.

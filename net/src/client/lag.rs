@@ -10,6 +10,7 @@ use super::{
     config::{ClientConfig, ConsumerConfig, OffsetReset},
     consumer::Consumer,
     error::Result,
+    security::ClientSecurity,
 };
 
 /// Most bytes of a partition at a time: the first batch is enough, and comes whole.
@@ -32,6 +33,14 @@ impl TimestampReader {
     /// # Errors
     /// As [`Consumer::connect`].
     pub fn connect(client: ClientConfig) -> Result<Self> {
+        Self::connect_secured(client, &ClientSecurity::default())
+    }
+
+    /// As [`TimestampReader::connect`], with TLS and SASL as `security` says.
+    ///
+    /// # Errors
+    /// As [`TimestampReader::connect`], and `Refused` if authentication fails.
+    pub fn connect_secured(client: ClientConfig, security: &ClientSecurity) -> Result<Self> {
         let mut config = ConsumerConfig::new("");
         config.client = client;
         config.allow_auto_create_topics = false;
@@ -39,7 +48,7 @@ impl TimestampReader {
         config.auto_offset_reset = OffsetReset::Earliest;
         config.max_partition_fetch_bytes = FETCH_BYTES;
         config.fetch_max_wait_ms = WAIT_MS.into();
-        Consumer::connect(config).map(|consumer| Self { consumer })
+        Consumer::connect_secured(config, security).map(|consumer| Self { consumer })
     }
 
     /// The timestamp in ms of the first record at or after each of `offsets`. A partition whose

@@ -14,6 +14,7 @@ use super::{
     config::ClientConfig,
     error::{ClientError, Kind, Result},
     link::Link,
+    security::ClientSecurity,
 };
 use crate::wire::{
     ErrorCode, Request,
@@ -25,6 +26,10 @@ use crate::wire::{
 
 /// Kafka's `retry.backoff.max.ms`.
 pub const BACKOFF_MAX_MS: u64 = 1_000;
+
+/// A SASL listener answers ApiVersions, and closes the connection at any other request.
+const SASL_ADVICE: &str =
+    "if the listener requires SASL, set security.protocol to SASL_SSL or SASL_PLAINTEXT";
 
 /// Exponential backoff, capped at one second.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +62,7 @@ impl Backoff {
 #[derive(Debug)]
 pub struct Links {
     config: ClientConfig,
+    security: ClientSecurity,
     cluster: Cluster,
     open: HashMap<i32, Link>,
     on_long_retry: Option<fn(&ClientError)>,
@@ -66,8 +72,14 @@ impl Links {
     /// Links for `config`; nothing is connected yet.
     #[must_use]
     pub fn new(config: ClientConfig) -> Self {
+        Self::secured(config, &ClientSecurity::default())
+    }
+
+    /// As [`Links::new`], with TLS and SASL as `security` says.
+    #[must_use]
+    pub fn secured(config: ClientConfig, security: &ClientSecurity) -> Self {
         let (cluster, open) = (Cluster::unknown(Instant::now()), HashMap::new());
-        Self { config, cluster, open, on_long_retry: None }
+        Self { config, security: security.clone(), cluster, open, on_long_retry: None }
     }
 
     /// Links to a cluster of one broker, node 1, to which there is one.
@@ -90,6 +102,11 @@ impl Links {
     #[must_use]
     pub fn config(&self) -> &ClientConfig {
         &self.config
+    }
+
+    /// Opens a link with the same settings, which the caller owns.
+    pub(super) fn open_link(&self, address: &str) -> Result<Link> {
+        Link::open_secured(address, &self.config, &self.security)
     }
 
     /// Returns the cached cluster metadata.
@@ -292,14 +309,17 @@ impl Links {
         for node_id in known {
             match self.call_node(node_id, request, deadline) {
                 Ok(response) => return Ok(response),
+                Err(error) if error.is_authentication_failure() => return Err(error),
                 Err(error) => last = Some(error),
             }
         }
         for address in bootstrap(&self.config.bootstrap_servers)? {
-            let answer =
-                Link::open(address, &self.config).and_then(|mut link| link.call(request, deadline));
+            let answer = self.open_link(address).and_then(|mut link| {
+                link.call(request, deadline).map_err(|error| error.if_dropped(SASL_ADVICE))
+            });
             match answer {
                 Ok(response) => return Ok(response),
+                Err(error) if error.is_authentication_failure() => return Err(error),
                 Err(error) => last = Some(error),
             }
         }
@@ -313,7 +333,7 @@ impl Links {
                 return Err(ClientError::new(Kind::Unreachable, message));
             };
             let address = broker.address();
-            let link = Link::open(&address, &self.config).map_err(|error| {
+            let link = self.open_link(&address).map_err(|error| {
                 error.during(&format!("cannot use the advertised address of broker {node_id}"))
             })?;
             self.open.insert(node_id, link);

@@ -215,7 +215,8 @@ fn linked(said: &[u8], config: &ClientConfig) -> super::error::Result<(Link, Uni
     let (ours, mut theirs) = UnixStream::pair().expect("descriptors are left");
     theirs.write_all(said).expect("a socket's buffer holds it");
     theirs.shutdown(Shutdown::Write).expect("open until now");
-    let link = Link::over(TcpStream::from(OwnedFd::from(ours)), "a broker", config)?;
+    let link =
+        Link::over(TcpStream::from(OwnedFd::from(ours)), "a broker", config, &Default::default())?;
     Ok((link, theirs))
 }
 

@@ -107,14 +107,14 @@ impl Monitor {
         let interval_ms = self.config.metrics.lag_interval_ms;
         if interval_ms > 0 {
             let index = self.config.inter_broker_index();
-            let _security = match self.security.own_client(index) {
+            let security = match self.security.own_client(index) {
                 Ok(security) => security,
                 Err(why) => {
                     millrace_engine::notice!("millrace: consumer lag is not measured: {why}");
                     return Ok(());
                 }
             };
-            let watch = LagWatch::start(addresses[index], interval_ms, self.metadata())?;
+            let watch = LagWatch::start(addresses[index], security, interval_ms, self.metadata())?;
             self.lag.get_or_init(|| watch);
         }
         Ok(())

@@ -24,6 +24,7 @@ use super::{
     config::ClientConfig,
     error::{ClientError, Result},
     links::Links,
+    security::ClientSecurity,
 };
 use crate::wire::{
     ErrorCode,
@@ -71,7 +72,15 @@ impl Admin {
     /// # Errors
     /// Fails without retrying if no bootstrap server responds.
     pub fn connect(config: ClientConfig) -> Result<Self> {
-        let mut links = Links::new(config);
+        Self::connect_secured(config, &ClientSecurity::default())
+    }
+
+    /// As [`Admin::connect`], with TLS and SASL as `security` says.
+    ///
+    /// # Errors
+    /// As [`Admin::connect`], and `Refused` if authentication fails.
+    pub fn connect_secured(config: ClientConfig, security: &ClientSecurity) -> Result<Self> {
+        let mut links = Links::secured(config, security);
         let deadline = links.deadline();
         links.refresh(Some(&[]), false, deadline)?;
         Ok(Self { links })

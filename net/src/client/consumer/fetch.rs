@@ -19,7 +19,6 @@ use super::{
 };
 use crate::{
     client::{
-        cluster::Cluster,
         config::ConsumerConfig,
         error::{ClientError, Result, no_leader},
         link::Link,
@@ -113,7 +112,7 @@ impl Fetches {
                 result => result?,
             }
         }
-        self.open_links(config, links.cluster());
+        self.open_links(links)?;
         self.send_ahead(config, positions);
         Ok(())
     }
@@ -136,6 +135,11 @@ impl Fetches {
         let mut leaderless = false;
         for assigned in positions.iter_mut() {
             let info = links.cluster().topics.get(&*assigned.topic);
+            let failure = info.and_then(|info| info.failure());
+            if let Some(denied) = failure.filter(ClientError::is_authorization_failure) {
+                self.failed();
+                return Err(denied);
+            }
             let leader = info
                 .and_then(|info| info.partition(assigned.partition))
                 .map_or(-1, |info| info.leader);
@@ -174,7 +178,7 @@ impl Fetches {
         }
     }
 
-    fn open_links(&mut self, config: &ConsumerConfig, cluster: &Cluster) {
+    fn open_links(&mut self, links: &Links) -> Result<()> {
         let mut nodes: Vec<i32> = self.leaders.values().copied().collect();
         nodes.sort_unstable();
         nodes.dedup();
@@ -182,14 +186,16 @@ impl Fetches {
             if self.fetchers.contains_key(&node) {
                 continue;
             }
-            let opened = cluster
-                .brokers
-                .get(&node)
-                .map(|broker| Link::open(&broker.address(), &config.client));
+            let opened =
+                links.cluster().brokers.get(&node).map(|broker| links.open_link(&broker.address()));
             match opened {
                 Some(Ok(link)) => {
                     let session = Session::default();
                     self.fetchers.insert(node, Fetcher { link, session, in_flight: None });
+                }
+                Some(Err(error)) if error.is_authentication_failure() => {
+                    self.failed();
+                    return Err(error);
                 }
                 Some(Err(error)) => {
                     self.unserved_by(node, &error);
@@ -198,6 +204,7 @@ impl Fetches {
                 None => self.failed(),
             }
         }
+        Ok(())
     }
 
     /// As [`Fetches::send`] over the links that are open, without looking for leaders.

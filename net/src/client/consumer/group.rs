@@ -21,7 +21,8 @@ use crate::{
             Committed, Coordinator, GroupConfig, GroupMetadata, HeartbeatThread, Identity,
             LAST_COMMIT_MAX, Membership, Offsets, Partitions, fetch,
         },
-        links::Backoff,
+        links::{Backoff, Links},
+        security::ClientSecurity,
     },
     wire::ErrorCode,
 };
@@ -58,13 +59,17 @@ impl Group {
     ///
     /// # Errors
     /// `Invalid` when its settings contradict each other.
-    pub fn of(config: &ConsumerConfig) -> Result<Option<Self>> {
+    pub fn of(config: &ConsumerConfig, security: &ClientSecurity) -> Result<Option<Self>> {
         let Some(id) = config.group.group_id.clone() else { return Ok(None) };
         config.group.validate()?;
         let now = Instant::now();
         Ok(Some(Self {
             coordinator: Coordinator::of(&id),
-            heartbeat: HeartbeatThread::start(&id, &config.group, config.client.clone())?,
+            heartbeat: HeartbeatThread::start(
+                &id,
+                &config.group,
+                Links::secured(config.client.clone(), security),
+            )?,
             config: config.group.clone(),
             id,
             membership: None,

@@ -31,6 +31,7 @@ use super::{
     config::{ConsumerConfig, OffsetReset},
     error::{ClientError, Result},
     links::Links,
+    security::ClientSecurity,
 };
 
 /// So many fetched bytes are shown in about the time that sending a request takes.
@@ -75,11 +76,19 @@ impl Consumer {
     /// # Errors
     /// Fails without retrying if no bootstrap server responds or the group settings conflict.
     pub fn connect(config: ConsumerConfig) -> Result<Self> {
-        let mut links = Links::new(config.client.clone());
+        Self::connect_secured(config, &ClientSecurity::default())
+    }
+
+    /// As [`Consumer::connect`], with TLS and SASL as `security` says.
+    ///
+    /// # Errors
+    /// As [`Consumer::connect`], and `Refused` if authentication fails.
+    pub fn connect_secured(config: ConsumerConfig, security: &ClientSecurity) -> Result<Self> {
+        let mut links = Links::secured(config.client.clone(), security);
         let deadline = links.deadline();
         links.refresh(Some(&[]), false, deadline)?;
         let fetches = Fetches::new(config.client.retry_backoff_ms);
-        let group = Group::of(&config)?;
+        let group = Group::of(&config, security)?;
         Ok(Self {
             group,
             config,

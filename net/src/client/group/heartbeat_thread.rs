@@ -20,7 +20,6 @@ use super::{
 };
 use crate::{
     client::{
-        config::ClientConfig,
         error::{ClientError, Kind, Result},
         links::{Backoff, Links},
     },
@@ -79,15 +78,15 @@ impl HeartbeatThread {
     ///
     /// # Errors
     /// `Invalid` when the system has no thread left.
-    pub fn start(group_id: &str, config: &GroupConfig, client: ClientConfig) -> Result<Self> {
+    pub fn start(group_id: &str, config: &GroupConfig, links: Links) -> Result<Self> {
         let scheduler = Mutex::new(HeartbeatScheduler::new(config, Instant::now()));
         let (pending, changed) = (Mutex::default(), Condvar::new());
         let shared = Arc::new(Shared { scheduler, pending, changed });
         let worker = Worker {
             shared: shared.clone(),
-            first_backoff_ms: client.retry_backoff_ms,
-            backoff: Backoff::new(client.retry_backoff_ms),
-            links: Links::new(client),
+            first_backoff_ms: links.config().retry_backoff_ms,
+            backoff: Backoff::new(links.config().retry_backoff_ms),
+            links,
             coordinator: Coordinator::of(group_id),
             instance_id: config.group_instance_id.clone(),
         };

@@ -90,6 +90,11 @@ impl Member {
         }
     }
 
+    /// The topics of its own subscription.
+    pub(super) fn topics(&self) -> impl Iterator<Item = &str> {
+        self.topics.iter().map(|topic| &**topic)
+    }
+
     /// Rejoins with the same member ID.
     pub fn rejoin(&mut self) {
         self.phase = Phase::Outside;

@@ -268,7 +268,7 @@ impl Membership {
             Some(link) => link,
             None => {
                 let address = self.coordinator.address(links, now + request_timeout)?;
-                Link::open(&address, links.config())?
+                links.open_link(&address)?
             }
         };
         let (sent, longest) = if is_join {
@@ -291,6 +291,9 @@ impl Membership {
         links.refresh(Some(&names), self.may_create_topics, deadline)?;
         self.refreshed_at = Instant::now();
         let known = &links.cluster().topics;
+        // The leader also sizes the topics of other members, which it need not be allowed to see.
+        let mut own = self.member.topics().filter_map(|topic| known.get(topic)?.failure());
+        own.find(ClientError::is_authorization_failure).map_or(Ok(()), Err)?;
         let size = |topic: &Arc<str>| {
             let count = known.get(&**topic).map_or(0, |info| info.partitions.len());
             i32::try_from(count).unwrap_or(i32::MAX)
@@ -338,7 +341,8 @@ mod tests {
     fn joining_waits_for_what_is_to_be_committed() {
         let client = ClientConfig { retry_backoff_ms: 50, ..ClientConfig::new("127.0.0.1:1") };
         let config = GroupConfig::default();
-        let heartbeat = HeartbeatThread::start("g", &config, client.clone()).expect("a thread");
+        let heartbeat =
+            HeartbeatThread::start("g", &config, Links::new(client.clone())).expect("a thread");
         let mut links = Links::new(client);
         let mut membership = Membership::new("g", &config, BTreeSet::new(), false, 50);
         assert!(membership.begins_to_join());

@@ -386,7 +386,7 @@ impl<O> Accumulator<O> {
         error: ClientError,
     ) -> Option<Done<O>> {
         let late = now >= batch.created + self.delivery_timeout;
-        if late || batch.attempts > self.retries {
+        if late || batch.attempts > self.retries || error.is_authentication_failure() {
             return Some(self.fail(batch, error));
         }
         let doublings = batch.attempts.saturating_sub(1).min(16);

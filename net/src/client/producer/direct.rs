@@ -2,7 +2,8 @@
 //!
 //! It owns the connections to the leaders of its topics and uses the same
 //! [`accumulator`](super::accumulator) as the threaded producer. All I/O happens in
-//! [`DirectProducer::poll`], which blocks past its deadline only to connect or refresh metadata.
+//! [`DirectProducer::poll`], which blocks past its deadline only to connect, re-authenticate or
+//! refresh metadata.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -31,8 +32,9 @@ use crate::{
     client::{
         config::{Acks, ProducerConfig},
         error::{ClientError, Kind, Result, no_leader},
-        link::{Link, Writer},
+        link::{Decryptor, Writer, is_sasl_response},
         links::Links,
+        security::ClientSecurity,
     },
     wire::{ApiKey, frame::response_length},
 };
@@ -63,8 +65,44 @@ pub struct DirectProducer<T> {
 
 struct Connection<T> {
     writer: Writer,
+    responses: Responses<T>,
+}
+
+/// The receiving side of a connection.
+struct Responses<T> {
+    node: i32,
+    tls: Option<Decryptor>,
     in_flight: VecDeque<Request<T>>,
     received: Chain,
+}
+
+impl<T> Responses<T> {
+    /// Settles the requests whose responses have arrived. Returns a SASL response, if one has.
+    fn receive(
+        &mut self,
+        poller: &mut Poller,
+        state: &mut State<T>,
+        done: &mut Vec<Done<T>>,
+    ) -> Result<Option<Chain>> {
+        while let Some(piece) = poller
+            .receive(self.node)
+            .map_err(|error| ClientError::from_io(&state.nodes[&self.node].address, &error))?
+        {
+            match &self.tls {
+                Some(tls) => tls.decrypt(&piece, &mut self.received)?,
+                None => self.received.push(piece),
+            }
+            while let Some(frame) = next_frame(&mut self.received)? {
+                if is_sasl_response(&frame) {
+                    return Ok(Some(frame));
+                }
+                let answer = ProduceOutcome::take(&frame, &mut self.in_flight)?;
+                let outcomes = answer.outcomes(&state.queues);
+                state.settle(self.node, outcomes, done);
+            }
+        }
+        Ok(None)
+    }
 }
 
 impl<T> DirectProducer<T> {
@@ -83,11 +121,23 @@ impl<T> DirectProducer<T> {
     /// # Errors
     /// As [`DirectProducer::connect`], and `Invalid` if there is no topic.
     pub fn connect_to_all(config: ProducerConfig, topics: &[&str]) -> Result<Self> {
+        Self::connect_secured(config, topics, &ClientSecurity::default())
+    }
+
+    /// As [`DirectProducer::connect_to_all`], with TLS and SASL as `security` says.
+    ///
+    /// # Errors
+    /// As [`DirectProducer::connect_to_all`], and `Refused` if authentication fails.
+    pub fn connect_secured(
+        config: ProducerConfig,
+        topics: &[&str],
+        security: &ClientSecurity,
+    ) -> Result<Self> {
         config.validate()?;
         if topics.is_empty() {
             return Err(ClientError::invalid("a producer needs at least one topic"));
         }
-        let mut links = Links::new(config.client.clone());
+        let mut links = Links::secured(config.client.clone(), security);
         let mut state = State::new(&config, RandomState::new().hash_one(0));
         for topic in topics {
             state.topic(topic, &config);
@@ -174,6 +224,8 @@ impl<T> DirectProducer<T> {
         }
         let next = (0..self.leaders.len()).filter_map(|at| self.send_due(self.leaders[at], now));
         let until = next.fold(until, Instant::min).min(self.upkeep_at);
+        // Results that are known already do not wait for more.
+        let until = if self.done.is_empty() { until } else { now };
         let timeout = until.saturating_duration_since(Instant::now());
         self.poller.poll(timeout).map_err(|error| ClientError::from_io("local host", &error))?;
         for at in 0..self.leaders.len() {
@@ -226,7 +278,8 @@ impl<T> DirectProducer<T> {
                 );
                 continue;
             };
-            let opened = self.open(node).map_err(Verdict::Unsent);
+            let opened =
+                self.open(node).and_then(|()| self.renew_session(node)).map_err(Verdict::Unsent);
             let sent =
                 opened.and_then(|()| self.send(node, &mut batches).map_err(Verdict::Refused));
             if let Err(verdict) = sent {
@@ -242,12 +295,32 @@ impl<T> DirectProducer<T> {
             return Ok(());
         }
         let address = &self.state.nodes[&node].address;
-        let (writer, reader) = Link::open(address, &self.config.client)?.split();
-        let attached = self.poller.attach(node, reader.into_socket());
+        let (writer, reader) = self.links.open_link(address)?.split();
+        let (socket, tls) = reader.into_socket();
+        let attached = self.poller.attach(node, socket);
         attached.map_err(|error| ClientError::from_io(address, &error))?;
-        let connection = Connection { writer, in_flight: VecDeque::new(), received: Chain::new() };
-        self.connections.insert(node, connection);
+        let responses = Responses { node, tls, in_flight: VecDeque::new(), received: Chain::new() };
+        self.connections.insert(node, Connection { writer, responses });
         Ok(())
+    }
+
+    /// Re-authenticates if that is due. The requests in flight get their responses first.
+    fn renew_session(&mut self, node: i32) -> Result<()> {
+        let due = self.connections.get_mut(&node).filter(|it| it.writer.must_reauthenticate());
+        let Some(Connection { writer, responses }) = due else { return Ok(()) };
+        let timeout = Duration::from_millis(self.config.client.request_timeout_ms);
+        let (poller, deadline) = (&mut self.poller, Instant::now() + timeout);
+        let renewed = writer.authenticate(&mut |_, request| {
+            poller.send(node, request);
+            while let Some(left) = deadline.checked_duration_since(Instant::now()) {
+                poller.poll(left).map_err(|error| ClientError::from_io("local host", &error))?;
+                if let Some(frame) = responses.receive(poller, &mut self.state, &mut self.done)? {
+                    return Ok(frame);
+                }
+            }
+            Err(ClientError::new(Kind::TimedOut, "re-authentication timed out"))
+        });
+        renewed.inspect_err(|error| self.lose(node, error))
     }
 
     /// Takes `batches`, unless they make no request.
@@ -260,27 +333,26 @@ impl<T> DirectProducer<T> {
         self.poller.send(node, &frame);
         let now = Instant::now();
         batches.iter_mut().for_each(|batch| batch.sent = Some(now));
-        connection.in_flight.push_back(Request { id, version, batches: std::mem::take(batches) });
+        connection.responses.in_flight.push_back(Request {
+            id,
+            version,
+            batches: std::mem::take(batches),
+        });
         Ok(())
     }
 
     /// Settles the requests that `node` has answered, or with `acks=0` has been sent.
     fn receive(&mut self, node: i32) -> Result<()> {
         let Some(connection) = self.connections.get_mut(&node) else { return Ok(()) };
-        while let Some(piece) = self
-            .poller
-            .receive(node)
-            .map_err(|error| ClientError::from_io(&self.state.nodes[&node].address, &error))?
+        if connection
+            .responses
+            .receive(&mut self.poller, &mut self.state, &mut self.done)?
+            .is_some()
         {
-            connection.received.push(piece);
-            while let Some(frame) = next_frame(&mut connection.received)? {
-                let answer = ProduceOutcome::take(&frame, &mut connection.in_flight)?;
-                let outcomes = answer.outcomes(&self.state.queues);
-                self.state.settle(node, outcomes, &mut self.done);
-            }
+            return Err(invalid_response("unexpected SASL response"));
         }
         if self.config.acks == Acks::None && self.poller.has_sent(node) {
-            for request in std::mem::take(&mut connection.in_flight) {
+            for request in std::mem::take(&mut connection.responses.in_flight) {
                 self.settle_all(
                     node,
                     request.batches,
@@ -293,7 +365,9 @@ impl<T> DirectProducer<T> {
 
     fn lose(&mut self, node: i32, error: &ClientError) {
         self.poller.detach(node);
-        for request in self.connections.remove(&node).into_iter().flat_map(|it| it.in_flight) {
+        for request in
+            self.connections.remove(&node).into_iter().flat_map(|it| it.responses.in_flight)
+        {
             self.settle_all(node, request.batches, &Verdict::Lost(error.clone()));
         }
     }

@@ -33,6 +33,7 @@ use super::{
     config::ProducerConfig,
     error::{ClientError, Kind, Result},
     links::Links,
+    security::ClientSecurity,
 };
 
 /// A record to be sent.
@@ -65,16 +66,28 @@ impl Producer {
     /// # Errors
     /// `Invalid` when settings contradict each other; at once when no bootstrap server answers.
     pub fn connect(config: ProducerConfig) -> Result<Self> {
-        Self::start(config, None)
+        Self::connect_secured(config, &ClientSecurity::default())
     }
 
-    fn start(config: ProducerConfig, transactional: Option<Transactional>) -> Result<Self> {
+    /// As [`Producer::connect`], with TLS and SASL as `security` says.
+    ///
+    /// # Errors
+    /// As [`Producer::connect`], and `Refused` if authentication fails.
+    pub fn connect_secured(config: ProducerConfig, security: &ClientSecurity) -> Result<Self> {
+        Self::start(config, security, None)
+    }
+
+    fn start(
+        config: ProducerConfig,
+        security: &ClientSecurity,
+        transactional: Option<Transactional>,
+    ) -> Result<Self> {
         config.validate()?;
-        let mut links = Links::new(config.client.clone());
+        let mut links = Links::secured(config.client.clone(), security);
         let deadline = links.deadline();
         links.refresh(Some(&[]), false, deadline)?;
         let seed = RandomState::new().hash_one(0);
-        let shared = Arc::new(Shared::new(config, transactional, seed));
+        let shared = Arc::new(Shared::new(config, security.clone(), transactional, seed));
         let theirs = shared.clone();
         let control =
             control::spawn("producer-control".to_owned(), move || control::run(theirs, links))?;

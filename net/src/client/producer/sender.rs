@@ -5,10 +5,15 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        mpsc::{self, Receiver, RecvTimeoutError, SyncSender},
+    },
     thread::JoinHandle,
     time::{Duration, Instant},
 };
+
+use millrace_engine::io::buf::Chain;
 
 use super::{
     accumulator::Verdict,
@@ -21,7 +26,7 @@ use crate::{
     client::{
         config::Acks,
         error::{ClientError, Kind, Result},
-        link::{Link, Reader, Writer},
+        link::{Link, Reader, Writer, is_sasl_response},
     },
     wire::ApiKey,
 };
@@ -32,6 +37,8 @@ type InFlight = Arc<Mutex<Option<VecDeque<Request>>>>;
 struct Connection {
     writer: Writer,
     in_flight: InFlight,
+    /// Passed on by the receiving thread.
+    sasl_responses: Receiver<Chain>,
     receiver: Option<JoinHandle<()>>,
 }
 
@@ -58,7 +65,10 @@ pub fn run(shared: &Arc<Shared>, node: i32) {
                     }
                 }
                 let Some(open) = &mut connection else { continue };
-                if !send(shared, node, open, batches, &mut scratch) {
+                if let Err(error) = open.renew_session(shared) {
+                    connection = None;
+                    unsent(shared, node, batches, &error);
+                } else if !send(shared, node, open, batches, &mut scratch) {
                     connection = None;
                 }
             }
@@ -75,12 +85,14 @@ fn open(shared: &Arc<Shared>, node: i32) -> Result<Connection> {
     let address = shared.lock().nodes.get(&node).map(|node| node.address.clone());
     let address = address
         .ok_or_else(|| ClientError::new(Kind::Unreachable, "the broker left the cluster"))?;
-    let (writer, reader) = Link::open(&address, &shared.config.client)?.split();
+    let (writer, reader) =
+        Link::open_secured(&address, &shared.config.client, &shared.security)?.split();
     let in_flight: InFlight = Arc::new(Mutex::new(Some(VecDeque::new())));
     let (theirs, of) = (in_flight.clone(), shared.clone());
+    let (sasl, sasl_responses) = mpsc::sync_channel(1);
     let receiver =
-        spawn(format!("producer-recv-{node}"), move || receive(&of, node, reader, &theirs))?;
-    Ok(Connection { writer, in_flight, receiver: Some(receiver) })
+        spawn(format!("producer-recv-{node}"), move || receive(&of, node, reader, &theirs, &sasl))?;
+    Ok(Connection { writer, in_flight, sasl_responses, receiver: Some(receiver) })
 }
 
 impl Connection {
@@ -93,6 +105,25 @@ impl Connection {
             }
             None => Err(request.batches),
         }
+    }
+
+    /// Re-authenticates if that is due. The requests in flight get their responses first.
+    fn renew_session(&mut self, shared: &Shared) -> Result<()> {
+        if !self.writer.must_reauthenticate() {
+            return Ok(());
+        }
+        let timeout = Duration::from_millis(shared.config.client.request_timeout_ms);
+        self.writer.authenticate(&mut |writer, request| {
+            writer.write(request)?;
+            self.sasl_responses.recv_timeout(timeout).map_err(|error| match error {
+                RecvTimeoutError::Timeout => {
+                    ClientError::new(Kind::TimedOut, "re-authentication timed out")
+                }
+                RecvTimeoutError::Disconnected => {
+                    ClientError::new(Kind::Unreachable, "the broker closed the connection")
+                }
+            })
+        })
     }
 
     fn has_ended(&self) -> bool {
@@ -164,9 +195,15 @@ fn send(
 }
 
 /// Takes answers until the connection ends, then gives back what is unanswered.
-fn receive(shared: &Shared, node: i32, mut reader: Reader, in_flight: &InFlight) {
+fn receive(
+    shared: &Shared,
+    node: i32,
+    mut reader: Reader,
+    in_flight: &InFlight,
+    sasl: &SyncSender<Chain>,
+) {
     let error = loop {
-        match receive_one(shared, node, &mut reader, in_flight) {
+        match receive_one(shared, node, &mut reader, in_flight, sasl) {
             Ok(()) => {}
             Err(error) => break error,
         }
@@ -183,8 +220,12 @@ fn receive_one(
     node: i32,
     reader: &mut Reader,
     in_flight: &InFlight,
+    sasl: &SyncSender<Chain>,
 ) -> Result<()> {
     let frame = reader.receive(None)?;
+    if is_sasl_response(&frame) {
+        return sasl.try_send(frame).map_err(|_| invalid_response("unexpected SASL response"));
+    }
     let mut guard = in_flight.lock().unwrap_or_else(PoisonError::into_inner);
     let waiting = guard.as_mut().ok_or_else(|| invalid_response("the connection is closed"))?;
     let answer = ProduceOutcome::take(&frame, waiting)?;

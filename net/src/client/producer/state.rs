@@ -18,6 +18,7 @@ use crate::client::{
     config::ProducerConfig,
     error::{ClientError, Kind},
     partitioner::Partitioner,
+    security::ClientSecurity,
 };
 
 /// A topic that records are sent to.
@@ -90,6 +91,8 @@ pub struct Transactional {
 pub struct Shared {
     /// The settings.
     pub config: ProducerConfig,
+    /// TLS and SASL.
+    pub security: ClientSecurity,
     /// `None` for a producer without transactions.
     pub transactional: Option<Transactional>,
     state: Mutex<State>,
@@ -109,10 +112,16 @@ impl std::fmt::Debug for Shared {
 
 impl Shared {
     /// Nothing sent yet.
-    pub fn new(config: ProducerConfig, transactional: Option<Transactional>, seed: u64) -> Self {
+    pub fn new(
+        config: ProducerConfig,
+        security: ClientSecurity,
+        transactional: Option<Transactional>,
+        seed: u64,
+    ) -> Self {
         Self {
             state: Mutex::new(State::new(&config, seed)),
             config,
+            security,
             transactional,
             work: Condvar::new(),
             control: Condvar::new(),

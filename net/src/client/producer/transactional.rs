@@ -9,12 +9,22 @@ use super::{Producer, ProducerRecord, slot_of, state::Transactional};
 use crate::client::{
     config::ProducerConfig,
     error::{ClientError, Result},
+    security::ClientSecurity,
 };
 
 impl Producer {
     /// Starts a producer whose requests name the transactional `id`. Call `restart` before `send`.
-    pub(crate) fn for_transactions(config: ProducerConfig, id: &str, cap: i16) -> Result<Self> {
-        Self::start(config, Some(Transactional { id: id.to_owned(), produce_version_cap: cap }))
+    pub(crate) fn for_transactions(
+        config: ProducerConfig,
+        security: &ClientSecurity,
+        id: &str,
+        cap: i16,
+    ) -> Result<Self> {
+        Self::start(
+            config,
+            security,
+            Some(Transactional { id: id.to_owned(), produce_version_cap: cap }),
+        )
     }
 
     /// Continues with this producer ID and epoch. Every earlier record must have its result.

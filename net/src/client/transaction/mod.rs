@@ -18,6 +18,7 @@ use super::{
     error::{ClientError, Kind, Result},
     group::{GroupMetadata, Offsets},
     producer::{Callback, Producer, ProducerRecord},
+    security::ClientSecurity,
 };
 use crate::wire::ErrorCode;
 
@@ -60,11 +61,25 @@ impl TransactionalProducer {
     /// # Errors
     /// `Invalid` if `transactional.id` is not set or a setting rules out idempotence. Also fails if
     /// no broker responds or the coordinator rejects the ID or the timeout.
-    pub fn connect(mut config: ProducerConfig, transactions: &TransactionConfig) -> Result<Self> {
+    pub fn connect(config: ProducerConfig, transactions: &TransactionConfig) -> Result<Self> {
+        Self::connect_secured(config, transactions, &ClientSecurity::default())
+    }
+
+    /// As [`TransactionalProducer::connect`], with TLS and SASL as `security` says.
+    ///
+    /// # Errors
+    /// As [`TransactionalProducer::connect`], and `Refused` if authentication fails.
+    pub fn connect_secured(
+        mut config: ProducerConfig,
+        transactions: &TransactionConfig,
+        security: &ClientSecurity,
+    ) -> Result<Self> {
         let id = transactions.id_for(&mut config)?;
         let max_block = Duration::from_millis(config.max_block_ms);
-        let session = Session::open(&config.client, id, transactions, Instant::now() + max_block)?;
-        let producer = Producer::for_transactions(config, id, session.produce_version_cap())?;
+        let session =
+            Session::open(&config.client, security, id, transactions, Instant::now() + max_block)?;
+        let producer =
+            Producer::for_transactions(config, security, id, session.produce_version_cap())?;
         producer.restart(session.producer());
         Ok(Self {
             producer,

@@ -13,6 +13,7 @@ use crate::{
         group::{Coordinator, GroupMetadata, Offsets, Partitions},
         links::Links,
         protocol::api_versions_request,
+        security::ClientSecurity,
     },
     wire::{
         ErrorCode,
@@ -74,13 +75,15 @@ impl Session {
     /// Initializes `id` and chooses the protocol version.
     pub fn open(
         client: &ClientConfig,
+        security: &ClientSecurity,
         id: &str,
         config: &TransactionConfig,
         deadline: Instant,
     ) -> Result<Self> {
         let timeout_ms = config.transaction_timeout_ms;
         let retry_backoff_ms = client.retry_backoff_ms.min(FIRST_BACKOFF_MAX_MS);
-        let mut links = Links::new(ClientConfig { retry_backoff_ms, ..client.clone() });
+        let mut links =
+            Links::secured(ClientConfig { retry_backoff_ms, ..client.clone() }, security);
         links.refresh(Some(&[]), false, deadline)?;
         let mut coordinator = Coordinator::of_transactions(id);
         let producer = init_producer_id(&mut links, &mut coordinator, timeout_ms, None, deadline)?;

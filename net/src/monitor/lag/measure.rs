@@ -7,7 +7,6 @@
 use std::{
     cmp::Reverse,
     collections::HashMap,
-    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -23,6 +22,7 @@ use crate::{
         error::Result,
         group::{Offsets, Partitions},
         lag::{ByPartition, TimestampReader},
+        security::ClientSecurity,
     },
     limits::{LAG_CALL_TIMEOUT_MS, LAG_EXTRA_LOOKUPS, LAG_PAUSE_PER_CALL, LAG_PAUSE_PER_OFFSET},
 };
@@ -57,6 +57,7 @@ type Timestamps = HashMap<Position, Option<i64>>;
 
 pub(super) struct Measurer {
     client: ClientConfig,
+    security: ClientSecurity,
     admin: Option<Admin>,
     reader: Option<TimestampReader>,
     /// Those of the last measurement, and of the one in progress.
@@ -69,16 +70,17 @@ pub(super) struct Measurer {
 }
 
 impl Measurer {
-    pub(super) fn new(bootstrap: SocketAddr) -> Self {
+    pub(super) fn new(bootstrap: String, security: ClientSecurity) -> Self {
         let client = ClientConfig {
             client_id: "millrace-lag".to_owned(),
             request_timeout_ms: LAG_CALL_TIMEOUT_MS,
             connection_setup_timeout_ms: LAG_CALL_TIMEOUT_MS,
             default_api_timeout_ms: LAG_CALL_TIMEOUT_MS,
-            ..ClientConfig::new(bootstrap.to_string())
+            ..ClientConfig::new(bootstrap)
         };
         Self {
             client,
+            security,
             admin: None,
             reader: None,
             earlier: Timestamps::new(),
@@ -97,8 +99,10 @@ impl Measurer {
         (self.extra_lookups, self.cost) = (LAG_EXTRA_LOOKUPS, Duration::ZERO);
         let goes_on = || !must_stop.load(Ordering::Acquire);
         // After a failure, the next measurement connects again.
-        let mut admin =
-            self.admin.take().map_or_else(|| Admin::connect(self.client.clone()), Ok)?;
+        let mut admin = self
+            .admin
+            .take()
+            .map_or_else(|| Admin::connect_secured(self.client.clone(), &self.security), Ok)?;
         let mut groups: Vec<(GroupLag, Offsets)> = Vec::new();
         for listing in admin.list_groups()? {
             if goes_on() && is_wanted(&listing.group_id) {
@@ -161,7 +165,7 @@ impl Measurer {
         if positions.is_empty() {
             return;
         }
-        let connect = || TimestampReader::connect(self.client.clone()).ok();
+        let connect = || TimestampReader::connect_secured(self.client.clone(), &self.security).ok();
         let Some(mut reader) = self.reader.take().or_else(connect) else { return };
         let offsets = positions.iter().map(|(topic, index, at)| ((topic.clone(), *index), *at));
         let Ok(found) = reader.read(offsets.collect(), FETCH_TIMEOUT) else { return };

@@ -27,7 +27,7 @@ use millrace_engine::{
 use self::measure::Measurer;
 pub(super) use self::measure::{GroupLag, TopicLag};
 use super::{MetadataWatch, lock};
-use crate::limits::CONSOLE_WATCH;
+use crate::{client::security::ClientSecurity, limits::CONSOLE_WATCH};
 
 /// A failure is logged after this many in a row. A few are normal during a fail-over.
 const FAILURES_BEFORE_WARNING: u32 = 5;
@@ -64,6 +64,7 @@ impl LagWatch {
     /// Starts measuring through the client listener at `address`.
     pub(super) fn start(
         mut address: SocketAddr,
+        security: ClientSecurity,
         interval_ms: u64,
         metadata: Arc<MetadataWatch>,
     ) -> io::Result<Self> {
@@ -80,7 +81,9 @@ impl LagWatch {
         });
         let (own, (wake, woken)) = (shared.clone(), mpsc::sync_channel(1));
         let interval = Duration::from_millis(interval_ms);
-        let run = move || run(&own, &woken, Measurer::new(address), interval, &metadata);
+        let run = move || {
+            run(&own, &woken, Measurer::new(address.to_string(), security), interval, &metadata)
+        };
         thread::Builder::new().name("lag".to_owned()).spawn(run)?;
         Ok(Self { shared, wake })
     }

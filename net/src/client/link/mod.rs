@@ -3,6 +3,9 @@
 //! It owns the socket, the correlation IDs and the broker's API versions. It does not retry and
 //! knows no leaders. After any error the link is unusable: drop it and open another.
 
+mod sasl;
+mod tls;
+
 use std::{
     borrow::Cow,
     io::{self, IoSlice, Read, Write},
@@ -16,10 +19,13 @@ use millrace_engine::{
     limits::{FRAME_CAP_BYTES, READ_CHUNK_BYTES},
 };
 
+use self::tls::Encryptor;
+pub(super) use self::{sasl::is_sasl_response, tls::Decryptor};
 use super::{
     config::ClientConfig,
     error::{ClientError, Kind, Result},
     protocol::{self, Versions},
+    security::ClientSecurity,
 };
 use crate::wire::{
     ApiKey, DecodeError, Encoder, ErrorCode, Request, RequestHeader,
@@ -32,12 +38,16 @@ const HEADER_BUDGET_BYTES: usize = 8 << 20;
 /// Pieces of a frame handed to one write.
 const SLICES_PER_WRITE: usize = 64;
 
-/// A connection after its ApiVersions exchange.
+/// A connection after its TLS handshake, ApiVersions exchange and SASL authentication.
+///
+/// It renews its SASL session before a request, if all earlier requests have their response.
 #[derive(Debug)]
 pub struct Link {
     writer: Writer,
     reader: Reader,
     request_timeout: Duration,
+    /// The ID of the last request, until its response has been read.
+    awaited: Option<i32>,
 }
 
 /// The sending half of a [`Link`].
@@ -51,6 +61,9 @@ pub struct Writer {
     next_correlation_id: i32,
     versions: Versions,
     encoder: Encoder,
+    tls: Option<Encryptor>,
+    security: ClientSecurity,
+    reauthenticate_at: Option<Instant>,
 }
 
 /// The receiving half of a [`Link`].
@@ -59,6 +72,7 @@ pub struct Reader {
     stream: TcpStream,
     address: String,
     scratch: Vec<u8>,
+    tls: Option<Decryptor>,
 }
 
 impl Link {
@@ -67,17 +81,43 @@ impl Link {
     /// # Errors
     /// `Unreachable` or `TimedOut` if nothing responds, and `Protocol` if the peer is not a broker.
     pub fn open(address: &str, config: &ClientConfig) -> Result<Self> {
+        Self::open_secured(address, config, &ClientSecurity::default())
+    }
+
+    /// As [`Link::open`], with TLS and SASL as `security` says.
+    ///
+    /// # Errors
+    /// As [`Link::open`], and `Refused` if authentication fails.
+    pub fn open_secured(
+        address: &str,
+        config: &ClientConfig,
+        security: &ClientSecurity,
+    ) -> Result<Self> {
         let stream = connect(address, Duration::from_millis(config.connection_setup_timeout_ms))?;
-        Self::over(stream, address, config)
+        Self::over(stream, address, config, security)
     }
 
     /// As [`Link::open`], over a connection that is there.
-    pub(super) fn over(stream: TcpStream, address: &str, config: &ClientConfig) -> Result<Self> {
+    pub(super) fn over(
+        mut stream: TcpStream,
+        address: &str,
+        config: &ClientConfig,
+        security: &ClientSecurity,
+    ) -> Result<Self> {
         let failed = |error: io::Error| ClientError::from_io(address, &error);
         let other = stream.try_clone().map_err(failed)?;
         // Zero is not a timeout to the system.
         let request_timeout = Duration::from_millis(config.request_timeout_ms.max(1));
         stream.set_write_timeout(Some(request_timeout)).map_err(failed)?;
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let session = security.tls(host.trim_matches(['[', ']'])).map_err(ClientError::invalid)?;
+        let advice = match session {
+            Some(_) => "if the listener requires a client certificate, set ssl.keystore.location",
+            None => "if the listener uses TLS, set security.protocol to SSL or SASL_SSL",
+        };
+        let deadline = Instant::now() + request_timeout;
+        let halves = session.map(|it| tls::handshake(it, &mut stream, address, deadline));
+        let (encryptor, decryptor) = halves.transpose()?.unzip();
         let mut link = Self {
             writer: Writer {
                 stream,
@@ -87,12 +127,29 @@ impl Link {
                 next_correlation_id: 0,
                 versions: Versions::default(),
                 encoder: Encoder::new(Pool::new(HEADER_BUDGET_BYTES)),
+                tls: encryptor,
+                security: security.clone(),
+                reauthenticate_at: None,
             },
-            reader: Reader { stream: other, address: address.to_owned(), scratch: Vec::new() },
+            reader: Reader {
+                stream: other,
+                address: address.to_owned(),
+                scratch: Vec::new(),
+                tls: decryptor,
+            },
+            awaited: None,
             request_timeout: Duration::from_millis(config.request_timeout_ms),
         };
-        link.negotiate_versions()?;
+        link.negotiate_versions().map_err(|error| error.if_dropped(advice))?;
+        link.authenticate()?;
         Ok(link)
+    }
+
+    fn authenticate(&mut self) -> Result<()> {
+        self.writer.authenticate(&mut |writer, request| {
+            writer.write(request)?;
+            self.reader.response_to(sasl::CORRELATION_ID, Instant::now() + self.request_timeout)
+        })
     }
 
     fn negotiate_versions(&mut self) -> Result<()> {
@@ -144,7 +201,7 @@ impl Link {
         cap: i16,
         deadline: Instant,
     ) -> Result<(Chain, i16)> {
-        let (id, version) = self.writer.send(request, cap)?;
+        let (id, version) = self.send(request, cap)?;
         let frame = self.receive(id, deadline.min(Instant::now() + self.request_timeout))?;
         Ok((frame, version))
     }
@@ -154,7 +211,10 @@ impl Link {
     /// # Errors
     /// As [`Writer::send`].
     pub fn send<R: Request>(&mut self, request: &R, cap: i16) -> Result<(i32, i16)> {
-        self.writer.send(request, cap)
+        if self.awaited.is_none() && self.writer.must_reauthenticate() {
+            self.authenticate()?;
+        }
+        self.writer.send(request, cap).inspect(|(id, _)| self.awaited = Some(*id))
     }
 
     /// Whether an answer begins to arrive before `deadline`.
@@ -178,15 +238,8 @@ impl Link {
     /// # Errors
     /// As [`Reader::receive`], and `Protocol` if the correlation ID does not match.
     pub fn receive(&mut self, id: i32, deadline: Instant) -> Result<Chain> {
-        let frame = self.reader.receive(Some(deadline))?;
-        if correlation_id(&frame) == id {
-            return Ok(frame);
-        }
-        let address = &self.reader.address;
-        Err(ClientError::new(
-            Kind::Protocol,
-            format!("{address} sent a response with an unexpected correlation ID"),
-        ))
+        self.awaited.take_if(|awaited| *awaited == id);
+        self.reader.response_to(id, deadline)
     }
 
     /// The versions this broker offers.
@@ -195,14 +248,15 @@ impl Link {
         &self.writer.versions
     }
 
-    /// Splits the link into halves that two threads can use.
+    /// Splits the link into halves that two threads can use. They do not renew a SASL session.
     #[must_use]
     pub fn split(self) -> (Writer, Reader) {
         (self.writer, self.reader)
     }
 }
 
-/// Lets a caller poll many links at once.
+/// Lets a caller poll many links at once. With TLS, each must have only one request in flight,
+/// because a second response may have left the socket with the first.
 impl AsFd for Link {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.reader.stream.as_fd()
@@ -233,7 +287,7 @@ impl Writer {
 
     fn next_id(&mut self) -> i32 {
         let id = self.next_correlation_id;
-        self.next_correlation_id = id.wrapping_add(1) & i32::MAX;
+        self.next_correlation_id = (id + 1) % sasl::CORRELATION_ID;
         id
     }
 
@@ -244,11 +298,16 @@ impl Writer {
     /// the socket's error.
     pub fn send_as<R: Request>(&mut self, id: i32, version: i16, request: &R) -> Result<()> {
         let frame = self.encode(id, version, request)?;
-        write_chain(&mut self.stream, &frame, self.request_timeout)
+        self.write(&frame)
+    }
+
+    /// Sends what [`Writer::encode`] has returned.
+    pub(super) fn write(&mut self, bytes: &Chain) -> Result<()> {
+        write_chain(&mut self.stream, bytes, self.request_timeout)
             .map_err(|error| ClientError::from_io(&self.address, &error))
     }
 
-    /// The frame that [`Writer::send_as`] would send.
+    /// The bytes that [`Writer::send_as`] would send. With TLS, they must be sent next.
     pub(super) fn encode<R: Request>(
         &mut self,
         id: i32,
@@ -261,9 +320,14 @@ impl Writer {
             correlation_id: id,
             client_id: Some(Cow::Borrowed(&self.client_id)),
         };
-        self.encoder
+        let frame = self
+            .encoder
             .request(&header, request)
-            .map_err(|error| ClientError::invalid(format!("{:?}: {error}", R::KEY)))
+            .map_err(|error| ClientError::invalid(format!("{:?}: {error}", R::KEY)))?;
+        match &self.tls {
+            Some(tls) => tls.encrypt(&frame),
+            None => Ok(frame),
+        }
     }
 
     /// Decodes the response in `frame` and returns it with its correlation ID.
@@ -293,8 +357,20 @@ impl Writer {
 
 impl Reader {
     /// The connection, for who drives it another way; no byte of it is kept back here.
-    pub(super) fn into_socket(self) -> TcpStream {
-        self.stream
+    pub(super) fn into_socket(self) -> (TcpStream, Option<Decryptor>) {
+        (self.stream, self.tls)
+    }
+
+    fn response_to(&mut self, id: i32, deadline: Instant) -> Result<Chain> {
+        let frame = self.receive(Some(deadline))?;
+        if correlation_id(&frame) == id {
+            return Ok(frame);
+        }
+        let address = &self.address;
+        Err(ClientError::new(
+            Kind::Protocol,
+            format!("{address} sent a response with an unexpected correlation ID"),
+        ))
     }
 
     /// The next response frame, without its length prefix.
@@ -303,11 +379,18 @@ impl Reader {
     /// `TimedOut` at the deadline (bytes may be half read: drop the link), `Unreachable` at the end
     /// of the stream, `Protocol` for an impossible length.
     pub fn receive(&mut self, deadline: Option<Instant>) -> Result<Chain> {
-        self.arm(deadline).map_err(|error| ClientError::from_io(&self.address, &error))?;
+        set_read_deadline(&self.stream, deadline)
+            .map_err(|error| ClientError::from_io(&self.address, &error))?;
         let mut prefix = [0; 4];
-        self.fill(&mut prefix)?;
+        match &mut self.tls {
+            Some(tls) => tls.take(&mut self.stream, prefix.len())?.copy_to(0, &mut prefix),
+            None => self.fill(&mut prefix)?,
+        }
         let length = response_length(prefix, FRAME_CAP_BYTES)
-            .map_err(|error| invalid_response(&self.address, &error))?;
+            .map_err(|error| invalid_length(&self.address, prefix, &error))?;
+        if let Some(tls) = &mut self.tls {
+            return tls.take(&mut self.stream, length);
+        }
         let mut frame = Chain::new();
         let mut scratch = std::mem::take(&mut self.scratch);
         while frame.len() < length {
@@ -332,8 +415,11 @@ impl Reader {
     /// # Errors
     /// When the connection is gone.
     pub fn wait_readable(&mut self, deadline: Instant) -> Result<bool> {
+        if self.tls.as_ref().is_some_and(Decryptor::has_unread) {
+            return Ok(true);
+        }
         let failed = |error: io::Error| ClientError::from_io(&self.address, &error);
-        if let Err(error) = self.arm(Some(deadline)) {
+        if let Err(error) = set_read_deadline(&self.stream, Some(deadline)) {
             return if error.kind() == io::ErrorKind::TimedOut {
                 Ok(false)
             } else {
@@ -351,14 +437,14 @@ impl Reader {
             },
         }
     }
+}
 
-    fn arm(&self, deadline: Option<Instant>) -> io::Result<()> {
-        let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-        if left.is_some_and(|left| left.is_zero()) {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        self.stream.set_read_timeout(left)
+fn set_read_deadline(stream: &TcpStream, deadline: Option<Instant>) -> io::Result<()> {
+    let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+    if left.is_some_and(|left| left.is_zero()) {
+        return Err(io::ErrorKind::TimedOut.into());
     }
+    stream.set_read_timeout(left)
 }
 
 /// The correlation id at the front of a response frame, which has at least four bytes.
@@ -367,6 +453,15 @@ pub fn correlation_id(frame: &Chain) -> i32 {
     let mut id = [0; 4];
     frame.copy_to(0, &mut id);
     i32::from_be_bytes(id)
+}
+
+fn invalid_length(address: &str, prefix: [u8; 4], error: &DecodeError) -> ClientError {
+    const TLS_ALERT: [u8; 2] = [21, 3];
+    if !prefix.starts_with(&TLS_ALERT) {
+        return invalid_response(address, error);
+    }
+    let message = format!("{address} uses TLS; set security.protocol to SSL or SASL_SSL");
+    ClientError::new(Kind::Protocol, message)
 }
 
 fn invalid_response(address: &str, error: &DecodeError) -> ClientError {

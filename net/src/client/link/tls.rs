@@ -1,0 +1,151 @@
+//! TLS on a link. Both halves share one session, which neither locks while it waits for the socket.
+//!
+//! Only the sending half writes, so a reply to a key update leaves with the next request.
+
+use std::{
+    fmt,
+    io::{self, IoSlice, Read, Write},
+    net::TcpStream,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Instant,
+};
+
+use millrace_engine::io::buf::{Chain, Slice};
+
+use super::set_read_deadline;
+use crate::{
+    client::error::{ClientError, Kind, Result},
+    security::tls::Session,
+};
+
+/// The ciphertext that one read takes from the socket: four full records.
+const READ_BYTES: usize = 66 << 10;
+
+#[derive(Clone)]
+struct SharedSession(Arc<Mutex<Session>>);
+
+impl SharedSession {
+    fn lock(&self) -> MutexGuard<'_, Session> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The sending half of a session.
+pub(super) struct Encryptor {
+    session: SharedSession,
+}
+
+/// The receiving half of a session.
+pub(in crate::client) struct Decryptor {
+    session: SharedSession,
+    address: String,
+    ciphertext: Vec<u8>,
+    /// Decrypted bytes that no frame has taken yet.
+    unread: Chain,
+    /// With TLS 1.3, a broker rejects a client certificate after the client's handshake has ended.
+    is_accepted: bool,
+}
+
+/// Runs the client's side of a handshake. Its last message leaves with the first request.
+pub(super) fn handshake(
+    session: Session,
+    stream: &mut TcpStream,
+    address: &str,
+    deadline: Instant,
+) -> Result<(Encryptor, Decryptor)> {
+    let session = SharedSession(Arc::new(Mutex::new(session)));
+    let mut decryptor = Decryptor {
+        session: session.clone(),
+        address: address.to_owned(),
+        ciphertext: Vec::new(),
+        unread: Chain::new(),
+        is_accepted: false,
+    };
+    let flush = |stream: &mut TcpStream| {
+        let mut flight = Vec::new();
+        session.lock().flush(|bytes| flight.extend_from_slice(bytes));
+        stream.write_all(&flight)
+    };
+    while session.lock().is_handshaking() {
+        let sent = flush(stream).and_then(|()| set_read_deadline(stream, Some(deadline)));
+        sent.map_err(|error| ClientError::from_io(address, &error))?;
+        if let Err(error) = decryptor.read_once(stream) {
+            // The alert tells the broker why.
+            let _may_be_closed = flush(stream);
+            return Err(error.if_dropped("check that this port is a TLS listener"));
+        }
+    }
+    Ok((Encryptor { session }, decryptor))
+}
+
+impl Encryptor {
+    /// Returns the records for `frame`, which must be sent in the order of these calls.
+    pub(super) fn encrypt(&self, frame: &Chain) -> Result<Chain> {
+        let pieces: Vec<_> = frame.slices().iter().map(|slice| IoSlice::new(slice)).collect();
+        let mut records = Chain::new();
+        let sent = self.session.lock().send(&pieces, |bytes| records.push(Slice::copy_of(bytes)));
+        sent.map_err(|cause| ClientError::new(Kind::Unreachable, cause))?;
+        Ok(records)
+    }
+}
+
+impl Decryptor {
+    /// Appends the content of the records that `ciphertext` completes to `plain`.
+    pub(in crate::client) fn decrypt(&self, ciphertext: &[u8], plain: &mut Chain) -> Result<()> {
+        // One buffer for all records, because each buffer takes at least a page.
+        let mut content = Vec::with_capacity(ciphertext.len());
+        let received =
+            self.session.lock().receive(ciphertext, |bytes| content.extend_from_slice(bytes));
+        plain.push(Slice::copy_of(&content));
+        received.map_err(|cause| {
+            let address = &self.address;
+            if self.is_accepted {
+                return ClientError::new(Kind::Unreachable, format!("{address}: {cause}"));
+            }
+            ClientError::unauthenticated(&format!("the handshake with {address} failed: {cause}"))
+        })
+    }
+
+    pub(super) fn has_unread(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
+    /// Reads from `stream` until there are `length` decrypted bytes, and takes them.
+    pub(super) fn take(&mut self, stream: &mut TcpStream, length: usize) -> Result<Chain> {
+        while self.unread.len() < length {
+            self.read_once(stream)?;
+        }
+        self.is_accepted = true;
+        let taken = self.unread.sub(0..length);
+        self.unread = self.unread.sub(length..self.unread.len());
+        Ok(taken)
+    }
+
+    fn read_once(&mut self, stream: &mut TcpStream) -> Result<()> {
+        self.ciphertext.resize(READ_BYTES, 0);
+        let count = match stream.read(&mut self.ciphertext) {
+            Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
+            read => read,
+        };
+        let count = count.map_err(|error| ClientError::from_io(&self.address, &error))?;
+        let mut unread = std::mem::take(&mut self.unread);
+        let before = unread.len();
+        let decrypted = self.decrypt(&self.ciphertext[..count], &mut unread);
+        self.unread = unread;
+        // A response still counts if an alert follows it. The next read fails.
+        if self.unread.len() > before { Ok(()) } else { decrypted }
+    }
+}
+
+impl fmt::Debug for Encryptor {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Encryptor").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Decryptor {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Decryptor").finish_non_exhaustive()
+    }
+}
