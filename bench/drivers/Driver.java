@@ -78,9 +78,10 @@ public final class Driver {
             for (String line = line(input); line.contains("="); line = line(input)) {
                 String[] pair = line.split("=", 2);
                 if (line.startsWith(".")) order.put(pair[0], pair[1]);
-                else config.put(pair[0], pair[1]);
+                else config.put(pair[0], pair[1].replace('\0', '\n'));
             }
             if (!secret.equals(order.get(".secret"))) return;
+            allowTokenEndpoint(config.get("sasl.oauthbearer.token.endpoint.url"));
             try {
                 if (order.containsKey(".assign")) consume();
                 else produce();
@@ -90,6 +91,12 @@ public final class Driver {
         } catch (IOException gone) {
             // Nobody is left to tell.
         }
+    }
+
+    /** The client only asks endpoints that a system property lists. */
+    static synchronized void allowTokenEndpoint(Object url) {
+        String name = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+        if (url != null) System.setProperty(name, url + "," + System.getProperty(name, ""));
     }
 
     synchronized void tell(Exception error, long... words) throws IOException {

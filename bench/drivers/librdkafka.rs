@@ -12,7 +12,8 @@ use std::{
 
 use rdkafka::{
     ClientConfig, ClientContext, Message, Offset, TopicPartitionList,
-    consumer::{BaseConsumer, Consumer},
+    client::OAuthToken,
+    consumer::{BaseConsumer, Consumer, ConsumerContext},
     error::RDKafkaErrorCode,
     producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer},
 };
@@ -32,6 +33,7 @@ const ORDER_BYTES_MAX: u64 = 4 << 20;
 const FLUSH_NS: u64 = 100_000_000;
 const POLL: Duration = Duration::from_millis(100);
 const METADATA_TIMEOUT: Duration = Duration::from_secs(60);
+const TOKEN_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// How long a full queue is left alone: far less than it takes to empty.
 const FULL_PAUSE: Duration = Duration::from_millis(1);
@@ -63,7 +65,8 @@ struct Client {
 fn serve(socket: TcpStream, secret: &str) -> Result {
     socket.set_nodelay(true)?;
     let mut input = BufReader::new(socket.try_clone()?);
-    let pair = |line: String| line.split_once('=').map(|(name, it)| (name.into(), it.into()));
+    let pair =
+        |line: String| line.split_once('=').map(|(name, it)| (name.into(), it.replace('\0', "\n")));
     let lines = input.by_ref().take(ORDER_BYTES_MAX).lines();
     let order = lines.map_while(|line| pair(line.ok()?)).collect();
     let output = Mutex::new((BufWriter::with_capacity(64 << 10, socket), 0));
@@ -141,7 +144,21 @@ fn word(input: &mut impl Read) -> Option<u64> {
 
 struct Reports(Arc<Client>);
 
-impl ClientContext for Reports {}
+impl ClientContext for Reports {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
+
+    /// There is one token for the whole load, and the broker decides when it has expired.
+    fn generate_oauth_token(&self, _: Option<&str>) -> Result<OAuthToken> {
+        let expiry = SystemTime::now().duration_since(UNIX_EPOCH)? + TOKEN_LIFETIME;
+        Ok(OAuthToken {
+            token: self.0.text(".token")?.to_owned(),
+            principal_name: "millrace-bench".to_owned(),
+            lifetime_ms: expiry.as_millis().try_into()?,
+        })
+    }
+}
+
+impl ConsumerContext for Reports {}
 
 impl ProducerContext for Reports {
     type DeliveryOpaque = Box<[u64; 4]>;
@@ -201,8 +218,12 @@ fn produce(client: &Arc<Client>, input: &mut Input) -> Result {
 }
 
 /// Until the runner says another word.
-fn consume(client: &Client, assigned: &str, input: &mut Input) -> Result {
-    let consumer: BaseConsumer = client.config().create()?;
+fn consume(client: &Arc<Client>, assigned: &str, input: &mut Input) -> Result {
+    let consumer: BaseConsumer<_> = client.config().create_with_context(Reports(client.clone()))?;
+    if client.text(".token").is_ok() {
+        // It asks for the token only in a poll.
+        consumer.poll(POLL);
+    }
     let (topic, mut places) = (client.text(".topic")?, TopicPartitionList::new());
     for (partition, offset) in assigned.split(',').filter_map(|it| it.split_once(':')) {
         places.add_partition_offset(topic, partition.parse()?, Offset::Offset(offset.parse()?))?;
@@ -219,7 +240,7 @@ fn consume(client: &Client, assigned: &str, input: &mut Input) -> Result {
     })
 }
 
-fn deliver(client: &Client, consumer: &BaseConsumer) -> Result {
+fn deliver(client: &Client, consumer: &BaseConsumer<Reports>) -> Result {
     while client.abandoned.get().is_none() {
         // It overcomes its errors by itself, or records are missing in the end.
         let Some(Ok(record)) = consumer.poll(POLL) else {

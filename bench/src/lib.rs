@@ -24,6 +24,7 @@ pub mod result;
 pub mod run;
 pub mod scenario;
 mod secrets;
+mod security;
 mod settings;
 pub mod spread;
 mod tally;

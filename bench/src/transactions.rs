@@ -9,6 +9,7 @@ use millrace_net::client::{
     config::ProducerConfig,
     error::Result,
     producer::{Callback, ProducerRecord},
+    security::ClientSecurity,
     transaction::{TransactionConfig, TransactionalProducer},
 };
 
@@ -58,10 +59,11 @@ impl Committer {
     pub fn connect(
         config: ProducerConfig,
         transactions: &TransactionConfig,
+        security: &ClientSecurity,
         limits: CommitAfter,
         topics: &[&str],
     ) -> Result<Self> {
-        let producer = TransactionalProducer::connect(config, transactions)?;
+        let producer = TransactionalProducer::connect_secured(config, transactions, security)?;
         topics.iter().try_for_each(|topic| producer.partitions(topic).map(drop))?;
         let (latency, committing) = (Distribution::new(), Duration::ZERO);
         Ok(Self { producer, limits, open: None, latency, last_commit: None, committing })

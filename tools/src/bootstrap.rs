@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use millrace_net::client::{admin::Admin, config::ClientConfig, error::ClientError};
+use millrace_net::client::{
+    admin::Admin, config::ClientConfig, error::ClientError, security::ClientSecurity,
+};
 
 use crate::{failure::Outcome, quantity, settings};
 
@@ -70,27 +72,29 @@ impl Administration {
     }
 
     /// What a client needs to reach the cluster.
-    pub fn config(&self) -> Outcome<ClientConfig> {
+    pub fn config(&self) -> Outcome<(ClientConfig, ClientSecurity)> {
         let mut config = ClientConfig::new(DEFAULT_SERVERS);
         let path = self.command_config.as_deref();
-        settings::apply_file(path, |name, value| config.set_if_known(name, value))?;
+        let security = settings::apply_file(path, |name, value| config.set_if_known(name, value))?;
+        settings::warn_if_unused(&security);
         if let Some(timeout_ms) = self.timeout_ms {
             config.default_api_timeout_ms = timeout_ms;
         }
         self.bootstrap.apply(&mut config);
-        Ok(config)
+        Ok((config, security.build()?))
     }
 
     /// An admin client for details that a command can do without. It gives up after three seconds.
     pub fn connect_briefly(&self) -> Outcome<Admin> {
-        let mut config = self.config()?;
+        let (mut config, security) = self.config()?;
         config.default_api_timeout_ms = self.timeout_ms.unwrap_or(3_000);
-        Ok(Admin::connect(config)?)
+        Ok(Admin::connect_secured(config, &security)?)
     }
 
     /// An admin client, connected, that says on standard error what keeps it waiting.
     pub fn connect(&self) -> Outcome<Admin> {
-        let mut admin = Admin::connect(self.config()?)?;
+        let (config, security) = self.config()?;
+        let mut admin = Admin::connect_secured(config, &security)?;
         admin.on_long_retry(report_retry);
         Ok(admin)
     }

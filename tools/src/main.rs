@@ -6,6 +6,7 @@
 
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
+mod acls;
 mod bench;
 mod bootstrap;
 mod cluster;
@@ -37,6 +38,7 @@ mod topics;
 mod transactions;
 mod tune;
 mod usage;
+mod users;
 
 use std::process::ExitCode;
 
@@ -79,6 +81,12 @@ enum Command {
     /// Describe and alter topic, broker and group settings and client quotas
     #[command(subcommand)]
     Configs(Box<configs::Configs>),
+    /// List, add and remove ACLs
+    #[command(subcommand)]
+    Acls(Box<acls::Acls>),
+    /// List, create and delete SCRAM users, and change their passwords
+    #[command(subcommand)]
+    Users(Box<users::Users>),
     /// Describe the cluster, and drain, balance and decommission its brokers
     #[command(subcommand)]
     Cluster(cluster::Cluster),
@@ -115,6 +123,8 @@ impl Command {
             Self::Transactions(command) => command.run(),
             Self::Offsets(command) => command.run(),
             Self::Configs(command) => command.run(),
+            Self::Acls(command) => command.run(),
+            Self::Users(command) => command.run(),
             Self::Cluster(command) => command.run(),
             Self::Produce(command) => command.run(),
             Self::Consume(command) => command.run(),

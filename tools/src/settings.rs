@@ -6,7 +6,7 @@ use millrace_engine::{
     config::{Property, parse_properties},
     text::{self, FileKind, escape_controls, hide_if_secret, split_setting},
 };
-use millrace_net::client::error::ClientError;
+use millrace_net::client::{error::ClientError, security::SecuritySettings};
 
 use crate::failure::{Failure, Outcome};
 
@@ -55,18 +55,21 @@ pub fn listed(flag: &str, path: Option<&Path>) -> Outcome<Vec<String>> {
 
 /// Gives the settings of the file behind `--command-config`, if there is one, to `set`, which says
 /// whether the client has one of that name. The others are named in one line and passed over, as in
-/// Kafka: such a file is shared by clients of all kinds.
+/// Kafka: such a file is shared by clients of all kinds. Returns the file's security settings,
+/// which `set` does not get.
 pub fn apply_file(
     path: Option<&Path>,
     mut set: impl FnMut(&str, &str) -> Result<bool, ClientError>,
-) -> Outcome {
-    let Some(path) = path else { return Ok(()) };
+) -> Outcome<SecuritySettings> {
+    let mut security = SecuritySettings::default();
+    let Some(path) = path else { return Ok(security) };
     let (file, properties) = properties("--command-config", path)?;
     let mut unknown = Vec::new();
     for property in &properties {
         let at = |error| Failure::line(format!("{file}:{}: {error}", property.line));
         // As in Kafka, space behind a value does not belong to it.
-        if !set(&property.name, property.value.trim()).map_err(at)? {
+        let (name, value) = (&property.name, property.value.trim());
+        if !security.set_if_known(name, value) && !set(name, value).map_err(at)? {
             unknown.push(escape_controls(property.printable_name()));
         }
     }
@@ -76,7 +79,38 @@ pub fn apply_file(
             "millrace: {file}: ignoring settings unknown to this client: {names}"
         );
     }
+    Ok(security)
+}
+
+/// Gives the `name=value` arguments of `flag` to `set`, or adds them to `security`. A security
+/// setting without a protocol is an error in an argument, and a warning in a file.
+pub fn apply_arguments(
+    flag: &str,
+    arguments: &[String],
+    security: &mut SecuritySettings,
+    mut set: impl FnMut(&str, &str) -> Result<(), ClientError>,
+) -> Outcome {
+    let mut names_security = false;
+    for argument in arguments {
+        let (name, value) = parse(flag, argument)?;
+        if security.set_if_known(&name, &value) {
+            names_security = true;
+        } else {
+            set(&name, &value)?;
+        }
+    }
+    if names_security {
+        security.check_protocol()?;
+    }
+    warn_if_unused(security);
     Ok(())
+}
+
+/// Warns if a file has security settings but no protocol.
+pub fn warn_if_unused(security: &SecuritySettings) {
+    if let Err(error) = security.check_protocol() {
+        millrace_engine::notice!("millrace: {}", escape_controls(&error.to_string()));
+    }
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ pub struct Tail {
 impl Tail {
     /// Starts behind everything that the topic holds now.
     pub fn start(load: &Load, topic: &Topic, run: u32, schedule: Schedule) -> Result<Self> {
-        let mut consumer = assigned(load.consumer_config(TAIL_FETCH_BYTES)?, topic)?;
+        let mut consumer = assigned(load, load.consumer_config(TAIL_FETCH_BYTES)?, topic)?;
         for &partition in &topic.partitions {
             let end = consumer.offset(&topic.name, partition, OffsetSpec::Latest)?.offset;
             consumer.seek(&topic.name, partition, end)?;
@@ -139,8 +139,8 @@ impl Shared {
     }
 }
 
-fn assigned(config: ConsumerConfig, topic: &Topic) -> Result<Consumer> {
-    let mut consumer = Consumer::connect(config)?;
+fn assigned(load: &Load, config: ConsumerConfig, topic: &Topic) -> Result<Consumer> {
+    let mut consumer = Consumer::connect_secured(config, &load.consumer_security()?)?;
     let partitions: Vec<(&str, i32)> =
         topic.partitions.iter().map(|&partition| (topic.name.as_str(), partition)).collect();
     consumer.assign(&partitions);
@@ -151,12 +151,12 @@ fn assigned(config: ConsumerConfig, topic: &Topic) -> Result<Consumer> {
 fn positioned(load: &Load, topic: &Topic) -> Result<(Consumer, u64)> {
     let mut config = load.consumer_config(BULK_FETCH_BYTES)?;
     let mut consumer = match &load.group {
-        None => assigned(config, topic)?,
+        None => assigned(load, config, topic)?,
         Some(group) => {
             config.set("group.id", group)?;
             config
                 .set("auto.offset.reset", if load.from_latest { "latest" } else { "earliest" })?;
-            let mut member = Consumer::connect(config)?;
+            let mut member = Consumer::connect_secured(config, &load.consumer_security()?)?;
             member.subscribe(&[&topic.name])?;
             member
         }

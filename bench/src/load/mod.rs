@@ -20,16 +20,17 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use millrace_net::client::{
-    admin::{Admin, NewTopic},
-    config::{ClientConfig, ConsumerConfig, ProducerConfig},
+    admin::NewTopic,
+    config::{ConsumerConfig, ProducerConfig},
     error::{ClientError, Result},
+    security::ClientSecurity,
     transaction::TransactionConfig,
 };
 pub use progress::Progress;
 pub use report::Report;
 
 use crate::{
-    payload, quantity,
+    payload, quantity, security,
     settings::{first_broken, setting},
     topic::Topic,
 };
@@ -209,7 +210,17 @@ impl Load {
             let (name, value) = setting("--topic-config", text)?;
             topic.configs.push((name.to_owned(), value.to_owned()));
         }
-        Topic::prepare(&mut Admin::connect(ClientConfig::new(self.servers()))?, &topic)
+        Topic::prepare(&mut security::admin(self.servers(), &self.producer_security()?)?, &topic)
+    }
+
+    fn producer_security(&self) -> Result<ClientSecurity> {
+        let settings = security::among(&self.producer_property, &self.consumer_property);
+        settings.check_protocol()?;
+        settings.build()
+    }
+
+    fn consumer_security(&self) -> Result<ClientSecurity> {
+        security::among(&self.consumer_property, &self.producer_property).build()
     }
 
     fn servers(&self) -> &str {
@@ -227,7 +238,9 @@ impl Load {
         }
         for property in &self.consumer_property {
             let (name, value) = setting("--consumer-property", property)?;
-            config.set(name, value)?;
+            if !ClientSecurity::is_setting(name) {
+                config.set(name, value)?;
+            }
         }
         Ok(config)
     }
@@ -243,7 +256,7 @@ impl Load {
         config.max_request_size = config.max_request_size.max(self.batch_size + 1024);
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
-            if !transactions.set_if_known(name, value)? {
+            if !ClientSecurity::is_setting(name) && !transactions.set_if_known(name, value)? {
                 config.set(name, value)?;
             }
         }

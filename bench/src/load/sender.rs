@@ -29,14 +29,16 @@ impl Sender {
         load: &Load,
         (config, transactions): (ProducerConfig, TransactionConfig),
     ) -> Result<Self> {
+        let security = load.producer_security()?;
         if transactions.transactional_id.is_none() {
-            let producer = Producer::connect(config)?;
+            let producer = Producer::connect_secured(config, &security)?;
             producer.partitions(&load.topic)?;
             return Ok(Self::Plain(producer));
         }
         let (records, duration_ms) = (load.transaction_records, load.transaction_duration_ms);
         let limits = CommitAfter::new(records.unwrap_or(0), duration_ms.unwrap_or(0));
-        let committer = Committer::connect(config, &transactions, limits, &[&load.topic])?;
+        let committer =
+            Committer::connect(config, &transactions, &security, limits, &[&load.topic])?;
         Ok(Self::Transactional(Box::new(committer)))
     }
 

@@ -123,7 +123,7 @@ impl ClientSet for Local {
         let shared = Arc::new(Shared {
             job: job.clone(),
             producer_cpu: self.producer_cpu,
-            process: self.processes.of(job.scenario.driver)?,
+            process: self.processes.of(job.scenario.driver, job.scenario.is_secured())?,
             clock: OnceLock::new(),
             may_read: OnceLock::new(),
             over: OnceLock::new(),

@@ -120,7 +120,8 @@ impl FloorWriter {
         let topic =
             |number| TopicPart { number, name: format!("floor-{number}"), starts: Vec::new() };
         let topics = (0..scenario.topics as usize).map(topic).collect();
-        let job = Job::new(scenario, &self.sink, topics)?;
+        // The sink is on loopback, and has no TLS or SASL.
+        let job = Job::new(&scenario.with_security(&Default::default()), &self.sink, topics)?;
         let (clock, is_cancelled) = (OnceLock::<Option<Clock>>::new(), AtomicBool::new(false));
         let file = &mut self.file;
         let (loaded, written) = thread::scope(|scope| {

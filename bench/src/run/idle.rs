@@ -69,12 +69,12 @@ pub struct Disks {
 
 impl Disks {
     /// Asks the `targets` on this host for their log directories. `floor` is the fsync floor's.
-    pub fn of(targets: &[Target], floor: Option<PathBuf>) -> Result<Self> {
+    pub fn of(targets: &[Target], scenario: &Scenario, floor: Option<PathBuf>) -> Result<Self> {
         let mut are_used = floor.is_some();
         let mut directories = Vec::from_iter(floor);
         for target in targets.iter().filter(|target| target.is_local()) {
             are_used = true;
-            directories.extend(target.log_directories()?);
+            directories.extend(target.log_directories(&scenario.producer_security().build()?)?);
         }
         Ok(Self { are_used, directories, ..Self::default() })
     }

@@ -9,9 +9,10 @@ use std::{
 
 use millrace_net::client::{
     admin::{Admin, NewTopic, OffsetSpec},
-    config::{ClientConfig, ConsumerConfig},
+    config::ConsumerConfig,
     consumer::Consumer,
     error::{ClientError, Kind, Result},
+    security::ClientSecurity,
 };
 
 use super::{
@@ -33,6 +34,7 @@ use crate::{
     payload::new_run,
     recording::Acknowledgements,
     scenario::Scenario,
+    security,
     target::{Nodes, Target},
     topic::Topic,
 };
@@ -97,7 +99,8 @@ pub fn measure(
     client_sets: &mut [Box<dyn ClientSet>],
     told: Told<'_>,
 ) -> Result<Measurement> {
-    let mut admin = Admin::connect(ClientConfig::new(&target.servers))?;
+    let security = scenario.producer_security().build()?;
+    let mut admin = security::admin(&target.servers, &security)?;
     let broker = broker::facts(&mut admin, target.broker_pids().first().copied())?;
     let round_trip = broker::round_trip(&target.servers);
     check_replication(scenario, &mut admin)?;
@@ -111,7 +114,7 @@ pub fn measure(
         if told(Duration::ZERO, 0) { Ok(()) } else { Err(interrupted()) }
     });
     let measured = prepared
-        .and_then(|()| starts(&topics, &target.servers))
+        .and_then(|()| starts(&topics, &target.servers, &security))
         .and_then(|starts| Job::new(scenario, &target.servers, starts))
         .and_then(|job| load(&job, client_sets, Some(target), told));
     if measured.is_err() {
@@ -121,7 +124,7 @@ pub fn measure(
     // Started nodes are removed with their data after an error, and some may be down.
     let is_abandoned = measured.is_err() && target.nodes().is_ok();
     // Asked once: a broker that the same signal has ended would be waited for.
-    let is_there = || !is_abandoned && Admin::connect(ClientConfig::new(&target.servers)).is_ok();
+    let is_there = || !is_abandoned && security::admin(&target.servers, &security).is_ok();
     // They hold nothing but this load; one that stays harms no figure.
     let temporary = topics.iter().filter(|topic| topic.is_new && scenario.topic.is_empty());
     let temporary: Vec<&str> = temporary.map(|topic| topic.name.as_str()).collect();
@@ -164,8 +167,8 @@ fn wanted(scenario: &Scenario, prefix: &str, number: u32) -> Result<NewTopic> {
 }
 
 /// Where each partition ends. Also of a new topic: Apache Kafka names leaders before they serve.
-fn starts(topics: &[Topic], servers: &str) -> Result<Vec<TopicPart>> {
-    let mut consumer = Consumer::connect(ConsumerConfig::new(servers))?;
+fn starts(topics: &[Topic], servers: &str, security: &ClientSecurity) -> Result<Vec<TopicPart>> {
+    let mut consumer = Consumer::connect_secured(ConsumerConfig::new(servers), security)?;
     let part = |(number, Topic { name, partitions, .. }): (usize, &Topic)| {
         let start =
             |index: &i32| Ok((*index, consumer.offset(name, *index, OffsetSpec::Latest)?.offset));

@@ -36,10 +36,10 @@ pub use floor::FloorWriter;
 use idle::Disks;
 pub use knee::check_knee;
 use measurement::Measurement;
-use millrace_net::client::error::Result;
+use millrace_net::client::error::{ClientError, Result};
 use sustain::Measured;
 use worker::Remote;
-pub use worker::serve;
+pub use worker::{serve, serve_secured};
 
 use crate::{
     accounting::host,
@@ -210,7 +210,14 @@ impl<'r> Runner<'r> {
     fn begin(&mut self, scenario: &Scenario, planned: Option<Duration>) -> Result<Findings> {
         let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         self.planned = planned;
-        self.disks = Disks::of(self.targets, self.floor.as_ref().map(FloorWriter::directory))?;
+        if scenario.is_secured() && self.targets.iter().any(|target| target.nodes().is_ok()) {
+            return Err(ClientError::invalid(
+                "brokers that are started for a run have no TLS or SASL; start them yourself, and \
+                 pass their addresses to --targets",
+            ));
+        }
+        self.disks =
+            Disks::of(self.targets, scenario, self.floor.as_ref().map(FloorWriter::directory))?;
         self.preheat(&scenario.points()?)?;
         let manifest = Manifest {
             started_at: calendar::iso(began),

@@ -4,6 +4,8 @@
 //! encrypted. The runner reads the worker's clock many times, and the fastest exchange bounds the
 //! offset to half its round trip (Cristian, 1989). A load ends when its runner disconnects, and a
 //! failed worker ends the run.
+//!
+//! Of the security settings, only the protocol is sent. A worker has credentials of its own.
 
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
@@ -12,7 +14,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_net::client::{
+    error::{ClientError, Result},
+    security::{PROTOCOL, SecuritySettings},
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
@@ -48,9 +53,14 @@ enum Request {
 
 /// Works for each runner that comes to `listener` with `secret`, until the process ends.
 pub fn serve(listener: &TcpListener, secret: &str) {
+    serve_secured(listener, secret, &SecuritySettings::default());
+}
+
+/// As [`serve`], with the credentials for loads that use TLS or SASL.
+pub fn serve_secured(listener: &TcpListener, secret: &str, security: &SecuritySettings) {
     thread::scope(|scope| {
         for socket in listener.incoming() {
-            let work = |socket| move || work_for(socket, secret, ClockAnchor::wall());
+            let work = |socket| move || work_for(socket, secret, security, ClockAnchor::wall());
             if socket.and_then(|it| thread::Builder::new().spawn_scoped(scope, work(it))).is_err() {
                 // Descriptors and threads come back as silent strangers are given up.
                 thread::sleep(Duration::from_millis(100));
@@ -59,7 +69,12 @@ pub fn serve(listener: &TcpListener, secret: &str) {
     });
 }
 
-fn work_for(socket: TcpStream, secret: &str, anchor: ClockAnchor) -> io::Result<()> {
+fn work_for(
+    socket: TcpStream,
+    secret: &str,
+    security: &SecuritySettings,
+    anchor: ClockAnchor,
+) -> io::Result<()> {
     let mut line = Line::new(socket)?;
     let (version, said): (String, String) = line.receive(GREETING_BYTES, REQUEST_TIMEOUT)?;
     if said != secret {
@@ -77,8 +92,10 @@ fn work_for(socket: TcpStream, secret: &str, anchor: ClockAnchor) -> io::Result<
     loop {
         match line.receive(LINE_BYTES, BUILD_TIMEOUT)? {
             Request::Time => line.answer(Ok(anchor.ns_at(Instant::now()))),
-            Request::Prepare(job, place) => {
-                line.answer(job.scenario.validate().and_then(|()| client_set.prepare(&job, place)))
+            Request::Prepare(mut job, place) => {
+                let checked =
+                    add_credentials(&mut job, security).and_then(|()| job.scenario.validate());
+                line.answer(checked.and_then(|()| client_set.prepare(&job, place)))
             }
             Request::Start { at_ns } => line.answer(client_set.start(anchor.instant(at_ns))),
             Request::Read => line.answer(client_set.read()),
@@ -86,6 +103,32 @@ fn work_for(socket: TcpStream, secret: &str, anchor: ClockAnchor) -> io::Result<
             Request::Finish => line.answer(client_set.finish()),
         }?;
     }
+}
+
+/// The security protocol of a job that has TLS or SASL.
+fn protocol_of(job: &Job) -> Option<String> {
+    let both = [job.scenario.producer_security(), job.scenario.consumer_security()];
+    both.iter().find(|it| it.is_secured())?.get(PROTOCOL).map(str::to_owned)
+}
+
+fn without_credentials(job: &Job) -> Job {
+    let mut settings = SecuritySettings::default();
+    if let Some(protocol) = protocol_of(job) {
+        settings.set_if_known(PROTOCOL, &protocol);
+    }
+    Job { scenario: job.scenario.with_security(&settings), ..job.clone() }
+}
+
+fn add_credentials(job: &mut Job, own: &SecuritySettings) -> Result<()> {
+    let Some(protocol) = protocol_of(job) else { return Ok(()) };
+    if !own.get(PROTOCOL).is_some_and(|it| it.eq_ignore_ascii_case(&protocol)) {
+        return Err(ClientError::invalid(format!(
+            "credentials are not sent to workers; start it with a --command-config file that has \
+             {PROTOCOL}={protocol}"
+        )));
+    }
+    job.scenario = job.scenario.with_security(own);
+    Ok(())
 }
 
 struct Line(BufReader<TcpStream>);
@@ -167,7 +210,8 @@ impl Remote {
 
 impl ClientSet for Remote {
     fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>> {
-        let client = self.call(&Request::Prepare(Box::new(job.clone()), place), BUILD_TIMEOUT)?;
+        let client =
+            self.call(&Request::Prepare(Box::new(without_credentials(job)), place), BUILD_TIMEOUT)?;
         self.reading = self.read_clock()?;
         Ok(client)
     }
@@ -213,7 +257,9 @@ mod tests {
         let address = listener.local_addr().expect("bound").to_string();
         let mut anchor = ClockAnchor::wall();
         anchor.ns += ahead_ns;
-        thread::spawn(move || work_for(listener.accept()?.0, "right", anchor));
+        thread::spawn(move || {
+            work_for(listener.accept()?.0, "right", &SecuritySettings::default(), anchor)
+        });
         Remote::connect(&address, secret)
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
     error::Result,
+    security::ClientSecurity,
     transaction::TransactionConfig,
 };
 
@@ -78,6 +79,9 @@ impl Scenario {
         }
         self.validate_faults()?;
         self.validate_transactions()?;
+        if self.driver == Driver::Native {
+            self.producer_security().check_protocol()?;
+        }
         self.producer("")?;
         self.consumer("")?;
         self.topic_configs().map(drop)
@@ -150,6 +154,7 @@ impl Scenario {
         for property in &self.producer_property {
             let (name, value) = setting("--producer-property", property)?;
             match self.driver {
+                _ if ClientSecurity::is_setting(name) => {}
                 _ if TransactionConfig::default().set_if_known(name, value)? => {}
                 Driver::Native => config.set(name, value)?,
                 _ => drop(config.set_if_known(name, value)),
@@ -188,6 +193,7 @@ impl Scenario {
         for property in &self.consumer_property {
             let (name, value) = setting("--consumer-property", property)?;
             match self.driver {
+                _ if ClientSecurity::is_setting(name) => {}
                 Driver::Native => config.set(name, value)?,
                 _ => drop(config.set_if_known(name, value)),
             }

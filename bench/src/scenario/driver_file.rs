@@ -4,6 +4,7 @@ use millrace_engine::config::parse_properties;
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
     error::Result,
+    security::{ClientSecurity, SecuritySettings},
 };
 
 use super::{
@@ -43,6 +44,12 @@ pub(super) fn apply(
     let mut settings = Settings { scenario, driver, servers: None, unknown: Vec::new() };
     for entry in KEYS.iter().filter_map(|key| file.get(key)) {
         settings.take(entry).map_err(|cause| file.error(entry, cause))?;
+    }
+    if driver == Driver::Native
+        && let Err(error) = settings.scenario.producer_security().check_protocol()
+    {
+        notices.push(file.about(error.to_string()));
+        *settings.scenario = settings.scenario.with_security(&SecuritySettings::default());
     }
     let is_read = |name: &&str| KEYS.contains(name) || ["name", "driverClass"].contains(name);
     let ignored: Vec<_> =
@@ -124,7 +131,7 @@ impl Settings<'_> {
             ("max.in.flight.requests.per.connection", true) => {
                 scenario.max_in_flight = config.max_in_flight;
             }
-            _ if self.passes_on(known)? => {
+            _ if ClientSecurity::is_setting(name) || self.passes_on(known)? => {
                 self.scenario.producer_property.push(format!("{name}={value}"));
             }
             _ => return Ok(false),
@@ -134,7 +141,8 @@ impl Settings<'_> {
 
     /// Returns whether the consumer takes the setting.
     fn set_consumer(&mut self, name: &str, value: &str) -> Parsed<bool> {
-        let is_taken = self.passes_on(ConsumerConfig::new("").set_if_known(name, value))?;
+        let is_taken = ClientSecurity::is_setting(name)
+            || self.passes_on(ConsumerConfig::new("").set_if_known(name, value))?;
         if is_taken {
             self.scenario.consumer_property.push(format!("{name}={value}"));
         }

@@ -3,7 +3,10 @@
 use std::{io::ErrorKind, path::Path};
 
 use millrace_engine::text::{self, FileKind, escape_controls, has_extension};
-use millrace_net::client::error::{ClientError, Result};
+use millrace_net::client::{
+    error::{ClientError, Result},
+    security::SecuritySettings,
+};
 
 use super::{Overrides, Pattern, Scenario, driver_file, library, openmessaging, yaml::Document};
 use crate::arrivals::read_trace;
@@ -29,6 +32,19 @@ impl Inputs {
     /// # Errors
     /// With the file, the line and the cause.
     pub fn read(words: &[&str], flags: Option<&Overrides>) -> Result<Self> {
+        Self::read_secured(words, flags, &SecuritySettings::default())
+    }
+
+    /// As [`Inputs::read`]. If `security` asks for TLS or SASL, it replaces the security settings
+    /// of the files.
+    ///
+    /// # Errors
+    /// As [`Inputs::read`].
+    pub fn read_secured(
+        words: &[&str],
+        flags: Option<&Overrides>,
+        security: &SecuritySettings,
+    ) -> Result<Self> {
         let (mut scenarios, mut drivers, mut notices) = (Vec::new(), Vec::new(), Vec::new());
         for word in words {
             if !has_extension(word, "yaml") && !has_extension(word, "yml") {
@@ -58,6 +74,9 @@ impl Inputs {
             Some(file) => driver_file::apply(file, driver, &mut scenario, &mut notices)?,
             None => None,
         };
+        if security.is_secured() {
+            scenario = scenario.with_security(security);
+        }
         let mut scenario = with_flags(scenario)?;
         if !scenario.faults.is_empty() && scenario.keys == 0 {
             scenario.keys = KEYS_FOR_FAULTS;

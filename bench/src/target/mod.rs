@@ -23,6 +23,7 @@ use millrace_net::client::{
     admin::Admin,
     config::ClientConfig,
     error::{ClientError, Result},
+    security::ClientSecurity,
 };
 pub(crate) use nodes::Nodes;
 
@@ -197,8 +198,8 @@ impl Target {
     }
 
     /// The log directories of its brokers that this process can see. Fails if no broker answers.
-    pub(crate) fn log_directories(&self) -> Result<Vec<PathBuf>> {
-        let mut admin = Admin::connect(ClientConfig::new(&self.servers))?;
+    pub(crate) fn log_directories(&self, security: &ClientSecurity) -> Result<Vec<PathBuf>> {
+        let mut admin = Admin::connect_secured(ClientConfig::new(&self.servers), security)?;
         let brokers = admin.describe_cluster()?.brokers;
         let local = brokers.iter().filter(|it| local_port(&format!("{}:0", it.host)).is_some());
         let paths = local.flat_map(|it| broker::log_directories(&mut admin, it.node_id));

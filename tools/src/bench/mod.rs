@@ -1,5 +1,6 @@
 //! `millrace bench`: load on a broker, ours or another.
 
+mod command_config;
 mod compare;
 mod report;
 mod run;
@@ -12,6 +13,7 @@ use clap::{Args, Subcommand};
 use millrace_bench::load::{Load, Mode, Progress};
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
+    security::PROTOCOL,
     transaction::TransactionConfig,
 };
 
@@ -157,7 +159,7 @@ impl Single {
         let reads_only = self.load.mode == Mode::Consume;
         let (mut consumer, mut producer) = (ConsumerConfig::new(""), ProducerConfig::new(""));
         let (mut properties, mut servers) = (Vec::new(), None);
-        settings::apply_file(self.command_config.as_deref(), |name, value| {
+        let security = settings::apply_file(self.command_config.as_deref(), |name, value| {
             if name == "bootstrap.servers" {
                 servers = Some(value.to_owned());
                 return Ok(true);
@@ -178,6 +180,11 @@ impl Single {
         } else {
             &mut self.load.producer_property
         };
+        if security.is_secured() || given.iter().any(|it| it.starts_with(PROTOCOL)) {
+            properties.extend(security.iter().map(|(name, value)| format!("{name}={value}")));
+        } else {
+            settings::warn_if_unused(&security);
+        }
         properties.append(given);
         *given = properties;
         self.load.bootstrap_server = self.load.bootstrap_server.take().or(servers);

@@ -20,8 +20,9 @@ use millrace_engine::{
     notice,
     text::{HIDDEN, escape_controls},
 };
+use millrace_net::client::security::SecuritySettings;
 
-use super::{INVALID_RUN, report::read, worker::Secret};
+use super::{INVALID_RUN, command_config::CommandConfig, report::read, worker::Secret};
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
@@ -71,6 +72,8 @@ struct Setup {
     lineup: Lineup,
     #[command(flatten)]
     secret: Secret,
+    #[command(flatten)]
+    command_config: CommandConfig,
     /// Process ID of a local broker, to measure its CPU time and memory [default: the process that
     /// listens on the broker's port]
     #[arg(long, value_name = "PID", conflicts_with = "targets")]
@@ -118,13 +121,13 @@ impl Run {
     fn scenario(&mut self) -> Outcome<Scenario> {
         let words = [&self.scenario, &self.driver_yaml, &self.driver_file];
         let words: Vec<&str> = words.into_iter().filter_map(Option::as_deref).collect();
-        let inputs = Inputs::read(&words, Some(&self.setup.overrides))?;
+        let security = self.setup.read_command_config()?;
+        let inputs = Inputs::read_secured(&words, Some(&self.setup.overrides), &security)?;
         for line in inputs.notices() {
             notice!("millrace: {line}");
         }
-        let lineup = &mut self.setup.lineup;
-        if lineup.bootstrap_server.is_none() && lineup.targets.is_empty() {
-            lineup.bootstrap_server = inputs.bootstrap_servers().map(str::to_owned);
+        if !self.setup.names_a_target() {
+            self.setup.lineup.bootstrap_server = inputs.bootstrap_servers().map(str::to_owned);
         }
         Ok(inputs.scenario().clone())
     }
@@ -148,6 +151,8 @@ impl Replay {
                 "the replay would overwrite the stored result; choose a different --out directory",
             ));
         }
+        let security = self.setup.read_command_config()?;
+        let names_a_target = self.setup.names_a_target();
         self.setup.lineup = self.setup.lineup.or(lineup);
         let Lineup { targets, prometheus, .. } = &self.setup.lineup;
         if let Some(word) = targets.iter().chain(prometheus).find(|it| it.contains(HIDDEN)) {
@@ -157,8 +162,20 @@ impl Replay {
             )));
         }
         let mut scenario = Scenario::parse("the scenario in the manifest", &scenario_toml)?;
+        // A result may come from anyone, so it decides neither which credentials are read nor
+        // where they are sent.
+        let is_secured = scenario.is_secured() || security.is_secured();
+        if is_secured {
+            scenario = scenario.with_security(&security);
+        }
         let applied = self.setup.overrides.apply(&mut scenario);
         applied.map_err(|error| Failure::line(error.to_string()))?;
+        if (is_secured || scenario.is_secured()) && !(security.is_secured() && names_a_target) {
+            return Err(Failure::line(
+                "a replay with TLS or SASL takes no credentials and no address from the result; \
+                 pass --command-config and --bootstrap-server",
+            ));
+        }
         let missing = scenario.remove_hidden_settings().join(", ");
         if !missing.is_empty() {
             notice!(
@@ -172,6 +189,19 @@ impl Replay {
 }
 
 impl Setup {
+    fn names_a_target(&self) -> bool {
+        self.lineup.bootstrap_server.is_some() || !self.lineup.targets.is_empty()
+    }
+
+    /// Returns the file's security settings, and takes its address unless a flag names a target.
+    fn read_command_config(&mut self) -> Outcome<SecuritySettings> {
+        let (security, servers) = self.command_config.read()?;
+        if !self.names_a_target() {
+            self.lineup.bootstrap_server = servers;
+        }
+        Ok(security)
+    }
+
     fn measure(&mut self, scenario: &Scenario, goal: Option<Goal>) -> Outcome {
         // Whatever can be refused is refused before a broker is started or an hour is spent.
         goal.map_or_else(|| scenario.points().map(drop), |goal| check_knee(scenario, goal))?;

@@ -3,9 +3,10 @@
 use std::{net::TcpListener, path::PathBuf};
 
 use clap::Args;
-use millrace_bench::run::serve;
+use millrace_bench::run::serve_secured;
 use millrace_engine::text::{self, FileKind};
 
+use super::command_config::CommandConfig;
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
@@ -23,6 +24,8 @@ pub struct Worker {
     listen: String,
     #[command(flatten)]
     secret: Secret,
+    #[command(flatten)]
+    command_config: CommandConfig,
 }
 
 /// What a runner and its workers know each other by.
@@ -52,13 +55,15 @@ impl Worker {
                 "a worker needs a secret, or anyone could use it; pass a non-empty --secret-file",
             ));
         }
+        let (security, _) = self.command_config.read()?;
+        security.build()?;
         let failed = |error| Failure::line(format!("--listen {}: {error}", self.listen));
         let listener = TcpListener::bind(&self.listen).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let mut output = Output::new();
         output.line(&format!("a worker listens on {address}"))?;
         output.flush()?;
-        serve(&listener, &secret);
+        serve_secured(&listener, &secret, &security);
         Ok(())
     }
 }

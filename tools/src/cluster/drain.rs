@@ -73,7 +73,7 @@ impl Drain {
         set_listed(admin, DRAINED_BROKERS, self.broker, true)?;
         let style = ProgressStyle::with_template("{wide_bar} {pos}/{len} leaders");
         let bar = ProgressBar::new(leaders as u64).with_style(style.expect("a valid template"));
-        let limit = Duration::from_millis(self.administration.config()?.default_api_timeout_ms);
+        let limit = Duration::from_millis(self.administration.config()?.0.default_api_timeout_ms);
         let layout = Layout::wait_until(admin, (limit, "the leaders have moved"), |layout| {
             let left = self.led(layout, true).len();
             bar.set_position(leaders.saturating_sub(left) as u64);

@@ -7,6 +7,7 @@ use millrace_engine::{config::Property, text::hide_if_secret};
 use millrace_net::client::admin::{Admin, AlterOp, Resource};
 
 use super::{
+    credentials,
     entity::{Entity, Subject, is_own, shown},
     quotas,
 };
@@ -57,6 +58,9 @@ impl Alter {
                     Resource::AllBrokers => "default config for brokers in the cluster".to_owned(),
                     resource => format!("config for {}", shown(resource)),
                 }
+            }
+            Subject::Quotas(wanted) if changes.iter().any(credentials::is_one) => {
+                credentials::alter(&mut admin, &wanted, &changes)?
             }
             Subject::Quotas(wanted) => quotas::alter(&mut admin, &wanted, &changes)?,
             Subject::All(_) => {

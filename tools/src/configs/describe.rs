@@ -4,6 +4,7 @@ use clap::Args;
 use millrace_net::client::admin::{Admin, ConfigEntry, Resource};
 
 use super::{
+    credentials,
     entity::{Entity, Kind, Subject, is_own, shown},
     quotas,
 };
@@ -31,7 +32,10 @@ impl Describe {
         let resources = match subject {
             Subject::One(resource) => vec![resource],
             Subject::All(kind) => resources(&mut admin, kind)?,
-            Subject::Quotas(wanted) => return quotas::describe(&mut admin, &wanted, self.json),
+            Subject::Quotas(wanted) => {
+                quotas::describe(&mut admin, &wanted, self.json)?;
+                return if self.json { Ok(()) } else { credentials::describe(&mut admin, &wanted) };
+            }
         };
         let (mut output, mut rows) = (Output::new(), Vec::new());
         for resource in resources {

@@ -16,7 +16,7 @@ pub enum Kind {
     BrokerLoggers,
     /// Consumer group settings
     Groups,
-    /// User quotas
+    /// User quotas and SCRAM credentials
     Users,
     /// Client quotas, by client.id
     Clients,
@@ -60,7 +60,7 @@ pub struct Entity {
     /// Select this consumer group
     #[arg(long, value_name = "ID")]
     group: Option<String>,
-    /// Select this user's quotas; with --client, the quotas of that user and client pair
+    /// Select this user's quotas and SCRAM credentials; with --client, the quotas of that pair
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// Select the default user quotas

@@ -1,7 +1,8 @@
 //! `millrace configs`: what `kafka-configs.sh` does: settings of topics, brokers and groups, levels
-//! of loggers, and quotas of clients.
+//! of loggers, quotas of clients, and SCRAM credentials.
 
 mod alter;
+mod credentials;
 mod describe;
 mod entity;
 mod quotas;

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Whose quotas: by these kinds, each of a name or of any.
-type Wanted = [(QuotaKind, Option<QuotaName>)];
+pub type Wanted = [(QuotaKind, Option<QuotaName>)];
 
 /// Prints quotas, a line for each whom they are for.
 pub fn describe(admin: &mut Admin, wanted: &Wanted, json: bool) -> Outcome {

@@ -24,6 +24,7 @@ use millrace_net::client::{
     config::{ConsumerConfig, OffsetReset},
     consumer::{Consumer, RecordView},
     error::{ClientError, Kind},
+    security::ClientSecurity,
 };
 use progress::Progress;
 use start::Start;
@@ -95,13 +96,13 @@ impl Consume {
     /// Runs the command.
     pub fn run(self) -> Outcome {
         let format = self.fields.format()?;
-        let config = self.config()?;
+        let (config, security) = self.config()?;
         let start = self.start(config.auto_offset_reset);
         let has_group = config.group.group_id.is_some();
         if has_group && self.offset.is_some() && self.partition.is_empty() {
             return Err(Failure::line("--offset with --group also needs --partition"));
         }
-        let mut consumer = Consumer::connect(config)?;
+        let mut consumer = Consumer::connect_secured(config, &security)?;
         consumer.on_long_retry(report_retry);
         let included = self.begin(&mut consumer, has_group, start)?;
         let idle_limit = self.timeout_ms.flatten().map(Duration::from_millis);
@@ -234,15 +235,19 @@ impl Consume {
     }
 
     /// Settings, weakest first: defaults, file, properties, flags of their own; as in Kafka's tool.
-    fn config(&self) -> Outcome<ConsumerConfig> {
+    fn config(&self) -> Outcome<(ConsumerConfig, ClientSecurity)> {
         let mut config = ConsumerConfig::new(DEFAULT_SERVERS);
         config.allow_auto_create_topics = false;
         let path = self.command_config.as_deref();
-        settings::apply_file(path, |name, value| config.set_if_known(name, value))?;
-        for property in &self.consumer_property {
-            let (name, value) = settings::parse("--consumer-property", property)?;
-            config.set(&name, &value)?;
-        }
+        let mut security =
+            settings::apply_file(path, |name, value| config.set_if_known(name, value))?;
+        let set = |name: &str, value: &str| config.set(name, value);
+        settings::apply_arguments(
+            "--consumer-property",
+            &self.consumer_property,
+            &mut security,
+            set,
+        )?;
         if let Some(level) = &self.isolation_level {
             config.set("isolation.level", level)?;
         }
@@ -253,7 +258,7 @@ impl Consume {
             config.set("auto.offset.reset", "earliest")?;
         }
         self.bootstrap.apply(&mut config.client);
-        Ok(config)
+        Ok((config, security.build()?))
     }
 
     fn partitions(&self, consumer: &mut Consumer, name: &str) -> Outcome<Vec<i32>> {

@@ -32,7 +32,8 @@ pub fn ages(administration: &Administration, rows: &[Row]) -> Outcome<Ages> {
     if behind.is_empty() {
         return Ok(ages);
     }
-    let mut reader = TimestampReader::connect(administration.config()?)?;
+    let (config, security) = administration.config()?;
+    let mut reader = TimestampReader::connect_secured(config, &security)?;
     for (place, timestamp_ms) in reader.read(behind, FETCH_TIMEOUT)? {
         ages.insert(place, now_ms().saturating_sub(timestamp_ms).max(0));
     }

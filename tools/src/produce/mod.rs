@@ -19,6 +19,7 @@ use millrace_net::client::{
     config::ProducerConfig,
     error::Kind,
     producer::{Producer, ProducerRecord},
+    security::ClientSecurity,
 };
 use tally::Tally;
 
@@ -99,7 +100,8 @@ impl Produce {
         self.property.splice(..0, of_file);
         let layout = self.layout()?;
         let headers = self.headers()?;
-        let producer = Producer::connect(self.config()?)?;
+        let (config, security) = self.config()?;
+        let producer = Producer::connect_secured(config, &security)?;
         let tally = Tally::start();
         let sent = self.send_lines(&producer, &layout, &headers, &tally);
         producer.flush();
@@ -216,14 +218,18 @@ impl Produce {
     }
 
     /// Settings, weakest first: defaults, file, properties, flags of their own; as in Kafka's tool.
-    fn config(&self) -> Outcome<ProducerConfig> {
+    fn config(&self) -> Outcome<(ProducerConfig, ClientSecurity)> {
         let mut config = ProducerConfig::new(DEFAULT_SERVERS);
         let path = self.command_config.as_deref();
-        settings::apply_file(path, |name, value| config.set_if_known(name, value))?;
-        for property in &self.producer_property {
-            let (name, value) = settings::parse("--producer-property", property)?;
-            config.set(&name, &value)?;
-        }
+        let mut security =
+            settings::apply_file(path, |name, value| config.set_if_known(name, value))?;
+        let set = |name: &str, value: &str| config.set(name, value);
+        settings::apply_arguments(
+            "--producer-property",
+            &self.producer_property,
+            &mut security,
+            set,
+        )?;
         let flags = [("acks", &self.acks), ("compression.type", &self.compression_type)];
         for (name, value) in flags {
             value.as_ref().map_or(Ok(()), |value| config.set(name, value))?;
@@ -235,6 +241,6 @@ impl Produce {
             config.linger_ms = linger_ms;
         }
         self.bootstrap.apply(&mut config.client);
-        Ok(config)
+        Ok((config, security.build()?))
     }
 }

@@ -5,6 +5,7 @@
 //! Invariant: no flag is passed over in silence; one that we cannot obey is an error that says what
 //! to do instead.
 
+mod acls;
 mod administration;
 mod clients;
 mod install;
@@ -28,7 +29,7 @@ const KAFKA_VERSION: &str = "4.2.0";
 
 /// All tools.
 fn tools() -> impl Iterator<Item = &'static Tool> {
-    [administration::TOOLS, clients::TOOLS, server::TOOLS, transactions::TOOLS]
+    [acls::TOOLS, administration::TOOLS, clients::TOOLS, server::TOOLS, transactions::TOOLS]
         .into_iter()
         .flatten()
 }

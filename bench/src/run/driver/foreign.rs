@@ -11,7 +11,7 @@ use millrace_net::client::error::{ClientError, Kind, Result};
 
 use super::{
     Arrival, Consuming, Process, Producing,
-    settings::{Settings, consumer_settings, producer_settings},
+    settings::{Settings, add_security, consumer_settings, producer_settings},
 };
 use crate::{
     latency::nanoseconds,
@@ -62,6 +62,7 @@ impl Client {
             (".saturate", end.as_nanos()),
         ];
         let mut settings = producer_settings(scenario)?;
+        add_security(scenario.driver, &scenario.producer_security(), &mut settings)?;
         settings.extend(own.map(|(name, value)| (name.to_owned(), value.to_string())));
         let [topic] = job.topics_of(number)[..] else { return Err(several_topics()) };
         Self::connect(job, process, topic, settings)
@@ -72,6 +73,7 @@ impl Client {
         let [TopicPart { number, name, starts }] = parts else { return Err(several_topics()) };
         let places: Vec<_> = starts.iter().map(|(index, at)| format!("{index}:{at}")).collect();
         let mut settings = consumer_settings(&job.scenario)?;
+        add_security(job.scenario.driver, &job.scenario.consumer_security(), &mut settings)?;
         settings.insert(".assign".to_owned(), places.join(","));
         let mut client = Self::connect(job, process, name, settings)?;
         client.topic = *number;

@@ -36,8 +36,9 @@ pub struct Writer {
 /// Connects producer `number`.
 pub fn producer(job: &Job, number: u32) -> Result<Writer> {
     let config = job.scenario.producer(&job.servers)?;
+    let security = job.scenario.producer_security().build()?;
     Ok(Writer {
-        producer: DirectProducer::connect_to_all(config, &job.topics_of(number))?,
+        producer: DirectProducer::connect_secured(config, &job.topics_of(number), &security)?,
         payload: Payload::new(job.run, job.scenario.record_size_bytes),
         polled_at: Instant::now(),
     })
@@ -120,7 +121,9 @@ pub struct Reader {
 impl Reader {
     /// Connects one that reads these partitions from these offsets on.
     pub fn connect(job: &Job, parts: &[TopicPart]) -> Result<Self> {
-        let mut consumer = Consumer::connect(job.scenario.consumer(&job.servers)?)?;
+        let security = job.scenario.consumer_security().build()?;
+        let mut consumer =
+            Consumer::connect_secured(job.scenario.consumer(&job.servers)?, &security)?;
         let starts = parts.iter().flat_map(|it| it.starts.iter().map(|start| (&*it.name, *start)));
         let own: Vec<_> = starts.clone().map(|(topic, (index, _))| (topic, index)).collect();
         consumer.assign(&own);

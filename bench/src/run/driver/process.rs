@@ -18,37 +18,43 @@ const JAVA_HEAP_MIB: u32 = 1024;
 /// Those that have been needed so far.
 #[derive(Debug, Default)]
 pub struct Processes {
-    running: Vec<(Driver, Arc<Process>)>,
+    /// Each under its driver and whether it was built with OpenSSL.
+    running: Vec<((Driver, bool), Arc<Process>)>,
 }
 
 impl Processes {
     /// That of `driver`; `None` for ours. Fails with what to install, or where its build's log is.
-    pub fn of(&mut self, driver: Driver) -> Result<Option<Arc<Process>>> {
-        if let Some((_, process)) = self.running.iter().find(|(known, _)| *known == driver) {
+    pub fn of(&mut self, driver: Driver, is_secured: bool) -> Result<Option<Arc<Process>>> {
+        let key = (driver, is_secured && driver == Driver::Librdkafka);
+        if let Some((_, process)) = self.running.iter().find(|(known, _)| *known == key) {
             return Ok(Some(process.clone()));
         }
         let command = match driver {
             Driver::Native => return Ok(None),
-            Driver::Librdkafka => librdkafka(),
+            Driver::Librdkafka => librdkafka(is_secured),
             Driver::Java => java(),
         };
         let failed = |error| ClientError::invalid(format!("--driver {driver}: {error}"));
         let process = Arc::new(command.and_then(Process::start).map_err(failed)?);
-        self.running.push((driver, process.clone()));
+        self.running.push((key, process.clone()));
         Ok(Some(process))
     }
 }
 
-/// With the versions of packages that our own tests use it with.
-fn librdkafka() -> io::Result<Command> {
+/// With the versions of packages that our own tests use it with. Only a secured load needs
+/// OpenSSL's headers.
+fn librdkafka(is_secured: bool) -> io::Result<Command> {
     let sources = [
         ("Cargo.toml", include_str!("../../../drivers/librdkafka.toml")),
         // A link to the workspace's Cargo.lock, because a packaged crate has only its own files.
         ("Cargo.lock", include_str!("../../../drivers/librdkafka.lock")),
         ("librdkafka.rs", include_str!("../../../drivers/librdkafka.rs")),
     ];
-    let build = ["build", "--release", "--target-dir", "target"];
-    let folder = cache::made("driver-librdkafka", &sources, Command::new("cargo").args(build))?;
+    let mut build = Command::new("cargo");
+    build.args(["build", "--release", "--target-dir", "target"]);
+    build.args(is_secured.then_some("--features=rdkafka/ssl"));
+    let name = if is_secured { "driver-librdkafka-ssl" } else { "driver-librdkafka" };
+    let folder = cache::made(name, &sources, &mut build)?;
     Ok(Command::new(folder.join("target/release/librdkafka-driver")))
 }
 
@@ -99,7 +105,10 @@ impl Process {
     pub(super) fn open_client(&self, settings: &Settings) -> io::Result<TcpStream> {
         let mut socket = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?;
         socket.set_nodelay(true)?;
-        let lines: String = settings.iter().map(|(name, it)| format!("{name}={it}\n")).collect();
+        let lines: String = settings
+            .iter()
+            .map(|(name, it)| format!("{name}={}\n", it.replace('\n', "\0")))
+            .collect();
         socket.write_all(format!(".secret={}\n{lines}\n", self.secret).as_bytes())?;
         Ok(socket)
     }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use millrace_net::client::error::Result;
+use millrace_net::client::{
+    error::Result,
+    security::{ClientSecurity, SecuritySettings},
+};
 
 use crate::{
     scenario::{Driver, Scenario},
@@ -52,6 +55,18 @@ pub fn consumer_settings(scenario: &Scenario) -> Result<Settings> {
         own.extend(["socket.nagle.disable", "check.crcs"].map(|name| (name, "true".to_owned())));
     }
     below(own, "--consumer-property", &scenario.consumer_property)
+}
+
+/// Adds `security` under the names that `driver` knows. The result must not be stored.
+pub fn add_security(driver: Driver, security: &SecuritySettings, to: &mut Settings) -> Result<()> {
+    if driver == Driver::Librdkafka && security.is_secured() {
+        to.retain(|name, _| !ClientSecurity::is_setting(name));
+        to.extend(security.for_librdkafka()?);
+        to.extend(security.oauth_token()?.map(|token| (".token".to_owned(), token)));
+    } else {
+        to.extend(security.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+    Ok(())
 }
 
 fn below(own: Vec<(&str, String)>, flag: &str, given: &[String]) -> Result<Settings> {

@@ -46,8 +46,9 @@ pub fn producer(job: &Job, number: u32) -> Result<Writer> {
     transactions.transactional_id = Some(format!("{prefix}-{number}"));
     let limits = CommitAfter::new(scenario.transaction_records, scenario.transaction_duration_ms);
     let config = scenario.producer(&job.servers)?;
+    let (security, topics) = (scenario.producer_security().build()?, job.topics_of(number));
     Ok(Writer {
-        committer: Committer::connect(config, &transactions, limits, &job.topics_of(number))?,
+        committer: Committer::connect(config, &transactions, &security, limits, &topics)?,
         payload: Payload::new(job.run, scenario.record_size_bytes),
         finished: Arc::default(),
     })

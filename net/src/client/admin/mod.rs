@@ -1,9 +1,10 @@
-//! The admin client: topics, settings, groups, offsets, transactions and brokers.
+//! The admin client: topics, settings, groups, offsets, transactions, brokers, ACLs and users.
 //!
 //! Each call is retried until it succeeds, fails with a non-retriable error or exceeds
 //! `default.api.timeout.ms`. A call for several topics or partitions returns one result for each,
 //! so that one failure does not hide the other results.
 
+mod acls;
 mod configs;
 mod elections;
 mod features;
@@ -16,6 +17,7 @@ mod reassignments;
 mod records;
 mod topics;
 mod transactions;
+mod users;
 
 use std::time::Instant;
 
@@ -33,11 +35,16 @@ use crate::wire::{
     },
 };
 
+pub use crate::security::scram::ScramMechanism;
 pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource};
 pub use elections::{Elected, Election};
 pub use features::{ApiRange, Feature, NodeFeatures};
 pub use groups::{GroupDescription, GroupListing, GroupMember, PartitionErrors};
 pub use log_dirs::{LogDir, LogSize};
+pub use millrace_engine::acl::{
+    Acl, Entry as AclEntry, Filter as AclFilter, Operation, PatternFilter, PatternType,
+    PermissionType, ResourceType,
+};
 pub use quorum::{Quorum, QuorumNode};
 pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};
 pub use reassignments::{Reassignment, Reassignments};
@@ -48,6 +55,7 @@ pub use transactions::{
     PartitionProducers, ProducerState, TransactionDescription, TransactionFilter,
     TransactionListing,
 };
+pub use users::UserCredential;
 
 /// An admin client.
 #[derive(Debug)]

@@ -3,6 +3,8 @@
 //! Collect them in [`SecuritySettings`], and pass the [`ClientSecurity`] that they build to a
 //! constructor such as [`Producer::connect_secured`](super::producer::Producer::connect_secured).
 
+mod librdkafka;
+
 use std::{collections::BTreeMap, fmt};
 
 use super::error::{ClientError, Result};

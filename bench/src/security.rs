@@ -1,0 +1,61 @@
+//! The TLS and SASL settings of a load, which are among its producer and consumer properties.
+
+use millrace_engine::text::split_setting;
+use millrace_net::client::{
+    admin::Admin,
+    config::ClientConfig,
+    error::Result,
+    security::{ClientSecurity, PROTOCOL, SecuritySettings},
+};
+
+use crate::scenario::Scenario;
+
+/// The security settings in `own`. If those name no protocol, they add to the settings of the
+/// `other` kind of client, so that securing one kind never leaves the other in plaintext.
+pub(crate) fn among(own: &[String], other: &[String]) -> SecuritySettings {
+    let collect = |lists: &[&[String]]| {
+        let mut settings = SecuritySettings::default();
+        for (name, value) in lists.iter().copied().flatten().filter_map(|it| split_setting(it)) {
+            settings.set_if_known(name, value);
+        }
+        settings
+    };
+    let settings = collect(&[own]);
+    if settings.get(PROTOCOL).is_some() { settings } else { collect(&[other, own]) }
+}
+
+/// Connects an admin client.
+pub(crate) fn admin(servers: &str, security: &ClientSecurity) -> Result<Admin> {
+    Admin::connect_secured(ClientConfig::new(servers), security)
+}
+
+impl Scenario {
+    /// The security settings of producers and of the benchmark's admin calls.
+    #[must_use]
+    pub fn producer_security(&self) -> SecuritySettings {
+        among(&self.producer_property, &self.consumer_property)
+    }
+
+    /// The security settings of consumers.
+    #[must_use]
+    pub fn consumer_security(&self) -> SecuritySettings {
+        among(&self.consumer_property, &self.producer_property)
+    }
+
+    /// Whether any client uses TLS or SASL.
+    #[must_use]
+    pub fn is_secured(&self) -> bool {
+        self.producer_security().is_secured() || self.consumer_security().is_secured()
+    }
+
+    /// The same load, in which all clients have `settings` and no other security settings.
+    #[must_use]
+    pub fn with_security(&self, settings: &SecuritySettings) -> Self {
+        let mut scenario = self.clone();
+        for list in [&mut scenario.producer_property, &mut scenario.consumer_property] {
+            list.retain(|it| !split_setting(it).is_some_and(|it| ClientSecurity::is_setting(it.0)));
+            list.extend(settings.iter().map(|(name, value)| format!("{name}={value}")));
+        }
+        scenario
+    }
+}

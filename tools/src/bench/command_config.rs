@@ -1,0 +1,41 @@
+//! The client properties file of a benchmark run or a worker.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use millrace_engine::{notice, text::escape_controls};
+use millrace_net::client::security::SecuritySettings;
+
+use crate::{failure::Outcome, settings};
+
+/// How to reach a secured cluster.
+#[derive(Debug, Args)]
+pub struct CommandConfig {
+    /// Client properties file with the TLS and SASL settings, and optionally bootstrap.servers; its
+    /// other settings do not change the load
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+}
+
+impl CommandConfig {
+    /// Returns the file's security settings and its `bootstrap.servers`.
+    pub fn read(&self) -> Outcome<(SecuritySettings, Option<String>)> {
+        let (mut security, mut servers) = (SecuritySettings::default(), None);
+        let Some(path) = &self.command_config else { return Ok((security, servers)) };
+        let (file, properties) = settings::properties("--command-config", path)?;
+        let mut ignored = Vec::new();
+        for property in &properties {
+            if property.name == "bootstrap.servers" {
+                servers = Some(property.value.trim().to_owned());
+            } else if !security.set_if_known(&property.name, property.value.trim()) {
+                ignored.push(escape_controls(property.printable_name()));
+            }
+        }
+        if !ignored.is_empty() {
+            let names = ignored.join(", ");
+            notice!("millrace: {file}: ignoring {names}; the scenario and the flags set the load");
+        }
+        security.check_protocol()?;
+        Ok((security, servers))
+    }
+}
