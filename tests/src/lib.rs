@@ -19,6 +19,7 @@ pub mod kafka;
 pub mod kernel;
 pub mod line;
 pub mod load;
+pub mod logins;
 pub mod manifest;
 pub mod mount;
 mod native_load;

@@ -40,6 +40,8 @@ mod native_groups;
 mod record_validation;
 mod restart_with_other_shards;
 mod retention_at_scale;
+mod secure_clients;
+mod security_tools;
 mod server_properties;
 mod several_log_dirs;
 mod shims;
