@@ -359,7 +359,9 @@ fn arguments(options: &Options) -> Vec<String> {
     let dirs = std::iter::once(data_dir).chain(&options.more_data_dirs);
     let dirs: Vec<_> = dirs.map(|dir| dir.to_string_lossy()).collect();
     arguments.push(dirs.join(","));
-    arguments.extend(["--listen".to_owned(), format!("127.0.0.1:{port}")]);
+    if !options.settings.iter().any(|(name, _)| name == "listeners") {
+        arguments.extend(["--listen".to_owned(), format!("127.0.0.1:{port}")]);
+    }
     if let Some(port) = options.advertised_port {
         arguments.extend(["--advertise".to_owned(), format!("127.0.0.1:{port}")]);
     }

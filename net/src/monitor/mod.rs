@@ -114,7 +114,8 @@ impl Monitor {
                     return Ok(());
                 }
             };
-            let watch = LagWatch::start(addresses[index], security, interval_ms, self.metadata())?;
+            let (listener, address) = (&self.config.listeners[index], addresses[index]);
+            let watch = LagWatch::start(listener, address, security, interval_ms, self.metadata())?;
             self.lag.get_or_init(|| watch);
         }
         Ok(())

@@ -68,7 +68,7 @@ const NET: [(&str, &[&str]); 15] = [
     ("admin", &["security", "limits"]),
     ("recorder", &["wire", "limits"]),
     ("monitor", &["admin", "client", "recorder", "security", "wire", "limits"]),
-    ("client", &["wire"]),
+    ("client", &["security", "wire"]),
     ("sink", &["wire", "limits"]),
     ("broker", &["*"]),
     ("lib", &["*"]),
@@ -78,7 +78,7 @@ const NET: [(&str, &[&str]); 15] = [
 const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
     ("sink", &["batch", "io"]),
     ("wire", &["types", "batch", "limits", "error", "io"]),
-    ("client", &["types", "batch", "limits", "error", "io", "text"]),
+    ("client", &["acl", "types", "batch", "limits", "error", "io", "text"]),
     ("admin", &["types", "metrics", "error", "config"]),
 ];
 

@@ -19,6 +19,7 @@ use std::{
 };
 
 use millrace_engine::{
+    config::Listener,
     group::{OFFSETS_TOPIC, partition_of},
     meta::Image,
     types::{NodeId, PartitionIndex},
@@ -61,18 +62,14 @@ impl Shared {
 }
 
 impl LagWatch {
-    /// Starts measuring through the client listener at `address`.
+    /// Starts measuring through `listener`, which is bound to `address`.
     pub(super) fn start(
-        mut address: SocketAddr,
+        listener: &Listener,
+        address: SocketAddr,
         security: ClientSecurity,
         interval_ms: u64,
         metadata: Arc<MetadataWatch>,
     ) -> io::Result<Self> {
-        match address {
-            _ if !address.ip().is_unspecified() => {}
-            SocketAddr::V4(_) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
-            SocketAddr::V6(_) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
-        }
         let none = Measurement { groups: Vec::new(), time: Instant::now(), is_of_cluster: false };
         let shared = Arc::new(Shared {
             latest: Mutex::new(Arc::new(none)),
@@ -81,9 +78,8 @@ impl LagWatch {
         });
         let (own, (wake, woken)) = (shared.clone(), mpsc::sync_channel(1));
         let interval = Duration::from_millis(interval_ms);
-        let run = move || {
-            run(&own, &woken, Measurer::new(address.to_string(), security), interval, &metadata)
-        };
+        let measurer = Measurer::new(bootstrap(listener, address), security);
+        let run = move || run(&own, &woken, measurer, interval, &metadata);
         thread::Builder::new().name("lag".to_owned()).spawn(run)?;
         Ok(Self { shared, wake })
     }
@@ -111,6 +107,20 @@ impl Drop for LagWatch {
     fn drop(&mut self) {
         self.stop();
     }
+}
+
+/// The address to connect to first. A certificate only has to name the advertised host.
+fn bootstrap(listener: &Listener, mut address: SocketAddr) -> String {
+    if listener.protocol.has_tls() {
+        let port = Some(listener.advertised_port).filter(|it| *it != 0).unwrap_or(address.port());
+        return format!("{}:{port}", listener.advertised_host);
+    }
+    match address {
+        _ if !address.ip().is_unspecified() => {}
+        SocketAddr::V4(_) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        SocketAddr::V6(_) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+    }
+    address.to_string()
 }
 
 /// The node that coordinates `group`.
