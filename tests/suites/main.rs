@@ -41,6 +41,7 @@ mod record_validation;
 mod restart_with_other_shards;
 mod retention_at_scale;
 mod secure_clients;
+mod security;
 mod security_tools;
 mod server_properties;
 mod several_log_dirs;

@@ -55,7 +55,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("pkcs8", &["net/src/security/keystore/"]),
     ("x509_cert", &["net/src/security/certificate.rs"]),
     ("jsonwebtoken", &["net/src/security/", "tests/src/pki.rs"]),
-    ("rcgen", &["net/src/security/tests.rs", "tests/src/pki.rs"]),
+    ("rcgen", &["tests/src/pki.rs"]),
     ("zeroize", &["net/src/security/"]),
     ("base64", &["net/src/security/", "net/src/admin/", "tools/src/", "tests/"]),
     ("prometheus_client", &["net/src/monitor/page/writer.rs"]),
