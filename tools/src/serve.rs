@@ -230,11 +230,15 @@ impl Config {
         let Self::Explain(settings) = self;
         let config = settings.load()?;
         warn_about(&config);
+        broker::check_security(&config)?;
         let mut out = Output::new();
         let mut print = |line: String| out.line(&escape_controls(&line));
         for row in config.explain() {
             let value = row.value.unwrap_or_default();
             print(format!("{}={value}    # {}", row.name, row.origin))?;
+        }
+        for (name, value, origin) in config.explain_security() {
+            print(format!("{name}={value}    # {origin}"))?;
         }
         for listener in &config.listeners {
             if let Some((limit, origin)) = config.listener_max_connections(listener) {

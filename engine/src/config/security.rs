@@ -6,9 +6,11 @@
 use std::collections::BTreeMap;
 
 use super::{
-    BROKER_DEFINITIONS, BrokerConfig, ConfigError, Definition, Rule, SecurityProtocol, Usage,
-    broker::Reader, dynamic::ruling_definition, listener, nearest::nearest, startup::Startup,
+    BROKER_DEFINITIONS, BrokerConfig, ConfigError, Definition, Origin, Rule, SecurityProtocol,
+    Usage, broker::Reader, broker_definition, dynamic::ruling_definition, listener,
+    nearest::nearest, startup::Startup,
 };
+use crate::text::shown_value;
 
 pub(super) const AUTHORIZER: &str = "authorizer.class.name";
 const AUTHORIZERS: [&str; 2] = [
@@ -158,6 +160,13 @@ impl BrokerConfig {
             .filter(|(name, _)| is_of_listeners(name) && (*name != CLIENT_AUTH || is_ssl));
         let own = given.filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?, text)));
         general.chain(own).map(|(name, text)| (name.to_owned(), text)).collect()
+    }
+
+    /// The security settings that [`BrokerConfig::explain`] lacks, with secrets hidden.
+    pub fn explain_security(&self) -> impl Iterator<Item = (&String, String, &Origin)> {
+        let all = self.startup().security.iter();
+        all.filter(|(name, _)| broker_definition(name).is_none())
+            .map(|(name, it)| (name, shown_value(name, &it.value.to_string()), &it.origin))
     }
 
     /// The key stores in use, and the settings file if it has a password in it.

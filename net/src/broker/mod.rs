@@ -166,6 +166,15 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     }
 }
 
+/// Loads the certificates and users of the client and metrics listeners, and starts nothing.
+///
+/// # Errors
+/// What would stop a startup.
+pub fn check_security(config: &BrokerConfig) -> Result<()> {
+    let loaded = NodeSecurity::load(&Arc::new(config.clone()));
+    loaded.map(drop).map_err(|why| Error::new(Kind::Invalid, why))
+}
+
 /// Loads keys and users, and checks the kernel and the log directories.
 fn check_host(config: &Arc<BrokerConfig>, options: &RuntimeOptions) -> Result<Arc<NodeSecurity>> {
     let security = NodeSecurity::load(config).map_err(|why| Error::new(Kind::Invalid, why))?;

@@ -33,7 +33,8 @@ impl NodeSecurity {
         let load = |name: &str, protocol| -> Result<ListenerSecurity> {
             let settings = settings(config, name, protocol);
             let listener = ListenerSecurity::load(name, protocol, &settings);
-            let listener = listener.map_err(|why| format!("listener {name}: {why}"))?;
+            let listener =
+                listener.map_err(|why| format!("listener {name} ({}): {why}", protocol.name()))?;
             listener.tls().map_or(Ok(()), |tls| reloader.watch(Some(name), tls.clone()))?;
             if protocol == SecurityProtocol::SaslSsl && !settings.has("ssl.client.auth") {
                 warn_about_general_client_auth(config, name);
@@ -72,7 +73,7 @@ impl NodeSecurity {
         }
         let settings = settings(&self.config, &name, protocol);
         let peers = PeerSecurity::load((&name, protocol), node, config, &settings);
-        let peers = peers.map_err(|why| format!("listener {name}: {why}"))?;
+        let peers = peers.map_err(|why| format!("listener {name} ({}): {why}", protocol.name()))?;
         peers.tls().map_or(Ok(()), |tls| self.reloader.watch(Some(&name), tls.clone()))?;
         if config.allows_plaintext_peers {
             notice!(
