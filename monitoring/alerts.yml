@@ -169,3 +169,12 @@ groups:
         annotations:
           summary: "A transaction on {{ $labels.instance }} has been open for {{ $value | humanizeDuration }}"
           description: "It holds back read_committed consumers. `millrace transactions list` shows it. A partition without a leader keeps it from completing."
+
+      - alert: MillraceCertificateExpiring
+        expr: millrace_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A certificate in the {{ $labels.store }} of {{ $labels.listener }} on {{ $labels.instance }} has less than 14 days left"
+          description: "Replace the file. The node reloads it without a restart."
