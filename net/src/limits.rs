@@ -359,6 +359,12 @@ pub const IDENTITY_PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause before keys are fetched again after a failure, or for a token with an unknown key.
 pub const KEY_SET_PAUSE: Duration = Duration::from_secs(10);
 
+/// The longest SCRAM message, in bytes. A server keeps several copies of its nonce.
+pub const SCRAM_MESSAGE_BYTES_MAX: usize = 4 << 10;
+
+/// How long the metrics listener checks no password of an address that has sent a wrong one.
+pub const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
+
 /// The characters of a name or a reason that an audit line shows.
 pub const AUDIT_TEXT_CHARS: usize = 300;
 

@@ -33,9 +33,8 @@ pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
                 Some(Ok((request, _)))
                     if sender(&request.body).is_some_and(|it| !link.may_be(it)) =>
                 {
-                    return crate::notice!(
-                        "millrace: closing a peer link that poses as another node"
-                    );
+                    let node = link.node().unwrap_or_default();
+                    return crate::notice!("millrace: node {node} poses as another node");
                 }
                 Some(Ok((request, _))) => handle(&node, &connection, request),
                 None | Some(Err(FrameError::Closed)) => return,

@@ -308,9 +308,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("millrace.peer.listener", Rule::Text, None,
         "The `HOST:PORT` on which other nodes reach this one. By default it is the controller \
          listener, or a free port on a node without one."),
-    row("millrace.peer.principals", Rule::Text, Some("node-{id};CN=node-{id}"),
+    row("millrace.peer.principals", Rule::Text, None,
         "The user names of the nodes, separated by semicolons. Each is `ID:NAME`, or a name in \
-         which `{id}` stands for the node ID."),
+         which `{id}` stands for any node ID. By default, only the nodes in \
+         `controller.quorum.voters` have names: `node-ID` and `CN=node-ID`."),
     row("millrace.quorum.snapshot.entries", Rule::Integer(Int, 1, 100_000), Some("1000"),
         "A cluster member replaces its metadata log with a snapshot after this many entries."),
     row("millrace.removed.voters", Rule::NodeIds, Some(""),

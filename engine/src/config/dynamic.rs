@@ -188,6 +188,8 @@ pub(super) fn ruling_definition(name: &str) -> Option<&'static Definition> {
         return Some(definition);
     }
     let setting = of_listener(name)?;
+    let of_oauth = setting.strip_prefix("oauthbearer.").filter(|it| it.starts_with("sasl."));
+    let setting = of_oauth.unwrap_or(setting);
     let of_mechanism = || OF_A_MECHANISM.into_iter().find(|known| setting.ends_with(known));
     broker_definition(setting).or_else(|| broker_definition(of_mechanism()?))
 }

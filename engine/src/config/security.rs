@@ -65,7 +65,16 @@ pub(super) fn read(reader: &Reader<'_>, startup: &Startup) -> Result<SecurityCon
         reload_interval_ms: reader.number("millrace.ssl.reload.interval.ms"),
         metrics_tls: reader.boolean("millrace.metrics.ssl.enable"),
         allows_plaintext_peers: reader.boolean("millrace.peer.allow.plaintext"),
-        peer_principals: reader.text("millrace.peer.principals").unwrap_or_default(),
+        peer_principals: peer_principals(reader),
+    })
+}
+
+/// The default names no other node ID, because a client may well be called `node-17`.
+fn peer_principals(reader: &Reader<'_>) -> String {
+    reader.text("millrace.peer.principals").unwrap_or_else(|| {
+        let voters = reader.list("controller.quorum.voters");
+        let ids = voters.iter().filter_map(|voter| Some(voter.split_once('@')?.0.trim()));
+        ids.map(|id| format!("{id}:node-{id};{id}:CN=node-{id};")).collect()
     })
 }
 
@@ -114,14 +123,27 @@ pub(super) fn resembled(name: &str) -> Option<&'static str> {
     [name.as_str()].into_iter().chain(tails).find_map(|tail| nearest(tail, known()))
 }
 
-/// Whether some listener of this node uses TLS or SASL.
-pub(super) fn is_in_use(reader: &Reader<'_>) -> bool {
+/// The names and protocols of this node's listeners that use TLS or SASL.
+pub(super) fn secured_listeners(reader: &Reader<'_>) -> Vec<(String, SecurityProtocol)> {
     let map = reader.text("listener.security.protocol.map").unwrap_or_default();
     let mut names = reader.list("listeners");
     names.push(listener::peer_name(&reader.list("controller.listener.names")));
-    let protocol = |text: &String| listener::mapped(text.split("://").next()?, &map).ok()?;
-    names.iter().filter_map(protocol).any(|it| it != SecurityProtocol::Plaintext)
-        || reader.boolean("millrace.metrics.ssl.enable")
+    let names = names.iter().filter_map(|text| text.split("://").next());
+    let all = names.filter_map(|name| Some((name, listener::mapped(name, &map).ok()??)));
+    let has_https = reader.boolean("millrace.metrics.ssl.enable");
+    let all = all.chain(has_https.then_some((METRICS_LISTENER, SecurityProtocol::Ssl)));
+    let secured = all.filter(|(_, protocol)| *protocol != SecurityProtocol::Plaintext);
+    secured.map(|(name, protocol)| (name.to_ascii_lowercase(), protocol)).collect()
+}
+
+/// Whether a TLS or SASL setting applies to a listener that has this protocol.
+pub(super) fn applies(reader: &Reader<'_>, name: &str, definition: &Definition) -> bool {
+    let name = name.to_ascii_lowercase();
+    secured_listeners(reader).iter().any(|(listener, protocol)| {
+        (name == definition.name || name.starts_with(&format!("listener.name.{listener}.")))
+            && (protocol.has_tls() || !definition.name.starts_with("ssl."))
+            && (protocol.has_sasl() || !definition.name.starts_with("sasl."))
+    })
 }
 
 /// Whether the prefix of a setting names a known listener, and at most a SASL mechanism after it.

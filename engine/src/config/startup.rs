@@ -55,7 +55,7 @@ impl Startup {
         for written in all.iter().filter(|it| DECIDE_SECURITY.contains(&it.name.as_str())) {
             startup.take(written, &providers)?;
         }
-        startup.is_secured = security::is_in_use(&Reader(&startup.settings));
+        startup.is_secured = !security::secured_listeners(&Reader(&startup.settings)).is_empty();
         for written in all.iter().filter(|it| !providers.is_configured_by(&it.name)) {
             let has_effect =
                 startup.take(written, &providers)? | startup.take_security(written, &providers)?;
@@ -89,7 +89,8 @@ impl Startup {
     fn take(&mut self, written: &Written, providers: &Providers<'_>) -> Result<bool, ConfigError> {
         let Some(definition) = broker_definition(&written.name) else { return Ok(false) };
         let has_effect = definition.usage != Usage::Accepted
-            && (self.is_secured || security::definition(&written.name).is_none());
+            && (security::definition(&written.name).is_none()
+                || security::applies(&Reader(&self.settings), &written.name, definition));
         // Most references are to passwords. A broker that does not use them need not read them.
         if has_effect || !providers.are_used_in(&written.text) {
             self.settings.insert(definition.name, check(definition, written, providers)?);
@@ -131,7 +132,8 @@ impl Startup {
             _ => None,
         });
         self.security.insert(name.to_ascii_lowercase(), given);
-        Ok(definition.usage == Usage::Honoured)
+        Ok(own.is_some()
+            || definition.usage == Usage::Honoured && security::applies(&reader, name, definition))
     }
 
     /// Whether `name`, in upper case, is a listener for clients.

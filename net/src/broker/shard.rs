@@ -25,7 +25,7 @@ use millrace_engine::{
 use super::{Plan, Ready, accept};
 use crate::{
     conn::{self, Connections},
-    handler::{Broker, DecodedRequests, ProducerIds, Semaphore, Settings},
+    handler::{Broker, DecodedRequests, LoginTurns, ProducerIds, Semaphore, Settings},
     limits,
     recorder::{Recorder, Refusal},
     session::Sessions,
@@ -180,7 +180,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         nodes: plan.nodes.clone(),
         recorder,
         listeners: plan.security.listeners().to_vec(),
-        logins: Semaphore::new(1),
+        logins: LoginTurns::default(),
     }
 }
 

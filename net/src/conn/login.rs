@@ -6,7 +6,6 @@
 use std::{future::pending, rc::Rc, sync::Arc};
 
 use millrace_engine::io::{
-    Spawn,
     buf::{Chain, Slice},
     race,
 };
@@ -63,9 +62,8 @@ async fn handshake(
             (outcome, session)
         };
         let step = async {
-            let turn = broker.logins.acquire(1).await;
-            let (outcome, mut session) = broker.shard.env().run_long(work).await;
-            drop(turn);
+            let (outcome, mut session) =
+                broker.logins.run(broker.shard.env(), shared.peer.address, work).await;
             let outcome = outcome.map_err(audit);
             shared.stream.send(&Slice::copy_of(&session.take_pending()).into()).await.ok()?;
             Some((outcome.ok()?, session))

@@ -16,7 +16,6 @@ use millrace_engine::{
     shard::signal::Signal,
 };
 
-pub(crate) use self::api::sasl::step as sasl_step;
 use self::shared::call::Call;
 #[cfg(test)]
 pub(crate) use self::shared::filled;
@@ -35,6 +34,7 @@ pub use self::{
     },
     table::{Effect, HANDLERS, Kind, Row},
 };
+pub(crate) use self::{api::sasl::step as sasl_step, shared::login_turns::LoginTurns};
 use crate::wire::{ApiKey, Cursor, RequestHeader};
 
 /// The row of an API; `None` for one that is not served.

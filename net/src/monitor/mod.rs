@@ -57,6 +57,7 @@ pub(crate) struct Monitor {
     offline: OnceLock<OfflinePartitions>,
     lag: OnceLock<LagWatch>,
     collector: Mutex<Collector>,
+    logins: Mutex<login::Logins>,
     has_started: AtomicBool,
     is_stopping: AtomicBool,
 }
@@ -80,6 +81,7 @@ impl Monitor {
             quorum: OnceLock::new(),
             offline: OnceLock::new(),
             lag: OnceLock::new(),
+            logins: Mutex::default(),
             has_started: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
         }
@@ -186,7 +188,7 @@ impl Site for Monitor {
         let is_health_check = matches!(request.path(), "/livez" | "/readyz");
         if self.config.security.authorizer.is_some()
             && !is_health_check
-            && let Err(refusal) = login::check(&self.security, image, request)
+            && let Err(refusal) = lock(&self.logins).check(&self.security, image, request)
         {
             return refusal;
         }

@@ -21,6 +21,8 @@ use crate::{
 pub(super) enum Failure {
     /// The other side has closed the connection without a byte, as a plaintext node does.
     Silent,
+    /// It has closed the connection later.
+    Closed,
     Refused(String),
 }
 
@@ -118,11 +120,11 @@ impl<'a> Handshaker<'a> {
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let _turn = match self.ticket {
-            Some(_) => Some(self.network.turns.acquire(1).await),
-            None => None,
-        };
-        self.network.env.run_long(work).await
+        let SecureNetwork { env, turns, .. } = self.network;
+        match self.ticket {
+            Some(_) => turns.run(env, self.stream.peer().ip(), work).await,
+            None => env.run_long(work).await,
+        }
     }
 
     async fn send(&mut self, message: &[u8]) -> Result<(), Failure> {
@@ -177,7 +179,7 @@ impl<'a> Handshaker<'a> {
     fn closed(&self) -> Failure {
         match self.received_bytes {
             0 => Failure::Silent,
-            _ => "the other node closed the connection, and its log says why".into(),
+            _ => Failure::Closed,
         }
     }
 }

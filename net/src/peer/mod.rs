@@ -16,7 +16,7 @@ use millrace_engine::io::{
 
 use self::handshake::{Failure, Handshaker};
 use crate::{
-    handler::Semaphore,
+    handler::LoginTurns,
     limits::{PEER_REFUSED_PAUSE, UNAUTHENTICATED_PEERS_BYTES},
     security::{Admission, PeerSecurity, audit},
 };
@@ -28,7 +28,7 @@ pub(crate) fn network(
     pool: &Pool,
 ) -> Rc<dyn Network> {
     let Some(security) = security else { return Rc::new(TcpNetwork) };
-    let (env, pool, turns) = (env.clone(), pool.clone(), Semaphore::new(1));
+    let (env, pool, turns) = (env.clone(), pool.clone(), LoginTurns::default());
     let admission = Admission::new(UNAUTHENTICATED_PEERS_BYTES, security.timeout());
     Rc::new(SecureNetwork { security, env, pool, admission, turns })
 }
@@ -38,8 +38,8 @@ struct SecureNetwork {
     env: RealEnv,
     pool: Pool,
     admission: Rc<Admission>,
-    /// Incoming connections use the compute pool one at a time.
-    turns: Semaphore,
+    /// For incoming connections.
+    turns: LoginTurns,
 }
 
 impl Network for SecureNetwork {
@@ -58,6 +58,10 @@ impl Network for SecureNetwork {
                 }
                 Err(Failure::Silent) => {
                     return Err(io::Error::other("it closed the connection; it may be PLAINTEXT"));
+                }
+                // It may have died, so the failure detector must hear of it at once.
+                Err(Failure::Closed) => {
+                    return Err(io::Error::other("it closed the connection during the login"));
                 }
                 Err(Failure::Refused(reason)) => format!("connecting to {address}: {reason}"),
             };
@@ -86,7 +90,7 @@ impl Network for SecureNetwork {
             match race(handshake, expired).await? {
                 Ok(link) => return Some(Rc::new(link) as Rc<dyn Link>),
                 Err(Failure::Refused(reason)) => refuse(&reason),
-                Err(Failure::Silent) => {}
+                Err(Failure::Silent | Failure::Closed) => {}
             }
             None
         })

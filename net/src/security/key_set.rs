@@ -39,6 +39,9 @@ impl KeySet {
         let module = settings.get("sasl.jaas.config").map(LoginModule::parse).transpose()?;
         let endpoint = Endpoint::parse(url, &module.unwrap_or_default());
         let endpoint = endpoint.map_err(|why| format!("{URL}: {why}"))?;
+        if url.to_ascii_lowercase().starts_with("http:") {
+            notice!("millrace: {URL} has no TLS, so anyone on the way to it can forge tokens");
+        }
         let interval_ms = settings.number("sasl.oauthbearer.jwks.endpoint.refresh.ms")?;
         let interval = Duration::from_millis(interval_ms.max(100));
         let (keys, (wake, woken)) = (Arc::<Mutex<Vec<Key>>>::default(), mpsc::sync_channel(1));

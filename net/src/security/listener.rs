@@ -25,7 +25,10 @@ impl ListenerSecurity {
         protocol: SecurityProtocol,
         settings: &Settings,
     ) -> Result<Self> {
-        settings.refuse_plug_in("principal.builder.class", &["DefaultKafkaPrincipalBuilder"])?;
+        if protocol != SecurityProtocol::Plaintext {
+            settings
+                .refuse_plug_in("principal.builder.class", &["DefaultKafkaPrincipalBuilder"])?;
+        }
         let auth = ClientAuth::of(settings);
         if auth != ClientAuth::None && !protocol.has_tls() {
             return Err("ssl.client.auth is set for it, but it does not use TLS".into());

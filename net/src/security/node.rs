@@ -59,15 +59,16 @@ impl NodeSecurity {
     ) -> Result<Option<Arc<PeerSecurity>>> {
         let config = &self.config.security;
         let (name, protocol) = self.config.peer_protocol().map_err(|error| error.to_string())?;
-        if protocol == SecurityProtocol::Plaintext {
-            let super_users = config.authorizer.as_ref().map(|it| &it.super_users);
-            let restricts = super_users.is_some_and(|it| !it.contains(&"User:ANONYMOUS".into()));
-            if restricts && is_public(address) {
-                return Err(format!(
-                    "listener {name} is PLAINTEXT, so anyone who reaches {address} could bypass \
-                     the ACLs; give it SSL or SASL in listener.security.protocol.map"
-                ));
-            }
+        let is_plaintext = protocol == SecurityProtocol::Plaintext;
+        let super_users = config.authorizer.as_ref().map(|it| &it.super_users);
+        let restricts = super_users.is_some_and(|it| !it.contains(&"User:ANONYMOUS".into()));
+        if (is_plaintext || config.allows_plaintext_peers) && restricts && is_public(address) {
+            return Err(format!(
+                "listener {name} takes plaintext, so anyone who reaches {address} could bypass \
+                 the ACLs; give it SSL or SASL, without millrace.peer.allow.plaintext"
+            ));
+        }
+        if is_plaintext {
             warn_if_public(&name, address, Some(UNAUTHENTICATED));
             return Ok(None);
         }

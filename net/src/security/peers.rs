@@ -8,7 +8,6 @@ use millrace_engine::config::{SecurityConfig, SecurityProtocol};
 
 use super::{
     Result, Settings,
-    keystore::Store,
     sasl::{ClientExchange, Credentials, Mechanism, ServerExchange, login_module},
     scram::{self, ITERATIONS_MIN, ScramCredential, ScramMechanism},
     tls::{self, ClientAuth, Role},
@@ -47,8 +46,7 @@ impl PeerSecurity {
         let scram = protocol.has_sasl().then(|| Scram::load(settings));
         let (tls, (scram, mut own_user)) = (tls.transpose()?, scram.transpose()?.unzip());
         if let (None, Some(tls)) = (&own_user, &tls) {
-            let store = Store::identity(settings)?.unwrap_or_default();
-            own_user = store.certificates().first().map(|der| tls.user(der)).transpose()?;
+            own_user = Some(tls.own_user()?);
         }
         let this = Self {
             name: name.to_owned(),
@@ -107,7 +105,8 @@ impl PeerSecurity {
         match self.principals.split(';').map(str::trim).any(matches) {
             true => Ok(()),
             false => Err(format!(
-                "the user {user} is not node {node}; if it is, add {node}:{user} to {PRINCIPALS}"
+                "the user {user} is not node {node}; if it is, list all nodes in {PRINCIPALS} on \
+                 every node, this one as {node}:{user}"
             )),
         }
     }

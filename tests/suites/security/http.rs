@@ -7,9 +7,10 @@ use super::rig::{AUTHORIZER, Client, PLAIN, Rig, wait_for_log};
 
 fn get(rig: &Rig, path: &str, login: &str, keystore: &str) -> String {
     let settings = [("ssl.keystore.location", keystore)];
-    let client = Client::plain(rig.metrics).start_tls(&rig.authority, &settings).expect("TLS");
+    let client = || Client::plain(rig.metrics).start_tls(&rig.authority, &settings).expect("TLS");
     let header = format!("Basic {}", BASE64_STANDARD.encode(login));
-    client.get(path, if login.is_empty() { "" } else { &header })
+    let get = || client().get(path, if login.is_empty() { "" } else { &header });
+    eventually("the pause after a failure ends", || Some(get()).filter(|it| &it[9..12] != "429"))
 }
 
 #[test]
@@ -30,7 +31,7 @@ fn the_console_and_the_metrics_need_a_user_who_may_describe_the_cluster() {
         ],
     );
     for line in [
-        "configs alter --entity-type users --entity-name ops --add-config SCRAM-SHA-512=[password=hunter2]",
+        "configs alter --user ops --add-config SCRAM-SHA-512=[password=hunter2]",
         "acls add --allow-principal User:ops --operation Describe --cluster",
         "produce --topic orders",
         "consume --topic orders --group readers --from-beginning --max-messages 1",

@@ -62,6 +62,7 @@ fn nodes_replicate_after_scram_and_refuse_a_wrong_password_or_node_id() {
             (Cluster::configure(&["127.0.0.1"; 3], 1, &STEADY), Authority::new("ca"));
         cluster.node(1).set("millrace.cluster.enable", "true");
         cluster.nodes().iter_mut().for_each(|node| secure(node, &authority, protocol));
+        cluster.nodes().iter_mut().for_each(|it| it.set("millrace.peer.principals", "node-{id}"));
         let stolen = cluster.node(2).setting(JAAS).to_owned();
         let wrong = cluster.node(3).setting(JAAS).replace("password=", "password=x");
         (1..=2).for_each(|id| cluster.node(id).start());
@@ -93,6 +94,7 @@ fn a_certificate_speaks_only_for_its_own_node_id() {
     let node = cluster.node(1);
     secure(node, &authority, "SSL");
     node.set("millrace.authentication.timeout.ms", "600000");
+    node.set("millrace.ssl.reload.interval.ms", "20");
     node.spawn();
     let address = peer_address(node);
     eventually("node 1 listens", || std::net::TcpStream::connect(address).ok());
@@ -110,6 +112,7 @@ fn a_certificate_speaks_only_for_its_own_node_id() {
     for (keystore, id, reason) in [
         (authority.keystore("node-3"), 3, "poses as another node"),
         (authority.keystore("node-3"), 2, "CN=node-3 is not node 2"),
+        (authority.keystore("node-17"), 17, "CN=node-17 is not node 17"),
         (authority.keystore("app"), 2, "CN=app is not node 2"),
         (authority.issue("node-2", &[], 2001), 2, "expired"),
         (foreign.keystore("node-2"), 2, "UnknownIssuer"),
@@ -118,6 +121,9 @@ fn a_certificate_speaks_only_for_its_own_node_id() {
         assert!(replay(keystore, id).is_err(), "{reason}");
         wait_for_log(node, reason);
     }
+    std::fs::rename(authority.keystore("node-2"), node.setting("ssl.keystore.location"))
+        .expect("our files");
+    wait_for_log(node, "the new certificate names another user");
     for preamble in [b"MRPL\xff\xff", b"MRPL\0\0"] {
         let mut client = Client::plain(address);
         client.send(&[preamble, &recorded[6..]].concat());
@@ -136,9 +142,11 @@ fn a_peer_listener_never_starts_weaker_than_configured() {
         ("SASL_SSL", ("sasl.mechanism.controller.protocol", "PLAIN"), "nodes need SCRAM"),
         ("PLAINTEXT", ("security.inter.broker.protocol", "SSL"), "replicates over the listener"),
         ("PLAINTEXT", ("millrace.peer.listener", "0.0.0.0:0"), "could bypass the ACLs"),
+        ("SSL", ("millrace.peer.listener", "0.0.0.0:0"), "could bypass the ACLs"),
     ] {
         let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &[AUTHORIZER]);
         secure(cluster.node(1), &authority, protocol);
+        cluster.node(1).set("millrace.peer.allow.plaintext", "true");
         cluster.node(1).set(setting.0, setting.1);
         let log = failed_start(cluster.node(1));
         assert!(log.contains(reason), "{log}");

@@ -171,7 +171,8 @@ fn keys_and_tokens_come_from_a_provider_and_nobody_logs_in_without_keys() {
     let (first, current) = (TokenIssuer::default(), Arc::<Mutex<_>>::default());
     let (mut rig, url, old) =
         (with_tokens(&first), provider(current.clone()), first.token("a", 600));
-    rig.node().set("sasl.oauthbearer.jwks.endpoint.url", &format!("{url}/keys"));
+    let setting = "listener.name.secure.oauthbearer.sasl.oauthbearer.jwks.endpoint.url";
+    rig.node().set(setting, &format!("{url}/keys"));
     rig.node().set("sasl.oauthbearer.jwks.endpoint.refresh.ms", "100");
     rig.node().start();
     assert_fails(present(&mut Client::plain(rig.secure), &old), "does not have the key");

@@ -48,6 +48,7 @@ fn open_listeners_on_public_addresses_and_readable_keys_are_warned_about() {
     fs::set_permissions(keystore, fs::Permissions::from_mode(0o644)).expect("our file");
     node.start();
     assert!(node.log().contains(&warning) && !node.log().contains("docs/security.md"));
+    assert!(node.log().contains("no effect in Millrace: ssl.keystore.location"));
     node.kill();
     node.set("advertised.listeners", &listeners);
     node.set("listeners", &listeners.replace("127.0.0.1", "0.0.0.0"));

@@ -95,8 +95,6 @@ fn certificates_reload_and_a_client_verifies_them() {
     let unchecked = [("ssl.endpoint.identification.algorithm", "")];
     install(Authority::new("foreign").issue("broker", &["localhost"], 2080), 3_471_292_800);
     assert_fails(rig.connect(&unchecked), "UnknownIssuer");
-    install(rig.authority.issue("broker", &["localhost"], 2000), 946_684_800);
-    assert_fails(rig.connect(&unchecked), "expired");
     install(rig.authority.issue("localhost", &["other.example"], 2080), 3_471_292_800);
     assert_fails(rig.connect(&[]), "not valid for name");
     assert!(rig.connect(&unchecked).is_ok());
@@ -107,4 +105,11 @@ fn certificates_reload_and_a_client_verifies_them() {
     let alter = "configs alter --entity-type brokers --entity-name 1 --add-config";
     rig.run(&format!("{alter} listener.name.secure.{KEYSTORE}={path}"), "").expect("no change");
     assert_fails(rig.run(&format!("{alter} ssl.client.auth=required"), ""), "only with a restart");
+
+    fs::rename(rig.authority.issue("broker", &["localhost"], 2000), &path).expect("our files");
+    wait_for_log(rig.node(), "the new certificate has expired");
+    assert!(rig.connect(&[]).is_ok());
+    rig.node().kill();
+    rig.node().start();
+    assert_fails(rig.connect(&unchecked), "expired");
 }

@@ -109,8 +109,7 @@ async fn resolve(address: &str) -> io::Result<SocketAddr> {
         let first = address.to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
         first.ok_or_else(|| io::Error::other("the host has no address"))
     };
-    // Not on the pool for files: a slow name server must not delay the disks.
-    Local::current().blocking.run_long(look_up).await
+    Local::current().blocking.look_up(look_up).await
 }
 
 /// Returns the socket once one of the poll `events` has occurred.

@@ -1,6 +1,6 @@
 //! Thread pools for work that blocks or runs long.
 //!
-//! All shards share two small pools, one for file system metadata calls and one for CPU-heavy work,
+//! All shards share three small pools, for file system calls, name lookups and CPU-heavy work,
 //! so that a file operation never waits behind a batch. Threads start on demand and may run on any
 //! CPU that the process had before its shards were pinned.
 //!
@@ -31,6 +31,7 @@ type Work = Box<dyn FnOnce() + Send>;
 pub(in crate::io) struct Blocking {
     files: ThreadPool,
     long: ThreadPool,
+    lookups: ThreadPool,
 }
 
 /// Some threads and the work that waits for them.
@@ -59,6 +60,7 @@ impl Blocking {
         let cpus: Arc<[usize]> = sys::allowed_cpus().unwrap_or_default().into();
         Self {
             files: ThreadPool::new("blocking", BLOCKING_THREADS, cpus.clone()),
+            lookups: ThreadPool::new("lookup", BLOCKING_THREADS, cpus.clone()),
             long: ThreadPool::new("long-work", LONG_WORK_THREADS.max(shards), cpus),
         }
     }
@@ -84,13 +86,15 @@ impl Blocking {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        let (done, answer) = oneshot::channel();
-        self.long.start(Box::new(move || {
-            if done.is_awaited() {
-                done.send(work());
-            }
-        }));
-        answer.await.expect("work that is waited for is done")
+        self.long.run_if_awaited(work).await
+    }
+
+    /// The same for a name lookup, so that a slow name server delays neither disks nor handshakes.
+    pub(in crate::io) async fn look_up<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.lookups.run_if_awaited(work).await
     }
 
     /// Waits for the threads to finish what is queued, and ends them. A handle that outlives this
@@ -98,6 +102,7 @@ impl Blocking {
     pub(super) fn finish(self) {
         self.files.finish();
         self.long.finish();
+        self.lookups.finish();
     }
 }
 
@@ -105,6 +110,19 @@ impl ThreadPool {
     fn new(name: &'static str, threads_max: usize, cpus: Arc<[usize]>) -> Self {
         let (sender, receiver) = channel::unbounded();
         Self { name, threads_max, cpus, sender, receiver, shared: Arc::default() }
+    }
+
+    async fn run_if_awaited<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let (done, answer) = oneshot::channel();
+        self.start(Box::new(move || {
+            if done.is_awaited() {
+                done.send(work());
+            }
+        }));
+        answer.await.expect("work that is waited for is done")
     }
 
     fn start(&self, work: Work) {

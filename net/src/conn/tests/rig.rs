@@ -29,7 +29,9 @@ use millrace_engine::{
 
 use crate::{
     conn::{Connections, Shared},
-    handler::{Advertised, Broker, DecodedRequests, Nodes, ProducerIds, Semaphore, Settings},
+    handler::{
+        Advertised, Broker, DecodedRequests, LoginTurns, Nodes, ProducerIds, Semaphore, Settings,
+    },
     limits,
     session::Sessions,
     wire::Encoder,
@@ -122,7 +124,7 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
         long_frames: Semaphore::new(LONG_FRAMES_BYTES),
         decoded: DecodedRequests::default(),
         listeners: vec![Arc::default()],
-        logins: Semaphore::new(1),
+        logins: LoginTurns::default(),
         describing: Semaphore::new(1),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(Sessions::new(ShardId(0), 1, 1)),

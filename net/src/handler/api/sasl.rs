@@ -1,6 +1,6 @@
 //! SaslHandshake (key 17) and SaslAuthenticate (key 36). The connection closes after a failure.
 
-use millrace_engine::io::{Clock, Spawn};
+use millrace_engine::io::Clock;
 
 use crate::{
     handler::shared::{Broker, Peer, filled},
@@ -64,7 +64,6 @@ pub(crate) async fn step(
         let text = "SaslAuthenticate request received after successful authentication";
         return Err((ErrorCode::IllegalSaslState, text.into()));
     };
-    let turn = broker.logins.acquire(1).await;
     let image = broker.image();
     let work = move || {
         (
@@ -72,8 +71,7 @@ pub(crate) async fn step(
             exchange,
         )
     };
-    let (outcome, exchange) = env.run_long(work).await;
-    drop(turn);
+    let (outcome, exchange) = broker.logins.run(env, peer.address, work).await;
     let rejection = match outcome.and_then(|(response, identity)| {
         Ok((response, login.advance(exchange, identity, env.monotonic_ns())?))
     }) {

@@ -17,8 +17,8 @@ use millrace_engine::{
 };
 
 use super::{
-    decode_budget::DecodedRequests, nodes::Nodes, producer_ids::ProducerIds,
-    quota_charge::Throttle, semaphore::Semaphore,
+    decode_budget::DecodedRequests, login_turns::LoginTurns, nodes::Nodes,
+    producer_ids::ProducerIds, quota_charge::Throttle, semaphore::Semaphore,
 };
 use crate::{
     recorder::Recorder,
@@ -65,8 +65,8 @@ pub struct Broker {
     pub recorder: Rc<Recorder>,
     /// What each listener asks of its clients, in the order of `listeners`.
     pub(crate) listeners: Vec<Arc<ListenerSecurity>>,
-    /// One permit for a step of a login on the compute pool, so that batches do not wait for many.
-    pub(crate) logins: Semaphore,
+    /// Runs the steps of TLS handshakes and SASL logins.
+    pub(crate) logins: LoginTurns,
 }
 
 /// Settings resolved from the broker's configuration at start.

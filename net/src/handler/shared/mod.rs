@@ -9,6 +9,7 @@ pub mod errors;
 pub(super) mod fan_out;
 pub(super) mod internal_topics;
 pub(super) mod leader_hints;
+pub(super) mod login_turns;
 pub(super) mod metadata_commands;
 pub(super) mod mutation_quota;
 pub(super) mod nodes;

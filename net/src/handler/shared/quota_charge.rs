@@ -113,7 +113,8 @@ impl QuotaCharge {
                 ApiKey::Fetch => account(Key::ConsumerByteRate),
                 _ => None,
             },
-            time: account(Key::RequestPercentage),
+            // Before its login, a client could use up the quota of any client ID.
+            time: if peer.login.needs_sasl() { None } else { account(Key::RequestPercentage) },
             spent_ns: Cell::new(0),
             since_ns: Cell::new(0),
             mutations: Mutations::of(broker, peer, header),

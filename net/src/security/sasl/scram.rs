@@ -9,6 +9,7 @@ use super::{
     Identity, Lookup, MALFORMED, OTHER_AUTHORIZATION_ID, Rejection, WRONG_PASSWORD, split_header,
     unescape,
 };
+use crate::limits::SCRAM_MESSAGE_BYTES_MAX;
 use crate::security::{
     Result,
     scram::{self, ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential, ScramMechanism},
@@ -23,7 +24,6 @@ pub(super) fn new_nonce() -> String {
 pub(super) struct Challenge {
     mechanism: ScramMechanism,
     user: String,
-    credential: ScramCredential,
     header: String,
     client_nonce: String,
     nonce: String,
@@ -38,7 +38,8 @@ impl Challenge {
         server_nonce: &str,
         lookup: Lookup<'_>,
     ) -> Result<(Self, String), Rejection> {
-        let (acting_as, bare) = split_header(message).ok_or(MALFORMED)?;
+        let parts = split_header(message).filter(|_| message.len() <= SCRAM_MESSAGE_BYTES_MAX);
+        let (acting_as, bare) = parts.ok_or(MALFORMED)?;
         let [user, client_nonce] = attributes(bare, ["n=", "r="]).ok_or(MALFORMED)?;
         let user = unescape(user).ok_or(MALFORMED)?;
         if acting_as.is_some_and(|name| name != user) {
@@ -51,25 +52,29 @@ impl Challenge {
         let nonce = format!("{client_nonce}{server_nonce}");
         let salt = BASE64_STANDARD.encode(&credential.salt);
         let response = format!("r={nonce},s={salt},i={}", credential.iterations);
-        let header = BASE64_STANDARD.encode(&message[..message.len() - bare.len()]);
+        let header = message[..message.len() - bare.len()].to_owned();
         let (client_nonce, transcript) = (client_nonce.to_owned(), format!("{bare},{response}"));
-        Ok((
-            Self { mechanism, user, credential, header, client_nonce, nonce, transcript },
-            response,
-        ))
+        Ok((Self { mechanism, user, header, client_nonce, nonce, transcript }, response))
     }
 
     /// Takes the client's proof, and returns the server's.
-    pub(super) fn verify(self, message: &str) -> Result<(Identity, String), Rejection> {
-        let Self { mechanism, user, credential, .. } = self;
+    pub(super) fn verify(
+        self,
+        message: &str,
+        lookup: Lookup<'_>,
+    ) -> Result<(Identity, String), Rejection> {
+        let Self { mechanism, user, .. } = self;
+        // The user may have been deleted since the first message.
+        let credential = credential_or_decoy(mechanism, &user, lookup);
         let (signed, proof) = message.rsplit_once(",p=").ok_or(MALFORMED)?;
         let [header, nonce] = attributes(signed, ["c=", "r="]).ok_or(MALFORMED)?;
         let proof = BASE64_STANDARD.decode(proof).map_err(|_| MALFORMED)?;
         // Old versions of librdkafka put their own nonce in front once more.
         let prefix = nonce.strip_suffix(&self.nonce);
-        if header != self.header
-            || !prefix.is_some_and(|it| it.is_empty() || it == self.client_nonce)
-        {
+        // franz-go leaves its authorization ID out here. That ID can only be the user.
+        let has_header = header == BASE64_STANDARD.encode(&self.header)
+            || header == "biws" && self.header.len() > "n,a=,".len();
+        if !has_header || !prefix.is_some_and(|it| it.is_empty() || it == self.client_nonce) {
             return Err(Rejection::of(&user, "The nonce or the header has changed"));
         }
         let transcript = format!("{},{signed}", self.transcript);

@@ -98,7 +98,7 @@ impl ServerExchange {
             (Mechanism::OAuthBearer, _) => {
                 (tokens.as_ref().ok_or(MALFORMED)?.authenticate(message)?, String::new())
             }
-            (Mechanism::Scram(_), Some(challenge)) => challenge.verify(message)?,
+            (Mechanism::Scram(_), Some(challenge)) => challenge.verify(message, lookup)?,
             (Mechanism::Scram(hash), None) => {
                 let (challenge, response) = Challenge::new(hash, message, &new_nonce(), lookup)?;
                 self.challenge = Some(Box::new(challenge));

@@ -29,7 +29,7 @@ fn both_sides_of_scram_follow_the_rfcs_example() {
     assert_eq!(first, SERVER_FIRST);
     let client = scram::client_final(Sha256, "pencil", &CLIENT_FIRST[3..], SERVER_FIRST);
     assert_eq!(client, Ok((CLIENT_FINAL.into(), SERVER_FINAL.into())));
-    let (identity, last) = challenge.verify(CLIENT_FINAL).expect("valid");
+    let (identity, last) = challenge.verify(CLIENT_FINAL, &users()).expect("valid");
     assert_eq!([identity.user, last], ["user", SERVER_FINAL]);
 }
 
@@ -37,14 +37,22 @@ fn both_sides_of_scram_follow_the_rfcs_example() {
 fn scram_refuses_replays_and_other_identities_and_hides_unknown_users() {
     let users = users();
     let begin = |message: &str, nonce| Challenge::new(Sha256, message, nonce, &users);
-    let replayed = begin(CLIENT_FIRST, "fresh").expect("valid").0.verify(CLIENT_FINAL);
+    let replayed = begin(CLIENT_FIRST, "fresh").expect("valid").0.verify(CLIENT_FINAL, &users);
     assert!(replayed.is_err_and(|it| it.reason.contains("nonce")));
     for wrong in ["n,a=admin,n=user,r=a", "n,,n=user,r=a,tokenauth=true", "p=x,,n=user,r=a"] {
         assert!(begin(wrong, "b").is_err(), "{wrong}");
     }
+    let challenge = |message| begin(message, SERVER_NONCE).expect("valid").0;
+    assert!(challenge(CLIENT_FIRST).verify(CLIENT_FINAL, &|_, _| None).is_err(), "deleted");
+    let as_franz_go = CLIENT_FIRST.replace(",,", ",a=user,");
+    assert!(challenge(&as_franz_go).verify(CLIENT_FINAL, &users).is_ok());
+    assert!(begin(&format!("n,,n=user,r={}", "a".repeat(5_000)), "b").is_err());
     let unknown = || begin(&CLIENT_FIRST.replace("user", "nobody"), SERVER_NONCE).expect("valid");
     assert_eq!(unknown().1, unknown().1, "the salt is stable");
-    assert_eq!(unknown().0.verify(CLIENT_FINAL), Err(Rejection::of("nobody", WRONG_PASSWORD)));
+    assert_eq!(
+        unknown().0.verify(CLIENT_FINAL, &users),
+        Err(Rejection::of("nobody", WRONG_PASSWORD))
+    );
 }
 
 #[test]
@@ -78,7 +86,7 @@ fn hostile_scram_messages_never_log_in() {
             return false;
         };
         let is_original = first == CLIENT_FIRST && last == CLIENT_FINAL;
-        assert_eq!(challenge.verify(&last).is_ok(), is_original, "{first:?} {last:?}");
+        assert_eq!(challenge.verify(&last, &users).is_ok(), is_original, "{first:?} {last:?}");
         !is_original
     });
 }

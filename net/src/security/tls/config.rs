@@ -36,6 +36,7 @@ pub(in crate::security) enum Role {
 pub(super) struct Loaded {
     pub(super) server: Option<Arc<ServerConfig>>,
     pub(super) client: Option<Arc<ClientConfig>>,
+    pub(super) certificate: Option<Certificate>,
     pub(super) expiries: Vec<(&'static str, u64)>,
 }
 
@@ -75,8 +76,15 @@ pub(super) fn load(settings: &Settings, role: Role) -> Result<Loaded> {
         let expiry = |der: &[u8]| Some(Certificate::parse(der).ok()?.expiry_s());
         Some((name, store?.certificates().iter().filter_map(|der| expiry(der)).min()?))
     };
+    let own = identity.as_ref().and_then(|store| store.certificates().first());
+    let certificate = own.map(|der| Certificate::parse(der)).transpose()?;
     let stores = [("keystore", identity), ("truststore", trusted)];
-    Ok(Loaded { server, client, expiries: stores.into_iter().filter_map(expiry).collect() })
+    Ok(Loaded {
+        server,
+        client,
+        certificate,
+        expiries: stores.into_iter().filter_map(expiry).collect(),
+    })
 }
 
 const NO_SUITE: &str = "ssl.cipher.suites has no supported suite for ssl.enabled.protocols; \

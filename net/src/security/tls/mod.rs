@@ -54,6 +54,15 @@ impl Context {
             return Ok(false);
         }
         let loaded = config::load(&self.settings, self.role)?;
+        if let Some(new) = &loaded.certificate {
+            if new.expiry_s() < rustls::pki_types::UnixTime::now().as_secs() {
+                return Err("the new certificate has expired".into());
+            }
+            let names_node = matches!(self.role, Role::Peer(ClientAuth::Required));
+            if names_node && self.rules.user(&new.subject()) != self.own_user() {
+                return Err("the new certificate names another user, which needs a restart".into());
+            }
+        }
         *lock(&self.loaded) = loaded;
         Ok(true)
     }
@@ -81,6 +90,12 @@ impl Context {
     pub(crate) fn connect(&self, host: &str) -> Result<Session> {
         let connection = ClientConnection::new(self.client_config(), server_name(host)?);
         Ok(Session::new(connection.map_err(|error| error.to_string())?.into()))
+    }
+
+    /// The user that this side's own certificate names.
+    pub(super) fn own_user(&self) -> Result<String> {
+        let subject = lock(&self.loaded).certificate.as_ref().map(Certificate::subject);
+        self.rules.user(&subject.unwrap_or_default())
     }
 
     /// The user that a verified certificate names.

@@ -35,7 +35,14 @@ impl Transport {
     pub(crate) fn decrypt(&self, ciphertext: &[u8]) -> Result<Chain> {
         let mut plain = ChainBuilder::new(&self.pool, ciphertext.len());
         self.session.borrow_mut().receive(ciphertext, |bytes| plain.append(bytes))?;
-        Ok(plain.finish())
+        let plain = plain.finish();
+        if 2 * plain.len() + RECORD_OVERHEAD_BYTES >= ciphertext.len() {
+            return Ok(plain);
+        }
+        // Padded records must not make a few bytes hold a large buffer.
+        let mut fitting = ChainBuilder::new(&self.pool, plain.len());
+        plain.slices().iter().for_each(|slice| fitting.append(slice));
+        Ok(fitting.finish())
     }
 
     /// Encrypts piece by piece, so that a slow reader holds little ciphertext.
