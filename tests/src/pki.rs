@@ -69,7 +69,7 @@ fn parameters(name: &str, hosts: &[&str], expiry_year: i32) -> CertificateParams
 }
 
 fn new_key() -> KeyPair {
-    KeyPair::generate().expect("a key")
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key")
 }
 
 /// Writes a private file in one step, so that a broker never reads half of it.

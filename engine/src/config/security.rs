@@ -153,8 +153,9 @@ pub(super) fn has_known_prefix(reader: &Reader<'_>, name: &str, definition: &Def
     let (listener, mechanism) = prefix.split_once('.').unwrap_or_default();
     let map = reader.text("listener.security.protocol.map").unwrap_or_default();
     let mechanisms = ["", "PLAIN.", "SCRAM-SHA-256.", "SCRAM-SHA-512.", "OAUTHBEARER.", "GSSAPI."];
-    let is_known =
-        listener == METRICS_LISTENER || !matches!(listener::mapped(listener, &map), Ok(None));
+    let peer = listener::peer_name(&reader.list("controller.listener.names"));
+    let is_known = [METRICS_LISTENER, &peer].contains(&listener)
+        || !matches!(listener::mapped(listener, &map), Ok(None));
     is_known && mechanisms.contains(&mechanism)
 }
 

@@ -1,4 +1,4 @@
-//! The names, key and expiry of an X.509 certificate. rustls verifies certificates, not this module.
+//! The names, key and expiry of an X.509 certificate. This module verifies nothing.
 
 use x509_cert::{
     attr::AttributeTypeAndValue,

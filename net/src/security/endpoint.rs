@@ -51,7 +51,7 @@ impl Endpoint {
     pub(super) fn fetch(&self, form: Option<&Form>) -> Result<Zeroizing<String>> {
         let bytes = match self {
             Self::File(path) => read_file(path)?,
-            // The caller's thread may belong to another Tokio runtime, which forbids blocking on one.
+            // The caller's thread may be in a Tokio runtime, where starting another one panics.
             Self::Http(uri, tls) => std::thread::scope(|scope| {
                 let outcome = scope.spawn(|| call(uri, tls.as_deref(), form)).join();
                 let outcome = outcome.unwrap_or_else(|_| Err("the request has failed".into()));

@@ -2,7 +2,7 @@
 //!
 //! | Part | Contents |
 //! |---|---|
-//! | `settings`, `jaas`, `keystore`, `certificate`, `principal_rules` | Kafka's settings and files |
+//! | `settings`, `jaas`, `keystore`, `certificate`, `principal_rules` | Settings and files |
 //! | `tls`, `sasl`, `scram` | The protocols, without I/O |
 //! | `endpoint`, `key_set`, `token_source` | Calls to an OAuth provider |
 //! | `client`, `listener`, `peers`, `node`, `reload` | What a client or a node loads at startup |

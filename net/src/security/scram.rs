@@ -3,7 +3,7 @@
 
 use std::num::NonZeroU32;
 
-use aws_lc_rs::{constant_time::verify_slices_are_equal, digest, hmac, pbkdf2, rand};
+use aws_lc_rs::{constant_time::verify_slices_are_equal, digest, hmac, pbkdf2};
 pub use millrace_engine::meta::{ScramCredential, ScramMechanism};
 use zeroize::Zeroizing;
 
@@ -25,7 +25,7 @@ fn algorithms(mechanism: ScramMechanism) -> (hmac::Algorithm, pbkdf2::Algorithm)
 #[must_use]
 pub fn new_salt() -> Vec<u8> {
     let mut salt = vec![0; SALT_BYTES];
-    rand::fill(&mut salt).expect("the kernel has random numbers");
+    aws_lc_rs::rand::fill(&mut salt).expect("the kernel has random numbers");
     salt
 }
 

@@ -216,6 +216,7 @@ impl<E: Env> Downstream<E> {
 
     /// Answers a subscription. Returns `false` if it must wait.
     fn admit(self: &Rc<Self>, request: &Subscribe) -> bool {
+        assert!(self.link.may_be(request.node), "a follower subscribes only as itself");
         let Some(partition) = self.leading(request) else { return false };
         let (log, session, node) = (partition.log(), request.session, NodeId(request.node));
         let (start, end) = (Offset(request.log_start), Offset(request.log_end));
