@@ -17,6 +17,9 @@ const LEADERS_LIMIT: Duration = Duration::from_secs(60);
 /// How often a broker is asked about it meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Stands for a setting that the broker does not tell.
+const UNKNOWN: &str = "unknown";
+
 /// What a report says about the topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topic {
@@ -47,6 +50,7 @@ impl Topic {
     pub fn durability(&self) -> String {
         let meaning = match self.flush_messages.as_str() {
             "1" => "acknowledged means flushed",
+            UNKNOWN => "not reported by the broker",
             _ => "acknowledged before it is flushed",
         };
         format!("flush.messages={} ({meaning})", self.flush_messages)
@@ -75,9 +79,11 @@ fn flush_messages(admin: &mut Admin, name: &str) -> Result<String> {
             Err(error) if error.is_unknown_topic() && Instant::now() < deadline => {
                 thread::sleep(POLL_INTERVAL);
             }
+            // The ACLs of a producer or a consumer do not include DescribeConfigs.
+            Err(error) if error.is_authorization_failure() => return Ok(UNKNOWN.to_owned()),
             entries => {
                 let value = entries?.into_iter().find_map(|entry| entry.value);
-                return Ok(value.unwrap_or_else(|| "unknown".to_owned()));
+                return Ok(value.unwrap_or_else(|| UNKNOWN.to_owned()));
             }
         }
     }

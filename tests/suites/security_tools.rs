@@ -69,7 +69,7 @@ fn records_go_both_ways_with_every_login() {
     let listeners = Listeners::default();
     let _broker = listeners.start(&[]);
     for login in listeners.valid_logins() {
-        let (file, record) = (listeners.properties(&login), login.name.repeat(20_000) + "\n");
+        let (file, record) = (listeners.properties(&login), login.name.repeat(5_000) + "\n");
         printed("kafka-console-producer.sh --topic logins --producer.config", &file, &record);
         let consume = "kafka-console-consumer.sh --topic logins --group g --from-beginning \
                        --max-messages 1 --timeout-ms 120000 --consumer.config";
@@ -248,6 +248,8 @@ fn acls_grant_and_revoke_access() {
     acls(&format!("--add {producer}"), "");
     printed(&format!("{produce} --command-config"), &file, "one\n");
     assert_refused(consume, &file, "TOPIC_AUTHORIZATION_FAILED");
+    let perf_test = "kafka-producer-perf-test --topic logins --num-records 1 --producer.config";
+    assert!(printed(perf_test, &file, "").contains("1 records sent"));
     let consumer = "--allow-principal User:alice --consumer --topic log --group g";
     acls(&format!("--add {consumer} --resource-pattern-type PREFIXED"), "");
     assert_refused(&format!("{consume} --group other"), &file, "GROUP_AUTHORIZATION_FAILED");
@@ -265,6 +267,9 @@ fn acls_grant_and_revoke_access() {
     assert_eq!(count(""), 6);
     acls(&format!("--remove {producer}"), "y\n");
     assert_refused(produce, &file, "AUTHORIZATION_FAILED");
+    let endless = "produce --topic logins --acks 1 --rate 100 --command-config";
+    let said = failed(&[&words(endless)[..], &[&file]].concat(), &"\n".repeat(12_000));
+    assert!(said.contains("AUTHORIZATION_FAILED") && !said.contains("12000"), "{said}");
     acls("--remove --force --topic log --group g --resource-pattern-type any", "");
     assert_eq!(count(""), 0);
 }

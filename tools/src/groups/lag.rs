@@ -34,7 +34,15 @@ pub fn ages(administration: &Administration, rows: &[Row]) -> Outcome<Ages> {
     }
     let (config, security) = administration.config()?;
     let mut reader = TimestampReader::connect_secured(config, &security)?;
-    for (place, timestamp_ms) in reader.read(behind, FETCH_TIMEOUT)? {
+    let timestamps = match reader.read(behind, FETCH_TIMEOUT) {
+        // Describing a group does not need Read on its topics.
+        Err(error) if error.is_authorization_failure() => {
+            millrace_engine::notice!("millrace: cannot show the age of unread records: {error}");
+            return Ok(ages);
+        }
+        read => read?,
+    };
+    for (place, timestamp_ms) in timestamps {
         ages.insert(place, now_ms().saturating_sub(timestamp_ms).max(0));
     }
     Ok(ages)

@@ -125,7 +125,7 @@ impl Produce {
             let read = input
                 .read_until(b'\n', &mut text)
                 .map_err(|error| Failure::line(format!("cannot read standard input: {error}")))?;
-            if read == 0 {
+            if read == 0 || tally.is_denied() {
                 return Ok(());
             }
             for line in self.line_end.split(&text) {

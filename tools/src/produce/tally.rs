@@ -80,6 +80,15 @@ impl Tally {
         }
     }
 
+    /// Whether the first failure was a refused login or permission, which later records share.
+    pub fn is_denied(&self) -> bool {
+        if self.failed.load(Ordering::Relaxed) == 0 {
+            return false;
+        }
+        let first = self.first_error.lock().unwrap_or_else(PoisonError::into_inner);
+        first.iter().any(|it| it.is_authentication_failure() || it.is_authorization_failure())
+    }
+
     fn line(&self) -> String {
         let delivered = self.delivered.load(Ordering::Relaxed);
         let failed = self.failed.load(Ordering::Relaxed);
