@@ -5,12 +5,12 @@
 
 use std::{
     ffi::OsString,
-    fs, io,
+    io,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
-use crate::cache;
+use crate::{cache, secrets::write_private};
 
 /// A broker's heap as in Kafka's own start script, in MiB.
 pub const HEAP_MIB: u32 = 1024;
@@ -140,5 +140,5 @@ fn write_properties(folder: &Path, node: &Node<'_>) -> io::Result<()> {
     for (name, value) in settings {
         text.push_str(&format!("{name}={value}\n"));
     }
-    fs::write(folder.join("server.properties"), text)
+    write_private(&folder.join("server.properties"), &text)
 }

@@ -1,5 +1,12 @@
 //! Keeps passwords and other secrets out of results, which people share.
 
+use std::{
+    fs::File,
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::Path,
+};
+
 use millrace_engine::text::{HIDDEN, hide_login, is_secret, shown_value};
 
 use crate::{result::RunResult, scenario::Scenario};
@@ -16,6 +23,13 @@ const SERVE_FLAGS: [&str; 9] = [
     "set",
     "shards",
 ];
+
+/// Writes a file of settings. If it is new, only this user can read it.
+pub(crate) fn write_private(path: &Path, text: &str) -> io::Result<()> {
+    let mut file =
+        File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    file.write_all(text.as_bytes())
+}
 
 /// `text` without the value of a secret `name=value` in it. A secret may hold any character, so
 /// everything after its name is hidden.

@@ -146,7 +146,7 @@ fn an_empty_or_ambiguous_file_is_refused_with_its_line_and_cause() {
         ("a.yaml", b"topics: 1\nname: a: b\n", ":2: invalid YAML"),
         ("a.yaml", b"producerRate: 0\nconsumerBacklogSizeGB: 1\n", ": consumerBacklogSizeGB needs"),
         ("a.yaml", b"driverClass: a.PulsarBenchmarkDriver\n", ":1: driverClass: a.Pulsar"),
-        ("a.yaml", b"commonConfig: security.protocol=SSL\n", ":1: commonConfig: security.protocol"),
+        ("a.yaml", b"commonConfig: security.protocol=TLS\n", ":1: commonConfig: security.protocol"),
     ];
     for (name, bytes, cause) in cases {
         let refusal = scenario(name, bytes).expect_err(cause);
@@ -314,4 +314,14 @@ fn the_lines_of_a_key_in_a_driver_file_are_not_shown() {
     });
     let refusal = refusal.expect_err("the lines would be stored").to_string();
     assert!(refusal.contains("line 2 has no value") && !refusal.contains("hunter2"), "{refusal}");
+}
+
+#[test]
+fn a_driver_file_secures_producers_and_consumers() {
+    for key in ["commonConfig", "producerConfig", "consumerConfig"] {
+        let text = format!("driverClass: KafkaBenchmarkDriver\n{key}: security.protocol=SSL\n");
+        let read = inputs("driver.yaml", &text).expect("a driver file");
+        assert!(read.scenario().producer_security().is_secured(), "{key}");
+        assert!(read.scenario().consumer_security().is_secured(), "{key}");
+    }
 }

@@ -1,10 +1,10 @@
 //! Kafka driver files of the OpenMessaging Benchmark: the address, and topic and client settings.
 
-use millrace_engine::config::parse_properties;
+use millrace_engine::config::{SecurityProtocol, parse_properties};
 use millrace_net::client::{
     config::{ConsumerConfig, ProducerConfig},
     error::Result,
-    security::{ClientSecurity, SecuritySettings},
+    security::{ClientSecurity, PROTOCOL, SecuritySettings},
 };
 
 use super::{
@@ -96,6 +96,9 @@ impl Settings<'_> {
                     "its line {} has no value; join the lines of one value with backslashes",
                     property.line
                 ));
+            }
+            if name == PROTOCOL {
+                value.parse::<SecurityProtocol>().map_err(|cause| format!("{name}: {cause}"))?;
             }
             let is_known = match entry.name() {
                 "topicConfig" => {

@@ -35,11 +35,9 @@ pub(super) fn nodes(
             let all: Vec<_> = own.chain(given.iter().copied()).collect();
             return Ok((kafka(port, &folder, &all)?, port));
         }
-        let file = folder.join("server.properties");
         let lines = own.iter().map(|(name, value)| format!("{name}={value}\n"));
-        fs::write(&file, lines.collect::<String>())?;
         let mut command = Command::new(&launcher.millrace);
-        command.args(["serve", "--config"]).arg(file).args(millrace_flags(given));
+        command.arg("serve").args(millrace_flags(&folder, lines.collect(), given)?);
         Ok((command, port))
     };
     (1..).zip(&ports).map(node).collect()

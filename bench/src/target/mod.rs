@@ -18,7 +18,10 @@ use std::{
 };
 
 use cluster::{NODES, Product};
-use millrace_engine::{config::check_setting_name, text::split_setting};
+use millrace_engine::{
+    config::check_setting_name,
+    text::{self, FileKind, is_secret, split_setting},
+};
 use millrace_net::client::{
     admin::Admin,
     config::ClientConfig,
@@ -33,7 +36,7 @@ use crate::{
     kafka::{self, Installation, Node},
     payload::new_run,
     result::Lineup,
-    secrets::{hidden, hidden_in_target, target_parts},
+    secrets::{hidden, hidden_in_target, target_parts, write_private},
     settings::setting,
 };
 
@@ -158,7 +161,7 @@ impl Target {
         }
         let target = match nodes {
             1 => launcher.start_one(&name, go_on, |port, folder| match product {
-                Product::Millrace => Ok(millrace(launcher, port, folder, &settings)),
+                Product::Millrace => millrace(launcher, port, folder, &settings),
                 Product::Kafka => kafka(port, folder, &settings),
             }),
             _ => {
@@ -225,11 +228,16 @@ fn endpoint(url: &str, names: &[String]) -> Result<Endpoint> {
     missing.map_or(Ok(endpoint), |name| Err(failed(format!("the endpoint has no metric {name}"))))
 }
 
-fn millrace(launcher: &BrokerLauncher, port: u16, folder: &Path, given: Settings<'_>) -> Command {
+fn millrace(
+    launcher: &BrokerLauncher,
+    port: u16,
+    folder: &Path,
+    given: Settings<'_>,
+) -> io::Result<Command> {
     let mut command = Command::new(&launcher.millrace);
     command.args(["serve", &format!("--listen=127.0.0.1:{port}"), "--data-dir"]);
-    command.arg(folder.join("data")).args(millrace_flags(given));
-    command
+    command.arg(folder.join("data")).args(millrace_flags(folder, String::new(), given)?);
+    Ok(command)
 }
 
 /// The broker only warns about an unknown setting, in a log that nobody would see.
@@ -242,11 +250,36 @@ fn check_names(settings: Settings<'_>) -> Result<()> {
     checked.map_err(|error| ClientError::invalid(format!("--targets: {error}")))
 }
 
-/// A name with a dot is a setting, any other a flag of `serve`.
-fn millrace_flags(settings: Settings<'_>) -> impl Iterator<Item = String> {
-    settings.iter().map(|(name, value)| {
-        format!("--{}{name}={value}", if name.contains('.') { "set=" } else { "" })
-    })
+/// A name with a dot is a setting, any other a flag of `serve`. Secrets are not passed as flags:
+/// they follow `properties` and the text of a given `config` into a private file in `folder`.
+fn millrace_flags(
+    folder: &Path,
+    mut properties: String,
+    settings: Settings<'_>,
+) -> io::Result<Vec<String>> {
+    let (mut flags, mut secrets) = (Vec::new(), String::new());
+    for &(name, value) in settings {
+        let inner = split_setting(value).filter(|_| matches!(name, "set" | "override"));
+        match inner.unwrap_or((name, value)) {
+            (name, value) if is_secret(name) => {
+                let value = value.replace('\\', "\\\\").replace('\n', "\\n").replace('\r', "\\r");
+                secrets += &format!("\n{name}={value}\n");
+            }
+            ("config", path) => {
+                let read = text::read(path.as_ref(), FileKind::Properties);
+                properties += &read.map_err(|error| io::Error::other(error.to_string()))?;
+            }
+            _ if name.contains('.') => flags.push(format!("--set={name}={value}")),
+            _ => flags.push(format!("--{name}={value}")),
+        }
+    }
+    properties += &secrets;
+    if !properties.is_empty() {
+        let file = folder.join("server.properties");
+        write_private(&file, &properties)?;
+        flags.push(format!("--config={}", file.display()));
+    }
+    Ok(flags)
 }
 
 /// It removes the files of a deleted topic at once, not a minute later in another's load.
