@@ -49,13 +49,15 @@ pub enum Bug {
     SkipTruncation,
     /// Let a replica whose directory is missing stay eligible (rule 6).
     TrustMissingReplica,
-    /// Complete a transaction that was prepared before a fail-over without sending its markers.
+    /// Leave out one marker of each transaction that was prepared before a fail-over.
     ForgetPreparedMarkers,
+    /// Abort the transactions that were prepared before a fail-over, whatever was decided.
+    AbortPreparedCommit,
     /// Let a `read_committed` fetch read up to the high watermark.
     ReadPastStableOffset,
     /// Keep the producer's epoch when a new instance takes over its transactional ID.
     KeepProducerEpoch,
-    /// Append a transactional batch without asking the coordinator.
+    /// Append a batch of the first transaction protocol without asking the coordinator.
     SkipVerification,
 }
 

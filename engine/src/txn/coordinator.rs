@@ -129,6 +129,9 @@ impl Coordinator {
         if is_planted(Bug::ForgetPreparedMarkers) {
             out.markers.iter_mut().for_each(|it| drop(it.partitions.pop_first()));
         }
+        if is_planted(Bug::AbortPreparedCommit) {
+            out.markers.iter_mut().for_each(|it| it.outcome = Marker::Abort);
+        }
         out
     }
 

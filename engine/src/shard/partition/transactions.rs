@@ -177,8 +177,7 @@ impl<E: Env> Partition<E> {
         }
         let producers = self.producers.borrow();
         let permit = producers.all.get(&producer.id).and_then(|entry| entry.permit);
-        let is_permitted = permit.is_some_and(|(epoch, _)| epoch == producer.epoch);
-        Ok(is_permitted || is_planted(Bug::SkipVerification))
+        Ok(permit.is_some_and(|(epoch, _)| epoch == producer.epoch))
     }
 
     /// Keeps a permit, unless its transaction has ended or a marker has a newer coordinator epoch.
@@ -210,6 +209,9 @@ impl<E: Env> Partition<E> {
         let has_gap = claim.as_ref().is_some_and(|claim| self.skips_first_batch(&header, claim));
         let failure = match (self.may_write(producer), claim) {
             (Err(failure), _) => failure,
+            (_, Some(claim)) if is_planted(Bug::SkipVerification) && !claim.adds_partition => {
+                return self.append_to_log(wanted);
+            }
             (Ok(may_write), Some(claim)) if waits || !may_write => {
                 self.wait_for_coordinator(wanted, claim);
                 return None;

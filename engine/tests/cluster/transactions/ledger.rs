@@ -1,6 +1,6 @@
 //! What transactional clients were told, and the rules of atomicity, isolation and fencing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_engine::{
     batch::{EndMarker, HEADER_BYTES, Header, Marker},
@@ -10,6 +10,10 @@ use millrace_engine::{
 
 /// The number of a transaction among all of one run. Its records carry it as their base timestamp.
 pub type Serial = usize;
+
+/// A group's offsets by partition. A transaction commits its serial as the offset of partition 0,
+/// and of a partition that no other transaction uses.
+pub type Offsets = BTreeMap<i32, Serial>;
 
 /// The transactions whose records a `read_committed` consumer delivers from this response, and the
 /// offset of its next fetch.
@@ -81,11 +85,15 @@ impl Ledger {
         self.violation.get_or_insert(format!("{text} transaction {serial}"));
     }
 
-    /// At the end, each partition has each committed transaction once, and each group has the
-    /// offset of its producer's last one.
-    pub fn check(&mut self, partitions: &[Vec<Serial>], offsets: &[i64]) -> Result<(), String> {
+    /// At the end, each partition has each committed transaction once, and so have the groups'
+    /// offsets. A group's offset of partition 0 is that of its producer's last one.
+    pub fn check(&mut self, partitions: &[Vec<Serial>], offsets: &[Offsets]) -> Result<(), String> {
+        let in_groups = offsets.iter().flat_map(|it| it.range(1..)).map(|it| *it.1).collect();
         let counts = |serial| {
-            partitions.iter().map(move |all| all.iter().filter(|it| **it == serial).count())
+            partitions
+                .iter()
+                .chain([&in_groups])
+                .map(move |all| all.iter().filter(|it| **it == serial).count())
         };
         for (serial, (_, fate)) in self.transactions.iter().enumerate() {
             let counts: Vec<_> = counts(serial).collect();
@@ -97,11 +105,11 @@ impl Ledger {
             }
         }
         partitions[0].iter().for_each(|serial| self.observe(*serial));
-        for (owner, offset) in offsets.iter().enumerate() {
+        for (owner, offset) in offsets.iter().map(|it| it.get(&0)).enumerate() {
             let last = partitions[0].iter().rfind(|serial| self.transactions[**serial].0 == owner);
-            if usize::try_from(*offset).ok() != last.copied() {
+            if offset != last {
                 return Err(format!(
-                    "atomicity: the offset is {offset} after transaction {last:?}"
+                    "atomicity: the offset is {offset:?} after transaction {last:?}"
                 ));
             }
         }

@@ -21,7 +21,7 @@ use millrace_engine::{
 };
 
 use self::{
-    ledger::{Ledger, Serial, visible_in},
+    ledger::{Ledger, Offsets, Serial, visible_in},
     producer::Producer,
 };
 use crate::node::Machine;
@@ -65,8 +65,8 @@ struct Consumer {
 struct Application {
     newest: Rc<RefCell<Producer>>,
     older: Vec<Rc<RefCell<Producer>>>,
-    /// The stable offset of its group, as it was last told.
-    offset: Rc<RefCell<Option<i64>>>,
+    /// The offsets of its group as it was last told, if all were stable.
+    offsets: Rc<RefCell<Option<Offsets>>>,
 }
 
 pub struct Clients {
@@ -81,7 +81,7 @@ impl Clients {
         let applications = [0, 1].map(|owner| Application {
             newest: Rc::new(Producer::new(owner, ledger.clone()).into()),
             older: Vec::new(),
-            offset: Rc::default(),
+            offsets: Rc::default(),
         });
         Self { ledger, applications, consumers: Default::default() }
     }
@@ -114,7 +114,7 @@ impl Clients {
         }
     }
 
-    /// Sends a fetch of records or of a stable offset.
+    /// Sends a fetch of records or of stable offsets.
     pub fn consume(&self, machines: &[Machine], random: &mut Random) -> Option<()> {
         let (choice, at) = (random.below(12), random.below(PARTITIONS));
         let machine = &machines[random.below(machines.len())];
@@ -126,14 +126,12 @@ impl Clients {
         };
         let machine = if choice == 0 { machine } else { leader(machines, &asked, partition)? };
         let shard = machine.shard()?;
-        let (consumer, told) = (self.consumers[at].clone(), self.applications[at].offset.clone());
+        let (consumer, told) = (self.consumers[at].clone(), self.applications[at].offsets.clone());
         machine.spawn(async move {
             if choice == 2 {
-                let offset = stable_offset(&shard, partition, IDS[at]).await;
-                offset
-                    .and_then(|it| usize::try_from(it).ok())
-                    .inspect(|it| ledger.borrow_mut().observe(*it));
-                told.replace(offset);
+                let offsets = stable_offsets(&shard, partition, IDS[at]).await;
+                offsets.iter().flatten().for_each(|(_, it)| ledger.borrow_mut().observe(*it));
+                told.replace(offsets);
                 return;
             }
             let offset = consumer.borrow().offset;
@@ -158,18 +156,18 @@ impl Clients {
         };
         shards().all(|shard| shard.transaction_statistics().open == 0)
             && self.consumers.iter().enumerate().all(has_read)
-            && self.applications.iter().all(|it| it.offset.borrow().is_some())
+            && self.applications.iter().all(|it| it.offsets.borrow().is_some())
     }
 
     /// Has the offsets be fetched again.
     pub fn forget_offsets(&self) {
-        self.applications.iter().for_each(|it| *it.offset.borrow_mut() = None);
+        self.applications.iter().for_each(|it| *it.offsets.borrow_mut() = None);
     }
 
     pub fn check(&self) -> Result<(), String> {
         let partitions = self.consumers.each_ref().map(|it| it.borrow().visible.clone());
         let offsets =
-            self.applications.each_ref().map(|it| it.offset.borrow().expect("it is settled"));
+            self.applications.each_ref().map(|it| it.offsets.take().expect("it is settled"));
         self.ledger.borrow_mut().check(&partitions, &offsets)
     }
 }
@@ -202,18 +200,19 @@ async fn fetch(shard: &Shard<FakeEnv>, partition: TopicPartition, offset: i64) -
     Box::pin(shard.fetch(&[FetchPartition { partition, read }], rules)).await.remove(0)
 }
 
-async fn stable_offset(
+async fn stable_offsets(
     shard: &Shard<FakeEnv>,
     coordinator: TopicPartition,
     group: &str,
-) -> Option<i64> {
-    let fetch = FetchOffsets {
-        group: group.to_owned(),
-        partitions: Some(vec![(TOPIC.into(), 0)]),
-        member: None,
-    };
+) -> Option<Offsets> {
+    let fetch = FetchOffsets { group: group.to_owned(), partitions: None, member: None };
     match shard.call_group(coordinator, Call::FetchStableOffsets(fetch)).await {
-        Ok(GroupResponse::StableOffsets(offsets)) => offsets[0].1.then_some(offsets[0].0.offset),
+        Ok(GroupResponse::StableOffsets(offsets)) => offsets
+            .iter()
+            .map(|(it, is_stable)| {
+                is_stable.then(|| (it.partition, Serial::try_from(it.offset).expect("a serial")))
+            })
+            .collect(),
         _ => None,
     }
 }

@@ -1,5 +1,5 @@
 //! One instance of a transactional producer. Each transaction writes a record to every partition
-//! and commits an offset. The producer repeats a request that takes long, so old copies arrive
+//! and commits offsets. The producer repeats a request that takes long, so old copies arrive
 //! late.
 
 use std::{cell::RefCell, rc::Rc, sync::Arc};
@@ -103,7 +103,8 @@ impl Producer {
         if self.next.step == Step::End(Marker::Commit) {
             self.ledger.borrow_mut().request_commit(self.next.serial, self.is_replaced);
         }
-        let late = self.late.take_if(|_| !matches!(self.next.step, Step::End(_)));
+        let late =
+            self.late.take_if(|_| !matches!(self.next.step, Step::End(_)) && random.chance(50));
         Some((late.unwrap_or(self.next), self.in_flight.clone()))
     }
 
@@ -260,14 +261,22 @@ impl Request {
         claim: Claim,
     ) -> Reply {
         let offset = i64::try_from(self.serial).expect("small");
-        let (topic, metadata) = (TOPIC.into(), Arc::default());
+        let committed = |partition| Committed {
+            topic: TOPIC.into(),
+            partition,
+            offset,
+            leader_epoch: -1,
+            metadata: Arc::default(),
+        };
+        // The next transaction overwrites the offset of partition 0, which would hide its loss.
+        let own_partition = i32::try_from(self.serial + 1).expect("small");
         let commit = CommitOffsets {
             caller: Caller { group: claim.id.to_string(), generation: -1, ..Caller::default() },
-            offsets: vec![Committed { topic, partition: 0, offset, leader_epoch: -1, metadata }],
+            offsets: vec![committed(0), committed(own_partition)],
             ..CommitOffsets::default()
         };
         match shard.commit_in_transaction(coordinator, identity, claim, commit).await {
-            Ok(Ok(GroupResponse::Committed(each))) if each == [Ok(())] => Reply::Done(None),
+            Ok(Ok(GroupResponse::Committed(each))) if each == [Ok(()), Ok(())] => Reply::Done(None),
             Ok(_) => Reply::Retry,
             Err(failure) => reply_to(failure),
         }

@@ -1,19 +1,17 @@
 //! One run: the cluster forms, suffers faults under load, is healed, and must recover.
 
-use std::{cell::RefCell, ops::Range, rc::Rc, sync::Arc, time::Duration};
+pub mod faults;
+
+use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
 use millrace_engine::{
-    config::{Change, DRAINED_BROKERS, Operation, REMOVED_VOTERS},
     io::fake::Random,
     log::Read,
-    meta::{
-        Command, ConfigResource, Image, NewTopic, PartitionChange, PartitionState,
-        writer::Submission,
-    },
-    shard::calls::Call,
-    types::{NodeId, Offset, PartitionIndex, TopicPartition},
+    meta::{Command, Image, NewTopic, PartitionState, writer::Submission},
+    types::{NodeId, PartitionIndex, TopicPartition},
 };
 
+use self::faults::Fault;
 use crate::{
     checker::{History, batches_of},
     clients::{self, Producer},
@@ -24,12 +22,6 @@ use crate::{
 
 /// Begins the text of a violation that loses nothing.
 pub const LIVENESS: &str = "no progress";
-
-/// The numbers of all faults, and of those that cut and restore control links.
-pub const ALL_FAULTS: Range<usize> = 0..22;
-/// All faults, and an operator who removes voters and drains brokers.
-pub const FAULTS_AND_OPERATOR: Range<usize> = 0..28;
-pub const CONTROL_LINK_FAULTS: Range<usize> = 17..19;
 
 const TOPIC: &str = "topic";
 const PARTITIONS: usize = 2;
@@ -54,6 +46,8 @@ pub struct World {
     is_loaded: bool,
     /// The chance in percent that a disk does anything in a step.
     disk_speed: usize,
+    /// The machine whose disk does nothing.
+    stalled_disk: Option<usize>,
     has_wiped: bool,
     transactions: Option<transactions::Clients>,
 }
@@ -86,6 +80,7 @@ impl World {
             image: None,
             is_loaded: false,
             disk_speed,
+            stalled_disk: None,
             has_wiped: false,
             transactions: None,
         }
@@ -96,14 +91,15 @@ impl World {
         Self { transactions: Some(transactions::Clients::new()), ..self }
     }
 
-    pub fn run(mut self, faults: &Range<usize>) -> Result<u64, String> {
+    pub fn run(mut self, faults: &[Fault]) -> Result<u64, String> {
         self.form()?;
         let end_ms = self.now_ms + FAULTY_MS;
         while self.now_ms < end_ms {
-            self.inject(faults);
+            let fault = self.random.pick(faults);
+            self.inject(fault)?;
             let longest_ms = self.random.pick(&[30, 300, 1_500, 3_000]);
-            let until_ms = self.now_ms + self.random.below(longest_ms);
-            self.run_until("", |world| world.now_ms >= until_ms)?;
+            let calm_ms = self.random.below(longest_ms);
+            self.run_at_most(calm_ms, |_| false)?;
         }
         self.heal();
         self.await_acknowledgements()?;
@@ -193,6 +189,11 @@ impl World {
         Ok(())
     }
 
+    fn run_at_most(&mut self, ms: usize, holds: impl Fn(&Self) -> bool) -> Result<(), String> {
+        let until_ms = self.now_ms + ms;
+        self.run_until("", |world| world.now_ms >= until_ms || holds(world))
+    }
+
     fn say(&self, what: std::fmt::Arguments<'_>) {
         millrace_engine::notice!(info: "{} ms: {what}", self.now_ms);
     }
@@ -256,8 +257,8 @@ impl World {
             clients.verdict().map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
         }
         for at in 0..self.machines.len() {
-            let operations =
-                if self.random.chance(self.disk_speed) { self.random.below(12) } else { 0 };
+            let works = self.random.chance(self.disk_speed) && self.stalled_disk != Some(at);
+            let operations = if works { self.random.below(12) } else { 0 };
             self.machines[at].advance(Duration::from_millis(STEP_MS as u64), operations);
             let Some(process) = self.machines[at].process().cloned() else { continue };
             if let Some(failure) = process.failure.take() {
@@ -342,132 +343,5 @@ impl World {
             digest ^= self.loads[at].history.borrow().digest();
         }
         Ok(digest)
-    }
-}
-
-// Faults.
-impl World {
-    fn inject(&mut self, faults: &Range<usize>) {
-        let count = self.machines.len();
-        let (at, other) = (self.random.below(count), self.random.below(count));
-        let (seed, node) = (self.random.bits(), at + 1);
-        match faults.start + self.random.below(faults.len()) {
-            0..5 => {
-                let ending = self.random.pick(&[Ending::Kill, Ending::PowerCut]);
-                self.say(format_args!("{ending:?} of node {node}"));
-                self.machines[at].end(ending, seed);
-                if self.random.chance(50) {
-                    self.machines[at].start(&mut self.random);
-                }
-            }
-            5 => {
-                let ending = self.random.pick(&[Ending::Kill, Ending::PowerCut]);
-                self.say(format_args!("{ending:?} of all nodes"));
-                self.machines.iter_mut().for_each(|it| it.end(ending, self.random.bits()));
-                self.heal();
-            }
-            6 | 7 => {
-                self.say(format_args!("pause of node {node}"));
-                self.machines[at].set_paused(true);
-            }
-            8 | 9 => {
-                self.say(format_args!("isolation of node {node}"));
-                (0..count).for_each(|it| {
-                    [(at, it), (it, at)].into_iter().for_each(|(a, b)| self.wires.block(a, b))
-                });
-            }
-            10 => {
-                self.say(format_args!("node {node} cannot send to node {}", other + 1));
-                self.wires.block(at, other);
-            }
-            11 => self.wires.corrupt_next(),
-            12 => self.wipe(at, seed),
-            13 => self.restart_gracefully(at),
-            14 | 15 => self.administer(at),
-            // A leader is replaced without learning of it, and still reaches its followers.
-            16 | 17 => {
-                self.say(format_args!("node {node} loses its control links"));
-                self.wires.strand(at);
-            }
-            18..22 => self.heal(),
-            _ => self.change_node_state(node),
-        }
-    }
-
-    /// A run wipes one disk at most, and only if another disk has everything, whatever follows.
-    fn wipe(&mut self, at: usize, seed: u64) {
-        self.heal();
-        let until_ms = self.now_ms + 1_000;
-        let is_replicated = |world: &Self| {
-            let is_full =
-                |it: &PartitionState| it.isr.len() == it.replicas.len() && !it.is_reassigning();
-            let mut topics = world.image.iter().flat_map(|image| image.topics());
-            world.is_online() && topics.all(|topic| topic.partitions.iter().all(is_full))
-        };
-        // A violation stays in the history, and the next step reports it.
-        let stable = self.run_until("", |world| world.now_ms >= until_ms || !is_replicated(world));
-        if stable.is_ok() && is_replicated(self) && !std::mem::replace(&mut self.has_wiped, true) {
-            self.say(format_args!("wipe of node {}", at + 1));
-            self.machines[at].end(Ending::Wipe, seed);
-            self.machines[at].start(&mut self.random);
-        }
-    }
-
-    fn restart_gracefully(&mut self, at: usize) {
-        self.say(format_args!("controlled shutdown of node {}", at + 1));
-        let process = self.machines[at].process().cloned();
-        let Some((node, process)) = process.and_then(|it| Some((it.control.clone().take()?, it)))
-        else {
-            return;
-        };
-        self.machines[at].spawn(async move {
-            Box::pin(node.leave()).await;
-            process.has_left.set(true);
-        });
-    }
-
-    fn administer(&mut self, at: usize) {
-        let partition = self.random.below(PARTITIONS);
-        let Some((id, _)) = self.state(partition) else { return };
-        let mut replicas: Vec<_> = (1..).map(NodeId).take(self.machines.len()).collect();
-        replicas.rotate_left(at);
-        replicas.truncate(self.random.pick(&[2, 3, 3]));
-        let change = match self.random.below(5) {
-            0 => PartitionChange::ElectPreferred,
-            1 => PartitionChange::CancelReassignment,
-            2 => return self.delete_records(partition),
-            _ => PartitionChange::Reassign { replicas, may_resize: true },
-        };
-        self.say(format_args!("partition {partition}: {change:?}"));
-        self.submit(Command::ChangePartitions(vec![(id, change)]));
-    }
-
-    /// Removes or restores a voter, or drains a broker, without the checks of the admin API.
-    fn change_node_state(&mut self, node: usize) {
-        // A quorum of one or two cannot lose a disk.
-        self.has_wiped = true;
-        let name = self.random.pick(&[REMOVED_VOTERS, REMOVED_VOTERS, DRAINED_BROKERS]).to_owned();
-        let operation = match self.random.chance(65) {
-            true => Operation::Append(node.to_string()),
-            false => Operation::Subtract(node.to_string()),
-        };
-        self.say(format_args!("{name}: {operation:?}"));
-        let (resource, changes) = (ConfigResource::Broker(None), vec![Change { name, operation }]);
-        self.submit(Command::AlterConfig { resource, changes, validate_only: false });
-    }
-
-    /// Deletes the older half of a partition.
-    fn delete_records(&mut self, at: usize) {
-        let (id, state) = self.state(at).expect("the topic exists");
-        let below = Offset(self.loads[at].history.borrow().committed_end().0 / 2);
-        let Some(machine) = (state.leader.0 > 0).then(|| self.machine(state.leader)) else {
-            return;
-        };
-        let Some(shard) = machine.shard() else { return };
-        self.say(format_args!("partition {at}: delete below {below}"));
-        self.loads[at].history.borrow_mut().allow_deletion(below);
-        machine.spawn(async move {
-            let _may_fail = Box::pin(shard.call(id, Call::DeleteRecords, below.0)).await;
-        });
     }
 }
