@@ -6,7 +6,10 @@
 use std::path::Path;
 
 use super::*;
-use crate::{io::buf::Slice, types::ProducerId};
+use crate::{
+    io::buf::Slice,
+    types::{ProducerId, ProducerIdAndEpoch},
+};
 
 const NOW_MS: i64 = 1_700_000_000_000;
 
@@ -126,6 +129,19 @@ fn a_commit_marker_reads_as_one() {
     assert_eq!(records[0].key.as_deref(), Some(&[0, 0, 0, 1][..]));
     let refused = check(&Slice::copy_of(&bytes).into(), &Rules::default(), NOW_MS);
     assert!(matches!(refused, Err(Rejection::InvalidRecord { .. })));
+}
+
+#[test]
+fn our_commit_marker_has_kafkas_bytes() {
+    let bytes = fixture("commit.batch");
+    let (header, payload) =
+        (Header::from_prefix(&bytes).expect("a header"), &bytes[HEADER_BYTES..]);
+    let marker = EndMarker::parse(&header, payload).expect("a marker");
+    let producer = ProducerIdAndEpoch { id: header.producer_id, epoch: header.producer_epoch };
+    let ours = marker.batch(producer, header.base_timestamp_ms);
+    assert_eq!(marker.outcome, Marker::Commit);
+    // The checksum covers the header from the attributes on.
+    assert_eq!((ours.header.crc, ours.payload.to_vec()), (header.crc, payload.to_vec()));
 }
 
 /// A line of `verdicts.txt`.
