@@ -26,9 +26,8 @@ thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Seeds of these for which `run` fails with `bug` planted; their panics are expected and not
-/// shown.
-fn failing_seeds(bug: Bug, seeds: u64, run: fn(u64)) -> u64 {
+/// The first seed for which `run` fails with `bug` planted. Its panic is expected and not shown.
+fn failing_seed(bug: Bug, seeds: u64, run: fn(u64)) -> Option<u64> {
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if !QUIET.get() {
@@ -38,7 +37,7 @@ fn failing_seeds(bug: Bug, seeds: u64, run: fn(u64)) -> u64 {
     QUIET.set(true);
     plant(Some(bug));
     let fails = |seed: &u64| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err();
-    let failing = (0..seeds).filter(fails).count() as u64;
+    let failing = (0..seeds).find(fails);
     plant(None);
     QUIET.set(false);
     failing
@@ -46,9 +45,8 @@ fn failing_seeds(bug: Bug, seeds: u64, run: fn(u64)) -> u64 {
 
 /// Of so many seeds, one at least fails for the planted bug.
 pub(crate) fn assert_caught(bug: Bug, seeds: u64, run: fn(u64)) {
-    let failing = failing_seeds(bug, seeds, run);
-    assert!(failing > 0, "the model test misses a planted bug");
-    println!("caught by {failing} of {seeds} seeds");
+    let seed = failing_seed(bug, seeds, run).expect("the model test catches the planted bug");
+    println!("caught by seed {seed} of {seeds}");
 }
 
 /// Runs so many seeds.

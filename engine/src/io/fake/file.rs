@@ -95,7 +95,7 @@ impl DiskFile for FakeFile {
         let ranges = ranges.to_vec();
         self.change(FaultPoint::Write, move || {
             // The device reads the memory now, not when the write was submitted.
-            let bytes = ranges.iter().flat_map(IoRange::copy_bytes).collect();
+            let bytes = ranges.iter().map(IoRange::copy_bytes).collect::<Vec<_>>().concat();
             Change::Write(size(offset), bytes)
         })
         .await

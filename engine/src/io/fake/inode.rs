@@ -134,7 +134,7 @@ impl Inode {
             match pending.change {
                 Change::Length(_) if !random.chance(survival.keep) => {}
                 Change::Length(length) => {
-                    self.durable.resize(length, 0);
+                    set_length(&mut self.durable, length);
                     self.initialised.resize(length.div_ceil(SECTOR), false);
                 }
                 Change::Write(at, bytes) => self.crash_write(random, survival, at, &bytes),
@@ -175,13 +175,19 @@ impl Inode {
     }
 }
 
+/// As `Vec::resize`, which writes byte by byte in the tests' profile.
+fn set_length(content: &mut Vec<u8>, length: usize) {
+    content.truncate(length);
+    content.append(&mut vec![0; length - content.len()]);
+}
+
 fn apply_to(content: &mut Vec<u8>, change: &Change) {
     match change {
-        Change::Length(length) => content.resize(*length, 0),
+        Change::Length(length) => set_length(content, *length),
         Change::Write(at, bytes) => {
             let end = at + bytes.len();
             if content.len() < end {
-                content.resize(end, 0);
+                set_length(content, end);
             }
             content[*at..end].copy_from_slice(bytes);
         }

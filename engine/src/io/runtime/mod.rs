@@ -26,6 +26,7 @@ pub use self::{backend::IoBackend, env::RealEnv, scale::MemoryScale};
 use self::{blocking::Blocking, shard::Setup};
 use super::{
     buf::Pool,
+    link::LocalFuture,
     mesh::{self, Mesh, Remote},
     port::Port,
     sys,
@@ -184,6 +185,13 @@ where
     F: Fn(ShardContext<M>) -> T + Send + Sync + 'static,
     T: Future<Output = ()> + 'static,
 {
+    start_shards(options, Box::new(move |context| Box::pin(main(context))))
+}
+
+/// A main task without its type, so that the executors are not compiled again for each caller.
+type Main<M> = Box<dyn Fn(ShardContext<M>) -> LocalFuture<'static, ()> + Send + Sync>;
+
+fn start_shards<M: Send + 'static>(options: &RuntimeOptions, main: Main<M>) -> Result<Shards<M>> {
     options.check_backend()?;
     let placement = placement(options)?;
     let blocking = Blocking::new(options.shards);
