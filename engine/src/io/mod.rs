@@ -190,7 +190,7 @@ pub trait Disk: Clone + 'static {
     /// Replaces a small file so that after a crash either the old or the new bytes are there:
     /// temporary file, sync, rename, directory sync. Durable when it completes.
     fn write_file(&self, path: &Path, bytes: &[u8]) -> impl Future<Output = io::Result<()>>;
-    /// As [`Disk::write_file`], for secrets: if the disk has file modes, only its owner can read it.
+    /// As [`Disk::write_file`], for secrets: if the disk has file modes, only its owner reads it.
     fn write_private_file(
         &self,
         path: &Path,

@@ -52,8 +52,8 @@ impl LocalMetadata {
         self.0.state.image().cluster_id()
     }
 
-    /// What the node had when it was converted, or the users that it was formatted with. This becomes
-    /// the first metadata of the quorum that the node founds.
+    /// What the node had when it was converted, or the users that it was formatted with. This
+    /// becomes the first metadata of the quorum that the node founds.
     #[must_use]
     pub fn converted_records(&self) -> Vec<Record> {
         let mut records = self.0.state.replicated_snapshot();

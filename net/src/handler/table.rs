@@ -314,7 +314,7 @@ pub const HANDLERS: &[Row] = &[
         api::groups::txn_offset_commit
     ),
     typed_row!(DescribeAcls, To(Describe, Cluster), Reads, 2, api::acls::describe_acls),
-    typed_row!(CreateAcls, To(Alter, Cluster), Changes, 38, api::acls::create_acls),
+    typed_row!(CreateAcls, To(Alter, Cluster), Changes, 43, api::acls::create_acls),
     typed_row!(DeleteAcls, To(Alter, Cluster), Changes, 43, api::acls::delete_acls),
     typed_row!(
         DescribeConfigs,

@@ -18,6 +18,7 @@ use crate::{
 };
 
 pub(in crate::meta) fn put(out: &mut Vec<u8>, acl: &Acl) {
+    assert!(acl.check().is_ok(), "a record that cannot be read back would stop startup");
     let Entry { operation, permission, .. } = acl.entry;
     let codes = [acl.kind.code(), acl.pattern.code(), operation.code(), permission.code()];
     out.extend(codes.map(i8::cast_unsigned));

@@ -113,6 +113,7 @@ impl CredentialChange {
     }
 
     pub(in crate::meta) fn put(&self, out: &mut Vec<u8>) {
+        assert!(self.check().is_ok(), "a record that cannot be read back would stop startup");
         put_text(out, &self.user);
         out.push(self.mechanism.code().cast_unsigned());
         out.extend(self.credential.as_ref().map_or(0, |it| it.iterations).to_le_bytes());
