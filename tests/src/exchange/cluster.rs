@@ -4,7 +4,8 @@ use millrace_net::wire::{
     ApiKey, ErrorCode,
     api_versions::ApiVersionsRequest,
     typed::{
-        add_raft_voter::AddRaftVoterRequest,
+        Uuid,
+        add_raft_voter::{AddRaftVoterRequest, Listener},
         alter_replica_log_dirs::{
             AlterReplicaLogDirsRequest,
             request::{AlterReplicaLogDir, AlterReplicaLogDirTopic},
@@ -101,9 +102,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
     },
     Exchange {
         key: ApiKey::AddRaftVoter,
-        request: |stage, version| {
-            stage.frame(version, &filled!(AddRaftVoterRequest { cluster_id: None, voter_id: 7 }))
-        },
+        request: add_raft_voter,
         codes: |answer, version| {
             read::<AddRaftVoterRequest>(answer, version, |answer| vec![answer.error_code])
         },
@@ -113,7 +112,12 @@ pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
         key: ApiKey::RemoveRaftVoter,
         request: |stage, version| {
-            stage.frame(version, &filled!(RemoveRaftVoterRequest { cluster_id: None, voter_id: 7 }))
+            let request = filled!(RemoveRaftVoterRequest {
+                cluster_id: None,
+                voter_id: 7,
+                voter_directory_id: Uuid::from_bytes([7; 16])
+            });
+            stage.frame(version, &request)
         },
         codes: |answer, version| {
             read::<RemoveRaftVoterRequest>(answer, version, |answer| vec![answer.error_code])
@@ -151,6 +155,17 @@ fn describe_acls(stage: &mut Stage, version: i16) -> Vec<u8> {
         host_filter: None,
         operation: any,
         permission_type: any,
+    });
+    stage.frame(version, &request)
+}
+
+fn add_raft_voter(stage: &mut Stage, version: i16) -> Vec<u8> {
+    let listener = filled!(Listener { name: "CONTROLLER".into(), host: "127.0.0.1".into() });
+    let request = filled!(AddRaftVoterRequest {
+        cluster_id: None,
+        voter_id: 7,
+        voter_directory_id: Uuid::from_bytes([7; 16]),
+        listeners: vec![listener]
     });
     stage.frame(version, &request)
 }

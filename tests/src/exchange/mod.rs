@@ -8,6 +8,7 @@
 mod cluster;
 mod groups;
 mod records;
+mod security;
 mod settings;
 mod stage;
 mod topics;
@@ -19,6 +20,7 @@ use millrace_net::wire::{ApiKey, DecodeError, ErrorCode, Request};
 pub use self::stage::Stage;
 
 /// Fills the named fields of a message and leaves the rest at the protocol's defaults.
+#[macro_export]
 macro_rules! filled {
     ($kind:ty { $($field:ident: $value:expr),* $(,)? }) => {{
         #[allow(unused_mut, reason = "a message without a filled field is the default")]
@@ -27,7 +29,7 @@ macro_rules! filled {
         message
     }};
 }
-pub(crate) use filled;
+pub use filled;
 
 /// One API.
 pub struct Exchange {
@@ -36,7 +38,7 @@ pub struct Exchange {
     /// Makes a request of that version for something that is there: a whole frame with its length.
     pub request: fn(&mut Stage, i16) -> Vec<u8>,
     /// The error codes in an answer of that version, which is a frame without its length.
-    codes: fn(&Chain, i16) -> Result<Vec<i16>, DecodeError>,
+    pub codes: fn(&Chain, i16) -> Result<Vec<i16>, DecodeError>,
     /// What each of them is to be.
     expected: ErrorCode,
 }
@@ -49,6 +51,7 @@ impl Exchange {
             cluster::EXCHANGES,
             groups::EXCHANGES,
             records::EXCHANGES,
+            security::EXCHANGES,
             settings::EXCHANGES,
             topics::EXCHANGES,
             transactions::EXCHANGES,

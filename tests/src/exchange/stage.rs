@@ -1,6 +1,6 @@
 //! What there is on a broker for requests to find: topics with records, groups with members.
 
-use std::{borrow::Cow, io, net::SocketAddr};
+use std::{borrow::Cow, io, net::SocketAddr, thread, time::Duration};
 
 use millrace_engine::{
     io::buf::{Chain, Pool, Slice},
@@ -28,6 +28,8 @@ pub struct Stage {
     address: SocketAddr,
     pub(super) link: Connection,
     encoder: Encoder,
+    /// The wait before each request that sets something up.
+    pause: Duration,
     last_id: i32,
     last_name: u32,
     /// The only node.
@@ -46,15 +48,34 @@ impl Stage {
     /// The broker does not do what is asked of it.
     #[must_use]
     pub fn set(address: SocketAddr) -> Self {
+        Self::set_slowly(address, Duration::ZERO)
+    }
+
+    /// The same for Apache Kafka, whose broker applies a change some time after the response.
+    ///
+    /// # Panics
+    /// As [`Stage::set`].
+    #[must_use]
+    pub fn set_slowly(address: SocketAddr, pause: Duration) -> Self {
         let mut link = Connection::open(address).expect("the broker listens");
         for topic in [RECORDS, settings::ALTERED, topics::GROWING, transactions::MARKED] {
             link.create_topic(topic, 2).expect("made");
         }
+        thread::sleep(pause * 100);
         link.produce(RECORDS, 0, b"value").expect("acknowledged");
         let encoder = Encoder::new(Pool::new(FRAMES_BYTES));
         let (node_id, topic_id, member) = (-1, TopicId::NONE, (String::new(), -1));
-        let mut stage =
-            Self { address, link, encoder, last_id: 0, last_name: 0, node_id, topic_id, member };
+        let mut stage = Self {
+            address,
+            link,
+            encoder,
+            pause,
+            last_id: 0,
+            last_name: 0,
+            node_id,
+            topic_id,
+            member,
+        };
         (stage.node_id, stage.topic_id, _) = stage.describe(RECORDS);
         stage.member = groups::set(&mut stage);
         stage
@@ -96,6 +117,7 @@ impl Stage {
         request: &R,
         take: impl FnOnce(R::Response<'_>) -> T,
     ) -> T {
+        thread::sleep(self.pause);
         let frame = self.frame(version, request);
         let answer = self.send(&frame).expect("the broker answers");
         let (_, answer) = R::read_response(&answer, version).expect("a valid answer");
