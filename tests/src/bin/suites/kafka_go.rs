@@ -12,7 +12,7 @@ use millrace_tests::install::Outcome;
 use crate::{
     case::Case,
     go_module::Module,
-    terms::{LeftOut, Terms},
+    terms::{AUTHORIZER, LeftOut, Terms},
 };
 
 /// What its own compose file gives a broker.
@@ -23,14 +23,13 @@ pub const TERMS: Terms = Terms {
         ("message.max.bytes", "200000000"),
         ("group.initial.rebalance.delay.ms", "0"),
         ("auto.create.topics.enable", "true"),
+        AUTHORIZER,
+        ("allow.everyone.if.no.acl.found", "true"),
     ],
-    left_out: &[
-        LeftOut { tests: &["TestUnsupportedSASLMechanism", "TestWriter/*_SASL_*"], reason: "SASL" },
-        LeftOut {
-            tests: &["TestClientCreateACLs", "TestClientDeleteACLs", "TestClientDescribeACLs"],
-            reason: "an authorizer",
-        },
-    ],
+    left_out: &[LeftOut {
+        tests: &["TestUnsupportedSASLMechanism", "TestWriter/*_SASL_*"],
+        reason: "a SASL listener",
+    }],
     ..Terms::PLAIN
 };
 

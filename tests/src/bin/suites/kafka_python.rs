@@ -12,7 +12,7 @@ use millrace_tests::install::{self, Outcome, run};
 use crate::{
     case::{Case, Verdict},
     score,
-    terms::{LeftOut, Terms},
+    terms::{AUTHORIZER, LeftOut, Terms},
 };
 
 /// What the authors' own fixture gives a broker.
@@ -23,14 +23,12 @@ pub const TERMS: Terms = Terms {
         ("auto.create.topics.enable", "true"),
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.min.session.timeout.ms", "1000"),
+        AUTHORIZER,
+        ("allow.everyone.if.no.acl.found", "true"),
     ],
     left_out: &[
-        LeftOut { tests: &["test_sasl_integration.py::*"], reason: "SASL" },
-        LeftOut { tests: &["test_ssl_integration.py::*"], reason: "TLS" },
-        LeftOut {
-            tests: &["test_admin_integration.py::test_create_describe_delete_acls"],
-            reason: "an authorizer",
-        },
+        LeftOut { tests: &["test_sasl_integration.py::*"], reason: "a SASL listener" },
+        LeftOut { tests: &["test_ssl_integration.py::*"], reason: "a TLS listener" },
     ],
     ..Terms::PLAIN
 };

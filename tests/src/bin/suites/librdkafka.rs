@@ -16,7 +16,7 @@ use millrace_tests::{
 use crate::{
     case::{Case, Verdict},
     crate_tests,
-    terms::{LeftOut, SEVERAL_BROKERS, Terms},
+    terms::{AUTHORIZER, LeftOut, SEVERAL_BROKERS, Terms},
 };
 
 /// What the authors' own clusters are given (`tests/cluster_testing.py`, `tests/README.md`).
@@ -34,7 +34,7 @@ pub const TERMS: Terms = Terms {
                 "0115_producer_auth",
                 "0119_consumer_auth",
             ],
-            reason: "an authorizer",
+            reason: "an authorizer, which `librdkafka-acls` has",
         },
         LeftOut {
             tests: &["0098_consumer_txn", "0101_fetch_from_follower", "0103_transactions"],
@@ -59,6 +59,24 @@ pub const NO_AUTO_CREATE_TERMS: Terms = Terms {
 
 /// The tests that have it, or a variant that has.
 const NO_AUTO_CREATE_TESTS: [&str; 3] = ["0045", "0107", "0111"];
+
+/// What a broker is given for the tests of ACLs.
+pub const ACL_TERMS: Terms = Terms {
+    settings: &[("num.partitions", "4"), AUTHORIZER, ("allow.everyone.if.no.acl.found", "true")],
+    ..Terms::PLAIN
+};
+
+/// Those tests, and the parts of `0081_admin` that belong to them.
+const ACL_TESTS: [&str; 3] = ["0109", "0115", "0119"];
+const ACL_PARTS: [&str; 7] = [
+    "CreateAcls",
+    "DeleteAcls",
+    "DescribeAcls",
+    "DescribeCluster",
+    "DescribeConsumerGroups_with_authorized_ops",
+    "DescribeTopics",
+    "UserScramCredentials",
+];
 
 /// The parts of `0081_admin` that want neither an authorizer nor SASL, each run by itself.
 const ADMIN_PARTS: [&str; 15] = [
@@ -134,6 +152,20 @@ fn source() -> Outcome<PathBuf> {
 /// # Errors
 /// The source has no list of tests.
 pub fn cases(home: &Path, bootstrap: &str, protocol: &str) -> Outcome<Vec<Case>> {
+    cases_with(home, bootstrap, protocol, &ADMIN_PARTS)
+}
+
+/// The tests that need an authorizer.
+///
+/// # Errors
+/// As [`cases`].
+pub fn acl_cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+    let mut cases = cases_with(home, bootstrap, "classic", &ACL_PARTS)?;
+    cases.retain(|case| case.name.contains('/') || ACL_TESTS.contains(&number(&case.name)));
+    Ok(cases)
+}
+
+fn cases_with(home: &Path, bootstrap: &str, protocol: &str, parts: &[&str]) -> Outcome<Vec<Case>> {
     let tests = home.join("tests");
     let prefix = std::process::id();
     // One for each run: there may be one for each make of broker.
@@ -157,7 +189,7 @@ pub fn cases(home: &Path, bootstrap: &str, protocol: &str) -> Outcome<Vec<Case>>
         command.env("BROKERS", bootstrap).env("KAFKA_PATH", &distribution);
         Case { name, command, limit: LIMIT, read: verdict }
     };
-    let parts = ADMIN_PARTS.map(|part| {
+    let parts = parts.iter().map(|part| {
         let mut case = Case { read: verdict_of_part, ..case(format!("0081_admin/{part}")) };
         case.command.env("SUBTESTS", format!("do_test_{part}:"));
         case
@@ -178,7 +210,7 @@ pub fn no_auto_create_cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> 
     Ok(cases)
 }
 
-/// A folder with the parts of Apache Kafka's distribution that tests use: two scripts, and the jars
+/// A folder with the parts of Apache Kafka's distribution that tests use: scripts, and the jars
 /// against which they compile their Java producer.
 fn distribution(home: &Path) -> Outcome<PathBuf> {
     let folder = home.join("distribution");
@@ -186,10 +218,13 @@ fn distribution(home: &Path) -> Outcome<PathBuf> {
     let jars = installation.lib();
     let java = "exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx256m";
     let topics = r#"-cp "./*" org.apache.kafka.tools.TopicCommand"#;
+    let acls = r#"-cp "./*" org.apache.kafka.tools.AclCommand"#;
     // One test starts the producer many times, which is much quicker without a logging back end.
     let producer = r#"-cp "$CLASSPATH:$(echo kafka-clients-*.jar slf4j-api-*.jar | tr ' ' :)""#;
     fs::create_dir_all(folder.join("bin"))?;
-    for (name, arguments) in [("kafka-topics.sh", topics), ("kafka-run-class.sh", producer)] {
+    for (name, arguments) in
+        [("kafka-topics.sh", topics), ("kafka-acls.sh", acls), ("kafka-run-class.sh", producer)]
+    {
         let script = folder.join("bin").join(name);
         let text = format!("#!/bin/sh\ncd '{}' && {java} {arguments} \"$@\"\n", jars.display());
         fs::write(&script, text)?;

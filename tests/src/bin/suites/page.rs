@@ -251,7 +251,7 @@ mod tests {
             "{page}"
         );
         assert!(page.contains("|---|---|\n| rskafka | `c` |\n\n"), "{page}");
-        assert!(page.contains("| rskafka | `client::test_sasl` | SASL |\n"), "{page}");
+        assert!(page.contains("| rskafka | `client::test_sasl` | a SASL listener |\n"), "{page}");
     }
 
     #[test]

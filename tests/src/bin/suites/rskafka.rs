@@ -18,7 +18,7 @@ use crate::{
 pub const TERMS: Terms = Terms {
     settings: &[("auto.create.topics.enable", "false")],
     left_out: &[
-        LeftOut { tests: &["client::test_sasl"], reason: "SASL" },
+        LeftOut { tests: &["client::test_sasl"], reason: "a SASL listener" },
         LeftOut {
             tests: &["produce_consume::*_java_*"],
             reason: "Java's client, which they fetch by themselves; `clients` runs it",

@@ -19,6 +19,8 @@ pub enum Suite {
     LibrdkafkaConsumer,
     /// Those of its tests that want a broker which makes no topic by itself.
     LibrdkafkaNoauto,
+    /// Those of its tests that want an authorizer.
+    LibrdkafkaAcls,
     /// franz-go's `kgo`.
     FranzGo,
     /// segmentio's kafka-go.
@@ -45,6 +47,7 @@ impl Suite {
             Self::Librdkafka => "librdkafka",
             Self::LibrdkafkaConsumer => "librdkafka-consumer",
             Self::LibrdkafkaNoauto => "librdkafka-noauto",
+            Self::LibrdkafkaAcls => "librdkafka-acls",
             Self::FranzGo => "franz-go",
             Self::KafkaGo => "kafka-go",
             Self::Sarama => "sarama",
@@ -62,6 +65,7 @@ impl Suite {
         match self {
             Self::Librdkafka | Self::LibrdkafkaConsumer => &librdkafka::TERMS,
             Self::LibrdkafkaNoauto => &librdkafka::NO_AUTO_CREATE_TERMS,
+            Self::LibrdkafkaAcls => &librdkafka::ACL_TERMS,
             Self::FranzGo => &franz_go::TERMS,
             Self::KafkaGo => &kafka_go::TERMS,
             Self::Sarama => &sarama::TERMS,
@@ -79,9 +83,10 @@ impl Suite {
     /// The package managers' and compilers'.
     pub fn install(self, nodes: Nodes) -> Outcome<PathBuf> {
         match self {
-            Self::Librdkafka | Self::LibrdkafkaConsumer | Self::LibrdkafkaNoauto => {
-                librdkafka::install()
-            }
+            Self::Librdkafka
+            | Self::LibrdkafkaConsumer
+            | Self::LibrdkafkaNoauto
+            | Self::LibrdkafkaAcls => librdkafka::install(),
             Self::FranzGo => franz_go::install(),
             Self::KafkaGo => kafka_go::install(),
             Self::Sarama => sarama::install(nodes),
@@ -120,6 +125,7 @@ impl Suite {
             Self::Librdkafka => librdkafka::cases(home, bootstrap, "classic"),
             Self::LibrdkafkaConsumer => librdkafka::cases(home, bootstrap, "consumer"),
             Self::LibrdkafkaNoauto => librdkafka::no_auto_create_cases(home, bootstrap),
+            Self::LibrdkafkaAcls => librdkafka::acl_cases(home, bootstrap),
             Self::FranzGo => franz_go::cases(home, bootstrap, nodes),
             Self::KafkaGo => kafka_go::cases(home),
             Self::Sarama => sarama::cases(home),

@@ -8,6 +8,10 @@ use crate::brokers::Nodes;
 /// The reason for leaving out tests that do run on three nodes.
 pub const SEVERAL_BROKERS: &str = "several brokers";
 
+/// The setting that turns ACLs on.
+pub const AUTHORIZER: (&str, &str) =
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+
 /// One suite's terms.
 pub struct Terms {
     /// The port that its tests have written down, if they have.
