@@ -128,6 +128,6 @@ fn only_the_files_of_the_benchmarks_deleted_topics_count() {
 
 #[test]
 fn nothing_is_waited_for_without_a_broker_on_this_host() {
-    let disks = Disks::of(&[], None).expect("nobody is asked");
+    let disks = Disks::of(&[], &Scenario::default(), None).expect("nobody is asked");
     assert_eq!(disks.wait(&Scenario::default(), &|| false), Ok(None));
 }

@@ -367,7 +367,8 @@ mod tests {
     fn who_has_lost_its_place_commits_nothing() {
         let mut config = ConsumerConfig::new("127.0.0.1:1");
         config.set("group.id", "g").expect("a setting of Kafka's");
-        let mut group = Group::of(&config).expect("valid").expect("it has an id");
+        let mut group =
+            Group::of(&config, &ClientSecurity::default()).expect("valid").expect("it has an id");
         assert_eq!(group.identity(), Ok(Identity::nobody()), "partitions of its own choice");
         group.membership = Some(Membership::new("g", &group.config, BTreeSet::new(), false, 100));
         let offsets = Offsets::from([(("t".into(), 0), Committed::at(1))]);
