@@ -3,7 +3,7 @@
 use millrace_engine::text::split_setting;
 use millrace_net::client::{
     admin::Admin,
-    config::ClientConfig,
+    config::{ClientConfig, ConsumerConfig, ProducerConfig},
     error::Result,
     security::{ClientSecurity, PROTOCOL, SecuritySettings},
 };
@@ -48,6 +48,20 @@ impl Scenario {
         self.producer_security().is_secured() || self.consumer_security().is_secured()
     }
 
+    /// Removes addresses and the settings that only other clients know, which could redirect
+    /// credentials, turn verification off or load code. Returns their names.
+    pub fn remove_foreign_settings(&mut self) -> Vec<String> {
+        let is_foreign = |setting: &mut String| {
+            let (name, value) = split_setting(setting).unwrap_or_default();
+            let is_known = ProducerConfig::new("").set_if_known(name, value).unwrap_or(false)
+                || ConsumerConfig::new("").set_if_known(name, value).unwrap_or(false);
+            !is_known || name == "bootstrap.servers"
+        };
+        let lists = [&mut self.producer_property, &mut self.consumer_property];
+        let removed = lists.into_iter().flat_map(|list| list.extract_if(.., is_foreign));
+        removed.filter_map(|it| Some(split_setting(&it)?.0.to_owned())).collect()
+    }
+
     /// The same load, in which all clients have `settings` and no other security settings.
     #[must_use]
     pub fn with_security(&self, settings: &SecuritySettings) -> Self {
@@ -57,5 +71,23 @@ impl Scenario {
             list.extend(settings.iter().map(|(name, value)| format!("{name}={value}")));
         }
         scenario
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_scenario_cannot_redirect_credentials() {
+        let foreign = ["metadata.broker.list", "enable.ssl.certificate.verification"];
+        let mut scenario = Scenario::parse("test", "name = 'a'").expect("valid");
+        scenario.producer_property = vec![format!("{}=a:1", foreign[0]), "linger.ms=1".into()];
+        scenario.consumer_property = vec![format!("{}=false", foreign[1])];
+        assert_eq!(scenario.remove_foreign_settings(), foreign);
+        assert_eq!(
+            [scenario.producer_property, scenario.consumer_property].concat(),
+            ["linger.ms=1"]
+        );
     }
 }

@@ -359,6 +359,9 @@ pub const IDENTITY_PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause before keys are fetched again after a failure, or for a token with an unknown key.
 pub const KEY_SET_PAUSE: Duration = Duration::from_secs(10);
 
+/// With an authorizer, the longest wait of a Fetch, which ACLs are checked before.
+pub const AUTHORIZED_FETCH_WAIT_MAX_MS: i32 = 30_000;
+
 /// The longest SCRAM message, in bytes. A server keeps several copies of its nonce.
 pub const SCRAM_MESSAGE_BYTES_MAX: usize = 4 << 10;
 

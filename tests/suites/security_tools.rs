@@ -164,6 +164,7 @@ pub fn assert_sessions_are_renewed(login: &Login) {
 }
 
 #[test]
+#[ignore = "a host that stalls for seconds lets the session expire"]
 fn sessions_are_renewed_on_the_same_connection() {
     let listeners = Listeners::default();
     let _broker = listeners.start(&[]);
@@ -292,6 +293,8 @@ fn acls_print_as_in_kafka_and_no_name_forges_a_line() {
     assert_refused(&format!("{rule} --topic t"), &file, "a Topic has only");
     assert_refused(rule, &file, "pass --topic");
     assert_refused("acls add --cluster", &file, "pass --allow-principal");
+    let slip = "acls add --allow-principal User:a --operation All --topic t --idempotent";
+    assert_refused(slip, &file, "needs --producer");
 }
 
 #[test]

@@ -70,6 +70,22 @@ impl Acls {
 
     /// The ACLs that `filter` selects. Those of one pattern are adjacent.
     pub fn matching<'a>(&'a self, filter: &'a Filter) -> impl Iterator<Item = Acl> + 'a {
+        self.candidates(filter).flat_map(move |(kind, pattern, (name, entries))| {
+            let entries = entries.iter().filter(|entry| filter.matches_entry(entry)).cloned();
+            entries.map(move |entry| Acl { kind, pattern, name: name.clone(), entry })
+        })
+    }
+
+    /// The number of ACLs that [`Acls::matching`] compares with `filter`.
+    #[must_use]
+    pub fn comparisons(&self, filter: &Filter) -> usize {
+        self.candidates(filter).map(|(.., (_, entries))| entries.len()).sum()
+    }
+
+    fn candidates<'a>(
+        &'a self,
+        filter: &'a Filter,
+    ) -> impl Iterator<Item = (ResourceType, PatternType, Row<'a>)> + 'a {
         let types = self.tables.keys().filter(|it| filter.matches_types(it.0, it.1));
         types.flat_map(move |&(kind, pattern)| {
             let resource = filter.name.as_deref().map(|name| kind.named(name));
@@ -82,10 +98,7 @@ impl Acls {
                 (Some(it), PatternFilter::Match, _) => Box::new(self.prefixes(it)),
                 (Some(it), ..) => Box::new(self.row(it, pattern).into_iter()),
             };
-            rows.flat_map(move |(name, entries)| {
-                let entries = entries.iter().filter(|entry| filter.matches_entry(entry)).cloned();
-                entries.map(move |entry| Acl { kind, pattern, name: name.clone(), entry })
-            })
+            rows.map(move |row| (kind, pattern, row))
         })
     }
 

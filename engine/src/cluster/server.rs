@@ -34,7 +34,9 @@ pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
                     if sender(&request.body).is_some_and(|it| !link.may_be(it)) =>
                 {
                     let node = link.node().unwrap_or_default();
-                    return crate::notice!("millrace: node {node} poses as another node");
+                    return crate::notice!(
+                        "millrace: node {node} poses as another node; link closed"
+                    );
                 }
                 Some(Ok((request, _))) => handle(&node, &connection, request),
                 None | Some(Err(FrameError::Closed)) => return,

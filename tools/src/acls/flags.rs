@@ -118,6 +118,11 @@ pub struct Rules {
 impl Rules {
     /// The entries for each resource. There are none if no principal is named.
     pub fn on<'r>(&self, resources: &'r Resources) -> Outcome<Vec<(Pattern<'r>, BTreeSet<Entry>)>> {
+        // clap waives a required flag that conflicts with a given one.
+        if self.idempotent && !self.producer {
+            return Err(Failure::line("--idempotent needs --producer"));
+        }
+        self.warn_if_nobody_matches();
         let mut patterns = resources.all();
         patterns.extend((self.idempotent && !resources.cluster).then_some(CLUSTER));
         if patterns.is_empty() {
@@ -140,6 +145,19 @@ impl Rules {
             }
         }
         Ok(found)
+    }
+
+    fn warn_if_nobody_matches(&self) {
+        let hosts = self.allow_host.iter().chain(&self.deny_host).map(|host| host.trim());
+        let hosts = hosts.filter(|it| *it != WILDCARD && it.parse::<std::net::IpAddr>().is_err());
+        let principals = self.allow_principal.iter().chain(&self.deny_principal);
+        let principals = principals.map(String::as_str).filter(|it| !it.starts_with("User:"));
+        for text in hosts.chain(principals) {
+            millrace_engine::notice!(
+                "millrace: {text:?} matches no client of Millrace; a host is one IP address or *, \
+                 and a principal is User:NAME"
+            );
+        }
     }
 
     fn operations(&self, kind: ResourceType) -> Vec<Operation> {

@@ -166,6 +166,10 @@ impl Replay {
         // where they are sent.
         let is_secured = scenario.is_secured() || security.is_secured();
         if is_secured {
+            scenario = scenario.with_security(&Default::default());
+            for name in scenario.remove_foreign_settings() {
+                notice!("millrace: a secured replay ignores {name:?}; pass it as a flag");
+            }
             scenario = scenario.with_security(&security);
         }
         let applied = self.setup.overrides.apply(&mut scenario);

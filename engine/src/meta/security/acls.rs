@@ -58,7 +58,12 @@ impl State {
             )));
         }
         let (mut matches, mut left) = (Vec::new(), SECURITY_CHANGES_MAX);
+        let mut comparisons = 0;
         for filter in filters {
+            comparisons += self.image().acls().comparisons(filter);
+            if comparisons > ACL_SCANS_MAX * ACLS_MAX {
+                return Err(Refusal::TooMany("Send fewer filters in one request.".into()));
+            }
             let found: Vec<_> = self.image().acls().matching(filter).take(left + 1).collect();
             left = left.checked_sub(found.len()).ok_or_else(too_many_changes)?;
             matches.push(found);

@@ -64,6 +64,8 @@ pub struct Writer {
     tls: Option<Encryptor>,
     security: ClientSecurity,
     reauthenticate_at: Option<Instant>,
+    /// When the broker ends the SASL session.
+    session_end: Option<Instant>,
 }
 
 /// The receiving half of a [`Link`].
@@ -130,6 +132,7 @@ impl Link {
                 tls: encryptor,
                 security: security.clone(),
                 reauthenticate_at: None,
+                session_end: None,
             },
             reader: Reader {
                 stream: other,

@@ -42,6 +42,11 @@ impl Writer {
     pub(in crate::client) fn authenticate(&mut self, round_trip: RoundTrip<'_>) -> Result<()> {
         // A token endpoint that is down may come back.
         let exchange = self.security.sasl().map_err(|it| ClientError::new(Kind::Unreachable, it));
+        let (start, retry_at) = (Instant::now(), Instant::now() + INTERVAL_MIN);
+        if exchange.is_err() && self.session_end.is_some_and(|end| retry_at < end) {
+            self.reauthenticate_at = Some(retry_at);
+            return Ok(());
+        }
         let Some(mut exchange) = exchange? else { return Ok(()) };
         let context = format!("{} authentication with {}", exchange.mechanism(), self.address);
         let failed = |cause| ClientError::unauthenticated(&format!("{context} failed: {cause}"));
@@ -60,6 +65,8 @@ impl Writer {
             }
             let wait = renewal_after(response.session_lifetime_ms);
             self.reauthenticate_at = wait.and_then(|wait| Instant::now().checked_add(wait));
+            let lifetime = Duration::from_millis(response.session_lifetime_ms.unsigned_abs());
+            self.session_end = start.checked_add(lifetime);
             next = exchange.step(&response.auth_bytes).map_err(failed)?;
         }
         Ok(())

@@ -347,8 +347,10 @@ fn rules(call: &Call<'_>, request: &FetchRequest<'_>, plan: &Plan<'_>) -> FetchR
     // As in Kafka (`KafkaApis`), a partition that nobody knows ends no wait for the others: a
     // client that goes on asking for it would spin. What fails in a log is worth an answer now.
     let at_once = plan.reads.is_empty();
+    let has_acls = call.broker.config.security.authorizer.is_some();
+    let longest_ms = if has_acls { crate::limits::AUTHORIZED_FETCH_WAIT_MAX_MS } else { i32::MAX };
     FetchRules {
-        max_wait_ms: if at_once { 0 } else { request.max_wait_ms },
+        max_wait_ms: if at_once { 0 } else { request.max_wait_ms.min(longest_ms) },
         min_bytes: size(request.min_bytes).min(max_bytes),
         max_bytes,
     }
