@@ -111,8 +111,12 @@ impl Model {
         let before = self.clone();
         let (done, keep) = match command {
             Command::CreateTopic(new) => (self.create(new, id), !new.validate_only),
-            Command::ChangePartitions(_) | Command::UnregisterBroker(_) => {
-                unreachable!("a single node is never asked for this")
+            Command::ChangePartitions(_)
+            | Command::UnregisterBroker(_)
+            | Command::CreateAcls(_)
+            | Command::DeleteAcls(_)
+            | Command::AlterCredentials(_) => {
+                unreachable!("the model generates none of these")
             }
             Command::DeleteTopic(TopicRef::Name(name)) => {
                 (self.topics.remove(name).is_some(), true)
