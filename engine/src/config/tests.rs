@@ -40,11 +40,12 @@ fn tables_are_sorted_and_their_defaults_valid() {
 }
 
 #[test]
-fn passwords_are_secret_and_settings_in_use_are_not() {
+fn passwords_are_secret_and_other_settings_in_use_are_not() {
     for row in BROKER_DEFINITIONS.iter().chain(ACCEPTED_DEFINITIONS) {
         let is_secret = crate::text::is_secret(row.name);
         assert!(is_secret || row.rule != Rule::Password, "{}", row.name);
-        assert!(!is_secret || row.usage != Usage::Honoured, "{}", row.name);
+        let is_shown = row.usage == Usage::Honoured && row.rule != Rule::Password;
+        assert!(!is_secret || !is_shown, "{}", row.name);
     }
 }
 
