@@ -39,7 +39,7 @@ pub(super) fn prepare(
     }
     let member = config.member().map_err(|error| Error::new(Kind::Invalid, error.to_string()))?;
     let listener = sockets::bind_peers(config, &member.bind)?;
-    let security = security.load_peers(member.node.0, listener.local_address());
+    let security = security.load_peers(&member, listener.local_address());
     let security = security.map_err(|why| Error::new(Kind::Invalid, why))?;
     if let Some(local) = local.as_mut().filter(|local| !local.is_member()) {
         convert(local, member.seeds.len() <= 1 && cluster.is_controller && cluster.is_broker)?;

@@ -36,7 +36,7 @@ impl Logins {
         let ask = || Response::line(Status::UNAUTHORIZED, "Log in as a SCRAM or PLAIN user.");
         let refuse = |user: Option<&str>, reason| {
             audit::failed_login(METRICS_LISTENER, address, user, reason);
-            ask()
+            Response::line(Status::UNAUTHORIZED, reason)
         };
         self.recent_failures.retain(|(_, time)| time.elapsed() < HTTP_LOGIN_PAUSE);
         let user = match request.credentials().ok_or_else(ask)? {
@@ -45,7 +45,8 @@ impl Logins {
                 security.user_of_token(token).ok_or_else(|| refuse(None, "The token is invalid"))?
             }
             _ if self.recent_failures.iter().any(|(failed, _)| *failed == address) => {
-                return Err(Response::line(Status::TOO_MANY_REQUESTS, "Try again in a moment."));
+                let line = "A login from this address has just failed. Try again.";
+                return Err(Response::line(Status::TOO_MANY_REQUESTS, line));
             }
             Credentials::Password { user, password } => {
                 let lookup = |user: &str, hash| image.scram_credential(user, hash).cloned();

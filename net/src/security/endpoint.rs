@@ -81,7 +81,9 @@ fn call(uri: &Uri, tls: Option<&tls::Context>, form: Option<&Form>) -> Outcome {
         let socket = tokio::net::TcpStream::connect((host, port)).await?;
         let Some(tls) = tls else { return exchange(socket, request).await };
         let connector = tokio_rustls::TlsConnector::from(tls.client_config());
-        exchange(Box::new(connector.connect(tls::server_name(host)?, socket).await?), request).await
+        let stream = connector.connect(tls::server_name(host)?, socket).await;
+        let advice = "a trust store for this URL is an option inside sasl.jaas.config";
+        exchange(Box::new(stream.map_err(|it| format!("{it}; {advice}"))?), request).await
     });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcome =

@@ -56,7 +56,7 @@ impl KeySet {
         }
         let run = move || loop {
             if let Err(why) = &outcome {
-                notice!("millrace: {why}; only keys that were fetched before verify tokens");
+                notice!("millrace: {why}; tokens are refused unless their key is known already");
             }
             let pause = KEY_SET_PAUSE.min(interval);
             thread::sleep(pause);

@@ -5,7 +5,7 @@
 use std::{net::SocketAddr, os::unix::fs::MetadataExt, sync::Arc, time::Duration};
 
 use millrace_engine::{
-    config::{BrokerConfig, METRICS_LISTENER, SecurityProtocol},
+    config::{BrokerConfig, METRICS_LISTENER, MemberConfig, SecurityProtocol},
     notice,
 };
 
@@ -54,7 +54,7 @@ impl NodeSecurity {
     /// The security of the peer listener at `address`. `None` if it is plaintext.
     pub(crate) fn load_peers(
         &self,
-        node: i32,
+        member: &MemberConfig,
         address: SocketAddr,
     ) -> Result<Option<Arc<PeerSecurity>>> {
         let config = &self.config.security;
@@ -73,8 +73,11 @@ impl NodeSecurity {
             return Ok(None);
         }
         let settings = settings(&self.config, &name, protocol);
-        let peers = PeerSecurity::load((&name, protocol), node, config, &settings);
+        let peers = PeerSecurity::load((&name, protocol), member.node.0, config, &settings);
         let peers = peers.map_err(|why| format!("listener {name} ({}): {why}", protocol.name()))?;
+        if let Some(Err(why)) = peers.tls().map(|tls| tls.verify_as(&member.advertised.0)) {
+            notice!("millrace: other nodes will probably refuse this node's certificate: {why}");
+        }
         peers.tls().map_or(Ok(()), |tls| self.reloader.watch(Some(&name), tls.clone()))?;
         if config.allows_plaintext_peers {
             notice!(

@@ -105,8 +105,8 @@ impl PeerSecurity {
         match self.principals.split(';').map(str::trim).any(matches) {
             true => Ok(()),
             false => Err(format!(
-                "the user {user} is not node {node}; if it is, list all nodes in {PRINCIPALS} on \
-                 every node, this one as {node}:{user}"
+                "the user {user} is not node {node}; check that node's certificate or username, \
+                 and that {PRINCIPALS} names it (see docs/security.md)"
             )),
         }
     }

@@ -124,6 +124,11 @@ fn a_certificate_speaks_only_for_its_own_node_id() {
     std::fs::rename(authority.keystore("node-2"), node.setting("ssl.keystore.location"))
         .expect("our files");
     wait_for_log(node, "the new certificate names another user");
+    let path = node.setting("ssl.keystore.location");
+    std::fs::rename(authority.issue("node-1", &["other"], 2090), path).expect("our files");
+    wait_for_log(node, "other nodes would refuse the new ones");
+    std::fs::rename(authority.keystore("node-1"), path).expect("our files");
+    wait_for_log(node, "CONTROLLER has reloaded");
     for preamble in [b"MRPL\xff\xff", b"MRPL\0\0"] {
         let mut client = Client::plain(address);
         client.send(&[preamble, &recorded[6..]].concat());

@@ -152,10 +152,10 @@ impl Rules {
         let hosts = hosts.filter(|it| *it != WILDCARD && it.parse::<std::net::IpAddr>().is_err());
         let principals = self.allow_principal.iter().chain(&self.deny_principal);
         let principals = principals.map(String::as_str).filter(|it| !it.starts_with("User:"));
-        for text in hosts.chain(principals) {
+        let hosts = hosts.map(|host| (host, "one IP address or *"));
+        for (text, form) in hosts.chain(principals.map(|principal| (principal, "User:NAME"))) {
             millrace_engine::notice!(
-                "millrace: {text:?} matches no client of Millrace; a host is one IP address or *, \
-                 and a principal is User:NAME"
+                "millrace: warning: {text:?} is not {form}, so no client matches"
             );
         }
     }

@@ -72,7 +72,7 @@ pub(super) fn handshake(
         if let Err(error) = decryptor.read_once(stream) {
             // The alert tells the broker why.
             let _may_be_closed = flush(stream);
-            return Err(error.if_dropped("check that this port is a TLS listener"));
+            return Err(error.if_dropped("check that this is a TLS listener for clients"));
         }
     }
     Ok((Encryptor { session }, decryptor))

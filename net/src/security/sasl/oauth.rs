@@ -73,8 +73,12 @@ impl TokenValidator {
             return Err(match error.kind() {
                 ErrorKind::ExpiredSignature => "The token has expired",
                 ErrorKind::ImmatureSignature => "The token is not valid yet",
-                ErrorKind::InvalidIssuer => "The token is from another issuer",
-                ErrorKind::InvalidAudience => "The token is for another audience",
+                ErrorKind::InvalidIssuer => {
+                    "The token is from another issuer than sasl.oauthbearer.expected.issuer"
+                }
+                ErrorKind::InvalidAudience => {
+                    "The token is for another audience than sasl.oauthbearer.expected.audience"
+                }
                 ErrorKind::MissingRequiredClaim(_) => "The token lacks exp, iss or aud",
                 _ => {
                     reason = NOT_A_JWT;

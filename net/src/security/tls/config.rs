@@ -13,7 +13,7 @@ use rustls::{
     version::{TLS12, TLS13},
 };
 
-use super::verifier::ServerVerifier;
+use super::{Session, verifier::ServerVerifier};
 use crate::security::{Result, Settings, certificate::Certificate, keystore::Store};
 
 /// `ssl.client.auth`.
@@ -38,6 +38,20 @@ pub(super) struct Loaded {
     pub(super) client: Option<Arc<ClientConfig>>,
     pub(super) certificate: Option<Certificate>,
     pub(super) expiries: Vec<(&'static str, u64)>,
+}
+
+impl Loaded {
+    /// Whether a node with the same trust store would accept this one at `host`.
+    pub(super) fn connect_to_itself(&self, host: &str) -> Result<()> {
+        let (Some(server), Some(client)) = (&self.server, &self.client) else { return Ok(()) };
+        let mut server = Session::accept(server.clone())?;
+        let mut client = Session::connect(client.clone(), host)?;
+        while let bytes @ [_, ..] = &client.take_pending()[..] {
+            server.receive_all(bytes)?;
+            client.receive_all(&server.take_pending())?;
+        }
+        Ok(())
+    }
 }
 
 struct Parts {

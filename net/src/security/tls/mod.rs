@@ -7,14 +7,17 @@ mod verifier;
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
 };
 
-use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
+use rustls::{ClientConfig, ServerConfig};
 
-pub(super) use self::config::{ClientAuth, Role};
 pub use self::session::Session;
 pub(crate) use self::transport::Transport;
+pub(super) use self::{
+    config::{ClientAuth, Role},
+    session::server_name,
+};
 use super::{
     Result, Settings,
     certificate::Certificate,
@@ -32,6 +35,8 @@ pub(crate) struct Context {
     loaded: Mutex<config::Loaded>,
     /// A hash of the files at the last attempt to load them.
     fingerprint: Mutex<u64>,
+    /// The host for which reloaded certificates must stay valid.
+    own_host: OnceLock<String>,
 }
 
 impl Context {
@@ -43,6 +48,7 @@ impl Context {
             loaded: config::load(settings, role)?.into(),
             settings: settings.clone(),
             role,
+            own_host: OnceLock::new(),
         }))
     }
 
@@ -60,11 +66,24 @@ impl Context {
             }
             let names_node = matches!(self.role, Role::Peer(ClientAuth::Required));
             if names_node && self.rules.user(&new.subject()) != self.own_user() {
-                return Err("the new certificate names another user, which needs a restart".into());
+                return Err(format!(
+                    "the new certificate names another user than {}",
+                    self.own_user()?
+                ));
             }
         }
+        let accepted = self.own_host.get().map(|host| loaded.connect_to_itself(host)).transpose();
+        accepted.map_err(|why| format!("other nodes would refuse the new ones: {why}"))?;
         *lock(&self.loaded) = loaded;
         Ok(true)
+    }
+
+    /// Checks a node's certificate against its own trust store and `host`. If it passes, every
+    /// reload must pass too.
+    pub(super) fn verify_as(&self, host: &str) -> Result<()> {
+        lock(&self.loaded).connect_to_itself(host)?;
+        self.own_host.get_or_init(|| host.to_owned());
+        Ok(())
     }
 
     /// For `keystore` and `truststore`, the Unix time at which the first certificate expires.
@@ -82,14 +101,12 @@ impl Context {
 
     /// The session of a connection that was accepted.
     pub(crate) fn accept(&self) -> Result<Session> {
-        let connection = ServerConnection::new(self.server_config());
-        Ok(Session::new(connection.map_err(|error| error.to_string())?.into()))
+        Session::accept(self.server_config())
     }
 
     /// The session of a connection to `host`. It generates keys, so it is not for a shard's thread.
     pub(crate) fn connect(&self, host: &str) -> Result<Session> {
-        let connection = ClientConnection::new(self.client_config(), server_name(host)?);
-        Ok(Session::new(connection.map_err(|error| error.to_string())?.into()))
+        Session::connect(self.client_config(), host)
     }
 
     /// The user that this side's own certificate names.
@@ -102,11 +119,6 @@ impl Context {
     pub(crate) fn user(&self, certificate: &[u8]) -> Result<String> {
         self.rules.user(&Certificate::parse(certificate)?.subject())
     }
-}
-
-pub(super) fn server_name(host: &str) -> Result<rustls::pki_types::ServerName<'static>> {
-    let name = host.trim_matches(['[', ']']).to_owned();
-    name.try_into().map_err(|_| format!("{host:?} is not a valid host name"))
 }
 
 fn fingerprint(settings: &Settings) -> u64 {

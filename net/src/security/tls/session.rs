@@ -1,8 +1,15 @@
 //! One TLS connection without I/O: bytes go in, and bytes come out.
 
-use std::io::{self, BufRead, IoSlice, Write};
+use std::{
+    io::{self, BufRead, IoSlice, Write},
+    sync::Arc,
+};
 
-use rustls::{CertificateError, Connection, Error, InvalidMessage};
+use rustls::{
+    AlertDescription::{BadCertificate, CertificateExpired, UnknownCA},
+    CertificateError, ClientConfig, ClientConnection, Connection, Error, InvalidMessage,
+    ServerConfig, ServerConnection,
+};
 
 use crate::security::Result;
 
@@ -16,7 +23,16 @@ impl std::fmt::Debug for Session {
 }
 
 impl Session {
-    pub(super) fn new(mut connection: Connection) -> Self {
+    pub(super) fn accept(config: Arc<ServerConfig>) -> Result<Self> {
+        Ok(Self::new(ServerConnection::new(config).map_err(|error| explain(&error))?.into()))
+    }
+
+    pub(super) fn connect(config: Arc<ClientConfig>, host: &str) -> Result<Self> {
+        let connection = ClientConnection::new(config, server_name(host)?);
+        Ok(Self::new(connection.map_err(|error| explain(&error))?.into()))
+    }
+
+    fn new(mut connection: Connection) -> Self {
         // Every call hands on all that it has produced, so nothing piles up.
         connection.set_buffer_limit(None);
         Self(Box::new(connection))
@@ -81,6 +97,13 @@ impl Session {
     }
 }
 
+pub(in crate::security) fn server_name(
+    host: &str,
+) -> Result<rustls::pki_types::ServerName<'static>> {
+    let name = host.trim_matches(['[', ']']).to_owned();
+    name.try_into().map_err(|_| format!("{host:?} is not a valid host name"))
+}
+
 fn explain(error: &Error) -> String {
     let text = error.to_string();
     let advice = match error {
@@ -89,6 +112,9 @@ fn explain(error: &Error) -> String {
         }
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
             "the trust store lacks the authority that signed the certificate"
+        }
+        Error::AlertReceived(BadCertificate | CertificateExpired | UnknownCA) => {
+            "the other side refused this side's certificate; check its authority, host and expiry"
         }
         Error::AlertReceived(_) => "the other side refused the connection, and its log says why",
         _ if text.contains("UnsupportedCertVersion") => {
