@@ -19,6 +19,7 @@ use millrace_tests::{
     broker::{SHARE_CPUS, binary, fresh_folder, millrace},
     install::Outcome,
     kernel,
+    pki::Authority,
     port::{free_port, free_ports},
     server::Server,
     transcript::tail,
@@ -79,15 +80,22 @@ pub enum Brokers {
 }
 
 impl Brokers {
-    /// Starts fresh brokers on a suite's terms.
+    /// Starts fresh brokers on a suite's terms. `authority` signs the certificate for TLS.
     ///
     /// # Errors
-    /// They do not start, or a topic cannot be created.
-    pub fn start(terms: &Terms, make: Make, nodes: Nodes) -> Outcome<Self> {
+    /// They do not start, or a topic or user cannot be created.
+    pub fn start(terms: &Terms, make: Make, nodes: Nodes, authority: &Authority) -> Outcome<Self> {
+        let security: Vec<_> =
+            terms.user.iter().flat_map(|it| it.broker_settings(authority)).collect();
+        let security: Vec<_> =
+            security.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let brokers = match nodes {
-            Nodes::One => Self::One(Box::new(terms.broker(make == Make::Kafka))),
-            Nodes::Three => Self::Three(start_cluster(terms, make)?),
+            Nodes::One => Self::One(Box::new(start_single(terms, make, &security))),
+            Nodes::Three => Self::Three(start_cluster(terms, make, &security)?),
         };
+        if let Some(user) = &terms.user {
+            user.create(&brokers.bootstrap())?;
+        }
         for name in terms.topics {
             let mut admin = Admin::connect(ClientConfig::new(brokers.bootstrap()))?;
             admin.create_topic(&NewTopic { partitions: 1, ..NewTopic::new(*name) }, false)?;
@@ -219,22 +227,43 @@ impl Drop for Member {
     }
 }
 
+fn start_single(terms: &Terms, make: Make, security: &[(&str, &str)]) -> Server {
+    let is_kafka = make == Make::Kafka;
+    let port = terms.port.unwrap_or_else(|| free_ports(terms.ports_per_node()));
+    if terms.user.is_none() {
+        // Always named, as it is to Apache Kafka: a test may read it among the settings.
+        let is_set = terms.setting("advertised.listeners").is_some();
+        let advertised_port = (!is_set).then(|| terms.advertised_port.unwrap_or(port));
+        return Server::start_one(is_kafka, Some(port), advertised_port, terms.settings);
+    }
+    let controller = format!("127.0.0.1:{}", free_port());
+    let voter = format!("{}@{controller}", terms.setting("node.id").unwrap_or("1"));
+    let mut listeners = terms.listeners("127.0.0.1", port);
+    let advertised = terms.listeners(terms.advertised_host(), port);
+    let mut settings = [terms.settings, security].concat();
+    if is_kafka {
+        // Kafka needs a controller listener even on a single node.
+        listeners = format!("{listeners},CONTROLLER://{controller}");
+        settings.push(("controller.quorum.voters", &voter));
+    }
+    settings.extend([("listeners", listeners.as_str()), ("advertised.listeners", &advertised)]);
+    Server::start_one(is_kafka, Some(port), None, &settings)
+}
+
 /// Node IDs, client ports and advertised ports count up from those of the suite's single node.
-fn start_cluster(terms: &Terms, make: Make) -> Outcome<Vec<Member>> {
+fn start_cluster(terms: &Terms, make: Make, security: &[(&str, &str)]) -> Outcome<Vec<Member>> {
     let first_id: u16 = terms.setting("node.id").map_or(Ok(1), str::parse)?;
-    let first_port = terms.port.unwrap_or_else(|| free_ports(3));
+    let first_port = terms.port.unwrap_or_else(|| free_ports(3 * terms.ports_per_node()));
     let first_controller = free_ports(3);
     let voter = |at: u16| format!("{}@127.0.0.1:{}", first_id + at, first_controller + at);
     let voters = [0, 1, 2].map(voter).join(",");
-    let advertised = terms.setting("advertised.listeners").and_then(|it| it.rsplit_once(':'));
-    let advertised_host = advertised.map_or("PLAINTEXT://127.0.0.1", |(host, _)| host);
     let mut members = Vec::new();
     for at in 0..3 {
-        let (port, controller) = (first_port + at, first_controller + at);
+        let (port, controller) = (first_port + at * terms.ports_per_node(), first_controller + at);
         let mut listeners =
-            format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}");
-        let advertised_port = terms.advertised_port.unwrap_or(first_port) + at;
-        let mut advertised = format!("{advertised_host}:{advertised_port}");
+            format!("{},CONTROLLER://127.0.0.1:{controller}", terms.listeners("127.0.0.1", port));
+        let advertised_port = terms.advertised_port.map_or(port, |first| first + at);
+        let mut advertised = terms.listeners(terms.advertised_host(), advertised_port);
         let mut inter_broker = "PLAINTEXT";
         if terms.advertised_port.is_some() {
             // Replication must not pass through the proxy, whose connections the tests break.
@@ -251,7 +280,7 @@ fn start_cluster(terms: &Terms, make: Make) -> Outcome<Vec<Member>> {
             ("advertised.listeners", &advertised),
             ("inter.broker.listener.name", inter_broker),
         ];
-        let settings = terms.settings.iter().chain(&CLUSTER_SETTINGS).chain(&own);
+        let settings = terms.settings.iter().chain(&CLUSTER_SETTINGS).chain(security).chain(&own);
         let settings = settings.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         members.push(Member::configure(make, port, settings.collect())?);
     }

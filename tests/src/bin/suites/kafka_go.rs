@@ -12,7 +12,8 @@ use millrace_tests::install::Outcome;
 use crate::{
     case::Case,
     go_module::Module,
-    terms::{AUTHORIZER, LeftOut, Terms},
+    security::User,
+    terms::{AUTHORIZER, Terms},
 };
 
 /// What its own compose file gives a broker.
@@ -26,10 +27,7 @@ pub const TERMS: Terms = Terms {
         AUTHORIZER,
         ("allow.everyone.if.no.acl.found", "true"),
     ],
-    left_out: &[LeftOut {
-        tests: &["TestUnsupportedSASLMechanism", "TestWriter/*_SASL_*"],
-        reason: "a SASL listener",
-    }],
+    user: Some(User { name: "adminplain", password: "admin-secret" }),
     ..Terms::PLAIN
 };
 

@@ -7,12 +7,16 @@ use std::{
     time::Duration,
 };
 
-use millrace_tests::install::{self, Outcome, run};
+use millrace_tests::{
+    install::{self, Outcome, run},
+    pki::Authority,
+};
 
 use crate::{
     case::{Case, Verdict},
     score,
-    terms::{AUTHORIZER, LeftOut, Terms},
+    security::{self, SASL_OFFSET, TLS_OFFSET, User},
+    terms::{AUTHORIZER, Terms},
 };
 
 /// What the authors' own fixture gives a broker.
@@ -26,10 +30,7 @@ pub const TERMS: Terms = Terms {
         AUTHORIZER,
         ("allow.everyone.if.no.acl.found", "true"),
     ],
-    left_out: &[
-        LeftOut { tests: &["test_sasl_integration.py::*"], reason: "a SASL listener" },
-        LeftOut { tests: &["test_ssl_integration.py::*"], reason: "a TLS listener" },
-    ],
+    user: Some(User { name: "alice", password: "alice-secret" }),
     ..Terms::PLAIN
 };
 
@@ -46,6 +47,8 @@ const PACKAGES: [&str; 6] = [
 
 /// Where the tests lie in the source package.
 const TESTS: &str = "test/integration";
+/// The files whose tests get their broker from the plugin `kafka_python_listeners.py`.
+const SECURED: [&str; 2] = ["test_sasl_integration.py", "test_ssl_integration.py"];
 
 /// Fetches the source package, which has the tests, and what runs them.
 ///
@@ -84,7 +87,17 @@ fn complete(source: &Path) -> Outcome<()> {
 ///
 /// # Errors
 /// They cannot be listed.
-pub fn cases(home: &Path, bootstrap: &str, kafka_version: &str) -> Outcome<Vec<Case>> {
+pub fn cases(
+    home: &Path,
+    bootstrap: &str,
+    kafka_version: &str,
+    authority: &Authority,
+) -> Outcome<Vec<Case>> {
+    let listeners = [
+        ("LISTENER_SASL_PLAINTEXT", security::address(bootstrap, SASL_OFFSET)?),
+        ("LISTENER_SSL", security::address(bootstrap, TLS_OFFSET)?),
+        ("LISTENER_TRUSTSTORE", authority.truststore()),
+    ];
     let pytest = || {
         let mut command = Command::new(home.join("venv/bin/python"));
         command.args(["-m", "pytest", "-p", "no:cacheprovider"]).current_dir(source(home));
@@ -96,6 +109,12 @@ pub fn cases(home: &Path, bootstrap: &str, kafka_version: &str) -> Outcome<Vec<C
     let list = install::output(pytest().args(["--collect-only", "-q", TESTS]))?;
     let case = |name: &str| {
         let mut command = pytest();
+        if SECURED.iter().any(|file| name.starts_with(file)) {
+            // With `KAFKA_URI`, the SASL tests skip themselves.
+            command.env_remove("KAFKA_URI").envs(listeners.clone());
+            command.env("PYTHONPATH", score::folder()).env("PYTHONDONTWRITEBYTECODE", "1");
+            command.args(["-p", "kafka_python_listeners"]);
+        }
         command.args(["-rA", &format!("{TESTS}/{name}")]);
         Case { name: name.to_owned(), command, limit: Duration::from_secs(120), read: verdict }
     };

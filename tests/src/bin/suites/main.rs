@@ -19,6 +19,7 @@ mod rdkafka_crate;
 mod rskafka;
 mod sarama;
 mod score;
+mod security;
 mod suite;
 mod terms;
 
@@ -35,6 +36,7 @@ use clap::{Parser, ValueEnum};
 use millrace_tests::{
     install::{self, Outcome},
     kafka,
+    pki::Authority,
     transcript::{Transcript, tail},
 };
 use score::Score;
@@ -123,9 +125,11 @@ fn run(suite: Suite, options: &Options) -> Outcome<bool> {
     if options.install_only {
         return Ok(true);
     }
-    let mut brokers = Brokers::start(suite.terms(), make, nodes)?;
+    let authority = Authority::new("suites");
+    let mut brokers = Brokers::start(suite.terms(), make, nodes, &authority)?;
     let _proxy = suite.proxy(&brokers.addresses())?;
-    let cases = suite.cases(&home, &brokers.bootstrap(), make.kafka_version(), nodes)?;
+    let cases =
+        suite.cases(&home, &brokers.bootstrap(), make.kafka_version(), nodes, &authority)?;
     let mut cases = choose(suite, cases, options)?.into_iter();
     let said = install::cache("said")?.join(format!("{name}-{make:?}-{}.txt", nodes.count()));
     let transcript = &Mutex::new(Transcript::begin(said.clone())?);

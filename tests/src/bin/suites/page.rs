@@ -251,7 +251,9 @@ mod tests {
             "{page}"
         );
         assert!(page.contains("|---|---|\n| rskafka | `c` |\n\n"), "{page}");
-        assert!(page.contains("| rskafka | `client::test_sasl` | a SASL listener |\n"), "{page}");
+        let left_out = "| rskafka | `produce_consume::*_java_*` | Java's client, which they fetch \
+                        by themselves; `clients` runs it |\n";
+        assert!(page.contains(left_out), "{page}");
     }
 
     #[test]

@@ -11,19 +11,18 @@ use crate::{
     case::Case,
     crate_tests::Package,
     librdkafka,
+    security::{self, SASL_OFFSET, User},
     terms::{LeftOut, Terms},
 };
 
 /// What the authors' compose file gives a broker.
 pub const TERMS: Terms = Terms {
     settings: &[("auto.create.topics.enable", "false")],
-    left_out: &[
-        LeftOut { tests: &["client::test_sasl"], reason: "a SASL listener" },
-        LeftOut {
-            tests: &["produce_consume::*_java_*"],
-            reason: "Java's client, which they fetch by themselves; `clients` runs it",
-        },
-    ],
+    user: Some(User { name: "admin", password: "admin-secret" }),
+    left_out: &[LeftOut {
+        tests: &["produce_consume::*_java_*"],
+        reason: "Java's client, which they fetch by themselves; `clients` runs it",
+    }],
     ..Terms::PLAIN
 };
 
@@ -46,7 +45,12 @@ pub fn install() -> Outcome<PathBuf> {
 /// # Errors
 /// They cannot be listed.
 pub fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
-    let environment =
-        [("TEST_INTEGRATION", "1"), ("TEST_BROKER_IMPL", "kafka"), ("KAFKA_CONNECT", bootstrap)];
+    let sasl = security::address(bootstrap, SASL_OFFSET)?;
+    let environment = [
+        ("TEST_INTEGRATION", "1"),
+        ("TEST_BROKER_IMPL", "kafka"),
+        ("KAFKA_CONNECT", bootstrap),
+        ("KAFKA_SASL_CONNECT", &sasl),
+    ];
     PACKAGE.cases(home, Duration::from_secs(60), &environment)
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use millrace_tests::install::Outcome;
+use millrace_tests::{install::Outcome, pki::Authority};
 
 use crate::{
     brokers::Nodes, case::Case, franz_go, kafka_go, kafka_python, kafka_tools, librdkafka,
@@ -110,7 +110,7 @@ impl Suite {
     }
 
     /// All of its tests that want a broker and are not left out, for the one at `bootstrap`, which
-    /// behaves like this version of Apache Kafka.
+    /// behaves like this version of Apache Kafka. `authority` has signed its certificate, if any.
     ///
     /// # Errors
     /// The suite does not say which there are, or has none.
@@ -120,6 +120,7 @@ impl Suite {
         bootstrap: &str,
         kafka_version: &str,
         nodes: Nodes,
+        authority: &Authority,
     ) -> Outcome<Vec<Case>> {
         let mut cases = match self {
             Self::Librdkafka => librdkafka::cases(home, bootstrap, "classic"),
@@ -131,7 +132,7 @@ impl Suite {
             Self::Sarama => sarama::cases(home),
             Self::Rdkafka => rdkafka_crate::cases(home, bootstrap),
             Self::Rskafka => rskafka::cases(home, bootstrap),
-            Self::KafkaPython => kafka_python::cases(home, bootstrap, kafka_version),
+            Self::KafkaPython => kafka_python::cases(home, bootstrap, kafka_version, authority),
             Self::NodeRdkafka => node_rdkafka::cases(home, bootstrap),
             Self::KafkaTools => kafka_tools::cases(home, bootstrap, nodes),
         }?;

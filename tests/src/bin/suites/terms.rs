@@ -1,9 +1,12 @@
 //! What a suite takes for granted: of the broker, the same for every make, and of the world around
 //! it, which decides what is run at all.
 
-use millrace_tests::{pattern::matches, port::free_port, server::Server};
+use millrace_tests::pattern::matches;
 
-use crate::brokers::Nodes;
+use crate::{
+    brokers::Nodes,
+    security::{self, User},
+};
 
 /// The reason for leaving out tests that do run on three nodes.
 pub const SEVERAL_BROKERS: &str = "several brokers";
@@ -20,6 +23,8 @@ pub struct Terms {
     pub advertised_port: Option<u16>,
     /// Settings of the broker.
     pub settings: &'static [(&'static str, &'static str)],
+    /// The user of its tests. With one, each node also has a SASL and a TLS listener.
+    pub user: Option<User>,
     /// Topics of one partition that its authors make by hand.
     pub topics: &'static [&'static str],
     /// Tests that are run against no broker.
@@ -36,17 +41,37 @@ pub struct LeftOut {
 
 impl Terms {
     /// Those of a suite that wants a broker as it comes.
-    pub const PLAIN: Self =
-        Self { port: None, advertised_port: None, settings: &[], topics: &[], left_out: &[] };
+    pub const PLAIN: Self = Self {
+        port: None,
+        advertised_port: None,
+        settings: &[],
+        user: None,
+        topics: &[],
+        left_out: &[],
+    };
 
-    /// A fresh single node with these ports and settings.
+    /// The client listeners of the node with this plaintext port.
     #[must_use]
-    pub fn broker(&self, is_kafka: bool) -> Server {
-        let port = self.port.unwrap_or_else(free_port);
-        // Always named, as it is to Apache Kafka: a test may read it among the settings.
-        let is_set = self.setting("advertised.listeners").is_some();
-        let advertised_port = (!is_set).then(|| self.advertised_port.unwrap_or(port));
-        Server::start_one(is_kafka, Some(port), advertised_port, self.settings)
+    pub fn listeners(&self, host: &str, port: u16) -> String {
+        let plaintext = format!("PLAINTEXT://{host}:{port}");
+        match self.user {
+            Some(_) => format!("{plaintext},{}", security::listeners(host, port)),
+            None => plaintext,
+        }
+    }
+
+    /// The host that clients are told to use.
+    #[must_use]
+    pub fn advertised_host(&self) -> &'static str {
+        let listener = self.setting("advertised.listeners");
+        let address = listener.and_then(|it| it.strip_prefix("PLAINTEXT://")?.rsplit_once(':'));
+        address.map_or("127.0.0.1", |(host, _)| host)
+    }
+
+    /// How many client ports in a row each node takes.
+    #[must_use]
+    pub fn ports_per_node(&self) -> u16 {
+        if self.user.is_some() { security::PORTS_PER_NODE } else { 1 }
     }
 
     /// The value of a broker setting, if the suite has one.
