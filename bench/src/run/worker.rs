@@ -123,8 +123,8 @@ fn add_credentials(job: &mut Job, own: &SecuritySettings) -> Result<()> {
     let Some(protocol) = protocol_of(job) else { return Ok(()) };
     if !own.get(PROTOCOL).is_some_and(|it| it.eq_ignore_ascii_case(&protocol)) {
         return Err(ClientError::invalid(format!(
-            "credentials are not sent to workers; start this worker with a --command-config file that has \
-             {PROTOCOL}={protocol}"
+            "credentials are not sent to workers; start this worker with a --command-config file \
+             that has {PROTOCOL}={protocol}"
         )));
     }
     job.scenario = job.scenario.with_security(own);

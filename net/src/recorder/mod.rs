@@ -1,7 +1,7 @@
 //! The shard's side of the metrics: counts requests, errors, connections and traffic.
 //!
 //! Only the shard writes its numbers, so a request takes no lock and no contended atomic. Numbers
-//! of a fixed set are in [`ShardCounters`], which the metrics thread reads directly. The others go
+//! of a fixed set are in `ShardCounters`, which the metrics thread reads directly. The others go
 //! to it in periodic reports. Without a metrics listener, nothing is counted and no task runs.
 
 mod counters;

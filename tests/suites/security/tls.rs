@@ -95,7 +95,7 @@ fn certificates_reload_and_a_client_verifies_them() {
     let unchecked = [("ssl.endpoint.identification.algorithm", "")];
     install(Authority::new("foreign").issue("broker", &["localhost"], 2080), 3_471_292_800);
     assert_fails(rig.connect(&unchecked), "UnknownIssuer");
-    install(rig.authority.issue("localhost", &["other.example"], 2080), 3_471_292_800);
+    install(rig.authority.issue("localhost", &["other.example"], 2060), 2_840_140_800);
     assert_fails(rig.connect(&[]), "not valid for name");
     assert!(rig.connect(&unchecked).is_ok());
     install(rig.authority.issue("localhost", &[], 2070), 3_155_760_000);

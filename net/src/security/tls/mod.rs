@@ -1,4 +1,4 @@
-//! TLS with rustls: a [`Context`] holds the current certificates and starts [`Session`]s.
+//! TLS with rustls: a `Context` holds the current certificates and starts [`Session`]s.
 
 mod config;
 mod session;
