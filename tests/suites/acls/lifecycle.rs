@@ -94,7 +94,7 @@ fn config_of(node: &Node) -> String {
 fn acls_apply_at_once_and_survive_a_kill_in_private_files() {
     let (mut nodes, mut root, sasl) = one_node(&[("millrace.shards", "2")]);
     let (mut alice, node) = (Client::login(sasl, "alice"), nodes.node(1));
-    // The broker's settings are built anew after this, and must keep the authorizer.
+    // The broker's settings are rebuilt after this, and must keep the authorizer.
     let setting =
         filled!(AlterableConfig { name: "log.retention.ms".into(), value: Some("-1".into()) });
     let brokers = filled!(AlterConfigsResource { resource_type: 4, configs: vec![setting] });

@@ -47,8 +47,9 @@ fn open_listeners_on_public_addresses_and_readable_keys_are_warned_about() {
     let (listeners, warning) = (listeners.to_owned(), format!("read the secrets in {keystore}"));
     fs::set_permissions(keystore, fs::Permissions::from_mode(0o644)).expect("our file");
     node.start();
-    assert!(node.log().contains(&warning) && !node.log().contains("docs/security.md"));
-    assert!(node.log().contains("no effect in Millrace: ssl.keystore.location"));
+    wait_for_log(node, &warning);
+    wait_for_log(node, "no effect in Millrace: ssl.keystore.location");
+    assert!(!node.log().contains("docs/security.md"));
     node.kill();
     node.set("advertised.listeners", &listeners);
     node.set("listeners", &listeners.replace("127.0.0.1", "0.0.0.0"));
