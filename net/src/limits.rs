@@ -362,6 +362,10 @@ pub const KEY_SET_PAUSE: Duration = Duration::from_secs(10);
 /// With an authorizer, the longest wait of a Fetch, which ACLs are checked before.
 pub const AUTHORIZED_FETCH_WAIT_MAX_MS: i32 = 30_000;
 
+/// How long a connection stays open after the response to a failed login. kafka-python discards a
+/// response that it reads together with the end of the connection.
+pub const FAILED_LOGIN_LINGER: Duration = Duration::from_millis(100);
+
 /// The longest SCRAM message, in bytes. A server keeps several copies of its nonce.
 pub const SCRAM_MESSAGE_BYTES_MAX: usize = 4 << 10;
 

@@ -6,6 +6,7 @@
 use std::{future::pending, rc::Rc, sync::Arc};
 
 use millrace_engine::io::{
+    Clock,
     buf::{Chain, Slice},
     race,
 };
@@ -13,6 +14,7 @@ use millrace_engine::io::{
 use super::{Shared, frames::Frames, receive, take, wait::pause_reading};
 use crate::{
     handler,
+    limits::FAILED_LOGIN_LINGER,
     security::tls::{self, Transport},
 };
 
@@ -33,6 +35,10 @@ pub(super) async fn run(shared: &Rc<Shared>, frames: &mut Frames) -> bool {
         pending().await
     };
     let has_logged_in = race(login, watchdog).await.flatten().is_some();
+    if shared.peer.login.has_failed() {
+        let pause = shared.broker.shard.env().sleep(FAILED_LOGIN_LINGER);
+        pause_reading(shared, frames, pause).await;
+    }
     shared.ticket.take();
     if !has_logged_in {
         shared.end();
