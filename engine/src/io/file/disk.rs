@@ -31,6 +31,7 @@ use crate::{
         buf::Pool,
         local::Local,
         ring::{DiskQueue, Ring},
+        runtime::blocking::Blocking,
         sys,
     },
 };
@@ -48,7 +49,7 @@ pub(super) struct Shared {
     pub(super) ring: Rc<Ring>,
     pub(super) queue: DiskQueue,
     pub(super) pool: Pool,
-    pub(super) local: Rc<Local>,
+    pub(super) blocking: Blocking,
     pub(super) capabilities: Capabilities,
     dir: PathBuf,
     pub(super) flush_handle: Arc<OwnedFd>,
@@ -83,7 +84,7 @@ impl RealDisk {
             dir: dir.to_owned(),
             flush_handle: Arc::new(flush_handle.into()),
             zeros: Zeros::new(),
-            local,
+            blocking: local.blocking.for_device(device),
         };
         Ok(Self { shared: Rc::new(shared) })
     }
@@ -99,7 +100,7 @@ impl RealDisk {
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        self.shared.local.blocking.run(work).await
+        self.shared.blocking.run(work).await
     }
 }
 
@@ -182,7 +183,7 @@ impl Disk for RealDisk {
 
     async fn file_lengths<const N: usize>(&self, paths: [PathBuf; N]) -> [io::Result<u64>; N] {
         let length = |path| Ok(fs::metadata(path)?.len());
-        self.shared.local.blocking.run(move || paths.map(length)).await
+        self.shared.blocking.run(move || paths.map(length)).await
     }
 
     async fn modified_ms(&self, path: &Path) -> io::Result<i64> {

@@ -54,7 +54,7 @@ impl Drop for Open {
         // The last close of a removed file frees its blocks, tens of milliseconds for a segment.
         // Another descriptor takes its place, so that none but that thread's handle is left.
         let fd = mem::replace(&mut self.fd, self.disk.flush_handle.clone());
-        self.disk.local.blocking.start(Box::new(move || drop(fd)));
+        self.disk.blocking.start(Box::new(move || drop(fd)));
     }
 }
 
@@ -166,7 +166,7 @@ impl DiskFile for RealFile {
             return Ok(false);
         }
         let fd = self.open.fd.clone();
-        self.open.disk.local.blocking.run(move || sys::allocate(fd.as_fd(), offset, length)).await
+        self.open.disk.blocking.run(move || sys::allocate(fd.as_fd(), offset, length)).await
     }
 
     async fn write_zeros(&self, offset: u64, length: u64) -> io::Result<()> {
@@ -211,14 +211,14 @@ impl DiskFile for RealFile {
 
     async fn set_length(&self, length: u64) -> io::Result<()> {
         let fd = self.open.fd.clone();
-        self.open.disk.local.blocking.run(move || sys::set_length(fd.as_fd(), length)).await
+        self.open.disk.blocking.run(move || sys::set_length(fd.as_fd(), length)).await
     }
 
     /// ext4 and XFS wait for direct I/O in every `fallocate`, even if the range is allocated.
     async fn wait_for_writes(&self) -> bool {
         let (disk, fd) = (&self.open.disk, self.open.fd.clone());
         let allocate = move || sys::allocate(fd.as_fd(), 0, 1).unwrap_or(false);
-        disk.capabilities.cheap_overwrites && disk.local.blocking.run(allocate).await
+        disk.capabilities.cheap_overwrites && disk.blocking.run(allocate).await
     }
 
     async fn length(&self) -> io::Result<u64> {
@@ -231,7 +231,7 @@ impl DiskFile for RealFile {
 
     async fn is_overwritable(&self) -> bool {
         let fd = self.open.fd.clone();
-        let asked = self.open.disk.local.blocking.run(move || sys::is_overwritable(fd.as_fd()));
+        let asked = self.open.disk.blocking.run(move || sys::is_overwritable(fd.as_fd()));
         asked.await.unwrap_or(false)
     }
 

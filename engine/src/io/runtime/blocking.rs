@@ -2,7 +2,8 @@
 //!
 //! All shards share three small pools, for file system calls, name lookups and CPU-heavy work,
 //! so that a file operation never waits behind a batch. Threads start on demand and may run on any
-//! CPU that the process had before its shards were pinned.
+//! CPU that the process had before its shards were pinned. Each further file system gets its own
+//! pool for file system calls, so that a hung disk delays no other.
 //!
 //! Jobs start in order of arrival. A file system call runs even if its caller has gone, whereas
 //! CPU-heavy work is then skipped. A panic in a job aborts the process.
@@ -30,6 +31,8 @@ type Work = Box<dyn FnOnce() + Send>;
 #[derive(Clone)]
 pub(in crate::io) struct Blocking {
     files: ThreadPool,
+    /// The pool of each file system, by device number. The first one uses `files`.
+    devices: Arc<Mutex<Vec<(u64, ThreadPool)>>>,
     long: ThreadPool,
     lookups: ThreadPool,
 }
@@ -60,9 +63,24 @@ impl Blocking {
         let cpus: Arc<[usize]> = sys::allowed_cpus().unwrap_or_default().into();
         Self {
             files: ThreadPool::new("blocking", BLOCKING_THREADS, cpus.clone()),
+            devices: Arc::default(),
             lookups: ThreadPool::new("lookup", BLOCKING_THREADS, cpus.clone()),
             long: ThreadPool::new("long-work", LONG_WORK_THREADS.max(shards), cpus),
         }
+    }
+
+    /// A handle whose file system calls run on the threads of `device`.
+    pub(in crate::io) fn for_device(&self, device: u64) -> Self {
+        let mut devices = self.devices.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = devices.iter().position(|(known, _)| *known == device).unwrap_or_else(|| {
+            let pool = match devices.is_empty() {
+                true => self.files.clone(),
+                false => ThreadPool::new("blocking", BLOCKING_THREADS, self.files.cpus.clone()),
+            };
+            devices.push((device, pool));
+            devices.len() - 1
+        });
+        Self { files: devices[at].1.clone(), ..self.clone() }
     }
 
     /// Runs `work`, a call to the file system. As many wait as callers wait for answers.
@@ -100,6 +118,8 @@ impl Blocking {
     /// Waits for the threads to finish what is queued, and ends them. A handle that outlives this
     /// call keeps nobody waiting.
     pub(super) fn finish(self) {
+        let devices = mem::take(&mut *self.devices.lock().unwrap_or_else(PoisonError::into_inner));
+        devices.into_iter().for_each(|(_, pool)| pool.finish());
         self.files.finish();
         self.long.finish();
         self.lookups.finish();
