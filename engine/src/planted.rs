@@ -49,6 +49,14 @@ pub enum Bug {
     SkipTruncation,
     /// Let a replica whose directory is missing stay eligible (rule 6).
     TrustMissingReplica,
+    /// Let Raft wait for the disk, and let a sick node keep the quorum.
+    KeepQuorumWhenSick,
+    /// Take a node for healthy although its metadata stands still or its disk is full.
+    TrustHeartbeats,
+    /// Take a node for healthy although one of its shards stands still.
+    IgnoreStuckShard,
+    /// Let a follower join the ISR that has the committed records but stores no others.
+    ReadmitStalledFollower,
     /// Leave out one marker of each transaction that was prepared before a fail-over.
     ForgetPreparedMarkers,
     /// Abort the transactions that were prepared before a fail-over, whatever was decided.

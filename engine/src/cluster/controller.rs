@@ -9,7 +9,7 @@ use std::{rc::Rc, time::Duration};
 use super::{metadata::Metadata, node::Shared, quorum::Quorum, voters::Voters};
 use crate::{
     group::OFFSETS_TOPIC,
-    limits::HEARTBEAT_INTERVAL,
+    limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
     meta::{
         Image, Record, Registration,
         controller::{Decisions, Liveness, upgrade},
@@ -101,7 +101,13 @@ impl Controller {
 
     async fn decide(&mut self, requests: &[ControllerRequest]) {
         let (image, peers) = (self.metadata.image(), self.node.peers().clone());
-        let liveness = |it: &Registration| peers.liveness(&it.peer_address, it.incarnation);
+        // A controller that is cut off would propose to fence all others, and that change could
+        // still be committed after the network has healed.
+        let is_connected = self.node.hears_majority(MAJORITY_HEARD);
+        let liveness = |it: &Registration| match peers.liveness(&it.peer_address, it.incarnation) {
+            Liveness::Dead if !is_connected => Liveness::Unknown,
+            other => other,
+        };
         let inputs = Some((image.version(), image.brokers().map(liveness).collect()));
         let rebalance = self.is_rebalance_due();
         if requests.is_empty() && inputs == self.settled && !rebalance {

@@ -11,6 +11,7 @@ use super::{
     peers::Contact,
     quorum::{Quorum, QuorumView},
     status::{MemberStatus, QuorumStatus},
+    watchdog::Watchdog,
 };
 use crate::{
     error::{Error, Kind},
@@ -31,6 +32,7 @@ const REPORT_AFTER: (Duration, Duration) = (Duration::from_secs(3), Duration::fr
 
 pub(super) struct Membership {
     node: Rc<Shared>,
+    watchdog: Watchdog,
     refused_since: Option<Duration>,
     may_found_alone_at: Duration,
     report_at: Duration,
@@ -46,6 +48,7 @@ impl Membership {
         Self {
             may_found_alone_at: node.runtime().now() + HEARTBEAT_INTERVAL * 5,
             report_at: node.runtime().now() + REPORT_AFTER.0,
+            watchdog: Watchdog::new(node.clone()),
             node,
             refused_since: None,
             joined_at: Duration::ZERO,
@@ -181,6 +184,9 @@ impl Membership {
         if view.log_end == 0 && !self.node.runs().has_been_online() && self.founders().is_some() {
             quorum.found(self.node.peers().own_address()).await;
         }
+        if self.node.metadata().is_some_and(|metadata| metadata.is_current()) {
+            self.watchdog.check(quorum, view);
+        }
         self.join(quorum);
         self.register();
         self.watch_leader(quorum, view);
@@ -203,15 +209,20 @@ impl Membership {
     fn register(&mut self) {
         let Some(own) = &self.node.options().registration else { return };
         let (node, incarnation) = (own.node.0, own.incarnation);
+        let health = self.node.peers().own_report();
         let request = match (self.node.registration().map(|it| it.is_fenced), self.node.phase()) {
             (None, Phase::Starting | Phase::Serving) => {
                 ControllerRequest::Register(encode_records(&[Record::BrokerChanged(own.clone())]))
             }
-            (Some(true), Phase::Serving) => {
+            (Some(true), Phase::Serving) if !health.is_sick => {
                 let run = self.node.runs().number().unwrap_or(0);
                 ControllerRequest::Unfence { node, incarnation, run }
             }
             (Some(false), Phase::Leaving) => ControllerRequest::Fence { node, incarnation },
+            // A controller of an older release gets no health reports.
+            (Some(false), Phase::Serving) if health.is_sick && !health.is_stalled => {
+                ControllerRequest::Fence { node, incarnation }
+            }
             _ => return,
         };
         let (now, kind) = (self.node.runtime().now(), std::mem::discriminant(&request));
@@ -221,13 +232,12 @@ impl Membership {
         }
     }
 
-    /// Starts an election as soon as the leader's process is known to have ended. The voters would
-    /// otherwise wait for its lease and then for their election timeout.
+    /// Starts an election as soon as the leader is known to be dead. The voters would otherwise
+    /// wait for its lease and then for their election timeout.
     fn watch_leader(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
         let leader = view.members.iter().find(|member| Some(member.id) == view.leader);
-        let Some(contact) = leader.and_then(|it| self.node.peers().contact(&it.address)) else {
-            return;
-        };
+        let Some(address) = leader.map(|leader| leader.address.as_str()) else { return };
+        let Some(contact) = self.node.peers().contact(address) else { return };
         if self.watched.0 != view.term {
             self.watched = (view.term, None, false);
         }
@@ -235,8 +245,11 @@ impl Membership {
         let has_restarted = self.watched.1.zip(answering).is_some_and(|(old, new)| old != new);
         self.watched.1 = self.watched.1.or(answering);
         // A refusal counts only if this term's leader has answered before it.
-        let has_ended = self.watched.1.is_some() && (contact.is_refused || has_restarted);
-        if !has_ended || std::mem::replace(&mut self.watched.2, true) {
+        let is_gone = contact.is_refused || has_restarted || self.node.peers().is_silent(address);
+        let has_ended = self.watched.1.is_some() && is_gone;
+        // A silent leader may answer again.
+        let is_dead = has_ended || (self.watched.2 && answering.is_none());
+        if std::mem::replace(&mut self.watched.2, is_dead) || !is_dead {
             return;
         }
         let mut voters = view.members.iter().filter(|it| it.is_voter && Some(it.id) != view.leader);
@@ -258,7 +271,9 @@ impl Membership {
                 Some((contact.heartbeat?.log_end, u64::try_from(silence).unwrap_or(u64::MAX)))
             }),
         });
-        let leader = view.leader.filter(|_| !self.watched.2 && has_majority(&self.node));
+        let is_sick = peers.own_report().is_sick;
+        let leader =
+            view.leader.filter(|_| !self.watched.2 && !is_sick && has_majority(&self.node));
         let status = QuorumStatus {
             leader: leader.map(|leader| NodeId(leader.node)),
             term: view.term,
@@ -269,6 +284,7 @@ impl Membership {
         let mut online = image.iter().flat_map(|it| it.brokers()).filter(|it| !it.is_fenced);
         let is_imminent = online.any(|it| peers.has_just_gone(&it.peer_address, it.incarnation));
         self.node.options().status.set(status, is_imminent);
+        self.node.options().status.set_sick(is_sick);
     }
 }
 
@@ -330,16 +346,12 @@ pub(super) fn has_joined(node: &Shared) -> bool {
 }
 
 pub(super) fn is_reachable(node: &Shared, address: &str) -> bool {
-    let is_fresh =
-        |it: &Contact| node.runtime().now().saturating_sub(it.heard_at) <= RECENTLY_HEARD;
-    node.peers().contact(address).is_some_and(|contact| contact.is_usable && is_fresh(&contact))
+    node.peers().has_heard(address, RECENTLY_HEARD)
 }
 
 /// Whether this node reaches most of the voters.
 pub(super) fn has_majority(node: &Shared) -> bool {
-    let members = node.quorum().map(|quorum| quorum.view().members).unwrap_or_default();
-    let voters: Vec<_> = members.iter().filter(|member| member.is_voter).collect();
-    voters.iter().filter(|voter| is_reachable(node, &voter.address)).count() * 2 > voters.len()
+    node.hears_majority(RECENTLY_HEARD)
 }
 
 /// If this node leads the quorum, makes another voter lead it, and waits until that one does.
@@ -348,7 +360,10 @@ pub(super) async fn hand_over_quorum(node: &Shared) {
     let (own, members) = (quorum.member(), quorum.view().members);
     let others = members.iter().filter(|member| member.is_voter && member.id != own);
     let reachable = others.filter(|member| is_reachable(node, &member.address));
-    let successor = reachable.min_by_key(|member| node.is_removed_voter(member.id.node));
+    let successor = reachable.min_by_key(|member| {
+        let health = node.peers().report(&member.address).unwrap_or_default();
+        (health.is_sick, node.is_removed_voter(member.id.node), health.is_stalled, health.is_full)
+    });
     let Some(successor) = successor else { return };
     quorum.transfer_to(successor.id).await;
     let has_moved = || quorum.view().leader.is_some_and(|leader| leader != own);

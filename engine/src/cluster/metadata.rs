@@ -64,6 +64,11 @@ impl Metadata {
         self.image.borrow().clone()
     }
 
+    /// Whether the node has joined, so that its metadata has been up to date once.
+    pub(super) fn is_current(&self) -> bool {
+        self.is_current.get()
+    }
+
     pub(super) fn mark_current(&self) {
         self.is_current.set(true);
     }

@@ -14,10 +14,12 @@
 //! | `controller` | what the quorum's leader does |
 //! | `voters` | how the controller adds and removes members |
 //! | `commands` | admin commands, from any node |
+//! | `health`, `watchdog` | whether this node makes progress, and what it gives up if not |
 //! | `membership` | founding, joining, registering and leaving |
 
 mod commands;
 mod controller;
+mod health;
 mod membership;
 mod metadata;
 mod node;
@@ -29,6 +31,7 @@ mod runtime;
 mod server;
 mod status;
 mod voters;
+mod watchdog;
 
 pub use node::{Node, NodeOptions, Storage};
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};

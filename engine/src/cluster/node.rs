@@ -1,7 +1,7 @@
 //! [`Node`], the handle of a member's control plane, and the state that its tasks share.
 
 use std::{
-    cell::{Cell, OnceCell, RefCell},
+    cell::{Cell, OnceCell, RefCell, RefMut},
     collections::VecDeque,
     path::PathBuf,
     rc::Rc,
@@ -12,6 +12,7 @@ use std::{
 use super::{
     commands::Commands,
     controller::Controller,
+    health::Health,
     membership::{self, Membership},
     metadata::Metadata,
     peers::Peers,
@@ -20,6 +21,7 @@ use super::{
     runtime::Runtime,
     server,
     status::SharedStatus,
+    watchdog,
 };
 use crate::{
     config::{BrokerConfig, MemberConfig},
@@ -28,10 +30,10 @@ use crate::{
         Disk, Env,
         link::{Link, Network},
     },
-    limits::{CONTROLLER_QUEUE_MAX, HANDOVER_TIMEOUT, PEER_CONNECTIONS_MAX},
+    limits::{CONTROLLER_QUEUE_MAX, HANDOVER_TIMEOUT, PEER_CONNECTIONS_MAX, STALL_MIN},
     meta::{Image, PROTOCOL_LEVEL_MAX, Record, Registration, State, writer::Submission},
     peer::control::{ControllerRequest, Heartbeat},
-    shard::{ControllerRequests, History},
+    shard::{ControllerRequests, History, Vitals},
     types::NodeId,
 };
 
@@ -83,6 +85,7 @@ pub(super) struct Shared {
     started: OnceCell<(Rc<Quorum>, Rc<Metadata>)>,
     runs: OnceCell<Runs>,
     phase: Cell<Phase>,
+    health: RefCell<Health>,
     /// What waits for this node, if it is the controller.
     requests: RefCell<VecDeque<ControllerRequest>>,
     commands: RefCell<VecDeque<Submission>>,
@@ -114,6 +117,18 @@ impl Shared {
     /// Panics before the node has started.
     pub(super) fn runs(&self) -> &Runs {
         self.runs.get().expect("it is read before the quorum starts")
+    }
+
+    pub(super) fn health(&self) -> RefMut<'_, Health> {
+        self.health.borrow_mut()
+    }
+
+    /// Whether most voters have answered within this time.
+    pub(super) fn hears_majority(&self, within: Duration) -> bool {
+        let members = self.quorum().map(|quorum| quorum.view().members).unwrap_or_default();
+        let voters = || members.iter().filter(|member| member.is_voter);
+        voters().filter(|it| self.peers.has_heard(&it.address, within)).count() * 2
+            > voters().count()
     }
 
     pub(super) fn phase(&self) -> Phase {
@@ -200,7 +215,9 @@ impl Node {
             log_end: options.cluster_id.is_some().into(),
         };
         let silence = Duration::from_millis(cluster.silence_max_ms);
+        let stall_max = Duration::from_millis(cluster.blocking_max_ms).max(STALL_MIN);
         let shared = Rc::new(Shared {
+            health: RefCell::new(Health::new(stall_max)),
             peers: Peers::new(runtime.clone(), network, silence, options.address.clone(), own),
             options,
             runtime,
@@ -249,6 +266,7 @@ impl Node {
         let (dirs, boot_id) = (&shared.options.config.log_dirs, shared.options.boot_id);
         let runs = Runs::read(disk.clone(), dirs, boot_id).await?;
         shared.runs.get_or_init(|| runs);
+        runtime.spawn(watchdog::watch_space(shared.clone(), disk.clone(), dirs.clone()));
         let file = Box::new(DiskQuorumFile::new(disk, &directory));
         let starting = Quorum::start(node, file, shared.peers.clone(), metadata.clone());
         let quorum = Rc::new(runtime.clone().enter(Box::pin(starting)).await?);
@@ -271,6 +289,22 @@ impl Node {
         metadata.mark_current();
         let history = self.0.runs().history(self.0.registration().map_or(0, |it| it.run));
         Ok((metadata.image(), history))
+    }
+
+    /// Makes this node sick whenever that shard or one of its disks stands still.
+    pub fn watch(&self, shard: Vitals) {
+        self.0.health().watch(shard);
+    }
+
+    /// Whether this node has given up its partitions because it makes no progress.
+    #[must_use]
+    pub fn is_sick(&self) -> bool {
+        self.0.peers.own_report().is_sick
+    }
+
+    /// Completes once [`Node::is_sick`].
+    pub async fn until_sick(&self) {
+        self.0.runtime.wait_for(|| self.is_sick().then_some(())).await;
     }
 
     /// Declares that the broker's logs are open, and waits until it is unfenced.
@@ -332,5 +366,6 @@ impl Node {
         runtime.within(HANDOVER_TIMEOUT, shared.until(is_done)).await;
         let handing_over = runtime.clone().enter(membership::hand_over_quorum(shared));
         runtime.within(HANDOVER_TIMEOUT, handing_over).await;
+        shared.health().forget_shards();
     }
 }

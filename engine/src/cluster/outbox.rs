@@ -18,11 +18,14 @@ pub(super) struct Outbox {
 impl Outbox {
     /// Queues a message. If the peer does not read, it is dropped, as the network might drop it.
     pub(super) fn push(&self, message: &impl Message) {
-        let mut frames = self.frames.borrow_mut();
-        if frames.len() < PEER_REQUESTS_MAX {
-            frames.push_back(frame::encode(message, &Chain::new()));
+        if !self.is_full() {
+            self.frames.borrow_mut().push_back(frame::encode(message, &Chain::new()));
             self.filled.notify();
         }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.frames.borrow().len() >= PEER_REQUESTS_MAX
     }
 
     pub(super) fn clear(&self) {

@@ -2,7 +2,8 @@
 //!
 //! A peer is *dead* at once if its host refuses a connection or another incarnation answers. A
 //! stalled process keeps its sockets, so load cannot look like that. Otherwise it is dead only
-//! after a silence. A link that merely breaks is opened again.
+//! after a silence. That silence is short if the peer's kernel acknowledges nothing either, which
+//! load does not cause. A link that merely breaks is opened again.
 
 use std::{
     cell::{Cell, RefCell},
@@ -19,15 +20,15 @@ use crate::{
         race,
     },
     limits::{
-        HEARTBEAT_INTERVAL, METADATA_HOLD, PEER_CONNECT_TIMEOUT, PEER_IDLE_MS,
-        PEER_RECONNECT_PAUSE, RECENTLY_HEARD,
+        HEARTBEAT_INTERVAL, HOST_SILENCE_MIN, HOST_SILENCE_PERCENT, METADATA_HOLD,
+        PEER_CONNECT_TIMEOUT, PEER_IDLE_MS, PEER_RECONNECT_PAUSE, RECENTLY_HEARD,
     },
     log::Event,
     meta::controller::Liveness,
     peer::{
         control::{
-            ControllerRequest, Heartbeat, MemberId, Objection, RaftRequest, RaftResponse, Request,
-            RequestBody, Response, ResponseBody,
+            ControllerRequest, HealthReport, Heartbeat, MemberId, Objection, RaftRequest,
+            RaftResponse, Request, RequestBody, Response, ResponseBody,
         },
         frame::{FrameError, FrameReader},
     },
@@ -40,6 +41,8 @@ const IDLE: Duration = Duration::from_millis(PEER_IDLE_MS);
 pub(super) struct Contact {
     /// Its last heartbeat.
     pub(super) heartbeat: Option<Heartbeat>,
+    /// What it has said about its progress on the current connection.
+    pub(super) report: HealthReport,
     /// Why it does not work with this node.
     pub(super) objection: Option<Objection>,
     /// Whether it has answered on the current connection, and neither side objects.
@@ -55,6 +58,7 @@ pub(super) struct Contact {
 #[derive(Default)]
 struct Peer {
     contact: RefCell<Contact>,
+    link: RefCell<Option<Rc<dyn Link>>>,
     outbox: Outbox,
     /// The Raft requests that wait, each with its response once that has come.
     calls: RefCell<BTreeMap<u64, Option<Option<RaftResponse>>>>,
@@ -78,6 +82,7 @@ pub(super) struct Peers {
     silence_max: Duration,
     own_address: String,
     own: RefCell<Heartbeat>,
+    own_report: Cell<HealthReport>,
     by_address: RefCell<BTreeMap<String, Rc<Peer>>>,
     last_call: Cell<u64>,
     /// A node that has sent a heartbeat as a member of a cluster, and when it last did.
@@ -100,6 +105,7 @@ impl Peers {
             silence_max,
             own_address,
             own,
+            own_report: Cell::default(),
             by_address,
             last_call,
             caller,
@@ -117,6 +123,41 @@ impl Peers {
 
     pub(super) fn update_own(&self, change: impl FnOnce(&mut Heartbeat)) {
         change(&mut self.own.borrow_mut());
+    }
+
+    pub(super) fn own_report(&self) -> HealthReport {
+        self.own_report.get()
+    }
+
+    pub(super) fn set_own_report(&self, report: HealthReport) {
+        if self.own_report.replace(report).is_sick != report.is_sick {
+            self.runtime.notify();
+        }
+    }
+
+    /// Whether the node at `address`, which may be this one, has answered within this time.
+    pub(super) fn has_heard(&self, address: &str, within: Duration) -> bool {
+        self.report_within(address, within).is_some()
+    }
+
+    /// The health of the node at `address`, if it has answered a moment ago.
+    pub(super) fn report(&self, address: &str) -> Option<HealthReport> {
+        self.report_within(address, RECENTLY_HEARD)
+    }
+
+    /// The health of all other nodes that have answered a moment ago.
+    pub(super) fn reports(&self) -> Vec<HealthReport> {
+        self.by_address.borrow().keys().filter_map(|address| self.report(address)).collect()
+    }
+
+    fn report_within(&self, address: &str, within: Duration) -> Option<HealthReport> {
+        if address == self.own_address {
+            return Some(self.own_report());
+        }
+        let peer = self.by_address.borrow().get(address)?.clone();
+        let contact = peer.contact.borrow();
+        let is_fresh = self.runtime.now().saturating_sub(contact.heard_at) <= within;
+        (contact.is_usable && is_fresh).then_some(contact.report)
     }
 
     /// Keeps links to these addresses, and to no others.
@@ -145,7 +186,8 @@ impl Peers {
     pub(super) fn contact(&self, address: &str) -> Option<Contact> {
         if address == self.own_address {
             let (heartbeat, heard_at) = (Some(self.own()), self.runtime.now());
-            return Some(Contact { heartbeat, is_usable: true, heard_at, ..Contact::default() });
+            let (report, unknown) = (self.own_report(), Contact::default());
+            return Some(Contact { heartbeat, report, is_usable: true, heard_at, ..unknown });
         }
         self.by_address.borrow().get(address).map(|peer| peer.contact.borrow().clone())
     }
@@ -155,21 +197,48 @@ impl Peers {
         let Some(contact) = self.contact(address) else { return Liveness::Unknown };
         let silence = self.runtime.now().saturating_sub(contact.heard_at);
         let is_other = contact.heartbeat.is_some_and(|it| it.incarnation != incarnation);
-        if contact.is_refused || (is_other && contact.is_usable) || silence > self.silence_max {
+        if contact.is_refused || (is_other && contact.is_usable) || self.is_silent(address) {
             Liveness::Dead
-        } else if contact.is_usable && silence <= RECENTLY_HEARD {
-            Liveness::Alive
-        } else {
+        } else if !contact.is_usable || silence > RECENTLY_HEARD {
             Liveness::Unknown
+        } else if contact.report.is_sick {
+            Liveness::Sick
+        } else if contact.report.is_full {
+            Liveness::Full
+        } else {
+            Liveness::Alive
         }
     }
 
-    /// Whether this incarnation was there a moment ago, and its link has broken since.
+    /// Whether the node at `address`, or its host, has been silent for long enough to be dead.
+    pub(super) fn is_silent(&self, address: &str) -> bool {
+        let host_limit = (self.silence_max / 100 * HOST_SILENCE_PERCENT).max(HOST_SILENCE_MIN);
+        self.silence(address) > self.silence_max || self.is_host_silent(address, host_limit)
+    }
+
+    fn silence(&self, address: &str) -> Duration {
+        let heard_at = self.by_address.borrow().get(address).map(|it| it.contact.borrow().heard_at);
+        heard_at.map_or(Duration::ZERO, |at| self.runtime.now().saturating_sub(at))
+    }
+
+    /// Whether the node has not answered for this long, and its host has acknowledged nothing.
+    fn is_host_silent(&self, address: &str, duration: Duration) -> bool {
+        let link = || self.by_address.borrow().get(address)?.link.borrow().clone();
+        let is_long = |silence| silence + HEARTBEAT_INTERVAL > duration;
+        self.silence(address) > duration
+            && link().and_then(|link| link.host_silence()).is_some_and(is_long)
+    }
+
+    /// Whether this incarnation was there a moment ago, and its link has broken or its host has
+    /// fallen silent since.
     pub(super) fn has_just_gone(&self, address: &str, incarnation: u64) -> bool {
         self.contact(address).is_some_and(|contact| {
             let was_it = contact.heartbeat.is_some_and(|it| it.incarnation == incarnation);
             let silence = self.runtime.now().saturating_sub(contact.heard_at);
-            was_it && !contact.is_usable && silence < METADATA_HOLD + HEARTBEAT_INTERVAL
+            let is_broken = !contact.is_usable && silence < METADATA_HOLD + HEARTBEAT_INTERVAL;
+            let is_cut_off = silence < METADATA_HOLD + HOST_SILENCE_MIN
+                && self.is_host_silent(address, HOST_SILENCE_MIN - HEARTBEAT_INTERVAL);
+            was_it && (is_broken || is_cut_off)
         })
     }
 
@@ -297,7 +366,10 @@ impl Peers {
             }
         };
         let write = async { race(beat, peer.outbox.send_on(&*link)).await.unwrap_or_default() };
+        peer.link.replace(Some(link.clone()));
         let error = race(read, write).await;
+        peer.link.take();
+        peer.contact.borrow_mut().report = HealthReport::default();
         link.close();
         error.unwrap_or(FrameError::Closed).to_string()
     }
@@ -306,6 +378,12 @@ impl Peers {
         match response.body {
             ResponseBody::Raft(body) => {
                 peer.calls.borrow_mut().entry(response.id).and_modify(|it| *it = Some(body));
+            }
+            ResponseBody::Health(report) => {
+                let before = std::mem::replace(&mut peer.contact.borrow_mut().report, report);
+                if (before.is_sick, before.is_full) != (report.is_sick, report.is_full) {
+                    self.runtime.notify();
+                }
             }
             ResponseBody::Heartbeat(heartbeat, objection) => {
                 let now = self.runtime.now();

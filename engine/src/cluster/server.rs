@@ -11,7 +11,10 @@ use crate::{
     limits::{PEER_IDLE_MS, PEER_REQUESTS_MAX},
     meta::{Record, replicated::decode_records},
     peer::{
-        control::{ControllerRequest, RaftRequest, Request, RequestBody, Response, ResponseBody},
+        control::{
+            ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, RaftRequest, Request,
+            RequestBody, Response, ResponseBody,
+        },
         frame::{FrameError, FrameReader},
     },
 };
@@ -21,11 +24,13 @@ struct Connection {
     is_trusted: Cell<bool>,
     /// The Raft requests in progress.
     requests: Cell<usize>,
+    /// What the other node knows of this one's health.
+    reported: Cell<HealthReport>,
 }
 
 pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
-    let (outbox, is_trusted, requests) = Default::default();
-    let connection = Rc::new(Connection { outbox, is_trusted, requests });
+    let (outbox, is_trusted, requests, reported) = Default::default();
+    let connection = Rc::new(Connection { outbox, is_trusted, requests, reported });
     let (mut reader, idle) = (FrameReader::new(link.clone()), Duration::from_millis(PEER_IDLE_MS));
     let read = async {
         loop {
@@ -83,6 +88,13 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
             let (own, objection) = (node.peers().own(), node.peers().objection_to(&theirs));
             let is_known = own.cluster_id.is_some() && own.cluster_id == theirs.cluster_id;
             connection.is_trusted.set(is_known && objection.is_none());
+            let report = node.peers().own_report();
+            let may_report = connection.is_trusted.get()
+                && theirs.max_level >= HEALTH_REPORT_LEVEL
+                && !connection.outbox.is_full();
+            if may_report && connection.reported.replace(report) != report {
+                connection.outbox.push(&Response { id, body: ResponseBody::Health(report) });
+            }
             connection.outbox.push(&Response { id, body: ResponseBody::Heartbeat(own, objection) });
         }
         RequestBody::Controller(request) if connection.is_trusted.get() => node.enqueue(request),

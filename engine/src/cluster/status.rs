@@ -51,28 +51,45 @@ impl MemberStatus {
 
 /// The latest status; clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct SharedStatus(Arc<(Mutex<QuorumStatus>, AtomicBool)>);
+pub struct SharedStatus(Arc<Status>);
+
+#[derive(Debug, Default)]
+struct Status {
+    quorum: Mutex<QuorumStatus>,
+    is_election_imminent: AtomicBool,
+    is_sick: AtomicBool,
+}
 
 impl SharedStatus {
     /// The quorum as of the last heartbeat interval.
     #[must_use]
     pub fn quorum(&self) -> QuorumStatus {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.quorum.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Whether a broker has just died that the metadata still shows as online.
     #[must_use]
     pub fn is_election_imminent(&self) -> bool {
-        self.0.1.load(Ordering::Acquire)
+        self.0.is_election_imminent.load(Ordering::Acquire)
+    }
+
+    /// Whether this node has given up its work because it makes no progress.
+    #[must_use]
+    pub fn is_sick(&self) -> bool {
+        self.0.is_sick.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_sick(&self, is_sick: bool) {
+        self.0.is_sick.store(is_sick, Ordering::Release);
     }
 
     pub(super) fn set(&self, quorum: QuorumStatus, is_election_imminent: bool) {
         let (leader, term) = (quorum.leader, quorum.term);
         let before = std::mem::replace(
-            &mut *self.0.0.lock().unwrap_or_else(PoisonError::into_inner),
+            &mut *self.0.quorum.lock().unwrap_or_else(PoisonError::into_inner),
             quorum,
         );
-        self.0.1.store(is_election_imminent, Ordering::Release);
+        self.0.is_election_imminent.store(is_election_imminent, Ordering::Release);
         if let Some(NodeId(node)) =
             leader.filter(|_| (before.leader, before.term) != (leader, term))
         {

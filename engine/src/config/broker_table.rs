@@ -225,7 +225,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          on a full disk. The broker recreates it at startup if twice its size is free."),
     row("millrace.broker.silence.max.ms", Rule::Integer(Long, 500, 3_600_000), Some("2500"),
         "The controller fences a broker that answers no heartbeat for this long. A broker whose \
-         process has ended is fenced at once."),
+         process has ended is fenced at once, and one whose host acknowledges no packets after \
+         30 % of this time."),
     row("millrace.buffer.bytes", Rule::Integer(Long, 4 << 20, 1 << 40), Some("268435456"),
         "The memory of each shard for receive, append, tail-cache and disk-read buffers, in \
          bytes. A batch may take at most half of it. If this is not set, a cgroup memory limit \
@@ -319,7 +320,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          remove-voter` sets it. It cannot be set in a file."),
     row("millrace.replica.blocking.max.ms", Rule::Integer(Long, 200, MAX), Some("2500"),
         "A follower that holds back the high watermark for this long leaves the ISR, if \
-         `min.insync.replicas` others remain."),
+         `min.insync.replicas` others remain. A node whose disk, shard or metadata stands still \
+         for this long, and for at least 2 s, is fenced."),
     row("millrace.replica.catch.up.bytes.per.second",
         Rule::Integer(Long, 65_536, MAX), Some("268435456"),
         "The rate at which this broker reads from disk for each follower that is not in sync."),

@@ -8,7 +8,10 @@ use std::{
     fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use crate::error::{Error, FlushFailed, Result};
@@ -17,6 +20,17 @@ use crate::error::{Error, FlushFailed, Result};
 #[derive(Clone, Debug, Default)]
 pub struct DiskHealth {
     reason: Arc<OnceLock<String>>,
+    /// The bytes that the logs of all shards are about to allocate.
+    claimed_bytes: Arc<AtomicU64>,
+}
+
+/// Disk space that a log is about to allocate. Drop it once the file system has counted it.
+pub(crate) struct SpaceClaim(Arc<AtomicU64>, u64);
+
+impl Drop for SpaceClaim {
+    fn drop(&mut self) {
+        self.0.fetch_sub(self.1, Ordering::AcqRel);
+    }
 }
 
 impl DiskHealth {
@@ -62,6 +76,12 @@ impl DiskHealth {
     #[must_use]
     pub fn is_failed(&self) -> bool {
         self.reason.get().is_some()
+    }
+
+    /// Announces an allocation to the other shards. Also returns the sum of all claims.
+    pub(crate) fn claim(&self, bytes: u64) -> (SpaceClaim, u64) {
+        let before = self.claimed_bytes.fetch_add(bytes, Ordering::AcqRel);
+        (SpaceClaim(self.claimed_bytes.clone(), bytes), before + bytes)
     }
 
     /// Lets a change of the file system begin, unless it has failed.

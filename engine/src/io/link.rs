@@ -1,6 +1,6 @@
 //! Connections between nodes, as traits, so that a simulator can replace the network.
 
-use std::{future::Future, io, pin::Pin, rc::Rc};
+use std::{future::Future, io, pin::Pin, rc::Rc, time::Duration};
 
 use super::{
     buf::{Chain, Slice},
@@ -27,6 +27,11 @@ pub trait Link {
     fn send<'a>(&'a self, bytes: &'a Chain) -> LocalFuture<'a, io::Result<()>>;
     /// Closes both directions.
     fn close(&self);
+    /// The time since the other host last acknowledged anything on this link, if that is known.
+    /// Its kernel does so even while the process is stalled.
+    fn host_silence(&self) -> Option<Duration> {
+        None
+    }
     /// The node ID that the other side has authenticated as, unless the link is plaintext.
     fn node(&self) -> Option<i32> {
         None

@@ -56,6 +56,11 @@ impl Meter {
         &self.flush_durations
     }
 
+    /// A number that stays the same while changes are under way and none ends. `None` if idle.
+    pub(crate) fn waiting_mark(&self) -> Option<u64> {
+        Some(self.unanswered_since_ns.load(Relaxed)).filter(|since_ns| *since_ns != NEVER)
+    }
+
     /// What it says at `now_ns` of the monotonic clock.
     pub(crate) fn read(&self, now_ns: u64) -> Reading {
         let age = |at: &AtomicU64| Duration::from_nanos(now_ns.saturating_sub(at.load(Relaxed)));

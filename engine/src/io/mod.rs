@@ -114,6 +114,14 @@ pub struct Space {
     pub usable_bytes: u64,
 }
 
+impl Space {
+    /// What the logs of a cluster member leave free for the quorum, recovery and deletions.
+    pub(crate) fn headroom_bytes(self) -> u64 {
+        let (least, most) = crate::limits::HEADROOM_BYTES;
+        (self.total_bytes / crate::limits::HEADROOM_SHARE).clamp(least, most)
+    }
+}
+
 /// Ends the name of the temporary file of [`Disk::write_file`], behind the name of the one it
 /// replaces. A process that was killed may leave it.
 pub const TEMPORARY_SUFFIX: &str = ".tmp";

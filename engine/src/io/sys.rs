@@ -144,6 +144,13 @@ pub(super) fn set_nonblocking(socket: BorrowedFd<'_>) -> io::Result<()> {
     check(unsafe { libc::ioctl(socket.as_raw_fd(), libc::FIONBIO, &raw const on) }).map(drop)
 }
 
+/// Whether calls on a socket fail with `WouldBlock` instead of waiting.
+pub(super) fn is_nonblocking(socket: BorrowedFd<'_>) -> io::Result<bool> {
+    // SAFETY: plain numbers on an open descriptor.
+    let flags = check(unsafe { libc::fcntl(socket.as_raw_fd(), libc::F_GETFL) })?;
+    Ok(flags & libc::O_NONBLOCK != 0)
+}
+
 /// Accepts a connection, and returns its descriptor, which the caller must close.
 pub(super) fn accept(listener: BorrowedFd<'_>) -> io::Result<usize> {
     let (address, length) = (std::ptr::null_mut(), std::ptr::null_mut());
@@ -194,6 +201,27 @@ pub(super) fn keep_alive(socket: BorrowedFd<'_>) -> io::Result<()> {
         libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const on).cast(), length)
     };
     check(done).map(drop)
+}
+
+/// The time since a TCP connection last received an acknowledgement.
+pub(super) fn time_since_ack(socket: BorrowedFd<'_>) -> io::Result<Duration> {
+    let mut info = MaybeUninit::<libc::tcp_info>::zeroed();
+    let mut length = libc::socklen_t::try_from(size_of_val(&info)).expect("a few bytes");
+    let (fd, target) = (socket.as_raw_fd(), info.as_mut_ptr().cast());
+    // SAFETY: `info` is as long as `length` says, and both outlive the call.
+    check(unsafe {
+        libc::getsockopt(fd, libc::IPPROTO_TCP, libc::TCP_INFO, target, &raw mut length)
+    })?;
+    // SAFETY: it consists of integers, and what the kernel did not fill is zero.
+    Ok(Duration::from_millis(unsafe { info.assume_init() }.tcpi_last_ack_recv.into()))
+}
+
+/// A new descriptor of whatever this process has open under the number `fd`.
+pub(super) fn duplicate(fd: i32) -> io::Result<OwnedFd> {
+    // SAFETY: takes plain numbers, and fails if nothing is open under `fd`.
+    let copy = check(unsafe { libc::fcntl(fd, libc::F_DUPFD_CLOEXEC, 0) })?;
+    // SAFETY: the descriptor is new and nobody else's.
+    Ok(unsafe { OwnedFd::from_raw_fd(copy) })
 }
 
 /// Shuts a socket down: `libc::SHUT_RD`, `SHUT_WR` or `SHUT_RDWR`.

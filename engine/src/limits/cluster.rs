@@ -29,6 +29,41 @@ pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// The controller gives leadership only to a node that answered a heartbeat within this time.
 pub const RECENTLY_HEARD: Duration = Duration::from_secs(1);
 
+/// The controller fences a broker for its silence only if most voters answered within this time.
+/// Otherwise the controller itself may be the one that is cut off.
+pub(crate) const MAJORITY_HEARD: Duration = Duration::from_millis(400);
+
+/// The share of `millrace.broker.silence.max.ms`, in percent, after which a node is dead if its
+/// host acknowledges no TCP segment either.
+pub(crate) const HOST_SILENCE_PERCENT: u32 = 30;
+
+/// The least such time. A live host may delay an acknowledgement by 200 ms.
+pub(crate) const HOST_SILENCE_MIN: Duration = Duration::from_millis(500);
+
+/// The least time for which a disk, a shard or the metadata stands still before its node is sick.
+pub(crate) const STALL_MIN: Duration = Duration::from_secs(2);
+
+/// How long a sick node must make progress before it asks to be unfenced.
+pub(crate) const RECOVERY_HOLD: Duration = Duration::from_secs(2);
+
+/// The pause before a sick or full controller tries again to hand the quorum over.
+pub(crate) const HANDOVER_RETRY: Duration = Duration::from_secs(1);
+
+/// The interval at which a sick node closes its client connections.
+pub const SICK_DISCONNECT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval at which a member checks its free disk space, and applies retention if it is full.
+pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The logs of a member leave one part in this many of a file system free.
+pub(crate) const HEADROOM_SHARE: u64 = 16;
+
+/// The least and the most that they leave free.
+pub(crate) const HEADROOM_BYTES: (u64, u64) = (4 << 20, 128 << 20);
+
+/// The largest size of a member's reserve file.
+pub(crate) const RESERVE_FILE_BYTES_MAX: u64 = 16 << 20;
+
 /// The most time that counts between two readings of the failure detector's clock. A stall of the
 /// node itself therefore makes no peer look silent.
 pub const CLOCK_STEP_MAX: Duration = Duration::from_millis(150);

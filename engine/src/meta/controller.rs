@@ -24,10 +24,20 @@ use crate::{
 pub(crate) enum Liveness {
     /// It answered a moment ago.
     Alive,
+    /// It is alive, but has no disk space for records, so it leads only what no other broker can.
+    Full,
+    /// It answers, but one of its disks or shards, or its metadata, stands still.
+    Sick,
     /// It has not answered recently, but not for long enough to fence it.
     Unknown,
     /// Its process has ended, or it has been silent for too long.
     Dead,
+}
+
+impl Liveness {
+    fn is_alive(self) -> bool {
+        matches!(self, Self::Alive | Self::Full)
+    }
 }
 
 /// The decisions of one round, on one version of the metadata.
@@ -35,23 +45,28 @@ pub(crate) struct Decisions<'a> {
     image: &'a Image,
     liveness: &'a dyn Fn(&Registration) -> Liveness,
     brokers: BTreeMap<NodeId, Registration>,
+    full: Vec<NodeId>,
     changed: BTreeMap<TopicPartition, PartitionState>,
 }
 
 impl<'a> Decisions<'a> {
-    /// Begins a round by fencing the brokers that are dead.
+    /// Begins a round by fencing the brokers that are dead or sick.
     pub(crate) fn new(image: &'a Image, liveness: &'a dyn Fn(&Registration) -> Liveness) -> Self {
         let mut brokers: BTreeMap<_, _> = image.brokers().map(|it| (it.node, it.clone())).collect();
         for broker in brokers.values_mut() {
-            broker.is_fenced |= liveness(broker) == Liveness::Dead;
+            broker.is_fenced |= matches!(liveness(broker), Liveness::Dead | Liveness::Sick);
         }
-        Self { image, liveness, brokers, changed: BTreeMap::new() }
+        let full = image.brokers().filter(|it| liveness(it) == Liveness::Full);
+        let full = full.map(|broker| broker.node).collect();
+        Self { image, liveness, brokers, full, changed: BTreeMap::new() }
     }
 
     /// A new incarnation starts fenced, so it never leads in an epoch of the old one (rule 4).
     pub(crate) fn register(&mut self, mut new: Registration) {
         let old = self.brokers.get(&new.node);
-        let is_taken = |old: &Registration| (self.liveness)(old) == Liveness::Alive;
+        let is_taken = |old: &Registration| {
+            !matches!((self.liveness)(old), Liveness::Dead | Liveness::Unknown)
+        };
         if old.is_some_and(|old| old.incarnation == new.incarnation || is_taken(old)) {
             return;
         }
@@ -64,7 +79,7 @@ impl<'a> Decisions<'a> {
         let Some(broker) = self.brokers.get_mut(&node) else { return };
         // The partitions of an earlier incarnation are taken away in a round of their own.
         let is_settled = self.image.broker(node).is_some_and(|it| it.incarnation == incarnation);
-        let is_reachable = (self.liveness)(broker) == Liveness::Alive;
+        let is_reachable = (self.liveness)(broker).is_alive();
         if is_settled && is_reachable && broker.incarnation == incarnation {
             (broker.is_fenced, broker.run) = (false, run);
         }
@@ -88,7 +103,7 @@ impl<'a> Decisions<'a> {
 
     fn can_lead(&self, node: NodeId) -> bool {
         let broker = self.brokers.get(&node).filter(|broker| !broker.is_fenced);
-        broker.is_some_and(|broker| (self.liveness)(broker) == Liveness::Alive)
+        broker.is_some_and(|broker| (self.liveness)(broker).is_alive())
     }
 
     fn node_states(&self) -> &NodeStates {
@@ -232,8 +247,9 @@ impl<'a> Decisions<'a> {
                 && alive.contains(node)
                 && !self.node_states().is_drained(*node)
         };
+        let has_space = |node: &NodeId| !self.full.contains(node);
         let preferred = state.replicas.first().copied().unwrap_or(NO_LEADER);
-        if rebalance && may_take_over(state, &preferred) {
+        if rebalance && may_take_over(state, &preferred) && has_space(&preferred) {
             state.leader = preferred;
         }
         if !state.isr.contains(&state.leader) {
@@ -242,6 +258,10 @@ impl<'a> Decisions<'a> {
         if self.node_states().is_drained(state.leader) {
             let successor = state.replicas.iter().copied().find(|it| may_take_over(state, it));
             state.leader = successor.unwrap_or(state.leader);
+        }
+        if !has_space(&state.leader) {
+            let mut successors = state.replicas.iter().copied().filter(has_space);
+            state.leader = successors.find(|it| may_take_over(state, it)).unwrap_or(state.leader);
         }
         set_isr(state, state.isr.clone(), state.min_isr(configured));
         // A replica that was removed deletes its log, so its acknowledgements are void.

@@ -62,7 +62,7 @@ pub use writer::MetaHandle;
 /// The highest protocol level that this release supports. A cluster starts at level 1. A release
 /// that adds a replicated record or a peer message raises this, and uses the addition only once
 /// [`Image::protocol_level`] has followed, which it does when every member supports it.
-pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 3;
+pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 4;
 
 /// The format level of a cluster member's metadata. A single node stays at level 3.
 const CLUSTER_FORMAT_LEVEL: u16 = 4;

@@ -40,6 +40,21 @@ pub(crate) struct Heartbeat {
     pub(crate) log_end: u64,
 }
 
+/// The protocol level from which a node understands a [`HealthReport`].
+pub(crate) const HEALTH_REPORT_LEVEL: u16 = 4;
+
+/// Whether a node makes progress. A node of an older release counts as the default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) struct HealthReport {
+    /// One of its disks or shards, or its metadata, has stood still for half of the limit.
+    pub(crate) is_stalled: bool,
+    /// It has given up its partitions, and is to be fenced.
+    pub(crate) is_sick: bool,
+    /// One of its log directories has no space left for records.
+    pub(crate) is_full: bool,
+    pub(crate) metadata_version: u64,
+}
+
 /// A request with the number that its response repeats.
 #[derive(Clone, Debug, Archive, Serialize, Deserialize)]
 pub(crate) struct Request {
@@ -67,6 +82,8 @@ pub(crate) enum ResponseBody {
     Heartbeat(Heartbeat, Option<Objection>),
     /// `None` if the member that was addressed does not run here.
     Raft(Option<RaftResponse>),
+    /// It precedes a heartbeat if it has changed. Protocol level 4.
+    Health(HealthReport),
 }
 
 /// Why two nodes do not work together.

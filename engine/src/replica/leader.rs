@@ -259,7 +259,9 @@ impl Leader {
 
     fn propose(&self, committed: Offset, ack_end: Offset, limits: LagLimits) -> Option<Proposal> {
         let needed = committed.max(self.epoch_start);
-        let joins = |it: &Follower| it.may_join() && it.ack_end >= needed;
+        // Below the minimum ISR the high watermark stands still, so a stalled follower reaches it.
+        let keeps_up = |it: &Follower| it.lag_ms == 0 || is_planted(Bug::ReadmitStalledFollower);
+        let joins = |it: &Follower| it.may_join() && it.ack_end >= needed && keeps_up(it);
         let stays = |it: &Follower| it.is_in_isr && it.lag_ms <= limits.any_ms;
         let mut wanted: Vec<_> =
             self.followers.iter().filter(|it| joins(it) || stays(it)).collect();
@@ -322,6 +324,16 @@ mod tests {
         assert_eq!(ticks_until_proposal(&mut leader, 5), Some(11));
         leader.assign(&assignment(1, false, 3));
         assert!(!leader.has_min_isr() && leader.commit_limit() < Offset(0));
+    }
+
+    #[test]
+    fn a_stalled_follower_stays_out_although_it_has_every_committed_record() {
+        let mut leader = leader(&assignment(0, true, 3));
+        assert_eq!(ticks_until_proposal(&mut leader, 5), Some(11));
+        leader.assign(&assignment(1, false, 3));
+        assert_eq!(ticks_until_proposal(&mut leader, 5), None);
+        leader.acknowledged(THREE, Offset(10), Offset(0));
+        assert_eq!(ticks_until_proposal(&mut leader, 5), Some(0));
     }
 
     #[test]

@@ -51,7 +51,7 @@ pub use self::{
     lifecycle::{offline::OfflinePartitions, recovered::Recovered},
     messaging::{frame, message},
     partition::{Produced, transactions::Claim},
-    replication::{ControllerRequests, History, Loss, Replication},
+    replication::{ControllerRequests, History, Loss, Replication, Vitals},
     sync::{join, signal},
 };
 pub use crate::log::ActiveProducer;

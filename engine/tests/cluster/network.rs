@@ -50,6 +50,8 @@ struct Pipe {
     in_flight: RefCell<VecDeque<Option<Vec<u8>>>>,
     arrived: Inbox<Option<Slice>>,
     is_closed: Cell<bool>,
+    /// Whether its packets are dropped, so that not even the kernel acknowledges them.
+    is_cut: Cell<bool>,
 }
 
 struct SimLink {
@@ -70,6 +72,11 @@ impl Link for SimLink {
             self.outgoing.in_flight.borrow_mut().push_back(Some(bytes.to_vec()));
             Ok(())
         })
+    }
+
+    fn host_silence(&self) -> Option<std::time::Duration> {
+        let is_cut = self.outgoing.is_cut.get() || self.incoming.is_cut.get();
+        Some(std::time::Duration::from_secs(if is_cut { 3_600 } else { 0 }))
     }
 
     fn close(&self) {
@@ -114,7 +121,10 @@ impl Wires {
         self.listeners.borrow_mut().remove(&node);
         if !has_power {
             self.powered_off.borrow_mut().insert(node);
-            self.pipes.borrow_mut().retain(|pipe| pipe.from != node && pipe.to != node);
+            self.pipes.borrow_mut().retain(|pipe| {
+                pipe.is_cut.set(pipe.from == node || pipe.to == node);
+                !pipe.is_cut.get()
+            });
         }
     }
 
@@ -143,6 +153,7 @@ impl Wires {
     /// Delivers some of what is in flight.
     pub fn deliver(&self, random: &mut Random) {
         self.pipes.borrow_mut().retain(|pipe| {
+            pipe.is_cut.set(self.is_blocked(pipe));
             let mut in_flight = pipe.in_flight.borrow_mut();
             while !in_flight.is_empty() && !self.is_blocked(pipe) && random.chance(75) {
                 let Some(mut bytes) = in_flight.pop_front().flatten() else {

@@ -242,6 +242,7 @@ async fn boot(
     let shard = Box::pin(Shard::start_simulated(parts, replication(history))).await;
     shard.receive_image(process.image.borrow().clone().expect("the node has registered"));
     process.shard.replace(Some(shard.clone()));
+    node.watch(shard.vitals().expect("it is a member's"));
     shard.faults_reported().await;
     node.go_online().await?;
     process.is_online.set(true);

@@ -6,6 +6,7 @@
 use std::{
     cell::{Cell, RefCell},
     hash::{BuildHasher, RandomState},
+    net::SocketAddr,
     rc::Rc,
     sync::{
         Arc, Mutex, PoisonError,
@@ -30,10 +31,11 @@ use millrace_engine::{
     },
     limits::{HEARTBEAT_INTERVAL, PEER_CONNECT_TIMEOUT, SCALED_BUDGET_MIN_BYTES},
     meta::{Image, LocalMetadata, MetaHandle, writer::Submission},
-    shard::{ControllerRequests, History, Replication, message::Message},
+    shard::{ControllerRequests, History, Replication, Vitals, message::Message},
     types::ShardId,
 };
 
+use super::sickness;
 use crate::{
     limits::{ACCEPT_PAUSE, UNAUTHENTICATED_BYTES_PER_SHARD},
     monitor::MetadataWatch,
@@ -49,6 +51,8 @@ enum Order {
     Forward(ControllerRequests),
     /// The shards have started.
     Attach(Remote<Message>),
+    /// A shard has opened its logs, and is to make progress from now on.
+    Watch(Vitals),
     GoOnline,
     /// Hand everything over, and then stop the shards.
     Leave,
@@ -62,6 +66,8 @@ enum Order {
 pub(super) struct Setup {
     pub(super) options: NodeOptions,
     pub(super) listener: Listener,
+    /// The addresses of the client listeners.
+    pub(super) clients: Vec<SocketAddr>,
     /// `None` if the listener is plaintext.
     pub(super) security: Option<Arc<PeerSecurity>>,
     /// `None` if the log directories are new.
@@ -96,6 +102,10 @@ impl ControlLink {
             incarnation: self.incarnation,
             history: self.history,
         }
+    }
+
+    pub(super) fn watch(&self, shard: Vitals) {
+        self.order(Order::Watch(shard));
     }
 
     /// Starts a controlled shutdown.
@@ -246,11 +256,12 @@ async fn run(
     watch: Arc<MetadataWatch>,
     reports: mpsc::SyncSender<Report>,
 ) {
-    let Setup { options, listener, security, local, health, published } = setup;
+    let Setup { options, listener, clients, security, local, health, published } = setup;
     let (env, config, feed) = (context.env, options.config.clone(), Rc::<ShardFeed>::default());
     let network = peer::network(security, &env, &context.pool);
     let node = Node::new(env.clone(), network.clone(), options);
     env.spawn(accept(env.clone(), listener, network, node.clone(), feed.clone()));
+    env.spawn(sickness::disconnect_while_sick(env.clone(), node.clone(), clients));
     let publishing = feed.clone();
     let publish = Box::new(move |image: Arc<Image>| {
         published.store(image.version(), Ordering::Release);
@@ -272,6 +283,7 @@ async fn run(
         Ok(joined) => drop(reports.send(joined)),
         Err(error) => return drop(reports.send(Report::Failed(error))),
     }
+    env.spawn(sickness::keep_reserves(env.clone(), config.log_dirs.clone()));
     let obeying = obey(&env, &context.mesh, &node, &feed, &reports);
     if let Some(error) = race(node.failure(), obeying).await {
         drop(reports.send(Report::Failed(error)));
@@ -297,6 +309,7 @@ async fn obey(
                 let given = vec![0; shards.shards()];
                 feed.shards.replace(Some((shards, given)));
             }
+            Some(Order::Watch(shard)) => node.watch(shard),
             Some(Order::GoOnline) => env.spawn(async move {
                 if node.go_online().await.is_ok() {
                     drop(reports.send(Report::Online));

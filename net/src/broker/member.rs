@@ -12,7 +12,7 @@ use millrace_engine::{
 
 use super::{
     control::{self, Setup},
-    sockets,
+    sickness, sockets,
 };
 use crate::security::NodeSecurity;
 
@@ -70,14 +70,11 @@ pub(super) fn prepare(
         registration,
         status,
     };
-    Ok(Some(Setup {
-        options,
-        listener,
-        security,
-        local,
-        health: health.clone(),
-        published: published.clone(),
-    }))
+    // Startup writes small files, also on a full disk. New directories are not locked yet.
+    sickness::adjust_reserves(if local.is_some() { &config.log_dirs } else { &[] });
+    let clients = clients.iter().flatten().map(Listener::local_address).collect();
+    let (health, published) = (health.clone(), published.clone());
+    Ok(Some(Setup { options, listener, clients, security, local, health, published }))
 }
 
 fn convert(local: &mut LocalMetadata, is_only_voter: bool) -> Result<()> {

@@ -11,6 +11,7 @@ mod replay;
 mod resources;
 mod route;
 mod shard;
+mod sickness;
 mod sockets;
 
 use std::{

@@ -132,6 +132,9 @@ async fn open(
         Some(replication) => Box::pin(Shard::start_replicated(parts, replication)).await,
         None => Shard::start(parts).await,
     };
+    if let Some(((control, _), vitals)) = plan.member.as_ref().zip(shard.vitals()) {
+        control.watch(vitals);
+    }
     race(shard.faults_reported(), shard.stopped()).await;
     Ok((shard, disks))
 }

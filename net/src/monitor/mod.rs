@@ -153,6 +153,9 @@ impl Monitor {
             None if self.quorum.get().is_some() => "starting: waiting for the quorum",
             None => "starting: reading the metadata",
             Some(_) if !self.has_started.load(Ordering::Acquire) => "starting: opening the logs",
+            Some(_) if self.quorum.get().is_some_and(SharedStatus::is_sick) => {
+                "sick: a disk, a shard or the metadata makes no progress"
+            }
             Some(image) if self.is_fenced(image) => "fenced by the controller",
             Some(_) => return self.why_not_live(collector),
         };

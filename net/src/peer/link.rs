@@ -53,6 +53,10 @@ impl Link for SecureLink {
         }
     }
 
+    fn host_silence(&self) -> Option<std::time::Duration> {
+        self.stream.host_silence()
+    }
+
     fn close(&self) {
         self.stream.shutdown();
     }

@@ -34,7 +34,7 @@ const ENGINE: [(&str, &[&str]); 25] = [
         "cluster",
         &[
             "shard", "group", "meta", "log", "peer", "io", "config", "types", "limits", "error",
-            "notice", "txn",
+            "notice", "txn", "planted",
         ],
     ),
     ("quota", &["limits"]),

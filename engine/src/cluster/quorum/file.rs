@@ -8,7 +8,6 @@ use std::{
     cell::RefCell,
     io,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use crate::{
@@ -19,7 +18,7 @@ use crate::{
         buf::{Chain, Slice, TailBuf},
         link::LocalFuture,
     },
-    limits::{DIRECT_ALIGNMENT_BYTES, METADATA_FILE_BYTES_MAX},
+    limits::{CONTROLLER_RETRY, DIRECT_ALIGNMENT_BYTES, METADATA_FILE_BYTES_MAX},
     peer::{control::Stored, frame},
 };
 
@@ -73,7 +72,7 @@ impl<D: Disk> DiskQuorumFile<D> {
                         crate::notice!(error: "millrace: cannot write {path}: {error}; this node \
                                                gets no metadata until that is fixed");
                     }
-                    Runtime::current().sleep(Duration::from_secs(1)).await;
+                    Runtime::current().sleep(CONTROLLER_RETRY).await;
                 }
                 result => return result,
             }

@@ -1,7 +1,8 @@
 //! The metadata quorum: Raft by the openraft library, which no other module names.
 //!
 //! The library runs on the node's own executor (`runtime`, `channels`), stores its log in one file
-//! (`file`, `store`), and sends its messages over the control links (`network`, `convert`).
+//! (`file`, `writer`, `store`), and sends its messages over the control links (`network`,
+//! `convert`).
 
 mod channels;
 mod convert;
@@ -9,6 +10,7 @@ mod file;
 mod network;
 mod runtime;
 mod store;
+mod writer;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,6 +29,7 @@ use self::{
     network::{Addresses, RaftLinks},
     runtime::RaftRuntime,
     store::Store,
+    writer::Writer,
 };
 use super::{metadata::Metadata, peers::Peers, runtime::Runtime};
 use crate::{
@@ -75,6 +78,7 @@ pub(super) struct Quorum {
     member: MemberId,
     raft: Raft<Types, Store>,
     addresses: Addresses,
+    writer: Rc<Writer>,
 }
 
 fn config(snapshot_entries: u64) -> Config {
@@ -106,7 +110,7 @@ impl Quorum {
     ) -> Result<Self> {
         let config = config(metadata.image().config().cluster.snapshot_entries);
         let store = Store::open(node, file, metadata).await?;
-        let addresses = Addresses::default();
+        let (addresses, writer) = (Addresses::default(), store.writer());
         let (member, links) = (store.member(), RaftLinks::new(peers, addresses.clone()));
         let config = Arc::new(config.validate().expect("the constants are valid together"));
         let raft = Raft::new(member, config, links, store.clone(), store).await;
@@ -119,11 +123,16 @@ impl Quorum {
         });
         // The first metrics come from Raft's task, and until then the log would look empty.
         let _failure_is_in_the_view = raft.is_initialized().await;
-        Ok(Self { member, raft, addresses })
+        Ok(Self { member, raft, addresses, writer })
     }
 
     pub(super) fn member(&self) -> MemberId {
         self.member
+    }
+
+    /// A number that names the write to the quorum's file that is in progress, if there is one.
+    pub(super) fn write_in_progress(&self) -> Option<u64> {
+        self.writer.in_progress()
     }
 
     pub(super) fn is_leader(&self) -> bool {

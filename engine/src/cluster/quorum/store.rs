@@ -8,7 +8,6 @@ use std::{cell::RefCell, collections::BTreeMap, fmt::Debug, io, ops::RangeBounds
 use futures_util::{Stream, StreamExt};
 use openraft::{
     EntryPayload, LogState, RaftLogReader, RaftSnapshotBuilder, StoredMembership,
-    async_runtime::Mutex,
     storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine},
     type_config::alias::{
         EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
@@ -17,14 +16,15 @@ use openraft::{
 
 use super::{
     Types,
-    channels::Lock,
     convert::{from_entry, from_id, from_members, from_vote, to_entry, to_id, to_meta, to_vote},
     file::QuorumFile,
+    writer::{Write, Writer},
 };
 use crate::{
     cluster::{metadata::Metadata, runtime::Runtime},
     error::{Error, Kind, Result},
     peer::control::{Entry, EntryId, MemberId, Snapshot, Stored, Vote},
+    planted::{Bug, is_planted},
     types::NodeId,
 };
 
@@ -67,7 +67,7 @@ impl Contents {
 }
 
 struct Inner {
-    file: Lock<Box<dyn QuorumFile>>,
+    writer: Rc<Writer>,
     contents: RefCell<Contents>,
     metadata: Rc<Metadata>,
     applied: RefCell<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)>,
@@ -103,7 +103,8 @@ impl Store {
         file.replace(contents.records()).await.map_err(|error| Error::from_io(&path, &error))?;
         let (snapshot, contents) = (contents.snapshot.clone(), RefCell::new(contents));
         let applied = RefCell::default();
-        let store = Self(Rc::new(Inner { file: Lock::new(file), contents, metadata, applied }));
+        let store =
+            Self(Rc::new(Inner { writer: Writer::start(file), contents, metadata, applied }));
         let loaded = snapshot.map_or(Ok(()), |snapshot| store.load(&snapshot));
         loaded.map_err(|error| Error::from_io(&path, &error))?;
         Ok(store)
@@ -113,10 +114,18 @@ impl Store {
         self.0.contents.borrow().member.expect("it was set when the file was opened")
     }
 
-    async fn persist(&self, records: Vec<Stored>) -> io::Result<()> {
-        let file = self.0.file.lock().await;
+    pub(super) fn writer(&self) -> Rc<Writer> {
+        self.0.writer.clone()
+    }
+
+    /// Applies records in memory. The write must be queued before the task yields.
+    fn stage(&self, records: Vec<Stored>) -> Write {
         records.iter().for_each(|record| self.0.contents.borrow_mut().apply(record.clone()));
-        file.append(records).await
+        Write::Append(records)
+    }
+
+    async fn persist(&self, records: Vec<Stored>) -> io::Result<()> {
+        self.0.writer.write(self.stage(records)).await
     }
 
     fn load(&self, snapshot: &Snapshot) -> io::Result<()> {
@@ -127,7 +136,6 @@ impl Store {
     }
 
     async fn save(&self, snapshot: Rc<Snapshot>) -> io::Result<()> {
-        let file = self.0.file.lock().await;
         let records = {
             let mut contents = self.0.contents.borrow_mut();
             if snapshot.last.map_or(0, |id| id.index + 1) < contents.snapshot_end() {
@@ -136,7 +144,7 @@ impl Store {
             contents.snapshot = Some(snapshot);
             contents.records()
         };
-        file.replace(records).await
+        self.0.writer.write(Write::Replace(records)).await
     }
 }
 
@@ -184,8 +192,12 @@ impl RaftLogStorage<Types> for Store {
     where
         I: IntoIterator<Item = EntryOf<Types>>,
     {
-        self.persist(entries.into_iter().map(from_entry).map(Stored::Entry).collect()).await?;
-        flushed.io_completed(Ok(()));
+        let write = self.stage(entries.into_iter().map(from_entry).map(Stored::Entry).collect());
+        if is_planted(Bug::KeepQuorumWhenSick) {
+            flushed.io_completed(self.0.writer.write(write).await);
+        } else {
+            self.0.writer.submit(write, move |result| flushed.io_completed(result));
+        }
         Ok(())
     }
 

@@ -11,6 +11,7 @@ mod disk;
 mod open_file;
 pub(crate) mod plain;
 mod read_only;
+mod reserve;
 mod stable_writes;
 mod zeros;
 
@@ -19,6 +20,7 @@ pub use self::{
     disk::RealDisk,
     open_file::RealFile,
     read_only::{ReadOnlyDisk, ReadOnlyFile},
+    reserve::adjust_reserve,
 };
 pub(super) use self::{capabilities::examine, directory::create_data_dir};
 

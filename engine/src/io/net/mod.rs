@@ -4,6 +4,7 @@
 //! any future, stream or listener at any time leaks neither descriptor nor buffer and disturbs no
 //! other connection.
 
+mod disconnect;
 mod listener;
 mod peer;
 mod poller;
@@ -11,6 +12,7 @@ mod stream;
 
 pub(super) use self::listener::Acceptors;
 pub use self::{
+    disconnect::disconnect_clients,
     listener::{Accepted, Listener, remedy},
     peer::{Handshake, Incoming, TcpNetwork},
     poller::{Poller, wait_readable},

@@ -160,4 +160,8 @@ impl Link for Stream {
     fn close(&self) {
         self.shutdown();
     }
+
+    fn host_silence(&self) -> Option<std::time::Duration> {
+        self.time_since_ack()
+    }
 }

@@ -123,6 +123,11 @@ impl Stream {
         sys::shutdown(self.socket.fd.as_fd(), libc::SHUT_WR).ok();
     }
 
+    /// The time since a TCP acknowledgement last arrived.
+    pub(super) fn time_since_ack(&self) -> Option<std::time::Duration> {
+        sys::time_since_ack(self.socket.fd.as_fd()).ok()
+    }
+
     /// Whether this shard is short of receive buffers: who holds a part of a frame should copy it
     /// to a small buffer and drop the received slices, so that others can receive.
     #[must_use]

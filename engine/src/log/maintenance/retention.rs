@@ -74,7 +74,7 @@ pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
         let first = state.segments.front().map_or(Offset(0), |segment| segment.base);
         let gone = first.max(state.tasks.cleaner.first_dirty());
         state.producers.transactions_mut().forget_aborted_before(gone);
-        roll_when_aged(&mut state, now_ms)
+        roll_when_aged(&mut state, now_ms, shared.volume.keeps_headroom())
     };
     if flush {
         flush::request(shared);
@@ -83,12 +83,19 @@ pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
     let Some(_paths) = PathGuard::begin(shared) else { return Ok(0) };
     let start = shared.state.borrow().offsets.log_start();
     let removed = remove_what_may_go(shared, now_ms).await;
+    note_overdue(&mut shared.state.borrow_mut(), now_ms);
     let offsets = shared.state.borrow().offsets;
     // Also where something was short: the first of them are gone all the same.
     if offsets.log_start() > start {
         shared.notify_listener(&offsets);
     }
     removed
+}
+
+fn note_overdue<E: Env>(state: &mut State<E>, now_ms: i64) {
+    let oldest = state.segments.front().filter(|segment| segment.size > 0);
+    let is_overdue = oldest.is_some_and(|it| is_expired(it, state.settings.retention_ms, now_ms));
+    state.tasks.retention.set_overdue(is_overdue);
 }
 
 /// Removes one segment after the other. Returns how many.
@@ -111,14 +118,18 @@ async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Resu
 
 /// Kafka rolls a segment that would be removed were it not the active one. Returns whether it waits
 /// for a flush: one is due though the topic's own settings may never ask for it.
-fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64) -> bool {
+///
+/// A full log never stores its last batches by itself. If it `has_headroom` to store them in, it
+/// rolls first, so that no new record joins the expired ones.
+fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64, has_headroom: bool) -> bool {
     let (retention_ms, end) = (state.settings.retention_ms, state.offsets.log_end());
     let settled = state.offsets.durable_end() == end && state.offsets.high_watermark() == end;
+    let is_stuck = has_headroom && state.tasks.out_of_space.is_active();
     let segment = state.active();
     let is_due =
         is_expired(segment, retention_ms, now_ms) || recycle::has_lingered(segment, now_ms);
     let aged = segment.size > 0 && is_due;
-    if aged && settled {
+    if aged && (settled || is_stuck) {
         roll_segment(state, now_ms);
     }
     aged && state.has_unflushed()

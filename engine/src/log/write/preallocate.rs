@@ -14,7 +14,7 @@ use std::{io, rc::Rc};
 use super::{checkpoint, out_of_space, recycle, seal};
 use crate::{
     error::Error,
-    io::{Disk, DiskFile, Env, OpenMode},
+    io::{Disk, DiskFile, Env, OpenMode, health::SpaceClaim},
     limits::DIRECT_ALIGNMENT_BYTES,
     log::{
         format::names::{LOG_SUFFIX, file_name},
@@ -110,6 +110,7 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
     };
     assert!(plan.length > 0, "a step prepares something");
     assert!(plan.from.is_multiple_of(ALIGNMENT), "zeros are written directly");
+    let _claim = claim_space(shared, plan.length).await?;
     let is_reserved = file.allocate(plan.from, plan.length).await? && plan.may_be_reserved;
     if !is_reserved {
         file.write_zeros(plan.from, plan.length).await?;
@@ -130,6 +131,24 @@ async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> 
         }
     }
     Ok(())
+}
+
+/// Fails as a full disk does if the step would take the headroom of a cluster member.
+///
+/// Retention deletes only committed segments, and a commit needs the replicas to store the whole
+/// segment. A log with an expired segment may therefore use most of the headroom.
+async fn claim_space<E: Env>(shared: &Shared<E>, bytes: u64) -> io::Result<Option<SpaceClaim>> {
+    if !shared.volume.keeps_headroom() {
+        return Ok(None);
+    }
+    let (claim, claimed_bytes) = shared.volume.health().claim(bytes);
+    let space = shared.disk().space(&shared.dir).await?;
+    let is_expiring = shared.state.borrow().tasks.retention.is_overdue();
+    let headroom_bytes = space.headroom_bytes() / if is_expiring { 4 } else { 1 };
+    if space.usable_bytes < claimed_bytes + headroom_bytes {
+        return Err(io::Error::from_raw_os_error(libc::ENOSPC));
+    }
+    Ok(Some(claim))
 }
 
 fn plan<E: Env>(shared: &Shared<E>, base: Offset) -> Option<Plan<FileOf<E>>> {

@@ -13,7 +13,7 @@ use crate::{
 impl<E: Env> Shard<E> {
     /// Retention, idle rolls and expiry, every `interval`, one partition at a time.
     pub async fn run_maintenance(self, interval: Duration) {
-        while race(self.stopped(), self.inner.env.sleep(interval)).await.is_none() {
+        while race(self.stopped(), self.maintenance_due(interval)).await.is_none() {
             let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
             for partition in partitions {
                 if self.is_stopping() {
@@ -38,6 +38,19 @@ impl<E: Env> Shard<E> {
             self.inner.pool.trim(limits::BUFFERS_KEPT_PER_CLASS);
             self.report_slow_disks();
         }
+    }
+
+    /// Completes after `interval`, or sooner if a cluster member is short of disk space.
+    async fn maintenance_due(&self, interval: Duration) {
+        let env = &self.inner.env;
+        let Some(vitals) = self.vitals() else { return env.sleep(interval).await };
+        let is_full = async {
+            env.sleep(limits::SPACE_CHECK_INTERVAL).await;
+            while !vitals.is_full() {
+                env.sleep(limits::SPACE_CHECK_INTERVAL).await;
+            }
+        };
+        race(is_full, env.sleep(interval)).await;
     }
 
     /// The former name of [`Shard::run_maintenance`].

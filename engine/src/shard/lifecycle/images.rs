@@ -4,6 +4,9 @@
 //! CreateTopics is answered only after every owner serves the topic. All shards apply the deletions
 //! of an image before any applies its creations, because a new topic may reuse the directory name
 //! of a deleted one.
+//!
+//! A cluster member answers from a new image as soon as it arrives, and truncates its followers'
+//! logs between two opens or deletions. A large topic therefore delays no fail-over.
 
 use std::{
     cell::{Cell, RefCell},
@@ -14,8 +17,11 @@ use std::{
 
 use crate::{
     error::{Kind, Result},
-    io::{Env, buf::Chain},
-    limits::{CREATED_AT_ONCE, OPENED_AT_ONCE, OPENING_BUFFER_BYTES, SHARED_SYNC_FROM_PARTITIONS},
+    io::{Env, buf::Chain, race},
+    limits::{
+        CREATED_AT_ONCE, HEARTBEAT_INTERVAL, OPENED_AT_ONCE, OPENING_BUFFER_BYTES,
+        SHARED_SYNC_FROM_PARTITIONS,
+    },
     log::{Log, Settings},
     meta::{Image, Topic},
     shard::{
@@ -39,6 +45,8 @@ struct Progress {
 pub(in crate::shard) enum Work<E: Env> {
     /// The metadata changed.
     Image(Arc<Image>),
+    /// The files are to follow a change from the first image to the second, which is adopted.
+    Files(Arc<Image>, Arc<Image>),
     /// Partitions that could not be opened or deleted are to be tried again.
     Reopen,
     /// Followers are to truncate their logs or to start them again.
@@ -117,6 +125,13 @@ impl<E: Env> Shard<E> {
         self.inner.applied.served.set(shard, version);
     }
 
+    pub(in crate::shard) fn queue_image(&self, image: Arc<Image>) {
+        match self.inner.replicator.get() {
+            Some(_) => self.queue_work(Work::Files(self.adopt(&image), image)),
+            None => self.queue_work(Work::Image(image)),
+        }
+    }
+
     pub(in crate::shard) fn queue_work(&self, work: Work<E>) {
         self.inner.applied.queue.borrow_mut().push_back(work);
         if self.inner.applied.running.replace(true) {
@@ -139,6 +154,11 @@ impl<E: Env> Shard<E> {
                         self.report_unopened(&error);
                     }
                 }
+                Some(Work::Files(before, image)) => {
+                    if let Err(error) = self.apply_to_files(&before, &image).await {
+                        self.report_unopened(&error);
+                    }
+                }
             }
             self.reopen_later();
         }
@@ -148,17 +168,26 @@ impl<E: Env> Shard<E> {
     /// Brings the partition table in line with `image`. The first partition that could not be
     /// opened is the error, unless it is damaged; all are noted, and the others are served.
     pub(in crate::shard) async fn apply(&self, image: Arc<Image>) -> Result<()> {
+        self.apply_to_files(&self.adopt(&image), &image).await
+    }
+
+    /// Makes `image` the one that requests and coordinators see. Returns the one before.
+    fn adopt(&self, image: &Arc<Image>) -> Arc<Image> {
         let before = self.inner.image.replace(image.clone());
         assert!(image.version() >= before.version(), "images are applied in their order");
-        self.inner.coordinators.see(&image);
-        self.forget_usage(&image);
-        self.tell_groups_of_topics(&before, &image);
-        let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
-        let gone: Vec<_> = gone.cloned().collect();
+        self.inner.coordinators.see(image);
+        self.forget_usage(image);
+        self.tell_groups_of_topics(&before, image);
         // Whatever a coordinator decides from now on, it has heard of all of them.
-        self.forget_committed(&gone);
+        self.forget_committed(&deleted_topics(&before, image));
         self.start_coordinators();
-        for topic in &gone {
+        before
+    }
+
+    async fn apply_to_files(&self, before: &Image, image: &Image) -> Result<()> {
+        assert!(image.version() <= self.image().version(), "the files follow an adopted image");
+        assert!(image.version() >= self.applied_version(), "the files never go back");
+        for topic in &deleted_topics(before, image) {
             self.retire(topic).await;
         }
         let version = image.version();
@@ -167,7 +196,7 @@ impl<E: Env> Shard<E> {
         // Logs obey this setting of the broker beside those of their topic.
         let expiration_ms = |image: &Image| image.config().producer_id_expiration_ms;
         let all =
-            before.version() == image.version() || expiration_ms(&before) != expiration_ms(&image);
+            before.version() == image.version() || expiration_ms(before) != expiration_ms(image);
         let is_new = |topic: &&Arc<Topic>| {
             let known = before.topic_by_id(topic.id);
             all || !known.is_some_and(|known| Arc::ptr_eq(known, topic))
@@ -216,6 +245,7 @@ impl<E: Env> Shard<E> {
     async fn retire(&self, topic: &Topic) {
         for partition in self.owned(topic) {
             self.give_up(topic, partition).await;
+            self.repair_all().await;
         }
     }
 
@@ -241,6 +271,9 @@ impl<E: Env> Shard<E> {
                     assert!(shard.find(partition).is_none(), "an open log is not recovered");
                     let opened = shard.open_or_note(&topic, partition).await;
                     outcome = outcome.and(tolerate_corruption(opened));
+                    if !shard.is_starting() {
+                        shard.repair_all().await;
+                    }
                 }
                 slot.fulfil(outcome);
             });
@@ -259,6 +292,7 @@ impl<E: Env> Shard<E> {
             if !self.hosts(topic, partition) {
                 if !self.is_starting() {
                     self.give_up(topic, partition).await;
+                    self.repair_all().await;
                 }
                 continue;
             }
@@ -365,10 +399,18 @@ impl<E: Env> Shard<E> {
     async fn wait_for_retirement(&self) {
         let applied = &self.inner.applied;
         // At a start no log is open that could be deleted, and nobody takes messages yet.
-        if !self.is_starting() {
-            applied.retired.everywhere(applied.retired.of(self.id())).await;
+        if self.is_starting() {
+            return;
+        }
+        let retired = || applied.retired.everywhere(applied.retired.of(self.id()));
+        while race(retired(), self.inner.env.sleep(HEARTBEAT_INTERVAL)).await.is_none() {
+            self.repair_all().await;
         }
     }
+}
+
+fn deleted_topics(before: &Image, image: &Image) -> Vec<Arc<Topic>> {
+    before.topics().filter(|topic| image.topic_by_id(topic.id).is_none()).cloned().collect()
 }
 
 /// Damage is reported, and no fault of the disk: the other partitions are served.

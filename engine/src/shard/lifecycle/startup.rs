@@ -10,7 +10,7 @@ use crate::{
     io::Env,
     limits,
     shard::{
-        Inner, Parts, Replication, Shard,
+        Inner, Parts, Replication, Shard, Vitals,
         api::quotas::Accounts,
         directories::{moving::Moves, placement::AtStart},
         groups::Coordinators,
@@ -51,7 +51,11 @@ impl<E: Env> Shard<E> {
     async fn open_replicated(parts: Parts<E>, replication: Replication) -> Self {
         assert!(parts.image.is_replicated(), "a member has the metadata of a cluster");
         let shard = Self::without_partitions(parts);
-        shard.inner.replicator.get_or_init(|| Replicator::new(replication, shard.image()));
+        let directories = &shard.inner.directories;
+        directories.iter().for_each(|it| it.volume.keep_headroom());
+        let disks = directories.iter().map(|it| (it.path.clone(), it.disk.metering().meter()));
+        let vitals = Vitals::new(shard.id(), disks.collect());
+        shard.inner.replicator.get_or_init(|| Replicator::new(replication, vitals, shard.image()));
         #[cfg(feature = "fake-io")]
         shard.end_with_its_tasks();
         shard.expect_replicas();

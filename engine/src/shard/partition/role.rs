@@ -31,6 +31,8 @@ impl<E: Env> Partition<E> {
     /// Ends the current role and takes another. Requests that wait for a leader are refused.
     pub(in crate::shard) fn set_role(&self, role: Role<E>, epoch: LeaderEpoch) {
         assert!(epoch >= self.epoch(), "a replica never returns to an older leader epoch");
+        // An idle follower commits what it is still storing, so that retention can delete it.
+        let keeps_limit = matches!(role, Role::Idle) && !self.leads();
         match self.role.replace(Role::Idle) {
             Role::Alone => unreachable!("a single node has no roles"),
             Role::Idle => {}
@@ -48,7 +50,9 @@ impl<E: Env> Partition<E> {
             }
         }
         self.epoch.set(epoch);
-        self.log().set_commit_limit(Offset(0));
+        if !keeps_limit {
+            self.log().set_commit_limit(Offset(0));
+        }
         self.role.replace(role);
         self.update_leader(|_, _| ());
     }

@@ -6,6 +6,7 @@
 //! - `calls`: requests about transactions, which use the same links.
 //! - `throttles`: the rates at which followers that are not in sync are fed.
 //! - `faults`: replicas that must not be elected, until the controller knows.
+//! - `vitals`: the signs by which the control thread sees that this shard makes progress.
 //! - `repair`: truncating a follower's log, or starting it again.
 //!
 //! The decisions are in `crate::replica`. Roles change as soon as an image arrives, ahead of the
@@ -20,6 +21,7 @@ mod roles;
 pub(in crate::shard) mod subscription;
 mod throttles;
 mod upstream;
+mod vitals;
 
 use std::{
     cell::{Cell, RefCell},
@@ -30,11 +32,12 @@ use std::{
 };
 
 pub(in crate::shard) use self::faults::FaultKind;
+pub use self::vitals::Vitals;
 use self::{
     downstream::Downstream, faults::Faults, repair::Repair, throttles::Throttles,
     upstream::Upstream,
 };
-use super::{Shard, lifecycle::images::Work};
+use super::Shard;
 use crate::{
     io::{
         Env,
@@ -99,6 +102,7 @@ type LeaderShard = (String, u16);
 /// The replication state of one shard.
 pub(super) struct Replicator<E: Env> {
     options: Replication,
+    vitals: Vitals,
     /// The newest image that has arrived, which the shard may not have applied yet.
     image: RefCell<Arc<Image>>,
     /// Those of that image.
@@ -117,9 +121,10 @@ pub(super) struct Replicator<E: Env> {
 }
 
 impl<E: Env> Replicator<E> {
-    pub(super) fn new(options: Replication, image: Arc<Image>) -> Self {
+    pub(super) fn new(options: Replication, vitals: Vitals, image: Arc<Image>) -> Self {
         Self {
             options,
+            vitals,
             throttles: RefCell::new(Throttles::of(&image)),
             serves_from_followers: image.config().cluster.serves_from_followers,
             image: RefCell::new(image),
@@ -167,6 +172,19 @@ impl<E: Env> Shard<E> {
         self.inner.replicator.get().is_some_and(|it| it.options.history.is_known_to_cluster)
     }
 
+    /// What the control thread watches of this shard; `None` on a single node.
+    #[must_use]
+    pub fn vitals(&self) -> Option<Vitals> {
+        self.inner.replicator.get().map(|it| it.vitals.clone())
+    }
+
+    /// Whether this node is sick. It then leads nothing, and its metadata may be stale.
+    #[must_use]
+    pub fn is_sick(&self) -> bool {
+        let replicator = self.inner.replicator.get();
+        replicator.is_some_and(|it| !it.vitals.may_lead(it.image.borrow().version()))
+    }
+
     /// Whether consumers may fetch from followers (KIP-392).
     #[must_use]
     pub fn serves_from_followers(&self) -> bool {
@@ -183,6 +201,7 @@ impl<E: Env> Shard<E> {
     pub fn receive_image(&self, image: Arc<Image>) {
         if let Some(replicator) = self.inner.replicator.get() {
             let before = replicator.image.replace(image.clone());
+            assert!(image.version() >= before.version(), "roles never follow older metadata");
             let is_fenced = |node: &NodeId| image.broker(*node).is_some_and(|it| it.is_fenced);
             let fenced = before.unfenced_brokers().into_iter().filter(is_fenced);
             let now_ns = self.env().monotonic_ns();
@@ -190,7 +209,7 @@ impl<E: Env> Shard<E> {
             replicator.throttles.replace(Throttles::of(&image));
             self.update_roles(&before, &image);
         }
-        self.queue_work(Work::Image(image));
+        self.queue_image(image);
     }
 
     /// The time since this shard saw `node` being fenced, if it has.
@@ -248,8 +267,12 @@ impl<E: Env> Shard<E> {
         let cluster = &image.config().cluster;
         let limits = LagLimits { blocking_ms: cluster.blocking_max_ms, any_ms: cluster.lag_max_ms };
         let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
+        replicator.vitals.tick();
         for partition in &partitions {
             self.check_log(partition);
+            if partition.leads() && self.is_sick() {
+                partition.resign();
+            }
             if !partition.leads() && partition.subscription().is_none() {
                 self.update_role(partition, &image);
             }

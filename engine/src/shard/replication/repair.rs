@@ -59,7 +59,7 @@ impl<E: Env> Shard<E> {
 
     /// Carries out all repairs that wait, several at a time.
     pub(in crate::shard) async fn repair_all(&self) {
-        let repairs = &self.replicator().repairs;
+        let Some(repairs) = self.inner.replicator.get().map(|it| &it.repairs) else { return };
         while !repairs.borrow().is_empty() {
             let round: Vec<_> = repairs.borrow().keys().take(REPAIRS_AT_ONCE).copied().collect();
             let join = Join::new(round.len());

@@ -60,7 +60,7 @@ impl<E: Env> Shard<E> {
             return partition.resign();
         };
         let (epoch, is_same_epoch) = (state.leader_epoch, partition.epoch() == state.leader_epoch);
-        if state.leader == own && replicator.faults.may_lead(id, state, own) {
+        if state.leader == own && replicator.faults.may_lead(id, state, own) && !self.is_sick() {
             let assignment = assignment(image, id, state);
             if !is_same_epoch || partition.update_leader(|it, _| it.assign(&assignment)).is_none() {
                 let leader = Leader::new(partition.log().offsets().log_end(), &assignment);

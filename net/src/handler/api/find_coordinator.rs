@@ -55,6 +55,9 @@ pub(in crate::handler) async fn find_coordinator(
 
 /// Sees to it that keys of that type have coordinators, where they can have any.
 async fn prepare(broker: &Broker, key_type: i8) -> Result<(), Missing> {
+    if broker.shard.is_sick() {
+        return Err(NOT_READY);
+    }
     let topic = match key_type {
         GROUP => OFFSETS_TOPIC,
         TRANSACTION if broker.image().supports_transactions() => TRANSACTION_STATE_TOPIC,

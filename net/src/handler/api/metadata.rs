@@ -182,6 +182,9 @@ async fn find(
     if let Err(error) = authorize(image, peer, &wanted, may_create) {
         return Err((wanted, error));
     }
+    if broker.shard.is_sick() {
+        return Err((wanted, ErrorCode::LeaderNotAvailable));
+    }
     let name = match wanted {
         Wanted::Id(id) => {
             let known = image.topic_by_id(id).cloned();
@@ -240,7 +243,11 @@ async fn create(
     }
 }
 
+/// A sick node's metadata may be stale, so the client must ask one of the other brokers.
 fn describe(broker: &Broker, topic: &Topic) -> MetadataResponseTopic {
+    if broker.shard.is_sick() {
+        return failed((Wanted::Name(topic.name.to_string()), ErrorCode::LeaderNotAvailable));
+    }
     let image = broker.image();
     let partitions = (0..).zip(&topic.partitions).map(|(index, state)| {
         let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };

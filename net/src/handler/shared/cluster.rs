@@ -57,6 +57,7 @@ impl Broker {
         }
         let (name, mut nodes) = (&self.nodes.first(peer.listener).at.listener, Vec::new());
         for broker in image.brokers() {
+            let is_sick = broker.node == image.node_id() && self.shard.is_sick();
             for (index, endpoints) in (0..).zip(&broker.endpoints) {
                 nodes.extend(endpoints.iter().filter(|it| it.listener == *name).map(|it| {
                     ClientNode {
@@ -64,7 +65,7 @@ impl Broker {
                         host: it.host.clone(),
                         port: it.port.into(),
                         rack: broker.rack.clone(),
-                        is_fenced: broker.is_fenced,
+                        is_fenced: broker.is_fenced || is_sick,
                     }
                 }));
             }
@@ -89,7 +90,8 @@ impl Broker {
     /// The broker that clients send admin requests to. Every broker takes them.
     pub(in crate::handler) fn controller_id(&self) -> i32 {
         let image = self.image();
-        let online = image.unfenced_brokers();
+        let mut online = image.unfenced_brokers();
+        online.retain(|node| *node != image.node_id() || !self.shard.is_sick());
         online.iter().find(|it| **it == image.node_id()).or(online.first()).map_or(-1, |it| it.0)
     }
 
@@ -109,7 +111,8 @@ impl Broker {
         }
     }
 
-    /// The ID of the partition's leader, or -1. A replica that did not open leads nothing.
+    /// The ID of the partition's leader, or -1. A replica that did not open leads nothing, and a
+    /// sick node does not know.
     pub(in crate::handler) fn leader_id(
         &self,
         image: &Image,
@@ -117,7 +120,7 @@ impl Broker {
         state: &PartitionState,
     ) -> i32 {
         let is_offline = state.leader == image.node_id() && self.shard.is_offline(partition);
-        if is_offline || state.leader == meta::NO_LEADER {
+        if is_offline || state.leader == meta::NO_LEADER || self.shard.is_sick() {
             return NO_LEADER;
         }
         self.replica_id(image, state.leader, partition)

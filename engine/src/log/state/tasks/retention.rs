@@ -6,6 +6,7 @@ use crate::types::Offset;
 #[derive(Default)]
 pub(crate) struct Retention {
     removing: Option<Offset>,
+    is_overdue: bool,
 }
 
 impl Retention {
@@ -18,6 +19,16 @@ impl Retention {
     /// Notes that the segment's files have been renamed durably.
     pub(crate) fn finish_removal(&mut self) {
         self.removing = None;
+    }
+
+    /// Notes whether a check has left an expired segment that it could not remove yet.
+    pub(crate) fn set_overdue(&mut self, is_overdue: bool) {
+        self.is_overdue = is_overdue;
+    }
+
+    /// See [`Retention::set_overdue`].
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.is_overdue
     }
 
     /// The base offset of the segment whose removal is unfinished. The next round retries it.

@@ -58,6 +58,7 @@ struct Inner<E: Env> {
     producer_count: ProducerCount,
     queues: Queues<E>,
     out_of_space_logs: Rc<Cell<usize>>,
+    keeps_headroom: Cell<bool>,
 }
 
 struct Journals<E: Env> {
@@ -106,6 +107,7 @@ impl<E: Env> Volume<E> {
                 reindex: LogQueue::new(),
             },
             out_of_space_logs: Rc::default(),
+            keeps_headroom: Cell::new(false),
         };
         Self { inner: Rc::new(inner) }
     }
@@ -113,6 +115,16 @@ impl<E: Env> Volume<E> {
     /// Lets the volume create journals. [`crate::log::replay_journals`] must have run before.
     pub fn enable_journals(&self, options: JournalOptions) {
         assert!(self.inner.journals.options.set(options).is_ok(), "journals are enabled once");
+    }
+
+    /// Makes the logs leave [`crate::io::Space::headroom_bytes`] free, as on a cluster member.
+    pub(crate) fn keep_headroom(&self) {
+        self.inner.keeps_headroom.set(true);
+    }
+
+    /// Whether [`Volume::keep_headroom`] was called.
+    pub(in crate::log) fn keeps_headroom(&self) -> bool {
+        self.inner.keeps_headroom.get()
     }
 
     /// `None` if the volume uses no journals.

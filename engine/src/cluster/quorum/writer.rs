@@ -1,0 +1,80 @@
+//! Writes the quorum's file on a task of its own, in the order of the requests.
+//!
+//! Raft therefore keeps running while the disk is full or hung. A leader can still commit through
+//! its followers, and can hand the quorum over.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::VecDeque,
+    io,
+    rc::Rc,
+};
+
+use super::file::QuorumFile;
+use crate::{cluster::runtime::Runtime, io::oneshot, log::Event, peer::control::Stored};
+
+/// A change of the file.
+pub(super) enum Write {
+    Append(Vec<Stored>),
+    Replace(Vec<Stored>),
+}
+
+type Done = Box<dyn FnOnce(io::Result<()>)>;
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Writer {
+    /// The writes that have not begun. Raft's log in memory holds the same entries.
+    queue: RefCell<VecDeque<(Write, Done)>>,
+    filled: Event,
+    /// The number of the write in progress.
+    in_progress: Cell<Option<u64>>,
+}
+
+impl Writer {
+    pub(super) fn start(file: Box<dyn QuorumFile>) -> Rc<Self> {
+        let writer = Rc::<Self>::default();
+        Runtime::current().spawn(writer.clone().run(file));
+        writer
+    }
+
+    /// Queues a write. `done` is called once it is durable or has failed.
+    pub(super) fn submit(&self, write: Write, done: impl FnOnce(io::Result<()>) + 'static) {
+        self.queue.borrow_mut().push_back((write, Box::new(done)));
+        self.filled.notify();
+    }
+
+    /// Queues a write at once. The future completes when it is durable.
+    pub(super) fn write(&self, write: Write) -> impl Future<Output = io::Result<()>> + use<> {
+        let (sender, receiver) = oneshot::channel();
+        self.submit(write, move |result| sender.send(result));
+        async { receiver.await.unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into())) }
+    }
+
+    /// A number that names the write in progress, if there is one.
+    pub(super) fn in_progress(&self) -> Option<u64> {
+        self.in_progress.get()
+    }
+
+    /// After a failure nothing is written, because a failed fsync is never retried.
+    async fn run(self: Rc<Self>, file: Box<dyn QuorumFile>) {
+        let mut failure: Option<io::Error> = None;
+        for number in 0.. {
+            let (write, done) = self.filled.wait_for(|| self.queue.borrow_mut().pop_front()).await;
+            if failure.is_none() {
+                self.in_progress.set(Some(number));
+                let result = match write {
+                    Write::Append(records) => file.append(records).await,
+                    Write::Replace(records) => file.replace(records).await,
+                };
+                self.in_progress.set(None);
+                failure = result.err();
+            }
+            done(
+                failure
+                    .as_ref()
+                    .map_or(Ok(()), |it| Err(io::Error::new(it.kind(), it.to_string()))),
+            );
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Feeds the node's `health`, and hands the quorum over if the node is sick or its disk is full.
+
+use std::{path::PathBuf, rc::Rc, time::Duration};
+
+use super::{
+    health::Observation,
+    node::Shared,
+    quorum::{Member, Quorum, QuorumView},
+};
+use crate::{
+    io::Disk,
+    limits::{HANDOVER_RETRY, RECENTLY_HEARD, SPACE_CHECK_INTERVAL},
+    peer::control::HealthReport,
+    planted::{Bug, is_planted},
+};
+
+pub(super) struct Watchdog {
+    node: Rc<Shared>,
+    may_hand_over_at: Duration,
+}
+
+impl Watchdog {
+    pub(super) fn new(node: Rc<Shared>) -> Self {
+        Self { node, may_hand_over_at: Duration::ZERO }
+    }
+
+    /// Judges a node that has joined its cluster.
+    pub(super) fn check(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
+        let (node, peers) = (&self.node, self.node.peers());
+        let reports = peers.reports();
+        let stalled = reports.iter().filter(|report| report.is_stalled).count();
+        let report = node.health().check(Observation {
+            now: node.runtime().now(),
+            quorum_write: quorum.write_in_progress(),
+            version: node.metadata().map_or(0, |metadata| metadata.image().version()),
+            quorum_version: self.quorum_version(view),
+            can_be_replaced: stalled * 2 < reports.len() && node.hears_majority(RECENTLY_HEARD),
+            is_fenced: node.registration().is_none_or(|it| it.is_fenced),
+        });
+        peers.set_own_report(report);
+        if (report.is_sick || report.is_full) && !is_planted(Bug::KeepQuorumWhenSick) {
+            self.hand_over(quorum, view, report);
+        }
+    }
+
+    /// The metadata version of the quorum's leader or, if that is out of reach, of another voter.
+    fn quorum_version(&self, view: &QuorumView) -> u64 {
+        let version = |it: &Member| Some(self.node.peers().report(&it.address)?.metadata_version);
+        let leader = view.members.iter().find(|member| Some(member.id) == view.leader);
+        let voters = view.members.iter().filter(|member| member.is_voter);
+        leader.and_then(version).or_else(|| voters.filter_map(version).max()).unwrap_or(0)
+    }
+
+    fn hand_over(&mut self, quorum: &Rc<Quorum>, view: &QuorumView, own: HealthReport) {
+        let (node, now) = (&self.node, self.node.runtime().now());
+        if !quorum.is_leader() || now < self.may_hand_over_at {
+            return;
+        }
+        let is_better =
+            |it: HealthReport| !it.is_stalled && !it.is_sick && (own.is_sick || !it.is_full);
+        let can_lead = |it: &&Member| {
+            it.is_voter
+                && !node.is_removed_voter(it.id.node)
+                && node.peers().report(&it.address).is_some_and(is_better)
+                && quorum.lag_of(it.id) == Some(0)
+        };
+        if let Some(&Member { id, .. }) = view.members.iter().find(can_lead) {
+            self.may_hand_over_at = now + HANDOVER_RETRY;
+            let quorum = quorum.clone();
+            node.runtime().spawn(async move { quorum.transfer_to(id).await });
+        }
+    }
+}
+
+/// Keeps the node's health informed of whether a log directory is full.
+pub(super) async fn watch_space<D: Disk>(node: Rc<Shared>, disk: D, dirs: Vec<PathBuf>) {
+    loop {
+        // Clearing the state takes more space than setting it, so that leaders do not flap.
+        let eighths = if node.health().is_full() { 12 } else { 9 };
+        let mut is_full = false;
+        for dir in &dirs {
+            let Ok(space) = disk.space(dir).await else { continue };
+            is_full |= space.usable_bytes < space.headroom_bytes() / 8 * eighths;
+        }
+        node.health().set_full(is_full);
+        node.runtime().sleep(SPACE_CHECK_INTERVAL).await;
+    }
+}
