@@ -48,13 +48,27 @@ pub fn ask<R: Request, T>(
     request: &R,
     take: impl FnOnce(R::Response<'_>) -> T,
 ) -> T {
+    let response = call(broker, version, request).expect("the broker responds");
+    take(R::read_response(&response, version).expect("a valid response").1)
+}
+
+/// As [`ask`], but repeats the request if the broker closes the connection, as a sick one does.
+fn query<R: Request, T>(
+    broker: SocketAddr,
+    version: i16,
+    request: &R,
+    take: impl FnOnce(R::Response<'_>) -> T,
+) -> T {
+    let response = eventually("the broker responds", || call(broker, version, request));
+    take(R::read_response(&response, version).expect("a valid response").1)
+}
+
+fn call<R: Request>(broker: SocketAddr, version: i16, request: &R) -> Option<Chain> {
     let header = RequestHeader { key: R::KEY, version, correlation_id: 1, client_id: None };
     let frame = Encoder::new(Pool::new(1 << 20)).request(&header, request).expect("a request");
     let mut connection = Connection::open(broker).expect("the broker listens");
-    connection.send_raw(&frame.to_vec()).expect("the broker reads");
-    let response = connection.receive_frame().ok().flatten().expect("the broker responds");
-    let response = Chain::from(Slice::copy_of(&response));
-    take(R::read_response(&response, version).expect("a valid response").1)
+    connection.send_raw(&frame.to_vec()).ok()?;
+    Some(Chain::from(Slice::copy_of(&connection.receive_frame().ok()??)))
 }
 
 /// A partition in a Metadata response, by node IDs.
@@ -76,7 +90,7 @@ pub fn partitions_at(broker: SocketAddr, topic: &str) -> Vec<Partition> {
     let topics = Some(vec![filled!(MetadataRequestTopic { name: Some(topic.into()) })]);
     let request = filled!(MetadataRequest { topics: topics, allow_auto_topic_creation: false });
     let nodes = |ids: &[i32]| ids.iter().map(|id| id % CORE_ID_STEP).collect::<Vec<_>>();
-    ask(broker, 12, &request, |response| {
+    query(broker, 12, &request, |response| {
         let partitions = response.topics[0].partitions.iter().map(|it| {
             let (replicas, mut isr) = (nodes(&it.replica_nodes), nodes(&it.isr_nodes));
             isr.sort_unstable();
@@ -108,7 +122,7 @@ pub struct Quorum {
 pub fn quorum_at(broker: SocketAddr) -> Quorum {
     let (name, partitions) = ("__cluster_metadata".into(), vec![PartitionData::default()]);
     let topics = vec![filled!(TopicData { topic_name: name, partitions: partitions })];
-    ask(broker, 2, &filled!(DescribeQuorumRequest { topics: topics }), |response| {
+    query(broker, 2, &filled!(DescribeQuorumRequest { topics: topics }), |response| {
         let state = &response.topics[0].partitions[0];
         Quorum {
             leader: state.leader_id,
@@ -161,7 +175,7 @@ impl Cluster {
         let request = filled!(MetadataRequest { topics: Some(Vec::new()) });
         let listed = |broker| {
             let is_node = |id: &i32| *id < CORE_ID_STEP;
-            ask(broker, 12, &request, |it| {
+            query(broker, 12, &request, |it| {
                 it.brokers.iter().map(|it| it.node_id).filter(is_node).count()
             })
         };

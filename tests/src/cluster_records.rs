@@ -1,6 +1,7 @@
 //! Writes records to a [`Cluster`], reads them with librdkafka, and compares its replicas' files.
 
 use std::{
+    collections::BTreeMap,
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -9,7 +10,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     thread::{self, JoinHandle},
-    time::{Duration, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 
 use millrace_net::wire::ErrorCode;
@@ -192,7 +193,10 @@ impl Cluster {
 
 /// The partition, offset and value of each acknowledged record, or why it failed.
 #[derive(Clone, Default)]
-struct Deliveries(Arc<Mutex<Vec<Delivery>>>);
+struct Deliveries(Arc<Mutex<Vec<Delivery>>>, Arc<Mutex<Pauses>>);
+
+/// When each partition last had a delivery, and the longest time between two of one partition.
+type Pauses = (BTreeMap<i32, Instant>, Duration);
 
 type Delivery = Result<(i32, i64, String), KafkaError>;
 
@@ -212,6 +216,11 @@ impl ProducerContext for Deliveries {
             let value = String::from_utf8_lossy(it.payload().unwrap_or_default());
             (it.partition(), it.offset(), value.into_owned())
         });
+        if let Ok((partition, ..)) = delivery {
+            let (last, longest) = &mut *self.1.lock().expect("no holder panics");
+            let pause = last.insert(partition, Instant::now()).map(|at| at.elapsed());
+            *longest = pause.unwrap_or_default().max(*longest);
+        }
         self.0.lock().expect("no holder panics").push(delivery);
     }
 }
@@ -229,8 +238,14 @@ impl Traffic {
     /// Starts it, and waits for the first acknowledgements.
     #[must_use]
     pub fn start(cluster: &Cluster, topic: &str, partitions: i32) -> Self {
+        Self::start_at(&cluster.bootstrap(), topic, partitions)
+    }
+
+    /// The same on any cluster.
+    #[must_use]
+    pub fn start_at(bootstrap: &str, topic: &str, partitions: i32) -> Self {
         let (deliveries, must_stop) = (Deliveries::default(), Arc::<AtomicBool>::default());
-        let mut config = librdkafka(&cluster.bootstrap());
+        let mut config = librdkafka(bootstrap);
         config.set("enable.idempotence", "true").set("linger.ms", "1");
         let producer: BaseProducer<Deliveries> =
             config.create_with_context(deliveries.clone()).expect("a producer");
@@ -261,9 +276,22 @@ impl Traffic {
         });
     }
 
+    /// The longest time for which a partition has had no acknowledgement, up to now.
+    #[must_use]
+    pub fn longest_pause(&self) -> Duration {
+        let (last, longest) = &*self.deliveries.1.lock().expect("no holder panics");
+        last.values().map(Instant::elapsed).fold(*longest, Duration::max)
+    }
+
     /// Stops it. No write may have failed, and each partition must hold exactly the acknowledged
     /// records, in the order in which they were sent.
-    pub fn verify(mut self, cluster: &mut Cluster) {
+    pub fn verify(self, cluster: &mut Cluster) {
+        let brokers: Vec<_> = cluster.brokers().iter().map(ToString::to_string).collect();
+        self.verify_at(&brokers.join(","));
+    }
+
+    /// The same on any cluster.
+    pub fn verify_at(mut self, bootstrap: &str) {
         self.wait_for_progress();
         self.must_stop.store(true, Ordering::Release);
         self.thread.take().expect("it runs").join().expect("the producer ends");
@@ -273,7 +301,8 @@ impl Traffic {
             let count = deliveries.iter().filter(|it| it.0 == partition).count();
             let sent = (0..).map(|number: i64| (number, String::new(), number.to_string()));
             let sent: Vec<Record> = sent.take(count).collect();
-            assert_eq!(cluster.read(&self.topic, partition), sent, "partition {partition}");
+            let stored = read_partition(bootstrap, (&self.topic, partition), Isolation::Committed);
+            assert_eq!(stored, sent, "partition {partition}");
         }
         // librdkafka reports no offset for a batch that the broker calls a duplicate.
         let is_moved = |it: &&(i32, i64, String)| it.1 >= 0 && it.1.to_string() != it.2;

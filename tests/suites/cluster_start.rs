@@ -22,7 +22,7 @@ use millrace_tests::{
 const LOOPBACK: &str = "127.0.0.1";
 
 /// A `millrace dev-cluster` process. A failing test must not leave its nodes behind.
-struct DevCluster(Child);
+pub(crate) struct DevCluster(pub(crate) Child);
 
 impl Drop for DevCluster {
     fn drop(&mut self) {

@@ -47,6 +47,7 @@ mod security_tools;
 mod server_properties;
 mod several_log_dirs;
 mod shims;
+mod sick_nodes;
 mod start_and_stop;
 mod stopped_broker;
 mod systemd;
