@@ -71,7 +71,7 @@ pub(super) fn prepare(
         status,
     };
     // Startup writes small files, also on a full disk. New directories are not locked yet.
-    sickness::adjust_reserves(if local.is_some() { &config.log_dirs } else { &[] });
+    sickness::adjust_reserves(if local.is_some() { &options.config.log_dirs } else { &[] });
     let clients = clients.iter().flatten().map(Listener::local_address).collect();
     let (health, published) = (health.clone(), published.clone());
     Ok(Some(Setup { options, listener, clients, security, local, health, published }))
