@@ -33,6 +33,14 @@ impl<K: Ord + Clone, V: Clone> Sorted<K, V> {
         self.runs.iter().flat_map(|run| run.iter().map(|(key, value)| (key, value)))
     }
 
+    /// The entries in ascending order, after the first ones for which `is_before` holds.
+    pub fn iter_after(&self, is_before: impl Fn(&K) -> bool) -> impl Iterator<Item = &(K, V)> {
+        let whole = self.runs.partition_point(|run| run.last().is_some_and(|it| is_before(&it.0)));
+        let mut runs = self.runs[whole..].iter();
+        let first = runs.next().map(|run| &run[run.partition_point(|it| is_before(&it.0))..]);
+        first.into_iter().flatten().chain(runs.flat_map(|run| run.iter()))
+    }
+
     /// The value of `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
@@ -130,6 +138,8 @@ mod tests {
             }
             assert_eq!(ours.get(&key), theirs.get(&key));
             assert_eq!(ours.len(), theirs.len());
+            let after = ours.iter_after(|it| *it < key).map(|it| (&it.0, &it.1));
+            assert!(after.take(200).eq(theirs.range(key..).take(200)));
             assert_eq!(ours.floor(&key).map(|it| (&it.0, &it.1)), theirs.range(..=key).next_back());
             if let Some((ours, theirs)) = before {
                 assert!(ours.iter().eq(theirs.iter()));

@@ -3,8 +3,11 @@
 use std::net::IpAddr;
 
 use super::{
-    binding::{Entry, Operation, PatternType, PermissionType, Resource, ResourceType, WILDCARD},
-    index::Acls,
+    binding::{
+        Acl, Entry, Operation, PatternType, PermissionType, Resource, ResourceType, WILDCARD,
+    },
+    host,
+    index::{Acls, Row},
 };
 use crate::config::AuthorizerConfig;
 
@@ -73,20 +76,23 @@ impl<'a> Access<'a> {
     #[must_use]
     pub fn allows_any(&self, operation: Operation, kind: ResourceType) -> bool {
         let Some(acls) = self.acls else { return true };
-        let is = |permission, entries| self.decide(entries, operation) == Some(permission);
-        let allowed = |pattern| {
-            let rows = acls.rows(kind, pattern).filter(|row| is(PermissionType::Allow, row.1));
-            rows.map(|(name, _)| kind.named(name))
-        };
         // No ACL has an empty name, so only the wildcard and the default apply to it.
         let unnamed = kind.named("");
-        let is_open = |prefix| {
-            let mut rows = acls.literals(unnamed).chain(acls.prefixes(prefix));
-            !rows.any(|row| is(PermissionType::Deny, row.1))
+        let denies = |row: Row<'_>| self.decide(row.1, operation) == Some(PermissionType::Deny);
+        let is_effective = |acl: &Acl| match acl.pattern {
+            PatternType::Prefixed => !acls.prefixes(kind.named(&acl.name)).any(denies),
+            PatternType::Literal => self.allows(operation, kind.named(&acl.name)),
         };
+        if acls.literals(unnamed).any(denies) {
+            return false;
+        }
+        // Only this user's own grants are searched, so other users' ACLs cost nothing.
+        let principals = [self.user, WILDCARD].map(|name| [USER, name].concat());
+        let implying = Operation::VALUES.iter().filter(|it| implies(**it, operation));
+        let keys = implying.flat_map(|it| principals.iter().map(move |who| (&**who, kind, *it)));
+        let mut grants = keys.flat_map(|key| acls.grants(key));
         self.allows(operation, unnamed)
-            || allowed(PatternType::Prefixed).any(is_open)
-            || allowed(PatternType::Literal).any(|resource| self.allows(operation, resource))
+            || grants.any(|acl| self.is_at(&acl.entry.host) && is_effective(acl))
     }
 
     /// What the entries of one pattern say. A denial wins.
@@ -97,7 +103,7 @@ impl<'a> Access<'a> {
     }
 
     fn is_at(&self, host: &str) -> bool {
-        host == WILDCARD || host.parse().is_ok_and(|it: IpAddr| it.to_canonical() == self.address)
+        host::matches(host, self.address)
     }
 }
 
@@ -113,11 +119,18 @@ fn entries_of<'a>(entries: &'a [Entry], user: &'a str) -> impl Iterator<Item = &
 
 /// Whether `entry` is about `wanted`. Only an entry that allows implies other operations.
 fn covers(entry: &Entry, wanted: Operation) -> bool {
-    use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
-    match (entry.operation, wanted) {
-        (Read | Write | Delete | Alter, Describe) | (AlterConfigs, DescribeConfigs) => {
-            entry.permission == PermissionType::Allow
-        }
-        (operation, _) => operation == wanted || operation == All,
+    match entry.permission {
+        PermissionType::Allow => implies(entry.operation, wanted),
+        PermissionType::Deny => [wanted, Operation::All].contains(&entry.operation),
     }
+}
+
+/// Whether a client that is allowed `granted` is also allowed `wanted`.
+fn implies(granted: Operation, wanted: Operation) -> bool {
+    use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
+    granted == wanted
+        || matches!(
+            (granted, wanted),
+            (All, _) | (Read | Write | Delete | Alter, Describe) | (AlterConfigs, DescribeConfigs)
+        )
 }

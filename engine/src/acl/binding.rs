@@ -153,7 +153,7 @@ impl fmt::Display for Resource<'_> {
 pub struct Entry {
     /// `User:NAME`, or `User:*` for all users.
     pub principal: Arc<str>,
-    /// The client's IP address, or `*` for all.
+    /// The client's IP address, a subnet in CIDR notation, or `*` for all.
     pub host: Arc<str>,
     /// The operation.
     pub operation: Operation,

@@ -1,9 +1,12 @@
-//! All ACLs of a cluster, indexed by resource. A look-up is logarithmic and allocates nothing.
+//! All ACLs of a cluster, indexed by resource, and those that allow also by principal. A look-up is
+//! logarithmic and allocates nothing.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
-    binding::{Acl, Entry, PatternType, Resource, ResourceType, WILDCARD},
+    binding::{
+        Acl, Entry, Operation, PatternType, PermissionType, Resource, ResourceType, WILDCARD,
+    },
     filter::{Filter, PatternFilter},
 };
 use crate::sorted::Sorted;
@@ -12,12 +15,30 @@ use crate::sorted::Sorted;
 type Table = Sorted<Arc<str>, Arc<Vec<Entry>>>;
 
 /// A name or prefix, and its sorted entries.
-type Row<'a> = (&'a Arc<str>, &'a [Entry]);
+pub(super) type Row<'a> = (&'a Arc<str>, &'a [Entry]);
+
+/// An ACL that allows, ordered by its principal, resource type and operation.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Grant((Arc<str>, ResourceType, Operation), Acl);
+
+impl Grant {
+    fn of(acl: &Acl) -> Option<Self> {
+        let Entry { principal, operation, permission, .. } = &acl.entry;
+        let grant = || Self((principal.clone(), acl.kind, *operation), acl.clone());
+        (*permission == PermissionType::Allow).then(grant)
+    }
+
+    fn key(&self) -> (&str, ResourceType, Operation) {
+        let (principal, kind, operation) = &self.0;
+        (principal, *kind, *operation)
+    }
+}
 
 /// A set of ACLs. A clone shares nearly all of its memory.
 #[derive(Clone, Debug, Default)]
 pub struct Acls {
     tables: BTreeMap<(ResourceType, PatternType), Table>,
+    grants: Sorted<Grant, ()>,
     count: usize,
     text_bytes: usize,
 }
@@ -38,6 +59,7 @@ impl Acls {
     pub(crate) fn insert(&mut self, acl: &Acl) -> bool {
         let Err(at) = self.position(acl) else { return false };
         self.change(acl, |entries| entries.insert(at, acl.entry.clone()));
+        Grant::of(acl).into_iter().for_each(|grant| self.grants.insert(grant, ()));
         self.count += 1;
         self.text_bytes += acl.text_bytes();
         true
@@ -47,6 +69,9 @@ impl Acls {
     pub(crate) fn remove(&mut self, acl: &Acl) -> bool {
         let Ok(at) = self.position(acl) else { return false };
         self.change(acl, |entries| drop(entries.remove(at)));
+        if let Some(grant) = Grant::of(acl) {
+            self.grants.remove(&grant);
+        }
         self.count -= 1;
         self.text_bytes -= acl.text_bytes();
         true
@@ -102,12 +127,17 @@ impl Acls {
         })
     }
 
+    /// The ACLs that allow exactly this principal and operation on resources of this type.
+    pub(super) fn grants<'a>(
+        &'a self,
+        key: (&'a str, ResourceType, Operation),
+    ) -> impl Iterator<Item = &'a Acl> {
+        let rest = self.grants.iter_after(move |grant| grant.key() < key);
+        rest.take_while(move |(grant, ())| grant.key() == key).map(|(grant, ())| &grant.1)
+    }
+
     /// All rows of these types.
-    pub(super) fn rows(
-        &self,
-        kind: ResourceType,
-        pattern: PatternType,
-    ) -> impl Iterator<Item = Row<'_>> {
+    fn rows(&self, kind: ResourceType, pattern: PatternType) -> impl Iterator<Item = Row<'_>> {
         let rows = self.tables.get(&(kind, pattern)).into_iter().flat_map(Sorted::iter);
         rows.map(|(name, entries)| (name, &entries[..]))
     }

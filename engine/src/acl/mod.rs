@@ -6,6 +6,7 @@
 mod access;
 mod binding;
 mod filter;
+mod host;
 mod index;
 
 pub use access::{Access, Identity};
@@ -14,6 +15,7 @@ pub use binding::{
     WILDCARD,
 };
 pub use filter::{Filter, PatternFilter};
+pub use host::check_host;
 pub use index::Acls;
 
 #[cfg(test)]

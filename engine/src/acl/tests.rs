@@ -57,12 +57,25 @@ fn a_denial_wins_and_implies_nothing_and_spares_super_users() {
 }
 
 #[test]
-fn a_host_matches_in_every_spelling_of_its_address() {
+fn a_host_matches_its_address_or_subnet_in_every_spelling() {
     for (host, client, expected) in [
         ("0:0:0:0:0:0:0:1", "::1", true),
         ("::1", "::1", true),
         (HOST, "::ffff:10.0.0.1", true),
         ("localhost", "127.0.0.1", false),
+        ("10.0.0.0/8", "10.255.255.255", true),
+        ("10.0.0.0/8", "11.0.0.0", false),
+        ("10.0.0.77/25", "::ffff:10.0.0.1", true),
+        ("10.0.0.128/25", HOST, false),
+        ("10.0.0.1/32", HOST, true),
+        ("::ffff:10.0.0.0/104", HOST, true),
+        ("0.0.0.0/0", HOST, true),
+        ("0.0.0.0/0", "::1", false),
+        ("::/0", "2001:db8::1", true),
+        ("::/0", HOST, false),
+        ("2001:db8::/32", "2001:db8:ffff::1", true),
+        ("2001:db8::/32", "2001:db9::1", false),
+        ("10.0.0.1/33", HOST, false),
     ] {
         let mut acl = of_alice(Allow, Read, Literal, "t");
         acl.entry.host = host.into();
@@ -176,6 +189,11 @@ fn the_index_decides_and_filters_as_a_scan_does() {
             outcomes.insert((allows, any));
             check_filter(&acls, &list, &mut choices);
         }
+        let key = ("User:alice", Topic, Write);
+        let own = list.iter().filter(|Acl { kind, entry, .. }| {
+            (&*entry.principal, *kind, entry.operation) == key && entry.permission == Allow
+        });
+        assert!(acls.grants(key).eq(own), "seed {seed}");
         assert_eq!(acls.count(), list.len());
         assert_eq!(acls.text_bytes(), list.iter().map(Acl::text_bytes).sum::<usize>());
     }

@@ -25,6 +25,7 @@ use std::{
 };
 
 use millrace_engine::{
+    acl,
     cluster::SharedStatus,
     config::{BrokerConfig, QuotaConfig},
     error::{Error, Kind, Result},
@@ -141,7 +142,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     };
     watch.begin(image.clone());
     published.fetch_max(image.version(), Ordering::AcqRel);
-    warn_about_dynamic_settings(&image);
+    warn_about_ignored_metadata(&image);
     let (ready_sender, ready) = mpsc::sync_channel(options.shards);
     let nodes = sockets::nodes(&config, image.node_id(), &sockets);
     let plan = nodes.map(|nodes| Plan {
@@ -184,9 +185,20 @@ fn check_host(config: &Arc<BrokerConfig>, options: &RuntimeOptions) -> Result<Ar
     Ok(Arc::new(security))
 }
 
-fn warn_about_dynamic_settings(image: &Image) {
+fn warn_about_ignored_metadata(image: &Image) {
     for line in image.config().dynamic_warnings() {
         millrace_engine::notice!("millrace: {line}");
+    }
+    let all = acl::Filter::default();
+    let mut ignored =
+        image.acls().matching(&all).filter(|it| acl::check_host(&it.entry.host).is_err());
+    if let Some(first) = ignored.next() {
+        millrace_engine::notice!(
+            "millrace: {} ACLs have no effect, because a host such as {:?} matches no client; \
+             replace them with ACLs for an IP address, a subnet or *",
+            ignored.count() + 1,
+            first.entry.host
+        );
     }
 }
 

@@ -5,6 +5,7 @@ use std::{
     net::SocketAddr,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
+    time::Instant,
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -25,6 +26,8 @@ use millrace_net::{
         },
         alter_configs::{AlterConfigsRequest, AlterConfigsResource, AlterableConfig},
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+        create_acls::CreateAclsRequest,
+        init_producer_id::InitProducerIdRequest,
         metadata::MetadataRequest,
     },
 };
@@ -39,7 +42,7 @@ use millrace_tests::{
 use super::{
     Client, acl,
     admin::{self, ANY},
-    listed, secure,
+    listed, name_of, secure,
 };
 
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
@@ -121,6 +124,49 @@ fn acls_apply_at_once_and_survive_a_kill_in_private_files() {
     assert_eq!(admin::delete(&mut Client::anonymous(node.address()), &[("op", ANY)]), "[op]NONE");
     assert!(alice.link.produce("open", 0, b"revoked").is_err());
     assert!(!node.log().contains("Topic:secret"), "a listing logs no denial");
+}
+
+#[test]
+fn a_subnet_is_enforced_and_a_host_that_cannot_be_is_refused() {
+    let (_nodes, mut root, sasl) = one_node(&[]);
+    let from = |host: &str, permission, topic| {
+        let mut acl = acl(permission, "alice", Read, Topic.named(topic));
+        acl.host = host.into();
+        acl
+    };
+    root.create(vec![from("*", Allow, "*"), from("10.0.0.0/8", Deny, "open")]);
+    root.create(vec![from("127.0.0.0/8", Deny, "secret")]);
+    let mut alice = Client::login(sasl, "alice");
+    assert_eq!(["open", "secret"].map(|it| alice.link.fetch(it, 0, 0).is_ok()), [true, false]);
+    let hosts = ["localhost", "", "127.0.0.*", "127.0.0.0/33", "127.0.0.1,127.0.0.2", "::1/128"];
+    let creations = hosts.map(|host| from(host, Deny, "open")).into();
+    let results = root.ask(3, &filled!(CreateAclsRequest { creations: creations })).results;
+    let errors: Vec<_> = results.iter().map(|it| name_of(it.error_code)).collect();
+    assert_eq!(errors, [&["INVALID_REQUEST"; 5][..], &["NONE"]].concat());
+}
+
+#[test]
+#[ignore = "compares durations, so it needs an idle host"]
+fn the_acls_of_other_users_do_not_slow_a_denied_producer() {
+    let (_nodes, mut root, sasl) = one_node(&[]);
+    let mut alice = Client::login(sasl, "alice");
+    let mut fastest = || {
+        let request = filled!(InitProducerIdRequest { transactional_id: None });
+        let durations = (0..100).map(|_| {
+            let start = Instant::now();
+            assert_eq!(name_of(alice.ask(1, &request).error_code), "CLUSTER_AUTHORIZATION_FAILED");
+            start.elapsed()
+        });
+        durations.min().expect("some")
+    };
+    let before = fastest();
+    for batch in 0..11 {
+        let (user, operation) = [("bob", Write), ("*", Read)][batch % 2];
+        let names = (0..9_000).map(|at| format!("topic-{batch}-{at}"));
+        root.create(names.map(|it| acl(Allow, user, operation, Topic.named(&it))).collect());
+    }
+    let after = fastest();
+    assert!(after < 4 * before, "{before:?} without ACLs, and {after:?} with 99,000");
 }
 
 #[test]

@@ -149,10 +149,10 @@ impl Rules {
 
     fn warn_if_nobody_matches(&self) {
         let hosts = self.allow_host.iter().chain(&self.deny_host).map(|host| host.trim());
-        let hosts = hosts.filter(|it| *it != WILDCARD && it.parse::<std::net::IpAddr>().is_err());
+        let hosts = hosts.filter(|it| millrace_engine::acl::check_host(it).is_err());
         let principals = self.allow_principal.iter().chain(&self.deny_principal);
         let principals = principals.map(String::as_str).filter(|it| !it.starts_with("User:"));
-        let hosts = hosts.map(|host| (host, "one IP address or *"));
+        let hosts = hosts.map(|host| (host, "an IP address, a subnet or *"));
         for (text, form) in hosts.chain(principals.map(|principal| (principal, "User:NAME"))) {
             millrace_engine::notice!(
                 "millrace: warning: {text:?} is not {form}, so no client matches"

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::too_many_changes;
 use crate::{
-    acl::{Acl, Entry, Filter, Operation, PatternType, PermissionType, ResourceType},
+    acl::{Acl, Entry, Filter, Operation, PatternType, PermissionType, ResourceType, check_host},
     limits::{
         ACL_SCANS_MAX, ACL_TEXT_BYTES_MAX, ACL_TOTAL_BYTES_MAX, ACLS_MAX, SECURITY_CHANGES_MAX,
     },
@@ -38,7 +38,8 @@ pub(in crate::meta) fn take(rest: &mut Decoder<'_>) -> Result<Acl, String> {
 
 impl State {
     pub(in crate::meta) fn plan_create_acls(&self, acls: &[Acl]) -> Result<Plan, Refusal> {
-        acls.iter().try_for_each(Acl::check).map_err(Refusal::InvalidRequest)?;
+        let check = |acl: &Acl| acl.check().and_then(|()| check_host(&acl.entry.host));
+        acls.iter().try_for_each(check).map_err(Refusal::InvalidRequest)?;
         let mut after = self.image().acls().clone();
         let new = acls.iter().filter(|acl| after.insert(acl));
         let records = new.take(SECURITY_CHANGES_MAX + 1).cloned().map(Record::AclCreated).collect();

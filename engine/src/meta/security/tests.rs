@@ -37,6 +37,14 @@ fn run(state: &mut State, command: &Command) -> Result<Vec<Record>, Refusal> {
 }
 
 #[test]
+fn a_stored_acl_loads_with_any_host() {
+    let mut named = acl("t");
+    named.entry.host = "localhost".into();
+    let record = Record::AclCreated(named);
+    assert_eq!(Record::decode(&encode_records(std::slice::from_ref(&record))[4..]), Ok(record));
+}
+
+#[test]
 fn the_records_have_their_documented_bytes_and_damaged_ones_never_panic() {
     let deletion = CredentialChange { credential: None, ..user() };
     let cases: [(Record, &[u8]); 4] = [

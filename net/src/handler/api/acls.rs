@@ -6,6 +6,7 @@
 use millrace_engine::{
     acl::{
         Acl, Entry, Filter, Operation, PatternFilter, PatternType, PermissionType, ResourceType,
+        check_host,
     },
     meta::{Command, Outcome},
 };
@@ -69,7 +70,8 @@ fn acl_of(creation: &AclCreation) -> Result<Acl, Refused> {
             )?,
         },
     };
-    acl.check().map(|()| acl).map_err(|text| (ErrorCode::InvalidRequest, text.into()))
+    let checked = acl.check().and_then(|()| check_host(&acl.entry.host));
+    checked.map(|()| acl).map_err(|text| (ErrorCode::InvalidRequest, text.into()))
 }
 
 fn filter_of(filter: &DeleteAclsFilter) -> Result<Filter, Refused> {
