@@ -3,7 +3,9 @@
 //! Each list is a cluster-wide dynamic setting. That keeps it in the quorum, so every controller
 //! decides by the same lists, and a node can be listed while it is down.
 
-use super::{ConfigError, broker::Reader, source::Settings};
+use std::collections::BTreeSet;
+
+use super::{ConfigError, Overrides, broker::Reader, definition::split_list, source::Settings};
 use crate::types::NodeId;
 
 /// The setting that lists the brokers that lead only what no other replica can lead.
@@ -30,6 +32,23 @@ impl NodeStates {
         let [drained, decommissioned, removed_voters] = NAMES
             .map(|name| reader.list(name).iter().flat_map(|id| id.parse().map(NodeId)).collect());
         Self { drained, decommissioned, removed_voters }
+    }
+
+    /// Whether `name` is one of the lists. They stand for APIs that need Alter on the cluster.
+    #[must_use]
+    pub fn is_setting(name: &str) -> bool {
+        NAMES.contains(&name)
+    }
+
+    /// Whether two sets of cluster-wide settings list different nodes.
+    #[must_use]
+    pub fn differ(before: &Overrides, after: &Overrides) -> bool {
+        NAMES.iter().any(|name| {
+            let [before, after] = [before, after].map(|it| {
+                BTreeSet::from_iter(split_list(it.get(*name).map_or("", String::as_str)))
+            });
+            before != after
+        })
     }
 
     /// Whether `node` leads only partitions that have no other in-sync replica.

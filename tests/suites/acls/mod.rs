@@ -4,6 +4,7 @@
 mod admin;
 mod lifecycle;
 mod matrix;
+mod node_lists;
 mod probes;
 
 use std::net::SocketAddr;

@@ -1,7 +1,11 @@
 //! AlterConfigs (key 33): replaces all settings of a resource. KIP-339 deprecated it, but clients
 //! such as kafkajs use nothing else.
 
-use millrace_engine::meta::Command;
+use millrace_engine::{
+    acl::{self, Resource},
+    config::{Change, NodeStates, Operation, Overrides},
+    meta::{Command, ConfigResource},
+};
 
 use super::{
     describe_configs::Refused,
@@ -17,29 +21,53 @@ use crate::{
 
 pub(in crate::handler) async fn alter_configs(
     broker: &Broker,
-    _peer: &Peer,
+    peer: &Peer,
     _version: i16,
     request: AlterConfigsRequest,
 ) -> AlterConfigsResponse {
     let key = |it: &AlterConfigsResource| (it.resource_type, it.resource_name.clone());
-    let replace = async |it: &_| replace(broker, it, request.validate_only).await;
+    let replace = async |it: &_| replace(broker, peer, it, request.validate_only).await;
     let altered = alter_each(&request.resources, key, replace).await;
     filled!(AlterConfigsResponse { responses: answers!(AlterConfigsResourceResponse, altered) })
 }
 
 async fn replace(
     broker: &Broker,
+    peer: &Peer,
     resource: &AlterConfigsResource,
     validate_only: bool,
 ) -> Result<(), Refused> {
     let (kind, name) = (resource.resource_type, &*resource.resource_name);
-    let configs = resource.configs.iter();
-    let lacking = configs.clone().map(|config| (&*config.name, config.value.is_none()));
+    let lacking = resource.configs.iter().map(|config| (&*config.name, config.value.is_none()));
+    let overrides = overrides_of(resource);
     let resource = resource_of(broker, kind, name, lacking)?;
-    let overrides = configs.filter_map(|config| {
-        let value = config.value.as_ref()?;
-        Some((config.name.to_string(), value.to_string()))
-    });
-    let overrides = overrides.collect();
-    submit_change(broker, Command::ReplaceConfig { resource, overrides, validate_only }).await
+    let command = {
+        let image = broker.image();
+        let access = image.access(peer.user(), peer.address);
+        if resource == ConfigResource::Broker(None)
+            && !access.allows(acl::Operation::Alter, Resource::CLUSTER)
+        {
+            let changes = sparing_node_states(&image.config().dynamic().all, overrides);
+            Command::AlterConfig { resource, changes, validate_only }
+        } else {
+            Command::ReplaceConfig { resource, overrides, validate_only }
+        }
+    };
+    submit_change(broker, command).await
+}
+
+/// The settings that the resource is to have.
+pub(in crate::handler) fn overrides_of(resource: &AlterConfigsResource) -> Overrides {
+    let pairs = resource.configs.iter().filter_map(|it| Some((&it.name, it.value.as_ref()?)));
+    pairs.map(|(name, value)| (name.to_string(), value.to_string())).collect()
+}
+
+/// The changes that lead from `before` to `after`, except for the lists of [`NodeStates`]. The
+/// authorizer has found those unchanged, but the controller may have newer ones than this node.
+fn sparing_node_states(before: &Overrides, after: Overrides) -> Vec<Change> {
+    let omitted = before.keys().filter(|name| !after.contains_key(*name));
+    let omitted: Vec<_> = omitted.map(|name| (name.clone(), Operation::Delete)).collect();
+    let all = after.into_iter().map(|(name, value)| (name, Operation::Set(value))).chain(omitted);
+    let others = all.filter(|(name, _)| !NodeStates::is_setting(name));
+    others.map(|(name, operation)| Change { name, operation }).collect()
 }

@@ -1,23 +1,31 @@
 //! The rules of the APIs for settings.
 
-use millrace_engine::acl::{CLUSTER_NAME, ResourceType};
+use millrace_engine::{
+    acl::{CLUSTER_NAME, Operation, Resource, ResourceType},
+    config::NodeStates,
+};
 
 use super::{Check, Rule, Verdict, adding, message, split};
 use crate::{
     handler::{
-        api::describe_configs::{GROUP, TOPIC},
+        api::{
+            alter_configs::overrides_of,
+            describe_configs::{BROKER, GROUP, TOPIC},
+        },
         shared::filled,
     },
     wire::{
         ErrorCode,
         typed::{
             alter_configs::{
-                AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse,
+                AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse,
+                AlterConfigsResponse,
             },
             describe_configs::{
                 DescribeConfigsRequest, DescribeConfigsResponse, DescribeConfigsResult,
             },
             incremental_alter_configs::{
+                AlterConfigsResource as IncrementalResource,
                 AlterConfigsResourceResponse as IncrementalResult, IncrementalAlterConfigsRequest,
                 IncrementalAlterConfigsResponse,
             },
@@ -32,6 +40,28 @@ fn decide(check: &Check<'_>, resource_type: i8, name: &str) -> Result<(), ErrorC
         GROUP => check.row_on(ResourceType::Group, name),
         _ => check.row_on(ResourceType::Cluster, CLUSTER_NAME),
     }
+}
+
+/// The lists of [`NodeStates`] remove voters, move leaders and unregister brokers. They need the
+/// permission of the APIs that do the same, in place of AlterConfigs.
+fn decide_changes(check: &Check<'_>, resource: &IncrementalResource) -> Result<(), ErrorCode> {
+    let lists = resource.configs.iter().filter(|it| NodeStates::is_setting(&it.name)).count();
+    if resource.resource_type == BROKER && resource.resource_name.is_empty() && lists > 0 {
+        check.guard.require(Operation::Alter, Resource::CLUSTER)?;
+        if lists == resource.configs.len() {
+            return Ok(());
+        }
+    }
+    decide(check, resource.resource_type, &resource.resource_name)
+}
+
+/// A replacement also changes the lists of [`NodeStates`] that it leaves out.
+fn decide_replacement(check: &Check<'_>, resource: &AlterConfigsResource) -> Result<(), ErrorCode> {
+    decide(check, resource.resource_type, &resource.resource_name)?;
+    let changes_lists = resource.resource_type == BROKER
+        && resource.resource_name.is_empty()
+        && NodeStates::differ(&check.image.config().dynamic().all, &overrides_of(resource));
+    if changes_lists { check.guard.require(Operation::Alter, Resource::CLUSTER) } else { Ok(()) }
 }
 
 impl Rule<DescribeConfigsResponse> for DescribeConfigsRequest {
@@ -56,7 +86,7 @@ impl Rule<AlterConfigsResponse> for AlterConfigsRequest {
     fn screen(&mut self, check: &Check<'_>) -> Verdict<AlterConfigsResponse> {
         let denied = split(
             &mut self.resources,
-            |it| decide(check, it.resource_type, &it.resource_name),
+            |it| decide_replacement(check, it),
             |it, error| {
                 filled!(AlterConfigsResourceResponse {
                     resource_type: it.resource_type,
@@ -74,7 +104,7 @@ impl Rule<IncrementalAlterConfigsResponse> for IncrementalAlterConfigsRequest {
     fn screen(&mut self, check: &Check<'_>) -> Verdict<IncrementalAlterConfigsResponse> {
         let denied = split(
             &mut self.resources,
-            |it| decide(check, it.resource_type, &it.resource_name),
+            |it| decide_changes(check, it),
             |it, error| {
                 filled!(IncrementalResult {
                     resource_type: it.resource_type,
