@@ -362,6 +362,10 @@ pub const KEY_SET_PAUSE: Duration = Duration::from_secs(10);
 /// With an authorizer, the longest wait of a Fetch, which ACLs are checked before.
 pub const AUTHORIZED_FETCH_WAIT_MAX_MS: i32 = 30_000;
 
+/// A Fetch stops waiting this long before its SASL session ends, so that the requests which are
+/// queued after it still run within the session.
+pub(crate) const SESSION_END_MARGIN_MS: u64 = 100;
+
 /// How long a connection stays open after the response to a failed login. kafka-python discards a
 /// response that it reads together with the end of the connection.
 pub const FAILED_LOGIN_LINGER: Duration = Duration::from_millis(100);

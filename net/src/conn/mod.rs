@@ -356,7 +356,8 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
         return false;
     };
     let (kind, api, received_ns) = (row.kind, header.key, shared.heard_ns.get());
-    if !shared.peer.admits(api, received_ns) {
+    // The frame may have waited in the buffer, so the time of its arrival does not count.
+    if !shared.peer.admits(api, shared.broker.shard.env()) {
         return false;
     }
     let frame_bytes = frame.len();

@@ -9,12 +9,12 @@ use millrace_engine::io::{
 };
 
 use super::{Queued, Shared, Work};
-use crate::{handler, limits};
+use crate::{handler, limits, wire::ApiKey};
 
 /// Takes the connection's work in order, waits for each answer and sends it.
 pub(super) async fn run(shared: Rc<Shared>) {
     while let Some(Queued { work, bytes, api, received_ns }) = next(&shared).await {
-        let answered = answer(&shared, work).await;
+        let answered = answer(&shared, api, work).await;
         shared.answered(bytes);
         let sent = match answered {
             Some(Some(answer)) => send(&shared, answer).await,
@@ -48,7 +48,7 @@ async fn next(shared: &Rc<Shared>) -> Option<Queued> {
 }
 
 /// The answer of one request: `None` closes the connection, `Some(None)` sends nothing.
-async fn answer(shared: &Rc<Shared>, work: Work) -> Option<Option<Chain>> {
+async fn answer(shared: &Rc<Shared>, api: ApiKey, work: Work) -> Option<Option<Chain>> {
     match work {
         Work::Produce(started) => {
             started.finish(&shared.broker, &shared.peer, &shared.produce_timeout).await
@@ -56,6 +56,10 @@ async fn answer(shared: &Rc<Shared>, work: Work) -> Option<Option<Chain>> {
         Work::Run(frame) => {
             let throttle = &shared.peer.throttle;
             race(throttle.until_answered(&shared.broker), shared.closed.wait()).await;
+            // The SASL session may have ended while the request was queued.
+            if !shared.peer.admits(api, shared.broker.shard.env()) {
+                return None;
+            }
             let run = handler::run(&shared.broker, &shared.peer, &frame, &shared.closed);
             run.await.map(Some)
         }

@@ -6,6 +6,8 @@ use std::{
     sync::Arc,
 };
 
+use millrace_engine::io::Clock;
+
 use super::{
     ListenerSecurity,
     sasl::{Identity, Mechanism, Rejection, ServerExchange},
@@ -83,17 +85,30 @@ impl Login {
         self.stage.get() == Stage::Failed
     }
 
+    /// When the SASL session ends on the monotonic clock, if it ever does.
+    pub(crate) fn expiry_ns(&self) -> Option<u64> {
+        match self.stage.get() {
+            Stage::Authenticated { expiry_ns } if expiry_ns < u64::MAX => Some(expiry_ns),
+            _ => None,
+        }
+    }
+
     /// Whether the client may send this request. If not, its connection must be closed.
-    pub(crate) fn admit(&self, api: ApiKey, now_ns: u64) -> Result<(), &'static str> {
+    pub(crate) fn admit(&self, api: ApiKey, clock: &impl Clock) -> Result<(), &'static str> {
         match (self.stage.get(), api) {
             (Stage::Open, _)
             | (Stage::AwaitsHandshake, ApiKey::ApiVersions)
             | (Stage::AwaitsHandshake | Stage::Authenticated { .. }, ApiKey::SaslHandshake)
             | (Stage::AwaitsAuthenticate, ApiKey::SaslAuthenticate) => Ok(()),
-            (Stage::Authenticated { expiry_ns }, _) if now_ns < expiry_ns => Ok(()),
+            (Stage::Authenticated { .. }, _) if !self.has_expired(clock) => Ok(()),
             (Stage::Authenticated { .. }, _) => Err("the SASL session has expired"),
             _ => Err("a request came before the SASL login; check the client's security.protocol"),
         }
+    }
+
+    /// Reads the clock only if the session has an end.
+    pub(crate) fn has_expired(&self, clock: &impl Clock) -> bool {
+        self.expiry_ns().is_some_and(|expiry_ns| expiry_ns <= clock.monotonic_ns())
     }
 
     /// Begins a login or a re-authentication.

@@ -94,7 +94,8 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
         Poll::Pending if request.replica_id >= 0 => Poll::Ready(None),
         Poll::Pending => read.as_mut().poll(context).map(Some),
     });
-    let fetched = fetched.await.unwrap_or_default();
+    let mut fetched = fetched.await.unwrap_or_default();
+    withhold_if_access_ended(&call, &plan, &mut fetched);
     let aborted = aborted_in(&fetched);
     let mut answers = answers(&call, &request, &plan, fetched, &aborted);
     let bytes = answers.iter().map(|data| data.records.len()).sum();
@@ -122,6 +123,28 @@ pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
             partitions.choose_news(&mut answers);
             let topics = partitions.topics_of_news();
             respond(&call, told_ms, ErrorCode::None, id, &topics, &answers)
+        }
+    }
+}
+
+/// Drops the records that the client may not have any more, because its SASL session has ended or
+/// an ACL has changed while it waited. Its next request gets the error.
+fn withhold_if_access_ended(call: &Call<'_>, plan: &Plan<'_>, fetched: &mut FetchedAll) {
+    if call.peer.login.has_expired(call.broker.shard.env()) {
+        fetched.iter_mut().for_each(|it| it.records = Chain::default());
+    } else if call.broker.config.security.authorizer.is_some() {
+        let image = call.broker.image();
+        let guard = Guard::new(&image, call.peer, call.header.key);
+        let may_read = |read: &FetchPartition| {
+            let topic = image.topic_by_id(read.partition.topic);
+            topic.is_some_and(|it| {
+                guard.allows(Operation::Read, ResourceType::Topic.named(&it.name))
+            })
+        };
+        for (read, fetched) in plan.reads.iter().zip(fetched) {
+            if guard.is_restricted() && !fetched.records.is_empty() && !may_read(read) {
+                fetched.records = Chain::default();
+            }
         }
     }
 }
@@ -349,6 +372,11 @@ fn rules(call: &Call<'_>, request: &FetchRequest<'_>, plan: &Plan<'_>) -> FetchR
     let at_once = plan.reads.is_empty();
     let has_acls = call.broker.config.security.authorizer.is_some();
     let longest_ms = if has_acls { crate::limits::AUTHORIZED_FETCH_WAIT_MAX_MS } else { i32::MAX };
+    let session_ms = call.peer.login.expiry_ns().map(|expiry_ns| {
+        let end_ms = now_ms(call.broker) + crate::limits::SESSION_END_MARGIN_MS;
+        i32::try_from((expiry_ns / 1_000_000).saturating_sub(end_ms)).unwrap_or(i32::MAX)
+    });
+    let longest_ms = longest_ms.min(session_ms.unwrap_or(i32::MAX));
     FetchRules {
         max_wait_ms: if at_once { 0 } else { request.max_wait_ms.min(longest_ms) },
         min_bytes: size(request.min_bytes).min(max_bytes),

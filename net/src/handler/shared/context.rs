@@ -11,7 +11,7 @@ use std::{
 use millrace_engine::{
     cluster::SharedStatus,
     config::BrokerConfig,
-    io::runtime::RealEnv,
+    io::{Clock, runtime::RealEnv},
     meta::{Image, MetaHandle},
     shard::Shard,
 };
@@ -120,8 +120,8 @@ impl Peer {
     }
 
     /// Whether its SASL session allows the request. If not, the connection must be closed.
-    pub(crate) fn admits(&self, api: ApiKey, now_ns: u64) -> bool {
-        let admitted = self.login.admit(api, now_ns);
+    pub(crate) fn admits(&self, api: ApiKey, clock: &impl Clock) -> bool {
+        let admitted = self.login.admit(api, clock);
         admitted.map_err(|reason| self.audit_failure(Some(self.user()), reason)).is_ok()
     }
 
