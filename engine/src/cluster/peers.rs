@@ -312,7 +312,8 @@ impl Peers {
     async fn maintain(self: Rc<Self>, address: String, peer: Rc<Peer>) {
         while !peer.is_dropped.get() {
             let connecting = self.network.connect(&address, Destination::Control);
-            let connected = self.runtime.within(PEER_CONNECT_TIMEOUT, connecting).await;
+            let limit = PEER_CONNECT_TIMEOUT + self.network.login_timeout();
+            let connected = self.runtime.within(limit, connecting).await;
             let (failure, is_refused) = match connected {
                 Some(Ok(link)) => (self.converse(&peer, link).await, false),
                 Some(Err(e)) => (e.to_string(), e.kind() == io::ErrorKind::ConnectionRefused),

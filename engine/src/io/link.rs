@@ -52,6 +52,12 @@ pub trait Network {
         destination: Destination,
     ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>>;
 
+    /// How much longer than the TCP connection [`Network::connect`] may take, for TLS and logins.
+    /// A network that needs such time limits the TCP connection by itself.
+    fn login_timeout(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Completes a connection that another node has opened. `None` if it is refused.
     fn accept(&self, incoming: Incoming) -> LocalFuture<'_, Option<Rc<dyn Link>>> {
         let is_plain = incoming.handshake() == Handshake::None;

@@ -3,15 +3,18 @@
 mod handshake;
 mod link;
 
-use std::{io, rc::Rc, sync::Arc};
+use std::{io, rc::Rc, sync::Arc, time::Duration};
 
-use millrace_engine::io::{
-    Clock,
-    buf::Pool,
-    link::{Destination, Link, LocalFuture, Network},
-    net::{Handshake, Incoming, TcpNetwork},
-    race,
-    runtime::RealEnv,
+use millrace_engine::{
+    io::{
+        Clock,
+        buf::Pool,
+        link::{Destination, Link, LocalFuture, Network},
+        net::{Handshake, Incoming, TcpNetwork},
+        race,
+        runtime::RealEnv,
+    },
+    limits::PEER_CONNECT_TIMEOUT,
 };
 
 use self::handshake::{Failure, Handshaker};
@@ -42,6 +45,15 @@ struct SecureNetwork {
     turns: LoginTurns,
 }
 
+impl SecureNetwork {
+    /// Gives up on a silent host as early as a plaintext node does.
+    async fn in_time<T>(&self, connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+        let outcome = race(connecting, self.env.sleep(PEER_CONNECT_TIMEOUT)).await;
+        outcome
+            .ok_or_else(|| io::Error::new(io::ErrorKind::TimedOut, "the connection timed out"))?
+    }
+}
+
 impl Network for SecureNetwork {
     fn connect<'a>(
         &'a self,
@@ -49,12 +61,13 @@ impl Network for SecureNetwork {
         destination: Destination,
     ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>> {
         Box::pin(async move {
-            let stream = TcpNetwork::open(address, destination, Handshake::Secure).await?;
+            let stream =
+                self.in_time(TcpNetwork::open(address, destination, Handshake::Secure)).await?;
             let (ip, host) = (stream.peer().ip(), address.rsplit_once(':').unwrap_or_default().0);
             let reason = match Handshaker::new(self, stream, None).connect(host).await {
                 Ok(link) => return Ok(Rc::new(link) as Rc<dyn Link>),
                 Err(Failure::Silent) if self.security.allows_plaintext() => {
-                    return TcpNetwork.connect(address, destination).await;
+                    return self.in_time(TcpNetwork.connect(address, destination)).await;
                 }
                 Err(Failure::Silent) => {
                     return Err(io::Error::other("it closed the connection; it may be PLAINTEXT"));
@@ -69,6 +82,10 @@ impl Network for SecureNetwork {
             self.env.sleep(PEER_REFUSED_PAUSE).await;
             Err(io::Error::other(reason))
         })
+    }
+
+    fn login_timeout(&self) -> Duration {
+        self.security.timeout()
     }
 
     fn accept(&self, incoming: Incoming) -> LocalFuture<'_, Option<Rc<dyn Link>>> {

@@ -133,7 +133,8 @@ impl<E: Env> Upstream<E> {
         };
         while self.is_needed() {
             let connecting = network.connect(address, Destination::Shard(number));
-            if let Some(Ok(link)) = race(connecting, env.sleep(PEER_CONNECT_TIMEOUT)).await
+            let limit = PEER_CONNECT_TIMEOUT + network.login_timeout();
+            if let Some(Ok(link)) = race(connecting, env.sleep(limit)).await
                 && link.node().is_none_or(is_at_address)
             {
                 self.converse(shard, address, link).await;
