@@ -144,6 +144,14 @@ fn is_meant_for_millrace(name: &str) -> bool {
     first.len() < 11 && nearest(&first, ["millrace"].into_iter()).is_some()
 }
 
+/// Whether `name` belongs to ZooKeeper, a vendor or a plug-in, each with its own TLS settings.
+/// A name that starts with `kafka.` or `listener.name.` may be meant for this broker.
+pub(super) fn is_of_other_software(name: &str) -> bool {
+    let mut others =
+        FOREIGN_PREFIXES.iter().filter(|it| !["kafka.", "listener.name."].contains(it));
+    others.any(|prefix| name.starts_with(prefix))
+}
+
 fn is_known_elsewhere(name: &str) -> bool {
     ruling_definition(name).is_some()
         || FOREIGN_NAMES.contains(&name)

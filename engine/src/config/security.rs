@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use super::{
     BROKER_DEFINITIONS, BrokerConfig, ConfigError, Definition, Origin, Rule, SecurityProtocol,
-    Usage, broker::Reader, broker_definition, dynamic::ruling_definition, listener,
-    nearest::nearest, startup::Startup,
+    Usage, broker::Reader, broker_definition, dynamic::ruling_definition,
+    ignored::is_of_other_software, listener, nearest::nearest, startup::Startup,
 };
 use crate::text::shown_value;
 
@@ -120,7 +120,9 @@ pub(super) fn resembled(name: &str) -> Option<&'static str> {
     let known = || BROKER_DEFINITIONS.iter().map(|it| it.name).filter(|it| is_of_listeners(it));
     let tails = name.match_indices('.').map(|(at, _)| &name[at + 1..]);
     let tails = tails.filter(|_| name.starts_with("listen"));
-    [name.as_str()].into_iter().chain(tails).find_map(|tail| nearest(tail, known()))
+    let mut own =
+        [name.as_str()].into_iter().chain(tails).take_while(|it| !is_of_other_software(it));
+    own.find_map(|tail| nearest(tail, known()))
 }
 
 /// The names and protocols of this node's listeners that use TLS or SASL.

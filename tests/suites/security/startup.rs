@@ -10,6 +10,7 @@ SSL | ssl.keystore.location=/dev/zero | larger than
 SSL | ssl.client.auth=required & ssl.truststore.location= | need ssl.truststore.location
 SSL | ssl.client.auht=required | looks like ssl.client.auth
 SSL | listener.name.secure.ssl.client-auth=required | looks like ssl.client.auth
+SSL | kafka.ssl.client.auth=required | looks like ssl.client.auth
 SSL | listener.name.secur.ssl.client.auth=required | unknown listener
 SSL | listener.name.plaintext.ssl.client.auth=required | does not use TLS
 SSL | ssl.enabled.protocols=TLSv1.1 | TLSv1.2 or TLSv1.3
@@ -36,6 +37,19 @@ fn a_listener_never_starts_weaker_than_configured() {
         let log = failed_start(Rig::configure(case[0], &settings).node());
         assert!(log.contains(case[2]) && !log.contains("hunter2"), "{case:?}: {log}");
     }
+}
+
+#[test]
+fn the_tls_settings_of_other_software_are_only_warned_about() {
+    let names = [
+        "zookeeper.ssl.keystore.location",
+        "zookeeper.ssl.truststore.password",
+        "confluent.ssl.truststore.location",
+        "ldap.sasl.jaas.config",
+        "listener.name.secure.confluent.ssl.truststore.location",
+    ];
+    let mut rig = Rig::start("SSL", &names.map(|name| (name, "hunter2")));
+    names.iter().for_each(|name| wait_for_log(rig.node(), name));
 }
 
 #[test]
