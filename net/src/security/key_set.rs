@@ -11,11 +11,10 @@ use std::{
     time::Duration,
 };
 
-use jsonwebtoken::{AlgorithmFamily, DecodingKey, Header};
 use millrace_engine::notice;
 use serde_json::Value;
 
-use super::{Result, Settings, endpoint::Endpoint, jaas::LoginModule, lock};
+use super::{Result, Settings, endpoint::Endpoint, jaas::LoginModule, lock, token_key::TokenKey};
 use crate::limits::KEY_SET_PAUSE;
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
@@ -24,7 +23,7 @@ struct Key {
     id: Option<String>,
     /// The only algorithm that the key is for, if it names one.
     algorithm: Option<String>,
-    key: DecodingKey,
+    key: TokenKey,
 }
 
 /// The thread ends when this is dropped.
@@ -70,12 +69,12 @@ impl KeySet {
         Ok(Self { keys, wake })
     }
 
-    /// The keys that may have signed a token with this header.
-    pub(super) fn candidates(&self, header: &Header) -> Vec<DecodingKey> {
+    /// The keys that may have signed a token with this `alg` and `kid`.
+    pub(super) fn candidates(&self, algorithm: &str, id: Option<&str>) -> Vec<TokenKey> {
         let fits = |key: &&Key| {
-            (header.kid.is_none() || header.kid == key.id)
-                && key.key.family().algorithms().contains(&header.alg)
-                && key.algorithm.as_ref().is_none_or(|name| name.parse().ok() == Some(header.alg))
+            (id.is_none() || id == key.id.as_deref())
+                && key.key.is_for(algorithm)
+                && key.algorithm.as_ref().is_none_or(|name| name == algorithm)
         };
         lock(&self.keys).iter().filter(fits).map(|key| key.key.clone()).collect()
     }
@@ -86,16 +85,14 @@ impl KeySet {
     }
 }
 
-/// Skips unknown kinds of keys, keys for encryption, and symmetric keys, which anyone who can read
-/// the set could sign with.
+/// Skips keys for encryption, and those that are no [`TokenKey`].
 fn parse(text: &str) -> Result<Vec<Key>> {
     let set: Value =
         serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
     let usable = |json: &Value| {
-        let key = DecodingKey::from_jwk(&serde_json::from_value(json.clone()).ok()?).ok()?;
+        let key = TokenKey::parse(json).filter(|_| json["use"] != "enc")?;
         let [id, algorithm] = ["kid", "alg"].map(|name| json[name].as_str().map(str::to_owned));
-        let signs = key.family() != AlgorithmFamily::Hmac && json["use"] != "enc";
-        signs.then_some(Key { id, algorithm, key })
+        Some(Key { id, algorithm, key })
     };
     let keys = set["keys"].as_array().ok_or("the JSON has no array \"keys\"")?;
     Ok(keys.iter().filter_map(usable).collect())

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `settings`, `jaas`, `keystore`, `certificate`, `principal_rules` | Settings and files |
 //! | `tls`, `sasl`, `scram` | The protocols, without I/O |
-//! | `endpoint`, `key_set`, `token_source` | Calls to an OAuth provider |
+//! | `endpoint`, `key_set`, `token_key`, `token_source` | An OAuth provider, its keys and tokens |
 //! | `client`, `listener`, `peers`, `node`, `reload` | What a client or a node loads at startup |
 //! | `login`, `admission`, `audit` | The state, the budget and the log of logins |
 //!
@@ -28,6 +28,7 @@ pub mod sasl;
 pub mod scram;
 mod settings;
 pub mod tls;
+mod token_key;
 mod token_source;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

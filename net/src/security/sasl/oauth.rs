@@ -4,7 +4,7 @@ use jsonwebtoken::{Algorithm, Validation, errors::ErrorKind};
 use serde_json::Value;
 
 use super::{Identity, MALFORMED, OTHER_AUTHORIZATION_ID, Rejection, split_header};
-use crate::security::{Result, Settings, key_set::KeySet};
+use crate::security::{Result, Settings, key_set::KeySet, token_key};
 
 const NOT_A_JWT: &str = "The token is not a validly signed JWT";
 
@@ -61,13 +61,12 @@ impl TokenValidator {
     }
 
     fn verified_claims(&self, token: &str) -> Result<Value, &'static str> {
-        let header = jsonwebtoken::decode_header(token).map_err(|_| NOT_A_JWT)?;
-        let mut validation = self.validation.clone();
-        validation.algorithms = vec![header.alg];
+        let header = token_key::header(token).ok_or(NOT_A_JWT)?;
+        let algorithm = header["alg"].as_str().filter(|it| *it != "none").ok_or(NOT_A_JWT)?;
         let mut reason = "The broker does not have the key that signed the token";
-        for key in self.keys.candidates(&header) {
-            let error = match jsonwebtoken::decode(token, &key, &validation) {
-                Ok(data) => return Ok(data.claims),
+        for key in self.keys.candidates(algorithm, header["kid"].as_str()) {
+            let error = match key.verify(token, &self.validation) {
+                Ok(claims) => return Ok(claims),
                 Err(error) => error,
             };
             return Err(match error.kind() {
