@@ -5,6 +5,7 @@ use std::{
     io::Write,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use jsonwebtoken::{Algorithm, EncodingKey, Header, jwk::Jwk};
@@ -49,8 +50,21 @@ impl Authority {
     /// As [`Authority::keystore`], for these hosts and until the start of `expiry_year`.
     #[must_use]
     pub fn issue(&self, name: &str, hosts: &[&str], expiry_year: i32) -> String {
+        self.sign(&parameters(name, hosts, expiry_year))
+    }
+
+    /// As [`Authority::keystore`], with a certificate that becomes valid in `delay_s` seconds.
+    #[must_use]
+    pub fn keystore_valid_in(&self, name: &str, delay_s: u64) -> String {
+        let mut parameters = parameters(name, &["localhost", "127.0.0.1"], 2090);
+        let start = Duration::from_secs(jsonwebtoken::get_current_timestamp() + delay_s);
+        parameters.not_before = rcgen::date_time_ymd(1970, 1, 1) + start;
+        self.sign(&parameters)
+    }
+
+    fn sign(&self, parameters: &CertificateParams) -> String {
         let key = new_key();
-        let certificate = parameters(name, hosts, expiry_year).signed_by(&key, &self.issuer);
+        let certificate = parameters.signed_by(&key, &self.issuer);
         let file = NamedTempFile::with_suffix_in(".pem", self.folder.path()).expect("a file");
         let path = file.into_temp_path().keep().expect("it is kept");
         replace(&path, &(key.serialize_pem() + &certificate.expect("it is signed").pem()));

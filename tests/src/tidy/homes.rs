@@ -49,7 +49,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("tokio", HTTP),
     ("tokio_rustls", HTTP),
     ("rustls", &["net/src/security/"]),
-    ("rustls_native_certs", &["net/src/security/tls/config.rs"]),
+    ("rustls_native_certs", &["net/src/security/tls/trust.rs"]),
     ("aws_lc_rs", &["net/src/security/"]),
     ("p12_keystore", &["net/src/security/keystore/"]),
     ("pkcs8", &["net/src/security/keystore/"]),

@@ -43,10 +43,11 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>, purpose: Purpose<'_>) -
     }
     let (mut reader, mut store) = (Reader(body), Store::default());
     let (_magic, 2) = (reader.take(4)?, reader.number(4)?) else { return Err(CORRUPT.into()) };
+    let mut trusted = Vec::new();
     for _ in 0..reader.number(4)? {
         let (kind, _alias, _time) = (reader.number(4)?, reader.field(2)?, reader.take(8)?);
         match kind {
-            TRUSTED_CERTIFICATE => store.certificates.push(reader.certificate()?),
+            TRUSTED_CERTIFICATE => trusted.push(reader.certificate()?),
             PRIVATE_KEY => {
                 let (key, first) = (reader.field(4)?, store.certificates.len());
                 for _ in 0..reader.number(4)? {
@@ -60,6 +61,8 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>, purpose: Purpose<'_>) -
             _ => return Err(CORRUPT.into()),
         }
     }
+    // The chains of keys go before trusted entries.
+    store.certificates.append(&mut trusted);
     Ok(store)
 }
 

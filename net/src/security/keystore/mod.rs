@@ -4,12 +4,13 @@
 //! files that are called `.jks`, and Java reads them under either type.
 
 mod jks;
+mod pbes1;
 mod pem;
 
 use p12_keystore::Pkcs12Archive;
 use rustls::{
     crypto::aws_lc_rs::sign::any_supported_type,
-    pki_types::{CertificateDer, PrivateKeyDer},
+    pki_types::{CertificateDer, PrivateKeyDer, UnixTime},
     sign::CertifiedKey,
 };
 
@@ -106,6 +107,8 @@ impl Store {
             archive.keys.clear();
             archive.certs.retain(|bag| bag.trusted || bag.local_key_id.is_some());
         }
+        // The chains of keys go before trusted entries.
+        archive.certs.sort_by_key(|bag| bag.trusted && bag.local_key_id.is_none());
         let keys = archive.keys.iter().map(|bag| bag.key.as_der().to_vec().into());
         let certificates = archive.certs.iter().map(|bag| bag.cert.as_der().to_vec().into());
         Ok(Self {
@@ -115,18 +118,26 @@ impl Store {
     }
 
     /// Keeps the first key, its certificate and that certificate's issuers, in this order.
+    ///
+    /// A store may also hold older certificates with the same name or key. The signature decides
+    /// between them, then the expiry, and then the order of the store.
     fn chain(mut self) -> Result<Self> {
         self.keys.truncate(1);
         let key = self.certified_key()?.key;
         let parse = |der: CertificateDer<'static>| Ok((Certificate::parse(&der)?, der));
         let mut rest: Vec<_> = self.certificates.drain(..).map(parse).collect::<Result<_>>()?;
         let public = key.public_key().ok_or("the private key has no public key")?;
-        let mut next = rest.iter().position(|(it, _)| it.has_public_key(&public));
+        let now_s = UnixTime::now().as_secs();
+        let own = rest.iter().enumerate().filter(|(_, (it, _))| it.has_public_key(&public));
+        let mut next = own.min_by_key(|(_, (it, _))| it.expiry_s() < now_s).map(|(at, _)| at);
         next.ok_or("no certificate in the key store belongs to its private key")?;
         while let Some((last, der)) = next.map(|at| rest.remove(at)) {
             rest.retain(|(_, other)| *other != der);
             self.certificates.push(der);
-            next = rest.iter().position(|(it, _)| last.is_issued_by(it));
+            let issuers = rest.iter().enumerate().filter(|(_, (it, _))| last.may_be_issued_by(it));
+            let best =
+                issuers.min_by_key(|(_, (it, _))| (!last.is_signed_by(it), it.expiry_s() < now_s));
+            next = best.map(|(at, _)| at).filter(|_| !last.is_signed_by(&last));
         }
         Ok(self)
     }

@@ -6,7 +6,7 @@ use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::PrivateKeyDer;
 use zeroize::Zeroizing;
 
-use super::{Purpose, Result, Store};
+use super::{Purpose, Result, Store, pbes1};
 
 const UNKNOWN_FORMAT: &str = "this is not PEM, PKCS12 or JKS";
 const CONVERT: &str = "`openssl pkcs8 -topk8 -v2 aes256` converts it";
@@ -50,12 +50,21 @@ fn decode(body: &str) -> Result<Vec<u8>> {
 }
 
 fn decrypt(der: &[u8], password: &str) -> Result<Vec<u8>> {
-    // scrypt would allocate as much memory as the file declares.
+    const WRONG_PASSWORD: &str = "ssl.key.password is missing or wrong";
+    let unsupported =
+        || format!("the key is encrypted with neither PBKDF2 nor PBE-SHA1-3DES; {CONVERT}");
     let key = EncryptedPrivateKeyInfoRef::try_from(der).ok();
-    let key = key.filter(|it| it.encryption_algorithm.pbes2().is_some_and(|it| it.kdf.is_pbkdf2()));
-    let key = key.ok_or_else(|| format!("the key is not encrypted with PBKDF2; {CONVERT}"))?;
-    let plain = key.decrypt(password).map_err(|_| "ssl.key.password is missing or wrong")?;
-    Ok(plain.as_bytes().to_vec())
+    match key.as_ref().and_then(|key| Some((key, key.encryption_algorithm.pbes2()?))) {
+        Some((key, scheme)) if scheme.kdf.is_pbkdf2() => {
+            Ok(key.decrypt(password).map_err(|_| WRONG_PASSWORD)?.as_bytes().to_vec())
+        }
+        // scrypt would allocate as much memory as the file declares.
+        Some(_) => Err(unsupported()),
+        None if pbes1::is_used_by(der) => {
+            pbes1::decrypt(der, password).ok_or_else(|| WRONG_PASSWORD.into())
+        }
+        None => Err(unsupported()),
+    }
 }
 
 pub(super) fn write(label: &str, der: &[u8]) -> String {

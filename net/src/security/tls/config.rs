@@ -5,15 +5,19 @@
 use std::sync::Arc;
 
 use rustls::{
-    ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion,
+    ClientConfig, ServerConfig, SupportedProtocolVersion,
     client::Resumption,
     crypto::{CryptoProvider, aws_lc_rs},
-    server::{NoServerSessionStorage, WebPkiClientVerifier},
+    server::NoServerSessionStorage,
     sign::SingleCertAndKey,
     version::{TLS12, TLS13},
 };
 
-use super::{Session, verifier::ServerVerifier};
+use super::{
+    Session,
+    trust::Trust,
+    verifier::{ClientVerifier, ServerVerifier},
+};
 use crate::security::{Result, Settings, certificate::Certificate, keystore::Store};
 
 /// `ssl.client.auth`.
@@ -37,6 +41,8 @@ pub(super) struct Loaded {
     pub(super) server: Option<Arc<ServerConfig>>,
     pub(super) client: Option<Arc<ClientConfig>>,
     pub(super) certificate: Option<Certificate>,
+    /// The Unix time from which the whole chain of that certificate is valid.
+    pub(super) start_s: u64,
     pub(super) expiries: Vec<(&'static str, u64)>,
 }
 
@@ -58,7 +64,7 @@ struct Parts {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
     key: Option<Arc<SingleCertAndKey>>,
-    roots: Option<Arc<RootCertStore>>,
+    trust: Option<Arc<Trust>>,
 }
 
 impl ClientAuth {
@@ -79,7 +85,10 @@ pub(super) fn load(settings: &Settings, role: Role) -> Result<Loaded> {
         provider: provider(settings)?,
         versions: versions(settings)?,
         key: key.map(|key| Arc::new(key.into())),
-        roots: trusted.as_ref().map(roots).transpose()?,
+        trust: trusted
+            .as_ref()
+            .map(|it| Trust::new(it.certificates()).map(Arc::new))
+            .transpose()?,
     };
     let (server, client) = match role {
         Role::Server(auth) => (Some(parts.server(auth)?), None),
@@ -92,11 +101,14 @@ pub(super) fn load(settings: &Settings, role: Role) -> Result<Loaded> {
     };
     let own = identity.as_ref().and_then(|store| store.certificates().first());
     let certificate = own.map(|der| Certificate::parse(der)).transpose()?;
+    let chain = identity.iter().flat_map(Store::certificates);
+    let start_s = chain.filter_map(|der| Some(Certificate::parse(der).ok()?.start_s())).max();
     let stores = [("keystore", identity), ("truststore", trusted)];
     Ok(Loaded {
         server,
         client,
         certificate,
+        start_s: start_s.unwrap_or(0),
         expiries: stores.into_iter().filter_map(expiry).collect(),
     })
 }
@@ -113,14 +125,11 @@ impl Parts {
             builder.with_no_client_auth()
         } else {
             // The system's authorities would let anyone with a public certificate log in.
-            let roots =
-                self.roots.clone().ok_or("client certificates need ssl.truststore.location");
-            let mut verifier =
-                WebPkiClientVerifier::builder_with_provider(roots?, self.provider.clone());
-            if auth == ClientAuth::Requested {
-                verifier = verifier.allow_unauthenticated();
-            }
-            builder.with_client_cert_verifier(verifier.build().map_err(|it| it.to_string())?)
+            let trust =
+                self.trust.clone().ok_or("client certificates need ssl.truststore.location");
+            let verifier =
+                ClientVerifier::new(trust?, &self.provider, auth == ClientAuth::Required);
+            builder.with_client_cert_verifier(Arc::new(verifier?))
         };
         let mut config = builder.with_cert_resolver(key);
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -132,8 +141,8 @@ impl Parts {
         const CHECK: &str = "ssl.endpoint.identification.algorithm";
         let is_empty = settings.has(CHECK) && settings.get(CHECK).is_none();
         let checks_host = !is_empty && !settings.is(CHECK, "none");
-        let roots = self.roots.clone().unwrap_or_else(system_roots);
-        let verifier = Arc::new(ServerVerifier::new(roots, &self.provider, checks_host));
+        let trust = self.trust.clone().unwrap_or_else(|| Arc::new(Trust::of_system()));
+        let verifier = Arc::new(ServerVerifier::new(trust, &self.provider, checks_host));
         let builder = ClientConfig::builder_with_provider(self.provider.clone());
         let builder = builder.with_protocol_versions(&self.versions).map_err(|_| NO_SUITE)?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
@@ -165,19 +174,4 @@ fn versions(settings: &Settings) -> Result<Vec<&'static SupportedProtocolVersion
         true => Err("ssl.enabled.protocols must include TLSv1.2 or TLSv1.3".into()),
         false => Ok(versions),
     }
-}
-
-fn roots(store: &Store) -> Result<Arc<RootCertStore>> {
-    let mut roots = RootCertStore::empty();
-    for certificate in store.certificates() {
-        let added = roots.add(certificate.clone());
-        added.map_err(|error| format!("the trust store has an unusable certificate: {error}"))?;
-    }
-    Ok(Arc::new(roots))
-}
-
-fn system_roots() -> Arc<RootCertStore> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    Arc::new(roots)
 }

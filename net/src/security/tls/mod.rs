@@ -3,6 +3,7 @@
 mod config;
 mod session;
 mod transport;
+mod trust;
 mod verifier;
 
 use std::{
@@ -10,7 +11,7 @@ use std::{
     sync::{Arc, Mutex, OnceLock},
 };
 
-use rustls::{ClientConfig, ServerConfig};
+use rustls::{ClientConfig, ServerConfig, pki_types::UnixTime};
 
 pub use self::session::Session;
 pub(crate) use self::transport::Transport;
@@ -35,6 +36,8 @@ pub(crate) struct Context {
     loaded: Mutex<config::Loaded>,
     /// A hash of the files at the last attempt to load them.
     fingerprint: Mutex<u64>,
+    /// The Unix time from which these files are valid, if they were refused as too early.
+    retry_at_s: Mutex<Option<u64>>,
     /// The host for which reloaded certificates must stay valid.
     own_host: OnceLock<String>,
 }
@@ -48,20 +51,24 @@ impl Context {
             loaded: config::load(settings, role)?.into(),
             settings: settings.clone(),
             role,
+            retry_at_s: Mutex::default(),
             own_host: OnceLock::new(),
         }))
     }
 
     /// Loads the files if they have changed, and returns whether they have. After an error the
-    /// previous certificates stay in use.
+    /// previous certificates stay in use. Files that are not valid yet are loaded once they are.
     pub(super) fn reload(&self) -> Result<bool> {
         let current = fingerprint(&self.settings);
-        if std::mem::replace(&mut *lock(&self.fingerprint), current) == current {
+        let is_new = std::mem::replace(&mut *lock(&self.fingerprint), current) != current;
+        let now_s = UnixTime::now().as_secs();
+        let is_due = lock(&self.retry_at_s).take_if(|at_s| is_new || *at_s <= now_s).is_some();
+        if !is_new && !is_due {
             return Ok(false);
         }
         let loaded = config::load(&self.settings, self.role)?;
         if let Some(new) = &loaded.certificate {
-            if new.expiry_s() < rustls::pki_types::UnixTime::now().as_secs() {
+            if new.expiry_s() < now_s {
                 return Err("the new certificate has expired".into());
             }
             let names_node = matches!(self.role, Role::Peer(ClientAuth::Required));
@@ -71,6 +78,12 @@ impl Context {
                     self.own_user()?
                 ));
             }
+        }
+        if let wait_s @ 1.. = loaded.start_s.saturating_sub(now_s) {
+            *lock(&self.retry_at_s) = Some(loaded.start_s);
+            return Err(format!(
+                "the new certificate becomes valid in {wait_s} s, and is used then"
+            ));
         }
         let accepted = self.own_host.get().map(|host| loaded.connect_to_itself(host)).transpose();
         accepted.map_err(|why| format!("other nodes would refuse the new ones: {why}"))?;

@@ -6,11 +6,12 @@ use std::{
 };
 
 use rustls::{
-    AlertDescription::{BadCertificate, CertificateExpired, UnknownCA},
+    AlertDescription::{BadCertificate, CertificateExpired, CertificateUnknown, UnknownCA},
     CertificateError, ClientConfig, ClientConnection, Connection, Error, InvalidMessage,
     ServerConfig, ServerConnection,
 };
 
+use super::trust::{REISSUE, Refusal};
 use crate::security::Result;
 
 /// Either side of a connection. After an error it only has an alert left to flush.
@@ -113,14 +114,22 @@ fn explain(error: &Error) -> String {
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
             "the trust store lacks the authority that signed the certificate"
         }
-        Error::AlertReceived(BadCertificate | CertificateExpired | UnknownCA) => {
-            "the other side refused this side's certificate; check its authority, host and expiry"
-        }
+        Error::AlertReceived(
+            BadCertificate | CertificateExpired | CertificateUnknown | UnknownCA,
+        ) => "the other side refused this side's certificate; check its authority, host and expiry",
         Error::AlertReceived(_) => "the other side refused the connection, and its log says why",
-        _ if text.contains("UnsupportedCertVersion") => {
-            "the certificate must be X.509 version 3; sign it with a subjectAltName extension"
+        Error::InvalidCertificate(CertificateError::Other(it)) if it.0.is::<Refusal>() => {
+            return format!("TLS: {}", it.0);
         }
-        _ if text.contains("CaUsedAsEndEntity") => "the certificate must not have CA:TRUE",
+        _ if text.contains("UnsupportedCertVersion") => {
+            return format!("TLS: the certificate has X.509 version 2; reissue it with {REISSUE}");
+        }
+        _ if text.contains("CaUsedAsEndEntity") => {
+            return format!(
+                "TLS: the certificate has CA:TRUE and is not in the trust store; reissue it with \
+                 {REISSUE}"
+            );
+        }
         _ => return format!("TLS: {text}"),
     };
     format!("TLS: {text}: {advice}")
