@@ -1,10 +1,12 @@
 //! TLS and SASL on the client, peer and metrics listeners.
 
+mod certificates;
 mod flood;
 mod http;
 mod manual;
 mod peers;
 mod rig;
 mod sasl;
+mod sessions;
 mod startup;
 mod tls;

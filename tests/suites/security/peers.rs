@@ -1,8 +1,11 @@
 //! Nodes authenticate each other, and a running cluster moves to TLS.
 
 use std::{
-    io::Read,
-    net::{SocketAddr, TcpListener},
+    io::{Read, Write},
+    net::{Shutdown, SocketAddr, TcpListener, TcpStream},
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
 };
 
 use millrace_tests::{
@@ -11,9 +14,10 @@ use millrace_tests::{
     cluster_records::Traffic,
     kernel::Signal,
     pki::Authority,
+    port::free_port,
 };
 
-use super::rig::{AUTHORIZER, CLOSED, Client, assert_fails, failed_start, wait_for_log};
+use super::rig::{AUTHORIZER, CLOSED, Client, assert_fails, failed_start, fixture, wait_for_log};
 
 const MAP: &str = "listener.security.protocol.map";
 const JAAS: &str = "listener.name.controller.scram-sha-256.sasl.jaas.config";
@@ -97,7 +101,7 @@ fn a_certificate_speaks_only_for_its_own_node_id() {
     node.set("millrace.ssl.reload.interval.ms", "20");
     node.spawn();
     let address = peer_address(node);
-    eventually("node 1 listens", || std::net::TcpStream::connect(address).ok());
+    eventually("node 1 listens", || TcpStream::connect(address).ok());
     let replay = |keystore: String, id: u8| {
         let mut client = Client::plain(address);
         client.send(b"MRPS\xff\xff");
@@ -156,4 +160,107 @@ fn a_peer_listener_never_starts_weaker_than_configured() {
         let log = failed_start(cluster.node(1));
         assert!(log.contains(reason), "{log}");
     }
+}
+
+#[test]
+fn a_trusted_certificate_that_is_no_authority_makes_no_node() {
+    let (mut cluster, authority) =
+        (Cluster::configure(&["127.0.0.1"; 3], 3, &[]), Authority::new("ca"));
+    let node = cluster.node(2);
+    secure(node, &authority, "SSL");
+    node.set("ssl.truststore.location", &fixture("trust.pem"));
+    node.set("millrace.authentication.timeout.ms", "600000");
+    node.spawn();
+    let address = peer_address(node);
+    eventually("node 2 listens", || TcpStream::connect(address).ok());
+    let introduce = |keystore: &str| {
+        let mut client = Client::plain(address);
+        client.send(b"MRPS\xff\xff");
+        let settings = [("ssl.keystore.location", &*fixture(keystore))];
+        let mut client = client.start_tls(&authority, &settings)?;
+        client.send(&[4, 0, 1, 0, 0, 0]);
+        client.read(6)
+    };
+    assert!(introduce("by-keytool.pem").is_err());
+    wait_for_log(node, "the issuer is CN=keytool");
+    assert_eq!(introduce("v1.pem"), Ok(vec![4, 0, 2, 0, 0, 0]));
+}
+
+#[test]
+fn nodes_with_the_certificates_of_common_tutorials_replicate() {
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
+    for (node, name) in cluster.nodes().iter_mut().zip(["v1.pem", "self-ca.pem", "lone.pem"]) {
+        node.set(MAP, "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL");
+        node.set("ssl.keystore.location", &fixture(name));
+        node.set("ssl.truststore.location", &fixture("trust.pem"));
+        node.set("ssl.endpoint.identification.algorithm", "");
+    }
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("orders", &[&[1, 2, 3]], &[("min.insync.replicas", "3")]);
+    assert_eq!(cluster.append("orders", &[("key", "value")]), 0);
+}
+
+#[test]
+fn a_certificate_that_is_installed_early_is_used_once_it_is_valid() {
+    let (mut cluster, authority) =
+        (Cluster::configure(&["127.0.0.1"; 3], 3, &[]), Authority::new("ca"));
+    let node = cluster.node(1);
+    secure(node, &authority, "SSL");
+    node.set("millrace.ssl.reload.interval.ms", "20");
+    node.spawn();
+    eventually("node 1 listens", || TcpStream::connect(peer_address(node)).ok());
+    let early = authority.keystore_valid_in("node-1", 2);
+    std::fs::rename(early, node.setting("ssl.keystore.location")).expect("our files");
+    wait_for_log(node, "CONTROLLER has reloaded");
+}
+
+/// Forwards connections to `target`, and delays the bytes of each direction. Returns its address.
+fn distant(target: SocketAddr, delay: Duration) -> SocketAddr {
+    let forward = move |mut from: TcpStream, mut to: TcpStream| {
+        let (sender, receiver) = mpsc::sync_channel(1024);
+        thread::spawn(move || {
+            let mut buffer = vec![0; 64 << 10];
+            while let Ok(count @ 1..) = from.read(&mut buffer) {
+                drop(sender.send((Instant::now() + delay, buffer[..count].to_vec())));
+            }
+        });
+        thread::spawn(move || {
+            drop(to.set_nodelay(true));
+            for (due, bytes) in receiver {
+                thread::sleep(due.saturating_duration_since(Instant::now()));
+                drop(to.write_all(&bytes));
+            }
+            drop(to.shutdown(Shutdown::Both));
+        });
+    };
+    let listener = TcpListener::bind(("127.0.0.1", free_port())).expect("a free port");
+    let address = listener.local_addr().expect("bound");
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let Ok(far) = TcpStream::connect(target) else { continue };
+            forward(near.try_clone().expect("a socket"), far.try_clone().expect("a socket"));
+            forward(far, near);
+        }
+    });
+    address
+}
+
+#[test]
+fn a_cluster_with_sasl_over_tls_forms_with_a_round_trip_of_300_ms() {
+    let (mut cluster, authority) =
+        (Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY), Authority::new("ca"));
+    let voter = |node: &Node| {
+        let address = distant(peer_address(node), Duration::from_millis(150));
+        format!("{}@{address}", node.setting("node.id"))
+    };
+    let voters = cluster.nodes().iter().map(voter).collect::<Vec<_>>().join(",");
+    for node in cluster.nodes() {
+        secure(node, &authority, "SASL_SSL");
+        node.set("controller.quorum.voters", &voters);
+    }
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("orders", &[&[1, 2, 3]], &[("min.insync.replicas", "3")]);
+    assert_eq!(cluster.append("orders", &[("key", "value")]), 0);
 }

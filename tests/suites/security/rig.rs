@@ -82,6 +82,11 @@ impl Rig {
     }
 }
 
+/// The path of a file that `fixtures/generate.sh` has written.
+pub fn fixture(name: &str) -> String {
+    format!("{}/suites/security/fixtures/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
 pub fn wait_for_log(node: &Node, text: &str) {
     eventually(&format!("the log has {text:?}"), || node.log().contains(text).then_some(()));
     assert!(!node.log().contains("hunter2"), "{}", node.log());

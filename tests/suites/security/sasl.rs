@@ -11,7 +11,9 @@ use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use millrace_net::{handler::HANDLERS, security::ClientSecurity, wire::ApiKey};
 use millrace_tests::{cluster::eventually, pki::TokenIssuer, wire};
 
-use super::rig::{AUTHORIZER, CLOSED, Client, PLAIN, Rig, assert_fails, wait_for_log, with_length};
+use super::rig::{
+    AUTHORIZER, CLOSED, Client, PLAIN, Rig, assert_fails, fixture, wait_for_log, with_length,
+};
 
 const WITH_PASSWORDS: [&str; 3] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
 
@@ -141,6 +143,24 @@ fn a_token_needs_a_signature_an_issuer_an_audience_and_an_expiry() {
     for token in [unsigned, TokenIssuer::default().token("app", 3_600), String::new()] {
         assert_fails(present(&token), "not a validly signed JWT");
     }
+}
+
+#[test]
+fn tokens_and_keys_that_java_has_written_are_verified() {
+    let mut rig = with_tokens(&TokenIssuer::default());
+    let url = format!("file:{}", fixture("jwks.json"));
+    rig.node().set("sasl.oauthbearer.jwks.endpoint.url", &url);
+    rig.node().start();
+    let present = |name: &str| {
+        let mut tokens = include_str!("fixtures/tokens.txt").lines();
+        let token = tokens.find_map(|line| line.strip_prefix(name)).expect(name);
+        present(&mut Client::plain(rig.secure), token.trim()).map(drop)
+    };
+    assert_eq!(["RS256", "ES256", "ES384", "ES512"].map(present), [const { Ok(()) }; 4]);
+    assert_fails(present("expired"), "has expired");
+    assert_fails(present("audience"), "another audience");
+    assert_fails(present("critical"), "not a validly signed JWT");
+    assert_fails(present("forged"), "not a validly signed JWT");
 }
 
 /// An OAuth provider on loopback, which fails until it has an issuer. Returns its URL.
