@@ -74,6 +74,10 @@ pub const ELECTION_TIMEOUT_MS: (u64, u64) = (1_100, 1_400);
 /// The interval of the quorum leader's heartbeats, in milliseconds.
 pub const QUORUM_HEARTBEAT_MS: u64 = 250;
 
+/// How long the quorum's leader waits for the response to a heartbeat: half of its lease.
+pub(crate) const QUORUM_RESPONSE_WAIT_MIN: Duration =
+    Duration::from_millis(ELECTION_TIMEOUT_MS.1 / 2);
+
 /// The delay between the campaigns of two voters after the death of the quorum's leader.
 pub const CAMPAIGN_DELAY: Duration = Duration::from_millis(100);
 

@@ -122,7 +122,10 @@ impl AsyncRuntime for RaftRuntime {
         })
     }
 
+    /// The library gives a heartbeat only one interval for its response. With a longer round trip,
+    /// the leader would lose its lease and refuse every write. Its other timeouts are longer.
     fn timeout<R, F: Future<Output = R>>(duration: Duration, future: F) -> Timeout<F> {
+        let duration = duration.max(crate::limits::QUORUM_RESPONSE_WAIT_MIN);
         Timeout { work: Box::pin(future), limit: Self::sleep(duration) }
     }
 
