@@ -155,8 +155,9 @@ fn a_frozen_controller_gives_up_the_quorum_and_its_partitions_and_comes_back() {
     assert_short_pause(&traffic);
 
     let address = rig.address(sick);
-    assert_eq!(partitions_at(address, "orders"), [], "its metadata still names it the leader");
+    assert!(partitions_at(address, "orders").iter().all(|it| it.leader != sick));
     assert_quick_start(address, "greetings");
+    rig.wait_at(sick, "greetings", |it| it.leader > 0 && it.leader != sick);
     assert!(rig.cluster.node(sick).log().contains("this node is sick"));
 
     drop(frozen);
@@ -250,7 +251,7 @@ fn a_node_that_another_program_has_filled_leads_nothing_and_still_restarts() {
 }
 
 #[test]
-fn a_node_without_space_for_its_metadata_is_fenced_and_names_no_leader() {
+fn a_node_without_space_for_its_metadata_is_fenced_and_names_the_new_leader() {
     let Some(mut rig) = Rig::start(&[]) else { return };
     let [controller, full, third] = rig.controller_first();
     rig.cluster.create_topic("orders", &[&[full, controller, third]], &[]);
@@ -259,7 +260,7 @@ fn a_node_without_space_for_its_metadata_is_fenced_and_names_no_leader() {
     let kept = rig.disk(full).path().join("kept");
     fs::hard_link(&reserve, &kept).expect("our own folder");
     let filler = rig.disk(full).fill_blocks().expect("full");
-    let (witness, address) = (rig.address(controller), rig.address(full));
+    let witness = rig.address(controller);
     let mut changes = 0;
     eventually("the full node is fenced", || {
         changes += 1;
@@ -269,7 +270,7 @@ fn a_node_without_space_for_its_metadata_is_fenced_and_names_no_leader() {
         let _may_time_out = run(&[&alter[..], &["--bootstrap-server", &server]].concat(), "");
         partitions_at(witness, "orders").pop().filter(|it| !it.isr.contains(&full))
     });
-    eventually("it names no leader", || partitions_at(address, "orders").is_empty().then_some(()));
+    rig.wait_at(full, "orders", |it| it.leader > 0 && !it.isr.contains(&full));
     [filler, kept].iter().for_each(|path| fs::remove_file(path).expect("our own file"));
     rig.cluster.wait_for_isr("orders", &[1, 2, 3]);
 }

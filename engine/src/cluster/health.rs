@@ -62,12 +62,23 @@ pub(super) struct Health {
     /// The metadata version at which the node last recovered.
     recovered_in: u64,
     is_full: bool,
+    is_stale: bool,
+    has_stuck_shard: bool,
 }
 
 impl Health {
     pub(super) fn new(limit: Duration) -> Self {
-        let (shards, waiting) = Default::default();
-        Self { limit, shards, waiting, sick_at: None, recovered_in: 0, is_full: false }
+        let (shards, waiting, sick_at, is_full, is_stale, has_stuck_shard) = Default::default();
+        Self {
+            limit,
+            shards,
+            waiting,
+            sick_at,
+            recovered_in: 0,
+            is_full,
+            is_stale,
+            has_stuck_shard,
+        }
     }
 
     pub(super) fn watch(&mut self, shard: Vitals) {
@@ -81,6 +92,16 @@ impl Health {
 
     pub(super) fn is_full(&self) -> bool {
         self.is_full
+    }
+
+    /// Whether the node is sick, and its metadata is behind or does not show that yet.
+    pub(super) fn is_stale(&self) -> bool {
+        self.is_stale
+    }
+
+    /// Whether the node is sick, and cannot send each of its clients to the right broker.
+    pub(super) fn strands_clients(&self) -> bool {
+        self.is_stale || self.has_stuck_shard
     }
 
     pub(super) fn set_full(&mut self, is_full: bool) {
@@ -111,6 +132,11 @@ impl Health {
             (Some(_), _) => {}
         }
         let (is_sick, is_full) = (self.sick_at.is_some(), self.is_full);
+        let stalled = || stalls().filter(|(_, stall)| is_sick && *stall > self.limit / 2);
+        let is_behind = stalled().any(|(part, _)| *part == Part::Metadata);
+        let has_stuck_shard = stalled().any(|(part, _)| matches!(part, Part::Shard(_)));
+        self.is_stale = is_behind || (is_sick && !seen.is_fenced);
+        self.has_stuck_shard = has_stuck_shard;
         let leads_from = if is_sick { u64::MAX } else { self.recovered_in };
         self.shards.iter().for_each(|shard| shard.set(leads_from, is_full));
         HealthReport { is_stalled, is_sick, is_full, metadata_version: seen.version }
@@ -175,7 +201,7 @@ mod tests {
         assert_eq!(rig.steps_until(true, |_| shard.tick()), None);
         assert_eq!(rig.steps_until(true, |_| ()), Some(25));
         assert_eq!(rig.steps_until(false, |_| shard.tick()), None);
-        assert!(!shard.may_lead(7));
+        assert!(!shard.may_lead(7) && rig.0.is_stale());
         (rig.1.version, rig.1.is_fenced) = (7, true);
         assert_eq!(rig.steps_until(false, |_| shard.tick()), Some(0));
         assert!(shard.may_lead(7) && !shard.may_lead(6));
@@ -201,5 +227,9 @@ mod tests {
         };
         assert_eq!(rig.steps_until(true, trail), None);
         assert!(rig.steps_until(true, |seen| seen.quorum_version += 1).is_some());
+        rig.1.is_fenced = true;
+        assert!(rig.0.check(rig.1).is_sick && rig.0.is_stale());
+        rig.1.version = rig.1.quorum_version;
+        assert!(rig.0.check(rig.1).is_sick && !rig.0.strands_clients());
     }
 }

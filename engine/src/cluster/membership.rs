@@ -284,7 +284,6 @@ impl Membership {
         let mut online = image.iter().flat_map(|it| it.brokers()).filter(|it| !it.is_fenced);
         let is_imminent = online.any(|it| peers.has_just_gone(&it.peer_address, it.incarnation));
         self.node.options().status.set(status, is_imminent);
-        self.node.options().status.set_sick(is_sick);
     }
 }
 

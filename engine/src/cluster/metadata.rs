@@ -116,7 +116,12 @@ impl Metadata {
         (state.image().version(), encode_records(&state.replicated_snapshot()))
     }
 
+    /// Replaces the metadata with a committed version, unless it is newer. It may be ahead of this
+    /// node's log: the changes in between were planned on older versions, so they have no effect.
     pub(super) fn install(&self, version: u64, records: &[u8]) -> Result<()> {
+        if version < self.state.borrow().image().version() {
+            return Ok(());
+        }
         let after = self.state.borrow().with_snapshot(&decode_records(records)?, version)?;
         self.state.replace(after);
         self.decide(|_| Some(Fate::Unknown));

@@ -302,6 +302,13 @@ impl Node {
         self.0.peers.own_report().is_sick
     }
 
+    /// Whether this node is sick and has a stuck shard or stale metadata, so that a client would
+    /// wait for it in vain.
+    #[must_use]
+    pub fn strands_clients(&self) -> bool {
+        self.0.health().strands_clients()
+    }
+
     /// Completes once [`Node::is_sick`].
     pub async fn until_sick(&self) {
         self.0.runtime.wait_for(|| self.is_sick().then_some(())).await;

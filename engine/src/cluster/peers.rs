@@ -83,6 +83,8 @@ pub(super) struct Peers {
     own_address: String,
     own: RefCell<Heartbeat>,
     own_report: Cell<HealthReport>,
+    /// The metadata that the controller has sent on request.
+    offered: Cell<Option<(u64, Vec<u8>)>>,
     by_address: RefCell<BTreeMap<String, Rc<Peer>>>,
     last_call: Cell<u64>,
     /// A node that has sent a heartbeat as a member of a cluster, and when it last did.
@@ -106,6 +108,7 @@ impl Peers {
             own_address,
             own,
             own_report: Cell::default(),
+            offered: Cell::default(),
             by_address,
             last_call,
             caller,
@@ -289,6 +292,21 @@ impl Peers {
         }
     }
 
+    /// Asks the peers that have newer metadata for it. All but the controller ignore the request.
+    /// A node of an older release has reported no version, so it is not asked.
+    pub(super) fn ask_for_metadata(&self, own_version: u64) {
+        for peer in self.by_address.borrow().values() {
+            if peer.contact.borrow().report.metadata_version > own_version {
+                peer.outbox.push(&Request { id: 0, body: RequestBody::Metadata });
+            }
+        }
+    }
+
+    /// The version and the records that have come in response.
+    pub(super) fn take_metadata(&self) -> Option<(u64, Vec<u8>)> {
+        self.offered.take()
+    }
+
     /// Sends a Raft request to a member. `None` if it cannot be reached.
     pub(super) async fn call(
         self: &Rc<Self>,
@@ -380,9 +398,14 @@ impl Peers {
             ResponseBody::Raft(body) => {
                 peer.calls.borrow_mut().entry(response.id).and_modify(|it| *it = Some(body));
             }
+            ResponseBody::Metadata(version, records) => {
+                self.offered.set(peer.contact.borrow().is_usable.then_some((version, records)));
+                self.runtime.notify();
+            }
             ResponseBody::Health(report) => {
                 let before = std::mem::replace(&mut peer.contact.borrow_mut().report, report);
-                if (before.is_sick, before.is_full) != (report.is_sick, report.is_full) {
+                let is_news = (before.is_sick, before.is_full) != (report.is_sick, report.is_full);
+                if is_news || self.own_report().is_sick {
                     self.runtime.notify();
                 }
             }

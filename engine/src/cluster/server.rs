@@ -60,6 +60,7 @@ fn sender(request: &RequestBody) -> Option<i32> {
     use {ControllerRequest as Controller, RaftRequest as Raft};
     match request {
         RequestBody::Heartbeat(heartbeat) => Some(heartbeat.node),
+        RequestBody::Metadata => None,
         RequestBody::Raft(
             _,
             Raft::Append { vote, .. }
@@ -99,6 +100,17 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
         }
         RequestBody::Controller(request) if connection.is_trusted.get() => node.enqueue(request),
         RequestBody::Controller(_) => {}
+        RequestBody::Metadata => {
+            let leads =
+                connection.is_trusted.get() && node.quorum().is_some_and(|it| it.is_leader());
+            if let Some((version, records)) =
+                node.metadata().filter(|_| leads).map(|it| it.snapshot())
+            {
+                connection
+                    .outbox
+                    .push(&Response { id, body: ResponseBody::Metadata(version, records) });
+            }
+        }
         RequestBody::Raft(to, request) => {
             let admits =
                 connection.is_trusted.get() && connection.requests.get() < PEER_REQUESTS_MAX;

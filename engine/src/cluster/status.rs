@@ -58,6 +58,7 @@ struct Status {
     quorum: Mutex<QuorumStatus>,
     is_election_imminent: AtomicBool,
     is_sick: AtomicBool,
+    is_stale: AtomicBool,
 }
 
 impl SharedStatus {
@@ -79,7 +80,14 @@ impl SharedStatus {
         self.0.is_sick.load(Ordering::Acquire)
     }
 
-    pub(super) fn set_sick(&self, is_sick: bool) {
+    /// Whether this node is sick and its metadata may name the wrong leaders.
+    #[must_use]
+    pub fn is_stale(&self) -> bool {
+        self.0.is_stale.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_health(&self, is_sick: bool, is_stale: bool) {
+        self.0.is_stale.store(is_stale, Ordering::Release);
         self.0.is_sick.store(is_sick, Ordering::Release);
     }
 

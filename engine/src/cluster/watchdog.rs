@@ -1,4 +1,7 @@
 //! Feeds the node's `health`, and hands the quorum over if the node is sick or its disk is full.
+//!
+//! A sick node may be unable to store the quorum's log. It copies the controller's metadata into
+//! memory instead, so that it can still tell clients where the leaders are.
 
 use std::{path::PathBuf, rc::Rc, time::Duration};
 
@@ -9,7 +12,10 @@ use super::{
 };
 use crate::{
     io::Disk,
-    limits::{HANDOVER_RETRY, RECENTLY_HEARD, SPACE_CHECK_INTERVAL},
+    limits::{
+        COMMAND_TIMEOUT, CONTROLLER_RETRY, HANDOVER_RETRY, METADATA_COPY_BYTES_PER_MS,
+        RECENTLY_HEARD, SPACE_CHECK_INTERVAL,
+    },
     peer::control::HealthReport,
     planted::{Bug, is_planted},
 };
@@ -17,15 +23,17 @@ use crate::{
 pub(super) struct Watchdog {
     node: Rc<Shared>,
     may_hand_over_at: Duration,
+    may_ask_at: Duration,
 }
 
 impl Watchdog {
     pub(super) fn new(node: Rc<Shared>) -> Self {
-        Self { node, may_hand_over_at: Duration::ZERO }
+        Self { node, may_hand_over_at: Duration::ZERO, may_ask_at: Duration::ZERO }
     }
 
     /// Judges a node that has joined its cluster.
     pub(super) fn check(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
+        self.copy_metadata();
         let (node, peers) = (&self.node, self.node.peers());
         let reports = peers.reports();
         let stalled = reports.iter().filter(|report| report.is_stalled).count();
@@ -38,8 +46,31 @@ impl Watchdog {
             is_fenced: node.registration().is_none_or(|it| it.is_fenced),
         });
         peers.set_own_report(report);
+        node.options().status.set_health(report.is_sick, node.health().is_stale());
         if (report.is_sick || report.is_full) && !is_planted(Bug::KeepQuorumWhenSick) {
             self.hand_over(quorum, view, report);
+        }
+    }
+
+    fn copy_metadata(&mut self) {
+        let (peers, now) = (self.node.peers(), self.node.runtime().now());
+        let offered = peers.take_metadata();
+        let Some(metadata) = self.node.metadata().filter(|_| peers.own_report().is_sick) else {
+            return;
+        };
+        if let Some((version, records)) = offered {
+            let pause_ms = records.len() as u64 / METADATA_COPY_BYTES_PER_MS;
+            self.may_ask_at = now + Duration::from_millis(pause_ms);
+            if let Err(error) = metadata.install(version, &records) {
+                crate::notice!(error: "millrace: cannot use the controller's metadata: {error}");
+                self.may_ask_at = now + COMMAND_TIMEOUT;
+            }
+        }
+        let version = metadata.image().version();
+        if now >= self.may_ask_at && peers.reports().iter().any(|it| it.metadata_version > version)
+        {
+            self.may_ask_at = now + CONTROLLER_RETRY * 2;
+            peers.ask_for_metadata(version);
         }
     }
 

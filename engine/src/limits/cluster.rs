@@ -46,6 +46,9 @@ pub(crate) const STALL_MIN: Duration = Duration::from_secs(2);
 /// How long a sick node must make progress before it asks to be unfenced.
 pub(crate) const RECOVERY_HOLD: Duration = Duration::from_secs(2);
 
+/// The rate at which a sick node copies the controller's metadata, if it keeps changing.
+pub(crate) const METADATA_COPY_BYTES_PER_MS: u64 = 4 << 10;
+
 /// The pause before a sick or full controller tries again to hand the quorum over.
 pub(crate) const HANDOVER_RETRY: Duration = Duration::from_secs(1);
 

@@ -68,6 +68,8 @@ pub(crate) enum RequestBody {
     Raft(MemberId, RaftRequest),
     /// It has no response. The sender repeats it until the metadata shows its effect.
     Controller(ControllerRequest),
+    /// A sick node asks for the metadata. Only the controller responds. Protocol level 4.
+    Metadata,
 }
 
 #[derive(Clone, Debug, Archive, Serialize, Deserialize)]
@@ -84,6 +86,8 @@ pub(crate) enum ResponseBody {
     Raft(Option<RaftResponse>),
     /// It precedes a heartbeat if it has changed. Protocol level 4.
     Health(HealthReport),
+    /// The version and the records of the controller's metadata. Protocol level 4.
+    Metadata(u64, Vec<u8>),
 }
 
 /// Why two nodes do not work together.

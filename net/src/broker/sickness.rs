@@ -8,16 +8,19 @@ use millrace_engine::{
     limits::{HEARTBEAT_INTERVAL, SICK_DISCONNECT_INTERVAL, SPACE_CHECK_INTERVAL},
 };
 
-/// Closes the client connections again and again while the node is sick. A client then looks for
-/// another broker, instead of waiting for a stuck shard or asking this one for metadata for ever.
+/// Closes the client connections when the node becomes sick, because their requests may wait for
+/// its disk. Repeats that for as long as new connections would be of no use either.
 pub(super) async fn disconnect_while_sick(env: RealEnv, node: Node, listeners: Vec<SocketAddr>) {
     loop {
         node.until_sick().await;
         // The shards get time to answer the requests that wait, and the controller to elect.
         env.sleep(HEARTBEAT_INTERVAL * 3).await;
+        let mut is_first = true;
         while node.is_sick() {
             let listeners = listeners.clone();
-            if let Err(error) = env.run_long(move || disconnect_clients(&listeners)).await {
+            if (std::mem::take(&mut is_first) || node.strands_clients())
+                && let Err(error) = env.run_long(move || disconnect_clients(&listeners)).await
+            {
                 millrace_engine::notice!("millrace: cannot close the client connections: {error}");
             }
             env.sleep(SICK_DISCONNECT_INTERVAL).await;

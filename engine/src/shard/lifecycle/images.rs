@@ -126,10 +126,16 @@ impl<E: Env> Shard<E> {
     }
 
     pub(in crate::shard) fn queue_image(&self, image: Arc<Image>) {
-        match self.inner.replicator.get() {
-            Some(_) => self.queue_work(Work::Files(self.adopt(&image), image)),
-            None => self.queue_work(Work::Image(image)),
+        if self.inner.replicator.get().is_none() {
+            return self.queue_work(Work::Image(image));
         }
+        let before = self.adopt(&image);
+        // Only the newest of the images that wait matters, so a hung disk lets none pile up.
+        if let Some(Work::Files(_, after)) = self.inner.applied.queue.borrow_mut().back_mut() {
+            assert!(Arc::ptr_eq(after, &before), "the last change ends at the adopted image");
+            return *after = image;
+        }
+        self.queue_work(Work::Files(before, image));
     }
 
     pub(in crate::shard) fn queue_work(&self, work: Work<E>) {

@@ -178,7 +178,7 @@ impl<E: Env> Shard<E> {
         self.inner.replicator.get().map(|it| it.vitals.clone())
     }
 
-    /// Whether this node is sick. It then leads nothing, and its metadata may be stale.
+    /// Whether this node is sick. It then leads nothing.
     #[must_use]
     pub fn is_sick(&self) -> bool {
         let replicator = self.inner.replicator.get();

@@ -55,7 +55,7 @@ pub(in crate::handler) async fn find_coordinator(
 
 /// Sees to it that keys of that type have coordinators, where they can have any.
 async fn prepare(broker: &Broker, key_type: i8) -> Result<(), Missing> {
-    if broker.shard.is_sick() {
+    if broker.has_stale_metadata() {
         return Err(NOT_READY);
     }
     let topic = match key_type {
@@ -69,7 +69,10 @@ async fn prepare(broker: &Broker, key_type: i8) -> Result<(), Missing> {
             return Err((ErrorCode::InvalidRequest, "This coordinator key type is not supported."));
         }
     };
-    broker.create_internal_topic(topic).await;
+    // A sick node would wait for its own disk, so the client must ask another broker.
+    if !broker.shard.is_sick() {
+        broker.create_internal_topic(topic).await;
+    }
     Ok(())
 }
 

@@ -182,7 +182,7 @@ async fn find(
     if let Err(error) = authorize(image, peer, &wanted, may_create) {
         return Err((wanted, error));
     }
-    if broker.shard.is_sick() {
+    if broker.has_stale_metadata() {
         return Err((wanted, ErrorCode::LeaderNotAvailable));
     }
     let name = match wanted {
@@ -200,6 +200,10 @@ async fn find(
     }
     if !may_create {
         return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
+    }
+    // A sick node would wait for its own disk, so the client must ask another broker.
+    if broker.shard.is_sick() {
+        return Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable));
     }
     // As in Kafka, where a quota is in the way the topic is not there yet.
     if quota.mutations.is_spent(broker) {
@@ -243,9 +247,8 @@ async fn create(
     }
 }
 
-/// A sick node's metadata may be stale, so the client must ask one of the other brokers.
 fn describe(broker: &Broker, topic: &Topic) -> MetadataResponseTopic {
-    if broker.shard.is_sick() {
+    if broker.has_stale_metadata() {
         return failed((Wanted::Name(topic.name.to_string()), ErrorCode::LeaderNotAvailable));
     }
     let image = broker.image();

@@ -5,6 +5,7 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use millrace_engine::{
+    cluster::SharedStatus,
     io::{Clock, race},
     limits::{FENCED_BROKER_LISTED, METADATA_HOLD},
     meta::{self, Image, PartitionState, Registration},
@@ -87,6 +88,11 @@ impl Broker {
         })
     }
 
+    /// Whether this node is sick and gets no new metadata, so that clients must ask another one.
+    pub(in crate::handler) fn has_stale_metadata(&self) -> bool {
+        self.quorum.as_ref().is_some_and(SharedStatus::is_stale)
+    }
+
     /// The broker that clients send admin requests to. Every broker takes them.
     pub(in crate::handler) fn controller_id(&self) -> i32 {
         let image = self.image();
@@ -111,16 +117,17 @@ impl Broker {
         }
     }
 
-    /// The ID of the partition's leader, or -1. A replica that did not open leads nothing, and a
-    /// sick node does not know.
+    /// The ID of the partition's leader, or -1. A replica that did not open leads nothing, and
+    /// neither does a sick node.
     pub(in crate::handler) fn leader_id(
         &self,
         image: &Image,
         partition: TopicPartition,
         state: &PartitionState,
     ) -> i32 {
-        let is_offline = state.leader == image.node_id() && self.shard.is_offline(partition);
-        if is_offline || state.leader == meta::NO_LEADER || self.shard.is_sick() {
+        let is_offline = state.leader == image.node_id()
+            && (self.shard.is_offline(partition) || self.shard.is_sick());
+        if is_offline || state.leader == meta::NO_LEADER || self.has_stale_metadata() {
             return NO_LEADER;
         }
         self.replica_id(image, state.leader, partition)
