@@ -126,6 +126,9 @@ pub const EPOLL_SOCKET_CALLS_PER_TURN: usize = RECEIVE_BUFFERS_PER_SHARD;
 /// Threads of a process for work that may block; more in flight than disks take does not help.
 pub const BLOCKING_THREADS: usize = 4;
 
+/// Peer addresses that are resolved at the same time, each on a thread. More fail at once.
+pub(crate) const LOOKUPS_AT_ONCE: usize = 1024;
+
 /// Descriptors a process needs besides those of its shards, one for each connection and several for
 /// each partition.
 pub const DESCRIPTORS_MIN: u64 = 1024;

@@ -5,7 +5,7 @@
 
 use std::{
     io::{self, Read},
-    net::{SocketAddr, TcpStream, ToSocketAddrs},
+    net::{SocketAddr, TcpStream},
     os::fd::OwnedFd,
     rc::Rc,
     sync::Arc,
@@ -99,17 +99,11 @@ impl Network for TcpNetwork {
     }
 }
 
-/// Prefers IPv4, as listeners do.
 async fn resolve(address: &str) -> io::Result<SocketAddr> {
     if let Ok(literal) = address.parse() {
         return Ok(literal);
     }
-    let address = address.to_owned();
-    let look_up = move || {
-        let first = address.to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
-        first.ok_or_else(|| io::Error::other("the host has no address"))
-    };
-    Local::current().blocking.look_up(look_up).await
+    Local::current().blocking.lookups().resolve(address).await
 }
 
 /// Returns the socket once one of the poll `events` has occurred.

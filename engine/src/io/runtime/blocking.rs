@@ -1,6 +1,6 @@
 //! Thread pools for work that blocks or runs long.
 //!
-//! All shards share three small pools, for file system calls, name lookups and CPU-heavy work,
+//! All shards share two small pools, for file system calls and for CPU-heavy work,
 //! so that a file operation never waits behind a batch. Threads start on demand and may run on any
 //! CPU that the process had before its shards were pinned. Each further file system gets its own
 //! pool for file system calls, so that a hung disk delays no other.
@@ -19,7 +19,7 @@ use std::{
 
 use crossbeam::channel::{self, Receiver, Sender};
 
-use super::tasks::AbortOnPanic;
+use super::{lookups::Lookups, tasks::AbortOnPanic};
 use crate::{
     io::{oneshot, sys},
     limits::{BLOCKING_THREADS, LONG_WORK_THREADS},
@@ -34,7 +34,7 @@ pub(in crate::io) struct Blocking {
     /// The pool of each file system, by device number. The first one uses `files`.
     devices: Arc<Mutex<Vec<(u64, ThreadPool)>>>,
     long: ThreadPool,
-    lookups: ThreadPool,
+    lookups: Lookups,
 }
 
 /// Some threads and the work that waits for them.
@@ -64,7 +64,7 @@ impl Blocking {
         Self {
             files: ThreadPool::new("blocking", BLOCKING_THREADS, cpus.clone()),
             devices: Arc::default(),
-            lookups: ThreadPool::new("lookup", BLOCKING_THREADS, cpus.clone()),
+            lookups: Lookups::new(cpus.clone()),
             long: ThreadPool::new("long-work", LONG_WORK_THREADS.max(shards), cpus),
         }
     }
@@ -107,12 +107,9 @@ impl Blocking {
         self.long.run_if_awaited(work).await
     }
 
-    /// The same for a name lookup, so that a slow name server delays neither disks nor handshakes.
-    pub(in crate::io) async fn look_up<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        self.lookups.run_if_awaited(work).await
+    /// Name lookups, which use neither pool.
+    pub(in crate::io) fn lookups(&self) -> &Lookups {
+        &self.lookups
     }
 
     /// Waits for the threads to finish what is queued, and ends them. A handle that outlives this
@@ -122,7 +119,6 @@ impl Blocking {
         devices.into_iter().for_each(|(_, pool)| pool.finish());
         self.files.finish();
         self.long.finish();
-        self.lookups.finish();
     }
 }
 

@@ -9,6 +9,7 @@ pub(super) mod blocking;
 mod bridged;
 mod env;
 mod executor;
+mod lookups;
 pub(super) mod queues;
 mod relay;
 mod scale;
