@@ -386,3 +386,9 @@ pub const PRODUCE_TURN_NS: u64 = PRODUCE_TIME_SLICE_NS;
 /// The old name of [`THROTTLED_CONNECTIONS_MAX`].
 #[deprecated(note = "renamed to `THROTTLED_CONNECTIONS_MAX`")]
 pub const CONNECTIONS_HELD_BACK_MAX: usize = THROTTLED_CONNECTIONS_MAX;
+
+/// A shard of a cluster member reserves another block once it has fewer producer IDs than this.
+pub(crate) const PRODUCER_IDS_LOW: i64 = 500;
+
+/// The pause before a shard repeats a failed reservation of producer IDs.
+pub(crate) const PRODUCER_IDS_RETRY: Duration = Duration::from_secs(1);

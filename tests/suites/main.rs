@@ -11,6 +11,7 @@ mod cluster_clients;
 mod cluster_data;
 mod cluster_elections;
 mod cluster_operations;
+mod cluster_outages;
 mod cluster_reassignment;
 mod cluster_requests;
 mod cluster_start;

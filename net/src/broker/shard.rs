@@ -60,6 +60,9 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
     let connections = Connections::scaled(broker.clone(), plan.memory_scale);
     env.spawn(conn::sweep::run(connections.clone()));
+    if broker.quorum.is_some() {
+        env.spawn(ProducerIds::keep_reserved(broker.clone()));
+    }
     let recovered = shard.counters().recovered;
     plan.report(Ok(Ready { disks, recovered, metrics }));
     serve(&broker, &connections).await;

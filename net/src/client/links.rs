@@ -12,6 +12,7 @@ use std::{
 use super::{
     cluster::{Broker, Cluster},
     config::ClientConfig,
+    diagnosis::with_quorum_state,
     error::{ClientError, Kind, Result},
     link::Link,
     security::ClientSecurity,
@@ -263,16 +264,24 @@ impl Links {
                     if backoff.is_longest()
                         && let Some(told) = told.take()
                     {
-                        told(&error);
+                        told(&self.explained(error.clone()));
                     }
                     let wait = backoff.next_wait();
                     if Instant::now() + wait >= deadline {
-                        return Err(error);
+                        return Err(self.explained(error));
                     }
                     thread::sleep(wait);
                 }
                 result => return result,
             }
+        }
+    }
+
+    /// A caller that reports long retries shows errors to a person, so it also gets their cause.
+    fn explained(&self, error: ClientError) -> ClientError {
+        match self.on_long_retry {
+            Some(_) => with_quorum_state(error, &self.config, &self.security),
+            None => error,
         }
     }
 

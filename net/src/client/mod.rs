@@ -14,6 +14,7 @@ pub mod codes;
 pub mod config;
 pub mod consumer;
 mod deprecated;
+pub mod diagnosis;
 pub mod error;
 pub mod group;
 pub mod lag;

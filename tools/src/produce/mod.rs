@@ -17,7 +17,8 @@ use line::Layout;
 use line_end::LineEnd;
 use millrace_net::client::{
     config::ProducerConfig,
-    error::Kind,
+    diagnosis::with_quorum_state,
+    error::{ClientError, Kind},
     producer::{Producer, ProducerRecord},
     security::ClientSecurity,
 };
@@ -101,12 +102,13 @@ impl Produce {
         let layout = self.layout()?;
         let headers = self.headers()?;
         let (config, security) = self.config()?;
-        let producer = Producer::connect_secured(config, &security)?;
+        let producer = Producer::connect_secured(config.clone(), &security)?;
+        let explain = |error| with_quorum_state(error, &config.client, &security);
         let tally = Tally::start();
-        let sent = self.send_lines(&producer, &layout, &headers, &tally);
+        let sent = self.send_lines(&producer, &layout, &headers, &tally, &explain);
         producer.flush();
         drop(producer);
-        let ended = tally.finish();
+        let ended = tally.finish(explain);
         sent.and(ended)
     }
 
@@ -116,6 +118,7 @@ impl Produce {
         layout: &Layout,
         headers: &[(String, String)],
         tally: &Arc<Tally>,
+        explain: &dyn Fn(ClientError) -> ClientError,
     ) -> Outcome {
         let mut input = io::stdin().lock();
         let mut text = Vec::new();
@@ -143,7 +146,7 @@ impl Produce {
                     value: parts.value,
                     headers: &parts.headers,
                 };
-                self.send(producer, &record, tally)?;
+                self.send(producer, &record, tally).map_err(explain)?;
             }
         }
     }
@@ -153,7 +156,7 @@ impl Produce {
         producer: &Producer,
         record: &ProducerRecord<'_>,
         tally: &Arc<Tally>,
-    ) -> Outcome {
+    ) -> Result<(), ClientError> {
         tally.began();
         let told = tally.clone();
         let queued = if self.sync {
@@ -170,7 +173,7 @@ impl Produce {
             }
             Err(error) => {
                 tally.failed(&error);
-                Err(error.into())
+                Err(error)
             }
         }
     }

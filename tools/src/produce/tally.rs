@@ -97,8 +97,8 @@ impl Tally {
         format!("{delivered} records acknowledged, {failed} failed, {rate:.0}/s ")
     }
 
-    /// Ends the progress line; an error when a record failed.
-    pub fn finish(&self) -> Outcome {
+    /// Ends the progress line; an error when a record failed. `explain` adds the cause to it.
+    pub fn finish(&self, explain: impl Fn(ClientError) -> ClientError) -> Outcome {
         self.over.store(true, Ordering::Relaxed);
         if self.shows {
             let _lost = writeln!(io::stderr(), "\r{}", self.line());
@@ -109,7 +109,7 @@ impl Tally {
         }
         let sent = self.sent.load(Ordering::Relaxed);
         let first = self.first_error.lock().unwrap_or_else(PoisonError::into_inner);
-        let reason = first.as_ref().map(ClientError::to_string).unwrap_or_default();
+        let reason = first.clone().map(|error| explain(error).to_string()).unwrap_or_default();
         Err(Failure::line(format!("{failed} of {sent} records failed: {reason}")))
     }
 }

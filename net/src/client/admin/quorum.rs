@@ -3,14 +3,20 @@
 use super::{Admin, checked, missing};
 use crate::{
     client::error::Result,
-    wire::typed::describe_quorum::{
-        DescribeQuorumRequest, Node, ReplicaState,
-        request::{PartitionData, TopicData},
+    wire::{
+        ErrorCode,
+        typed::describe_quorum::{
+            DescribeQuorumRequest, Node, ReplicaState,
+            request::{PartitionData, TopicData},
+        },
     },
 };
 
 /// The one topic that has a quorum; its partition is 0.
 const METADATA_LOG: &str = "__cluster_metadata";
+
+const NO_QUORUM: &str =
+    "the cluster has no metadata quorum; check that most controllers are running and reachable";
 
 /// The state of the metadata quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +66,9 @@ impl Admin {
             checked(response.error_code, response.error_message.as_deref())?;
             let partition = response.topics.first().and_then(|topic| topic.partitions.first());
             let partition = partition.ok_or_else(|| missing("the quorum"))?;
-            checked(partition.error_code, partition.error_message.as_deref())?;
+            let has_no_leader = partition.error_code == ErrorCode::NotLeaderOrFollower.code();
+            let message = has_no_leader.then_some(NO_QUORUM).or(partition.error_message.as_deref());
+            checked(partition.error_code, message)?;
             let nodes = |states: &[ReplicaState]| {
                 states.iter().map(|state| node(state, &response.nodes)).collect()
             };

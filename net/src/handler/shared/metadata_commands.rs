@@ -80,7 +80,12 @@ async fn in_time<A: Future<Output = ()>>(
     }
 }
 
-async fn carry_out(broker: &Broker, command: Command, deadline_ns: Option<u64>) -> Carried {
+/// As [`submit`], without waiting for the shards to apply the command.
+pub(super) async fn carry_out(
+    broker: &Broker,
+    command: Command,
+    deadline_ns: Option<u64>,
+) -> Carried {
     let (sender, receiver) = oneshot::channel();
     let published = broker.published.clone();
     // Images are published before their command is answered, so the version read here holds it.

@@ -1,43 +1,96 @@
-//! The block of producer ids that one shard hands out.
+//! The blocks of producer IDs that one shard hands out.
+//!
+//! In a cluster, a block needs a commit of the metadata quorum. Each shard therefore reserves one
+//! in advance, so that producers can still start while the quorum has no leader.
+
+use std::{
+    cell::{Cell, RefCell},
+    ops::Range,
+    rc::Rc,
+};
 
 use millrace_engine::{
+    io::{Clock, oneshot},
     meta::{Command, Outcome},
     types::ProducerId,
 };
 
-use super::{Broker, metadata_commands::submit};
-use crate::wire::ErrorCode;
+use super::{Broker, metadata_commands::carry_out};
+use crate::{
+    limits::{PRODUCER_IDS_LOW, PRODUCER_IDS_RETRY},
+    wire::ErrorCode,
+};
 
-/// The unused ids of a shard's block. Ids that are left at shutdown are never handed out.
+/// The unused IDs of a shard. IDs that are left at shutdown are never handed out.
 #[derive(Default)]
 pub struct ProducerIds {
-    left: std::cell::RefCell<std::ops::Range<i64>>,
+    /// The current block and the next one.
+    blocks: RefCell<[Range<i64>; 2]>,
+    /// Dropping it wakes [`ProducerIds::keep_reserved`].
+    when_low: Cell<Option<oneshot::Sender<()>>>,
 }
 
 impl ProducerIds {
-    pub(in crate::handler) fn take(&self) -> Option<i64> {
-        self.left.borrow_mut().next()
+    /// Reserves a block now, and another whenever few IDs are left. It runs until the shard ends.
+    pub(crate) async fn keep_reserved(broker: Rc<Broker>) {
+        loop {
+            if !broker.producer_ids.is_low() {
+                let (sender, is_low) = oneshot::channel();
+                broker.producer_ids.when_low.set(Some(sender));
+                let _dropped = is_low.await;
+            } else if reserve(&broker).await.is_err() {
+                broker.shard.env().sleep(PRODUCER_IDS_RETRY).await;
+            }
+        }
     }
 
-    /// Adds a reserved block. Two requests may each have fetched one: the older is dropped, which
-    /// wastes ids and repeats none.
-    pub(in crate::handler) fn refill(&self, first: i64, count: i32) {
-        *self.left.borrow_mut() = first..first.saturating_add(i64::from(count));
+    fn is_low(&self) -> bool {
+        self.blocks.borrow().iter().map(|it| it.end - it.start).sum::<i64>() < PRODUCER_IDS_LOW
+    }
+
+    fn take(&self) -> Option<i64> {
+        let id = self.blocks.borrow_mut().iter_mut().find_map(Iterator::next);
+        if self.is_low() {
+            self.when_low.take();
+        }
+        id
+    }
+
+    /// Adds a reserved block. If several requests have each reserved one, a block may be dropped.
+    /// That wastes IDs and repeats none.
+    fn refill(&self, first: i64, count: i32) {
+        let [current, next] = &mut *self.blocks.borrow_mut();
+        if current.is_empty() {
+            std::mem::swap(current, next);
+        }
+        *next = first..first.saturating_add(i64::from(count));
     }
 }
 
-/// An id from this shard's block, or from a new block once that is used up.
+/// An ID from this shard's blocks, or from a new block if they are used up.
 pub(in crate::handler) async fn next_id(broker: &Broker) -> Result<ProducerId, ErrorCode> {
     loop {
         if let Some(id) = broker.producer_ids.take() {
             return Ok(ProducerId(id));
         }
-        match submit(broker, Command::ReserveProducerIds).await {
-            Ok(Outcome::ProducerIds { first, count }) => broker.producer_ids.refill(first.0, count),
-            Ok(_) => return Err(ErrorCode::UnknownServerError),
-            // The metadata log is busy, out of space or shutting down. Older Java clients retry
-            // this code, and treat REQUEST_TIMED_OUT and KAFKA_STORAGE_ERROR as fatal here.
-            Err(_) => return Err(ErrorCode::CoordinatorLoadInProgress),
+        // Waiting for a quorum would block the client's other requests on this connection.
+        if broker.quorum.as_ref().is_some_and(|status| status.quorum().leader.is_none()) {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
         }
+        reserve(broker).await?;
+    }
+}
+
+/// The block is usable once it is durable, so this does not wait for the other shards.
+async fn reserve(broker: &Broker) -> Result<(), ErrorCode> {
+    match carry_out(broker, Command::ReserveProducerIds, None).await.0 {
+        Ok(Outcome::ProducerIds { first, count }) => {
+            broker.producer_ids.refill(first.0, count);
+            Ok(())
+        }
+        Ok(_) => Err(ErrorCode::UnknownServerError),
+        // The metadata log is busy, out of space or shutting down. Older Java clients retry this
+        // code, and treat REQUEST_TIMED_OUT and KAFKA_STORAGE_ERROR as fatal here.
+        Err(_) => Err(ErrorCode::CoordinatorLoadInProgress),
     }
 }
