@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Measures three nodes without faults, and writes OUT/steady.tsv. First they idle with 1,000
 # partitions of three replicas. Then 12 more partitions take the maximum throughput for DURATION
-# (600) seconds. Exits with 1 if that causes an election, of a controller or of a partition leader.
+# (600) seconds. Exits with 1 if a controller is elected under that load, or if a broker is fenced
+# or a partition changes its leader at any time.
 # Needs jq, 10 GiB under OUT, the ports from 9392 and 9492 on, and `millrace` on the PATH.
 set -euo pipefail
 out=${1:?usage: steady-cluster.sh OUT}
@@ -18,6 +19,9 @@ mapfile -t pids < <(grep -oP ' pid \K\d+' "$work/log")
 
 ticks() { awk '{ print $14 + $15 }' "/proc/$1/stat"; }
 quorum_epoch() { millrace cluster quorum "${cluster[@]}" --json | jq .leader_epoch; }
+
+# Every node logs every change of the metadata, so the highest count is the cluster's.
+logged() { { grep -chE "$1" "$work"/nodes/node-*/server.log || true; } | sort -n | tail -1; }
 
 idle() {
   local before=() node
@@ -40,10 +44,10 @@ load() {
     --duration "${DURATION:-600}" --topic-config segment.bytes=67108864 \
     --topic-config retention.bytes=67108864 > "$out/load.txt"
   printf 'controller elections\t%s\n' $(($(quorum_epoch) - before))
-  # Each election of a leader raises the partition's epoch, which starts at 0.
-  awk 'FNR > 2 && $1 > most { most = $1 } END { print "leader elections\t" most + 0 }' \
-    "$work"/nodes/node-*/data/load-*/leader-epoch-checkpoint
+  printf 'leader elections\t%s\n' "$(logged ': new leader for ')"
+  printf 'fencings\t%s\n' "$(logged 'broker [0-9]+ is offline')"
+  printf 'ISR changes\t%s\n' "$(logged ': new ISR for ')"
 }
 
 { idle; load; } | tee "$out/steady.tsv"
-awk -F'\t' '/elections/ && $2 > 0 { exit 1 }' "$out/steady.tsv"
+awk -F'\t' '/elections|fencings/ && $2 > 0 { exit 1 }' "$out/steady.tsv"

@@ -23,6 +23,7 @@ pub mod logins;
 pub mod manifest;
 pub mod mount;
 mod native_load;
+pub mod network;
 pub mod pattern;
 pub mod pki;
 pub mod port;

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
 };
 
 use millrace_tests::install::Outcome;
@@ -29,6 +30,10 @@ pub struct History {
     pub read: BTreeSet<Placed>,
     /// The highest offset that each producer has got in each partition.
     pub produced: BTreeMap<(String, i32), i64>,
+    /// When each producer last got an acknowledgement in each partition.
+    last_write: BTreeMap<(String, i32), Instant>,
+    /// The longest time between two of these acknowledgements, since this was last reset.
+    pub longest_pause: Duration,
     /// The highest acknowledged commits.
     pub committed: Commits,
     /// The commits from before a node was cut off, until that node knows the current leaders.
@@ -43,6 +48,10 @@ impl History {
     /// Notes an acknowledgement.
     pub fn acknowledge(&mut self, record: Placed) {
         let producer = record.value.split(':').next().unwrap_or_default().to_owned();
+        let now = Instant::now();
+        if let Some(last) = self.last_write.insert((producer.clone(), record.partition), now) {
+            self.longest_pause = self.longest_pause.max(now - last);
+        }
         let highest = self.produced.entry((producer, record.partition)).or_insert(-1);
         *highest = record.offset.max(*highest);
         self.acknowledged.push(record);

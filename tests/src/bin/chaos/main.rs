@@ -1,19 +1,19 @@
 //! Keeps a cluster of three real nodes under load from librdkafka and Java clients while it kills,
-//! pauses, partitions and wipes them and cuts their power. Afterwards the files of all replicas
-//! must hold everything that the clients were told. See `tests/README.md`.
+//! pauses, partitions and wipes them, cuts their power, and fills, hangs and corrupts their disks.
+//! Afterwards the files of all replicas must hold everything that the clients were told. See
+//! `tests/README.md`.
 
 mod check;
+mod disk_faults;
 mod history;
 mod librdkafka;
 mod load;
-mod network;
 mod nodes;
 
 use std::{
-    env,
-    os::unix::process::CommandExt,
+    collections::BTreeMap,
     path::{Path, PathBuf},
-    process::{Command, ExitCode},
+    process::ExitCode,
     thread,
     time::{Duration, Instant, UNIX_EPOCH},
 };
@@ -21,18 +21,26 @@ use std::{
 use check::Violation;
 use clap::Parser;
 use load::Load;
+use millrace_net::client::admin::{AlterOp, Resource};
 use millrace_tests::{
     broker,
     install::{self, Outcome},
-    kafka, kernel,
+    kafka, kernel, network,
     power::Cut,
     random::Random,
+    speed,
     view::{self, View},
 };
-use nodes::Nodes;
+use nodes::{Nodes, PeerProtocol};
 
 const TOPIC: &str = "chaos";
 const PARTITIONS: i32 = 3;
+
+/// The longest pause of writes that one sick disk may cause, if speed is checked.
+const SICK_DISK_PAUSE_MAX: Duration = Duration::from_secs(6);
+
+/// Only the scrubber finds corruption in a segment that no client reads.
+const FREQUENT_SCRUBS: [(&str, &str); 1] = [("millrace.scrub.interval.ms", "1000")];
 
 /// Faults in a cluster of three nodes under load
 #[derive(Parser)]
@@ -55,6 +63,18 @@ struct Arguments {
     /// Restarts of a node with an empty disk
     #[arg(long, default_value_t = 10)]
     wipes: usize,
+    /// Times that the disk of a leader or the controller is full
+    #[arg(long, default_value_t = 0)]
+    full_disks: usize,
+    /// Times that the disk of a leader or the controller hangs
+    #[arg(long, default_value_t = 0)]
+    hung_disks: usize,
+    /// Flipped bits in the journals or segments of a leader or the controller
+    #[arg(long, default_value_t = 0)]
+    corrupt_disks: usize,
+    /// The security protocol between the nodes
+    #[arg(long, value_enum, ignore_case = true, default_value = "PLAINTEXT")]
+    peer_protocol: PeerProtocol,
     /// The time between two records of a producer in a partition
     #[arg(long, default_value_t = 20)]
     pace_ms: u64,
@@ -69,7 +89,7 @@ struct Arguments {
     jars: Option<PathBuf>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
     Kill,
     TotalKill,
@@ -77,6 +97,28 @@ enum Fault {
     Partition,
     PowerCut,
     Wipe,
+    FullDisk,
+    HungDisk,
+    CorruptDisk,
+}
+
+impl Fault {
+    fn is_sick_disk(self) -> bool {
+        matches!(self, Self::FullDisk | Self::HungDisk | Self::CorruptDisk)
+    }
+
+    /// Whether the victim keeps running without learning that it has been replaced.
+    fn is_isolation(self) -> bool {
+        matches!(self, Self::Pause | Self::Partition | Self::FullDisk | Self::HungDisk)
+    }
+}
+
+/// What the faults of one kind have cost.
+#[derive(Default)]
+struct Cost {
+    count: u32,
+    time: Duration,
+    longest_pause: Duration,
 }
 
 fn main() -> ExitCode {
@@ -95,18 +137,16 @@ fn enter_namespace() -> Outcome<()> {
     if !kernel::is_root() || !Path::new("/dev/fuse").exists() {
         return Err("not run: namespaces and power cuts need root and /dev/fuse".into());
     }
-    install::debian("ip", &["iproute2"])?;
     let jars = install::java_client(kafka::VERSION)?;
-    let mut again = Command::new("unshare");
-    again.arg("--net").arg(env::current_exe()?).args(env::args_os().skip(1));
-    Err(again.arg("--jars").arg(jars).env("MILLRACE_BIN", broker::binary()).exec().into())
+    network::enter_namespace(&["--jars".as_ref(), jars.as_os_str()])
 }
 
 fn run(arguments: &Arguments, jars: &Path) -> Outcome<()> {
     let seed = arguments.seed.unwrap_or(UNIX_EPOCH.elapsed()?.as_secs());
     println!("seed {seed}, {}", broker::binary().display());
     let mut folder = broker::fresh_folder("chaos");
-    let nodes = Nodes::start(folder.path())?;
+    let settings: &[_] = if arguments.corrupt_disks > 0 { &FREQUENT_SCRUBS } else { &[] };
+    let nodes = Nodes::start(folder.path(), arguments.peer_protocol, settings)?;
     let bootstrap = nodes.cluster.bootstrap();
     view::create_topic(&bootstrap, TOPIC, PARTITIONS)?;
     let load = Load::start(&bootstrap, jars, Duration::from_millis(arguments.pace_ms))?;
@@ -132,6 +172,9 @@ fn schedule(arguments: &Arguments, random: &mut Random) -> Vec<(Fault, usize)> {
         (Fault::Partition, arguments.partitions),
         (Fault::PowerCut, arguments.power_cuts),
         (Fault::Wipe, arguments.wipes),
+        (Fault::FullDisk, arguments.full_disks),
+        (Fault::HungDisk, arguments.hung_disks),
+        (Fault::CorruptDisk, arguments.corrupt_disks),
     ];
     let numbered = |(fault, count)| (0..count).map(move |number| (fault, number));
     let mut faults: Vec<_> = counts.into_iter().flat_map(numbered).collect();
@@ -150,17 +193,11 @@ struct Run {
 
 impl Run {
     fn all_faults(&mut self, arguments: &Arguments) -> Outcome<()> {
-        let (faults, started) = (schedule(arguments, &mut self.random), Instant::now());
-        self.recover()?;
-        for (done, &(fault, number)) in (1..).zip(&faults) {
-            let details = self.inject(fault, number).map_err(|it| format!("{fault:?}: {it}"))?;
-            let (seconds, all) = (started.elapsed().as_secs_f32(), faults.len());
-            println!("{seconds:6.1} s  {done}/{all}  {fault:?} {details}");
-            // Some faults hit a cluster that still recovers from the previous one.
-            let is_isolation = matches!(fault, Fault::Pause | Fault::Partition);
-            if self.random.below(2) > 0 || is_isolation {
-                self.recover()?;
-            }
+        let faults = schedule(arguments, &mut self.random);
+        let costs = self.inject_all(&faults)?;
+        for (fault, Cost { count, time, longest_pause }) in &costs {
+            let each = *time / *count;
+            println!("{fault:?}: {count} of {each:.1?} each, longest pause {longest_pause:.2?}");
         }
         self.load.drain()?;
         View::in_sync(&self.bootstrap, TOPIC)?;
@@ -174,6 +211,10 @@ impl Run {
         if !found.is_empty() {
             return Err(format!("{} violations", found.len()).into());
         }
+        let mut sick = costs.iter().filter(|(it, _)| it.is_sick_disk() && speed::is_checked());
+        if let Some((fault, _)) = sick.find(|(_, it)| it.longest_pause > SICK_DISK_PAUSE_MAX) {
+            return Err(format!("{fault:?} paused writes for over {SICK_DISK_PAUSE_MAX:?}").into());
+        }
         let history = self.load.history.lock();
         println!(
             "passed: {} faults, {} records acknowledged, {} read, {} checks of committed offsets, \
@@ -185,6 +226,31 @@ impl Run {
             self.nodes.unflushed_writes
         );
         Ok(())
+    }
+
+    /// A pause of writes counts for the last fault that began before the pause ended.
+    fn inject_all(&mut self, faults: &[(Fault, usize)]) -> Outcome<BTreeMap<Fault, Cost>> {
+        let (mut costs, started) = (BTreeMap::<_, Cost>::new(), Instant::now());
+        self.recover()?;
+        self.load.history.lock().longest_pause = Duration::ZERO;
+        for (done, &(fault, number)) in (1..).zip(faults) {
+            let began = Instant::now();
+            let details = self.inject(fault, number).map_err(|it| format!("{fault:?}: {it}"))?;
+            // Some faults hit a cluster that still recovers. A sick disk is the only fault at its
+            // time, because its pause has a bound and the other replicas must be intact.
+            let is_alone = fault.is_isolation()
+                || faults[done - 1..].iter().take(2).any(|(it, _)| it.is_sick_disk());
+            if self.random.below(2) > 0 || is_alone {
+                self.recover().map_err(|it| format!("after {fault:?} {details}: {it}"))?;
+            }
+            let pause = std::mem::take(&mut self.load.history.lock().longest_pause);
+            let cost = costs.entry(fault).or_default();
+            (cost.count, cost.time) = (cost.count + 1, cost.time + began.elapsed());
+            cost.longest_pause = cost.longest_pause.max(pause);
+            let (seconds, all) = (started.elapsed().as_secs_f32(), faults.len());
+            println!("{seconds:6.1} s  {done}/{all}  {fault:?} {details}; pause {pause:.2?}");
+        }
+        Ok(costs)
     }
 
     /// Waits until the cluster is whole and all clients make progress.
@@ -208,7 +274,7 @@ impl Run {
         let victim = format!("of node {id} ({role}leader of {led})");
         // Most isolations outlast the limit of 2.5 s on silence.
         let length = Duration::from_millis(self.random.between(1500, 5000));
-        if matches!(fault, Fault::Pause | Fault::Partition) {
+        if fault.is_isolation() {
             let mut history = self.load.history.lock();
             history.committed_before_isolation = Some(history.committed.clone());
         }
@@ -234,9 +300,39 @@ impl Run {
                 self.nodes.cut_power(cut, &mut self.random).map(|()| format!("({cut:?})"))?
             }
             Fault::Wipe => self.nodes.wipe(id).map(|()| victim)?,
+            Fault::FullDisk | Fault::HungDisk | Fault::CorruptDisk => {
+                format!("{victim}, {}", self.sicken(fault, id, number / 2, length)?)
+            }
         };
         self.nodes.cluster.start_all();
         Ok(details)
+    }
+
+    /// Makes a node's disk sick. A full or hung disk stays so for `length`, and then until all
+    /// producers write again.
+    fn sicken(&mut self, fault: Fault, id: i32, shape: usize, length: Duration) -> Outcome<String> {
+        let wait = || {
+            thread::sleep(length);
+            self.load.wait_for_writes()
+        };
+        if fault == Fault::HungDisk {
+            return Ok(format!("{}, {length:?}", self.nodes.hang_disk(id, shape, wait)?));
+        }
+        if fault == Fault::CorruptDisk {
+            let partition = i32::try_from(self.random.below(PARTITIONS as usize))?;
+            return Ok(self.nodes.corrupt_disk(id, shape, partition)?.to_owned());
+        }
+        // The load is too small to use up the preallocated space soon.
+        // A new segment needs more.
+        self.alter_topic(AlterOp::Set("segment.ms".into(), "1000".into()))?;
+        self.nodes.fill_disk(id, wait)?;
+        self.alter_topic(AlterOp::Delete("segment.ms".into()))?;
+        Ok(format!("{length:?}"))
+    }
+
+    fn alter_topic(&self, change: AlterOp) -> Outcome<()> {
+        let (topic, changes) = (Resource::Topic(TOPIC.into()), [change]);
+        view::patiently(|| Ok(view::admin(&self.bootstrap)?.alter_configs(&topic, &changes)?))
     }
 
     /// Shows that the check notices a loss.

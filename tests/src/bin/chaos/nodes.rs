@@ -8,11 +8,14 @@ use std::{
     time::Duration,
 };
 
+use clap::ValueEnum;
 use millrace_tests::{
     broker,
     cluster::{Cluster, Node},
     install::Outcome,
     kernel::{self, Signal},
+    network::{HOSTS, Network},
+    pki::Authority,
     power::{Cut, Disk, run},
     random::Random,
     suspend::Suspended,
@@ -22,7 +25,7 @@ use millrace_tests::{
 use crate::{
     TOPIC,
     check::Replica,
-    network::{HOSTS, Network},
+    disk_faults::{self, Sickness},
 };
 
 /// The node IDs.
@@ -42,31 +45,46 @@ const SETTINGS: [(&str, &str); 11] = [
     ("group.consumer.heartbeat.interval.ms", "500"),
 ];
 
+/// How the nodes secure the links between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum PeerProtocol {
+    #[value(name = "PLAINTEXT")]
+    Plaintext,
+    #[value(name = "SSL")]
+    Ssl,
+    #[value(name = "SASL_SSL")]
+    SaslSsl,
+}
+
 /// The nodes. The fields are dropped in this order.
 pub struct Nodes {
     /// Their processes.
     pub cluster: Cluster,
     disks: Vec<Disk>,
+    points: Vec<PathBuf>,
     network: Network,
+    _authority: Authority,
     /// How many unflushed writes the power cuts have hit.
     pub unflushed_writes: usize,
 }
 
 impl Nodes {
     /// Starts them with their disks in `folder`. Node 2 has two shards, and the others have one.
-    pub fn start(folder: &Path) -> Outcome<Self> {
-        let (network, mut disks) = (Network::create()?, Vec::new());
-        let mut cluster = Cluster::configure(&HOSTS, HOSTS.len(), &SETTINGS);
-        for id in IDS {
-            let point = folder.join(format!("disk-{id}"));
-            fs::create_dir(&point)?;
-            disks.push(Disk::new("ext4", false, &point)?);
+    pub fn start(folder: &Path, peers: PeerProtocol, more: &[(&str, &str)]) -> Outcome<Self> {
+        let (network, authority, mut disks) = (Network::create()?, Authority::new("ca"), vec![]);
+        let mut cluster = Cluster::configure(&HOSTS, HOSTS.len(), &[&SETTINGS, more].concat());
+        let points = IDS.map(|id| folder.join(format!("disk-{id}"))).to_vec();
+        for (id, point) in IDS.into_iter().zip(&points) {
+            fs::create_dir(point)?;
+            disks.push(Disk::new("ext4", false, point)?);
             let (node, launcher) = (cluster.node(id), network.launcher(id));
             node.set("log.dirs", &point.join("data").to_string_lossy());
+            secure(node, peers, &authority);
             node.launch_with(&launcher.iter().map(String::as_str).collect::<Vec<_>>());
         }
         cluster.node(2).set("millrace.shards", "2");
-        let mut nodes = Self { cluster, disks, network, unflushed_writes: 0 };
+        let mut nodes =
+            Self { cluster, disks, points, network, _authority: authority, unflushed_writes: 0 };
         nodes.cluster.start_all();
         Ok(nodes)
     }
@@ -129,6 +147,55 @@ impl Nodes {
         Ok(())
     }
 
+    /// Keeps a node's disk full while `wait` runs.
+    pub fn fill_disk(&self, id: i32, wait: impl FnOnce() -> Outcome<()>) -> Outcome<()> {
+        let _full = Sickness::fill(&self.points[index(id)])?;
+        wait()
+    }
+
+    /// Lets a node's disk hang while `wait` runs, and says how.
+    pub fn hang_disk(
+        &self,
+        id: i32,
+        shape: usize,
+        wait: impl FnOnce() -> Outcome<()>,
+    ) -> Outcome<&'static str> {
+        if shape.is_multiple_of(2) {
+            let _frozen = Sickness::freeze(&self.points[index(id)])?;
+            return wait().map(|()| "frozen file system");
+        }
+        let _serves_no_request = self.disks[index(id)].medium().ok_or("no device")?;
+        wait().map(|()| "silent device")
+    }
+
+    /// Flips a bit in some of a node's files, waits until it has replaced them, and says which.
+    pub fn corrupt_disk(&mut self, id: i32, shape: usize, partition: i32) -> Outcome<&'static str> {
+        let node = self.cluster.node(id);
+        let data = node.data_dir().to_owned();
+        let segments = || disk_faults::files(&data.join(format!("{TOPIC}-{partition}")), "log");
+        let (name, segment) = match shape % 3 {
+            0 => {
+                let journals = || disk_faults::files(&data, "journal");
+                view::patiently(journals)?;
+                node.kill();
+                journals()?.iter().try_for_each(|it| disk_faults::corrupt_journal(it))?;
+                return Ok("journals, after a kill");
+            }
+            1 => {
+                node.kill();
+                ("newest segment, after a kill", segments()?.pop().ok_or("no segment")?)
+            }
+            _ => {
+                let sealed =
+                    || Ok(segments()?.into_iter().nth_back(1).ok_or("only one segment")?);
+                ("older segment, while running", view::patiently(sealed)?)
+            }
+        };
+        disk_faults::corrupt_segment(&segment)?;
+        self.cluster.start_all();
+        view::patiently(|| disk_faults::check_repaired(&segment)).map(|()| name)
+    }
+
     /// A planted bug: from now on, the disks ignore flushes.
     pub fn ignore_flushes(&mut self) -> Outcome<()> {
         for (node, disk) in self.cluster.nodes().iter().zip(&self.disks) {
@@ -182,4 +249,28 @@ impl Nodes {
         }
         Ok(())
     }
+}
+
+fn index(id: i32) -> usize {
+    usize::try_from(id - 1).expect("IDs start at 1")
+}
+
+/// Gives a node a certificate and a password for its peer listener. Clients stay in plaintext.
+fn secure(node: &mut Node, protocol: PeerProtocol, authority: &Authority) {
+    let protocol = match protocol {
+        PeerProtocol::Plaintext => return,
+        PeerProtocol::Ssl => "SSL",
+        PeerProtocol::SaslSsl => "SASL_SSL",
+    };
+    let (name, host) = (format!("node-{}", node.setting("node.id")), node.address().ip());
+    let map = format!("PLAINTEXT:PLAINTEXT,CONTROLLER:{protocol}");
+    node.set("listener.security.protocol.map", &map);
+    node.set("millrace.peer.principals", "node-{id}");
+    node.set("ssl.keystore.location", &authority.issue(&name, &[&host.to_string()], 2090));
+    node.set("ssl.truststore.location", &authority.truststore());
+    node.set("sasl.mechanism.controller.protocol", "SCRAM-SHA-256");
+    let users = IDS.map(|id| format!("user_node-{id}=secret-of-node-{id}")).join(" ");
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule required";
+    let login = format!("{module} username={name} password=secret-of-{name} {users};");
+    node.set("listener.name.controller.scram-sha-256.sasl.jaas.config", &login);
 }

@@ -1,5 +1,5 @@
-//! Measures how long writes pause when a node of three is killed or restarted, on Millrace or on
-//! Apache Kafka. `bench/fail-over.sh` runs it for both, and `docs/performance.md` has the method.
+//! Measures how long writes pause when a node of three is killed, restarted or cut off, on Millrace
+//! or on Apache Kafka. `bench/fail-over.sh` runs it, and `docs/performance.md` has the method.
 
 mod nodes;
 mod writer;
@@ -15,6 +15,7 @@ use millrace_net::client::admin::Election;
 use millrace_tests::{
     install::Outcome,
     kernel::{self, Signal},
+    network::{self, Network},
     view::{self, View},
 };
 use nodes::Nodes;
@@ -40,6 +41,12 @@ struct Arguments {
     /// Restarts of all three nodes, one after the other, with SIGTERM
     #[arg(long, default_value_t = 3)]
     rolling_restarts: usize,
+    /// Silent cuts of a leader's network; every other one hits the controller. Needs root.
+    #[arg(long, default_value_t = 0, conflicts_with = "kafka")]
+    cuts: usize,
+    /// Set by this program for its run in a new network namespace.
+    #[arg(long, hide = true)]
+    in_namespace: bool,
     /// A setting of the librdkafka producer
     #[arg(long, value_name = "NAME=VALUE")]
     producer_property: Vec<String>,
@@ -56,10 +63,17 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Outcome<()> {
+    if arguments.cuts > 0 && !arguments.in_namespace {
+        return network::enter_namespace(&["--in-namespace".as_ref()]);
+    }
     kernel::raise_descriptor_limit()?;
+    let network = arguments.in_namespace.then(Network::create).transpose()?;
     let (name, nodes): (_, Box<dyn Nodes>) = match arguments.kafka {
         true => ("kafka", Box::new(nodes::Kafka::start()?)),
-        false => ("millrace", Box::new(nodes::millrace())),
+        false => (
+            "millrace",
+            Box::new(network.as_ref().map_or_else(nodes::millrace, nodes::millrace_in)),
+        ),
     };
     let (bootstrap, partitions) = (nodes.bootstrap(), arguments.partitions);
     view::create_topic(&bootstrap, TOPIC, partitions)?;
@@ -72,6 +86,11 @@ fn run(arguments: &Arguments) -> Outcome<()> {
     for id in (1..=3).cycle().take(3 * arguments.rolling_restarts) {
         println!("{name}\t{partitions}\tTERM\t{}", bench.restart(id)?);
     }
+    if let Some(network) = &network {
+        for round in 0..arguments.cuts {
+            println!("{name}\t{partitions}\tCUT\t{}", bench.cut(round, network)?);
+        }
+    }
     Ok(())
 }
 
@@ -82,8 +101,28 @@ struct Bench {
 }
 
 impl Bench {
-    /// Kills a node, and times a write to each partition that it led.
     fn kill(&mut self, round: usize) -> Outcome<String> {
+        let (id, row) = self.fail_over(round, |bench, id| bench.signal(id, Signal::Kill))?;
+        self.nodes.restart(id)?;
+        Ok(self.with_writes(&row))
+    }
+
+    fn cut(&mut self, round: usize, network: &Network) -> Outcome<String> {
+        let (id, row) = self.fail_over(round, |_, id| {
+            let before = Instant::now();
+            network.unplug(id).map(|()| before)
+        })?;
+        network.plug_in(id)?;
+        Ok(self.with_writes(&row))
+    }
+
+    /// Lets a node `fail`, and times a write to each partition that it led. Returns the node's ID
+    /// and the first columns of the row.
+    fn fail_over(
+        &mut self,
+        round: usize,
+        fail: impl FnOnce(&mut Self, i32) -> Outcome<Instant>,
+    ) -> Outcome<(i32, String)> {
         let view = self.balance()?;
         thread::sleep(CALM);
         let controller = view.quorum.leader_id;
@@ -91,13 +130,15 @@ impl Bench {
         let led = view.partitions.iter().filter(|it| it.leader == id);
         let led: Vec<_> = led.map(|it| it.partition).collect();
         self.writer.take_results();
-        let killed = self.signal(id, Signal::Kill)?;
+        let failed = fail(self, id)?;
         let (first, last) = self.writer.probe(&led)?;
-        let [first, last] = [first, last].map(|at| (at - killed).as_millis());
-        self.nodes.restart(id)?;
+        let [first, last] = [first, last].map(|at| (at - failed).as_millis());
+        Ok((id, format!("{id}\t{}\t{first}\t{last}", id == controller)))
+    }
+
+    fn with_writes(&self, row: &str) -> String {
         let results = self.writer.take_results();
-        let (writes, failed) = (results.acknowledged, results.failed);
-        Ok(format!("{id}\t{}\t{first}\t{last}\t{writes}\t{failed}", id == controller))
+        format!("{row}\t{}\t{}", results.acknowledged, results.failed)
     }
 
     /// Restarts a node, and times the steady load until that node leads its partitions again.

@@ -1,4 +1,4 @@
-//! Three nodes of Millrace or Apache Kafka on loopback, with the same settings.
+//! Three nodes of Millrace or Apache Kafka with the same settings.
 
 use std::{
     fs::{self, File},
@@ -12,6 +12,7 @@ use millrace_tests::{
     cluster::Cluster,
     install::Outcome,
     kernel::{self, Signal},
+    network::{HOSTS, Network},
     port::free_ports,
 };
 use tempfile::TempDir;
@@ -31,6 +32,16 @@ pub trait Nodes {
 /// Starts Millrace.
 pub fn millrace() -> Cluster {
     Cluster::start(&SETTINGS)
+}
+
+/// Starts Millrace with each node in its own namespace of `network`.
+pub fn millrace_in(network: &Network) -> Cluster {
+    let mut cluster = Cluster::configure(&HOSTS, HOSTS.len(), &SETTINGS);
+    for (id, node) in (1..).zip(cluster.nodes()) {
+        node.launch_with(&network.launcher(id).iter().map(String::as_str).collect::<Vec<_>>());
+    }
+    cluster.start_all();
+    cluster
 }
 
 impl Nodes for Cluster {

@@ -133,7 +133,8 @@ fn send(producer: &ThreadedProducer<Reports>, partition: i32, is_probe: bool) {
     let write = Box::new(Write { sent: Instant::now(), is_probe });
     let record = BaseRecord::<[u8], [u8], _>::with_opaque_to(TOPIC, write);
     if let Err((error, _)) = producer.send(record.partition(partition).payload(&[b'x'; 100])) {
-        eprintln!("a write was refused: {error}");
+        let cause = producer.client().fatal_error().map_or(error.to_string(), |(_, text)| text);
+        eprintln!("a write was refused: {cause}");
         producer.context().lock().failed += 1;
     }
 }

@@ -5,14 +5,37 @@
 //! nothing here can reach or change the host's network.
 
 use std::{
+    env,
+    ffi::OsStr,
     fs,
+    os::unix::process::CommandExt,
     process::{Child, Command, Stdio},
 };
 
-use millrace_tests::{install::Outcome, power::run, timeouts};
+use crate::{
+    broker,
+    install::{self, Outcome},
+    kernel,
+    power::run,
+    timeouts,
+};
 
 /// The address of each node. The router is `.1` of the same subnet.
 pub const HOSTS: [&str; 3] = ["10.77.1.2", "10.77.2.2", "10.77.3.2"];
+
+/// A hardware address that no interface has.
+const NOBODY: &str = "02:00:00:00:00:01";
+
+/// Replaces this process with the same command and `more` arguments, in a new network namespace.
+pub fn enter_namespace(more: &[&OsStr]) -> Outcome<()> {
+    if !kernel::is_root() {
+        return Err("not run: network namespaces need root".into());
+    }
+    install::debian("ip", &["iproute2"])?;
+    let mut again = Command::new("unshare");
+    again.arg("--net").arg(env::current_exe()?).args(env::args_os().skip(1)).args(more);
+    Err(again.env("MILLRACE_BIN", broker::binary()).exec().into())
+}
 
 /// The namespaces of the nodes.
 pub struct Network {
@@ -56,6 +79,7 @@ impl Network {
     }
 
     /// The command that runs a program in the namespace of a node.
+    #[must_use]
     pub fn launcher(&self, node: i32) -> Vec<String> {
         let pid = self.holders[index(node)].id();
         vec!["nsenter".to_owned(), format!("--net=/proc/{pid}/ns/net")]
@@ -71,7 +95,24 @@ impl Network {
         self.add_rule(format!("iif lo to {}", HOSTS[index(to)]))
     }
 
-    /// Lets all packets pass again.
+    /// Makes a node vanish like a host without power. Both ends of its link send to a wrong
+    /// hardware address, so no sender gets an error, not even from its own routing table.
+    pub fn unplug(&self, node: i32) -> Outcome<()> {
+        self.change_neighbours(node, "replace", &format!("lladdr {NOBODY} nud permanent"))
+    }
+
+    /// Undoes [`Network::unplug`].
+    pub fn plug_in(&self, node: i32) -> Outcome<()> {
+        self.change_neighbours(node, "del", "")
+    }
+
+    fn change_neighbours(&self, node: i32, verb: &str, entry: &str) -> Outcome<()> {
+        let host = HOSTS[index(node)];
+        shell(&[], &format!("ip neighbour {verb} {host} dev node{node} {entry}"))?;
+        shell(&self.launcher(node), &format!("ip neighbour {verb} 10.77.{node}.1 dev eth0 {entry}"))
+    }
+
+    /// Lets the packets pass again that rules drop.
     pub fn heal(&mut self) -> Outcome<()> {
         self.rules.drain(..).try_for_each(|it| shell(&[], &format!("ip rule del {it} blackhole")))
     }
