@@ -208,8 +208,12 @@ fn a_certificate_that_is_installed_early_is_used_once_it_is_valid() {
     let node = cluster.node(1);
     secure(node, &authority, "SSL");
     node.set("millrace.ssl.reload.interval.ms", "20");
+    node.set("millrace.authentication.timeout.ms", "600000");
     node.spawn();
     eventually("node 1 listens", || TcpStream::connect(peer_address(node)).ok());
+    let mut client = Client::plain(peer_address(node));
+    client.send(b"MRPS\xff\xff");
+    client.start_tls(&authority, &[]).expect("the node has loaded its first certificate");
     let early = authority.keystore_valid_in("node-1", 2);
     std::fs::rename(early, node.setting("ssl.keystore.location")).expect("our files");
     wait_for_log(node, "CONTROLLER has reloaded");
