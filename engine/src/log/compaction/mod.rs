@@ -99,7 +99,7 @@ pub(super) fn dirty_ratio<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Option
     let state = shared.state.borrow();
     let range = plan::cleanable_range(&state, now_ms);
     let now_ns = shared.env.monotonic_ns();
-    let is_ready = state.tasks.cleaner.is_ready(range.first_dirty, range.dirty_bytes, now_ns);
+    let is_ready = state.tasks.cleaner.is_ready(&range, now_ns);
     if !is_ready || state.status.is_corrupt() || range.dirty_bytes == 0 {
         return None;
     }

@@ -12,7 +12,7 @@ use super::{
     map::OffsetMap,
     output::{self, Output},
     piece::{self, Cleaned, Learned, Rules, Stop, Unmarked},
-    plan::{self, CleanableRange, InputSegment},
+    plan::{self, InputSegment},
     source::Source,
     swap,
     transactions::Outcomes,
@@ -23,7 +23,7 @@ use crate::{
     log::{
         format::cleaner_offset,
         pacing::throttler::Throttler,
-        state::{PathGuard, Shared},
+        state::{PathGuard, Shared, tasks::cleaner::CleanableRange},
         write::checkpoint,
     },
     types::Offset,
@@ -44,11 +44,12 @@ pub(super) async fn run<E: Env>(
     if range.dirty_bytes == 0 {
         return Ok(false);
     }
+    let log_end = shared.state.borrow().offsets.log_end();
     let rules = pass.learn(&range, limits).await?;
     let end = rules.end;
     assert!((range.first_dirty..=range.end).contains(&end), "what was learned is in reach");
     if end == range.first_dirty {
-        shared.state.borrow_mut().tasks.cleaner.block(range.first_dirty, range.dirty_bytes);
+        shared.state.borrow_mut().tasks.cleaner.block(range, log_end);
         return Ok(false);
     }
     let rules = Arc::new(rules);

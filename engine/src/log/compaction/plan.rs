@@ -9,7 +9,7 @@ use crate::{
     limits::OVERDUE_SEGMENT_MS,
     log::{
         settings::Settings,
-        state::{FileOf, State, segment::Segment},
+        state::{FileOf, State, segment::Segment, tasks::cleaner::CleanableRange},
     },
     types::Offset,
 };
@@ -44,28 +44,6 @@ impl InputSegment {
         state.segments.get(at).is_some_and(|segment| {
             (segment.base, segment.generation) == (self.base, self.generation)
         })
-    }
-}
-
-/// What can be compacted now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct CleanableRange {
-    /// From here on keys are learned.
-    pub(super) first_dirty: Offset,
-    /// End of the last segment that may be cleaned.
-    pub(super) end: Offset,
-    /// Bytes of the segments before `first_dirty`, and of those behind it and before `end`.
-    pub(super) clean_bytes: u64,
-    pub(super) dirty_bytes: u64,
-    /// The oldest of the dirty segments has waited for longer than `max.compaction.lag.ms`.
-    pub(super) overdue: bool,
-}
-
-impl CleanableRange {
-    /// Share of the bytes that is dirty, 0 to 1.
-    pub(super) fn dirty_ratio(&self) -> f64 {
-        let dirty = self.dirty_bytes as f64;
-        if self.dirty_bytes == 0 { 0.0 } else { dirty / (dirty + self.clean_bytes as f64) }
     }
 }
 

@@ -11,11 +11,46 @@ enum Phase {
     GivenUp,
 }
 
-/// The dirty part of a log in which a pass could clean nothing, because of an open transaction.
+/// What can be compacted now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CleanableRange {
+    /// From here on keys are learned.
+    pub(crate) first_dirty: Offset,
+    /// End of the last segment that may be cleaned.
+    pub(crate) end: Offset,
+    /// Bytes of the segments before `first_dirty`, and of those behind it and before `end`.
+    pub(crate) clean_bytes: u64,
+    pub(crate) dirty_bytes: u64,
+    /// The oldest of the dirty segments has waited for longer than `max.compaction.lag.ms`.
+    pub(crate) overdue: bool,
+}
+
+impl CleanableRange {
+    /// Share of the bytes that is dirty, 0 to 1.
+    pub(crate) fn dirty_ratio(&self) -> f64 {
+        let dirty = self.dirty_bytes as f64;
+        if self.dirty_bytes == 0 { 0.0 } else { dirty / (dirty + self.clean_bytes as f64) }
+    }
+}
+
+/// The dirty part of a log in which a pass could clean nothing, because the marker of its first
+/// transaction is in a later segment.
 #[derive(Clone, Copy, Debug)]
 struct Blocked {
-    first_dirty: Offset,
-    dirty_bytes: u64,
+    range: CleanableRange,
+    /// The end of the log then. The transaction had ended, so its marker is before this offset.
+    log_end: Offset,
+}
+
+impl Blocked {
+    /// Whether a pass over `now` must still wait. Each search for the marker reads all dirty
+    /// segments, so a long transaction is not searched again for each new segment.
+    fn holds(&self, now: &CleanableRange) -> bool {
+        let is_worth_a_search =
+            now.overdue || now.end >= self.log_end || now.dirty_bytes >= 2 * self.range.dirty_bytes;
+        now.first_dirty == self.range.first_dirty
+            && !(now.end > self.range.end && is_worth_a_search)
+    }
 }
 
 /// The compaction state of one log.
@@ -60,18 +95,18 @@ impl Cleaner {
         self.phase = Phase::GivenUp;
     }
 
-    /// Whether a pass over `dirty_bytes` from `first_dirty` on is worth starting at `now_ns`.
-    pub(crate) fn is_ready(&self, first_dirty: Offset, dirty_bytes: u64, now_ns: u64) -> bool {
-        // The transaction marker may never come, and each search for it reads all dirty segments.
-        let is_blocked = self.blocked.is_some_and(|then| {
-            then.first_dirty == first_dirty && dirty_bytes < 2 * then.dirty_bytes
-        });
+    /// Whether a pass over `range` is worth starting at `now_ns`.
+    pub(crate) fn is_ready(&self, range: &CleanableRange, now_ns: u64) -> bool {
+        let is_blocked = self.blocked.is_some_and(|blocked| blocked.holds(range));
         self.phase == Phase::Idle && now_ns >= self.postponed_until_ns && !is_blocked
     }
 
-    /// Notes that a pass could clean none of `dirty_bytes`. The next one waits for twice as many.
-    pub(crate) fn block(&mut self, first_dirty: Offset, dirty_bytes: u64) {
-        self.blocked = Some(Blocked { first_dirty, dirty_bytes });
+    /// Notes that a pass could clean nothing of `range`, which it chose when the log ended at
+    /// `log_end`.
+    pub(crate) fn block(&mut self, range: CleanableRange, log_end: Offset) {
+        assert!(self.is_running(), "only a pass finds that a log is blocked");
+        assert!(range.end <= log_end, "only records of the log are cleanable");
+        self.blocked = Some(Blocked { range, log_end });
     }
 
     /// Postpones the next pass. A pass that runs out of space has used up what there was, and
@@ -135,5 +170,35 @@ impl Cleaner {
     /// Whether compaction is suspended.
     pub(crate) fn is_held(&self) -> bool {
         self.holds > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blocked_log_is_searched_again_only_with_a_new_segment_and_a_reason() {
+        let range = |end, dirty_bytes, overdue| CleanableRange {
+            first_dirty: Offset(0),
+            end: Offset(end),
+            clean_bytes: 0,
+            dirty_bytes,
+            overdue,
+        };
+        let mut cleaner = Cleaner::default();
+        assert!(cleaner.try_start());
+        cleaner.block(range(10, 1_000, true), Offset(30));
+        cleaner.stop();
+        for (now, is_ready) in [
+            (range(10, 1_000, true), false),
+            (range(20, 1_001, false), false),
+            (range(20, 1_001, true), true),
+            (range(30, 1_001, false), true),
+            (range(20, 2_000, false), true),
+            (CleanableRange { first_dirty: Offset(5), ..range(10, 1_000, false) }, true),
+        ] {
+            assert_eq!(cleaner.is_ready(&now, 0), is_ready, "{now:?}");
+        }
     }
 }
