@@ -36,7 +36,7 @@ pub const TRANSACTION_RETRY_PAUSES: (Duration, Duration) =
 /// Verifications and markers that are in progress for one link between two shards.
 pub const TRANSACTION_REQUESTS_PER_LINK: usize = 100_000;
 
-/// Markers of one transaction that are sent at a time.
+/// Markers of one transaction that are sent at a time to partitions with the same leader and ISR.
 pub const MARKERS_AT_ONCE: usize = 256;
 
 /// How long a leader remembers a producer's last transaction, in milliseconds. It uses that to

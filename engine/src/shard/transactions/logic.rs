@@ -1,28 +1,21 @@
-//! Connects a transaction coordinator to the driver of its partition, and sends its markers.
+//! Connects a transaction coordinator to the driver of its partition.
 
 use std::rc::Rc;
 
-use futures_util::{StreamExt, stream};
-
-use super::peer::PeerRequest;
+use super::markers::MarkerWriter;
 use crate::{
-    batch::{EndMarker, Header, Record},
+    batch::{Header, Record},
     group::{Now, Ticket, record::RecordError},
     io::Env,
-    limits::{
-        EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES, MARKER_WARNING_ATTEMPTS, MARKERS_AT_ONCE,
-        TRANSACTION_RETRY_PAUSES,
-    },
+    limits::{EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES},
     shard::{
         Shard,
         coordinator::{Absence, Decision, Driver, Logic, batches::Batches, load::Replay},
-        failure::Failure,
     },
     txn::{
         Actions, Coordinator, Markers,
-        call::{Call, Partition, Refusal, Response},
+        call::{Call, Refusal, Response},
     },
-    types::{PartitionIndex, TopicPartition},
 };
 
 /// The driver of a transaction coordinator.
@@ -134,43 +127,12 @@ fn decision<E: Env>(
 
 /// Writes the markers of a prepared transaction, and then completes it.
 async fn complete<E: Env>(driver: TransactionDriver<E>, generation: u64, markers: Markers) {
-    let write = |partition| write_marker(&driver, generation, &markers, partition);
-    stream::iter(&markers.partitions).for_each_concurrent(MARKERS_AT_ONCE, write).await;
-    if driver.generation() == generation {
+    let (shard, is_current) = (driver.shard(), || driver.generation() == generation);
+    let report = |text: &str| driver.report(text);
+    let coordinator_epoch = driver.logic().epoch;
+    let writer = MarkerWriter::new(shard, &markers, coordinator_epoch, &is_current, &report);
+    writer.write_all().await;
+    if is_current() {
         driver.decide(|state, now| decision(&driver, now, state.markers_written(now, &markers.id)));
-    }
-}
-
-/// Returns when the partition has the marker or needs none, or when the coordinator's `generation`
-/// ends.
-async fn write_marker<E: Env>(
-    driver: &TransactionDriver<E>,
-    generation: u64,
-    markers: &Markers,
-    (topic, index): &Partition,
-) {
-    let (shard, partition) = (driver.shard(), PartitionIndex(*index));
-    let marker = EndMarker { outcome: markers.outcome, coordinator_epoch: driver.logic().epoch };
-    let (mut pause, longest_pause) = TRANSACTION_RETRY_PAUSES;
-    for attempt in (1..).take_while(|_: &u64| driver.generation() == generation) {
-        let image = shard.image();
-        // The coordinator's metadata had the partition when it was added, so it has been deleted.
-        let Some(topic) = image.topic(topic) else { return };
-        let Some(state) = topic.partition(partition) else { return };
-        let (producer, number, leader_epoch) =
-            (markers.producer, markers.number, state.leader_epoch);
-        let request = PeerRequest::Marker { producer, marker, number, leader_epoch };
-        match shard.ask_leader(TopicPartition { topic: topic.id, partition }, request).await {
-            // A newer epoch can only have come with a later transaction, or with the abort of one.
-            Ok(_) | Err(Failure::InvalidProducerEpoch) => return,
-            Err(failure) if attempt == MARKER_WARNING_ATTEMPTS => driver.report(&format!(
-                "cannot write a marker to {}-{index} ({failure:?}), so the transaction of \
-                 {:.EVENT_TEXT_CHARS$} stays open; retrying",
-                topic.name, markers.id
-            )),
-            Err(_) => {}
-        }
-        shard.env().sleep(pause).await;
-        pause = (pause * 2).min(longest_pause);
     }
 }

@@ -1,7 +1,8 @@
 //! Transactions on this shard: the coordinators of the partitions of `__transaction_state` that it
 //! leads, and the requests between coordinators and partitions.
 //!
-//! - `logic`: connects a coordinator to its driver, and sends its markers.
+//! - `logic`: connects a coordinator to its driver.
+//! - `markers`: sends the markers of a transaction.
 //! - `peer`: the two requests that may go to another node, and their bytes.
 //! - `routing`: takes a request to the shard that leads a partition, on this node or another.
 //! - `serve`: what that shard does with it.
@@ -9,6 +10,7 @@
 //! The decisions are in `crate::txn`, and a leader's checks in `partition::transactions`.
 
 mod logic;
+mod markers;
 pub(super) mod peer;
 mod routing;
 mod serve;
