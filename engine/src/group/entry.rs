@@ -220,7 +220,7 @@ impl Entry {
                 classic.check_transactional_commit(caller)?
             }
             Group::Classic(classic) => classic.check_commit(&commit.caller, context)?,
-            Group::Consumer(consumer) => consumer.check_commit(&commit)?,
+            Group::Consumer(consumer) => consumer.check_commit(&commit, context.view)?,
         }
         self.check_capacity(&commit, context)?;
         let commit_timestamp_ms = context.now.wall_ms;

@@ -140,5 +140,7 @@ fn member_of(
         assigned: known_partitions(assigned, view),
         ..Standing::default()
     };
-    Some(Member { profile: Arc::new(profile), standing, ..Member::new() })
+    let mut member = Member { profile: Arc::new(profile), ..Member::new() };
+    member.move_to(standing);
+    Some(member)
 }

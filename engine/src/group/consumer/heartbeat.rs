@@ -151,8 +151,8 @@ impl Group {
         let records = &mut context.out.records;
         let target = self.targets.get(old_id).cloned().unwrap_or_default();
         let mut member = self.remove(old_id, records).expect("was found");
-        let standing = Standing { epoch: 0, previous_epoch: 0, ..member.standing };
-        member.standing = Standing::default();
+        let standing = Standing { epoch: 0, previous_epoch: 0, ..member.standing.clone() };
+        member.move_to(Standing::default());
         self.write(records, &Part::Member(id.to_owned(), Some((*member.profile).clone())));
         self.write(records, &Part::Target(id.to_owned(), Some((*target).clone())));
         let id: Arc<str> = id.into();

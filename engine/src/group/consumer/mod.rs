@@ -8,6 +8,7 @@
 //! that a restart goes on where the group was.
 
 mod assign;
+mod assignment_epochs;
 mod convert;
 mod heartbeat;
 mod older;
@@ -26,7 +27,7 @@ use std::{
     sync::Arc,
 };
 
-use self::tally::Tally;
+use self::{assignment_epochs::AssignmentEpochs, tally::Tally};
 pub use self::{
     search::{check_expression, matcher},
     work::{Done, Work},
@@ -34,14 +35,14 @@ pub use self::{
 use super::{
     Now,
     assignor::Assignment,
-    call::{CommitOffsets, Refusal, consumer::epoch},
+    call::{CommitOffsets, Committed, Refusal, consumer::epoch},
     context::Context,
     memory::Held,
     record::{
         Record,
         consumer::{Epoch, Matches, Part, Phase, Profile, Standing, record},
     },
-    topics::TopicSummary,
+    topics::{TopicSummary, View},
 };
 use crate::types::TopicId;
 
@@ -50,6 +51,7 @@ use crate::types::TopicId;
 struct Member {
     profile: Arc<Profile>,
     standing: Standing,
+    assignment_epochs: AssignmentEpochs,
     /// When it counts as gone, unless it is heard of before.
     expires_at_ms: u64,
     /// When it must have given up what it is to.
@@ -142,10 +144,10 @@ impl Group {
             Part::Target(id, None) => {
                 self.targets.remove(&*id);
             }
-            Part::Current(id, Some(standing)) => self.member_from_log(id).standing = standing,
+            Part::Current(id, Some(standing)) => self.member_from_log(id).move_to(standing),
             Part::Current(id, None) => {
                 if let Some(member) = self.members.get_mut(&*id) {
-                    member.standing = Standing::default();
+                    member.move_to(Standing::default());
                 }
             }
             Part::Expression(text, Some(matches)) => {
@@ -203,14 +205,14 @@ impl Group {
     fn set_standing(&mut self, id: &str, standing: Standing, now: Now, records: &mut Vec<Record>) {
         let (id, _) = self.members.get_key_value(id).expect("was checked to be a member");
         let id = id.clone();
-        let before = std::mem::take(&mut self.member_mut(&id).standing);
+        let before = self.member(&id).standing.clone();
         self.disown(&id, &before);
         for partition in partitions(&standing) {
             self.owners.insert(partition, id.clone());
         }
         self.write(records, &Part::Current(id.to_string(), Some(standing.clone())));
         self.time(&id, |member| {
-            member.standing = standing;
+            member.move_to(standing);
             member.watch_revocation(now.monotonic_ms);
         });
     }
@@ -256,8 +258,9 @@ impl Group {
         self.write(records, &Part::Epoch(None));
     }
 
-    /// Whether this one may commit offsets now.
-    pub(super) fn check_commit(&self, commit: &CommitOffsets) -> Result<(), Refusal> {
+    /// Whether the caller may commit these offsets now. An older member epoch is enough if the
+    /// member has owned all the partitions since that epoch (KIP-1251).
+    pub(super) fn check_commit(&self, commit: &CommitOffsets, view: &View) -> Result<(), Refusal> {
         let caller = &commit.caller;
         // Tools, and consumers that assign themselves, may while there are no members.
         if caller.generation < 0 && self.members.is_empty() {
@@ -266,6 +269,14 @@ impl Group {
         let member = self.members.get(&*caller.member_id).ok_or(Refusal::UnknownMember)?;
         if member.profile.classic.is_none() && !commit.can_tell_epochs {
             return Err(Refusal::UnsupportedVersion);
+        }
+        let is_still_owned = |offset: &Committed| {
+            let topic = view.by_name(&offset.topic);
+            let since = topic.and_then(|it| member.assignment_epochs.of((it.id, offset.partition)));
+            since.is_some_and(|epoch| epoch <= caller.generation)
+        };
+        if caller.generation < member.standing.epoch && commit.offsets.iter().all(is_still_owned) {
+            return Ok(());
         }
         self.check_epoch(&caller.member_id, caller.generation)
     }
@@ -286,12 +297,19 @@ impl Member {
         Self {
             profile: Arc::new(Profile { rebalance_timeout_ms: -1, ..Profile::default() }),
             standing: Standing::default(),
+            assignment_epochs: AssignmentEpochs::default(),
             expires_at_ms: u64::MAX,
             revoke_by_ms: None,
             join_by_ms: None,
             sync_by_ms: None,
             held: Held::default(),
         }
+    }
+
+    /// Replaces its standing, and notes the epoch at which it gets new partitions.
+    fn move_to(&mut self, standing: Standing) {
+        self.assignment_epochs = self.assignment_epochs.next(&self.standing, &standing);
+        self.standing = standing;
     }
 
     /// Its session begins anew.

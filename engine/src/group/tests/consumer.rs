@@ -270,7 +270,7 @@ fn members_commit_with_the_epoch_that_they_have() {
     rig.settled_pair();
     let mut commits = |commit| rig.ask(Call::CommitOffsets(commit)).map(drop);
     assert_eq!(commits(commit("a", 2)), Ok(()));
-    assert_eq!(commits(commit("a", 1)), Err(Refusal::StaleEpoch));
+    assert_eq!(commits(commit("a", 3)), Err(Refusal::StaleEpoch));
     assert_eq!(commits(commit("c", 2)), Err(Refusal::UnknownMember));
     assert_eq!(commits(commit("", -1)), Err(Refusal::UnknownMember), "as a tool");
     let old = CommitOffsets { can_tell_epochs: false, ..commit("a", 2) };
@@ -286,6 +286,44 @@ fn members_commit_with_the_epoch_that_they_have() {
             matches!(rig.ask(fetch(asker)), Ok(GroupResponse::Offsets(found)) if found.len() == 1)
         );
     }
+}
+
+/// The partitions of "t" that a member may commit with this epoch.
+fn committable(rig: &mut Rig, member_id: &str, epoch: i32) -> Assignment {
+    of_t((0..4).filter(|partition| {
+        let mut commit = commit(member_id, epoch);
+        commit.offsets[0].partition = *partition;
+        let refusal = rig.ask(Call::CommitOffsets(commit)).err();
+        assert!(matches!(refusal, None | Some(Refusal::StaleEpoch)), "{refusal:?}");
+        refusal.is_none()
+    }))
+}
+
+#[test]
+fn an_older_epoch_commits_only_partitions_that_the_member_has_owned_since_then() {
+    let mut rig = Rig::with_t();
+    let [kept, _] = rig.settled_pair();
+    assert_eq!(committable(&mut rig, "a", 1), kept);
+    assert_eq!(committable(&mut rig, "b", 1), of_t([]));
+    let mut all = commit("a", 1);
+    let offset = all.offsets.remove(0);
+    all.offsets.extend((0..4).map(|partition| Committed { partition, ..offset.clone() }));
+    assert_eq!(rig.ask(Call::CommitOffsets(all)), Err(Refusal::StaleEpoch));
+
+    // "a" gets back the partitions that "b" had at epoch 2.
+    rig.beat(alive("b", epoch::LEAVE)).expect("it leaves");
+    assert_eq!(rig.told(alive("a", 2)), (3, Some(of_t(0..4))));
+    for _ in 0..2 {
+        for (epoch, expected) in [(0, of_t([])), (1, kept.clone()), (2, kept.clone())] {
+            assert_eq!(committable(&mut rig, "a", epoch), expected, "epoch {epoch}");
+        }
+        rig.restart();
+    }
+
+    // A partition counts until the member has released it.
+    rig.told(joining("c"));
+    assert!(matches!(rig.told(alive("a", 3)), (3, Some(_))));
+    assert_eq!(committable(&mut rig, "a", 2), kept);
 }
 
 #[test]
