@@ -4,7 +4,14 @@ use std::time::Duration;
 
 use millrace_net::wire::{
     ErrorCode,
-    typed::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic},
+    typed::{
+        add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic},
+        consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+        find_coordinator::FindCoordinatorRequest,
+        txn_offset_commit::{
+            TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+        },
+    },
 };
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
@@ -15,6 +22,7 @@ use millrace_tests::{
     kernel::Signal,
     server::Server,
     speed::TIMEOUT,
+    suspend::Suspended,
     transactions::{
         Isolation::{self, Committed, Uncommitted},
         end_offsets, group_offset, init_producer, list_offset,
@@ -353,6 +361,112 @@ fn a_transaction_continues_after_its_coordinator_and_then_a_leader_is_killed() {
         eventually("the commit is stable", is_stable);
     }
     assert_committed(&bootstrap, &["before", "between", "after"]);
+}
+
+#[test]
+fn a_hung_or_dead_broker_does_not_hold_back_the_markers_of_other_brokers() {
+    const SICK: &str = "a-sick";
+    const SICK_PARTITIONS: i32 = 256;
+    let mut cluster = Cluster::start_steady(&[("transaction.state.log.num.partitions", "1")]);
+    let bootstrap = cluster.bootstrap();
+    let writers = ["hung", "dead"].map(|id| Writer::new(&bootstrap, id));
+    let healthy = cluster.wait_for_isr("__transaction_state", &[1, 2, 3]).leader;
+    // The coordinator's log must not wait for the sick broker.
+    let (sick, other) = (healthy % 3 + 1, (healthy + 1) % 3 + 1);
+    let moved = cluster.reassign("__transaction_state", 0, Some(&[healthy, other]));
+    assert_eq!(moved, ErrorCode::None);
+    cluster.wait_for("__transaction_state", "it has moved", |it| !it.replicas.contains(&sick));
+    cluster.create_topic(SICK, &[&[sick][..]; SICK_PARTITIONS as usize], &[]);
+    cluster.create_topic(TOPIC, &[&[healthy], &[healthy]], &[]);
+    for (writer, index) in writers.iter().zip(0..) {
+        writer.0.begin_transaction().expect("no transaction is open");
+        for partition in 0..SICK_PARTITIONS {
+            let record = BaseRecord::<str, _>::to(SICK).partition(partition).payload("v");
+            writer.0.send(record).map_err(|it| it.0).expect("queued");
+        }
+        writer.queue(index, "v").flush();
+    }
+    let address = cluster.node(healthy).address();
+    let commit = |writer: &Writer, partition| {
+        assert_eq!(end_offsets(address, (TOPIC, partition)), Some((0, 1)));
+        writer.commit();
+        let ends = || end_offsets(address, (TOPIC, partition)).filter(|it| *it == (2, 2));
+        eventually("the healthy partition's last stable offset advances", ends);
+    };
+    let hung = Suspended::new(cluster.node(sick).pid()).expect("it runs");
+    commit(&writers[0], 0);
+    drop(hung);
+    cluster.node(sick).kill();
+    commit(&writers[1], 1);
+    cluster.node(sick).start();
+    let is_stable = |ends: &(i64, i64)| ends.0 == ends.1 && ends.0 >= 4;
+    let ends = || Some(cluster.end_offsets(SICK, SICK_PARTITIONS - 1)).filter(is_stable);
+    eventually("the markers reach the broker after its restart", ends);
+}
+
+#[test]
+fn a_marker_in_the_next_segment_does_not_stop_compaction() {
+    let broker = start(&[("log.cleaner.backoff.ms", "20")]);
+    let settings = [("cleanup.policy", "compact"), ("max.compaction.lag.ms", "300")];
+    let mut link = Connection::open(broker.address()).expect("a connection");
+    link.create_topic_with("table", 1, &settings).expect("a topic");
+    let writer = Writer::new(&broker.bootstrap(), "a");
+    let begin = |record: BaseRecord<'_, str, str>| {
+        writer.0.begin_transaction().expect("no transaction is open");
+        writer.0.send(record).map_err(|it| it.0).expect("queued");
+        writer.flush()
+    };
+    let value = "v".repeat(10_000);
+    begin(BaseRecord::to("table").key("k").payload(value.as_str()));
+    let snapshot = broker.data_dir().join(format!("table-0/{:020}.producers", 1));
+    eventually("the first segment is sealed", || snapshot.exists().then_some(()));
+    writer.commit();
+    begin(BaseRecord::to("table").key("k")).commit();
+    eventually("the deleted value is gone", || {
+        let records = read_partition(&broker.bootstrap(), ("table", 0), Committed);
+        records.iter().all(|record| record.2.is_empty()).then_some(())
+    });
+}
+
+/// The member epoch after a heartbeat of the consumer protocol.
+fn heartbeat(broker: &Broker, member: &str, epoch: i32, topic: &str) -> i32 {
+    let mut find = FindCoordinatorRequest::default();
+    find.key = GROUP.into();
+    let mut request = ConsumerGroupHeartbeatRequest::default();
+    (request.group_id, request.member_id) = (GROUP.into(), member.into());
+    (request.member_epoch, request.rebalance_timeout_ms) = (epoch, 600_000);
+    request.subscribed_topic_names = Some(vec![topic.into()]);
+    request.topic_partitions = (epoch == 0).then(Vec::new);
+    eventually("the group coordinator has loaded", || {
+        ask(broker.address(), 3, &find, |_| ());
+        ask(broker.address(), 1, &request, |it| (it.error_code == 0).then_some(it.member_epoch))
+    })
+}
+
+#[test]
+fn a_member_commits_a_partition_that_it_still_owns_with_its_previous_epoch() {
+    let broker = start(&[]);
+    let previous = heartbeat(&broker, "owner", 0, TOPIC);
+    let current = heartbeat(&broker, "other", 0, "another-topic");
+    assert_eq!((previous, current, heartbeat(&broker, "owner", previous, TOPIC)), (1, 2, 2));
+    let (producer_id, epoch) = init_producer(broker.address(), "a").expect("a producer ID");
+    let commit = |member: &str, member_epoch| {
+        let mut topic = TxnOffsetCommitRequestTopic::default();
+        topic.name = TOPIC.into();
+        topic.partitions = vec![TxnOffsetCommitRequestPartition::default()];
+        let mut request = TxnOffsetCommitRequest::default();
+        (request.transactional_id, request.group_id) = ("a".into(), GROUP.into());
+        (request.producer_id, request.producer_epoch) = (producer_id, epoch);
+        (request.member_id, request.generation_id_or_member_epoch) = (member.into(), member_epoch);
+        request.topics = vec![topic];
+        ask(broker.address(), 5, &request, |response| {
+            ErrorCode::from_i16(response.topics[0].partitions[0].error_code)
+        })
+    };
+    assert_eq!(commit("owner", previous), ErrorCode::None);
+    for (member, member_epoch) in [("owner", 0), ("owner", current + 1), ("other", previous)] {
+        assert_eq!(commit(member, member_epoch), ErrorCode::IllegalGeneration);
+    }
 }
 
 #[test]
