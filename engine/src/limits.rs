@@ -142,6 +142,13 @@ pub const FREE_DISK_MIN_BYTES: u64 = 64 << 20;
 /// Batches remembered per producer id and partition (KIP-98's five requests in flight).
 pub const PRODUCER_BATCHES_KEPT: usize = 5;
 
+/// Sequence numbers before a producer's remembered batches that count as stored. Numbers wrap at
+/// 2^31, so with more a future one could pass for an old one.
+pub(crate) const STORED_SEQUENCES_MAX: u32 = 1 << 30;
+
+/// Deleted topics whose producers may continue their sequences in a new topic of the same name.
+pub(crate) const DELETED_TOPICS_REMEMBERED: usize = 10_000;
+
 /// Share of a shard's buffers that one batch may take; a longer one is MESSAGE_TOO_LARGE whatever
 /// `max.message.bytes` says.
 pub const BATCH_SHARE: usize = 2;

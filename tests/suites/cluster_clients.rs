@@ -1,11 +1,19 @@
 //! Producers and consumer groups continue after the broker that they use has died.
 
-use std::{fs, time::Duration};
+use std::{fs, net::SocketAddr, time::Duration};
 
-use millrace_net::wire::ErrorCode;
+use millrace_net::wire::{
+    ErrorCode,
+    typed::{
+        delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+        offset_for_leader_epoch::{
+            OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
+        },
+    },
+};
 use millrace_tests::{
     cluster::{Cluster, eventually},
-    cluster_admin::STEADY,
+    cluster_admin::{STEADY, ask},
     cluster_records::{Traffic, batch, librdkafka, produce},
 };
 use rdkafka::{
@@ -39,6 +47,57 @@ fn a_new_leader_recognizes_a_retry_of_each_of_the_last_five_batches() {
     send(&mut cluster, 4..10);
     assert_eq!(cluster.values("once").len(), 20);
     cluster.wait_for_equal_replicas("once-0", &[1, 2, 3]);
+}
+
+/// The epoch and end offset that OffsetForLeaderEpoch gives for partition 0, once `leader` leads.
+fn epoch_end(leader: SocketAddr, topic: &str, epoch: i32) -> (i32, i64) {
+    let mut partition = OffsetForLeaderPartition::default();
+    (partition.current_leader_epoch, partition.leader_epoch) = (-1, epoch);
+    let mut asked = OffsetForLeaderTopic::default();
+    (asked.topic, asked.partitions) = (topic.into(), vec![partition]);
+    let mut request = OffsetForLeaderEpochRequest::default();
+    request.topics = vec![asked];
+    eventually("the leader responds", || {
+        ask(leader, 4, &request, |response| {
+            let end = &response.topics[0].partitions[0];
+            (end.error_code == 0).then_some((end.leader_epoch, end.end_offset))
+        })
+    })
+}
+
+fn delete_records(leader: SocketAddr, topic: &str, before: i64) {
+    let mut partition = DeleteRecordsPartition::default();
+    partition.offset = before;
+    let mut asked = DeleteRecordsTopic::default();
+    (asked.name, asked.partitions) = (topic.into(), vec![partition]);
+    let mut request = DeleteRecordsRequest::default();
+    (request.topics, request.timeout_ms) = (vec![asked], 100_000);
+    assert_eq!(ask(leader, 2, &request, |it| it.topics[0].partitions[0].error_code), 0);
+}
+
+/// Without an end for its committed epoch, a Java consumer applies `auto.offset.reset`.
+#[test]
+fn a_leader_epoch_older_than_the_log_ends_where_the_log_starts() {
+    let mut cluster = Cluster::start_steady(&[]);
+    let topics = ["empty", "trimmed"];
+    topics.iter().for_each(|topic| cluster.create_topic(topic, &[&[1, 2, 3]], &[]));
+    cluster.append("trimmed", &[("", "a"), ("", "b")]);
+    cluster.node(1).kill();
+    let [empty, trimmed] = topics.map(|topic| {
+        let leader = cluster.wait_for_isr(topic, &[2, 3]).leader;
+        cluster.node(leader).address()
+    });
+    cluster.append("trimmed", &[("", "c"), ("", "d")]);
+    assert_eq!(epoch_end(empty, "empty", 0), (0, 0));
+    cluster.append("empty", &[("", "a")]);
+    assert_eq!(epoch_end(empty, "empty", 0), (0, 0));
+    for start in [0, 2, 3, 4] {
+        delete_records(trimmed, "trimmed", start);
+        assert_eq!(epoch_end(trimmed, "trimmed", 0), (0, start.max(2)));
+    }
+    for unknown in [-1, 1_000] {
+        assert_eq!(epoch_end(trimmed, "trimmed", unknown), (-1, -1));
+    }
 }
 
 const PROTOCOLS: [&str; 2] = ["classic", "consumer"];

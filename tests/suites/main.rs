@@ -39,6 +39,7 @@ mod memory_and_idle;
 mod monitoring;
 mod native_client;
 mod native_groups;
+mod producer_sequences;
 mod record_validation;
 mod restart_with_other_shards;
 mod retention_at_scale;

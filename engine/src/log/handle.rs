@@ -5,7 +5,7 @@
 use std::{cell::RefCell, path::PathBuf, rc::Rc};
 
 use crate::{
-    batch::{Accepted, TimestampedOffset},
+    batch::{Accepted, Header, TimestampedOffset},
     error::{Error, Result},
     io::{
         Disk, Env,
@@ -297,6 +297,13 @@ impl<E: Env> Log<E> {
         state.epochs.entries().end_of(epoch, state.offsets.log_end())
     }
 
+    /// Where the oldest known leader epoch starts, or the end of a log that knows no epoch.
+    pub(crate) fn first_epoch_start(&self) -> Offset {
+        let state = self.shared.state.borrow();
+        let first = state.epochs.entries().first_offset();
+        first.unwrap_or(state.offsets.log_end()).max(state.offsets.log_start())
+    }
+
     /// The leader epoch of the record at `offset`; `None` when no epoch so early is known.
     #[must_use]
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
@@ -320,6 +327,12 @@ impl<E: Env> Log<E> {
     #[must_use]
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
         self.shared.state.borrow().producers.describe()
+    }
+
+    /// An offset below which this batch is stored, if it is a retry that is older than its
+    /// producer's remembered batches.
+    pub(crate) fn stored_before(&self, header: &Header) -> Option<Offset> {
+        self.shared.state.borrow().producers.stored_before(header)
     }
 
     /// What is known of one producer.

@@ -203,6 +203,7 @@ struct Inner<E: Env> {
     moves: moving::Moves<E>,
     /// Deleted partitions whose directories could not be given up yet.
     leftovers: RefCell<deletion::Leftovers>,
+    deleted_topics: RefCell<partition::sequences::DeletedTopics>,
     /// Log directories that could not be listed at the start.
     uncleared: RefCell<BTreeSet<usize>>,
     stopping: Cell<bool>,

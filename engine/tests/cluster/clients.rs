@@ -94,7 +94,10 @@ pub fn produce(
         shard
             .produce(partition, batch_with(name, now_ms, |_| ()), acks, now_ms, join.slot(0))
             .await;
-        if let Some(Ok(appended)) = join.wait().await.pop().flatten() {
+        // A long-delayed retry is acknowledged without its offset.
+        if let Some(Ok(appended)) = join.wait().await.pop().flatten()
+            && appended.base_offset >= Offset(0)
+        {
             acknowledged(appended.base_offset);
         }
     });

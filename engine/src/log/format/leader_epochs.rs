@@ -34,6 +34,11 @@ impl Epochs {
         self.entries.last().map(|entry| entry.0)
     }
 
+    /// The offset at which the oldest known epoch starts.
+    pub(crate) fn first_offset(&self) -> Option<Offset> {
+        self.entries.first().map(|entry| entry.1)
+    }
+
     /// The largest epoch at or below `epoch` and the offset behind its last record; for the newest
     /// epoch that is `log_end`. `None` when no epoch so old is known.
     pub(crate) fn end_of(

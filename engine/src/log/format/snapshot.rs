@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use super::frame::{Fields, Format};
 use crate::{
-    limits::{OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG},
+    limits::{OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG, STORED_SEQUENCES_MAX},
     log::producers::{
         Producer, ProducerBatch, Producers,
         transactions::{Aborted, AbortedIndex},
@@ -28,7 +28,9 @@ pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
     let count = u32::try_from(producers.len()).expect("far fewer than 2^32 producers");
     content.extend_from_slice(&count.to_be_bytes());
     for (id, producer) in producers.iter() {
-        let start = producer.transaction_start.map_or(-1, |offset| offset.0);
+        // Older builds take any negative offset for no transaction, so they can read this too.
+        let without_transaction = -1 - i64::from(producer.earlier_sequences);
+        let start = producer.transaction_start.map_or(without_transaction, |offset| offset.0);
         content.extend_from_slice(&id.0.to_be_bytes());
         content.extend_from_slice(&producer.epoch.to_be_bytes());
         content.extend_from_slice(&producer.coordinator_epoch.to_be_bytes());
@@ -117,6 +119,7 @@ fn producer(fields: &mut Fields<'_>) -> Option<Producer> {
         });
     }
     let transaction_start = (start >= 0).then_some(Offset(start));
+    let earlier_sequences = u32::try_from(-1 - start).ok().filter(|it| *it <= STORED_SEQUENCES_MAX);
     let heard_ms = 0;
     Some(Producer {
         epoch,
@@ -125,5 +128,6 @@ fn producer(fields: &mut Fields<'_>) -> Option<Producer> {
         last_timestamp_ms,
         heard_ms,
         batches,
+        earlier_sequences: earlier_sequences.unwrap_or(0),
     })
 }

@@ -8,6 +8,9 @@
 //! unknown producer may start at any sequence, because retention or eviction may have removed its
 //! state. A retry from an evicted producer is appended again, so the longest idle ones are evicted
 //! first.
+//!
+//! Because a producer may start anywhere, a low sequence number does not prove that a batch is
+//! stored. The state therefore counts the sequence numbers that the log has seen without a gap.
 
 pub(crate) mod cow_map;
 pub(crate) mod transactions;
@@ -16,7 +19,7 @@ use smallvec::SmallVec;
 
 use crate::{
     batch::{EndMarker, Header},
-    limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG},
+    limits::{PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG, STORED_SEQUENCES_MAX},
     types::{Offset, ProducerId},
 };
 use cow_map::CowMap;
@@ -47,9 +50,30 @@ pub(crate) struct Producer {
     pub(crate) heard_ms: i64,
     /// Oldest first.
     pub(crate) batches: SmallVec<[ProducerBatch; PRODUCER_BATCHES_KEPT]>,
+    /// How many sequence numbers directly before the oldest of `batches` are known to be stored.
+    pub(crate) earlier_sequences: u32,
 }
 
 impl Producer {
+    fn begin_epoch(&mut self, epoch: i16) {
+        self.epoch = epoch;
+        self.batches.clear();
+        self.earlier_sequences = 0;
+    }
+
+    /// Drops the oldest batch and counts its sequence numbers. A gap follows it if compaction has
+    /// removed a batch or a leader had forgotten the producer. The count then starts again.
+    fn forget_oldest_batch(&mut self) {
+        let oldest = self.batches.remove(0);
+        let next = next_sequence(oldest.last_sequence);
+        self.earlier_sequences = if self.batches[0].first_sequence == next {
+            let count = sequences_between(oldest.first_sequence, next);
+            (self.earlier_sequences + count).min(STORED_SEQUENCES_MAX)
+        } else {
+            0
+        };
+    }
+
     fn describe(&self, id: ProducerId) -> ActiveProducer {
         ActiveProducer {
             id,
@@ -169,6 +193,18 @@ impl Producers {
         }
     }
 
+    /// An offset below which all sequence numbers of this batch are stored, if they are older than
+    /// the remembered batches. `None` if that is not certain.
+    pub(crate) fn stored_before(&self, header: &Header) -> Option<Offset> {
+        let producer = self.known.get(header.producer_id)?;
+        let oldest =
+            producer.batches.first().filter(|_| producer.epoch == header.producer_epoch)?;
+        let age = |sequence| sequences_between(sequence, oldest.first_sequence);
+        let (first, last) = (age(header.base_sequence), age(header.last_sequence()));
+        let is_stored = (1..=first).contains(&last) && first <= producer.earlier_sequences;
+        is_stored.then_some(oldest.base_offset)
+    }
+
     /// Tells the time at which the next batches come.
     pub(crate) fn at(&mut self, now_ms: i64) -> &mut Self {
         self.now_ms = now_ms;
@@ -182,8 +218,7 @@ impl Producers {
         }
         let (producer, transactions) = self.touch(header);
         if producer.epoch != header.producer_epoch {
-            producer.epoch = header.producer_epoch;
-            producer.batches.clear();
+            producer.begin_epoch(header.producer_epoch);
         }
         if header.is_transactional() && producer.transaction_start.is_none() {
             producer.transaction_start = Some(header.base_offset);
@@ -193,7 +228,7 @@ impl Producers {
             return;
         }
         if producer.batches.len() == PRODUCER_BATCHES_KEPT {
-            producer.batches.remove(0);
+            producer.forget_oldest_batch();
         }
         let is_in_order =
             producer.batches.last().is_none_or(|last| last.last_offset < header.base_offset);
@@ -214,8 +249,7 @@ impl Producers {
         }
         let (producer, transactions) = self.touch(header);
         if header.producer_epoch > producer.epoch {
-            producer.epoch = header.producer_epoch;
-            producer.batches.clear();
+            producer.begin_epoch(header.producer_epoch);
         }
         producer.coordinator_epoch = producer.coordinator_epoch.max(marker.coordinator_epoch);
         if let Some(first_offset) = producer.transaction_start.take() {
@@ -238,6 +272,7 @@ impl Producers {
                 last_timestamp_ms: -1,
                 heard_ms: now_ms,
                 batches: SmallVec::new(),
+                earlier_sequences: 0,
             }
         });
         producer.last_timestamp_ms = header.max_timestamp_ms;
@@ -329,6 +364,11 @@ fn next_sequence(last: i32) -> i32 {
     last.checked_add(1).unwrap_or(0)
 }
 
+/// The steps from sequence `from` to `to`, with the same wrap.
+fn sequences_between(from: i32, to: i32) -> u32 {
+    (to.wrapping_sub(from) & i32::MAX).cast_unsigned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -379,6 +419,32 @@ mod tests {
             producers.expire(now_ms + later_ms, DAY_MS);
             assert_eq!(producers.len(), left, "{later_ms} later");
         }
+    }
+
+    /// Of the `asked` sequences, those that count as stored after a batch for each of `sent`.
+    fn stored(sent: &[(i16, i32)], asked: &[i32]) -> Vec<i32> {
+        let numbered = |offset, (producer_epoch, base_sequence)| Header {
+            producer_epoch,
+            base_sequence,
+            ..batch(1, offset, 0)
+        };
+        let mut producers = Producers::default();
+        (0..).zip(sent).for_each(|(offset, it)| producers.remember(&numbered(offset, *it)));
+        let epoch = sent.last().expect("a batch").0;
+        let is_stored = |it: &i32| producers.stored_before(&numbered(0, (epoch, *it))).is_some();
+        asked.iter().copied().filter(is_stored).collect()
+    }
+
+    #[test]
+    fn only_sequences_without_a_gap_in_this_epoch_count_as_stored() {
+        const MAX: i32 = i32::MAX;
+        let asked = [MAX - 2, MAX - 1, MAX, 0, 1, 2, 3, 4, 5, 20];
+        let of = |sequences: &[i32]| sequences.iter().map(|it| (0, *it)).collect::<Vec<_>>();
+        assert_eq!(stored(&of(&[1, 2, 3, 4, 5, 6, 7]), &asked), [1, 2]);
+        assert_eq!(stored(&of(&[0, 1, 3, 4, 5, 6, 7, 8]), &asked), [3]);
+        assert_eq!(stored(&of(&[MAX - 1, MAX, 0, 1, 2, 3, 4, 5]), &asked), [MAX - 1, MAX, 0]);
+        let next_epoch = [of(&[0, 1, 2, 3, 4, 5, 6]), vec![(1, 0)]].concat();
+        assert_eq!(stored(&next_epoch, &asked), [0; 0]);
     }
 
     #[test]

@@ -249,6 +249,8 @@ impl<E: Env> Shard<E> {
     }
 
     async fn retire(&self, topic: &Topic) {
+        let next_producer_id = self.image().next_producer_id();
+        self.inner.deleted_topics.borrow_mut().note(topic.name.clone(), next_producer_id);
         for partition in self.owned(topic) {
             self.give_up(topic, partition).await;
             self.repair_all().await;

@@ -137,6 +137,7 @@ impl<E: Env> Shard<E> {
             unopened: Unopened::new(parts.offline),
             moves: Moves::default(),
             leftovers: RefCell::default(),
+            deleted_topics: RefCell::default(),
             uncleared: RefCell::default(),
             stopping: Cell::new(false),
             stop: Signal::default(),

@@ -7,6 +7,7 @@
 
 mod append_pause;
 pub(super) mod role;
+pub(super) mod sequences;
 pub(super) mod settings;
 pub(super) mod stalled;
 pub(super) mod transactions;
@@ -42,7 +43,8 @@ use crate::{
     types::{LeaderEpoch, NodeId, Offset, ShardId, TopicPartition},
 };
 
-/// The response to a produce of one batch.
+/// The response to a produce of one batch. A duplicate whose offsets the log has forgotten has the
+/// base offset -1, and its last offset is an upper bound.
 pub type Produced = Result<Appended, Failure>;
 
 /// Where the answer to a produce goes.
@@ -222,7 +224,7 @@ impl<E: Env> Partition<E> {
 
     fn append_to_log(&self, wanted: Wanted) -> Option<Wanted> {
         self.shard.pool().grow_for_batch(wanted.batch.header.size_bytes());
-        match self.log().append(&wanted.batch, self.epoch.get(), wanted.now_ms) {
+        match self.append_in_sequence(&wanted.batch, wanted.now_ms) {
             Ok(appended) => self.appended(appended, wanted.acks, wanted.reply),
             Err(error) => match Failure::of_append(&error) {
                 Some(failure) => self.answer(wanted.reply, Err(failure)),
@@ -496,11 +498,18 @@ impl<E: Env> Partition<E> {
         Ok(diverges.then_some((end.0.0, end.1.0)))
     }
 
-    /// The largest leader epoch at or below `asked` and its end; `None` where none is so old, or
-    /// `asked` is yet to come. The one in force ends with the log, also before its first record.
+    /// The largest leader epoch at or below `asked` and its end. The current epoch ends with the
+    /// log, also before its first record. `None` if `asked` is negative or is yet to come.
+    ///
+    /// An epoch older than the log ends where the oldest known one starts, as in Kafka. Without an
+    /// end, a consumer would apply `auto.offset.reset`, which can skip all unread records.
     pub(in crate::shard) fn epoch_end(&self, asked: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         match asked.cmp(&self.epoch()) {
-            Ordering::Less => self.log().epoch_end(asked),
+            Ordering::Less if asked.0 < 0 => None,
+            Ordering::Less => {
+                let log = self.log();
+                Some(log.epoch_end(asked).unwrap_or_else(|| (asked, log.first_epoch_start())))
+            }
             Ordering::Equal => Some((asked, self.log().offsets().log_end())),
             Ordering::Greater => None,
         }

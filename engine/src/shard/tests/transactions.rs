@@ -92,6 +92,8 @@ fn a_coordinator_whose_append_failed_reloads_without_a_call_and_aborts_what_time
 #[test]
 fn a_batch_does_not_overtake_an_earlier_one_that_found_no_coordinator() {
     let mut world = with_orders();
+    // An empty partition takes only sequence 0.
+    assert!(matches!(shortage::produce(&world.sim, &world.shard, ORDERS, 1, 10)[0], Some(Ok(_))));
     assert_eq!(write(&world, 5), Err(Failure::NotEnoughReplicas));
     begin(&mut world);
     assert_eq!(write(&world, 6), Err(Failure::OutOfOrderSequence));

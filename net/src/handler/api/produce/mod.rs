@@ -533,6 +533,10 @@ fn answer<'a>(
         return answer;
     }
     match produced {
+        // The batch is stored, and its offsets are forgotten. Clients report that as a success.
+        Some(Ok(appended)) if appended.base_offset.0 < 0 => {
+            PartitionProduceResponse::refused(index, ErrorCode::DuplicateSequenceNumber)
+        }
         Some(Ok(appended)) => PartitionProduceResponse::appended(
             index,
             appended.base_offset.0,

@@ -35,7 +35,7 @@ const BATCHES: [(i16, i32, usize, &str); 18] = [
 ];
 
 pub(super) fn run(session: &mut Session) {
-    let topic = Topic::make(session, "sequenced", 4, &[]);
+    let topic = Topic::make(session, "sequenced", 5, &[]);
     let mut request =
         filled!(InitProducerIdRequest { transactional_id: None, transaction_timeout_ms: 60_000 });
     // Kafka has none to give until its controller has granted some.
@@ -55,6 +55,11 @@ pub(super) fn run(session: &mut Session) {
         session.call(case, 12, &producing(&topic, 0, batch));
     }
     let one = |id, sequence| batches::with(&[(None, TIME_MS)], "v", &numbered(id, 0, sequence));
+    let overtaking = producing(&topic, 4, one(987_653, 5));
+    session.call("a second batch to an empty partition", 12, &overtaking);
+    for partition in [1, 2] {
+        session.ask(12, &producing(&topic, partition, batches::one("a")));
+    }
     session.call("a producer that nobody knows", 12, &producing(&topic, 1, one(987_654, 5)));
     let last = one(987_655, i32::MAX);
     session.call("the last of all sequence numbers", 12, &producing(&topic, 2, last));

@@ -1,0 +1,85 @@
+//! A leader's two additions to the log's check of sequence numbers.
+//!
+//! The first batch of a partition must have sequence 0 (KAFKA-15591). A producer's first request
+//! can fail because the partition is not open yet. If its second one were stored, every retry of
+//! the first would be out of order.
+//!
+//! A retry that is older than the five remembered batches counts as a duplicate if the log is known
+//! to have stored all its sequence numbers.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use super::Partition;
+use crate::{
+    batch::{Accepted, Header},
+    io::Env,
+    limits::DELETED_TOPICS_REMEMBERED,
+    log::{AppendError, Appended},
+    types::{Offset, ProducerId},
+};
+
+/// The topics that were deleted last. Their producers continue their sequences in a new topic of
+/// the same name, and librdkafka stops for good if such a batch is refused.
+#[derive(Default)]
+pub(in crate::shard) struct DeletedTopics {
+    /// Each name with the first producer ID that had not been handed out then, oldest first.
+    names: VecDeque<(Arc<str>, i64)>,
+}
+
+impl DeletedTopics {
+    pub(in crate::shard) fn note(&mut self, name: Arc<str>, next_producer_id: i64) {
+        if self.names.len() == DELETED_TOPICS_REMEMBERED {
+            self.names.pop_front();
+        }
+        self.names.push_back((name, next_producer_id));
+        assert!(self.names.len() <= DELETED_TOPICS_REMEMBERED, "the list is bounded");
+    }
+
+    /// Whether `producer` may have written to a deleted topic of this name.
+    fn may_have_written(&self, producer: ProducerId, name: &str) -> bool {
+        self.names.iter().any(|(deleted, next_id)| producer.0 < *next_id && **deleted == *name)
+    }
+}
+
+impl<E: Env> Partition<E> {
+    /// Appends a batch to the log, unless it is out of order or a duplicate.
+    pub(super) fn append_in_sequence(
+        &self,
+        batch: &Accepted,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        let log = self.log();
+        if self.overtakes_first_batch(&batch.header) {
+            return Err(AppendError::OutOfOrderSequence { expected: 0 });
+        }
+        let result = log.append(batch, self.epoch(), now_ms);
+        if let Err(AppendError::OutOfOrderSequence { .. }) = result
+            && let Some(end) = log.stored_before(&batch.header)
+        {
+            assert!(end < log.offsets().log_end(), "the remembered batches follow it in the log");
+            // The response waits for `end`, as that of any other batch waits for its own end.
+            return Ok(Appended {
+                base_offset: Offset(-1),
+                last_offset: end.plus(-1),
+                log_append_time_ms: -1,
+                log_start: log.offsets().log_start(),
+                duplicate: true,
+            });
+        }
+        result
+    }
+
+    /// A log that never had a record cannot have forgotten a producer, so an earlier batch of this
+    /// producer is missing. A failed log gives its own error.
+    fn overtakes_first_batch(&self, header: &Header) -> bool {
+        let continues = header.is_idempotent() && header.base_sequence > 0;
+        if !continues || self.log().offsets().log_end() > Offset(0) {
+            return false;
+        }
+        let (image, deleted) = (self.shard.image(), self.shard.inner.deleted_topics.borrow());
+        self.log().failure().is_none()
+            && image
+                .topic_by_id(self.id.topic)
+                .is_some_and(|topic| !deleted.may_have_written(header.producer_id, &topic.name))
+    }
+}

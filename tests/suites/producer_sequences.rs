@@ -1,0 +1,160 @@
+//! The first batch of a partition, and retries that are older than the five remembered batches.
+
+use std::{fs, net::SocketAddr, thread, time::Duration};
+
+use millrace_net::wire::ErrorCode::{
+    self, DuplicateSequenceNumber, OutOfOrderSequenceNumber, RequestTimedOut,
+};
+use millrace_tests::{
+    broker::{Broker, Options, fresh_folder},
+    cluster::{Cluster, eventually},
+    cluster_records::{batch, librdkafka, produce, read_partition},
+    kafka::Installation,
+    kernel::Signal,
+    speed::TIMEOUT,
+    suspend::Suspended,
+    transactions::Isolation,
+    wire::Connection,
+};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+
+const TOPIC: &str = "t";
+
+/// The `acks` and the timeout in ms of a request.
+const ACKS_ALL: (i16, i32) = (-1, 100_000);
+const ACKS_LEADER: (i16, i32) = (1, 100_000);
+
+fn start() -> (Broker, Connection) {
+    let broker = Broker::start(Options::default().with_shards(2));
+    let mut link = Connection::open(broker.address()).expect("a connection");
+    link.create_topic(TOPIC, 1).expect("a topic");
+    (broker, link)
+}
+
+/// Sends two records with this producer ID and first sequence number.
+fn send(broker: SocketAddr, acks: (i16, i32), numbers: (i64, i32)) -> Result<i64, ErrorCode> {
+    produce(broker, TOPIC, acks, &batch(numbers, &[("", "a"), ("", "b")]))
+}
+
+#[test]
+fn the_first_batch_of_a_partition_must_have_sequence_0() {
+    let (broker, _) = start();
+    let send = |numbers| send(broker.address(), ACKS_ALL, numbers);
+    assert_eq!(send((7, 2)), Err(OutOfOrderSequenceNumber));
+    assert_eq!([send((7, 0)), send((7, 2))], [Ok(0), Ok(2)]);
+    assert_eq!(send((8, 40)), Ok(4), "the state of this producer may have expired");
+}
+
+#[test]
+fn librdkafka_continues_its_sequence_in_a_recreated_topic() {
+    let (broker, mut link) = start();
+    let mut config = librdkafka(&broker.bootstrap());
+    let producer: BaseProducer =
+        config.set("enable.idempotence", "true").create().expect("a producer");
+    for value in ["old", "new"] {
+        let record = BaseRecord::<str, _>::to(TOPIC).partition(0).payload(value);
+        producer.send(record).map_err(|it| it.0).expect("queued");
+        producer.flush(TIMEOUT).expect("an outcome");
+        assert_eq!(producer.client().fatal_error(), None);
+        let records = read_partition(&broker.bootstrap(), (TOPIC, 0), Isolation::Uncommitted);
+        assert_eq!(records, [(0, String::new(), value.into())]);
+        link.delete_topic(TOPIC).and_then(|()| link.create_topic(TOPIC, 1)).expect("recreated");
+    }
+    let later_producer = (1 << 40, 2);
+    assert_eq!(send(broker.address(), ACKS_ALL, later_producer), Err(OutOfOrderSequenceNumber));
+}
+
+#[test]
+fn an_old_retry_is_a_duplicate_only_if_all_of_it_is_stored() {
+    let (mut broker, mut link) = start();
+    link.produce(TOPIC, 0, b"first").expect("appended");
+    for sequence in (2..20).step_by(2) {
+        send(broker.address(), ACKS_ALL, (7, sequence)).expect("appended");
+    }
+    let check = |broker: &Broker| {
+        for (sequence, expected) in [
+            (0, Err(OutOfOrderSequenceNumber)),
+            (1, Err(OutOfOrderSequenceNumber)),
+            (2, Err(DuplicateSequenceNumber)),
+            (8, Err(DuplicateSequenceNumber)),
+            (10, Ok(9)),
+            (19, Err(OutOfOrderSequenceNumber)),
+            (22, Err(OutOfOrderSequenceNumber)),
+        ] {
+            assert_eq!(send(broker.address(), ACKS_ALL, (7, sequence)), expected, "{sequence}");
+        }
+    };
+    check(&broker);
+    broker.kill();
+    broker.restart();
+    check(&broker);
+    // After a shutdown, the state comes from a snapshot.
+    assert!(broker.stop(Signal::Terminate).0.success());
+    broker.restart();
+    check(&broker);
+    assert_eq!(send(broker.address(), ACKS_ALL, (7, 20)), Ok(19));
+}
+
+#[test]
+fn an_old_retry_is_a_duplicate_once_it_is_committed_and_also_at_the_next_leader() {
+    let mut cluster = Cluster::start_steady(&[]);
+    cluster.create_topic(TOPIC, &[&[1, 2, 3]], &[]);
+    cluster.append(TOPIC, &[("", "first")]);
+    let (leader, producer) = (cluster.node(1).address(), cluster.producer_id());
+    let follower = Suspended::new(cluster.node(3).pid()).expect("it runs");
+    for sequence in (0..14).step_by(2) {
+        send(leader, ACKS_LEADER, (producer, sequence)).expect("appended");
+    }
+    assert_eq!(send(leader, (-1, 100), (producer, 0)), Err(RequestTimedOut));
+    assert_eq!(send(leader, ACKS_LEADER, (producer, 0)), Err(DuplicateSequenceNumber));
+    drop(follower);
+    assert_eq!(send(leader, ACKS_ALL, (producer, 0)), Err(DuplicateSequenceNumber));
+    assert_eq!(send(leader, ACKS_ALL, (producer, 12)), Ok(13));
+
+    cluster.node(1).kill();
+    cluster.append(TOPIC, &[("", "last")]);
+    let leader = cluster.wait_for_isr(TOPIC, &[2, 3]).leader;
+    let retry = send(cluster.node(leader).address(), ACKS_ALL, (producer, 0));
+    assert_eq!(retry, Err(DuplicateSequenceNumber));
+    assert_eq!(cluster.values(TOPIC).len(), 16);
+}
+
+/// The producer learns of the new leader and writes to it, while its older requests still wait at
+/// the silent one.
+#[test]
+#[ignore = "needs Java and Maven"]
+fn a_java_producer_reports_no_failure_when_its_leader_goes_silent() {
+    const RECORDS: usize = 1_000;
+    let mut cluster = Cluster::start_steady(&[("millrace.broker.silence.max.ms", "3000")]);
+    cluster.create_topic(TOPIC, &[&[1, 2, 3]], &[]);
+    let folder = fresh_folder("java-producer");
+    let file = folder.path().join("producer.properties");
+    let settings = "enable.idempotence=true\nretries=1000000\nmetadata.max.age.ms=1000\n\
+                    request.timeout.ms=15000\ndelivery.timeout.ms=60000\n";
+    fs::write(&file, settings).expect("our own folder");
+    let arguments = format!(
+        "--bootstrap-server {} --topic {TOPIC} --max-messages {RECORDS} --throughput 50 \
+         --command-config {}",
+        cluster.bootstrap(),
+        file.display()
+    );
+    let java = Installation::fetch().expect("Kafka's jars");
+    let producer = thread::spawn(move || {
+        let arguments: Vec<_> = arguments.split(' ').collect();
+        java.tool("org.apache.kafka.tools.VerifiableProducer", &arguments).expect("it runs")
+    });
+    eventually("the producer writes", || (cluster.end_offsets(TOPIC, 0).1 > 50).then_some(()));
+    // Node 2 gets the requests in flight, and none of them is acknowledged.
+    let follower = Suspended::new(cluster.node(3).pid()).expect("it runs");
+    thread::sleep(Duration::from_millis(500));
+    let leader = Suspended::new(cluster.node(1).pid()).expect("it runs");
+    drop(follower);
+    let output = producer.join().expect("the producer ends");
+    drop(leader);
+
+    let count = |text: &str| output.lines().filter(|line| line.contains(text)).count();
+    assert_eq!((count("producer_send_success"), count("producer_send_error")), (RECORDS, 0));
+    assert!(count("\"offset\":-1") > 0, "no retry was older than five batches");
+    let expected: Vec<_> = (0..RECORDS).map(|number| number.to_string()).collect();
+    assert_eq!(cluster.values(TOPIC), expected);
+}
