@@ -204,12 +204,10 @@ fn a_frozen_follower_stays_out_of_the_isr_and_a_retried_record_is_stored_once() 
     eventually("both replicas store a record", || send("first").ok());
 
     let frozen = Frozen::new(rig.disk(follower));
-    let mut stored = 0;
-    // A loaded host may have taken the follower out of the ISR before this record.
-    while send("retried") == Err(ErrorCode::NotEnoughReplicasAfterAppend) {
-        stored += 1;
-        assert_eq!(stored, 1, "the follower was taken back");
-    }
+    // A loaded host may have taken the follower out of the ISR for a moment before this record.
+    let result = || Some(send("retried")).filter(|it| *it != Err(ErrorCode::NotEnoughReplicas));
+    let first = eventually("the leader stores the record", result);
+    assert_eq!(first, Err(ErrorCode::NotEnoughReplicasAfterAppend));
     for _ in 0..20 {
         std::thread::sleep(Duration::from_millis(50));
         assert_eq!(send("retried"), Err(ErrorCode::NotEnoughReplicas));
@@ -217,7 +215,33 @@ fn a_frozen_follower_stays_out_of_the_isr_and_a_retried_record_is_stored_once() 
     drop(frozen);
     eventually("the follower is back", || send("last").ok());
     let values = rig.cluster.values("pair");
-    assert_eq!(values.iter().filter(|it| *it == "retried").count(), stored);
+    assert_eq!(values.iter().filter(|it| *it == "retried").count(), 1);
+}
+
+#[test]
+#[ignore = "long: four nodes, and it waits for several seconds"]
+fn a_pause_of_storage_that_all_brokers_share_fences_none() {
+    if !may_mount_with(&["mkfs.ext4", "fsfreeze"]) {
+        return;
+    }
+    let disk = Mount::ext4(400, 2_000);
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 4], 1, &SETTINGS);
+    let listeners = cluster.node(1).setting("listeners").to_owned();
+    cluster.node(1).set("listeners", listeners.split_once(',').expect("two listeners").1);
+    cluster.node(1).set("process.roles", "controller");
+    cluster.nodes().iter_mut().for_each(|node| node.set("millrace.cluster.enable", "true"));
+    for id in 2..=4 {
+        cluster.node(id).set("log.dirs", &disk.path().join(id.to_string()).to_string_lossy());
+    }
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster.create_topic("orders", &[&[2, 3, 4]], &[]);
+    let traffic = Traffic::start_at(&cluster.brokers()[0].to_string(), "orders", 1);
+    let frozen = Frozen::new(&disk);
+    std::thread::sleep(Duration::from_secs(4));
+    drop(frozen);
+    traffic.verify(&mut cluster);
+    assert!(!cluster.node(1).log().contains("is offline"));
 }
 
 #[test]

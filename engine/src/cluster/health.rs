@@ -30,7 +30,9 @@ impl fmt::Display for Part {
             Self::QuorumFile => out.write_str("a write to the quorum's file has not completed"),
             Self::Metadata => out.write_str("its metadata has been behind the controller's"),
             Self::Shard(shard) => write!(out, "shard {shard} has not run"),
-            Self::Disk(_, path) => write!(out, "no write to {} has completed", path.display()),
+            Self::Disk(shard, path) => {
+                write!(out, "no write of shard {shard} to {} has completed", path.display())
+            }
         }
     }
 }
@@ -44,7 +46,7 @@ pub(super) struct Observation {
     /// The metadata version of this node, and the one that the quorum is known to have.
     pub(super) version: u64,
     pub(super) quorum_version: u64,
-    /// Whether other nodes could take over: most voters answer, and most peers make progress. A
+    /// Whether other nodes could take over: most voters answer, and most nodes make progress. A
     /// stall of storage that all nodes share would otherwise fence them all.
     pub(super) can_be_replaced: bool,
     /// Whether this node's metadata gives it no partition to lead.
@@ -139,7 +141,8 @@ impl Health {
         self.has_stuck_shard = has_stuck_shard;
         let leads_from = if is_sick { u64::MAX } else { self.recovered_in };
         self.shards.iter().for_each(|shard| shard.set(leads_from, is_full));
-        HealthReport { is_stalled, is_sick, is_full, metadata_version: seen.version }
+        let metadata_version = seen.version;
+        HealthReport { is_stalled, is_sick, is_full, metadata_version, sees_common_stall: false }
     }
 
     fn note_progress(&mut self, seen: Observation) {

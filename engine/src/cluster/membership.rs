@@ -220,7 +220,7 @@ impl Membership {
             }
             (Some(false), Phase::Leaving) => ControllerRequest::Fence { node, incarnation },
             // A controller of an older release gets no health reports.
-            (Some(false), Phase::Serving) if health.is_sick && !health.is_stalled => {
+            (Some(false), Phase::Serving) if health.is_sick => {
                 ControllerRequest::Fence { node, incarnation }
             }
             _ => return,

@@ -169,11 +169,12 @@ impl Shared {
 
     /// Sends a request to the controller, whichever node that is. It may get lost.
     pub(super) fn ask_controller(&self, request: ControllerRequest) {
-        if self.quorum().is_some_and(|quorum| quorum.is_leader()) {
-            self.enqueue(request);
-        } else {
+        // On a hung disk, Raft cannot store the vote that deposes this node.
+        let leads = self.quorum().is_some_and(|quorum| quorum.is_leader());
+        if !leads || self.peers.own_report().is_sick {
             self.peers.broadcast(&request);
         }
+        self.enqueue(request);
     }
 
     pub(super) fn next_command(&self) -> Option<Submission> {

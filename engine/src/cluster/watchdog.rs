@@ -35,21 +35,35 @@ impl Watchdog {
     pub(super) fn check(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
         self.copy_metadata();
         let (node, peers) = (&self.node, self.node.peers());
-        let reports = peers.reports();
-        let stalled = reports.iter().filter(|report| report.is_stalled).count();
+        let sees_common_stall = self.sees_common_stall(view);
+        let is_common = sees_common_stall || peers.reports().iter().any(|it| it.sees_common_stall);
         let report = node.health().check(Observation {
             now: node.runtime().now(),
             quorum_write: quorum.write_in_progress(),
             version: node.metadata().map_or(0, |metadata| metadata.image().version()),
             quorum_version: self.quorum_version(view),
-            can_be_replaced: stalled * 2 < reports.len() && node.hears_majority(RECENTLY_HEARD),
+            can_be_replaced: !is_common && node.hears_majority(RECENTLY_HEARD),
             is_fenced: node.registration().is_none_or(|it| it.is_fenced),
         });
-        peers.set_own_report(report);
+        peers.set_own_report(HealthReport { sees_common_stall, ..report });
         node.options().status.set_health(report.is_sick, node.health().is_stale());
         if (report.is_sick || report.is_full) && !is_planted(Bug::KeepQuorumWhenSick) {
             self.hand_over(quorum, view, report);
         }
+    }
+
+    /// Only nodes with the controller role hear all others, so the rest rely on their reports.
+    fn sees_common_stall(&self, view: &QuorumView) -> bool {
+        let are_most_stalled = |addresses: Vec<&str>| {
+            let reports = || addresses.iter().filter_map(|it| self.node.peers().report(it));
+            reports().filter(|report| report.is_stalled).count() * 2 > reports().count()
+        };
+        let image = self.node.metadata().map(|metadata| metadata.image());
+        let brokers = image.iter().flat_map(|image| image.brokers());
+        let voters = view.members.iter().filter(|member| member.is_voter);
+        self.node.options().config.cluster.is_controller
+            && (are_most_stalled(brokers.map(|it| it.peer_address.as_str()).collect())
+                || are_most_stalled(voters.map(|it| it.address.as_str()).collect()))
     }
 
     fn copy_metadata(&mut self) {

@@ -48,6 +48,8 @@ pub(crate) const HEALTH_REPORT_LEVEL: u16 = 4;
 pub(crate) struct HealthReport {
     /// One of its disks or shards, or its metadata, has stood still for half of the limit.
     pub(crate) is_stalled: bool,
+    /// It is a voter, and most of the brokers or most of the voters that it hears are stalled.
+    pub(crate) sees_common_stall: bool,
     /// It has given up its partitions, and is to be fenced.
     pub(crate) is_sick: bool,
     /// One of its log directories has no space left for records.

@@ -122,7 +122,7 @@ impl<E: Env> Shard<E> {
         if start > Offset(0) {
             let (directory, [(file, bytes), ..]) =
                 (&self.inner.directories[at], adoption(start, start, AbortedIndex::default()));
-            let path = directory.path.join(self.name_of(id)).join(file);
+            let path = directory.path.join(format!("{}-{}", topic.name, id.partition.0)).join(file);
             let written = directory.disk.write_file(&path, &bytes).await;
             written.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
         }

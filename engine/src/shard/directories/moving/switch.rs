@@ -75,7 +75,8 @@ impl<E: Env> Shard<E> {
             return Ok(MoveStatus::Behind);
         }
         let image = self.image();
-        let topic = image.topic_by_id(moving.partition.topic).expect("what is served has a topic");
+        // A cluster member knows of a deletion before its turn in the queue has come.
+        let topic = image.topic_by_id(moving.partition.topic).ok_or_else(super::over)?;
         let name = format!("{}-{}", topic.name, moving.partition.partition.0);
         let from = partition.directory();
         let handover = Handover { moving, partition, topic, name, from };
