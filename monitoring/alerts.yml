@@ -73,6 +73,14 @@ groups:
           summary: "{{ $labels.instance }} became a leader without being in sync"
           description: "Acknowledged records may be lost. The log names the partitions."
 
+      - alert: MillraceLeaderLacksCommittedRecords
+        expr: millrace_diverged_replicas > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} followers on {{ $labels.instance }} have committed records that their leader lacks"
+          description: "They may hold the last copy, so keep their disk. The log names the partitions, and docs/recovery.md has the steps."
+
       - alert: MillraceFailedReplicas
         expr: millrace_failed_replicas > 0
         for: 1m

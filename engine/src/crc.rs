@@ -15,6 +15,16 @@ pub(crate) fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
     u32::try_from(digest.finalize()).expect("it has 32 bits")
 }
 
+/// Whether one flipped bit, in `bytes` or in `stored`, explains why `stored` is not their checksum.
+/// Other differences pass for one with a probability of about `bytes.len() / 2^29`.
+pub(crate) fn is_one_bit_off(bytes: &[u8], stored: u32) -> bool {
+    let difference = crc32c(bytes) ^ stored;
+    // The checksum is linear: a flip changes it by a value that depends only on the bits after it.
+    let step = |register: &u32| Some((register >> 1) ^ ((register & 1) * 0x82F6_3B78));
+    let mut effects = std::iter::successors(step(&1), step).take(bytes.len() * 8);
+    difference.is_power_of_two() || effects.any(|effect| effect == difference)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -49,6 +49,8 @@ pub enum Bug {
     SkipTruncation,
     /// Let a replica whose directory is missing stay eligible (rule 6).
     TrustMissingReplica,
+    /// Let the replicas of a corrupt, truncated or missing journal stay eligible (rule 6).
+    TrustDamagedJournal,
     /// Let Raft wait for the disk, and let a sick node keep the quorum.
     KeepQuorumWhenSick,
     /// Take a node for healthy although its metadata stands still or its disk is full.

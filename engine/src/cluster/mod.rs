@@ -34,4 +34,5 @@ mod voters;
 mod watchdog;
 
 pub use node::{Node, NodeOptions, Storage};
+pub use quorum::QuorumRecovery;
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};

@@ -16,7 +16,7 @@ use super::{
     membership::{self, Membership},
     metadata::Metadata,
     peers::Peers,
-    quorum::{DiskQuorumFile, Quorum},
+    quorum::{DiskQuorumFile, Quorum, set_aside_if_corrupt},
     runs::Runs,
     runtime::Runtime,
     server,
@@ -268,6 +268,10 @@ impl Node {
         let runs = Runs::read(disk.clone(), dirs, boot_id).await?;
         shared.runs.get_or_init(|| runs);
         runtime.spawn(watchdog::watch_space(shared.clone(), disk.clone(), dirs.clone()));
+        // One or two voters have no majority without this one, so its file may be needed.
+        if shared.options.member.seeds.len() > 2 || !shared.options.config.cluster.is_controller {
+            set_aside_if_corrupt(&disk, &directory).await?;
+        }
         let file = Box::new(DiskQuorumFile::new(disk, &directory));
         let starting = Quorum::start(node, file, shared.peers.clone(), metadata.clone());
         let quorum = Rc::new(runtime.clone().enter(Box::pin(starting)).await?);

@@ -14,11 +14,11 @@ use crate::{
         link::LocalFuture,
     },
     limits::IDENTITY_FILE_CAP_BYTES,
+    log::{LossMarker, RUN_FILE_NAME},
     peer::{control::Run, frame},
     shard::{History, Loss},
 };
 
-const FILE_NAME: &str = "millrace.run";
 const MAGIC: &[u8] = b"MRRUNREC";
 
 /// What a corrupt file counts as: a copy from before the first run.
@@ -37,7 +37,7 @@ pub(super) struct Runs {
 
 impl Runs {
     pub(super) async fn read<D: Disk>(disk: D, dirs: &[PathBuf], boot_id: u64) -> Result<Self> {
-        let paths: Vec<_> = dirs.iter().map(|dir| dir.join(FILE_NAME)).collect();
+        let paths: Vec<_> = dirs.iter().map(|dir| dir.join(RUN_FILE_NAME)).collect();
         let failed = |path: &PathBuf, error| Error::from_io(&path.display().to_string(), &error);
         let mut found = Vec::new();
         for path in &paths {
@@ -51,6 +51,8 @@ impl Runs {
             let (disk, paths) = (disk.clone(), paths.clone());
             Box::pin(async move {
                 for path in &paths {
+                    let dir = path.parent().expect("the file is in a log directory");
+                    LossMarker::clear(&disk, dir).await.map_err(|error| failed(path, error))?;
                     disk.write_file(path, &bytes).await.map_err(|error| failed(path, error))?;
                 }
                 Ok(())
@@ -69,7 +71,7 @@ impl Runs {
         let lost_cache = |run: &Run| run.boot_id != self.boot_id && !run.has_stopped_cleanly;
         let loss = if self.found.iter().any(|run| run.number < registered) {
             Loss::Any
-        } else if self.found.iter().any(lost_cache) {
+        } else if self.found.iter().any(lost_cache) || (registered > 0 && self.found.is_empty()) {
             Loss::Unflushed
         } else {
             Loss::None
@@ -81,13 +83,14 @@ impl Runs {
         self.number.get()
     }
 
-    /// Stores the number of this run, durably.
+    /// Stores the number of this run, durably. The controller must know of every fault by now,
+    /// because the loss markers are removed.
     pub(super) async fn begin(&self, registered: u64) -> Result<()> {
         let last = self.found.iter().map(|run| run.number).fold(registered, u64::max);
         self.store(last.saturating_add(1), false).await
     }
 
-    /// Stores that every log has been flushed and closed.
+    /// Stores that every log has been flushed and closed. It does nothing before [`Runs::begin`].
     pub(super) async fn end(&self) -> Result<()> {
         match self.number.get() {
             Some(number) => self.store(number, true).await,
@@ -123,7 +126,8 @@ mod tests {
             let start =
                 async |boot_id| Runs::read(disk.clone(), &dirs, boot_id).await.expect("read");
             let first = start(1).await;
-            assert_eq!(first.history(7).loss, Loss::None, "a wiped disk has nothing to distrust");
+            assert_eq!(first.history(7).loss, Loss::Unflushed, "a lost file hides a reboot");
+            assert_eq!(first.history(0).loss, Loss::None, "a new node has nothing to distrust");
             first.begin(7).await.expect("stored");
             assert_eq!(start(1).await.history(8).loss, Loss::None);
             assert_eq!(start(1).await.history(9).loss, Loss::Any);

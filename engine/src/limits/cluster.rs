@@ -5,6 +5,12 @@ use std::time::Duration;
 /// The largest frame between nodes. A metadata snapshot travels in one frame.
 pub const PEER_FRAME_BYTES_MAX: usize = 256 << 20;
 
+/// The leader epochs and partition epochs that a recovery of the quorum skips.
+pub const QUORUM_RECOVERY_EPOCHS: i32 = 100_000;
+
+/// The terms, entries, metadata versions and producer IDs that it skips.
+pub const QUORUM_RECOVERY_NUMBERS: u64 = 1_000_000_000;
+
 /// The bytes of an incomplete frame that may stay in the shared receive buffers.
 pub const PEER_PINNED_BYTES_MAX: usize = 256 << 10;
 

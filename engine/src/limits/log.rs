@@ -43,6 +43,9 @@ pub const JOURNAL_SMALL_ENTRY_BYTES: u64 = 8 << 10;
 /// A checkpoint of a journal writes its logs in at most so many steps, one after the other.
 pub const JOURNAL_CHECKPOINT_STEPS: usize = 64;
 
+/// Recovery tells a flipped bit from a torn write in batches of up to so many bytes.
+pub const BIT_FLIP_SEARCH_BYTES: usize = 2 << 20;
+
 /// Segments that the replay of a journal writes concurrently.
 pub const JOURNAL_REPLAYS_AT_ONCE: usize = 64;
 

@@ -46,14 +46,21 @@ mod write;
 pub use compaction::{CleanerLimits, DirtyRatio};
 pub(crate) use event::Event;
 pub(crate) use format::adoption::adoption;
-pub use format::{journal::is_journal_name, scan::REMEDY};
+pub(crate) use format::loss_marker::{LossMarker, RUN_FILE_NAME};
+pub use format::{
+    journal::is_journal_name, journal_manifest::is_journal_manifest_name, scan::REMEDY,
+};
 pub use handle::Log;
+pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};
 pub use maintenance::delete::{delete_directory, is_deleted_name, name_aside, remove_later};
-pub(crate) use maintenance::delete::{deleted_name, stray_name};
 pub use producers::{ActiveProducer, transactions::AbortedIndex};
 pub use read::{ColdRead, Read};
-pub use recovery::{RecoveryReport, journal::replay_journals};
+pub use recovery::{
+    RecoveryReport,
+    journal::{replay_journals, replay_journals_after_kill},
+};
 pub use settings::Settings;
+pub(crate) use state::volume::Interruption;
 pub use state::{
     offsets::LogOffsets,
     volume::{Volume, journal::JournalOptions},

@@ -13,12 +13,6 @@ use crate::{
 };
 
 impl<E: Env> Log<E> {
-    /// Lowers the high watermark of a log that was just opened to the stored one, or to its start.
-    /// From now on it rises only up to [`Log::set_commit_limit`].
-    pub(crate) fn hold_high_watermark(&self) {
-        self.shared.state.borrow_mut().offsets.hold_stored_high_watermark();
-    }
-
     /// Lets the high watermark rise up to `limit`. It never falls.
     pub(crate) fn set_commit_limit(&self, limit: Offset) {
         let (before, after) = {
@@ -59,6 +53,11 @@ impl<E: Env> Log<E> {
     /// As [`Log::delete`], but keeps the files under another name.
     pub(crate) async fn set_aside(&self) -> Result<()> {
         delete::set_aside(&self.shared).await
+    }
+
+    /// Whether recovery left a valid log that may lack acknowledged records at its end.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.shared.state.borrow().status.is_suspect()
     }
 
     /// Whether recovery found corruption.

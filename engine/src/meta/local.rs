@@ -7,9 +7,12 @@ use super::{
     CLUSTER_FORMAT_LEVEL, MetaHandle,
     opening::{self, Opened},
     record::Record,
+    store,
     writer::Forward,
 };
-use crate::{config::BrokerConfig, error::Result, io::health::DiskHealth};
+use crate::{
+    config::BrokerConfig, error::Result, io::health::DiskHealth, limits::METADATA_FILE_BYTES_MAX,
+};
 
 /// The opened log. It holds the locks of the log directories.
 pub struct LocalMetadata(Opened);
@@ -65,6 +68,17 @@ impl LocalMetadata {
     #[must_use]
     pub fn directory(&self) -> PathBuf {
         self.0.store.directory().to_owned()
+    }
+
+    /// The bytes of a file in [`LocalMetadata::directory`], if it exists.
+    pub(crate) fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>> {
+        store::read_whole(&self.directory().join(name), METADATA_FILE_BYTES_MAX)
+    }
+
+    /// Replaces such a file, atomically and durably. Only its owner can read it.
+    pub(crate) fn write_file(&self, name: &str, bytes: &[u8]) -> Result<()> {
+        assert!(self.is_member(), "a single node has only its log there");
+        store::write_whole(&self.directory(), name, bytes, &DiskHealth::new())
     }
 
     /// A handle that gives each command to `forward`.

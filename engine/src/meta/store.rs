@@ -486,7 +486,7 @@ fn random(bytes: &mut [u8]) -> Result<()> {
     read.map_err(|error| failed(path, &error))
 }
 
-fn read_whole(path: &Path, cap_bytes: u64) -> Result<Option<Vec<u8>>> {
+pub(super) fn read_whole(path: &Path, cap_bytes: u64) -> Result<Option<Vec<u8>>> {
     let bytes = match files().read(path, cap_bytes.saturating_add(1)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(|error| failed(path, &error))?,
@@ -498,7 +498,7 @@ fn read_whole(path: &Path, cap_bytes: u64) -> Result<Option<Vec<u8>>> {
 }
 
 /// Makes a file so that after a crash it is there whole or not at all.
-fn write_whole(dir: &Path, name: &str, bytes: &[u8], health: &DiskHealth) -> Result<()> {
+pub(super) fn write_whole(dir: &Path, name: &str, bytes: &[u8], health: &DiskHealth) -> Result<()> {
     write_temporary(dir, name, bytes, health)?;
     let path = dir.join(name);
     files().rename(&temporary(&path), &path).map_err(|error| failed(&path, &error))?;

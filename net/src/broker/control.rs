@@ -31,7 +31,7 @@ use millrace_engine::{
     },
     limits::{HEARTBEAT_INTERVAL, PEER_CONNECT_TIMEOUT, SCALED_BUDGET_MIN_BYTES},
     meta::{Image, LocalMetadata, MetaHandle, writer::Submission},
-    shard::{ControllerRequests, History, Replication, Vitals, message::Message},
+    shard::{ControllerRequests, History, Loss, Replication, Vitals, message::Message},
     types::ShardId,
 };
 
@@ -178,6 +178,11 @@ impl Control {
             }
             other => thread.join().and(Err(failure_of(other))),
         }
+    }
+
+    /// Whether the host has neither lost power nor crashed while this node ran.
+    pub(super) fn has_kept_power(&self) -> bool {
+        self.link.history.loss == Loss::None
     }
 
     pub(super) fn link(&self) -> ControlLink {

@@ -12,11 +12,16 @@ use millrace_engine::{
         file::RealDisk,
         runtime::{RuntimeOptions, ShardContext, run_shards},
     },
-    log::{is_journal_name, replay_journals},
+    log::{is_journal_manifest_name, is_journal_name, replay_journals, replay_journals_after_kill},
 };
 
 /// Replays all directories concurrently, on one temporary shard. The caller holds their locks.
-pub(super) fn journals(directories: &[PathBuf], options: &RuntimeOptions) -> Result<()> {
+/// `kept_power` says that the host is known not to have lost power since they were written.
+pub(super) fn journals(
+    directories: &[PathBuf],
+    options: &RuntimeOptions,
+    kept_power: bool,
+) -> Result<()> {
     if !directories.iter().any(|directory| may_have_journals(directory)) {
         return Ok(());
     }
@@ -25,7 +30,7 @@ pub(super) fn journals(directories: &[PathBuf], options: &RuntimeOptions) -> Res
     let main = move |_: ShardContext<()>| {
         let (directories, outcome) = (directories.clone(), shard_outcome.clone());
         async move {
-            let replayed = join_all(directories.iter().map(|directory| replay(directory))).await;
+            let replayed = join_all(directories.iter().map(|it| replay(it, kept_power))).await;
             outcome.get_or_init(|| replayed.into_iter().collect::<Result<()>>());
         }
     };
@@ -38,11 +43,15 @@ pub(super) fn journals(directories: &[PathBuf], options: &RuntimeOptions) -> Res
 /// If the directory cannot be listed, the replay reports that.
 fn may_have_journals(directory: &Path) -> bool {
     let Ok(mut entries) = std::fs::read_dir(directory) else { return true };
-    entries.any(|entry| entry.map_or(true, |it| is_journal_name(&it.file_name().to_string_lossy())))
+    let is_of_journal = |name: &str| is_journal_name(name) || is_journal_manifest_name(name);
+    entries.any(|entry| entry.map_or(true, |it| is_of_journal(&it.file_name().to_string_lossy())))
 }
 
-async fn replay(directory: &Path) -> Result<()> {
+async fn replay(directory: &Path, kept_power: bool) -> Result<()> {
     let opened = RealDisk::open(directory).await;
     let disk = opened.map_err(|error| Error::from_io(&directory.display().to_string(), &error))?;
-    replay_journals(&disk, directory).await
+    match kept_power {
+        true => replay_journals_after_kill(&disk, directory).await,
+        false => replay_journals(&disk, directory).await,
+    }
 }

@@ -52,6 +52,7 @@ pub(crate) struct Load {
     pub(crate) activity: Activity,
     pub(crate) transactions: millrace_engine::txn::Statistics,
     pub(crate) hops: u64,
+    pub(crate) diverged_replicas: u64,
     pub(crate) buffer_bytes: u64,
     pub(crate) buffer_budget_bytes: u64,
 }
@@ -100,6 +101,7 @@ async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: Syn
         let load = Load {
             activity: shard.activity(),
             transactions: shard.transaction_statistics(),
+            diverged_replicas: shard.diverged_replicas() as u64,
             hops: shard.counters().hops,
             buffer_bytes: shard.pool().in_use_bytes() as u64,
             buffer_budget_bytes: shard.pool().budget_bytes() as u64,

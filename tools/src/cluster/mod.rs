@@ -16,6 +16,7 @@ mod plan_file;
 mod planner;
 mod quorum;
 mod reassign;
+mod recover_quorum;
 mod status;
 mod throttle;
 
@@ -55,6 +56,7 @@ pub enum Cluster {
     LogDirs(log_dirs::LogDirs),
     /// Print the status of the metadata quorum
     Quorum(quorum::Quorum),
+    RecoverQuorum(Box<recover_quorum::RecoverQuorum>),
 }
 
 /// The flags of the subcommands that only connect and print.
@@ -85,6 +87,7 @@ impl Cluster {
             Self::ApiVersions(query) => features::api_versions(&query),
             Self::LogDirs(query) => query.run(),
             Self::Quorum(query) => query.run(),
+            Self::RecoverQuorum(command) => command.run(),
         }
     }
 }

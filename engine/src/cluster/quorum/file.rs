@@ -22,7 +22,7 @@ use crate::{
     peer::{control::Stored, frame},
 };
 
-const FILE_NAME: &str = "quorum";
+pub(super) const FILE_NAME: &str = "quorum";
 const MAGIC: &[u8] = b"MRQUORUM";
 
 /// The durable records of one member. One operation runs at a time.
@@ -124,11 +124,11 @@ fn blocks(prefix: &[u8], records: &Vec<Stored>) -> Vec<u8> {
     bytes
 }
 
-fn whole_file(records: &Vec<Stored>) -> Vec<u8> {
+pub(super) fn whole_file(records: &Vec<Stored>) -> Vec<u8> {
     [blocks(MAGIC, records), blocks(&[], &Vec::new())].concat()
 }
 
-fn decode(bytes: &[u8]) -> Result<Vec<Stored>, String> {
+pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Stored>, String> {
     let all = Chain::from(Slice::copy_of(bytes));
     let frame_at = |at: usize| {
         let rest = all.sub(at..bytes.len());

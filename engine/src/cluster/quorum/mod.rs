@@ -8,7 +8,9 @@ mod channels;
 mod convert;
 mod file;
 mod network;
+mod recovery;
 mod runtime;
+mod salvage;
 mod store;
 mod writer;
 
@@ -23,7 +25,8 @@ use openraft::{
     impls::leader_id_std::LeaderId,
 };
 
-pub(super) use self::file::DiskQuorumFile;
+pub use self::recovery::QuorumRecovery;
+pub(super) use self::{file::DiskQuorumFile, salvage::set_aside_if_corrupt};
 use self::{
     file::QuorumFile,
     network::{Addresses, RaftLinks},

@@ -31,6 +31,7 @@ pub(crate) fn adoption(
             log_start,
             dense_from: end,
             high_watermark: None,
+            witness: None,
         }
         .encode();
         slot.resize(DIRECT_ALIGNMENT_BYTES, 0);

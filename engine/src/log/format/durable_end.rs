@@ -25,6 +25,33 @@ pub(crate) struct Checkpoint {
     pub(crate) dense_from: Offset,
     /// A lower bound of the high watermark. Only a cluster member stores it.
     pub(crate) high_watermark: Option<Offset>,
+    /// Only a cluster member stores it, after the high watermark.
+    pub(crate) witness: Option<Witness>,
+}
+
+/// What a replica's other files must agree with, so that recovery notices if one is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Witness {
+    /// The base of the oldest segment, if it has durable records.
+    pub(crate) first_segment: Option<Offset>,
+    /// The base of the newest segment that has records and a durable file name.
+    pub(crate) last_segment: Option<Offset>,
+    /// The checksum of the leader epochs from the log start to the durable end.
+    pub(crate) epochs_checksum: u32,
+}
+
+impl Witness {
+    fn encode(self) -> Vec<u8> {
+        let bases = [self.first_segment, self.last_segment];
+        let bases = bases.map(|base| base.map_or(-1, |base| base.0).to_be_bytes());
+        [bases.as_flattened(), &self.epochs_checksum.to_be_bytes()].concat()
+    }
+
+    fn decode(fields: &mut Fields<'_>) -> Option<Self> {
+        let [first_segment, last_segment] =
+            [fields.i64()?, fields.i64()?].map(|base| (base >= 0).then_some(Offset(base)));
+        Some(Self { first_segment, last_segment, epochs_checksum: fields.u32()? })
+    }
 }
 
 impl Checkpoint {
@@ -35,6 +62,8 @@ impl Checkpoint {
         content.extend_from_slice(&self.log_start.0.to_be_bytes());
         content.extend_from_slice(&self.dense_from.0.to_be_bytes());
         content.extend(self.high_watermark.iter().flat_map(|offset| offset.0.to_be_bytes()));
+        assert!(self.witness.is_none() || self.high_watermark.is_some(), "no field is skipped");
+        content.extend(self.witness.into_iter().flat_map(Witness::encode));
         FORMAT.encode(&content)
     }
 
@@ -46,6 +75,7 @@ impl Checkpoint {
             log_start: Offset(fields.i64()?),
             dense_from: Offset(fields.i64()?),
             high_watermark: fields.i64().map(Offset),
+            witness: Witness::decode(&mut fields),
         };
         record.is_plausible().then_some(record)
     }

@@ -6,9 +6,9 @@
 
 use super::frame::{FRAME_BYTES, Fields, Format};
 use crate::{
-    crc::crc32c,
+    crc::{crc32c, is_one_bit_off},
     io::buf::{Chain, TailBuf},
-    limits::DIRECT_ALIGNMENT_BYTES,
+    limits::{DIRECT_ALIGNMENT_BYTES, JOURNAL_RECORD_BYTES},
     types::Offset,
 };
 
@@ -17,6 +17,8 @@ const SUFFIX: &str = ".journal";
 
 /// The first record starts here.
 pub(crate) const HEADER_BYTES: usize = DIRECT_ALIGNMENT_BYTES;
+/// A copy of the header starts here, in another sector, so one bad sector or torn write leaves one.
+const HEADER_COPY_AT: usize = HEADER_BYTES / 2;
 /// The bytes of a record beside its entries: nonce, length and checksum.
 pub(crate) const RECORD_OVERHEAD_BYTES: usize = 8 + 4 + 4;
 
@@ -40,19 +42,34 @@ pub(crate) struct Header {
     pub(crate) is_padded: bool,
 }
 
+/// How the valid records of a file end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// No further record was begun.
+    Clean,
+    /// The last record is torn or corrupt.
+    Invalid,
+    /// A record has a flipped bit, or is invalid although a later one was written.
+    Corrupt,
+}
+
 impl Header {
     /// The whole block.
     pub(crate) fn encode(self) -> TailBuf {
         let content = [&self.nonce.to_be_bytes()[..], &[u8::from(self.is_padded)]].concat();
         let mut block = TailBuf::unpooled(HEADER_BYTES);
-        block.append(&FORMAT.encode(&content));
+        let mut frame = FORMAT.encode(&content);
+        assert!(frame.len() <= HEADER_COPY_AT, "the copies do not overlap");
+        frame.resize(HEADER_COPY_AT, 0);
+        block.append(&frame.repeat(2));
         block.zero_to_alignment();
         block
     }
 
     /// The header of a file's bytes. A file without a valid one has no records.
     pub(crate) fn decode(file: &[u8]) -> Option<Self> {
-        let mut fields = Fields(FORMAT.decode(file)?);
+        let frame = FORMAT.decode(file).or_else(|| FORMAT.decode(file.get(HEADER_COPY_AT..)?));
+        let mut fields = Fields(frame?);
         Some(Self { nonce: fields.u64()?, is_padded: fields.u8()? != 0 })
     }
 
@@ -78,6 +95,44 @@ impl Header {
     /// because each of its records is durable before the next one is written.
     pub(crate) fn has_gap(self, file: &[u8]) -> bool {
         self.records(file).skip_while(Option::is_some).any(|record| record.is_some())
+    }
+
+    /// What follows the records that are valid from the start of the file.
+    pub(crate) fn ending(self, file: &[u8]) -> Ending {
+        let valid = self.records(file).map_while(|entries| entries);
+        let bytes = valid.map(|entries| self.stored_bytes(entries.len() + RECORD_OVERHEAD_BYTES));
+        let rest = file.get(HEADER_BYTES + bytes.sum::<usize>()..).unwrap_or_default();
+        let (next, nonce) =
+            (&rest[..rest.len().min(JOURNAL_RECORD_BYTES)], self.nonce.to_be_bytes());
+        let has_later_record = match self.is_padded {
+            true => self.has_gap(file),
+            false => rest.windows(8).skip(1).take(JOURNAL_RECORD_BYTES).any(|it| it == nonce),
+        };
+        match has_later_record || self.has_flipped_bit(next) == Some(true) {
+            true => Ending::Corrupt,
+            false if next.starts_with(&nonce) => Ending::Invalid,
+            false => Ending::Clean,
+        }
+    }
+
+    /// Whether changing one bit makes `bytes` start with a valid record.
+    fn has_flipped_bit(self, bytes: &[u8]) -> Option<bool> {
+        let mut fields = Fields(bytes);
+        let (nonce, length) = (fields.u64()?, fields.u32()?);
+        if nonce != self.nonce {
+            return Some((nonce ^ self.nonce).is_power_of_two());
+        }
+        let record = |length: u32| {
+            let mut fields = Fields(fields.0);
+            let entries = fields.bytes(usize::try_from(length).ok()?)?;
+            let covered = [&nonce.to_be_bytes()[..], &length.to_be_bytes(), entries].concat();
+            Some((covered, fields.u32()?))
+        };
+        let mut other_lengths = (0..u32::BITS).filter_map(|bit| record(length ^ (1 << bit)));
+        Some(
+            other_lengths.any(|(covered, checksum)| crc32c(&covered) == checksum)
+                || record(length).is_some_and(|(covered, sum)| is_one_bit_off(&covered, sum)),
+        )
     }
 
     /// The entries of each record, or `None` for a block that starts no valid one. A file without
@@ -199,6 +254,8 @@ mod tests {
                 assert_eq!(has_gap, !names.starts_with(&found));
                 assert!(!has_gap || (is_padded && found.len() == 2));
                 assert!(names.starts_with(&directories(&whole[..at])));
+                let ending = Header::decode(&changed).expect("one copy is left").ending(&changed);
+                assert_eq!(ending, if found == names { Ending::Clean } else { Ending::Corrupt });
             }
         }
     }

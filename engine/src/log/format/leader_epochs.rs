@@ -3,7 +3,10 @@
 //! Invariant: epochs and start offsets both ascend strictly. Recovery adds the epochs that it finds
 //! in unsealed segments.
 
+use std::ops::Range;
+
 use crate::{
+    crc::{crc32c, crc32c_append},
     limits::OFFSETS,
     types::{LeaderEpoch, Offset},
 };
@@ -69,6 +72,15 @@ impl Epochs {
             self.entries.drain(..in_force - 1);
             self.entries[0].1 = self.entries[0].1.max(log_start);
         }
+    }
+
+    /// A checksum of the epochs of the records in `offsets`. Changes outside them do not alter it.
+    pub(crate) fn checksum(&self, offsets: Range<Offset>) -> u32 {
+        let first = self.at(offsets.start).filter(|_| !offsets.is_empty()).map_or(-1, |it| it.0);
+        let later = self.entries.iter().filter(|it| offsets.start < it.1 && it.1 < offsets.end);
+        later.fold(crc32c(&first.to_be_bytes()), |crc, (epoch, offset)| {
+            crc32c_append(crc32c_append(crc, &epoch.0.to_be_bytes()), &offset.0.to_be_bytes())
+        })
     }
 
     /// The file's text: version 0, count, one line "epoch offset" each.

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Header bytes under the checksum start here.
-const CHECKED_FROM: usize = 21;
+pub(crate) const CHECKED_FROM: usize = 21;
 
 /// What an operator can do about batches that are corrupt.
 pub const REMEDY: &str = "stop the broker and restore the file from a backup, or have consumers \

@@ -207,12 +207,17 @@ pub(crate) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     deleted.map_err(|error| Error::from_io(&shared.dir.display().to_string(), &error))
 }
 
+/// A name under which the corrupt directory `name` is kept; `id` tells several apart.
+pub(crate) fn corrupt_name(name: &str, id: u64) -> String {
+    name_aside(name, &format!(".{id:016x}-corrupt"))
+}
+
 /// As [`delete`], but the files stay, in a directory whose name ends in `-corrupt`.
 pub(crate) async fn set_aside<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     stop_all_tasks(shared).await;
     let (disk, dir) = (shared.disk(), &shared.dir);
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
-    let aside = name_aside(&name, &format!(".{:016x}-corrupt", shared.env.next_u64()));
+    let aside = corrupt_name(&name, shared.env.next_u64());
     let renamed = async {
         disk.rename(dir, &dir.with_file_name(aside)).await?;
         disk.sync_dir(dir.parent().unwrap_or(dir)).await

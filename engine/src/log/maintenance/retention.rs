@@ -227,7 +227,8 @@ async fn remove_oldest<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Resu
     // segments that are left may all be too young to have one.
     let named = |segment: &Segment<FileOf<E>>| segment.is_sealed() || segment.file.is_some();
     let is_last_name = !shared.state.borrow().segments.iter().any(named);
-    if is_last_name {
+    // A replica takes a missing first segment for a loss, unless its record says otherwise.
+    if is_last_name || shared.volume.interruption().is_some() {
         checkpoint::write(shared).await?;
     }
     files::rename_segment_files(shared.disk(), &shared.dir, base).await?;

@@ -3,8 +3,14 @@
 //! This runs once at startup, before any log of the directory is opened, so the number of shards
 //! does not matter. An entry only repeats bytes that its segment has or should have. The order of
 //! the files does not matter either, and a replay that is interrupted can start again.
+//!
+//! If a journal of a cluster member is damaged, a [`LossMarker`] is stored before any file goes.
 
-use std::{collections::BTreeMap, io, path::Path};
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+};
 
 use futures_util::future::join_all;
 
@@ -16,13 +22,17 @@ use crate::{
         SMALL_FILE_CAP_BYTES,
     },
     log::format::{
-        files::read_rebuildable,
+        files::{ignore_missing, read_rebuildable},
         in_memory,
-        journal::{Header, is_journal_name},
+        journal::{self, Ending, HEADER_BYTES, Header, is_journal_name},
+        journal_manifest::{Manifest, is_journal_manifest_name},
+        loss_marker::{LossMarker, RUN_FILE_NAME},
         names::{LOG_SUFFIX, SEAL_SUFFIX, file_name},
         seal_record::SealRecord,
         stale_contents::is_zero,
     },
+    log::state::volume::Interruption,
+    planted::{Bug, is_planted},
     types::Offset,
 };
 
@@ -38,48 +48,132 @@ struct Run {
 /// `Invalid` for a journal of a later release, and else the error of the disk. No journal with
 /// entries that are not yet durable in their segments is removed.
 pub async fn replay_journals<D: Disk>(disk: &D, directory: &Path) -> Result<()> {
-    let failed = |path: &Path, error| {
-        Error::from_io(&format!("cannot replay the journal {}", path.display()), &error)
-    };
-    let names = disk.list(directory).await.map_err(|error| failed(directory, error))?;
-    for name in names.iter().filter(|name| is_journal_name(name)) {
-        let path = directory.join(name);
-        let read = disk.read_file(&path, JOURNAL_BYTES_MAX).await;
-        let file = read.map_err(|error| failed(&path, error))?;
-        if let Some(version) = Header::later_version(&file) {
-            let text = format!(
-                "{}: the journal has version {version}, which a later release wrote; start that \
-                 release and stop it with SIGTERM before you downgrade",
-                path.display()
-            );
-            return Err(Error::new(Kind::Invalid, text));
+    replay_all(disk, directory, Interruption::PowerCut).await
+}
+
+/// As [`replay_journals`], if the host has not lost power since the journals were written. An
+/// invalid last record is then corrupt and not torn.
+///
+/// # Errors
+/// As [`replay_journals`].
+pub async fn replay_journals_after_kill<D: Disk>(disk: &D, directory: &Path) -> Result<()> {
+    replay_all(disk, directory, Interruption::Kill).await
+}
+
+fn failed(path: &Path, error: &io::Error) -> Error {
+    Error::from_io(&format!("cannot replay the journal {}", path.display()), error)
+}
+
+async fn replay_all<D: Disk>(disk: &D, directory: &Path, after: Interruption) -> Result<()> {
+    let names = disk.list(directory).await.map_err(|error| failed(directory, &error))?;
+    let is_member = names.iter().any(|name| name == RUN_FILE_NAME);
+    let manifests = names.iter().filter(|name| is_journal_manifest_name(name));
+    let manifests: Vec<_> = manifests.map(|name| directory.join(name)).collect();
+    let journals = || names.iter().filter(|name| is_journal_name(name));
+    let mut expected = BTreeMap::new();
+    for path in &manifests {
+        let bytes = read_rebuildable(disk, path, SMALL_FILE_CAP_BYTES).await;
+        if let Some(it) = bytes.map_err(|e| failed(path, &e))?.and_then(|it| Manifest::decode(&it))
+        {
+            expected.extend(it.ids.map(|id| (journal::file_name(id), it)));
         }
-        report(&path, &file);
-        replay(disk, directory, &file).await.map_err(|error| failed(&path, error))?;
-        remove(disk, &path).await.map_err(|error| failed(&path, error))?;
+    }
+    let mut found = Vec::new();
+    for name in journals() {
+        let path = directory.join(name);
+        let file = read(disk, &path).await?;
+        found
+            .extend(Damage::find(&file, expected.remove(name), after).map(|it| (path.clone(), it)));
+        replay(disk, directory, &file).await.map_err(|error| failed(&path, &error))?;
+    }
+    let missing = |manifest: Manifest| Damage { what: "is missing", is_synced: manifest.is_synced };
+    found.extend(expected.into_iter().map(|(name, it)| (directory.join(name), missing(it))));
+    for (path, damage) in found {
+        let marker = damage.report(&path);
+        if is_member && !is_planted(Bug::TrustDamagedJournal) {
+            marker.store(disk, directory).await.map_err(|error| failed(&path, &error))?;
+        }
+    }
+    remove_manifests(disk, &manifests).await.map_err(|error| failed(directory, &error))?;
+    for path in journals().map(|name| directory.join(name)) {
+        remove(disk, &path).await.map_err(|error| failed(&path, &error))?;
     }
     Ok(())
 }
 
-/// Tells the operator what a journal file holds, and what is wrong with it.
-fn report(path: &Path, file: &[u8]) {
-    let (path, header) = (path.display(), Header::decode(file));
-    let entries = header.into_iter().flat_map(|header| header.entries(file));
+async fn read<D: Disk>(disk: &D, path: &Path) -> Result<Vec<u8>> {
+    let file = disk.read_file(path, JOURNAL_BYTES_MAX).await.map_err(|it| failed(path, &it))?;
+    let path = path.display();
+    if let Some(version) = Header::later_version(&file) {
+        let text = format!(
+            "{path}: the journal has version {version}, which a later release wrote; start that \
+             release and stop it with SIGTERM before you downgrade"
+        );
+        return Err(Error::new(Kind::Invalid, text));
+    }
+    let entries = Header::decode(&file).into_iter().flat_map(|header| header.entries(&file));
     let bytes: usize = entries.map(|entry| entry.bytes.len()).sum();
     if bytes > 0 {
         crate::notice!(info: "millrace: {path}: replaying {bytes} bytes of batches");
     }
-    if header.is_some_and(|header| header.has_gap(file)) {
-        crate::notice!(
-            error: "millrace: {path}: a record of the journal is corrupt; partitions with batches \
-             in it may lose those and all later ones; check the disk"
-        );
-    } else if header.is_none() && !is_zero(file) {
-        crate::notice!(
-            "millrace: {path}: the journal has no valid header and is ignored; a power cut can \
-             cause that without harm, but otherwise its records are lost; check the disk"
-        );
+    Ok(file)
+}
+
+/// Why a journal file may lack records that were acknowledged.
+struct Damage {
+    what: &'static str,
+    is_synced: bool,
+}
+
+impl Damage {
+    /// A file has no `manifest` while it is created or removed, or if an older release wrote it.
+    fn find(file: &[u8], manifest: Option<Manifest>, after: Interruption) -> Option<Self> {
+        let header = Header::decode(file);
+        let is_synced = manifest.map(|it| it.is_synced).or(header.map(|it| it.is_padded));
+        let is_synced = is_synced.unwrap_or(true);
+        let has_records = || {
+            let parts = file.split_at_checked(HEADER_BYTES);
+            parts.is_some_and(|(header, records)| !is_zero(header) && !is_zero(records))
+        };
+        let what = match header.map(|header| header.ending(file)) {
+            _ if manifest.is_some_and(|it| (file.len() as u64) < it.file_bytes) => "is truncated",
+            None if manifest.is_some() || has_records() => "has no valid header",
+            Some(Ending::Corrupt) => "has a corrupt record",
+            // A kill can interrupt a write to the page cache.
+            Some(Ending::Invalid) if is_synced && after == Interruption::Kill => {
+                "has a corrupt record"
+            }
+            _ => return None,
+        };
+        Some(Self { what, is_synced })
     }
+
+    /// Tells the operator, and returns what the controller must be told.
+    fn report(&self, path: &Path) -> LossMarker {
+        let (path, what) = (path.display(), self.what);
+        if self.is_synced {
+            crate::notice!(
+                error: "millrace: {path}: the journal {what}; partitions in this log directory may \
+                 have lost acknowledged records; check the disk"
+            );
+            return LossMarker::Any;
+        }
+        crate::notice!(
+            "millrace: {path}: the journal {what}; topics with flush.messages above 1 may have \
+             lost their last records; unless the host has lost power, check the disk"
+        );
+        LossMarker::Unflushed
+    }
+}
+
+/// Removes manifests of one log directory, durably. Their journal files may go afterwards.
+pub(crate) async fn remove_manifests<D: Disk>(disk: &D, paths: &[PathBuf]) -> io::Result<()> {
+    let Some(first) = paths.first() else { return Ok(()) };
+    for path in paths {
+        assert_eq!(path.parent(), first.parent(), "one sync covers them all");
+        ignore_missing(disk.remove_file(path).await)?;
+    }
+    disk.sync_dir(first.parent().expect("a manifest is in a log directory")).await
 }
 
 /// Removes a journal file. It is durably emptied first, so a power cut may bring its name back.

@@ -9,6 +9,9 @@
 //! - Before the known durable end it is corruption. No file is changed, the corruption is reported,
 //!   and the log is read-only.
 //!
+//! A replica also looks for signs that such a batch is corrupt, and for missing segments. It stores
+//! a [`LossMarker`] before it truncates what may have been acknowledged.
+//!
 //! If only zeros follow the last batch, they stay in the file, because freeing blocks can take
 //! milliseconds. They do not count as preallocated, so appends prepare that space again.
 
@@ -16,6 +19,8 @@ pub(crate) mod inventory;
 pub(crate) mod journal;
 pub(crate) mod reindex;
 pub(crate) mod swap;
+mod torn_tail;
+mod witness;
 
 use std::{collections::VecDeque, io, path::Path, rc::Rc};
 
@@ -32,6 +37,7 @@ use crate::{
             durable_end,
             files::{self, ignore_missing, read_rebuildable},
             in_memory,
+            loss_marker::LossMarker,
             names::{
                 LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX, RECYCLE_GUARD_SUFFIX,
                 file_name,
@@ -43,14 +49,19 @@ use crate::{
         },
         settings::Settings,
         state::{
-            FileOf, State, epoch_cache::EpochCache, offsets::LogOffsets, segment::Segment,
-            tail::Tail, volume::Volume,
+            FileOf, State,
+            epoch_cache::EpochCache,
+            offsets::LogOffsets,
+            segment::Segment,
+            tail::Tail,
+            volume::{Interruption, Volume},
         },
     },
     planted::{Bug, is_planted},
-    types::Offset,
+    types::{LeaderEpoch, Offset},
 };
 use inventory::{FoundSegment, Inventory};
+use torn_tail::TornTail;
 
 /// What opening a log found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,6 +93,7 @@ pub(crate) async fn recover<E: Env>(
         now_ms,
         report: RecoveryReport::default(),
         broken: false,
+        is_suspect: false,
         clean_end: None,
     };
     let state = recovery.run().await?;
@@ -99,6 +111,8 @@ struct Recovery<'a, E: Env> {
     report: RecoveryReport,
     /// The scan has stopped at corruption, in the last segment or before it.
     broken: bool,
+    /// The log is a replica that may have lost acknowledged records at its end.
+    is_suspect: bool,
     clean_end: Option<CleanEnd>,
 }
 
@@ -139,10 +153,63 @@ impl<E: Env> Recovery<'_, E> {
         let stale_contents: Vec<_> =
             inventory.segments.iter().map(|it| (it.base, it.stale)).collect();
         let segments = self.read_segments(&mut inventory, durable).await?;
+        self.check_replica(&mut inventory, &segments, durable).await?;
         let last = segments.back().map(|last| last.base);
         let stale = stale_contents.into_iter().rfind(|(base, _)| Some(*base) == last);
         self.build(inventory, segments, durable, stale.map_or(StaleContents::Zeros, |it| it.1))
             .await
+    }
+
+    /// Notices a missing last segment, and rebuilds leader epochs that are lost or corrupt.
+    async fn check_replica(
+        &mut self,
+        inventory: &mut Inventory,
+        segments: &VecDeque<Segment<FileOf<E>>>,
+        durable: Offset,
+    ) -> io::Result<()> {
+        let log_end = segments.back().map_or(inventory.checkpoint.log_start, |last| last.end);
+        if self.broken || log_end < durable {
+            return Ok(());
+        }
+        if witness::lacks_last_segment(inventory, log_end) {
+            self.suspect("the file of its last segment is missing").await?;
+        }
+        if witness::has_wrong_epochs(inventory) {
+            let dir = self.dir.display();
+            crate::notice!(
+                "millrace: {dir}: leader-epoch-checkpoint is missing or corrupt; rebuilding it \
+                 from all segments"
+            );
+            let dense_from = inventory.dense_from;
+            match witness::read_epochs(self.disk, self.dir, segments.iter(), dense_from).await? {
+                Some(epochs) => inventory.epochs = epochs,
+                None => self.broken = true,
+            }
+        }
+        Ok(())
+    }
+
+    /// Records durably that a replica may have lost acknowledged records.
+    async fn suspect(&mut self, reason: &str) -> io::Result<()> {
+        if self.volume.interruption().is_none() || std::mem::replace(&mut self.is_suspect, true) {
+            return Ok(());
+        }
+        crate::notice!(
+            error: "millrace: {}: {reason}, so this replica may have lost acknowledged records; \
+             check the disk",
+            self.dir.display()
+        );
+        LossMarker::Any.store(self.disk, self.dir.parent().unwrap_or(self.dir)).await
+    }
+
+    /// Calls [`Recovery::suspect`] unless a torn write explains the end of a replica's segment.
+    async fn check_tail(&mut self, file: &FileOf<E>, tail: TornTail) -> io::Result<()> {
+        match self.volume.interruption() {
+            Some(interruption) if tail.is_corrupt(file, interruption).await? => {
+                self.suspect("a batch near the end of the log is corrupt").await
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn read_segments(
@@ -164,6 +231,9 @@ impl<E: Env> Recovery<'_, E> {
                 let next = left.peek().map(|next| next.base);
                 segments.push_back(self.read_segment(inventory, found, next).await?);
             } else if is_left_over {
+                if self.volume.interruption() == Some(Interruption::Kill) {
+                    self.suspect("records before its last segment are missing").await?;
+                }
                 // Gone before anything is appended.
                 let file = self.open(found.base).await?;
                 self.report.cut_bytes +=
@@ -248,7 +318,10 @@ impl<E: Env> Recovery<'_, E> {
             .scanner((*file).clone(), inventory.dense_from)
             .behind(segment.size, segment.end)
             .up_to(next);
+        // No checksum covers the leader epoch of a batch, but a replica's epochs never fall.
+        let (mut epoch, mut has_fallen) = (LeaderEpoch(-1), false);
         while let Some(header) = scanner.next().await? {
+            has_fallen |= std::mem::replace(&mut epoch, header.partition_leader_epoch) > epoch;
             segment.add(&header, self.settings.index_interval_bytes);
             inventory.epochs.note(header.partition_leader_epoch, header.base_offset);
             if header.base_offset >= inventory.replay_from {
@@ -266,6 +339,12 @@ impl<E: Env> Recovery<'_, E> {
             }
             _ => false,
         };
+        self.broken |= has_fallen && inventory.checkpoint.witness.is_some();
+        if !self.broken && next.is_some_and(|next| segment.end < next) {
+            let (range, end, stale) = (segment.size..found.length, segment.end, found.stale);
+            let torn_bytes = stale.torn_bytes(&*file, range.clone(), end).await?;
+            self.check_tail(&file, TornTail { range, torn_bytes, end, stale }).await?;
+        }
         if !is_last {
             let is_replayed = segment.base >= inventory.replay_from;
             segment.complete(is_replayed.then(|| inventory.producers.clone()));
@@ -322,6 +401,12 @@ impl<E: Env> Recovery<'_, E> {
         let offsets = LogOffsets::recovered(log_start, log_end)
             .with_stored_high_watermark(inventory.checkpoint.high_watermark);
         let mut state = State::new(self.settings.clone(), offsets, segments, tail);
+        if self.volume.interruption().is_some() {
+            state.offsets.hold_stored_high_watermark();
+        }
+        if self.is_suspect {
+            state.status.mark_suspect();
+        }
         state.offsets.set_first_open(inventory.producers.transactions().first_open());
         state.producers = inventory.producers;
         state.epochs = EpochCache::recovered(inventory.epochs, log_end);
@@ -412,6 +497,15 @@ impl<E: Env> Recovery<'_, E> {
                  {log_end} on are lost"
             ));
         }
+        if let Some(base) = witness::missing_segment(inventory) {
+            return Some(format!(
+                "{dir}: the segment {} is missing; {kept}; unless another replica has the \
+                 partition, restore that file, or accept the loss: delete the `{}` file and \
+                 restart the broker",
+                file_name(base, LOG_SUFFIX),
+                durable_end::FILE_NAME
+            ));
+        }
         inventory.record_lost.then(|| {
             format!(
                 "{dir}: both slots of the `{}` file are corrupt, so the broker cannot tell whether \
@@ -435,8 +529,10 @@ impl<E: Env> Recovery<'_, E> {
         let Some(file) = &active.file else { return Ok(()) };
         let has_rest = active.preallocated > active.size && self.clean_end.is_none();
         if has_rest && !is_planted(Bug::KeepStaleBytes) {
-            self.report.cut_bytes +=
-                stale.torn_bytes(&**file, active.size..active.preallocated, active.end).await?;
+            let (range, end) = (active.size..active.preallocated, active.end);
+            let torn_bytes = stale.torn_bytes(&**file, range.clone(), end).await?;
+            self.report.cut_bytes += torn_bytes;
+            self.check_tail(file, TornTail { range, torn_bytes, end, stale }).await?;
             file.set_length(active.size).await?;
             file.sync().await?;
         }

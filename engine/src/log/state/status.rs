@@ -22,6 +22,7 @@ pub(crate) struct Status {
     /// The first failure. It can happen in any mode, for example during the last flush.
     failure: Option<Error>,
     deleted: bool,
+    is_suspect: bool,
     /// The number of live [`super::PathGuard`]s.
     path_users: usize,
 }
@@ -63,6 +64,17 @@ impl Status {
     /// Whether recovery found corruption.
     pub(crate) fn is_corrupt(&self) -> bool {
         matches!(self.mode, Mode::Corrupt(_))
+    }
+
+    /// Notes that recovery left a valid log, which may lack acknowledged records at its end.
+    pub(crate) fn mark_suspect(&mut self) {
+        assert!(self.is_open(), "recovery runs before the log is used");
+        self.is_suspect = true;
+    }
+
+    /// See [`Status::mark_suspect`].
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.is_suspect
     }
 
     /// Records a failure. Returns whether it is the first, which is the only one kept.

@@ -19,6 +19,7 @@ mod read_ahead;
 mod real;
 mod reclaim;
 pub(super) mod recycling;
+mod replica_damage;
 mod retention;
 mod rot;
 mod sealing;

@@ -7,6 +7,7 @@
 //! Some operations write and sync a checkpoint before they go on: deleting records, truncation,
 //! compaction before it leaves offset gaps, creating the first segment, and `Log::open` if the
 //! stored checkpoint needs an update. Retention does so only if it removes the last segment file.
+//! A replica also writes one before it removes any segment, and after it has created one.
 
 use std::{io, rc::Rc};
 
@@ -14,8 +15,8 @@ use crate::{
     io::{Disk, DiskFile, Env, FlushScope, OpenMode, buf::TailBuf},
     limits::DIRECT_ALIGNMENT_BYTES,
     log::{
-        format::durable_end::{self, Checkpoint},
-        state::{FileOf, Shared},
+        format::durable_end::{self, Checkpoint, Witness},
+        state::{FileOf, Shared, State},
     },
 };
 
@@ -103,6 +104,7 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
             log_start: state.offsets.log_start(),
             dense_from: state.dense_from,
             high_watermark: state.offsets.durable_commit(),
+            witness: shared.volume.interruption().map(|_| witness(&state)),
         };
         (record, state.writer.position())
     };
@@ -121,6 +123,21 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
     let mut state = shared.state.borrow_mut();
     state.tasks.checkpointer.complete(record.sequence, recorded, unsynced_at_flush);
     Ok(())
+}
+
+fn witness<E: Env>(state: &State<E>) -> Witness {
+    let offsets = state.offsets;
+    assert!(offsets.durable_commit().is_some(), "recovery holds a replica's high watermark");
+    let first = state.segments.front().filter(|first| first.base < offsets.durable_end());
+    let named = state.segments.iter().filter(|it| it.is_sealed() || it.file.is_some());
+    Witness {
+        first_segment: first.map(|first| first.base),
+        last_segment: named.map(|segment| segment.base).rfind(|base| *base < offsets.log_end()),
+        epochs_checksum: state
+            .epochs
+            .entries()
+            .checksum(offsets.log_start()..offsets.durable_end()),
+    }
 }
 
 /// The file, made and with both slots written and synced, so that a flush of the disk covers them.

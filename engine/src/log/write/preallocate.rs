@@ -81,8 +81,15 @@ pub(crate) fn start_ahead<E: Env>(shared: &Rc<Shared<E>>) {
 }
 
 async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
+    let has_file = || shared.state.borrow_mut().segment(base).is_some_and(|it| it.file.is_some());
+    let had_file = has_file();
     match extend(&shared, base).await {
-        Ok(()) => out_of_space::end(&shared),
+        Ok(()) => {
+            out_of_space::end(&shared);
+            if !had_file && has_file() && shared.volume.interruption().is_some() {
+                record_new_segment(&shared).await;
+            }
+        }
         Err(error) if Error::is_out_of_resources(&error) => match wanted {
             Wanted::Now => out_of_space::begin(&shared, &error),
             Wanted::Ahead => out_of_space::postpone_preallocation(&shared),
@@ -91,6 +98,18 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     }
     shared.state.borrow_mut().tasks.preallocator.stop();
     shared.changed.notify();
+}
+
+/// Names a replica's new segment in its `durable-end` file. The writer goes on meanwhile.
+async fn record_new_segment<E: Env>(shared: &Rc<Shared<E>>) {
+    assert!(shared.state.borrow().tasks.preallocator.is_running(), "a close waits for this");
+    shared.changed.notify();
+    match checkpoint::write(shared).await {
+        Err(error) if !Error::is_out_of_resources(&error) => {
+            shared.fail_io("write the durable-end file", &error);
+        }
+        _done_or_left_to_the_next_checkpoint => {}
+    }
 }
 
 async fn extend<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Result<()> {

@@ -15,7 +15,7 @@ use crate::{
     error::Error,
     io::{Disk, Env},
     limits::REOPEN_ROUND,
-    log::{delete_directory, inspect::partition_named, is_deleted_name, remove_later},
+    log::{delete_directory, inspect::partition_named, is_deleted_name, remove_later, stray_name},
     meta::Topic,
     shard::{
         Shard,
@@ -74,25 +74,44 @@ impl<E: Env> Shard<E> {
         for at in 0..self.inner.directories.len() {
             if let Some(names) = self.remove_deleted(at).await {
                 copies.extend(LeftCopy::among(at, &names));
-                self.delete_unassigned(&names).await;
+                self.delete_unassigned(at, &names).await;
                 self.set_strays_aside(at, names).await;
             }
         }
         self.remove_copies(copies).await;
     }
 
-    /// Deletes the replicas among `names` that were reassigned while this node was down.
-    async fn delete_unassigned(&self, names: &[String]) {
+    /// Deletes the replicas among `names` that were reassigned while this node was down. After a
+    /// recovery of the quorum, the metadata may lack a reassignment, so they are kept as strays.
+    async fn delete_unassigned(&self, at: usize, names: &[String]) {
         let image = self.image();
         for name in names.iter().filter(|_| image.is_replicated()) {
             let Some((topic, index)) = partition_named(name) else { continue };
             let Some(topic) = image.topic(topic) else { continue };
             let state = topic.partition(PartitionIndex(index));
             if state.is_some_and(|state| !state.replicas.contains(&image.node_id())) {
+                if !self.may_delete_strays() {
+                    self.keep_unassigned(at, name, topic.id).await;
+                    continue;
+                }
                 let leftover = Leftover { name: name.clone(), topic: topic.id };
                 let errors = self.delete_directories(&leftover, std::slice::from_ref(name)).await;
                 errors.iter().for_each(|error| report_failure(name, error));
             }
+        }
+    }
+
+    async fn keep_unassigned(&self, at: usize, name: &str, topic: TopicId) {
+        let directory = &self.inner.directories[at];
+        let (path, aside) =
+            (directory.path.join(name), directory.path.join(stray_name(name, topic)));
+        match strays::rename(&directory.disk, &path, &aside).await {
+            Ok(()) => crate::notice!(
+                "millrace: {name} is not assigned to this broker and was renamed to {}; delete it \
+                 if its records are not needed",
+                aside.display()
+            ),
+            Err(error) => crate::notice!("millrace: cannot set {name} aside: {error}"),
         }
     }
 

@@ -380,9 +380,6 @@ impl<E: Env> Shard<E> {
             self.settings_of(topic),
         )
         .await?;
-        if self.inner.replicator.get().is_some() {
-            log.hold_high_watermark();
-        }
         let mut recovered = self.inner.recovered.get();
         recovered += Recovered::of(&report);
         self.inner.recovered.set(recovered);

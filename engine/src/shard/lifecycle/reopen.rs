@@ -224,6 +224,7 @@ impl<E: Env> Shard<E> {
         for _ in 0..REOPEN_ROUND {
             let Some(partition) = unopened.next() else { break };
             let Some(topic) = image.topic_by_id(partition.topic) else { continue };
+            self.set_unopened_aside(partition).await;
             match self.open_or_note(topic, partition).await {
                 Ok(()) => opened += 1,
                 Err(error) if error.is_final() => self.report_unopened(&error),

@@ -58,7 +58,7 @@ impl<E: Env> Shard<E> {
         shard.inner.replicator.get_or_init(|| Replicator::new(replication, vitals, shard.image()));
         #[cfg(feature = "fake-io")]
         shard.end_with_its_tasks();
-        shard.expect_replicas();
+        shard.expect_replicas().await;
         shard.open_partitions().await;
         shard.inner.env.spawn(shard.clone().run_unstall());
         shard.inner.env.spawn(shard.clone().run_replication());

@@ -15,6 +15,7 @@ use super::{ControllerRequests, Loss, hosted, repair::RepairKind};
 use crate::{
     error::{Error, Kind, Result},
     io::Env,
+    log::{Interruption, LossMarker},
     meta::{Image, NO_LEADER, PartitionState},
     peer::control::PartitionAction,
     planted::{Bug, is_planted},
@@ -80,14 +81,23 @@ impl Faults {
 
 impl<E: Env> Shard<E> {
     /// Notes which replicas must be on disk, and which may have lost records.
-    pub(in crate::shard) fn expect_replicas(&self) {
+    pub(in crate::shard) async fn expect_replicas(&self) {
         let (replicator, image) = (self.replicator(), self.image());
-        let loss = replicator.options.history.loss;
+        let mut loss = replicator.options.history.loss;
         if loss == Loss::Any && self.id().0 == 0 {
             crate::notice!(
                 "millrace: log.dirs are a copy from an earlier run, so their replicas lead only \
                  after they have caught up, or if no other replica can"
             );
+        }
+        let ending = if loss == Loss::None { Interruption::Kill } else { Interruption::PowerCut };
+        for directory in &self.inner.directories {
+            directory.volume.hold_replicas(ending);
+            match LossMarker::find(&directory.disk, &directory.path).await {
+                Some(LossMarker::Any) => loss = Loss::Any,
+                Some(LossMarker::Unflushed) if loss == Loss::None => loss = Loss::Unflushed,
+                _ => {}
+            }
         }
         for topic in image.topics() {
             let is_electable =
@@ -149,6 +159,19 @@ impl<E: Env> Shard<E> {
                                    sync: {error}");
         }
         self.raise_fault(partition.id, FaultKind::Damaged);
+    }
+
+    /// Raises the faults that only a log that was just opened shows.
+    pub(super) fn check_recovered_log(&self, partition: &Partition<E>) {
+        let (log, image) = (partition.log(), self.replicator().image());
+        if log.is_suspect() {
+            self.raise_fault(partition.id, FaultKind::Stale);
+        }
+        if hosted(&image, partition.id).is_some_and(|it| log.latest_epoch() > Some(it.leader_epoch))
+        {
+            let text = "its log has a leader epoch that the cluster has not reached";
+            self.report_damage(partition, &Error::new(Kind::Corrupt, text));
+        }
     }
 
     pub(super) fn check_log(&self, partition: &Rc<Partition<E>>) {

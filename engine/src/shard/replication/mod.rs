@@ -7,6 +7,7 @@
 //! - `throttles`: the rates at which followers that are not in sync are fed.
 //! - `faults`: replicas that must not be elected, until the controller knows.
 //! - `vitals`: the signs by which the control thread sees that this shard makes progress.
+//! - `refusals`: followers that keep committed records which their leader lacks.
 //! - `repair`: truncating a follower's log, or starting it again.
 //!
 //! The decisions are in `crate::replica`. Roles change as soon as an image arrives, ahead of the
@@ -16,6 +17,7 @@ mod calls;
 mod downstream;
 mod faults;
 pub(in crate::shard) mod feed;
+mod refusals;
 mod repair;
 mod roles;
 pub(in crate::shard) mod subscription;
@@ -34,8 +36,8 @@ use std::{
 pub(in crate::shard) use self::faults::FaultKind;
 pub use self::vitals::Vitals;
 use self::{
-    downstream::Downstream, faults::Faults, repair::Repair, throttles::Throttles,
-    upstream::Upstream,
+    downstream::Downstream, faults::Faults, refusals::Refusals, repair::Repair,
+    throttles::Throttles, upstream::Upstream,
 };
 use super::Shard;
 use crate::{
@@ -113,6 +115,7 @@ pub(super) struct Replicator<E: Env> {
     downstreams: RefCell<Vec<Rc<Downstream<E>>>>,
     last_session: Cell<u64>,
     faults: Faults,
+    refusals: Refusals,
     repairs: RefCell<BTreeMap<TopicPartition, Repair>>,
     /// Replicas that the image of this version has removed. Their logs are about to be deleted.
     removed: RefCell<BTreeMap<TopicPartition, u64>>,
@@ -132,6 +135,7 @@ impl<E: Env> Replicator<E> {
             downstreams: RefCell::default(),
             last_session: Cell::new(0),
             faults: Faults::default(),
+            refusals: Refusals::default(),
             repairs: RefCell::default(),
             removed: RefCell::default(),
             fenced_ns: RefCell::default(),
@@ -207,6 +211,7 @@ impl<E: Env> Shard<E> {
             let now_ns = self.env().monotonic_ns();
             replicator.fenced_ns.borrow_mut().extend(fenced.map(|node| (node, now_ns)));
             replicator.throttles.replace(Throttles::of(&image));
+            replicator.refusals.expire(&image);
             self.update_roles(&before, &image);
         }
         self.queue_image(image);

@@ -7,12 +7,15 @@ use std::rc::Rc;
 
 use super::{FaultKind, hosted};
 use crate::{
-    error::{Error, Kind, Result},
+    error::{Error, Result},
     io::{Disk, Env},
     limits::REPAIRS_AT_ONCE,
-    log::{AbortedIndex, Log, adoption},
-    meta::Topic,
-    shard::{Shard, lifecycle::images::Work, partition::Partition, sync::join::Join},
+    log::{AbortedIndex, Log, adoption, corrupt_name},
+    meta::{NO_LEADER, Topic},
+    shard::{
+        Shard, directories::strays::rename, failure::Failure, lifecycle::images::Work,
+        partition::Partition, sync::join::Join,
+    },
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
@@ -41,14 +44,6 @@ impl<E: Env> Shard<E> {
             matches!(kind, RepairKind::Restart(_)) && offsets.log_start() < offsets.log_end();
         if discards && state.is_electable(image.node_id()) {
             return self.raise_fault(id, FaultKind::Stale);
-        }
-        let is_flushed =
-            image.topic_by_id(id.topic).is_some_and(|it| it.config.flush_messages <= 1);
-        let is_committed =
-            matches!(kind, RepairKind::Truncate(to) if to < offsets.high_watermark());
-        if is_committed && is_flushed && state.unclean_epoch <= partition.log().latest_epoch() {
-            let text = "its leader lacks committed records although no unclean election took place";
-            return self.report_damage(partition, &Error::new(Kind::Corrupt, text));
         }
         let mut repairs = replicator.repairs.borrow_mut();
         if repairs.is_empty() {
@@ -129,6 +124,31 @@ impl<E: Env> Shard<E> {
         Ok(Some(at))
     }
 
+    /// Sets aside a replica that is too corrupt to open, once it is not electable and another
+    /// replica leads. The next attempt to open it then starts an empty log.
+    pub(in crate::shard) async fn set_unopened_aside(&self, id: TopicPartition) {
+        let Some(image) = self.inner.replicator.get().map(|it| it.image()) else { return };
+        let own = image.node_id();
+        let is_spare = hosted(&image, id)
+            .is_some_and(|it| !it.is_electable(own) && it.leader != own && it.leader != NO_LEADER);
+        if !is_spare || !matches!(self.inner.unopened.failure(id), Some(Failure::Corrupt)) {
+            return;
+        }
+        assert!(self.find(id).is_none(), "no open log uses the directory");
+        let name = self.name_of(id);
+        for directory in &self.inner.directories {
+            let aside = directory.path.join(corrupt_name(&name, self.env().next_u64()));
+            // Most log directories do not have it. Any other error leaves the replica offline.
+            if rename(&directory.disk, &directory.path.join(&name), &aside).await.is_ok() {
+                crate::notice!(
+                    "millrace: copying {name} from its leader; the corrupt log stays in {} until \
+                     you delete it",
+                    aside.display()
+                );
+            }
+        }
+    }
+
     fn report_repair(&self, partition: &Partition<E>, kind: RepairKind) {
         let (name, log) = (self.name_of(partition.id), partition.log());
         let (start, end) = (log.offsets().log_start(), log.offsets().log_end());
@@ -145,6 +165,10 @@ impl<E: Env> Shard<E> {
             _ if unclean_epoch > log.latest_epoch() => crate::notice!(
                 error: "millrace: {name} loses the offsets {from} to {last} of this replica, \
                         because of an unclean election"
+            ),
+            RepairKind::Truncate(_) if from < log.offsets().high_watermark() => crate::notice!(
+                error: "millrace: {name} loses the offsets {from} to {last} of this replica, \
+                        because its leader has lost records that it had not fsynced"
             ),
             RepairKind::Truncate(_) => crate::notice!(
                 info: "millrace: {name} drops the offsets {from} to {last}, which were never \

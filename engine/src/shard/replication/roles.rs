@@ -41,6 +41,7 @@ impl<E: Env> Shard<E> {
     /// Gives a replica that was just opened its role.
     pub(in crate::shard) fn replica_opened(&self, partition: &Rc<Partition<E>>) {
         self.replicator().faults.mark_found(partition.id);
+        self.check_recovered_log(partition);
         self.check_log(partition);
         self.update_role(partition, &self.replicator().image());
     }
@@ -68,7 +69,9 @@ impl<E: Env> Shard<E> {
             }
             return self.start_coordinator(partition);
         }
-        let may_follow = !replicator.faults.has(id) && partition.log().failure().is_none();
+        let may_follow = !replicator.faults.has(id)
+            && !replicator.refusals.has(id)
+            && partition.log().failure().is_none();
         let leader = image.broker(state.leader).filter(|it| it.node != own && may_follow);
         let Some(leader) = leader else { return partition.set_role(Role::Idle, epoch) };
         if !is_same_epoch || partition.subscription().is_none() {

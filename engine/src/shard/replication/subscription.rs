@@ -162,6 +162,10 @@ impl<E: Env> Subscription<E> {
             }
             ToFollower::Truncate { epoch, end, log_start, .. } => {
                 let own_end = log.epoch_end(LeaderEpoch(epoch)).map(|(_, end)| end);
+                let kept_end = own_end.unwrap_or_default().min(Offset(end));
+                if shard.refuses_to_drop(&partition, kept_end.max(Offset(log_start))) {
+                    return;
+                }
                 let first = log.offsets().log_start().max(log.compacted_end());
                 let point =
                     replica::truncation_point(Offset(end), own_end, first..log.offsets().log_end());

@@ -75,6 +75,12 @@ pub(super) fn replicas(page: &mut Page, view: &View<'_>, census: &Census) {
     page.one("millrace_replicas", "Replicas on this node.", census.replicas);
     let help = "Replicas on this node that are not open or refuse appends.";
     page.one("millrace_failed_replicas", help, view.failed_replicas());
+    let help = "Followers on this node that refuse to drop committed records.";
+    page.one(
+        "millrace_diverged_replicas",
+        help,
+        view.collector.sum(|it| it.load.diverged_replicas),
+    );
     page.one("millrace_leader_partitions", "Partitions that this node leads.", led.all);
     let help = "Led partitions with a replica outside the ISR.";
     page.one("millrace_under_replicated_partitions", help, led.under_replicated);

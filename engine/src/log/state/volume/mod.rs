@@ -34,6 +34,15 @@ use reclaim::Reclaim;
 use recovery_sync::RecoverySync;
 use tail_budget::TailBudget;
 
+/// The worst way in which the previous process can have ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Interruption {
+    /// The host kept running, so the kernel completed the writes in flight.
+    Kill,
+    /// Writes in flight may be torn.
+    PowerCut,
+}
+
 /// The flush domain of one disk on one shard; cheap to clone.
 pub struct Volume<E: Env> {
     inner: Rc<Inner<E>>,
@@ -58,7 +67,14 @@ struct Inner<E: Env> {
     producer_count: ProducerCount,
     queues: Queues<E>,
     out_of_space_logs: Rc<Cell<usize>>,
+    member: Member,
+}
+
+/// What is set only on a cluster member.
+#[derive(Default)]
+struct Member {
     keeps_headroom: Cell<bool>,
+    interruption: Cell<Option<Interruption>>,
 }
 
 struct Journals<E: Env> {
@@ -107,7 +123,7 @@ impl<E: Env> Volume<E> {
                 reindex: LogQueue::new(),
             },
             out_of_space_logs: Rc::default(),
-            keeps_headroom: Cell::new(false),
+            member: Member::default(),
         };
         Self { inner: Rc::new(inner) }
     }
@@ -119,12 +135,22 @@ impl<E: Env> Volume<E> {
 
     /// Makes the logs leave [`crate::io::Space::headroom_bytes`] free, as on a cluster member.
     pub(crate) fn keep_headroom(&self) {
-        self.inner.keeps_headroom.set(true);
+        self.inner.member.keeps_headroom.set(true);
     }
 
     /// Whether [`Volume::keep_headroom`] was called.
     pub(in crate::log) fn keeps_headroom(&self) -> bool {
-        self.inner.keeps_headroom.get()
+        self.inner.member.keeps_headroom.get()
+    }
+
+    /// Declares that the volume's logs are replicas, whose recovery must notice lost records.
+    pub(crate) fn hold_replicas(&self, interruption: Interruption) {
+        self.inner.member.interruption.set(Some(interruption));
+    }
+
+    /// `None` unless the volume's logs are replicas.
+    pub(in crate::log) fn interruption(&self) -> Option<Interruption> {
+        self.inner.member.interruption.get()
     }
 
     /// `None` if the volume uses no journals.

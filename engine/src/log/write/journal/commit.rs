@@ -4,7 +4,7 @@
 //! Appends that do not suit the journal go to their segments instead. A failed write fails the
 //! disk, because the journal cannot go on after a gap.
 
-use std::{io, rc::Rc, time::Duration};
+use std::{io, path::PathBuf, rc::Rc, time::Duration};
 
 use super::{bypass, checkpoint, files};
 use crate::{
@@ -50,6 +50,7 @@ struct Committer<E: Env> {
     volume: Volume<E>,
     kind: JournalKind,
     files: Vec<Rc<JournalFile<E>>>,
+    manifest: PathBuf,
     headers: [Header; 2],
     file_bytes: usize,
     /// Where the next record goes in the current file.
@@ -64,8 +65,9 @@ struct Committer<E: Env> {
 /// Creates the journal and serves it until it is closed or its disk fails.
 pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: JournalOptions) {
     let (journal, directory) = (volume.journal(kind), options.directory.display());
-    let files = match files::create(&volume, kind, &options).await {
-        Ok(files) => files,
+    let headers = [(); 2].map(|()| new_header(&volume, kind));
+    let (files, manifest) = match files::create(&volume, kind, &options, headers).await {
+        Ok(created) => created,
         Err(error) => {
             if error.kind() != io::ErrorKind::StorageFull && !Error::is_out_of_resources(&error) {
                 crate::notice!(
@@ -77,7 +79,8 @@ pub(super) async fn run<E: Env>(volume: Volume<E>, kind: JournalKind, options: J
         }
     };
     let committer = Committer {
-        headers: [(); 2].map(|()| new_header(&volume, kind)),
+        manifest,
+        headers,
         file_bytes: in_memory(files::file_bytes(&options)),
         volume: volume.clone(),
         kind,
@@ -117,9 +120,6 @@ impl<E: Env> Committer<E> {
     }
 
     async fn serve(mut self) -> io::Result<()> {
-        for (file, header) in self.files.iter().zip(self.headers) {
-            files::write_header(file, self.kind, header).await?;
-        }
         self.journal().open(self.files.clone());
         loop {
             self.journal().wait_for_work().await;
@@ -131,6 +131,7 @@ impl<E: Env> Committer<E> {
                 break;
             }
         }
+        recovery::journal::remove_manifests(self.volume.disk(), &[self.manifest]).await?;
         for file in &self.files {
             recovery::journal::remove(self.volume.disk(), &file.path).await?;
         }

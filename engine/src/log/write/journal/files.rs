@@ -1,6 +1,10 @@
-//! Creates the two files of a journal.
+//! Creates the two files of a journal, and its manifest.
 
-use std::{io, path::Path, rc::Rc};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    rc::Rc,
+};
 
 use crate::{
     io::{Disk, DiskFile, Env, OpenMode},
@@ -8,7 +12,11 @@ use crate::{
         DIRECT_ALIGNMENT_BYTES, JOURNAL_FILL_BYTES, JOURNAL_FILL_PAUSE, JOURNAL_FREE_SPACE_TIMES,
     },
     log::{
-        format::journal::{self, HEADER_BYTES, Header},
+        format::{
+            journal::{self, HEADER_BYTES, Header},
+            journal_manifest::Manifest,
+        },
+        recovery::journal::remove_manifests,
         state::{
             FileOf,
             tasks::journaled::JournalKind,
@@ -25,32 +33,48 @@ pub(super) fn file_bytes(options: &JournalOptions) -> u64 {
     (options.bytes / 2).next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64)
 }
 
-/// Two durable files of zeros, which have no header yet. After an error, none is left behind.
+/// Two durable files without records, and the path of their manifest. After an error, nothing is
+/// left behind that startup would not remove.
 pub(super) async fn create<E: Env>(
     volume: &Volume<E>,
     kind: JournalKind,
     options: &JournalOptions,
-) -> io::Result<Vec<Rc<JournalFile<E>>>> {
+    headers: [Header; 2],
+) -> io::Result<(Vec<Rc<JournalFile<E>>>, PathBuf)> {
     let (disk, directory) = (volume.disk(), &options.directory);
     if disk.space(directory).await?.usable_bytes / JOURNAL_FREE_SPACE_TIMES < options.bytes {
         return Err(io::ErrorKind::StorageFull.into());
     }
-    let paths = [(); 2].map(|()| directory.join(journal::file_name(volume.env().next_u64())));
+    let ids = [(); 2].map(|()| volume.env().next_u64());
+    let manifest =
+        Manifest { ids, file_bytes: file_bytes(options), is_synced: kind == JournalKind::Synced };
+    let paths = ids.map(|id| directory.join(journal::file_name(id)));
+    let manifest_path = directory.join(manifest.file_name());
     let mut files = Vec::new();
     let created = async {
-        for path in &paths {
-            let file = fill(volume, kind, path, file_bytes(options)).await?;
-            files.push(Rc::new(JournalFile { path: path.clone(), file }));
+        for (path, header) in paths.iter().zip(headers) {
+            let file = fill(volume, kind, path, manifest.file_bytes).await?;
+            let file = JournalFile { path: path.clone(), file };
+            write_header(&file, kind, header).await?;
+            files.push(Rc::new(file));
         }
-        disk.sync_dir(directory).await
+        disk.sync_dir(directory).await?;
+        // The files of a journal that is closing may be short, and get no records.
+        match volume.journal(kind).is_closing() {
+            true => Ok(()),
+            false => disk.write_file(&manifest_path, &manifest.encode()).await,
+        }
     };
     if let Err(error) = created.await {
-        for path in &paths {
-            let _startup_removes_it = disk.remove_file(path).await;
+        let has_manifest = disk.file_length(&manifest_path).await.is_ok();
+        if !has_manifest || remove_manifests(disk, &[manifest_path]).await.is_ok() {
+            for path in &paths {
+                let _startup_removes_it = disk.remove_file(path).await;
+            }
         }
         return Err(error);
     }
-    Ok(files)
+    Ok((files, manifest_path))
 }
 
 /// Writes zeros in pieces, so that the appends in between are not held up for long.

@@ -1,0 +1,68 @@
+//! Compares a replica's files with what its `durable-end` record says about them. A single node's
+//! record says nothing, so these checks pass there.
+
+use std::{io, path::Path};
+
+use super::inventory::Inventory;
+use crate::{
+    io::{Disk, OpenMode},
+    log::{
+        format::{
+            leader_epochs::Epochs,
+            names::{DELETED_SUFFIX, LOG_SUFFIX, file_name},
+            scan::{DenseFrom, Scanner},
+        },
+        state::segment::Segment,
+    },
+    types::Offset,
+};
+
+/// The base of a segment before the last one whose file is gone without a deletion.
+pub(super) fn missing_segment(inventory: &Inventory) -> Option<Offset> {
+    let (witness, names) = (inventory.checkpoint.witness?, &inventory.names);
+    let (first, last) = (*names.logs.first()?, *names.logs.last()?);
+    assert!(first <= last, "the names are sorted");
+    let lacks_start = |base: &Offset| *base < first && inventory.checkpoint.log_start < first;
+    // Between compacted segments a gap is legal, so only the segment's other files show it.
+    let is_lost = |base: &Offset| {
+        let renamed = file_name(*base, LOG_SUFFIX) + DELETED_SUFFIX;
+        (first..last).contains(base) && !names.deleted.contains(&renamed)
+    };
+    witness.first_segment.filter(lacks_start).or_else(|| names.orphans().find(is_lost))
+}
+
+/// Whether the file of the newest segment is gone from a log that ends at `log_end`.
+pub(super) fn lacks_last_segment(inventory: &Inventory, log_end: Offset) -> bool {
+    let last = inventory.checkpoint.witness.and_then(|witness| witness.last_segment);
+    last.is_some_and(|base| log_end <= base && !inventory.names.logs.contains(&base))
+}
+
+/// Whether the leader epochs differ from those that the log had. Their file has no checksum.
+pub(super) fn has_wrong_epochs(inventory: &Inventory) -> bool {
+    let record = &inventory.checkpoint;
+    let found = inventory.epochs.checksum(record.log_start..record.durable_end);
+    record.witness.is_some_and(|witness| witness.epochs_checksum != found)
+}
+
+/// The leader epochs of all batches, or `None` if a header is corrupt.
+pub(super) async fn read_epochs<'a, F: 'a>(
+    disk: &impl Disk,
+    dir: &Path,
+    segments: impl Iterator<Item = &'a Segment<F>>,
+    dense_from: DenseFrom,
+) -> io::Result<Option<Epochs>> {
+    let mut epochs = Epochs::default();
+    for segment in segments.filter(|segment| segment.size > 0) {
+        let file =
+            disk.open(&dir.join(file_name(segment.base, LOG_SUFFIX)), OpenMode::Read).await?;
+        let mut scanner = Scanner::new(file, segment.size, segment.base, dense_from);
+        while let Some(header) = scanner.next_header().await? {
+            epochs.note(header.partition_leader_epoch, header.base_offset);
+        }
+        assert!(scanner.position() <= segment.size, "the scan stays within the batches");
+        if scanner.position() < segment.size {
+            return Ok(None);
+        }
+    }
+    Ok(Some(epochs))
+}

@@ -1,0 +1,64 @@
+//! Followers that refuse to drop committed records (rule 5).
+//!
+//! Without an unclean election, such a request means that the leader has lost data unnoticed. The
+//! follower may have the last copy. It keeps its log and stops following until the next leader
+//! epoch, so the operator decides which log counts.
+
+use std::{cell::RefCell, collections::BTreeMap};
+
+use super::hosted;
+use crate::{
+    io::Env,
+    meta::Image,
+    shard::{Shard, partition::Partition},
+    types::{LeaderEpoch, Offset, TopicPartition},
+};
+
+/// The leader epoch in which each replica has refused.
+#[derive(Default)]
+pub(super) struct Refusals(RefCell<BTreeMap<TopicPartition, LeaderEpoch>>);
+
+impl Refusals {
+    pub(super) fn has(&self, id: TopicPartition) -> bool {
+        self.0.borrow().contains_key(&id)
+    }
+
+    /// Lets replicas ask again whose leader epoch has ended.
+    pub(super) fn expire(&self, image: &Image) {
+        let lasts = |id, epoch| hosted(image, id).is_some_and(|it| it.leader_epoch == epoch);
+        self.0.borrow_mut().retain(|id, epoch| lasts(*id, *epoch));
+    }
+}
+
+impl<E: Env> Shard<E> {
+    /// Whether a follower refuses to drop its records from `from` on. It has no role then.
+    pub(super) fn refuses_to_drop(&self, partition: &Partition<E>, from: Offset) -> bool {
+        assert!(!partition.leads(), "only a follower is asked to truncate");
+        let (image, id, log) = (self.replicator().image(), partition.id, partition.log());
+        let Some(state) = hosted(&image, id) else { return false };
+        let (from, committed) =
+            (from.max(log.offsets().log_start()), log.offsets().high_watermark());
+        // A topic without fsync accepts that a power cut takes committed records.
+        let is_flushed =
+            image.topic_by_id(id.topic).is_some_and(|it| it.config.flush_messages <= 1);
+        if from >= committed || !is_flushed || state.unclean_epoch > log.latest_epoch() {
+            return false;
+        }
+        partition.resign();
+        self.replicator().refusals.0.borrow_mut().insert(id, state.leader_epoch);
+        let (name, leader, last) = (self.name_of(id), state.leader.0, committed.plus(-1));
+        crate::notice!(
+            error: "millrace: {name} refuses to drop the committed offsets {from} to {last}, which \
+             its leader, broker {leader}, lacks although no unclean election took place; this \
+             replica keeps its log and stops following; see \"A leader lacks committed records\" \
+             in docs/recovery.md"
+        );
+        true
+    }
+
+    /// How many of this shard's replicas refuse to drop committed records that their leader lacks.
+    #[must_use]
+    pub fn diverged_replicas(&self) -> usize {
+        self.inner.replicator.get().map_or(0, |it| it.refusals.0.borrow().len())
+    }
+}
