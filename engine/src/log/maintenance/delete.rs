@@ -225,7 +225,8 @@ pub(crate) async fn set_aside<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
     renamed.await.map_err(|error| Error::from_io(&dir.display().to_string(), &error))
 }
 
-async fn stop_all_tasks<E: Env>(shared: &Rc<Shared<E>>) {
+/// Completes when no task of the log changes a file any more, and frees its memory.
+pub(super) async fn stop_all_tasks<E: Env>(shared: &Rc<Shared<E>>) {
     // After an error the disk has failed, and refuses to rename the directory.
     let _reported_by_the_rename = journal::leave(shared).await;
     shared.state.borrow_mut().status.mark_deleted();

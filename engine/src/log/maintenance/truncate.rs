@@ -41,7 +41,12 @@ pub(crate) async fn close_and_truncate<E: Env>(shared: &Rc<Shared<E>>, to: Offse
             return Err(refused());
         }
     }
-    close::close(shared).await?;
+    if let Err(error) = close::close(shared).await {
+        if error.kind() == Kind::Full || error.is_resource_exhaustion() {
+            delete::stop_all_tasks(shared).await;
+        }
+        return Err(error);
+    }
     shared
         .changed
         .wait_for(|| (!shared.state.borrow().status.are_paths_in_use()).then_some(()))

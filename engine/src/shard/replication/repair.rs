@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::{FaultKind, hosted};
 use crate::{
-    error::{Error, Result},
+    error::{Error, Kind, Result},
     io::{Disk, Env},
     limits::REPAIRS_AT_ONCE,
     log::{AbortedIndex, Log, adoption, corrupt_name},
@@ -89,6 +89,10 @@ impl<E: Env> Shard<E> {
         drop(partition);
         let directory = match self.repair_files(topic, id, &log, kind).await {
             Ok(moved_to) => Ok(moved_to.unwrap_or(at)),
+            // The old log has stopped, and its files are as a crash would leave them.
+            Err(error) if error.kind() == Kind::Full || error.is_resource_exhaustion() => {
+                Err(error)
+            }
             // What is on disk is unknown, and the old log may still write there.
             Err(error) => Err(Error::until_restart(format!("cannot repair {name}: {error}"))),
         };
