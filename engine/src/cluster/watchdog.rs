@@ -33,6 +33,9 @@ impl Watchdog {
 
     /// Judges a node that has joined its cluster.
     pub(super) fn check(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
+        if is_planted(Bug::KeepQuorumWhenSick) && quorum.is_leader() {
+            return;
+        }
         self.copy_metadata();
         let (node, peers) = (&self.node, self.node.peers());
         let sees_common_stall = self.sees_common_stall(view);
@@ -47,7 +50,7 @@ impl Watchdog {
         });
         peers.set_own_report(HealthReport { sees_common_stall, ..report });
         node.options().status.set_health(report.is_sick, node.health().is_stale());
-        if (report.is_sick || report.is_full) && !is_planted(Bug::KeepQuorumWhenSick) {
+        if report.is_sick || report.is_full {
             self.hand_over(quorum, view, report);
         }
     }

@@ -15,7 +15,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering, fence},
     },
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
     thread,
 };
 
@@ -82,7 +82,11 @@ impl<M> Fabric<M> {
 /// Makes the queues between the shards of `ports`.
 pub(super) fn weave<M: Send>(ports: &[Arc<Port>]) -> Remote<M> {
     // Queues are memory in use from the start, and there are as many as pairs of shards.
-    let depth = (MAILBOX_DEPTH / ports.len()).max(MAILBOX_QUEUE_MIN);
+    weave_with_depth(ports, (MAILBOX_DEPTH / ports.len()).max(MAILBOX_QUEUE_MIN))
+}
+
+/// As [`weave`], with queues of `depth` messages.
+pub(super) fn weave_with_depth<M: Send>(ports: &[Arc<Port>], depth: usize) -> Remote<M> {
     let lanes = (0..(ports.len() + 1) * ports.len())
         .map(|_| Lane { queue: ArrayQueue::new(depth), wanted: AtomicBool::new(false) })
         .collect();
@@ -159,10 +163,18 @@ impl<M: Send> Mesh<M> {
             Err(back) if fabric.ports[target].is_closed() => Poll::Ready(Err(back)),
             Err(back) => {
                 *message = Some(back);
-                Local::current().wait_for_notification(cx.waker());
+                self.wait_for_notification(cx.waker());
                 Poll::Pending
             }
         }
+    }
+
+    fn wait_for_notification(&self, waker: &Waker) {
+        #[cfg(any(test, feature = "fake-io"))]
+        if Local::find().is_none() {
+            return self.end.fabric.ports[self.end.me].wait_in_simulation(waker);
+        }
+        Local::current().wait_for_notification(waker);
     }
 
     /// The next message from any shard or thread. One task receives.
@@ -171,7 +183,7 @@ impl<M: Send> Mesh<M> {
             if let Some(message) = self.try_recv() {
                 return Poll::Ready(message);
             }
-            Local::current().wait_for_notification(cx.waker());
+            self.wait_for_notification(cx.waker());
             Poll::Pending
         })
         .await

@@ -33,6 +33,9 @@ pub(super) struct Port {
     pub(super) fulfilled: SegQueue<usize>,
     /// The shard's tasks that another thread woke; each at most once.
     pub(super) woken: SegQueue<(Class, Task)>,
+    /// The waiting tasks of a simulated shard, which has no ring to watch the eventfd.
+    #[cfg(any(test, feature = "fake-io"))]
+    simulated_waiters: SegQueue<std::task::Waker>,
 }
 
 impl Port {
@@ -46,6 +49,8 @@ impl Port {
             closed: AtomicBool::new(false),
             fulfilled: SegQueue::new(),
             woken: SegQueue::new(),
+            #[cfg(any(test, feature = "fake-io"))]
+            simulated_waiters: SegQueue::new(),
         })
     }
 
@@ -68,8 +73,20 @@ impl Port {
 
     /// Signals the eventfd. The count cannot overflow, so the write neither blocks nor fails.
     pub(super) fn wake(&self) {
+        #[cfg(any(test, feature = "fake-io"))]
+        if !self.simulated_waiters.is_empty() {
+            return std::iter::from_fn(|| self.simulated_waiters.pop()).for_each(|it| it.wake());
+        }
         let written = (&self.eventfd).write(&1u64.to_ne_bytes());
         assert!(matches!(written, Ok(8)), "an eventfd takes a count of one");
+    }
+
+    /// Wakes `waker` at the next notification. All senders must run on the calling thread.
+    #[cfg(any(test, feature = "fake-io"))]
+    pub(super) fn wait_in_simulation(&self, waker: &std::task::Waker) {
+        self.simulated_waiters.push(waker.clone());
+        self.take_notification();
+        self.fall_asleep();
     }
 
     /// Shard only: whether a notification is pending; it stays pending.

@@ -16,15 +16,19 @@ use millrace_engine::{
 /// A batch: its producer and its sequence number. Each batch has one record.
 pub type BatchName = (i64, i32);
 
-/// The batches of a read, each with its offset and leader epoch.
+pub fn headers_of(chain: &Chain) -> impl Iterator<Item = Header> {
+    let mut at = 0;
+    std::iter::from_fn(move || Header::from_chain(chain, at).inspect(|it| at += it.size_bytes()))
+}
+
+/// The batches of a read, each with its offset and leader epoch. Compaction can leave batches
+/// without a record, which are skipped.
 pub fn batches_of(chain: &Chain) -> Vec<(Offset, i32, BatchName)> {
-    let (mut batches, mut at) = (Vec::new(), 0);
-    while let Some(header) = Header::from_chain(chain, at) {
+    let describe = |header: Header| {
         let name = (header.producer_id.0, header.base_sequence);
-        batches.push((header.base_offset, header.partition_leader_epoch.0, name));
-        at += header.size_bytes();
-    }
-    batches
+        (header.base_offset, header.partition_leader_epoch.0, name)
+    };
+    headers_of(chain).filter(|header| header.record_count > 0).map(describe).collect()
 }
 
 /// The history of one partition.
@@ -41,7 +45,7 @@ pub struct History {
 }
 
 impl History {
-    fn require(&mut self, holds: bool, violation: impl FnOnce() -> String) {
+    pub fn require(&mut self, holds: bool, violation: impl FnOnce() -> String) {
         if !holds {
             self.violation.get_or_insert_with(violation);
         }

@@ -20,10 +20,10 @@ use millrace_engine::{
 
 use crate::{
     checker::{BatchName, History, batches_of},
-    node::Machine,
+    machine::Machine,
 };
 
-/// A shard never looks into the records, so a few bytes stand for one.
+/// Only compaction looks into the records, so a few bytes stand for one in the other topics.
 pub fn batch_with(
     (producer, sequence): BatchName,
     now_ms: i64,
@@ -50,15 +50,28 @@ pub fn batch_with(
     Accepted { header, payload: Chain::from(Slice::copy_of(&payload)) }
 }
 
+/// Makes the batch with this name and timestamp.
+pub type Encode = fn(BatchName, i64) -> Accepted;
+
+pub fn plain_batch(name: BatchName, now_ms: i64) -> Accepted {
+    batch_with(name, now_ms, |_| ())
+}
+
+/// Sends a batch of a new producer with `acks=1`. These make the tails that a new leader may lack.
+pub fn produce_unreplicated(machine: &Machine, partition: TopicPartition, producer: usize) {
+    let producer = i64::try_from(producer).expect("small");
+    produce(machine, partition, (plain_batch, (producer, 0)), 1, drop);
+}
+
 /// An idempotent producer with `acks=all`. It repeats a batch until that is acknowledged.
 pub struct Producer {
-    id: i64,
+    encode: Encode,
     acknowledged: Rc<Cell<i32>>,
 }
 
 impl Producer {
-    pub fn new(id: i64) -> Self {
-        Self { id, acknowledged: Rc::default() }
+    pub fn new(encode: Encode) -> Self {
+        Self { encode, acknowledged: Rc::default() }
     }
 
     pub fn acknowledged(&self) -> i32 {
@@ -71,9 +84,9 @@ impl Producer {
         partition: TopicPartition,
         history: &Rc<RefCell<History>>,
     ) {
-        let (name, acknowledged) = ((self.id, self.acknowledged.get()), self.acknowledged.clone());
+        let (name, acknowledged) = ((1, self.acknowledged.get()), self.acknowledged.clone());
         let history = history.clone();
-        produce(machine, partition, name, -1, move |offset| {
+        produce(machine, partition, (self.encode, name), -1, move |offset| {
             history.borrow_mut().commit(offset, name);
             acknowledged.set(acknowledged.get().max(name.1 + 1));
         });
@@ -81,19 +94,17 @@ impl Producer {
 }
 
 /// Sends one batch, and calls `acknowledged` with its offset if it is.
-pub fn produce(
+fn produce(
     machine: &Machine,
     partition: TopicPartition,
-    name: BatchName,
+    (encode, name): (Encode, BatchName),
     acks: i8,
     acknowledged: impl FnOnce(Offset) + 'static,
 ) {
     let Some(shard) = machine.shard() else { return };
     machine.spawn(async move {
         let (join, now_ms) = (Join::new(1), shard.env().wall_ms());
-        shard
-            .produce(partition, batch_with(name, now_ms, |_| ()), acks, now_ms, join.slot(0))
-            .await;
+        shard.produce(partition, encode(name, now_ms), acks, now_ms, join.slot(0)).await;
         // A long-delayed retry is acknowledged without its offset.
         if let Some(Ok(appended)) = join.wait().await.pop().flatten()
             && appended.base_offset >= Offset(0)

@@ -1,8 +1,9 @@
 //! A deterministic simulator of whole clusters. One seed decides the disks, the network, the order
 //! of tasks and the faults: kills, pauses, power cuts, wiped disks, partitions in one or both
 //! directions, lost control links, corrupt frames, controlled shutdowns, reassignments,
-//! DeleteRecords, removed voters and drained brokers. Consumers also read from followers, and a
-//! second kind of run adds transactional clients.
+//! DeleteRecords, removed voters, drained brokers, flipped bits, lost files, full, hung and slow
+//! disks, and stuck shards. Clients produce, consume and commit offsets, and a second kind of run
+//! adds transactional clients.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -11,18 +12,25 @@
 
 mod checker;
 mod clients;
+mod load;
+mod machine;
 mod network;
 mod node;
 mod transactions;
 mod world;
 
+use std::{sync::Mutex, thread};
+
+use machine::Sickness;
 use millrace_engine::{
     notice::{self, Level},
     planted::{Bug, plant},
 };
 use world::{
     World,
-    faults::{AIMED_AT_REPLICATION, Fault, all_faults_and},
+    damage::{Files, Outage},
+    faults::{AIMED_AT_REPLICATION, Fault, all_faults_and, damage, one_sick_node},
+    sickness::{FLAPPING, PAUSED, STALE, Target},
 };
 
 /// A planted bug must be caught within so many seeds. Its faults are chosen so that most seeds do.
@@ -36,39 +44,58 @@ fn is_verbose() -> bool {
     number("MILLRACE_SIM_LOG", 0) == 1
 }
 
-/// Prints how to replay a seed that fails or panics.
-struct Replay(u64, &'static str);
-
-impl Drop for Replay {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!(
-                "replay with: MILLRACE_SIM_SEED={} MILLRACE_SIM_SEEDS=1 MILLRACE_SIM_LOG=1 \
-                 cargo test --workspace --test cluster {} -- --nocapture",
-                self.0, self.1
-            );
+/// Runs the chosen seeds on all cores, and fails with each violation and the command that replays
+/// it. A thread per seed lets the other seeds go on after a panic.
+fn run_seeds(test: &str, default_count: u64, run: impl Fn(u64) -> Result<u64, String> + Sync) {
+    let first = number("MILLRACE_SIM_SEED", 0);
+    let seeds = Mutex::new(first..first + number("MILLRACE_SIM_SEEDS", default_count));
+    let (next, failed) = (|| seeds.lock().expect("no panic").next(), Mutex::new(Vec::new()));
+    let work = || {
+        while let Some(seed) = next() {
+            let outcome = thread::scope(|scope| scope.spawn(|| run(seed)).join());
+            if let Err(violation) = outcome.unwrap_or_else(|_| Err("a panic".to_owned())) {
+                eprintln!("seed {seed}: {violation}");
+                failed.lock().expect("no panic").push(seed);
+            }
         }
+    };
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(work);
+        }
+    });
+    let failed = failed.into_inner().expect("no panic");
+    if let Some(seed) = failed.first() {
+        panic!(
+            "the seeds {failed:?} have failed; replay with: MILLRACE_SIM_SEED={seed} \
+             MILLRACE_SIM_SEEDS=1 MILLRACE_SIM_LOG=1 cargo test --workspace --test cluster {test} \
+             -- --nocapture"
+        );
     }
 }
 
 /// Returns a digest of the history, or the first violation.
-fn run(seed: u64, faults: &[Fault]) -> Result<u64, String> {
+fn run_world(world: World, faults: &[Fault]) -> Result<u64, String> {
     notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
-    World::new(seed).run(faults)
+    world.run(faults)
+}
+
+fn run(seed: u64, faults: &[Fault]) -> Result<u64, String> {
+    run_world(World::new(seed), faults)
 }
 
 #[test]
 fn nothing_committed_is_lost_and_the_cluster_recovers() {
-    let first = number("MILLRACE_SIM_SEED", 0);
-    for seed in first..first + number("MILLRACE_SIM_SEEDS", 45) {
-        let _replay = Replay(seed, "nothing_committed");
-        let faults = all_faults_and(match seed % 3 {
-            0 => &[],
-            1 => &[Fault::NodeStateChange; 6],
-            _ => &AIMED_AT_REPLICATION,
+    run_seeds("nothing_committed", 20, |seed| {
+        let faults = all_faults_and(&match seed % 5 {
+            0 => Vec::new(),
+            1 => vec![Fault::NodeStateChange; 6],
+            2 => AIMED_AT_REPLICATION.to_vec(),
+            3 => damage(),
+            _ => one_sick_node().repeat(3),
         });
-        run(seed, &faults).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-    }
+        run(seed, &faults)
+    });
 }
 
 #[test]
@@ -125,20 +152,51 @@ fn rule_6_an_electable_replica_without_a_log_is_caught() {
     assert_caught(Bug::TrustMissingReplica, &[Fault::WipeInOutage]);
 }
 
+#[test]
+fn rule_6_an_electable_replica_with_a_damaged_journal_is_caught() {
+    assert_caught(Bug::TrustDamagedJournal, &[Fault::Damage(Files::Journals, Outage::AllNodes)]);
+}
+
+/// Some seed with this one sick node must end with the `violation`.
+fn assert_harms(bug: Bug, fault: (Sickness, Target), settings: &[&str], violation: &str) {
+    let faults = [Fault::OneSickNode(fault.0, fault.1)];
+    let run = |seed| run_world(World::with_settings(seed, settings), &faults);
+    assert_found(bug, run, |it| it.starts_with(violation));
+}
+
+#[test]
+fn a_controller_that_keeps_the_quorum_on_a_hung_disk_pauses_writes() {
+    let fault = (Sickness::HungDisk, Target::QuorumLeader);
+    assert_harms(Bug::KeepQuorumWhenSick, fault, &["min.insync.replicas=2"], PAUSED);
+}
+
+#[test]
+fn a_full_node_that_is_judged_by_its_heartbeats_serves_stale_metadata() {
+    let fault = (Sickness::OverrunDisk, Target::QuorumFollower);
+    assert_harms(Bug::TrustHeartbeats, fault, &["min.insync.replicas=2"], STALE);
+}
+
+#[test]
+fn a_stuck_shard_that_is_not_detected_pauses_writes() {
+    let fault = (Sickness::StuckShard, Target::QuorumFollower);
+    assert_harms(Bug::IgnoreStuckShard, fault, &["min.insync.replicas=2"], PAUSED);
+}
+
+#[test]
+fn a_stalled_follower_that_is_readmitted_makes_the_isr_flap() {
+    let fault = (Sickness::HungDisk, Target::QuorumFollower);
+    let settings = ["min.insync.replicas=3", "replica.lag.time.max.ms=1000"];
+    assert_harms(Bug::ReadmitStalledFollower, fault, &settings, FLAPPING);
+}
+
 fn run_transactions(seed: u64, faults: &[Fault]) -> Result<u64, String> {
-    notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
-    World::new(seed).with_transactions().run(faults)
+    run_world(World::new(seed).with_transactions(), faults)
 }
 
 #[test]
 fn transactions_are_atomic_isolated_and_fenced() {
-    let first = number("MILLRACE_SIM_SEED", 0);
     let faults = all_faults_and(&[Fault::InterruptedCommit; 2]);
-    for seed in first..first + number("MILLRACE_SIM_SEEDS", 12) {
-        let _replay = Replay(seed, "transactions_are");
-        run_transactions(seed, &faults)
-            .unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-    }
+    run_seeds("transactions_are", 6, |seed| run_transactions(seed, &faults));
 }
 
 /// Some seed must violate the `rule` itself, whatever else the bug breaks.

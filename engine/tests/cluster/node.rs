@@ -1,250 +1,345 @@
-//! One simulated machine: its own executor, clock and disk, and the process that runs on it.
+//! The process of one node, wired as `millrace serve` wires it. Thread 0 of the machine's executor
+//! is the control thread, and each further thread is a shard.
 
 use std::{
     cell::{Cell, RefCell},
-    path::PathBuf,
+    path::{Path, PathBuf},
     rc::Rc,
     sync::Arc,
     time::Duration,
 };
 
 use millrace_engine::{
-    cluster::{Node, NodeOptions, Storage},
-    config::{BrokerConfig, Sources},
+    cluster::{Node, NodeOptions, SharedStatus, Storage},
+    error::Result,
     io::{
-        Disk, Entropy, Spawn,
+        Clock, Disk, Entropy, Spawn,
         buf::Pool,
-        fake::{FakeDisk, FakeEnv, Random, Sim, lone_mesh},
+        fake::{FakeDisk, FakeEnv, Random, Sim, simulated_mesh},
         health::DiskHealth,
         link::Destination,
+        mesh::Remote,
+        race,
     },
-    log::{JournalOptions, replay_journals},
-    meta::{Image, Registration},
-    shard::{History, LogDirectory, Parts, Replication, Shard},
-    types::ShardId,
+    log::{CleanerLimits, JournalOptions, replay_journals, replay_journals_after_kill},
+    meta::Image,
+    shard::{
+        History, LogDirectory, Loss, OfflinePartitions, Parts, Replication, Shard, join::Join,
+        message::Message, owner_in_cluster,
+    },
+    types::{ShardId, TopicPartition},
 };
 
-use crate::network::{Backlog, Interface, Wires, address_of};
+use crate::network::{Backlog, Interface};
 
-pub const VOTERS: usize = 3;
+const LOG_DIRECTORY: &str = "/data";
+
+/// The pause between two rounds of scrubbing on a damaged node.
+pub const SCRUB_INTERVAL_MS: usize = 500;
+
+/// What a process gets from its machine.
+pub struct Setup {
+    pub options: NodeOptions,
+    pub network: Rc<Interface>,
+    pub backlog: Backlog,
+    pub cluster_id: Rc<RefCell<Option<String>>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Shutdown {
+    None,
+    HandingOver,
+    ClosingLogs,
+    Done,
+}
 
 /// What the simulator can see of a running process.
-#[derive(Default)]
 pub struct Process {
-    pub control: RefCell<Option<Node>>,
-    pub shard: RefCell<Option<Shard<FakeEnv>>>,
-    pub image: RefCell<Option<Arc<Image>>>,
-    pub failure: RefCell<Option<String>>,
-    pub is_online: Cell<bool>,
-    pub has_left: Cell<bool>,
+    control: RefCell<Option<Node>>,
+    status: SharedStatus,
+    /// Each shard, once it has opened its logs.
+    shards: RefCell<Vec<Option<Shard<FakeEnv>>>>,
+    /// The queues to the shards, and the version of the last image that each was given.
+    feed: RefCell<Option<(Remote<Message>, Vec<u64>)>>,
+    image: RefCell<Option<Arc<Image>>>,
+    failure: RefCell<Option<String>>,
+    /// It has reported the faults of its logs, and may be unfenced.
+    has_started: Cell<bool>,
+    is_online: Cell<bool>,
+    is_scrubbing: Cell<bool>,
+    shutdown: Cell<Shutdown>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
-    Kill,
-    PowerCut,
-    Wipe,
-}
-
-pub struct Machine {
-    index: usize,
-    config: Arc<BrokerConfig>,
-    wires: Rc<Wires>,
-    sim: Option<Sim>,
-    process: Option<Rc<Process>>,
-    /// Stands for the local metadata log, which has its own crash tests.
-    cluster_id: Rc<RefCell<Option<String>>>,
-    boot_id: u64,
-    is_paused: bool,
-}
-
-impl Machine {
-    pub fn new(index: usize, wires: Rc<Wires>, settings: &[String], seed: u64) -> Self {
-        let voters: Vec<_> =
-            (0..VOTERS).map(|it| format!("{}@{}", it + 1, address_of(it))).collect();
-        let mut set = settings.to_vec();
-        set.push("log.dirs=/data".to_owned());
-        set.push(format!("node.id={}", index + 1));
-        set.push(format!("controller.quorum.voters={}", voters.join(",")));
-        set.push(format!(
-            "process.roles=broker{}",
-            if index < VOTERS { ",controller" } else { "" }
-        ));
-        let config =
-            Arc::new(BrokerConfig::load(&Sources { set, ..Sources::default() }).expect("valid"));
-        let (sim, cluster_id) = (Some(Sim::new(seed)), Rc::default());
-        Self { index, config, wires, sim, process: None, cluster_id, boot_id: 1, is_paused: false }
-    }
-
-    fn sim(&self) -> &Sim {
-        self.sim.as_ref().expect("it is taken only while it is replaced")
-    }
-
-    pub fn process(&self) -> Option<&Rc<Process>> {
-        self.process.as_ref()
-    }
-
-    pub fn shard(&self) -> Option<Shard<FakeEnv>> {
-        self.process.as_ref()?.shard.borrow().clone()
-    }
-
-    pub fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        self.sim().env().spawn(task);
-    }
-
-    pub fn set_paused(&mut self, is_paused: bool) {
-        self.is_paused = is_paused;
-    }
-
-    /// Lets time pass, in which the disk completes at most so many operations.
-    pub fn advance(&self, duration: Duration, operations: usize) {
-        match self.is_paused {
-            true => self.sim().stall(duration),
-            false => self.sim().advance_slowly(duration, operations),
-        }
-    }
-
-    pub fn end(&mut self, ending: Ending, seed: u64) {
-        if let Some(process) = self.process.take() {
-            drop((process.control.take(), process.shard.take()));
-        }
-        let sim = self.sim.take().expect("a machine has an executor");
-        self.sim = Some(match ending {
-            Ending::Kill => sim.kill(seed),
-            Ending::PowerCut => sim.crash(seed),
-            Ending::Wipe => {
-                drop((sim, self.cluster_id.take()));
-                Sim::new(seed)
-            }
-        });
-        self.boot_id += u64::from(ending != Ending::Kill);
-        self.wires.disconnect(self.index, ending == Ending::Kill);
-        self.is_paused = false;
-    }
-
-    /// Starts the process unless it runs.
-    pub fn start(&mut self, random: &mut Random) {
-        if self.process.is_some() {
-            return;
-        }
-        let (process, env) = (Rc::<Process>::default(), self.sim().env());
-        let network = Rc::new(Interface(self.wires.clone(), self.index));
-        let options = self.options(random.bits());
-        let incarnation = options.incarnation;
+impl Process {
+    pub fn start(sim: &Sim, setup: Setup) -> Rc<Self> {
+        let Setup { options, network, backlog, cluster_id } = setup;
+        let count = usize::from(options.registration.as_ref().expect("it is a broker").shards);
+        let (env, incarnation, status) = (sim.env(), options.incarnation, options.status.clone());
         let node = Node::new(env.clone(), network.clone(), options);
-        process.control.replace(Some(node.clone()));
-        env.spawn(accept(self.wires.listen(self.index), node.clone(), process.clone()));
-        let forwarding = node.clone();
-        let controller = Box::new(move |requests| forwarding.forward(requests));
-        let replication = move |history| Replication { network, controller, incarnation, history };
-        let (disk, id, running) = (self.sim().disk(), self.cluster_id.clone(), process.clone());
-        self.spawn(async move {
-            let started = Box::pin(boot(env, disk, &node, &running, id, replication)).await;
-            let failure = match started {
-                Ok(()) => node.failure().await,
+        let process = Rc::new(Self {
+            control: RefCell::new(Some(node.clone())),
+            status,
+            shards: RefCell::new(vec![None; count]),
+            feed: RefCell::default(),
+            image: RefCell::default(),
+            failure: RefCell::default(),
+            has_started: Cell::new(false),
+            is_online: Cell::new(false),
+            is_scrubbing: Cell::new(false),
+            shutdown: Cell::new(Shutdown::None),
+        });
+        env.spawn(process.clone().accept(backlog, node.clone()));
+        let startup = Startup {
+            process: process.clone(),
+            node,
+            env: env.clone(),
+            shard_envs: (1..=count).map(|thread| sim.env_of_thread(thread)).collect(),
+            disk: sim.disk(),
+            network,
+            incarnation,
+            cluster_id,
+        };
+        env.spawn(async move {
+            let failure = match Box::pin(startup.run()).await {
+                Ok(()) => startup.serve().await,
                 Err(error) => error,
             };
-            running.failure.replace(Some(failure.to_string()));
+            startup.process.failure.replace(Some(failure.to_string()));
         });
-        self.process = Some(process);
+        process
     }
 
-    fn options(&self, incarnation: u64) -> NodeOptions {
-        let (member, address) = (self.config.member().expect("valid"), address_of(self.index));
-        let registration = Registration {
-            node: member.node,
-            incarnation,
-            run: 0,
-            is_fenced: true,
-            peer_address: address.clone(),
-            rack: None,
-            shards: 1,
-            endpoints: vec![Vec::new()],
-        };
-        NodeOptions {
-            config: self.config.clone(),
-            member,
-            address,
-            incarnation,
-            boot_id: self.boot_id,
-            cluster_id: self.cluster_id.borrow().clone(),
-            registration: Some(registration),
-            status: Default::default(),
+    /// Drops the handles that refer back to the process.
+    pub fn end(&self) {
+        drop((self.control.take(), self.shards.take(), self.feed.take()));
+    }
+
+    pub fn control(&self) -> Option<Node> {
+        self.control.borrow().clone()
+    }
+
+    pub fn status(&self) -> &SharedStatus {
+        &self.status
+    }
+
+    /// The newest metadata of the control thread.
+    pub fn image(&self) -> Option<Arc<Image>> {
+        self.image.borrow().clone()
+    }
+
+    pub fn take_failure(&self) -> Option<String> {
+        self.failure.take()
+    }
+
+    pub fn has_started(&self) -> bool {
+        self.has_started.get()
+    }
+
+    pub fn has_been_online(&self) -> bool {
+        self.is_online.get()
+    }
+
+    pub fn is_online(&self) -> bool {
+        self.is_online.get() && self.shutdown.get() == Shutdown::None
+    }
+
+    pub fn has_left(&self) -> bool {
+        self.shutdown.get() == Shutdown::Done
+    }
+
+    pub fn shards(&self) -> Vec<Shard<FakeEnv>> {
+        self.shards.borrow().iter().flatten().cloned().collect()
+    }
+
+    pub fn serving_shard(&self, turn: usize) -> Option<Shard<FakeEnv>> {
+        let shards = self.shards.borrow();
+        shards[turn % shards.len()].clone().filter(|_| self.shutdown.get() < Shutdown::ClosingLogs)
+    }
+
+    pub fn owner(&self, id: TopicPartition) -> Option<Shard<FakeEnv>> {
+        let shards = self.shards.borrow();
+        let owner = owner_in_cluster(id, u16::try_from(shards.len()).expect("small"));
+        shards[usize::from(owner.0)].clone()
+    }
+
+    /// Makes every shard scrub its logs from now on.
+    pub fn scrub(&self) {
+        if !self.is_scrubbing.replace(true) {
+            self.shards().iter().for_each(start_scrubber);
         }
     }
-}
 
-impl Drop for Machine {
-    fn drop(&mut self) {
-        self.end(Ending::Wipe, 0);
+    /// Hands the partitions and the quorum over. If the shutdown `is_clean`, it closes the logs.
+    pub async fn leave(self: Rc<Self>, is_clean: bool) {
+        let Some(node) = self.control().filter(|_| self.shutdown.get() == Shutdown::None) else {
+            return;
+        };
+        self.shutdown.set(Shutdown::HandingOver);
+        Box::pin(node.leave()).await;
+        if is_clean && self.is_online.get() {
+            self.shutdown.set(Shutdown::ClosingLogs);
+            let join = Join::new(self.shards().len());
+            for (index, shard) in self.shards().into_iter().enumerate() {
+                let (env, slot) = (shard.env().clone(), join.slot(index));
+                env.spawn(async move { slot.fulfil(Box::pin(shard.close()).await) });
+            }
+            if join.wait().await.iter().all(|closed| matches!(closed, Some(Ok(())))) {
+                let _fails_on_a_full_disk = node.mark_clean_stop().await;
+            }
+        }
+        self.shutdown.set(Shutdown::Done);
     }
-}
 
-async fn accept(backlog: Backlog, node: Node, process: Rc<Process>) {
-    loop {
-        match backlog.next().await {
-            (link, Destination::Control) => node.accept(link),
-            (link, Destination::Shard(_)) => {
-                process.shard.borrow().iter().for_each(|shard| shard.serve_follower(link.clone()));
+    async fn accept(self: Rc<Self>, backlog: Backlog, node: Node) {
+        loop {
+            match backlog.next().await {
+                (link, Destination::Control) => node.accept(link),
+                (link, Destination::Shard(index)) => {
+                    if let Some(Some(shard)) = self.shards.borrow().get(usize::from(index)) {
+                        shard.serve_follower(link);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Gives the newest image to each shard that lacks it and has space in its queue.
+    fn feed_shards(&self) {
+        let (mut feed, image) = (self.feed.borrow_mut(), self.image());
+        let Some(((remote, given), image)) = feed.as_mut().zip(image) else { return };
+        for (shard, given) in (0..).map(ShardId).zip(given) {
+            if *given < image.version()
+                && remote.try_send(shard, Message::Image(image.clone())).is_ok()
+            {
+                *given = image.version();
             }
         }
     }
 }
 
-/// Replays the journals. A process creates small ones at once, under load or never.
-async fn log_directory(
-    env: &FakeEnv,
-    pool: &Pool,
-    directory: PathBuf,
-    disk: FakeDisk,
-) -> millrace_engine::error::Result<LogDirectory<FakeEnv>> {
-    replay_journals(&disk, &directory).await?;
-    let opened = LogDirectory::new(env, pool, directory.clone(), disk, DiskHealth::new());
-    let from_appends_per_s = [1, 10, u64::MAX][Random::new(env.next_u64()).below(3)];
-    opened.enable_journals(JournalOptions { directory, bytes: 128 << 10, from_appends_per_s });
-    Ok(opened)
+fn start_scrubber(shard: &Shard<FakeEnv>) {
+    let interval = Duration::from_millis(SCRUB_INTERVAL_MS as u64);
+    shard.env().spawn(Box::pin(shard.clone().run_scrubber(interval, 1e9)));
 }
 
-/// The steps of `millrace serve` on a member of a cluster.
-async fn boot(
+struct Startup {
+    process: Rc<Process>,
+    node: Node,
     env: FakeEnv,
+    shard_envs: Vec<FakeEnv>,
     disk: FakeDisk,
-    node: &Node,
-    process: &Rc<Process>,
-    stored_id: Rc<RefCell<Option<String>>>,
-    replication: impl FnOnce(History) -> Replication,
-) -> millrace_engine::error::Result<()> {
-    stored_id.replace(Some(node.cluster_id().await?));
-    let (root, directory) = (PathBuf::from("/data"), PathBuf::from("/data/__cluster_metadata"));
-    disk.create_dir(&directory).await.expect("the disk works");
-    let watching = Rc::downgrade(process);
-    let publish = Box::new(move |image: Arc<Image>| {
-        let Some(process) = watching.upgrade() else { return };
-        process.shard.borrow().iter().for_each(|shard| shard.receive_image(image.clone()));
-        process.image.replace(Some(image));
-    });
-    node.start(Storage { disk: disk.clone(), directory, converted: Vec::new(), publish }).await?;
-    let ((image, history), pool) = (node.joined().await?, Pool::new(8 << 20));
-    let log_directory = log_directory(&env, &pool, root, disk).await?;
-    let parts = Parts {
-        id: ShardId(0),
-        count: 1,
-        directories: vec![log_directory],
-        env,
-        pool,
-        mesh: lone_mesh(),
-        absent: Vec::new(),
-        offline: Default::default(),
-        image,
-        groups: Default::default(),
-        quotas: Default::default(),
-    };
-    let shard = Box::pin(Shard::start_simulated(parts, replication(history))).await;
-    shard.receive_image(process.image.borrow().clone().expect("the node has registered"));
-    process.shard.replace(Some(shard.clone()));
-    node.watch(shard.vitals().expect("it is a member's"));
-    shard.faults_reported().await;
-    node.go_online().await?;
-    process.is_online.set(true);
-    Ok(())
+    network: Rc<Interface>,
+    incarnation: u64,
+    cluster_id: Rc<RefCell<Option<String>>>,
+}
+
+impl Startup {
+    /// The steps of `millrace serve` on a member of a cluster.
+    async fn run(&self) -> Result<()> {
+        self.cluster_id.replace(Some(self.node.cluster_id().await?));
+        let directory = Path::new(LOG_DIRECTORY).join("__cluster_metadata");
+        self.disk.create_dir(&directory).await.expect("the disk works");
+        let watching = Rc::downgrade(&self.process);
+        let publish = Box::new(move |image: Arc<Image>| {
+            let Some(process) = watching.upgrade() else { return };
+            process.image.replace(Some(image));
+            process.feed_shards();
+        });
+        let disk = self.disk.clone();
+        self.node.start(Storage { disk, directory, converted: Vec::new(), publish }).await?;
+        let (image, history) = self.node.joined().await?;
+        match history.loss {
+            Loss::None => replay_journals_after_kill(&self.disk, Path::new(LOG_DIRECTORY)).await?,
+            _ => replay_journals(&self.disk, Path::new(LOG_DIRECTORY)).await?,
+        }
+        race(self.start_shards(&image, history), self.keep_feeding()).await;
+        self.process.has_started.set(true);
+        race(self.node.go_online(), self.keep_feeding()).await.expect("feeding has no end")?;
+        self.process.is_online.set(true);
+        Ok(())
+    }
+
+    async fn serve(&self) -> millrace_engine::error::Error {
+        race(self.node.failure(), self.keep_feeding()).await.expect("feeding has no end")
+    }
+
+    async fn keep_feeding(&self) {
+        loop {
+            self.process.feed_shards();
+            self.env.sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    /// Completes when all shards have opened their logs and reported their faults.
+    async fn start_shards(&self, image: &Arc<Image>, history: History) {
+        let count = self.shard_envs.len();
+        let ((remote, meshes), join) = (simulated_mesh(count), Join::new(count));
+        self.process.feed.replace(Some((remote, vec![image.version(); count])));
+        let (health, offline) = (DiskHealth::new(), OfflinePartitions::default());
+        for ((id, env), mesh) in (0..).zip(&self.shard_envs).zip(meshes) {
+            let pool = Pool::new(8 << 20);
+            let parts = Parts {
+                id: ShardId(id),
+                count: u16::try_from(count).expect("small"),
+                directories: vec![self.log_directory(env, &pool, health.clone())],
+                env: env.clone(),
+                pool,
+                mesh,
+                absent: Vec::new(),
+                offline: offline.clone(),
+                image: image.clone(),
+                groups: Default::default(),
+                quotas: Default::default(),
+            };
+            let (replication, process) = (self.replication(history), self.process.clone());
+            let (node, slot) = (self.node.clone(), join.slot(id.into()));
+            env.spawn(async move {
+                let shard = Box::pin(Shard::start_replicated(parts, replication)).await;
+                process.shards.borrow_mut()[usize::from(id)] = Some(shard.clone());
+                node.watch(shard.vitals().expect("it is a member's"));
+                if process.is_scrubbing.get() {
+                    start_scrubber(&shard);
+                }
+                shard.faults_reported().await;
+                start_maintenance(&shard);
+                slot.fulfil(());
+            });
+        }
+        join.wait().await;
+    }
+
+    fn replication(&self, history: History) -> Replication {
+        let node = self.node.clone();
+        let controller = Box::new(move |requests| node.forward(requests));
+        Replication {
+            network: self.network.clone(),
+            controller,
+            incarnation: self.incarnation,
+            history,
+        }
+    }
+
+    /// A shard creates small journals at once, under load or never.
+    fn log_directory(
+        &self,
+        env: &FakeEnv,
+        pool: &Pool,
+        health: DiskHealth,
+    ) -> LogDirectory<FakeEnv> {
+        let directory = PathBuf::from(LOG_DIRECTORY);
+        let opened = LogDirectory::new(env, pool, directory.clone(), self.disk.clone(), health);
+        let from_appends_per_s = Random::new(env.next_u64()).pick(&[1, 10, u64::MAX]);
+        opened.enable_journals(JournalOptions { directory, bytes: 128 << 10, from_appends_per_s });
+        opened
+    }
+}
+
+/// Starts retention and compaction.
+fn start_maintenance(shard: &Shard<FakeEnv>) {
+    shard.env().spawn(Box::pin(shard.clone().run_maintenance(Duration::from_secs(2))));
+    shard.env().spawn(Box::pin(shard.clone().run_cleaner(|_| {
+        let limits =
+            CleanerLimits { keys_bytes: 16 << 10, load_factor: 0.9, bytes_per_second: 1e9 };
+        (Duration::from_millis(500), limits)
+    })));
 }

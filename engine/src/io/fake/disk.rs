@@ -16,8 +16,9 @@
 //! | a flush inside another call fails | `write_file`, `create_dir` | as any other flush |
 //! | no room, no descriptor | [`FakeDisk::set_room`], [`FakeDisk::fail_until_healed`] | waits |
 //!
-//! Not modelled: bit rot (tests flip bytes themselves, [`FakeDisk::edit`]) and lying flushes.
+//! Tests corrupt files themselves, as with [`FakeDisk::flip_bit`]. No flush lies.
 
+mod damage;
 mod file_system;
 #[cfg(test)]
 pub(super) mod mount;

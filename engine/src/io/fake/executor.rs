@@ -5,7 +5,7 @@
 
 use std::{
     cell::{Cell, RefCell},
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     future::Future,
     pin::Pin,
     rc::Rc,
@@ -22,7 +22,13 @@ const START_WALL_MS: i64 = 1_700_000_000_000;
 /// Steps after which a run that should end is taken to hang.
 const STEPS_MAX: usize = 5_000_000;
 
-type Task = Pin<Box<dyn Future<Output = ()>>>;
+struct Task {
+    /// The simulated thread that runs it.
+    thread: usize,
+    future: Pin<Box<dyn Future<Output = ()>>>,
+    waker: Waker,
+}
+
 type Ready = Arc<Mutex<Vec<u64>>>;
 
 struct TaskWaker {
@@ -32,6 +38,10 @@ struct TaskWaker {
 
 impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
         let mut ready = self.ready.lock().unwrap_or_else(PoisonError::into_inner);
         if !ready.contains(&self.id) {
             ready.push(self.id);
@@ -45,13 +55,17 @@ pub(super) struct World {
     /// How far the wall clock is ahead of the truth.
     ahead_ms: Cell<i64>,
     next_id: Cell<u64>,
-    tasks: RefCell<HashMap<u64, Task>>,
+    tasks: RefCell<BTreeMap<u64, Task>>,
     spawned: RefCell<Vec<(u64, Task)>>,
     ready: Ready,
     timers: RefCell<BTreeMap<(u64, u64), Waker>>,
     pub(super) operations: RefCell<Vec<Box<dyn FnOnce()>>>,
     /// How many more of them may complete.
     operations_left: Cell<usize>,
+    /// The thread whose tasks do not run.
+    stuck_thread: Cell<Option<usize>>,
+    /// Its tasks that are ready to run.
+    parked: RefCell<Vec<Waker>>,
 }
 
 impl World {
@@ -69,9 +83,10 @@ impl World {
         self.ready.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn spawn(&self, task: Task) {
+    fn spawn(&self, thread: usize, future: Pin<Box<dyn Future<Output = ()>>>) {
         let id = self.fresh_id();
-        self.spawned.borrow_mut().push((id, task));
+        let waker = Waker::from(Arc::new(TaskWaker { id, ready: self.ready.clone() }));
+        self.spawned.borrow_mut().push((id, Task { thread, future, waker }));
         self.lock_ready().push(id);
     }
 
@@ -102,10 +117,12 @@ impl World {
 
     fn poll(&self, id: u64) {
         let Some(mut task) = self.tasks.borrow_mut().remove(&id) else { return };
-        let waker = Waker::from(Arc::new(TaskWaker { id, ready: self.ready.clone() }));
-        if task.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
-            self.tasks.borrow_mut().insert(id, task);
+        if self.stuck_thread.get() == Some(task.thread) {
+            self.parked.borrow_mut().push(task.waker.clone());
+        } else if task.future.as_mut().poll(&mut Context::from_waker(&task.waker)).is_ready() {
+            return;
         }
+        self.tasks.borrow_mut().insert(id, task);
     }
 
     /// Moves time to the next timer at or before `until_ns` and fires it.
@@ -149,6 +166,8 @@ impl Sim {
             timers: RefCell::default(),
             operations: RefCell::default(),
             operations_left: Cell::new(usize::MAX),
+            stuck_thread: Cell::new(None),
+            parked: RefCell::default(),
         });
         Self { disk: disk(world.clone()), world }
     }
@@ -156,7 +175,19 @@ impl Sim {
     /// The environment for the code under test.
     #[must_use]
     pub fn env(&self) -> FakeEnv {
-        FakeEnv { world: self.world.clone() }
+        self.env_of_thread(0)
+    }
+
+    /// The environment of one simulated thread. The tasks that it spawns belong to that thread.
+    #[must_use]
+    pub fn env_of_thread(&self, thread: usize) -> FakeEnv {
+        FakeEnv { world: self.world.clone(), thread }
+    }
+
+    /// Stops the tasks of one thread, as a blocking system call does, or lets all threads run.
+    pub fn set_stuck_thread(&self, thread: Option<usize>) {
+        self.world.stuck_thread.set(thread);
+        self.world.parked.take().into_iter().for_each(Waker::wake);
     }
 
     /// The disk of this world.
@@ -238,10 +269,10 @@ impl Sim {
     pub fn block_on<T: 'static>(&self, future: impl Future<Output = T> + 'static) -> T {
         let result = Rc::new(RefCell::new(None));
         let target = result.clone();
-        self.world.spawn(Box::pin(async move {
+        self.env().spawn(async move {
             let value = future.await;
             *target.borrow_mut() = Some(value);
-        }));
+        });
         for _ in 0..STEPS_MAX {
             if let Some(value) = result.borrow_mut().take() {
                 return value;
@@ -302,6 +333,7 @@ impl Drop for Sim {
 #[derive(Clone)]
 pub struct FakeEnv {
     world: Rc<World>,
+    thread: usize,
 }
 
 impl Env for FakeEnv {
@@ -340,11 +372,11 @@ impl Entropy for FakeEnv {
 
 impl Spawn for FakeEnv {
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        self.world.spawn(Box::pin(task));
+        self.world.spawn(self.thread, Box::pin(task));
     }
 
     fn spawn_background(&self, task: impl Future<Output = ()> + 'static) {
-        self.world.spawn(Box::pin(task));
+        self.world.spawn(self.thread, Box::pin(task));
     }
 
     async fn yield_now(&self) {

@@ -84,6 +84,12 @@ impl Inode {
         self.pending.push(Pending { id, change, reaped: false, overwrite });
     }
 
+    /// Flips one bit, for readers and on the device.
+    pub(super) fn flip_bit(&mut self, at: usize, bit: usize) {
+        let copies = [self.current.get_mut(at), self.durable.get_mut(at)];
+        copies.into_iter().flatten().for_each(|byte| *byte ^= 1 << bit);
+    }
+
     pub(super) fn is_initialised(&self, at: usize, length: usize) -> bool {
         let sectors = at / SECTOR..(at + length).div_ceil(SECTOR);
         at + length <= self.durable.len() && self.initialised[sectors].iter().all(|set| *set)

@@ -23,9 +23,10 @@ pub use random::Random;
 use std::sync::Arc;
 
 use super::{
-    mesh::{self, Mesh},
+    mesh::{self, Mesh, Remote},
     port::Port,
 };
+use crate::limits::MAILBOX_QUEUE_MIN;
 
 /// The queues of a world with one shard, which has nobody to talk to.
 ///
@@ -34,6 +35,19 @@ use super::{
 pub fn lone_mesh<M: Send>() -> Mesh<M> {
     let port = Port::new(0).expect("a descriptor is left");
     mesh::weave(&[Arc::new(port)]).end(0)
+}
+
+/// The queues of `count` shards that run on one [`Sim`]: the end of the control thread, and that of
+/// each shard. The queues are short, so that they are sometimes full.
+///
+/// Panics when the process has no descriptor left.
+#[must_use]
+pub fn simulated_mesh<M: Send>(count: usize) -> (Remote<M>, Vec<Mesh<M>>) {
+    let port = |shard| Arc::new(Port::new(shard).expect("a descriptor is left"));
+    let ports: Vec<_> = (0..count).map(port).collect();
+    let remote = mesh::weave_with_depth(&ports, MAILBOX_QUEUE_MIN);
+    let ends = (0..count).map(|shard| remote.end(shard)).collect();
+    (remote, ends)
 }
 
 #[cfg(test)]

@@ -43,6 +43,7 @@ impl<E: Env> Shard<E> {
     }
 
     /// The same without a mailbox, for a simulation with one shard per node.
+    #[deprecated(note = "use `start_replicated` with `io::fake::simulated_mesh`")]
     #[cfg(feature = "fake-io")]
     pub async fn start_simulated(parts: Parts<E>, replication: Replication) -> Self {
         Self::open_replicated(parts, replication).await

@@ -6,10 +6,7 @@ mod producer;
 use std::{cell::RefCell, rc::Rc};
 
 use millrace_engine::{
-    group::{
-        OFFSETS_TOPIC,
-        call::{Call, FetchOffsets, GroupResponse},
-    },
+    group::call::{Call, FetchOffsets, GroupResponse},
     io::fake::{FakeEnv, Random},
     meta::{Image, NewTopic},
     shard::{
@@ -24,7 +21,7 @@ use self::{
     ledger::{Ledger, Offsets, Serial, visible_in},
     producer::Producer,
 };
-use crate::node::Machine;
+use crate::machine::Machine;
 
 const TOPIC: &str = "ledger";
 const PARTITIONS: usize = 2;
@@ -32,10 +29,12 @@ const PARTITIONS: usize = 2;
 /// The transactional IDs, which also name their groups.
 const IDS: [&str; 2] = ["first", "second"];
 
-/// The topics that the clients need.
-pub fn topics() -> [NewTopic; 3] {
-    [(TOPIC, 2), (TRANSACTION_STATE_TOPIC, 2), (OFFSETS_TOPIC, 1)].map(|(name, partitions)| {
-        NewTopic { partitions, replication_factor: 3, ..NewTopic::with_defaults(name) }
+/// The topics that the clients need, besides `__consumer_offsets`.
+pub fn topics() -> [NewTopic; 2] {
+    [(TOPIC, 2), (TRANSACTION_STATE_TOPIC, 2)].map(|(name, partitions)| NewTopic {
+        partitions,
+        replication_factor: 3,
+        ..NewTopic::with_defaults(name)
     })
 }
 
@@ -148,7 +147,7 @@ impl Clients {
 
     /// Whether no transaction is open anywhere, and the consumers have read everything.
     pub fn is_settled(&self, machines: &[Machine]) -> bool {
-        let shards = || machines.iter().filter_map(Machine::shard);
+        let shards = || machines.iter().flat_map(Machine::shards);
         let has_read = |(at, consumer): (usize, &Rc<RefCell<Consumer>>)| {
             let mut logs =
                 shards().filter_map(|shard| shard.log_of(partition_of(&shard.image(), at)?));

@@ -8,11 +8,18 @@ use millrace_engine::{
     types::{NodeId, Offset, TopicPartition},
 };
 
-use super::{PARTITIONS, World};
-use crate::{clients, node::Ending};
+use super::{
+    PARTITIONS, World,
+    damage::{Files, Outage},
+    sickness::Target,
+};
+use crate::{
+    clients,
+    machine::{Ending, Sickness},
+};
 
 /// How long an aimed fault waits for each state that it needs.
-const AIM_MS: usize = 3_000;
+pub(super) const AIM_MS: usize = 3_000;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
@@ -40,11 +47,31 @@ pub enum Fault {
     LostTail,
     /// Aimed: all nodes lose power between the response to a commit and its markers.
     InterruptedCommit,
+    /// A node gets a full, hung or slow disk, or a stuck shard, among whatever else is wrong.
+    Sickness,
+    /// Aimed: one node of a healthy cluster gets sick, and the others must go on in time.
+    OneSickNode(Sickness, Target),
+    /// Aimed: a node of a healthy cluster gets a flipped bit or loses a file.
+    Damage(Files, Outage),
 }
 
 /// These heal the cluster first and take long, so runs with them have fewer overlapping faults.
 pub const AIMED_AT_REPLICATION: [Fault; 4] =
     [Fault::WipeInOutage, Fault::DeposedLeader, Fault::CutOffLeader, Fault::LostTail];
+
+/// Every sickness, of every target.
+pub fn one_sick_node() -> Vec<Fault> {
+    let targets = [Target::QuorumLeader, Target::QuorumFollower];
+    Sickness::ALL.iter().flat_map(|it| targets.map(|at| Fault::OneSickNode(*it, at))).collect()
+}
+
+/// Damage to every kind of file, in every kind of outage.
+pub fn damage() -> Vec<Fault> {
+    let outages = [Outage::OneNode, Outage::AllNodes];
+    let stopped = Files::ALL.iter().flat_map(|it| outages.map(|at| Fault::Damage(*it, at)));
+    let running = [Files::Segments, Files::Indexes].map(|it| Fault::Damage(it, Outage::None));
+    stopped.chain(running).collect()
+}
 
 /// The faults of every kind of run, each as often as it is to be chosen, and the `extra` ones.
 pub fn all_faults_and(extra: &[Fault]) -> Vec<Fault> {
@@ -59,7 +86,8 @@ pub fn all_faults_and(extra: &[Fault]) -> Vec<Fault> {
         (Fault::ControlledShutdown, 1),
         (Fault::AdminRequest, 2),
         (Fault::LostControlLinks, 2),
-        (Fault::Heal, 4),
+        (Fault::Sickness, 3),
+        (Fault::Heal, 5),
     ];
     let all = weights.into_iter().flat_map(|(fault, weight)| std::iter::repeat_n(fault, weight));
     all.chain(extra.iter().copied()).collect()
@@ -71,14 +99,7 @@ impl World {
         let (at, other) = (self.random.below(count), self.random.below(count));
         let (seed, node) = (self.random.bits(), at + 1);
         match fault {
-            Fault::Crash => {
-                let ending = self.random.pick(&[Ending::Kill, Ending::PowerCut]);
-                self.say(format_args!("{ending:?} of node {node}"));
-                self.machines[at].end(ending, seed);
-                if self.random.chance(50) {
-                    self.machines[at].start(&mut self.random);
-                }
-            }
+            Fault::Crash => self.crash(at),
             Fault::CrashOfAll => {
                 let ending = self.random.pick(&[Ending::Kill, Ending::PowerCut]);
                 self.end_all(ending);
@@ -98,12 +119,15 @@ impl World {
                 self.wires.block(at, other);
             }
             Fault::CorruptFrame => self.wires.corrupt_next(),
-            Fault::Wipe => self.wipe(at, seed)?,
+            Fault::Wipe => self.wipe(seed)?,
             Fault::WipeInOutage => {
-                self.wipe(at, seed)?;
+                self.wipe(seed)?;
                 self.end_all(Ending::Kill);
             }
-            Fault::ControlledShutdown => self.restart_gracefully(at),
+            Fault::ControlledShutdown => {
+                self.say(format_args!("controlled shutdown of node {node}"));
+                self.machines[at].shut_down(self.random.chance(50));
+            }
             Fault::AdminRequest => self.administer(at),
             Fault::LostControlLinks => {
                 self.say(format_args!("node {node} loses its control links"));
@@ -115,8 +139,20 @@ impl World {
             Fault::CutOffLeader => self.cut_off_leader()?,
             Fault::LostTail => self.lose_tail()?,
             Fault::InterruptedCommit => self.interrupt_commit()?,
+            Fault::Sickness => self.sicken_any(at),
+            Fault::OneSickNode(sickness, target) => self.observe_sickness(sickness, target)?,
+            Fault::Damage(files, outage) => self.damage(files, outage)?,
         }
         Ok(())
+    }
+
+    fn crash(&mut self, at: usize) {
+        let ending = self.random.pick(&[Ending::Kill, Ending::PowerCut]);
+        self.say(format_args!("{ending:?} of node {}", at + 1));
+        self.machines[at].end(ending, self.random.bits());
+        if self.random.chance(50) {
+            self.machines[at].start(&mut self.random);
+        }
     }
 
     fn end_all(&mut self, ending: Ending) {
@@ -125,7 +161,7 @@ impl World {
         self.heal();
     }
 
-    fn is_replicated(&self) -> bool {
+    pub(super) fn is_replicated(&self) -> bool {
         let is_full =
             |it: &PartitionState| it.isr.len() == it.replicas.len() && !it.is_reassigning();
         let mut topics = self.image.iter().flat_map(|image| image.topics());
@@ -133,7 +169,8 @@ impl World {
     }
 
     /// A run wipes one disk at most, and only if another disk has everything, whatever follows.
-    fn wipe(&mut self, at: usize, seed: u64) -> Result<(), String> {
+    fn wipe(&mut self, seed: u64) -> Result<(), String> {
+        let at = self.bad_disk;
         self.heal();
         self.run_at_most(1_000, |world| !world.is_replicated())?;
         if self.is_replicated() && !std::mem::replace(&mut self.has_wiped, true) {
@@ -144,21 +181,8 @@ impl World {
         Ok(())
     }
 
-    fn restart_gracefully(&mut self, at: usize) {
-        self.say(format_args!("controlled shutdown of node {}", at + 1));
-        let process = self.machines[at].process().cloned();
-        let Some((node, process)) = process.and_then(|it| Some((it.control.clone().take()?, it)))
-        else {
-            return;
-        };
-        self.machines[at].spawn(async move {
-            Box::pin(node.leave()).await;
-            process.has_left.set(true);
-        });
-    }
-
     fn administer(&mut self, at: usize) {
-        let partition = self.random.below(PARTITIONS);
+        let partition = self.random.below(self.loads.len());
         let Some((id, _)) = self.state(partition) else { return };
         let mut replicas: Vec<_> = (1..).map(NodeId).take(self.machines.len()).collect();
         replicas.rotate_left(at);
@@ -166,7 +190,7 @@ impl World {
         let change = match self.random.below(5) {
             0 => PartitionChange::ElectPreferred,
             1 => PartitionChange::CancelReassignment,
-            2 => return self.delete_records(partition),
+            2 => return self.delete_records(partition % PARTITIONS),
             _ => PartitionChange::Reassign { replicas, may_resize: true },
         };
         self.say(format_args!("partition {partition}: {change:?}"));
@@ -176,7 +200,7 @@ impl World {
     /// Removes or restores a voter, or drains a broker, without the checks of the admin API.
     fn change_node_state(&mut self, node: usize) {
         // A quorum of one or two cannot lose a disk.
-        self.has_wiped = true;
+        (self.has_wiped, self.has_changed_voters) = (true, true);
         let name = self.random.pick(&[REMOVED_VOTERS, REMOVED_VOTERS, DRAINED_BROKERS]).to_owned();
         let operation = match self.random.chance(65) {
             true => Operation::Append(node.to_string()),
@@ -190,13 +214,13 @@ impl World {
     /// Deletes the older half of a partition.
     fn delete_records(&mut self, at: usize) {
         let (id, state) = self.state(at).expect("the topic exists");
-        let below = Offset(self.loads[at].history.borrow().committed_end().0 / 2);
+        let below = Offset(self.loads[at].history().borrow().committed_end().0 / 2);
         let Some(machine) = (state.leader.0 > 0).then(|| self.machine(state.leader)) else {
             return;
         };
         let Some(shard) = machine.shard() else { return };
         self.say(format_args!("partition {at}: delete below {below}"));
-        self.loads[at].history.borrow_mut().allow_deletion(below);
+        self.loads[at].history().borrow_mut().allow_deletion(below);
         machine.spawn(async move {
             let _may_fail = Box::pin(shard.call(id, Call::DeleteRecords, below.0)).await;
         });
@@ -216,7 +240,7 @@ impl World {
     }
 
     fn log_end(&self, machine: usize, id: TopicPartition) -> Option<Offset> {
-        Some(self.machines[machine].shard()?.log_of(id)?.offsets().log_end())
+        Some(self.machines[machine].log_of(id)?.offsets().log_end())
     }
 
     /// Cuts a leader's control links, and waits for its successor.
@@ -233,9 +257,9 @@ impl World {
         let Some((id, leader, follower)) = self.aim_at(at)? else { return Ok(()) };
         self.strand_leader(at, leader)?;
         (0..self.machines.len()).for_each(|to| self.wires.block(leader, to));
-        let first_producer = i64::try_from(self.now_ms << 16).expect("small");
+        let first_producer = self.now_ms << 16;
         for producer in first_producer..first_producer + 10 {
-            clients::produce(&self.machines[leader], id, (producer, 0), 1, drop);
+            clients::produce_unreplicated(&self.machines[leader], id, producer);
         }
         let copied = self.log_end(follower, id).map(|end| end.plus(1));
         self.run_at_most(AIM_MS, |world| world.log_end(follower, id) > copied)?;
@@ -258,9 +282,9 @@ impl World {
         let Some((id, leader, follower)) = self.aim_at(at)? else { return Ok(()) };
         self.say(format_args!("leader {} loses what node {} has", leader + 1, follower + 1));
         let written = self.log_end(leader, id).map(|end| end.plus(1));
-        self.stalled_disk = Some(leader);
+        self.machines[leader].sicken(Sickness::HungDisk, &mut self.random);
         self.run_at_most(AIM_MS, |world| world.log_end(follower, id) > written)?;
-        self.stalled_disk = None;
+        self.machines[leader].cure();
         self.machines[follower].set_paused(true);
         self.machines[leader].end(Ending::PowerCut, self.random.bits());
         self.machines[leader].start(&mut self.random);

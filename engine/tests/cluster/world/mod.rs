@@ -1,39 +1,36 @@
 //! One run: the cluster forms, suffers faults under load, is healed, and must recover.
 
+pub mod damage;
 pub mod faults;
+pub mod sickness;
 
-use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, fmt, rc::Rc, sync::Arc, time::Duration};
 
 use millrace_engine::{
-    io::fake::Random,
-    log::Read,
-    meta::{Command, Image, NewTopic, PartitionState, writer::Submission},
-    types::{NodeId, PartitionIndex, TopicPartition},
+    io::{
+        buf::{Chain, Slice},
+        fake::{FakeEnv, Random},
+    },
+    log::{Log, Read},
+    meta::{Command, Image, PartitionState, writer::Submission},
+    types::{NodeId, TopicPartition},
 };
 
 use self::faults::Fault;
 use crate::{
-    checker::{History, batches_of},
-    clients::{self, Producer},
+    checker::headers_of,
+    load::{self, GROUP, Load, PARTITIONS, Request},
+    machine::{Ending, Machine, VOTERS},
     network::Wires,
-    node::{Ending, Machine, VOTERS},
     transactions,
 };
 
 /// Begins the text of a violation that loses nothing.
 pub const LIVENESS: &str = "no progress";
 
-const TOPIC: &str = "topic";
-const PARTITIONS: usize = 2;
 const STEP_MS: usize = 4;
 const FAULTY_MS: usize = 8_000;
 const RECOVERY_MS: usize = 30_000;
-
-/// One partition with its clients.
-struct Load {
-    history: Rc<RefCell<History>>,
-    producer: Producer,
-}
 
 pub struct World {
     random: Random,
@@ -46,16 +43,25 @@ pub struct World {
     is_loaded: bool,
     /// The chance in percent that a disk does anything in a step.
     disk_speed: usize,
-    /// The machine whose disk does nothing.
-    stalled_disk: Option<usize>,
+    /// The only machine that loses or corrupts data, so that the others always have a good copy.
+    bad_disk: usize,
+    /// Whether the quorum has lost a member's file, or may be too small to lose one.
     has_wiped: bool,
+    has_changed_voters: bool,
+    /// Whether a bit may have flipped in an active segment, which the scrubber does not read.
+    has_unread_damage: bool,
     transactions: Option<transactions::Clients>,
 }
 
 impl World {
     pub fn new(seed: u64) -> Self {
+        Self::with_settings(seed, &[])
+    }
+
+    /// A world in which these broker settings replace the seed's choice.
+    pub fn with_settings(seed: u64, fixed: &[&str]) -> Self {
         let (mut random, wires) = (Random::new(seed), Rc::<Wires>::default());
-        let settings = [
+        let mut settings = vec![
             format!("min.insync.replicas={}", random.pick(&[1, 2, 2, 3])),
             format!("millrace.quorum.snapshot.entries={}", random.pick(&[5, 20, 1_000])),
             format!("millrace.broker.silence.max.ms={}", random.pick(&[600, 1_200, 2_500])),
@@ -64,24 +70,25 @@ impl World {
             format!("leader.imbalance.check.interval.seconds={}", random.pick(&[2, 300])),
             "transaction.abort.timed.out.transaction.cleanup.interval.ms=500".to_owned(),
         ];
+        settings.extend(fixed.iter().map(ToString::to_string));
         let count = VOTERS + usize::from(random.chance(30));
         let machines =
             (0..count).map(|at| Machine::new(at, wires.clone(), &settings, random.bits()));
         let machines = machines.collect();
-        let load = |_| Load { history: Rc::default(), producer: Producer::new(1) };
-        let (loads, disk_speed) =
-            ((0..PARTITIONS).map(load).collect(), random.pick(&[40, 70, 100]));
+        let (disk_speed, bad_disk) = (random.pick(&[40, 70, 100]), random.below(count));
         Self {
             random,
             now_ms: 0,
             wires,
             machines,
-            loads,
+            loads: Load::all(),
             image: None,
             is_loaded: false,
             disk_speed,
-            stalled_disk: None,
+            bad_disk,
             has_wiped: false,
+            has_changed_voters: false,
+            has_unread_damage: false,
             transactions: None,
         }
     }
@@ -105,10 +112,12 @@ impl World {
         self.await_acknowledgements()?;
         self.is_loaded = false;
         let until_ms = self.now_ms + 100;
+        self.await_scrub()?;
         self.run_until("the replicas converge", |world| {
             world.now_ms > until_ms && world.is_converged()
         })?;
         self.check_transactions()?;
+        self.check_committed_offsets()?;
         self.check_logs()
     }
 
@@ -133,12 +142,8 @@ impl World {
             self.step()?;
         }
         self.run_until("the cluster forms", Self::is_online)?;
-        let partitions = i32::try_from(PARTITIONS).expect("small");
-        let topic =
-            NewTopic { partitions, replication_factor: 3, ..NewTopic::with_defaults(TOPIC) };
-        self.submit(Command::CreateTopic(topic));
-        self.run_until("the topic is created", |world| world.state(0).is_some())?;
-        for topic in self.transactions.is_some().then(transactions::topics).into_iter().flatten() {
+        let others = self.transactions.is_some().then(transactions::topics).into_iter().flatten();
+        for topic in load::topics(&mut self.random).into_iter().chain(others) {
             let name = topic.name.clone();
             self.submit(Command::CreateTopic(topic));
             self.run_until("a topic is created", |it| {
@@ -154,13 +159,14 @@ impl World {
         self.wires.heal();
         for machine in &mut self.machines {
             machine.set_paused(false);
+            machine.cure();
             machine.start(&mut self.random);
         }
     }
 
     fn await_acknowledgements(&mut self) -> Result<(), String> {
-        let before: Vec<_> = self.loads.iter().map(|load| load.producer.acknowledged()).collect();
-        let has_grown = |(load, before): (&Load, &i32)| load.producer.acknowledged() > before + 1;
+        let before: Vec<_> = self.loads.iter().map(|load| load.acknowledged()).collect();
+        let has_grown = |(load, before): (&Load, &i32)| load.acknowledged() > before + 1;
         self.run_until("writes are acknowledged", |it| {
             it.loads.iter().zip(&before).all(has_grown)
         })?;
@@ -181,8 +187,7 @@ impl World {
         let end_ms = self.now_ms + RECOVERY_MS;
         while !holds(self) {
             if self.now_ms > end_ms {
-                let states: Vec<_> = (0..PARTITIONS).map(|at| self.state(at)).collect();
-                return Err(format!("{LIVENESS}: waiting until {goal}: {states:?}"));
+                return Err(format!("{LIVENESS}: waiting until {goal}: {}", Summary(self)));
             }
             self.step()?;
         }
@@ -199,13 +204,15 @@ impl World {
     }
 
     fn state(&self, at: usize) -> Option<(TopicPartition, &PartitionState)> {
-        let topic = self.image.as_ref()?.topic(TOPIC)?;
-        let partition = PartitionIndex(i32::try_from(at).expect("small"));
-        Some((TopicPartition { topic: topic.id, partition }, &topic.partitions[at]))
+        self.loads[at].state(self.image.as_ref()?)
+    }
+
+    fn version(&self) -> u64 {
+        self.image.as_ref().map_or(0, |image| image.version())
     }
 
     fn is_online(&self) -> bool {
-        self.machines.iter().all(|it| it.process().is_some_and(|it| it.is_online.get()))
+        self.machines.iter().all(|it| it.process().is_some_and(|it| it.is_online()))
             && self
                 .image
                 .as_ref()
@@ -214,11 +221,11 @@ impl World {
 
     fn is_converged(&self) -> bool {
         self.is_online()
-            && (0..PARTITIONS).all(|at| {
+            && (0..self.loads.len()).all(|at| {
                 let (id, state) = self.state(at).expect("the topic exists");
-                let end = self.loads[at].history.borrow().committed_end();
+                let end = self.loads[at].history().borrow().committed_end();
                 let has_all = |node: &NodeId| {
-                    let log = self.machine(*node).shard().and_then(|shard| shard.log_of(id));
+                    let log = self.machine(*node).log_of(id);
                     log.is_some_and(|log| {
                         log.offsets().log_end() == end && log.offsets().ack_end() == end
                     })
@@ -234,8 +241,12 @@ impl World {
     }
 
     fn submit(&mut self, command: Command) {
-        let process = self.machines[self.random.below(self.machines.len())].process();
-        if let Some(node) = process.and_then(|it| it.control.borrow().clone()) {
+        let at = self.random.below(self.machines.len());
+        self.submit_at(at, command);
+    }
+
+    fn submit_at(&self, at: usize, command: Command) {
+        if let Some(node) = self.machines[at].process().and_then(|it| it.control()) {
             node.submit(Submission::new(command, None, Box::new(drop)));
         }
     }
@@ -247,7 +258,9 @@ impl World {
         self.now_ms += STEP_MS;
         self.wires.deliver(&mut self.random);
         if self.is_loaded {
-            (0..PARTITIONS).for_each(|at| self.send_requests(at));
+            for at in 0..self.loads.len() {
+                self.send_request(at);
+            }
         }
         if let Some(clients) = &mut self.transactions {
             if self.is_loaded {
@@ -257,91 +270,145 @@ impl World {
             clients.verdict().map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
         }
         for at in 0..self.machines.len() {
-            let works = self.random.chance(self.disk_speed) && self.stalled_disk != Some(at);
-            let operations = if works { self.random.below(12) } else { 0 };
-            self.machines[at].advance(Duration::from_millis(STEP_MS as u64), operations);
-            let Some(process) = self.machines[at].process().cloned() else { continue };
-            if let Some(failure) = process.failure.take() {
+            let works = self.random.chance(self.disk_speed);
+            let operations = if works { self.random.below(24) } else { 0 };
+            let step = Duration::from_millis(STEP_MS as u64);
+            self.machines[at].advance(step, operations, &mut self.random);
+            self.supervise(at)?;
+        }
+        (0..self.loads.len()).try_for_each(|at| self.check(at))
+    }
+
+    /// Handles what has happened to the process of a machine.
+    fn supervise(&mut self, at: usize) -> Result<(), String> {
+        let Some(process) = self.machines[at].process().cloned() else { return Ok(()) };
+        if let Some(failure) = process.take_failure() {
+            self.say(format_args!("node {} has failed: {failure}", at + 1));
+            // A node that cannot start on a full disk stays down until the cluster is healed.
+            if process.has_been_online() || !self.machines[at].has_been_full() {
                 return Err(format!("node {} has failed: {failure}", at + 1));
             }
-            let newest = self.image.as_ref().map_or(0, |image| image.version());
-            if let Some(image) = process.image.borrow().clone().filter(|it| it.version() > newest) {
-                self.image = Some(image);
-                self.say(format_args!("{:?}", [0, 1].map(|at| self.state(at).map(|it| it.1))));
-            }
-            if process.has_left.get() {
-                self.machines[at].end(Ending::Kill, self.random.bits());
+            self.machines[at].end(Ending::Kill, self.random.bits());
+            if self.machines[at].sickness().is_none() {
                 self.machines[at].start(&mut self.random);
             }
         }
-        (0..PARTITIONS).try_for_each(|at| self.check(at))
+        if let Some(image) = process.image().filter(|it| it.version() > self.version()) {
+            self.image = Some(image);
+            self.say(format_args!("version {}: {}", self.version(), Summary(self)));
+        }
+        if process.has_left() {
+            self.machines[at].end(Ending::Kill, self.random.bits());
+            self.machines[at].start(&mut self.random);
+        }
+        Ok(())
     }
 
     /// Each request goes to the leader as some node knows it, which may be a stale one.
-    fn send_requests(&mut self, at: usize) {
+    fn send_request(&mut self, at: usize) -> Option<()> {
         let (choice, asked) = (self.random.below(40), self.random.below(self.machines.len()));
-        let Some(((id, _), process)) = self.state(at).zip(self.machines[asked].process()) else {
-            return;
+        let request = match choice {
+            0..3 => Request::Write,
+            3 | 5 => Request::Read,
+            4 => Request::UnreplicatedWrite,
+            _ => return None,
         };
-        let image = process.image.borrow().clone();
-        let leader = image.and_then(|it| Some(it.topic(TOPIC)?.partitions[at].leader));
-        let Some(machine) = leader.filter(|it| it.0 > 0).map(|it| self.machine(it)) else { return };
-        let load = &self.loads[at];
-        match choice {
-            0..3 => load.producer.send(machine, id, &load.history),
-            3 => clients::consume(machine, id, &load.history),
-            5 => clients::consume(&self.machines[asked], id, &load.history),
-            // These make the tails that a new leader may lack.
-            4 => clients::produce(
-                machine,
-                id,
-                (i64::try_from(self.now_ms).expect("small"), 0),
-                1,
-                drop,
-            ),
-            _ => {}
-        }
+        let ((id, newest), load) = (self.state(at)?, &self.loads[at]);
+        let leader = load.state(&*self.machines[asked].process()?.image()?)?.1.leader;
+        let machine = match choice {
+            5 => &self.machines[asked],
+            _ => (leader.0 > 0).then(|| self.machine(leader))?,
+        };
+        load.send(request, machine, (id, newest), self.now_ms);
+        Some(())
     }
 
     fn check(&self, at: usize) -> Result<(), String> {
         let Some((id, state)) = self.state(at) else { return Ok(()) };
         let offsets = |(node, machine): (i32, &Machine)| {
-            let log = machine.shard()?.log_of(id)?;
+            let log = machine.log_of(id).filter(|_| !machine.may_be_assessing_damage())?;
             Some((NodeId(node), log.offsets()))
         };
         let replicas: Vec<_> = (1..).zip(&self.machines).filter_map(offsets).collect();
-        let mut history = self.loads[at].history.borrow_mut();
+        let (load, now_ms) = (&self.loads[at], self.now_ms);
+        let mut history = load.history().borrow_mut();
         history.check_replicas(state, &replicas);
-        history.verdict().map_err(|text| format!("{} ms: partition {at}: {text}", self.now_ms))
+        history.verdict().map_err(|text| format!("{now_ms} ms: {load}: {text}"))
     }
+}
 
+// The end of a run.
+impl World {
     fn check_logs(&mut self) -> Result<u64, String> {
         let mut digest = self.now_ms as u64;
-        for at in 0..PARTITIONS {
+        for at in 0..self.loads.len() {
             let (id, state) = self.state(at).expect("the topic exists");
             let (logs, count) = (Rc::new(RefCell::new(Vec::new())), state.replicas.len());
-            for machine in state.replicas.iter().map(|node| self.machine(*node)) {
-                let log = machine.shard().and_then(|it| it.log_of(id)).expect("it has converged");
-                let logs = logs.clone();
-                machine.spawn(async move {
-                    let (mut all, mut next, end) =
-                        (Vec::new(), log.offsets().log_start(), log.offsets().log_end());
-                    while next < end {
-                        all.extend(batches_of(&match log.read(next, 1 << 20, end) {
-                            Read::Ready(batches) => batches,
-                            Read::Cold(cold) => log.read_cold(cold).await.expect("it is intact"),
-                            Read::Empty | Read::OutOfRange => break,
-                        }));
-                        next = all.last().map_or(next, |(offset, _, _)| offset.plus(1));
-                    }
-                    logs.borrow_mut().push(all);
+            for &node in &state.replicas {
+                let (log, logs) = (self.machine(node).log_of(id), logs.clone());
+                let log = log.ok_or_else(|| format!("{node:?} has closed {}", self.loads[at]))?;
+                self.machine(node).spawn(async move {
+                    let read = read_all(&log).await.map_err(|error| format!("{node:?}: {error}"));
+                    logs.borrow_mut().push(read);
                 });
             }
             self.run_until("the logs are read", |_| logs.borrow().len() == count)?;
-            self.loads[at].history.borrow_mut().check_logs(&logs.borrow());
+            let logs: Vec<_> = logs.take().into_iter().collect::<Result<_, _>>()?;
+            self.loads[at].check_logs(&logs);
             self.check(at)?;
-            digest ^= self.loads[at].history.borrow().digest();
+            digest ^= self.loads[at].history().borrow().digest();
         }
         Ok(digest)
+    }
+
+    /// The group's coordinator must return every offset that it has acknowledged.
+    fn check_committed_offsets(&mut self) -> Result<(), String> {
+        let (before, end_ms) = (self.loads[GROUP].fetches(), self.now_ms + RECOVERY_MS);
+        while self.loads[GROUP].fetches() == before {
+            if self.now_ms > end_ms {
+                return Err(format!("{LIVENESS}: the committed offsets cannot be fetched"));
+            }
+            let (id, state) = self.state(GROUP).expect("the topic exists");
+            let asked = &self.machines[self.now_ms / STEP_MS % self.machines.len()];
+            self.loads[GROUP].send(Request::Read, asked, (id, state), self.now_ms);
+            self.step()?;
+        }
+        Ok(())
+    }
+}
+
+async fn read_all(log: &Log<FakeEnv>) -> millrace_engine::error::Result<Chain> {
+    let (mut all, mut next, end) = (Vec::new(), log.offsets().log_start(), log.offsets().log_end());
+    while next < end {
+        let batches = match log.read(next, 1 << 20, end) {
+            Read::Ready(batches) => batches,
+            Read::Cold(cold) => log.read_cold(cold).await?,
+            Read::Empty | Read::OutOfRange => break,
+        };
+        all.extend(batches.to_vec());
+        next = headers_of(&batches).last().map_or(next, |it| it.last_offset().plus(1));
+    }
+    Ok(Slice::copy_of(&all).into())
+}
+
+/// The unfenced brokers and the state of each partition.
+struct Summary<'a>(&'a World);
+
+impl fmt::Display for Summary<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ids = |nodes: &[NodeId]| nodes.iter().map(|it| it.0).collect::<Vec<_>>();
+        let Some(image) = &self.0.image else { return write!(out, "no metadata") };
+        write!(out, "unfenced {:?}", ids(&image.unfenced_brokers()))?;
+        for load in &self.0.loads {
+            let Some((_, state)) = load.state(image) else { continue };
+            let [replicas, isr, eligible] =
+                [&state.replicas, &state.isr, &state.eligible].map(|it| ids(it));
+            let (leader, epoch) = (state.leader.0, state.leader_epoch.0);
+            write!(out, "; {load}: leader {leader} in epoch {epoch} of {replicas:?}, ISR {isr:?}")?;
+            if !eligible.is_empty() {
+                write!(out, ", eligible {eligible:?}")?;
+            }
+        }
+        Ok(())
     }
 }

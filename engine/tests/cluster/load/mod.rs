@@ -1,0 +1,168 @@
+//! The partitions of every run with their clients: two plain ones, a compacted one, and the one
+//! that stores a group's committed offsets.
+
+mod compacted;
+mod offsets;
+
+use std::{cell::RefCell, fmt, rc::Rc};
+
+use millrace_engine::{
+    group::OFFSETS_TOPIC,
+    io::{buf::Chain, fake::Random},
+    meta::{Image, NewTopic, PartitionState},
+    types::{PartitionIndex, TopicPartition},
+};
+
+use self::offsets::Group;
+use crate::{
+    checker::{History, batches_of},
+    clients::{self, Producer},
+    machine::Machine,
+};
+
+const PLAIN_TOPIC: &str = "plain";
+const COMPACTED_TOPIC: &str = "compacted";
+
+/// The partitions of the plain topic, which come first in [`Load::all`].
+pub const PARTITIONS: usize = 2;
+
+/// The place of the committed offsets in [`Load::all`].
+pub const GROUP: usize = 3;
+
+/// Segments roll by age, because a run writes much less than the smallest `segment.bytes`.
+pub fn topics(random: &mut Random) -> [NewTopic; 3] {
+    let compaction = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")];
+    let tombstones = [&compaction[..], &[("delete.retention.ms", "500")]].concat();
+    let topics = [
+        (PLAIN_TOPIC, 2, &[][..]),
+        (COMPACTED_TOPIC, 1, &tombstones),
+        (OFFSETS_TOPIC, 1, &compaction),
+    ];
+    topics.map(|(name, partitions, settings)| {
+        let segment_ms =
+            if name == COMPACTED_TOPIC { "1500" } else { random.pick(&["2500", "60000"]) };
+        let common = [("segment.ms", segment_ms), ("file.delete.delay.ms", "500")];
+        let configs = settings.iter().chain(&common);
+        let configs = configs.map(|(name, value)| (name.to_string(), Some(value.to_string())));
+        let configs = configs.collect();
+        NewTopic { partitions, replication_factor: 3, configs, ..NewTopic::with_defaults(name) }
+    })
+}
+
+#[derive(Clone, Copy)]
+pub enum Request {
+    Write,
+    UnreplicatedWrite,
+    Read,
+}
+
+enum Client {
+    Plain(Producer),
+    Keyed(Producer),
+    Group(Group),
+}
+
+/// One partition with its clients.
+pub struct Load {
+    topic: &'static str,
+    partition: PartitionIndex,
+    history: Rc<RefCell<History>>,
+    client: Client,
+}
+
+impl Load {
+    pub fn all() -> Vec<Self> {
+        let load = |topic, index, client| Self {
+            topic,
+            partition: PartitionIndex(index),
+            history: Rc::default(),
+            client,
+        };
+        vec![
+            load(PLAIN_TOPIC, 0, Client::Plain(Producer::new(clients::plain_batch))),
+            load(PLAIN_TOPIC, 1, Client::Plain(Producer::new(clients::plain_batch))),
+            load(COMPACTED_TOPIC, 0, Client::Keyed(Producer::new(compacted::keyed_batch))),
+            load(OFFSETS_TOPIC, 0, Client::Group(Group::default())),
+        ]
+    }
+
+    pub fn history(&self) -> &RefCell<History> {
+        &self.history
+    }
+
+    pub fn state<'a>(&self, image: &'a Image) -> Option<(TopicPartition, &'a PartitionState)> {
+        let (topic, partition) = (image.topic(self.topic)?, self.partition);
+        Some((TopicPartition { topic: topic.id, partition }, topic.partition(partition)?))
+    }
+
+    /// The number of in-sync replicas that a write needs.
+    pub fn min_isr(&self, image: &Image) -> usize {
+        let topic = image.topic(self.topic).expect("the topic exists");
+        let state = topic.partition(self.partition).expect("the partition exists");
+        state.min_isr(topic.config.min_insync_replicas)
+    }
+
+    /// The number of writes that all in-sync replicas have acknowledged.
+    pub fn acknowledged(&self) -> i32 {
+        match &self.client {
+            Client::Plain(producer) | Client::Keyed(producer) => producer.acknowledged(),
+            Client::Group(group) => group.commits(),
+        }
+    }
+
+    /// The number of times that the committed offsets were fetched and checked.
+    pub fn fetches(&self) -> usize {
+        if let Client::Group(group) = &self.client { group.fetches() } else { 0 }
+    }
+
+    /// Sends a request to `machine`. `newest` is the partition's state in the newest metadata.
+    pub fn send(
+        &self,
+        request: Request,
+        machine: &Machine,
+        (id, newest): (TopicPartition, &PartitionState),
+        now_ms: usize,
+    ) {
+        match (&self.client, request) {
+            (Client::Plain(producer) | Client::Keyed(producer), Request::Write) => {
+                producer.send(machine, id, &self.history);
+            }
+            (Client::Plain(_) | Client::Keyed(_), Request::Read) => {
+                clients::consume(machine, id, &self.history);
+            }
+            (Client::Plain(_), Request::UnreplicatedWrite) => {
+                clients::produce_unreplicated(machine, id, now_ms);
+            }
+            (Client::Group(group), Request::Write) => group.commit(machine, id, now_ms),
+            (Client::Group(group), Request::Read) => {
+                // A coordinator that does not know yet that it was replaced may return old offsets.
+                let is_current = |image: &Image| {
+                    let epoch = self.state(image).map(|(_, state)| state.leader_epoch);
+                    epoch == Some(newest.leader_epoch)
+                };
+                if machine.owner(id).is_some_and(|shard| is_current(&shard.image())) {
+                    group.fetch(machine, id, &self.history);
+                }
+            }
+            (Client::Keyed(_) | Client::Group(_), Request::UnreplicatedWrite) => {}
+        }
+    }
+
+    /// Checks the whole log of each replica at the end of a run.
+    pub fn check_logs(&self, logs: &[Chain]) {
+        let history = &mut *self.history.borrow_mut();
+        match &self.client {
+            Client::Plain(_) => {
+                history.check_logs(&logs.iter().map(batches_of).collect::<Vec<_>>())
+            }
+            Client::Keyed(_) => compacted::check_logs(history, logs),
+            Client::Group(_) => compacted::check_equal_tables(history, logs),
+        }
+    }
+}
+
+impl fmt::Display for Load {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}-{}", self.topic, self.partition.0)
+    }
+}
