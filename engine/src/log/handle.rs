@@ -410,7 +410,7 @@ impl<E: Env> Log<E> {
 
 /// Whether a durable-end record is due before anybody sees the opened log: it was Kafka's and is
 /// ours from here on, or its start follows from a record that may lie in a cache which a killed
-/// process filled.
+/// process filled. So is one if the found record names a segment that is gone.
 fn must_record<E: Env>(shared: &Shared<E>) -> bool {
     let mut state = shared.state.borrow_mut();
     state.tasks.checkpointer.assume_unsynced(shared.volume.flushes());
@@ -418,5 +418,6 @@ fn must_record<E: Env>(shared: &Shared<E>) -> bool {
     let log_start = state.offsets.log_start();
     let by_segments = state.segments.front().map(|first| (first.base, first.size > 0));
     let by_record = log_start.0 > 0 && by_segments != Some((log_start, true));
-    state.status.is_open() && (taken_over || by_record)
+    let is_outdated = state.tasks.checkpointer.names_missing_segment();
+    state.status.is_open() && (taken_over || by_record || is_outdated)
 }

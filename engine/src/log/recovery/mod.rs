@@ -404,6 +404,10 @@ impl<E: Env> Recovery<'_, E> {
         if self.volume.interruption().is_some() {
             state.offsets.hold_stored_high_watermark();
         }
+        let named = inventory.checkpoint.witness.and_then(|witness| witness.last_segment);
+        if named.is_some_and(|base| base >= log_end) {
+            state.tasks.checkpointer.note_missing_segment();
+        }
         if self.is_suspect {
             state.status.mark_suspect();
         }

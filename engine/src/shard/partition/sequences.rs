@@ -71,15 +71,18 @@ impl<E: Env> Partition<E> {
 
     /// A log that never had a record cannot have forgotten a producer, so an earlier batch of this
     /// producer is missing. A failed log gives its own error.
+    ///
+    /// An unclean election or a power cut can also leave a log empty. Its producers must go on.
     fn overtakes_first_batch(&self, header: &Header) -> bool {
         let continues = header.is_idempotent() && header.base_sequence > 0;
         if !continues || self.log().offsets().log_end() > Offset(0) {
             return false;
         }
-        let (image, deleted) = (self.shard.image(), self.shard.inner.deleted_topics.borrow());
+        let (image, inner, producer) = (self.shard.image(), &self.shard.inner, header.producer_id);
+        let Some(topic) = image.topic_by_id(self.id.topic) else { return false };
         self.log().failure().is_none()
-            && image
-                .topic_by_id(self.id.topic)
-                .is_some_and(|topic| !deleted.may_have_written(header.producer_id, &topic.name))
+            && topic.partition(self.id.partition).is_some_and(|it| it.unclean_epoch.is_none())
+            && !inner.at_start.may_have_written(producer.0, self.id)
+            && !inner.deleted_topics.borrow().may_have_written(producer, &topic.name)
     }
 }

@@ -4,7 +4,10 @@
 //! follower may have the last copy. It keeps its log and stops following until the next leader
 //! epoch, so the operator decides which log counts.
 
-use std::{cell::RefCell, collections::BTreeMap};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use super::hosted;
 use crate::{
@@ -14,19 +17,29 @@ use crate::{
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
-/// The leader epoch in which each replica has refused.
 #[derive(Default)]
-pub(super) struct Refusals(RefCell<BTreeMap<TopicPartition, LeaderEpoch>>);
+pub(super) struct Refusals {
+    /// The leader epoch in which each replica has refused.
+    current: RefCell<BTreeMap<TopicPartition, LeaderEpoch>>,
+    /// The replicas that have refused since a leader last accepted their log.
+    unresolved: RefCell<BTreeSet<TopicPartition>>,
+}
 
 impl Refusals {
     pub(super) fn has(&self, id: TopicPartition) -> bool {
-        self.0.borrow().contains_key(&id)
+        self.current.borrow().contains_key(&id)
+    }
+
+    /// A leader has found this replica's log to match its own.
+    pub(super) fn resolve(&self, id: TopicPartition) {
+        self.unresolved.borrow_mut().remove(&id);
     }
 
     /// Lets replicas ask again whose leader epoch has ended.
     pub(super) fn expire(&self, image: &Image) {
         let lasts = |id, epoch| hosted(image, id).is_some_and(|it| it.leader_epoch == epoch);
-        self.0.borrow_mut().retain(|id, epoch| lasts(*id, *epoch));
+        self.current.borrow_mut().retain(|id, epoch| lasts(*id, *epoch));
+        self.unresolved.borrow_mut().retain(|id| hosted(image, *id).is_some());
     }
 }
 
@@ -45,7 +58,8 @@ impl<E: Env> Shard<E> {
             return false;
         }
         partition.resign();
-        self.replicator().refusals.0.borrow_mut().insert(id, state.leader_epoch);
+        self.replicator().refusals.current.borrow_mut().insert(id, state.leader_epoch);
+        self.replicator().refusals.unresolved.borrow_mut().insert(id);
         let (name, leader, last) = (self.name_of(id), state.leader.0, committed.plus(-1));
         crate::notice!(
             error: "millrace: {name} refuses to drop the committed offsets {from} to {last}, which \
@@ -56,9 +70,16 @@ impl<E: Env> Shard<E> {
         true
     }
 
+    /// Whether a follower refuses to start again from empty. A leader asks for that once it has
+    /// compacted past the follower's end, also if it lacks what the follower has refused to drop.
+    pub(super) fn refuses_to_restart(&self, partition: &Partition<E>, start: Offset) -> bool {
+        let has_refused = self.replicator().refusals.unresolved.borrow().contains(&partition.id);
+        has_refused && self.refuses_to_drop(partition, start)
+    }
+
     /// How many of this shard's replicas refuse to drop committed records that their leader lacks.
     #[must_use]
     pub fn diverged_replicas(&self) -> usize {
-        self.inner.replicator.get().map_or(0, |it| it.refusals.0.borrow().len())
+        self.inner.replicator.get().map_or(0, |it| it.refusals.current.borrow().len())
     }
 }

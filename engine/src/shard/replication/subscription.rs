@@ -158,7 +158,9 @@ impl<E: Env> Subscription<E> {
             ToFollower::Accepted { compacted_end, .. } => self.accept(shard, Offset(compacted_end)),
             ToFollower::Reply { .. } => unreachable!("a reply has no session"),
             ToFollower::Restart { log_start, .. } => {
-                shard.schedule_repair(&partition, RepairKind::Restart(Offset(log_start)));
+                if !shard.refuses_to_restart(&partition, Offset(log_start)) {
+                    shard.schedule_repair(&partition, RepairKind::Restart(Offset(log_start)));
+                }
             }
             ToFollower::Truncate { epoch, end, log_start, .. } => {
                 let own_end = log.epoch_end(LeaderEpoch(epoch)).map(|(_, end)| end);
@@ -191,6 +193,7 @@ impl<E: Env> Subscription<E> {
 
     fn accept(self: &Rc<Self>, shard: &Shard<E>, compacted_end: Offset) {
         let Some(partition) = self.partition() else { return };
+        shard.replicator().refusals.resolve(partition.id);
         let is_dense = compacted_end <= partition.log().offsets().log_end();
         partition.note_copy((!is_dense).then_some((self.leader, compacted_end)));
         self.phase.set(if is_dense { Phase::Copying } else { Phase::Preparing });

@@ -8,13 +8,21 @@ pub(crate) struct Checkpointer {
     /// The volume's flush count when the last checkpoint was written, if it was not synced.
     unsynced_at_flush: Option<u64>,
     is_file_synced: bool,
+    names_missing_segment: bool,
 }
 
 impl Checkpointer {
     /// The state of a log that ends at `position`, before any checkpoint is known.
     pub(super) fn new(position: u64) -> Self {
         let unsynced_at_flush = None;
-        Self { is_writing: false, sequence: 0, position, unsynced_at_flush, is_file_synced: false }
+        Self {
+            is_writing: false,
+            sequence: 0,
+            position,
+            unsynced_at_flush,
+            is_file_synced: false,
+            names_missing_segment: false,
+        }
     }
 
     /// Continues after the checkpoint that recovery found.
@@ -27,6 +35,17 @@ impl Checkpointer {
     /// a cache. `flushes` is the volume's flush count.
     pub(crate) fn assume_unsynced(&mut self, flushes: u64) {
         self.unsynced_at_flush = Some(flushes);
+    }
+
+    /// Notes that the checkpoint names a segment which recovery has removed or has reported.
+    pub(crate) fn note_missing_segment(&mut self) {
+        assert!(!self.is_writing, "recovery runs before any checkpoint is written");
+        self.names_missing_segment = true;
+    }
+
+    /// Whether the next recovery would take the found checkpoint for a sign of a lost segment.
+    pub(crate) fn names_missing_segment(&self) -> bool {
+        self.names_missing_segment
     }
 
     /// Takes the right to write the file. Returns `false` if another task has it.
