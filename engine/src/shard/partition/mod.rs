@@ -508,7 +508,8 @@ impl<E: Env> Partition<E> {
             Ordering::Less if asked.0 < 0 => None,
             Ordering::Less => {
                 let log = self.log();
-                Some(log.epoch_end(asked).unwrap_or_else(|| (asked, log.first_epoch_start())))
+                let (epoch, end) = log.epoch_end(asked).unwrap_or((asked, log.first_epoch_start()));
+                Some((epoch, end.max(log.offsets().log_start())))
             }
             Ordering::Equal => Some((asked, self.log().offsets().log_end())),
             Ordering::Greater => None,
