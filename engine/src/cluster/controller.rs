@@ -50,8 +50,11 @@ impl Controller {
             runtime.wait_for(|| self.quorum.is_leader().then_some(())).await;
             let mut requests = Vec::new();
             let mut changes = Vec::new();
+            // Changes of the members name no metadata version, so they need the current one.
+            let has_caught_up = self.quorum.has_caught_up();
             for request in self.node.take_requests() {
                 match request {
+                    ControllerRequest::Join { .. } if !has_caught_up => {}
                     ControllerRequest::Join { member, address, is_controller } => {
                         self.voters.admit(member, address, is_controller);
                     }
@@ -60,7 +63,9 @@ impl Controller {
                 }
             }
             if self.is_founded().await {
-                self.voters.remove_departed(&self.metadata.image());
+                if has_caught_up {
+                    self.voters.remove_departed(&self.metadata.image());
+                }
                 self.decide(&requests).await;
                 for change in changes {
                     self.commit(change).await;

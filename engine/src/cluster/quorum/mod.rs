@@ -142,6 +142,14 @@ impl Quorum {
         self.raft.server_metrics().borrow_watched().state == ServerState::Leader
     }
 
+    /// Whether this node has applied an entry of the current term, and so all earlier ones.
+    pub(super) fn has_caught_up(&self) -> bool {
+        let receiver = self.raft.metrics();
+        let metrics = receiver.borrow_watched();
+        let applied = metrics.last_applied.as_ref().map(convert::from_id);
+        applied.is_some_and(|id| id.term == metrics.current_term)
+    }
+
     pub(super) fn view(&self) -> QuorumView {
         let receiver = self.raft.metrics();
         let metrics = receiver.borrow_watched();
