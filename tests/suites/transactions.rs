@@ -367,15 +367,16 @@ fn a_transaction_continues_after_its_coordinator_and_then_a_leader_is_killed() {
 fn a_hung_or_dead_broker_does_not_hold_back_the_markers_of_other_brokers() {
     const SICK: &str = "a-sick";
     const SICK_PARTITIONS: i32 = 256;
-    let mut cluster = Cluster::start_steady(&[("transaction.state.log.num.partitions", "1")]);
+    // The coordinator's log must not wait for the sick broker.
+    let mut cluster = Cluster::start_steady(&[
+        ("transaction.state.log.num.partitions", "1"),
+        ("transaction.state.log.replication.factor", "2"),
+    ]);
     let bootstrap = cluster.bootstrap();
     let writers = ["hung", "dead"].map(|id| Writer::new(&bootstrap, id));
-    let healthy = cluster.wait_for_isr("__transaction_state", &[1, 2, 3]).leader;
-    // The coordinator's log must not wait for the sick broker.
-    let (sick, other) = (healthy % 3 + 1, (healthy + 1) % 3 + 1);
-    let moved = cluster.reassign("__transaction_state", 0, Some(&[healthy, other]));
-    assert_eq!(moved, ErrorCode::None);
-    cluster.wait_for("__transaction_state", "it has moved", |it| !it.replicas.contains(&sick));
+    let log =
+        cluster.wait_for("__transaction_state", "it has two replicas", |it| it.isr.len() == 2);
+    let (healthy, sick) = (log.leader, (1..=3).find(|id| !log.isr.contains(id)).expect("a third"));
     cluster.create_topic(SICK, &[&[sick][..]; SICK_PARTITIONS as usize], &[]);
     cluster.create_topic(TOPIC, &[&[healthy], &[healthy]], &[]);
     for (writer, index) in writers.iter().zip(0..) {

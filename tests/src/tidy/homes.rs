@@ -35,7 +35,7 @@ const HOMES: &[(&str, &[&str])] = &[
     (
         "futures_util",
         &[
-            "engine/src/shard/transactions/logic.rs",
+            "engine/src/shard/transactions/markers.rs",
             "net/src/handler/shared/fan_out.rs",
             "net/src/handler/shared/metadata_commands.rs",
             "net/src/broker/replay.rs",
