@@ -56,7 +56,7 @@ public class Chaos {
         settings.put("enable.idempotence", "true");
         // With more, this client sends new batches to a new leader while older ones still wait at
         // the old leader. Their retries are then older than the five batches that a broker
-        // remembers, and get OUT_OF_ORDER_SEQUENCE_NUMBER until they expire.
+        // remembers, and are acknowledged without the offsets that the checker compares.
         settings.put("max.in.flight.requests.per.connection", "1");
         settings.put("delivery.timeout.ms", "3600000");
         settings.put("max.block.ms", "3600000");
