@@ -366,6 +366,7 @@ fn a_transaction_continues_after_its_coordinator_and_then_a_leader_is_killed() {
 #[test]
 fn a_hung_or_dead_broker_does_not_hold_back_the_markers_of_other_brokers() {
     const SICK: &str = "a-sick";
+    const HEALTHY: &str = "healthy";
     const SICK_PARTITIONS: i32 = 256;
     // The coordinator's log must not wait for the sick broker.
     let mut cluster = Cluster::start_steady(&[
@@ -378,20 +379,21 @@ fn a_hung_or_dead_broker_does_not_hold_back_the_markers_of_other_brokers() {
         cluster.wait_for("__transaction_state", "it has two replicas", |it| it.isr.len() == 2);
     let (healthy, sick) = (log.leader, (1..=3).find(|id| !log.isr.contains(id)).expect("a third"));
     cluster.create_topic(SICK, &[&[sick][..]; SICK_PARTITIONS as usize], &[]);
-    cluster.create_topic(TOPIC, &[&[healthy], &[healthy]], &[]);
+    cluster.create_topic(HEALTHY, &[&[healthy], &[healthy]], &[]);
     for (writer, index) in writers.iter().zip(0..) {
         writer.0.begin_transaction().expect("no transaction is open");
-        for partition in 0..SICK_PARTITIONS {
-            let record = BaseRecord::<str, _>::to(SICK).partition(partition).payload("v");
+        let sick = (0..SICK_PARTITIONS).map(|partition| (SICK, partition));
+        for (topic, partition) in sick.chain([(HEALTHY, index)]) {
+            let record = BaseRecord::<str, _>::to(topic).partition(partition).payload("v");
             writer.0.send(record).map_err(|it| it.0).expect("queued");
         }
-        writer.queue(index, "v").flush();
+        writer.flush();
     }
     let address = cluster.node(healthy).address();
     let commit = |writer: &Writer, partition| {
-        assert_eq!(end_offsets(address, (TOPIC, partition)), Some((0, 1)));
+        assert_eq!(end_offsets(address, (HEALTHY, partition)), Some((0, 1)));
         writer.commit();
-        let ends = || end_offsets(address, (TOPIC, partition)).filter(|it| *it == (2, 2));
+        let ends = || end_offsets(address, (HEALTHY, partition)).filter(|it| *it == (2, 2));
         eventually("the healthy partition's last stable offset advances", ends);
     };
     let hung = Suspended::new(cluster.node(sick).pid()).expect("it runs");

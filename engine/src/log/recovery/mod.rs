@@ -10,7 +10,7 @@
 //!   and the log is read-only.
 //!
 //! A replica also looks for signs that such a batch is corrupt, and for missing segments. It stores
-//! a [`LossMarker`] before it truncates what may have been acknowledged.
+//! a loss marker before it truncates what may have been acknowledged.
 //!
 //! If only zeros follow the last batch, they stay in the file, because freeing blocks can take
 //! milliseconds. They do not count as preallocated, so appends prepare that space again.
@@ -18,6 +18,7 @@
 pub(crate) mod inventory;
 pub(crate) mod journal;
 pub(crate) mod reindex;
+mod replica;
 pub(crate) mod swap;
 mod torn_tail;
 mod witness;
@@ -37,7 +38,6 @@ use crate::{
             durable_end,
             files::{self, ignore_missing, read_rebuildable},
             in_memory,
-            loss_marker::LossMarker,
             names::{
                 LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX, RECYCLE_GUARD_SUFFIX,
                 file_name,
@@ -158,58 +158,6 @@ impl<E: Env> Recovery<'_, E> {
         let stale = stale_contents.into_iter().rfind(|(base, _)| Some(*base) == last);
         self.build(inventory, segments, durable, stale.map_or(StaleContents::Zeros, |it| it.1))
             .await
-    }
-
-    /// Notices a missing last segment, and rebuilds leader epochs that are lost or corrupt.
-    async fn check_replica(
-        &mut self,
-        inventory: &mut Inventory,
-        segments: &VecDeque<Segment<FileOf<E>>>,
-        durable: Offset,
-    ) -> io::Result<()> {
-        let log_end = segments.back().map_or(inventory.checkpoint.log_start, |last| last.end);
-        if self.broken || log_end < durable {
-            return Ok(());
-        }
-        if witness::lacks_last_segment(inventory, log_end) {
-            self.suspect("the file of its last segment is missing").await?;
-        }
-        if witness::has_wrong_epochs(inventory) {
-            let dir = self.dir.display();
-            crate::notice!(
-                "millrace: {dir}: leader-epoch-checkpoint is missing or corrupt; rebuilding it \
-                 from all segments"
-            );
-            let dense_from = inventory.dense_from;
-            match witness::read_epochs(self.disk, self.dir, segments.iter(), dense_from).await? {
-                Some(epochs) => inventory.epochs = epochs,
-                None => self.broken = true,
-            }
-        }
-        Ok(())
-    }
-
-    /// Records durably that a replica may have lost acknowledged records.
-    async fn suspect(&mut self, reason: &str) -> io::Result<()> {
-        if self.volume.interruption().is_none() || std::mem::replace(&mut self.is_suspect, true) {
-            return Ok(());
-        }
-        crate::notice!(
-            error: "millrace: {}: {reason}, so this replica may have lost acknowledged records; \
-             check the disk",
-            self.dir.display()
-        );
-        LossMarker::Any.store(self.disk, self.dir.parent().unwrap_or(self.dir)).await
-    }
-
-    /// Calls [`Recovery::suspect`] unless a torn write explains the end of a replica's segment.
-    async fn check_tail(&mut self, file: &FileOf<E>, tail: TornTail) -> io::Result<()> {
-        match self.volume.interruption() {
-            Some(interruption) if tail.is_corrupt(file, interruption).await? => {
-                self.suspect("a batch near the end of the log is corrupt").await
-            }
-            _ => Ok(()),
-        }
     }
 
     async fn read_segments(
@@ -401,16 +349,7 @@ impl<E: Env> Recovery<'_, E> {
         let offsets = LogOffsets::recovered(log_start, log_end)
             .with_stored_high_watermark(inventory.checkpoint.high_watermark);
         let mut state = State::new(self.settings.clone(), offsets, segments, tail);
-        if self.volume.interruption().is_some() {
-            state.offsets.hold_stored_high_watermark();
-        }
-        let named = inventory.checkpoint.witness.and_then(|witness| witness.last_segment);
-        if named.is_some_and(|base| base >= log_end) {
-            state.tasks.checkpointer.note_missing_segment();
-        }
-        if self.is_suspect {
-            state.status.mark_suspect();
-        }
+        self.mark_replica(&mut state, inventory.checkpoint.witness);
         state.offsets.set_first_open(inventory.producers.transactions().first_open());
         state.producers = inventory.producers;
         state.epochs = EpochCache::recovered(inventory.epochs, log_end);
