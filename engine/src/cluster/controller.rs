@@ -94,12 +94,15 @@ impl Controller {
         match self.metadata.after(&change) {
             None => {}
             Some(Err(error)) => crate::notice!(error: "millrace: refusing a change: {error}"),
-            Some(Ok(_)) => {
+            Some(Ok(planned)) => {
                 let deposed =
                     self.node.runtime().wait_for(|| (!self.quorum.is_leader()).then_some(()));
                 let before = self.metadata.image();
                 crate::io::race(self.quorum.write(change), deposed).await;
-                report_unclean_elections(&before, &self.metadata.image());
+                // A new leader may have applied old changes instead, whose elections are no news.
+                if self.metadata.image().version() == planned.image().version() {
+                    report_unclean_elections(&before, planned.image());
+                }
             }
         }
     }
@@ -190,7 +193,13 @@ fn report_unclean_elections(before: &Image, after: &Image) {
     for topic in after.topics() {
         let Some(old) = before.topic_by_id(topic.id) else { continue };
         for (index, (old, new)) in old.partitions.iter().zip(&topic.partitions).enumerate() {
-            if new.unclean_epoch != old.unclean_epoch {
+            if new.unclean_epoch == old.unclean_epoch {
+                continue;
+            }
+            if old.replicas.iter().all(|node| old.emptied.contains(node)) {
+                crate::notice!(error: "millrace: every replica of {}-{index} was lost, so its \
+                                       records are gone and it starts again empty", topic.name);
+            } else {
                 crate::notice!(error: "millrace: unclean election: broker {} leads {}-{index} \
                                        although it was not in sync, so records may be lost",
                                new.leader.0, topic.name);

@@ -166,8 +166,12 @@ impl Membership {
             let has_log = |(_, it): &(_, Contact)| it.heartbeat.iter().any(|it| it.log_end > 0);
             let is_new = view.log_end == 0 && !seeds.iter().any(has_log);
             let needed = if is_new { "a new cluster needs all" } else { "it needs most" };
+            let hint = match view.log_end == 0 && !is_new {
+                true => "; if most voters have lost their disks, see docs/recovery.md",
+                false => "",
+            };
             crate::notice!(
-                "millrace: waiting for the quorum; {needed} of its voters{}",
+                "millrace: waiting for the quorum; {needed} of its voters{}{hint}",
                 problems()
             );
         }
