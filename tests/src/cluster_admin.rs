@@ -53,7 +53,7 @@ pub fn ask<R: Request, T>(
 }
 
 /// As [`ask`], but repeats the request if the broker closes the connection, as a sick one does.
-fn query<R: Request, T>(
+pub fn query<R: Request, T>(
     broker: SocketAddr,
     version: i16,
     request: &R,

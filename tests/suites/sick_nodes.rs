@@ -15,12 +15,15 @@ use millrace_net::{
         admin::{Admin, NewTopic},
         config::ClientConfig,
     },
-    wire::ErrorCode,
+    wire::{
+        ErrorCode,
+        typed::metadata::{MetadataRequest, MetadataRequestTopic},
+    },
 };
 use millrace_tests::{
     broker::{binary, fresh_folder, millrace},
     cluster::{Cluster, Node, eventually},
-    cluster_admin::{Partition, STEADY, partitions_at, quorum_at},
+    cluster_admin::{Partition, STEADY, partitions_at, query, quorum_at},
     cluster_records::{Traffic, batch, produce},
     command::{CONSUME_TIMEOUT, finish, run},
     kernel::{self, Signal},
@@ -158,6 +161,14 @@ fn a_frozen_controller_gives_up_the_quorum_and_its_partitions_and_comes_back() {
     assert!(partitions_at(address, "orders").iter().all(|it| it.leader != sick));
     assert_quick_start(address, "greetings");
     rig.wait_at(sick, "greetings", |it| it.leader > 0 && it.leader != sick);
+    // librdkafka keeps asking the broker that it is connected to.
+    let mut request = MetadataRequest::default();
+    let mut topic = MetadataRequestTopic::default();
+    topic.name = Some("automatic".into());
+    (request.topics, request.allow_auto_topic_creation) = (Some(vec![topic]), true);
+    eventually("the sick node has a topic created", || {
+        query(address, 12, &request, |it| (it.topics[0].error_code == 0).then_some(()))
+    });
     assert!(rig.cluster.node(sick).log().contains("this node is sick"));
 
     drop(frozen);

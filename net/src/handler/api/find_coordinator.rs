@@ -69,10 +69,7 @@ async fn prepare(broker: &Broker, key_type: i8) -> Result<(), Missing> {
             return Err((ErrorCode::InvalidRequest, "This coordinator key type is not supported."));
         }
     };
-    // A sick node would wait for its own disk, so the client must ask another broker.
-    if !broker.shard.is_sick() {
-        broker.create_internal_topic(topic).await;
-    }
+    broker.create_internal_topic(topic).await;
     Ok(())
 }
 

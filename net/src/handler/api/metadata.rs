@@ -201,10 +201,6 @@ async fn find(
     if !may_create {
         return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
     }
-    // A sick node would wait for its own disk, so the client must ask another broker.
-    if broker.shard.is_sick() {
-        return Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable));
-    }
     // As in Kafka, where a quota is in the way the topic is not there yet.
     if quota.mutations.is_spent(broker) {
         return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));

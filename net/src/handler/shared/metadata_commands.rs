@@ -22,7 +22,10 @@ pub(in crate::handler) async fn submit(
     command: Command,
 ) -> Result<Outcome, Refusal> {
     let (outcome, version) = carry_out(broker, command, None).await;
-    broker.shard.applied_everywhere(version).await;
+    // A sick node leads nothing, and its shards may wait for their disks.
+    if !broker.shard.is_sick() {
+        broker.shard.applied_everywhere(version).await;
+    }
     outcome
 }
 
