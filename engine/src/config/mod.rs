@@ -29,6 +29,7 @@ mod listener;
 mod metrics;
 mod nearest;
 mod node_states;
+mod peer_protocol;
 mod properties;
 mod providers;
 mod quotas;

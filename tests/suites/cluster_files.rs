@@ -1,0 +1,1 @@
+//! The files and format commands that form one Kafka cluster form one Millrace cluster.

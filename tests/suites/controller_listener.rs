@@ -1,0 +1,1 @@
+//! Kafka's requests on the controller listener, and what the tools say of a cluster in trouble.

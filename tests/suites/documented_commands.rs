@@ -1,0 +1,1 @@
+//! The command blocks of the quick start and of the operator's guides run as they are printed.

@@ -1,0 +1,1 @@
+//! Clusters start from the security settings of Kafka's files, with at least Kafka's protection.

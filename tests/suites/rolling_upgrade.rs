@@ -1,0 +1,1 @@
+//! A secured cluster is upgraded node by node under load, with no failed write.
