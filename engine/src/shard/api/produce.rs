@@ -34,8 +34,9 @@ pub struct ClaimedBatch {
 
 impl<E: Env> Shard<E> {
     /// Appends a checked batch on the owning shard. Completes when the batch has its place in the
-    /// partition's order (appended here, or queued to its owner); the slot is fulfilled when the
-    /// acks rule holds: for acks 0 at the append, else when the batch is below `ack_end`.
+    /// partition's order (appended here, or queued to its owner). The slot is fulfilled at the
+    /// append for `acks=0`, once the batch is below the high watermark for `acks=all` on a
+    /// replicated partition, and otherwise once it is below `ack_end`.
     pub async fn produce(
         &self,
         partition: TopicPartition,
