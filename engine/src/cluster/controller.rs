@@ -6,7 +6,9 @@
 
 use std::{rc::Rc, time::Duration};
 
-use super::{metadata::Metadata, node::Shared, quorum::Quorum, voters::Voters};
+use super::{
+    founder::voters_needed, metadata::Metadata, node::Shared, quorum::Quorum, voters::Voters,
+};
 use crate::{
     group::OFFSETS_TOPIC,
     limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
@@ -75,14 +77,15 @@ impl Controller {
         }
     }
 
-    /// A new cluster stores nothing until all its voters have joined, so that the founder's disk
-    /// is never the only copy.
+    /// A new cluster stores nothing until the voters that its founding needs have joined. A second
+    /// founder then never gets that far, and the founder's disk is not the only copy.
     async fn is_founded(&self) -> bool {
         if self.metadata.image().version() > 0 {
             return true;
         }
         let voters = self.quorum.view().members.iter().filter(|it| it.is_voter).count();
-        let have_joined = voters >= self.node.options().member.seeds.len();
+        let have_joined =
+            voters >= voters_needed(self.node.founding(), self.node.first_voters().len());
         if self.converted.is_empty() || !have_joined {
             return have_joined;
         }

@@ -1,41 +1,34 @@
-//! How a node founds or joins the cluster, registers, replaces a dead controller, and leaves.
+//! How a node joins the cluster, registers, replaces a dead controller, and leaves.
 //!
-//! The voter with the lowest ID founds a quorum of one, but only if every voter answers that it has
-//! no log. All other nodes join as learners, and the controller promotes those with the controller
-//! role. A node repeats each request until the metadata shows its effect.
+//! All nodes but the founder join as learners, and the controller promotes those with the
+//! controller role. A node repeats each request until the metadata shows its effect.
 
 use std::{collections::BTreeSet, mem::Discriminant, rc::Rc, time::Duration};
 
 use super::{
+    founder::Founder,
     node::{Phase, Shared},
-    peers::Contact,
     quorum::{Quorum, QuorumView},
     status::{MemberStatus, QuorumStatus},
+    waiting::Waiting,
     watchdog::Watchdog,
 };
 use crate::{
+    config::Founding,
     error::{Error, Kind},
     limits::{
         CAMPAIGN_DELAY, CONTROLLER_RETRY, ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL, RECENTLY_HEARD,
     },
-    meta::{self, Record, replicated::encode_records},
-    peer::control::{ControllerRequest, Heartbeat, Objection},
-    types::{NodeId, uuid_text},
+    meta::{Record, replicated::encode_records},
+    peer::control::ControllerRequest,
+    types::NodeId,
 };
-
-/// How long other nodes must refuse a starting node before it gives up. A node that restarts at
-/// once may look like a duplicate of itself for a moment.
-const REFUSAL_PATIENCE: Duration = Duration::from_secs(3);
-
-/// The first and the further intervals at which a node says what it is waiting for.
-const REPORT_AFTER: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(30));
 
 pub(super) struct Membership {
     node: Rc<Shared>,
+    founder: Founder,
+    waiting: Waiting,
     watchdog: Watchdog,
-    refused_since: Option<Duration>,
-    may_found_alone_at: Duration,
-    report_at: Duration,
     joined_at: Duration,
     /// The kind of the last registration request, and when it was sent.
     asked: Option<(Discriminant<ControllerRequest>, Duration)>,
@@ -46,11 +39,10 @@ pub(super) struct Membership {
 impl Membership {
     pub(super) fn new(node: Rc<Shared>) -> Self {
         Self {
-            may_found_alone_at: node.runtime().now() + HEARTBEAT_INTERVAL * 5,
-            report_at: node.runtime().now() + REPORT_AFTER.0,
+            founder: Founder::new(node.clone()),
+            waiting: Waiting::new(node.clone()),
             watchdog: Watchdog::new(node.clone()),
             node,
-            refused_since: None,
             joined_at: Duration::ZERO,
             asked: None,
             watched: (0, None, false),
@@ -59,13 +51,19 @@ impl Membership {
 
     pub(super) async fn run(mut self) {
         let (runtime, mut seen) = (self.node.runtime().clone(), 0);
+        // The heartbeats of formatted directories say little until the quorum's file is read.
+        if self.node.options().cluster_id.is_some() {
+            runtime.wait_for(|| self.node.quorum().map(drop)).await;
+        }
         loop {
             let quorum = self.node.quorum();
             let view = quorum.as_ref().map(|quorum| quorum.view()).unwrap_or_default();
             self.keep_links(&view);
-            self.check_peers(&view);
+            let has_controller = view.leader.is_some() && has_majority(&self.node);
+            self.waiting.check(&view, has_joined(&self.node), has_controller);
             match quorum {
-                None => self.learn_cluster_id(),
+                None if self.waiting.is_refused() => {}
+                None => self.founder.learn_cluster_id(),
                 Some(quorum) => self.take_part(&quorum, &view).await,
             }
             runtime.next_change(&mut seen, HEARTBEAT_INTERVAL).await;
@@ -79,115 +77,21 @@ impl Membership {
         let image = self.node.metadata().map(|metadata| metadata.image());
         let brokers = image.iter().flat_map(|image| image.brokers()).filter(|_| watches_all);
         let members = view.members.iter().filter(|member| watches_all || member.is_voter);
-        let mut addresses: BTreeSet<&str> =
-            options.member.seeds.iter().map(String::as_str).collect();
-        addresses.extend(members.map(|member| member.address.as_str()));
+        let referral = self.node.peers().referral();
+        let listed = options.member.seeds.iter().chain(self.node.first_voters()).chain(&referral);
+        let mut addresses: BTreeSet<&str> = listed.map(String::as_str).collect();
+        addresses.extend(members.flat_map(|it| [it.address.as_str(), it.stored_address.as_str()]));
         addresses.extend(brokers.map(|broker| broker.peer_address.as_str()));
         self.node.peers().keep(&addresses);
     }
 
-    fn seeds(&self) -> Vec<(&str, Contact)> {
-        let seeds = self.node.options().member.seeds.iter();
-        seeds.map(|it| (it.as_str(), self.node.peers().contact(it).unwrap_or_default())).collect()
-    }
-
-    /// The heartbeats of all seeds, if this node is to found the cluster.
-    fn founders(&self) -> Option<Vec<Heartbeat>> {
-        let own = self.node.peers().own();
-        let usable = |(_, contact): (_, Contact)| contact.heartbeat.filter(|_| contact.is_usable);
-        let seeds: Vec<_> = self.seeds().into_iter().map(usable).collect::<Option<_>>()?;
-        let first = seeds.iter().min_by_key(|seed| seed.node)?;
-        // A sole seed may be a wiped node of a cluster that has grown, whose members call it.
-        let has_listened = seeds.len() > 1 || self.node.runtime().now() >= self.may_found_alone_at;
-        let are_empty = seeds.iter().all(|seed| seed.log_end == 0)
-            && has_listened
-            && self.node.peers().calling_member().is_none();
-        (own.is_controller && are_empty && first.incarnation == own.incarnation).then_some(seeds)
-    }
-
-    /// The cluster that most answering seeds are in, once every seed has been tried. The ID is
-    /// stored for good, and the first seed to answer may have another cluster's directory.
-    fn cluster_of_seeds(&self) -> Option<String> {
-        let seeds: Vec<_> = self.seeds().into_iter().map(|(_, contact)| contact).collect();
-        if seeds.iter().any(|it| it.heartbeat.is_none() && it.failure.is_empty()) {
-            return None;
-        }
-        let id = |it: &Contact| it.heartbeat.clone().filter(|it| it.log_end > 0)?.cluster_id;
-        let answering = seeds.iter().filter(|it| it.is_usable || it.objection.is_some());
-        let ids: Vec<_> = answering.filter_map(id).collect();
-        let is_most = |id: &String| ids.iter().filter(|it| *it == id).count() * 2 > ids.len();
-        seeds.iter().filter(|it| it.is_usable).filter_map(id).find(is_most)
-    }
-
-    fn learn_cluster_id(&self) {
-        let runtime = self.node.runtime();
-        let random = || u128::from(runtime.random());
-        let new_id = || meta::uuid((random() << 64 | random()).to_be_bytes());
-        let found = |seeds: Vec<Heartbeat>| {
-            let formatted = seeds.into_iter().find_map(|seed| seed.cluster_id);
-            formatted
-                .or_else(|| std::iter::repeat_with(new_id).find_map(|id| Some(uuid_text(&id?))))
-        };
-        let is_refused = self.refused_since.is_some();
-        if self.node.peers().own().cluster_id.is_none()
-            && !is_refused
-            && let Some(id) = self.cluster_of_seeds().or_else(|| found(self.founders()?))
-        {
-            self.node.peers().update_own(|own| own.cluster_id = Some(id));
-            runtime.notify();
-        }
-    }
-
-    /// Ends a starting node that the others refuse, and says what a node is waiting for.
-    fn check_peers(&mut self, view: &QuorumView) {
-        let (now, own, seeds) = (self.node.runtime().now(), self.node.peers().own(), self.seeds());
-        let objections = seeds.iter().filter(|(_, contact)| contact.objection.is_some()).count();
-        let is_twin = seeds.iter().any(|(_, it)| it.objection == Some(Objection::DuplicateNodeId));
-        let is_refused = !has_joined(&self.node) && (is_twin || objections * 2 > seeds.len());
-        let problems = || {
-            let problems = seeds.iter().filter_map(|(address, it)| problem(&own, address, it));
-            let caller = self.node.peers().calling_member().filter(|_| seeds.len() == 1);
-            let caller = caller.map(|node| {
-                format!("node {node} of a cluster calls this one, so list it as a controller")
-            });
-            problems.chain(caller).map(|problem| format!("; {problem}")).collect::<String>()
-        };
-        let refused_since = is_refused.then(|| self.refused_since.unwrap_or(now));
-        if refused_since.is_some_and(|since| now - since >= REFUSAL_PATIENCE) {
-            self.node
-                .fail(Error::new(Kind::Invalid, format!("cannot join the cluster{}", problems())));
-        }
-        let has_controller = view.leader.is_some() && has_majority(&self.node);
-        let mut report_at = self.report_at;
-        if has_controller && has_joined(&self.node) {
-            report_at = now + REPORT_AFTER.0;
-        } else if now >= report_at && !is_refused {
-            report_at = now + REPORT_AFTER.1;
-            let has_log = |(_, it): &(_, Contact)| it.heartbeat.iter().any(|it| it.log_end > 0);
-            let is_new = view.log_end == 0 && !seeds.iter().any(has_log);
-            let needed = if is_new { "a new cluster needs all" } else { "it needs most" };
-            let hint = match view.log_end == 0 && !is_new {
-                true => "; if most voters have lost their disks, see docs/recovery.md",
-                false => "",
-            };
-            crate::notice!(
-                "millrace: waiting for the quorum; {needed} of its voters{}{hint}",
-                problems()
-            );
-        }
-        (self.refused_since, self.report_at) = (refused_since, report_at);
-    }
-
     async fn take_part(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
-        self.node.peers().update_own(|own| own.log_end = view.log_end);
+        announce_log(&self.node, self.founder.log_end(view));
         if let Some(error) = &view.failure {
             let text = format!("the metadata quorum has stopped: {error}");
             return self.node.fail(Error::new(Kind::Fatal, text));
         }
-        // Directories that have been online belong to a cluster that exists already.
-        if view.log_end == 0 && !self.node.runs().has_been_online() && self.founders().is_some() {
-            quorum.found(self.node.peers().own_address()).await;
-        }
+        self.founder.settle(quorum).await;
         if self.node.metadata().is_some_and(|metadata| metadata.is_current()) {
             self.watchdog.check(quorum, view);
         }
@@ -313,28 +217,11 @@ async fn campaign(node: Rc<Shared>, quorum: Rc<Quorum>, term: u64, rank: usize) 
     }
 }
 
-/// Why the seed at `address` is of no use, for the operator.
-fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> {
-    let Some((objection, theirs)) = contact.objection.zip(contact.heartbeat.as_ref()) else {
-        return (!contact.is_usable)
-            .then(|| format!("cannot reach {address}: {}", contact.failure));
-    };
-    let id = |heartbeat: &Heartbeat| heartbeat.cluster_id.clone().unwrap_or_default();
-    Some(match objection {
-        Objection::OtherCluster => format!(
-            "{address} is in cluster {}, but this node's log.dirs belong to cluster {}",
-            id(theirs),
-            id(own)
-        ),
-        Objection::OtherVoters => format!(
-            "controller.quorum.voters has the nodes {:?} at {address}, but {:?} here",
-            theirs.voters, own.voters
-        ),
-        Objection::DuplicateNodeId => {
-            let id = own.node;
-            format!("{address} knows another running node with node.id={id}; choose another ID")
-        }
-    })
+/// Tells the other nodes how long this one's log is, and whether it would found a cluster.
+pub(super) fn announce_log(node: &Shared, log_end: u64) {
+    let may_lead = log_end > 0 || *node.founding() != Founding::Join;
+    let is_controller = node.options().config.cluster.is_controller && may_lead;
+    node.peers().update_own(|own| (own.log_end, own.is_controller) = (log_end, is_controller));
 }
 
 /// Whether the node is registered or, without the broker role, is admitted and knows the leader.

@@ -15,10 +15,14 @@
 //! | `voters` | how the controller adds and removes members |
 //! | `commands` | admin commands, from any node |
 //! | `health`, `watchdog` | whether this node makes progress, and what it gives up if not |
-//! | `membership` | founding, joining, registering and leaving |
+//! | `founder`, `callers` | finding the cluster, or founding it |
+//! | `waiting` | what a node says, and when it gives up, if it cannot join |
+//! | `membership` | joining, registering and leaving |
 
+mod callers;
 mod commands;
 mod controller;
+mod founder;
 mod health;
 mod membership;
 mod metadata;
@@ -31,8 +35,10 @@ mod runtime;
 mod server;
 mod status;
 mod voters;
+mod waiting;
 mod watchdog;
 
 pub use node::{Node, NodeOptions, Storage};
+pub(crate) use quorum::OnlyMember;
 pub use quorum::QuorumRecovery;
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};

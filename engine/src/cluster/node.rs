@@ -15,7 +15,7 @@ use super::{
     health::Health,
     membership::{self, Membership},
     metadata::Metadata,
-    peers::Peers,
+    peers::{Contact, Peers},
     quorum::{DiskQuorumFile, Quorum, set_aside_if_corrupt},
     runs::Runs,
     runtime::Runtime,
@@ -24,7 +24,7 @@ use super::{
     watchdog,
 };
 use crate::{
-    config::{BrokerConfig, MemberConfig},
+    config::{BrokerConfig, Founding, MemberConfig},
     error::{Error, Result},
     io::{
         Disk, Env,
@@ -80,6 +80,7 @@ pub(super) enum Phase {
 
 pub(super) struct Shared {
     options: NodeOptions,
+    founding: Founding,
     runtime: Rc<Runtime>,
     peers: Rc<Peers>,
     started: OnceCell<(Rc<Quorum>, Rc<Metadata>)>,
@@ -96,6 +97,26 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn options(&self) -> &NodeOptions {
         &self.options
+    }
+
+    pub(super) fn founding(&self) -> &Founding {
+        &self.founding
+    }
+
+    /// The addresses of the voters of a new cluster.
+    pub(super) fn first_voters(&self) -> &[String] {
+        match &self.founding {
+            Founding::Initial(voters) => voters,
+            _ => &self.options.member.seeds,
+        }
+    }
+
+    /// What is known of those voters, and then of the other listed controllers.
+    pub(super) fn seeds(&self) -> Vec<(&str, Contact)> {
+        let first = self.first_voters();
+        let others = self.options.member.seeds.iter().filter(|it| !first.contains(it));
+        let contact = |address| self.peers.contact(address).unwrap_or_default();
+        first.iter().chain(others).map(|address| (address.as_str(), contact(address))).collect()
     }
 
     pub(super) fn runtime(&self) -> &Rc<Runtime> {
@@ -204,11 +225,21 @@ pub struct Node(Rc<Shared>);
 impl Node {
     /// Begins to exchange heartbeats with the voters.
     pub fn new<E: Env>(env: E, network: Rc<dyn Network>, options: NodeOptions) -> Self {
+        Self::formatted(env, network, options, Founding::Unanimous)
+    }
+
+    /// The same for a node whose directories were formatted with `founding`.
+    pub fn formatted<E: Env>(
+        env: E,
+        network: Rc<dyn Network>,
+        options: NodeOptions,
+        founding: Founding,
+    ) -> Self {
         let (runtime, cluster) = (Runtime::new(env), &options.config.cluster);
         let own = Heartbeat {
             node: options.member.node.0,
             incarnation: options.incarnation,
-            cluster_id: options.cluster_id.clone(),
+            cluster_id: None,
             voters: options.member.voters.iter().map(|node| node.0).collect(),
             is_controller: cluster.is_controller,
             max_level: PROTOCOL_LEVEL_MAX,
@@ -221,6 +252,7 @@ impl Node {
             health: RefCell::new(Health::new(stall_max)),
             peers: Peers::new(runtime.clone(), network, silence, options.address.clone(), own),
             options,
+            founding,
             runtime,
             started: OnceCell::new(),
             runs: OnceCell::new(),
@@ -251,7 +283,8 @@ impl Node {
     /// # Errors
     /// The other nodes refuse this one. Nothing has been written then.
     pub async fn cluster_id(&self) -> Result<String> {
-        self.0.until(|| self.0.peers.own().cluster_id).await
+        let learned = || self.0.peers.own().cluster().map(str::to_owned);
+        self.0.until(|| self.0.options.cluster_id.clone().or_else(learned)).await
     }
 
     /// Opens the quorum's file and takes part in the quorum.
@@ -262,7 +295,8 @@ impl Node {
         let Storage { disk, directory, converted, publish } = storage;
         let (shared, runtime) = (&self.0, &self.0.runtime);
         let (config, node) = (shared.options.config.clone(), shared.options.member.node);
-        let state = State::replicated(config, &self.cluster_id().await?, node);
+        let cluster_id = self.cluster_id().await?;
+        let state = State::replicated(config, &cluster_id, node);
         let metadata = Rc::new(Metadata::new(runtime.clone(), state, publish));
         let (dirs, boot_id) = (&shared.options.config.log_dirs, shared.options.boot_id);
         let runs = Runs::read(disk.clone(), dirs, boot_id).await?;
@@ -275,6 +309,8 @@ impl Node {
         let file = Box::new(DiskQuorumFile::new(disk, &directory));
         let starting = Quorum::start(node, file, shared.peers.clone(), metadata.clone());
         let quorum = Rc::new(runtime.clone().enter(Box::pin(starting)).await?);
+        quorum.announce(&cluster_id, None);
+        membership::announce_log(shared, quorum.view().log_end);
         assert!(shared.started.set((quorum.clone(), metadata.clone())).is_ok(), "it starts once");
         runtime.spawn(Controller::new(shared.clone(), quorum, metadata.clone(), converted).run());
         runtime.spawn(Commands::new(shared.clone(), metadata).run());

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use super::{outbox::Outbox, runtime::Runtime};
+use super::{callers::Callers, outbox::Outbox, runtime::Runtime};
 use crate::{
     io::{
         link::{Destination, Link, Network},
@@ -87,8 +87,11 @@ pub(super) struct Peers {
     offered: Cell<Option<(u64, Vec<u8>)>>,
     by_address: RefCell<BTreeMap<String, Rc<Peer>>>,
     last_call: Cell<u64>,
-    /// A node that has sent a heartbeat as a member of a cluster, and when it last did.
-    caller: Cell<Option<(i32, Duration)>>,
+    callers: Callers,
+    /// The controller's address, as another node has last named it.
+    referral: RefCell<Option<String>>,
+    /// Why the controller last failed to reach this node.
+    unreachable: RefCell<Option<String>>,
 }
 
 impl Peers {
@@ -100,8 +103,9 @@ impl Peers {
         own: Heartbeat,
     ) -> Rc<Self> {
         let (own, by_address) = (RefCell::new(own), RefCell::default());
-        let (last_call, caller) = Default::default();
+        let (last_call, referral, unreachable) = Default::default();
         Rc::new(Self {
+            callers: Callers::new(runtime.clone()),
             runtime,
             network,
             silence_max,
@@ -111,7 +115,8 @@ impl Peers {
             offered: Cell::default(),
             by_address,
             last_call,
-            caller,
+            referral,
+            unreachable,
         })
     }
 
@@ -245,17 +250,33 @@ impl Peers {
         })
     }
 
-    /// Notes a heartbeat that another node has sent.
-    pub(super) fn note_caller(&self, theirs: &Heartbeat) {
-        if theirs.log_end > 0 && theirs.incarnation != self.own.borrow().incarnation {
-            self.caller.set(Some((theirs.node, self.runtime.now())));
-        }
+    /// What the heartbeats of other nodes have shown.
+    pub(super) fn callers(&self) -> &Callers {
+        &self.callers
     }
 
-    /// A member of some cluster that is sending heartbeats to this node while it has no log.
-    pub(super) fn calling_member(&self) -> Option<i32> {
-        let (node, at) = self.caller.get().filter(|_| self.own.borrow().log_end == 0)?;
-        (self.runtime.now() < at + RECENTLY_HEARD).then_some(node)
+    pub(super) fn referral(&self) -> Option<String> {
+        self.referral.borrow().clone()
+    }
+
+    /// Why the controller has failed to reach this node since the last call.
+    pub(super) fn take_unreachable(&self) -> Option<String> {
+        self.unreachable.take()
+    }
+
+    /// The address at which `node` answers. The stored address of a member that has moved changes
+    /// only through the quorum, which may need that member.
+    pub(super) fn locate(&self, node: i32, stored: &str) -> String {
+        if node == self.own.borrow().node {
+            return self.own_address.clone();
+        }
+        let peers = self.by_address.borrow();
+        let is_it = |peer: &Peer| {
+            let contact = peer.contact.borrow();
+            contact.is_usable && contact.heartbeat.as_ref().is_some_and(|it| it.node == node)
+        };
+        let mut candidates = peers.get_key_value(stored).into_iter().chain(peers.iter());
+        candidates.find(|(_, peer)| is_it(peer)).map_or(stored, |(address, _)| address).to_owned()
     }
 
     /// Why this node does not work with the one that sent `theirs`.
@@ -268,13 +289,12 @@ impl Peers {
             let is_fresh = self.runtime.now().saturating_sub(contact.heard_at) <= RECENTLY_HEARD;
             contact.is_usable && is_fresh && contact.heartbeat.as_ref().is_some_and(is_twin)
         });
-        let ids = own.cluster_id.as_ref().zip(theirs.cluster_id.as_ref());
-        // Once both have joined, the quorum's own membership counts instead of the setting.
-        let is_joining = own.log_end == 0 || theirs.log_end == 0;
+        // Once either has joined, the quorum's own membership counts instead of the setting.
+        let are_new = own.log_end == 0 && theirs.log_end == 0;
         let have_voters = !own.voters.is_empty() && !theirs.voters.is_empty();
-        if ids.is_some_and(|(ours, theirs)| ours != theirs) {
+        if own.has_other_id_than(theirs) || own.is_rival_of(theirs) {
             Some(Objection::OtherCluster)
-        } else if is_joining && have_voters && own.voters != theirs.voters {
+        } else if are_new && have_voters && own.voters != theirs.voters {
             Some(Objection::OtherVoters)
         } else {
             (is_twin(&own) || has_twin).then_some(Objection::DuplicateNodeId)
@@ -402,6 +422,8 @@ impl Peers {
                 self.offered.set(peer.contact.borrow().is_usable.then_some((version, records)));
                 self.runtime.notify();
             }
+            ResponseBody::ControllerAt(address) => drop(self.referral.replace(Some(address))),
+            ResponseBody::Unreachable(reason) => drop(self.unreachable.replace(Some(reason))),
             ResponseBody::Health(report) => {
                 let before = std::mem::replace(&mut peer.contact.borrow_mut().report, report);
                 let is_news = (before.is_sick, before.is_full) != (report.is_sick, report.is_full);

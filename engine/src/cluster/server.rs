@@ -12,8 +12,8 @@ use crate::{
     meta::{Record, replicated::decode_records},
     peer::{
         control::{
-            ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, RaftRequest, Request,
-            RequestBody, Response, ResponseBody,
+            ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, ORIGIN_LEVEL, RaftRequest,
+            Request, RequestBody, Response, ResponseBody,
         },
         frame::{FrameError, FrameReader},
     },
@@ -22,6 +22,8 @@ use crate::{
 struct Connection {
     outbox: Outbox,
     is_trusted: Cell<bool>,
+    /// The highest protocol level that the other node supports.
+    level: Cell<u16>,
     /// The Raft requests in progress.
     requests: Cell<usize>,
     /// What the other node knows of this one's health.
@@ -29,8 +31,8 @@ struct Connection {
 }
 
 pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
-    let (outbox, is_trusted, requests, reported) = Default::default();
-    let connection = Rc::new(Connection { outbox, is_trusted, requests, reported });
+    let (outbox, is_trusted, level, requests, reported) = Default::default();
+    let connection = Rc::new(Connection { outbox, is_trusted, level, requests, reported });
     let (mut reader, idle) = (FrameReader::new(link.clone()), Duration::from_millis(PEER_IDLE_MS));
     let read = async {
         loop {
@@ -82,11 +84,24 @@ fn sender(request: &RequestBody) -> Option<i32> {
     }
 }
 
+/// Helps a joining node that has asked the wrong voter, or that the controller cannot reach.
+fn advice_on_join(node: &Shared, address: &str) -> Option<ResponseBody> {
+    let quorum = node.quorum()?;
+    if quorum.is_leader() {
+        let contact = node.peers().contact(address).filter(|it| !it.is_usable)?;
+        return (!contact.failure.is_empty()).then_some(ResponseBody::Unreachable(contact.failure));
+    }
+    let view = quorum.view();
+    let leader = view.members.into_iter().find(|it| Some(it.id) == view.leader)?;
+    Some(ResponseBody::ControllerAt(leader.address))
+}
+
 fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: Request) {
     match body {
         RequestBody::Heartbeat(theirs) => {
-            node.peers().note_caller(&theirs);
             let (own, objection) = (node.peers().own(), node.peers().objection_to(&theirs));
+            node.peers().callers().note(&own, &theirs);
+            connection.level.set(theirs.max_level);
             let is_known = own.cluster_id.is_some() && own.cluster_id == theirs.cluster_id;
             connection.is_trusted.set(is_known && objection.is_none());
             let report = node.peers().own_report();
@@ -98,7 +113,15 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
             }
             connection.outbox.push(&Response { id, body: ResponseBody::Heartbeat(own, objection) });
         }
-        RequestBody::Controller(request) if connection.is_trusted.get() => node.enqueue(request),
+        RequestBody::Controller(request) if connection.is_trusted.get() => {
+            if let ControllerRequest::Join { address, .. } = &request
+                && connection.level.get() >= ORIGIN_LEVEL
+                && let Some(body) = advice_on_join(node, address)
+            {
+                connection.outbox.push(&Response { id, body });
+            }
+            node.enqueue(request);
+        }
         RequestBody::Controller(_) => {}
         RequestBody::Metadata => {
             let leads =

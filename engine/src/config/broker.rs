@@ -444,6 +444,9 @@ fn cpu_list(reader: &Reader<'_>) -> Result<Option<CpuList>, ConfigError> {
 }
 
 fn log_dirs(reader: &Reader<'_>) -> Result<Vec<PathBuf>, ConfigError> {
+    if let Some(dir) = cluster::controller_log_dir(reader) {
+        return Ok(vec![dir]);
+    }
     let name = if reader.is_given("log.dirs") { "log.dirs" } else { "log.dir" };
     let dirs: Vec<PathBuf> = reader.list(name).into_iter().map(PathBuf::from).collect();
     let wrong =

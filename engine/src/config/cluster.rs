@@ -3,12 +3,18 @@
 //! They are checked only when a node starts as a member. A directory that a single node created
 //! keeps starting with any values here, as it did when they had no effect.
 
+use std::path::{Path, PathBuf};
+
 use super::{
     BrokerConfig, ConfigError, NodeStates, SecurityProtocol,
     broker::Reader,
+    host_name,
     listener::{self, Address},
 };
-use crate::types::NodeId;
+use crate::{
+    text::{self, FileKind},
+    types::NodeId,
+};
 
 const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
@@ -47,6 +53,7 @@ pub struct ClusterConfig {
     voters: Vec<String>,
     bootstrap: Vec<String>,
     peer_listener: Option<String>,
+    metadata_log_dir: Option<PathBuf>,
     pub(super) inter_broker_listener: Option<String>,
     pub(super) inter_broker_protocol: SecurityProtocol,
     pub(super) controller_listeners: Vec<String>,
@@ -93,6 +100,7 @@ pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
         voters: reader.list(VOTERS),
         bootstrap: reader.list(BOOTSTRAP),
         peer_listener: text(PEER_LISTENER),
+        metadata_log_dir: text("metadata.log.dir").map(PathBuf::from),
         inter_broker_listener: text("inter.broker.listener.name"),
         inter_broker_protocol: text("security.inter.broker.protocol")
             .and_then(|name| name.parse().ok())
@@ -102,6 +110,19 @@ pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
         advertised: reader.list("advertised.listeners"),
         protocols: text("listener.security.protocol.map").unwrap_or_default(),
     }
+}
+
+/// Where a node without the broker role keeps its data if only `metadata.log.dir` is given. Data
+/// that an earlier release has put in the default directory stays there.
+pub(super) fn controller_log_dir(reader: &Reader<'_>) -> Option<PathBuf> {
+    let cluster = read(reader);
+    let is_in_use = |dir: &String| {
+        text::read(&Path::new(dir).join("millrace.meta"), FileKind::Properties).is_ok()
+    };
+    let has_other = reader.is_given("log.dirs")
+        || reader.is_given("log.dir")
+        || reader.list("log.dir").iter().any(is_in_use);
+    cluster.metadata_log_dir.filter(|_| !cluster.is_broker && !has_other)
 }
 
 impl ClusterConfig {
@@ -117,6 +138,23 @@ impl ClusterConfig {
     #[must_use]
     pub fn names_a_quorum(&self) -> bool {
         !self.voters.is_empty() || !self.bootstrap.is_empty()
+    }
+
+    /// Kafka's `metadata.log.dir`, in which scripts look for `meta.properties`.
+    pub(crate) fn metadata_log_dir(&self) -> Option<&Path> {
+        self.metadata_log_dir.as_deref()
+    }
+
+    pub(super) fn has_static_voters(&self) -> bool {
+        !self.voters.is_empty()
+    }
+
+    pub(super) fn lists_only_another_voter(&self, node: NodeId) -> bool {
+        self.parse_voters().is_ok_and(|voters| matches!(voters[..], [(id, _)] if id != node))
+    }
+
+    pub(super) fn has_controller_listener(&self) -> bool {
+        self.controller_address(&self.listeners).is_some()
     }
 
     fn parse_voters(&self) -> Result<Vec<(NodeId, HostAndPort)>, ConfigError> {
@@ -177,11 +215,15 @@ impl BrokerConfig {
             return Err(error(VOTERS, &format!("a cluster member needs it, or {BOOTSTRAP}")));
         }
         let bind = self.peer_bind_address(own.as_ref())?;
+        let advertised = match own {
+            Some(own) if !listener::is_wildcard(&own.0) => own,
+            _ => self.peer_advertised_address(&bind, &seeds)?,
+        };
         Ok(MemberConfig {
             node,
             voters: voters.iter().map(|(id, _)| *id).collect(),
             seeds: seeds.iter().map(|(host, port)| address_text(host, *port)).collect(),
-            advertised: own.map_or_else(|| self.peer_advertised_address(&bind), Ok)?,
+            advertised,
             bind,
         })
     }
@@ -225,23 +267,36 @@ impl BrokerConfig {
         }
     }
 
-    fn peer_advertised_address(&self, bind: &(String, u16)) -> Result<(String, u16), ConfigError> {
+    fn peer_advertised_address(
+        &self,
+        bind: &HostAndPort,
+        seeds: &[HostAndPort],
+    ) -> Result<HostAndPort, ConfigError> {
         let cluster = &self.cluster;
         let advertised = cluster.controller_address(&cluster.advertised);
-        if let Some(address) = advertised.filter(|_| cluster.peer_listener.is_none()) {
-            return Ok(address);
-        }
+        let (host, port) = match advertised.filter(|_| cluster.peer_listener.is_none()) {
+            Some(address) if !listener::is_wildcard(&address.0) => return Ok(address),
+            Some((_, port)) => (bind.0.clone(), port),
+            None => bind.clone(),
+        };
         match self.inter_broker_listener()? {
-            Some(listener) if bind.1 == 0 || listener::is_wildcard(&bind.0) => {
-                Ok((listener.advertised_host.clone(), bind.1))
+            Some(listener) if bind.1 == 0 || listener::is_wildcard(&host) => {
+                Ok((listener.advertised_host.clone(), port))
             }
-            _ if !listener::is_wildcard(&bind.0) => Ok(bind.clone()),
-            _ => {
+            _ if !listener::is_wildcard(&host) => Ok((host, port)),
+            _ => own_host_name(seeds).map(|host| (host, port)).ok_or_else(|| {
                 let reason = "add the controller listener with a host that the other nodes reach";
-                Err(error("advertised.listeners", reason))
-            }
+                error("advertised.listeners", reason)
+            }),
         }
     }
+}
+
+/// The machine's name, with its domain if a listed controller has that name.
+fn own_host_name(seeds: &[HostAndPort]) -> Option<String> {
+    let name = host_name::read()?;
+    let listed = seeds.iter().find(|(host, _)| host.split('.').next() == Some(name.as_str()));
+    Some(listed.map_or(name, |(host, _)| host.clone()))
 }
 
 /// `HOST:PORT`, with an IPv6 address in brackets.

@@ -34,8 +34,7 @@ pub(super) fn advertise(settings: &mut Settings) -> Option<String> {
     if matches!(origin, Origin::Flag(_)) || !advertised.iter().any(|it| lacks_host(it)) {
         return None;
     }
-    let host = text::read(Path::new("/proc/sys/kernel/hostname"), FileKind::Properties).ok()?;
-    let host = host.trim();
+    let host = read()?;
     for listener in advertised.iter_mut().filter(|it| lacks_host(it)) {
         *listener = listener.replacen("://:", &format!("://{host}:"), 1);
     }
@@ -46,6 +45,12 @@ pub(super) fn advertise(settings: &mut Settings) -> Option<String> {
     let definition = broker_definition(ADVERTISED)?;
     settings.insert(ADVERTISED, Given { definition, value: Value::List(advertised), origin });
     Some(warning)
+}
+
+/// The name of this machine.
+pub(super) fn read() -> Option<String> {
+    let text = text::read(Path::new("/proc/sys/kernel/hostname"), FileKind::Properties).ok()?;
+    Some(text.trim().to_owned())
 }
 
 fn name_of(listener: &str) -> &str {

@@ -193,6 +193,12 @@ pub(super) fn is_wildcard(host: &str) -> bool {
         || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
+/// Whether the host names the loopback interface on every machine.
+pub(super) fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
 pub(super) struct Address {
     pub(super) name: String,
     pub(super) host: String,

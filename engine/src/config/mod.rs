@@ -19,6 +19,7 @@ mod describe;
 mod dynamic;
 mod environment;
 mod error;
+mod founding;
 mod group;
 mod group_table;
 mod groups;
@@ -51,6 +52,7 @@ pub use describe::{Entry, EntrySource, EntrySynonym};
 pub use dynamic::{DynamicSettings, Update, update_of};
 pub use environment::environment_name;
 pub use error::ConfigError;
+pub use founding::{Founding, Mode};
 pub use group::GroupSettings;
 pub use group_table::GROUP_DEFINITIONS;
 pub use groups::{Assignor, ConsumerGroupConfig, CoordinatorConfig, GroupConfig, Migration};
@@ -61,7 +63,7 @@ pub use nearest::nearest;
 pub use node_states::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOVED_VOTERS};
 pub use properties::{Property, parse as parse_properties};
 pub use quotas::QuotaConfig;
-pub use security::{AuthorizerConfig, METRICS_LISTENER, SecurityConfig};
+pub use security::{AuthorizerConfig, LAG_USER, METRICS_LISTENER, SecurityConfig};
 pub use source::{Flag, Origin, Sources, broker_definition};
 pub use topic::{
     CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,

@@ -20,11 +20,28 @@ pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before a node connects to a peer again.
 pub const PEER_RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
+/// The longest cluster ID.
+pub(crate) const CLUSTER_ID_BYTES_MAX: usize = 255;
+
+/// How long a node listens for members of an existing cluster before it founds one without having
+/// heard every voter, or as the only one.
+pub(crate) const FOUNDING_DELAY: Duration = Duration::from_millis(500);
+
+/// How much longer it waits for each silent voter that is listed before it.
+pub(crate) const FOUNDING_STAGGER: Duration = Duration::from_secs(2);
+
 /// A link that delivers no frame for this long is closed.
 pub const PEER_IDLE_MS: u64 = 5_000;
 
 /// Connections that the peer listener serves at a time, per thread.
 pub const PEER_CONNECTIONS_MAX: usize = 4_096;
+
+/// The memory of the Kafka clients of the controller listener: this much for those that have
+/// authenticated, and as much for the others.
+pub const CONTROLLER_CLIENTS_BYTES: usize = 2 << 20;
+
+/// The longest request of such a client, unless it is a SASL message.
+pub const CONTROLLER_REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// Requests that may be in progress or queued on one control link.
 pub const PEER_REQUESTS_MAX: usize = 256;

@@ -187,7 +187,7 @@ fn identify(
                 node_id.0
             ));
         }
-        let id = identity.directory_id;
+        let id = identity.directory_id.clone();
         if let Some(other) = directories.iter().find(|other| other.id == id) {
             return refuse(format!(
                 "{} is a copy of {} (both have the same directory ID); remove one of them from \
@@ -196,6 +196,9 @@ fn identify(
                 other.path.display()
             ));
         }
+        store::write_kafka_identity(path, &identity, health);
+        // That must not hide a failed fsync.
+        health.failure().map_or(Ok(()), Err)?;
         directories.push(Directory { path: path.clone(), id });
     }
     Ok(directories)

@@ -10,8 +10,10 @@ use crate::{
 
 /// Name of the file in a data directory.
 pub(super) const FILE_NAME: &str = "millrace.meta";
-/// Name of the file by which Apache Kafka marks a directory of its own.
+/// Name of the file by which Apache Kafka marks a formatted directory. Scripts test for it.
 pub(super) const KAFKA_FILE_NAME: &str = "meta.properties";
+/// The first line of that file if Millrace has written it.
+pub(super) const KAFKA_FILE_HEADER: &str = "# Written by Millrace, for scripts. Never read.\n";
 
 const MAGIC: &str = "millrace-meta";
 const VERSION: &str = "1";
@@ -32,28 +34,27 @@ impl Identity {
         let node = node_id.0;
         let body =
             format!("cluster.id={cluster_id}\nnode.id={node}\ndirectory.id={directory_id}\n");
-        format!("{MAGIC} {VERSION} {:08x}\n{body}", crc32c(body.as_bytes()))
+        with_header(MAGIC, &body)
+    }
+
+    /// The same as Kafka's `meta.properties`.
+    pub fn encode_as_kafka(&self) -> String {
+        let escape = |(at, unit): (usize, u16)| match u8::try_from(unit) {
+            Ok(b' ') if at > 0 => " ".to_owned(),
+            Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
+            _ => format!("\\u{unit:04X}"),
+        };
+        let cluster: String = self.cluster_id.encode_utf16().enumerate().map(escape).collect();
+        let (node, directory) = (self.node_id.0, &self.directory_id);
+        format!(
+            "{KAFKA_FILE_HEADER}cluster.id={cluster}\ndirectory.id={directory}\nnode.id={node}\n\
+             version=1\n"
+        )
     }
 
     /// What `bytes` say; the error is what is wrong with them.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let text = str::from_utf8(bytes).map_err(|_| "the file is not UTF-8 text")?;
-        let (first, body) = text.split_once('\n').ok_or("the header line is missing")?;
-        let mut words = first.split(' ');
-        if words.next() != Some(MAGIC) {
-            return Err("not a Millrace identity file (wrong magic)".to_owned());
-        }
-        let version = words.next().unwrap_or_default();
-        if version != VERSION {
-            return Err(format!(
-                "unsupported file version {version} (this release supports {VERSION})"
-            ));
-        }
-        let crc = format!("{:08x}", crc32c(body.as_bytes()));
-        if words.next() != Some(crc.as_str()) || words.next().is_some() {
-            return Err("wrong checksum".to_owned());
-        }
-        let mut lines = body.lines();
+        let mut lines = checked_body(MAGIC, bytes)?.lines();
         let mut field = |name: &str| {
             let value = lines.next().and_then(|line| line.strip_prefix(name));
             value.map(str::to_owned).ok_or_else(|| format!("the line {name} is missing"))
@@ -62,6 +63,32 @@ impl Identity {
         let node = field("node.id=")?.parse().map_err(|_| "node.id is not a number")?;
         Ok(Self { cluster_id, node_id: NodeId(node), directory_id: field("directory.id=")? })
     }
+}
+
+/// `body` after a line with `magic`, the version and its checksum.
+pub(super) fn with_header(magic: &str, body: &str) -> String {
+    format!("{magic} {VERSION} {:08x}\n{body}", crc32c(body.as_bytes()))
+}
+
+/// The inverse of [`with_header`].
+pub(super) fn checked_body<'a>(magic: &str, bytes: &'a [u8]) -> Result<&'a str, String> {
+    let text = str::from_utf8(bytes).map_err(|_| "the file is not UTF-8 text")?;
+    let (first, body) = text.split_once('\n').ok_or("the header line is missing")?;
+    let mut words = first.split(' ');
+    if words.next() != Some(magic) {
+        return Err("not a Millrace identity file (wrong magic)".to_owned());
+    }
+    let version = words.next().unwrap_or_default();
+    if version != VERSION {
+        return Err(format!(
+            "unsupported file version {version} (this release supports {VERSION})"
+        ));
+    }
+    let crc = format!("{:08x}", crc32c(body.as_bytes()));
+    if words.next() != Some(crc.as_str()) || words.next().is_some() {
+        return Err("wrong checksum".to_owned());
+    }
+    Ok(body)
 }
 
 /// A random UUID (version 4) from 16 random bytes, or `None` where Kafka would not use it: its

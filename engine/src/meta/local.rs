@@ -12,10 +12,11 @@ use super::{
 };
 use crate::{
     config::BrokerConfig, error::Result, io::health::DiskHealth, limits::METADATA_FILE_BYTES_MAX,
+    types::NodeId,
 };
 
 /// The opened log. It holds the locks of the log directories.
-pub struct LocalMetadata(Opened);
+pub struct LocalMetadata(pub(super) Opened);
 
 impl LocalMetadata {
     /// Opens the metadata in the directories of `config`; `None` if they are new.
@@ -53,6 +54,10 @@ impl LocalMetadata {
     #[must_use]
     pub fn cluster_id(&self) -> &str {
         self.0.state.image().cluster_id()
+    }
+
+    pub(crate) fn node_id(&self) -> NodeId {
+        self.0.state.image().node_id()
     }
 
     /// What the node had when it was converted, or the users that it was formatted with. This

@@ -16,6 +16,7 @@ pub(crate) mod controller;
 mod decoder;
 mod directories;
 mod features;
+mod format;
 mod identity;
 mod ignored_settings;
 mod image;
@@ -45,18 +46,19 @@ pub use command::{
     Refusal, TopicRef, UpgradeType,
 };
 pub use features::Feature;
+pub use format::{begin, begin_with_users, format, formatted_as};
 pub(crate) use identity::uuid;
 pub use image::{Directory, Image, Topic};
 pub use local::LocalMetadata;
 pub use name::{CLUSTER_METADATA, check as check_topic_name};
-pub use opening::{begin, begin_with_users, new_cluster_id};
+pub use opening::new_cluster_id;
 pub use partition::{NO_LEADER, PartitionState, Replicas};
 pub use plan::Plan;
 pub use record::Record;
 pub use registration::{Endpoint, Registration};
 pub use security::scram::{CredentialChange, ScramCredential, ScramMechanism};
 pub use state::State;
-pub(crate) use stopped::Stopped;
+pub(crate) use stopped::{Stopped, StoppedQuorum};
 pub use writer::MetaHandle;
 
 /// The highest protocol level that this release supports. A cluster starts at level 1. A release

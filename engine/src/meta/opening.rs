@@ -5,10 +5,8 @@
 use std::sync::Arc;
 
 use super::{
-    CLUSTER_FORMAT_LEVEL,
     directories::{self, Directories},
     record::Record,
-    security::scram::CredentialChange,
     state::{FORMAT_LEVEL, State},
     store::{self, Lock, Store},
     writer::Journal,
@@ -37,39 +35,6 @@ pub(super) struct Opened {
 /// When the system gives no random numbers.
 pub fn new_cluster_id() -> Result<String> {
     Ok(uuid_text(&store::random_uuid()?))
-}
-
-/// Begins the metadata of a new node in the directories of `broker`, for the cluster with this id.
-/// A node that is there already stays as it is, and its cluster's id is returned.
-///
-/// # Errors
-/// As for a start: a directory in use, of something else, or unusable.
-pub fn begin(broker: BrokerConfig, cluster_id: &str) -> Result<Option<String>> {
-    begin_with_users(broker, cluster_id, &[])
-}
-
-/// As [`begin`], with the first SCRAM credentials. A cluster takes those of its first controller.
-///
-/// # Errors
-/// As [`begin`], or a credential is invalid.
-pub fn begin_with_users(
-    broker: BrokerConfig,
-    cluster_id: &str,
-    users: &[CredentialChange],
-) -> Result<Option<String>> {
-    let first = broker.log_dirs.first().expect("the configuration has a directory");
-    if let Some(identity) = store::read_identity(first)? {
-        return Ok(Some(identity.cluster_id));
-    }
-    let level =
-        if broker.cluster.names_other_nodes() { CLUSTER_FORMAT_LEVEL } else { FORMAT_LEVEL };
-    let broker = Arc::new(broker);
-    let plan = State::new(broker.clone()).plan_credentials(users);
-    let records = plan.map_err(|refusal| Error::new(Kind::Invalid, refusal.message()))?.records;
-    let new = Some((Some(cluster_id), level, &records[..]));
-    let opened = open_or_begin(broker, &DiskHealth::new(), new)?.expect("it is formatted");
-    let found = opened.state.image().cluster_id();
-    Ok((found != cluster_id).then(|| found.to_owned()))
 }
 
 /// Locks the directories of `broker`, recovers the metadata from the first of them or begins it
@@ -107,7 +72,7 @@ pub(super) fn open_existing(
     open_or_begin(broker, health, None)
 }
 
-fn open_or_begin(
+pub(super) fn open_or_begin(
     broker: Arc<BrokerConfig>,
     health: &DiskHealth,
     new: Option<(Option<&str>, u16, &[Record])>,

@@ -440,8 +440,8 @@ pub(super) fn read_identity(dir: &Path) -> Result<Option<Identity>> {
     if let Some(bytes) = read_whole(&path, limits::IDENTITY_FILE_CAP_BYTES)? {
         return Identity::decode(&bytes).map(Some).map_err(|reason| corrupt(&path, &reason));
     }
-    let kafkas = dir.join(identity::KAFKA_FILE_NAME);
-    if files().exists(&kafkas).map_err(|error| failed(&kafkas, &error))? {
+    let kafkas = read_whole(&dir.join(identity::KAFKA_FILE_NAME), limits::IDENTITY_FILE_CAP_BYTES)?;
+    if kafkas.is_some_and(|text| !text.starts_with(identity::KAFKA_FILE_HEADER.as_bytes())) {
         let message = format!(
             "{} belongs to an Apache Kafka broker; choose another directory (log.dirs or \
              --data-dir)",
@@ -455,6 +455,25 @@ pub(super) fn read_identity(dir: &Path) -> Result<Option<Identity>> {
 /// Gives `dir` its identity, durably.
 pub(super) fn write_identity(dir: &Path, identity: &Identity, health: &DiskHealth) -> Result<()> {
     write_whole(dir, identity::FILE_NAME, identity.encode().as_bytes(), health)
+}
+
+/// Writes `meta.properties` into `dir` unless it is there already. Only scripts need the file, so a
+/// failure is just a warning. Apache Kafka's own file is left alone.
+pub(super) fn write_kafka_identity(dir: &Path, identity: &Identity, health: &DiskHealth) {
+    let (name, text) = (identity::KAFKA_FILE_NAME, identity.encode_as_kafka());
+    let is_stale = |old: Vec<u8>| {
+        old != text.as_bytes() && old.starts_with(identity::KAFKA_FILE_HEADER.as_bytes())
+    };
+    let write = || {
+        if read_whole(&dir.join(name), limits::IDENTITY_FILE_CAP_BYTES)?.is_none_or(is_stale) {
+            create_dir(dir, health)?;
+            write_whole(dir, name, text.as_bytes(), health)?;
+        }
+        Ok::<(), Error>(())
+    };
+    if let Err(error) = write() {
+        crate::notice!("millrace: cannot write {name}: {error}");
+    }
 }
 
 /// A new random UUID.
@@ -513,7 +532,8 @@ fn temporary(path: &Path) -> PathBuf {
 
 fn write_temporary(dir: &Path, name: &str, bytes: &[u8], health: &DiskHealth) -> Result<()> {
     let path = temporary(&dir.join(name));
-    let how = if name == identity::FILE_NAME { Opening::Emptied } else { Opening::Private };
+    let is_public = [identity::FILE_NAME, identity::KAFKA_FILE_NAME].contains(&name);
+    let how = if is_public { Opening::Emptied } else { Opening::Private };
     let file = files().open(&path, how).map_err(|error| failed(&path, &error))?;
     file.write_all_at(bytes, 0).map_err(|error| failed(&path, &error))?;
     health.flush(&path, || file.sync_all())

@@ -29,16 +29,51 @@ pub(crate) struct Heartbeat {
     pub(crate) node: i32,
     /// A random number that is new at every start.
     pub(crate) incarnation: u64,
-    /// `None` until an empty node has learned it.
+    /// `None` until an empty node has learned it, or another node has read its quorum's file. If
+    /// the cluster has an [origin](Heartbeat::origin), that follows after a tab.
     pub(crate) cluster_id: Option<String>,
     /// The node IDs of its `controller.quorum.voters`, ascending.
     pub(crate) voters: Vec<i32>,
+    /// Whether it has the controller role and, while it has no log, may found a cluster.
     pub(crate) is_controller: bool,
     /// The highest protocol level that its release supports.
     pub(crate) max_level: u16,
     /// The number of entries that its quorum log has had. It is 0 until the node has joined.
     pub(crate) log_end: u64,
 }
+
+impl Heartbeat {
+    /// The cluster ID that users see.
+    pub(crate) fn cluster(&self) -> Option<&str> {
+        self.cluster_id.as_deref()?.split('\t').next()
+    }
+
+    /// The random number that the founder has drawn. It tells apart two clusters that were founded
+    /// with one ID. Clusters of earlier releases have none.
+    pub(crate) fn origin(&self) -> Option<u64> {
+        u64::from_str_radix(self.cluster_id.as_deref()?.split_once('\t')?.1, 16).ok()
+    }
+
+    pub(crate) fn set_cluster(&mut self, id: &str, origin: Option<u64>) {
+        let with_origin = |origin| format!("{id}\t{origin:016x}");
+        self.cluster_id = Some(origin.map_or_else(|| id.to_owned(), with_origin));
+    }
+
+    /// Whether the two nodes have different cluster IDs.
+    pub(crate) fn has_other_id_than(&self, other: &Self) -> bool {
+        self.cluster().zip(other.cluster()).is_some_and(|(one, other)| one != other)
+    }
+
+    /// Whether the two nodes are in two clusters with the same ID.
+    pub(crate) fn is_rival_of(&self, other: &Self) -> bool {
+        let is_settled = |it: &Self| it.log_end > 0 || it.origin().is_some();
+        let has_same_id = self.cluster().is_some() && self.cluster() == other.cluster();
+        has_same_id && is_settled(self) && is_settled(other) && self.origin() != other.origin()
+    }
+}
+
+/// The protocol level from which a node understands origins and the responses to a `Join`.
+pub(crate) const ORIGIN_LEVEL: u16 = 4;
 
 /// The protocol level from which a node understands a [`HealthReport`].
 pub(crate) const HEALTH_REPORT_LEVEL: u16 = 4;
@@ -90,6 +125,10 @@ pub(crate) enum ResponseBody {
     Health(HealthReport),
     /// The version and the records of the controller's metadata. Protocol level 4.
     Metadata(u64, Vec<u8>),
+    /// The controller's address, from another node that got a `Join`. Protocol level 4.
+    ControllerAt(String),
+    /// Why the controller cannot reach the address in a `Join`. Protocol level 4.
+    Unreachable(String),
 }
 
 /// Why two nodes do not work together.
@@ -237,6 +276,8 @@ pub(crate) enum Stored {
     Entry(Entry),
     /// Removes the entries from this index on.
     Truncate(u64),
+    /// The cluster's [origin](Heartbeat::origin). It is stored with the first entry.
+    Origin(u64),
 }
 
 /// The contents of `millrace.run`.

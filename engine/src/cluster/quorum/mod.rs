@@ -8,6 +8,7 @@ mod channels;
 mod convert;
 mod file;
 mod network;
+mod offline;
 mod recovery;
 mod runtime;
 mod salvage;
@@ -25,6 +26,7 @@ use openraft::{
     impls::leader_id_std::LeaderId,
 };
 
+pub(crate) use self::offline::OnlyMember;
 pub use self::recovery::QuorumRecovery;
 pub(super) use self::{file::DiskQuorumFile, salvage::set_aside_if_corrupt};
 use self::{
@@ -32,7 +34,6 @@ use self::{
     network::{Addresses, RaftLinks},
     runtime::RaftRuntime,
     store::Store,
-    writer::Writer,
 };
 use super::{metadata::Metadata, peers::Peers, runtime::Runtime};
 use crate::{
@@ -59,7 +60,9 @@ const PROMOTION_LAG_MAX: u64 = 16;
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) id: MemberId,
+    /// Where it answers, which is `stored_address` unless it has moved.
     pub(super) address: String,
+    pub(super) stored_address: String,
     pub(super) is_voter: bool,
 }
 
@@ -81,7 +84,8 @@ pub(super) struct Quorum {
     member: MemberId,
     raft: Raft<Types, Store>,
     addresses: Addresses,
-    writer: Rc<Writer>,
+    peers: Rc<Peers>,
+    store: Store,
 }
 
 fn config(snapshot_entries: u64) -> Config {
@@ -113,10 +117,10 @@ impl Quorum {
     ) -> Result<Self> {
         let config = config(metadata.image().config().cluster.snapshot_entries);
         let store = Store::open(node, file, metadata).await?;
-        let (addresses, writer) = (Addresses::default(), store.writer());
-        let (member, links) = (store.member(), RaftLinks::new(peers, addresses.clone()));
+        let addresses = Addresses::default();
+        let (member, links) = (store.member(), RaftLinks::new(peers.clone(), addresses.clone()));
         let config = Arc::new(config.validate().expect("the constants are valid together"));
-        let raft = Raft::new(member, config, links, store.clone(), store).await;
+        let raft = Raft::new(member, config, links, store.clone(), store.clone()).await;
         let raft = raft.map_err(|e| Error::new(Kind::Fatal, format!("cannot start Raft: {e}")))?;
         let (runtime, mut metrics) = (Runtime::current(), raft.server_metrics());
         runtime.clone().spawn(async move {
@@ -126,16 +130,29 @@ impl Quorum {
         });
         // The first metrics come from Raft's task, and until then the log would look empty.
         let _failure_is_in_the_view = raft.is_initialized().await;
-        Ok(Self { member, raft, addresses, writer })
+        Ok(Self { member, raft, addresses, peers, store })
     }
 
     pub(super) fn member(&self) -> MemberId {
         self.member
     }
 
+    /// Whether this node has an entry or a snapshot, durable or not.
+    pub(super) fn has_log(&self) -> bool {
+        self.store.has_log()
+    }
+
+    /// Tells the other nodes which cluster this one is in. A node without a log takes `origin`.
+    pub(super) fn announce(&self, cluster_id: &str, origin: Option<u64>) {
+        if let Some(origin) = origin.filter(|_| !self.has_log()) {
+            self.store.set_origin(origin);
+        }
+        self.peers.update_own(|own| own.set_cluster(cluster_id, self.store.origin()));
+    }
+
     /// A number that names the write to the quorum's file that is in progress, if there is one.
     pub(super) fn write_in_progress(&self) -> Option<u64> {
-        self.writer.in_progress()
+        self.store.writer().in_progress()
     }
 
     pub(super) fn is_leader(&self) -> bool {
@@ -156,7 +173,8 @@ impl Quorum {
         let membership = metrics.membership_config.membership();
         let members = membership.nodes().map(|(id, address)| Member {
             id: *id,
-            address: address.clone(),
+            address: self.peers.locate(id.node, address),
+            stored_address: address.clone(),
             is_voter: membership.get_joint_config().iter().any(|voters| voters.contains(id)),
         });
         QuorumView {
@@ -202,7 +220,7 @@ impl Quorum {
         let old: BTreeSet<_> = same_node().map(|it| it.id).filter(|id| *id != member).collect();
         let change = match same_node().find(|it| it.id == member) {
             None => ChangeMembers::AddNodes(node),
-            Some(known) if known.address != address => {
+            Some(known) if known.stored_address != address => {
                 self.addresses.borrow_mut().insert(member, address);
                 ChangeMembers::SetNodes(node)
             }

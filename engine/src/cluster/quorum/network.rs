@@ -54,7 +54,7 @@ pub(super) struct RaftLink {
 
 impl RaftLink {
     fn address(&self) -> String {
-        self.addresses.borrow()[&self.to].clone()
+        self.peers.locate(self.to.node, &self.addresses.borrow()[&self.to])
     }
 
     /// The library's time limit for an append is the heartbeat interval. That would fail a member

@@ -5,9 +5,12 @@
 //! or producer ID is then used twice, and a member that returns with its old file takes the
 //! snapshot like any follower that is far behind.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::{path::PathBuf, sync::Arc};
 
-use super::file::{FILE_NAME, decode, whole_file};
+use super::{
+    file::{FILE_NAME, decode, whole_file},
+    offline::Found,
+};
 use crate::{
     config::{BrokerConfig, address_text},
     error::{Error, Kind, Result},
@@ -15,9 +18,9 @@ use crate::{
     limits::{QUORUM_RECOVERY_EPOCHS, QUORUM_RECOVERY_NUMBERS},
     meta::{
         Image, LocalMetadata, NO_LEADER, PartitionState, Record, Registration, State,
-        replicated::{decode_records, encode_records},
+        replicated::encode_records,
     },
-    peer::control::{EntryId, MemberId, Members, Payload, Snapshot, Stored, Vote},
+    peer::control::{EntryId, MemberId, Members, Snapshot, Stored, Vote},
     types::NodeId,
 };
 
@@ -27,16 +30,6 @@ pub struct QuorumRecovery {
     old_file: Vec<u8>,
     address: String,
     found: Found,
-}
-
-/// The result of applying everything in a quorum's file, committed or not.
-struct Found {
-    state: State,
-    disk: u64,
-    last: EntryId,
-    /// The highest term that the node has seen.
-    term: u64,
-    voters: Vec<NodeId>,
 }
 
 impl QuorumRecovery {
@@ -101,7 +94,7 @@ impl QuorumRecovery {
     /// # Errors
     /// The disk's. The file is then either the old or the new one.
     pub fn apply(self) -> Result<PathBuf> {
-        let Found { state, disk, last, term, .. } = &self.found;
+        let Found { state, disk, origin, last, term, .. } = &self.found;
         let state = state.with_committed(&restart_records(state.image()))?;
         let term = term.saturating_add(QUORUM_RECOVERY_NUMBERS);
         let entry =
@@ -119,51 +112,13 @@ impl QuorumRecovery {
             records: encode_records(&state.replicated_snapshot()),
         };
         let vote = Vote { term, candidate: member, is_committed: false };
-        let records = vec![Stored::Member(member), Stored::Vote(vote), Stored::Snapshot(snapshot)];
+        let mut records =
+            vec![Stored::Member(member), Stored::Vote(vote), Stored::Snapshot(snapshot)];
+        records.extend(origin.map(Stored::Origin));
         let copy = format!("{FILE_NAME}.before-recovery-{}-{}", last.term, last.index);
         self.local.write_file(&copy, &self.old_file)?;
         self.local.write_file(FILE_NAME, &whole_file(&records))?;
         Ok(self.local.directory().join(copy))
-    }
-}
-
-impl Found {
-    fn replay(state: State, records: Vec<Stored>) -> Result<Self> {
-        let last = EntryId { term: 0, index: 0 };
-        let mut found = Self { state, disk: 0, last, term: 0, voters: Vec::new() };
-        let (mut entries, mut first) = (BTreeMap::new(), 0);
-        for record in records {
-            match record {
-                Stored::Member(member) => found.disk = member.disk,
-                Stored::Vote(vote) => found.term = vote.term,
-                Stored::Entry(entry) => drop(entries.insert(entry.id.index, entry)),
-                Stored::Truncate(from) => drop(entries.split_off(&from)),
-                Stored::Snapshot(it) => {
-                    found.state =
-                        found.state.with_snapshot(&decode_records(&it.records)?, it.version)?;
-                    (found.last, first) = it.last.map_or((last, 0), |id| (id, id.index + 1));
-                    found.set_voters(&it.members);
-                }
-            }
-        }
-        for entry in entries.split_off(&first).into_values() {
-            found.last = entry.id;
-            match entry.payload {
-                Payload::Change(it) if it.base_version == found.state.image().version() => {
-                    found.state = found.state.with_committed(&decode_records(&it.records)?)?;
-                }
-                Payload::Members(members) => found.set_voters(&members),
-                Payload::Change(_) | Payload::Blank => {}
-            }
-        }
-        found.term = found.term.max(found.last.term);
-        Ok(found)
-    }
-
-    fn set_voters(&mut self, members: &Members) {
-        self.voters = members.voters.iter().flatten().map(|id| NodeId(id.node)).collect();
-        self.voters.sort_unstable();
-        self.voters.dedup();
     }
 }
 

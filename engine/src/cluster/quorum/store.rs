@@ -32,6 +32,7 @@ use crate::{
 #[derive(Default)]
 struct Contents {
     member: Option<MemberId>,
+    origin: Option<u64>,
     vote: Option<Vote>,
     snapshot: Option<Rc<Snapshot>>,
     entries: BTreeMap<u64, Entry>,
@@ -42,6 +43,7 @@ impl Contents {
     fn apply(&mut self, record: Stored) {
         match record {
             Stored::Member(member) => self.member = Some(member),
+            Stored::Origin(origin) => self.origin = Some(origin),
             Stored::Vote(vote) => self.vote = Some(vote),
             Stored::Snapshot(snapshot) => {
                 self.purged = snapshot.last;
@@ -56,8 +58,13 @@ impl Contents {
         self.snapshot.as_ref().and_then(|snapshot| snapshot.last).map_or(0, |id| id.index + 1)
     }
 
+    fn has_log(&self) -> bool {
+        self.snapshot.is_some() || !self.entries.is_empty()
+    }
+
     fn records(&self) -> Vec<Stored> {
         let mut records: Vec<_> = self.member.map(Stored::Member).into_iter().collect();
+        records.extend(self.origin.map(Stored::Origin));
         records.extend(self.vote.map(Stored::Vote));
         records.extend(self.snapshot.as_deref().cloned().map(Stored::Snapshot));
         let entries = self.entries.range(self.snapshot_end()..);
@@ -99,6 +106,7 @@ impl Store {
         let mut contents = Contents::default();
         records.into_iter().for_each(|record| contents.apply(record));
         contents.entries = contents.entries.split_off(&contents.snapshot_end());
+        contents.origin = contents.origin.filter(|_| contents.has_log());
         contents.member.get_or_insert(MemberId { node: node.0, disk: Runtime::current().random() });
         file.replace(contents.records()).await.map_err(|error| Error::from_io(&path, &error))?;
         let (snapshot, contents) = (contents.snapshot.clone(), RefCell::new(contents));
@@ -112,6 +120,19 @@ impl Store {
 
     pub(super) fn member(&self) -> MemberId {
         self.0.contents.borrow().member.expect("it was set when the file was opened")
+    }
+
+    pub(super) fn origin(&self) -> Option<u64> {
+        self.0.contents.borrow().origin
+    }
+
+    /// It becomes durable with the first entry or snapshot.
+    pub(super) fn set_origin(&self, origin: u64) {
+        self.0.contents.borrow_mut().origin = Some(origin);
+    }
+
+    pub(super) fn has_log(&self) -> bool {
+        self.0.contents.borrow().has_log()
     }
 
     pub(super) fn writer(&self) -> Rc<Writer> {
@@ -192,7 +213,9 @@ impl RaftLogStorage<Types> for Store {
     where
         I: IntoIterator<Item = EntryOf<Types>>,
     {
-        let write = self.stage(entries.into_iter().map(from_entry).map(Stored::Entry).collect());
+        let origin = self.origin().filter(|_| !self.has_log()).map(Stored::Origin);
+        let entries = entries.into_iter().map(from_entry).map(Stored::Entry);
+        let write = self.stage(origin.into_iter().chain(entries).collect());
         if is_planted(Bug::KeepQuorumWhenSick) {
             flushed.io_completed(self.0.writer.write(write).await);
         } else {

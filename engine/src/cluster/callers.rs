@@ -1,0 +1,58 @@
+//! What a node learns from the heartbeats that others send to it. Its own settings may not list
+//! those nodes.
+
+use std::{cell::Cell, rc::Rc, time::Duration};
+
+use super::runtime::Runtime;
+use crate::{limits::RECENTLY_HEARD, peer::control::Heartbeat};
+
+/// The ID of the last caller of one kind, and when it called.
+type Last = Cell<Option<(i32, Duration)>>;
+
+pub(super) struct Callers {
+    runtime: Rc<Runtime>,
+    member: Last,
+    senior: Last,
+    rival: Last,
+}
+
+impl Callers {
+    pub(super) fn new(runtime: Rc<Runtime>) -> Self {
+        Self { runtime, member: Last::default(), senior: Last::default(), rival: Last::default() }
+    }
+
+    pub(super) fn note(&self, own: &Heartbeat, theirs: &Heartbeat) {
+        if theirs.incarnation == own.incarnation || own.has_other_id_than(theirs) {
+            return;
+        }
+        let call = Some((theirs.node, self.runtime.now()));
+        if theirs.log_end > 0 {
+            self.member.set(call);
+        }
+        if theirs.is_controller && theirs.node < own.node {
+            self.senior.set(call);
+        }
+        if theirs.is_controller && own.is_rival_of(theirs) {
+            self.rival.set(call);
+        }
+    }
+
+    /// A caller that is in a cluster already.
+    pub(super) fn member(&self) -> Option<i32> {
+        self.recent(&self.member)
+    }
+
+    /// A caller that may found a cluster and has a lower ID than this node.
+    pub(super) fn senior(&self) -> Option<i32> {
+        self.recent(&self.senior)
+    }
+
+    /// A controller of another cluster that has this one's ID.
+    pub(super) fn rival(&self) -> Option<i32> {
+        self.recent(&self.rival)
+    }
+
+    fn recent(&self, last: &Last) -> Option<i32> {
+        last.get().filter(|(_, at)| self.runtime.now() < *at + RECENTLY_HEARD).map(|(node, _)| node)
+    }
+}

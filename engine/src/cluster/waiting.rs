@@ -1,0 +1,166 @@
+//! What a node logs while it waits for the quorum, and when it gives up.
+
+use std::{rc::Rc, time::Duration};
+
+use super::{node::Shared, peers::Contact, quorum::QuorumView};
+use crate::{
+    config::Founding,
+    error::{Error, Kind},
+    peer::control::{Heartbeat, Objection},
+};
+
+/// How long other nodes must refuse a starting node before it gives up. A node that restarts at
+/// once may look like a duplicate of itself for a moment.
+const REFUSAL_PATIENCE: Duration = Duration::from_secs(3);
+
+/// The first and the further intervals at which a node says what it is waiting for.
+const REPORT_AFTER: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(30));
+
+const TWO_CLUSTERS: &str = "was founded separately with the same cluster ID; keep the cluster \
+    that has your data, empty the log.dirs of the other one's nodes, and start those unformatted";
+
+pub(super) struct Waiting {
+    node: Rc<Shared>,
+    refused_since: Option<Duration>,
+    report_at: Duration,
+}
+
+impl Waiting {
+    pub(super) fn new(node: Rc<Shared>) -> Self {
+        Self { report_at: node.runtime().now() + REPORT_AFTER.0, node, refused_since: None }
+    }
+
+    pub(super) fn is_refused(&self) -> bool {
+        self.refused_since.is_some()
+    }
+
+    /// Ends a node that the others refuse, and says what a node is waiting for.
+    pub(super) fn check(&mut self, view: &QuorumView, has_joined: bool, has_controller: bool) {
+        let (now, own, seeds) =
+            (self.node.runtime().now(), self.node.peers().own(), self.node.seeds());
+        let voters = view.members.iter().filter(|it| it.is_voter);
+        let is_only_voter = voters.map(|it| it.id.node).eq([own.node]);
+        if is_only_voter && let Some(rival) = self.rival(&own, &seeds) {
+            let text = format!("node {rival} is in a cluster that {TWO_CLUSTERS}");
+            self.node.fail(Error::new(Kind::Invalid, text));
+        }
+        let objections = seeds.iter().filter(|(_, contact)| contact.objection.is_some()).count();
+        let is_twin = seeds.iter().any(|(_, it)| it.objection == Some(Objection::DuplicateNodeId));
+        let is_refused = !has_joined && !is_only_voter && (is_twin || objections * 2 > seeds.len());
+        let refused_since = is_refused.then(|| self.refused_since.unwrap_or(now));
+        if refused_since.is_some_and(|since| now - since >= REFUSAL_PATIENCE) {
+            let text = format!("cannot join the cluster{}", self.problems(view, &seeds));
+            self.node.fail(Error::new(Kind::Invalid, text));
+        }
+        let mut report_at = self.report_at;
+        if has_controller && has_joined {
+            report_at = now + REPORT_AFTER.0;
+            self.node.peers().take_unreachable();
+        } else if now >= report_at && !is_refused {
+            report_at = now + REPORT_AFTER.1;
+            self.report(view, &seeds);
+        }
+        (self.refused_since, self.report_at) = (refused_since, report_at);
+    }
+
+    /// A controller of another cluster with this one's ID. An only voter can have founded its
+    /// cluster unnoticed, while the other one has a majority too.
+    fn rival(&self, own: &Heartbeat, seeds: &[(&str, Contact)]) -> Option<i32> {
+        let objecting = seeds.iter().filter(|(_, it)| it.objection.is_some());
+        let mut heartbeats = objecting.filter_map(|(_, it)| it.heartbeat.as_ref());
+        let seed = heartbeats.find(|it| it.is_controller && own.is_rival_of(it));
+        seed.map(|it| it.node).or_else(|| self.node.peers().callers().rival())
+    }
+
+    fn report(&self, view: &QuorumView, seeds: &[(&str, Contact)]) {
+        if let Some(reason) = self.node.peers().take_unreachable() {
+            return crate::notice!(
+                "millrace: waiting to join; the controller cannot reach this node at {}: {reason}; \
+                 open that port, or set millrace.peer.listener to an address that the other nodes \
+                 reach",
+                self.node.peers().own_address()
+            );
+        }
+        let has_log = |(_, it): &(_, Contact)| it.heartbeat.iter().any(|it| it.log_end > 0);
+        let is_new = view.log_end == 0 && !seeds.iter().any(has_log);
+        let needed =
+            if is_new { self.needs_of_new_cluster(seeds) } else { "it needs most of its voters" };
+        let hint = match view.log_end == 0 && !is_new {
+            true => "; if most voters have lost their disks, see docs/recovery.md",
+            false => "",
+        };
+        let problems = self.problems(view, seeds);
+        crate::notice!("millrace: waiting for the quorum; {needed}{problems}{hint}");
+    }
+
+    fn needs_of_new_cluster(&self, seeds: &[(&str, Contact)]) -> &'static str {
+        let (own, options) = (self.node.peers().own(), self.node.options());
+        let answers = || seeds.iter().filter_map(|(_, it)| it.heartbeat.as_ref());
+        let is_listed = answers().any(|it| it.incarnation == own.incarnation);
+        let has_no_founder =
+            answers().count() == seeds.len() && !answers().any(|it| it.is_controller);
+        match self.node.founding() {
+            founding if *founding == Founding::Join || has_no_founder => {
+                "--no-initial-controllers founds no cluster, so one listed controller must be \
+                 formatted with --standalone, or several with --initial-controllers"
+            }
+            _ if !options.config.cluster.is_controller => "no controller has founded a cluster yet",
+            _ if !is_listed && seeds.len() == 1 => {
+                "if this node is to found the cluster, list its own address in \
+                 controller.quorum.bootstrap.servers, or format it with --standalone"
+            }
+            Founding::Majority | Founding::Initial(_) => {
+                "a new cluster needs all of its voters, or most if those are formatted"
+            }
+            Founding::Standalone => {
+                "--standalone founds a cluster once this node and the controllers that are listed \
+                 before it answer"
+            }
+            _ => "a new cluster needs all of its voters",
+        }
+    }
+
+    /// What is wrong with each listed controller and each other voter.
+    fn problems(&self, view: &QuorumView, seeds: &[(&str, Contact)]) -> String {
+        let (peers, own) = (self.node.peers(), self.node.peers().own());
+        let voters = view.members.iter().filter(|it| it.is_voter).map(|it| it.address.as_str());
+        let unlisted = voters.filter(|address| seeds.iter().all(|(seed, _)| seed != address));
+        let unlisted = unlisted.map(|it| (it, peers.contact(it).unwrap_or_default()));
+        let all = seeds.iter().cloned().chain(unlisted);
+        let problems = all.filter_map(|(address, contact)| problem(&own, address, &contact));
+        let caller = peers.callers().member().filter(|_| own.log_end == 0 && seeds.len() == 1);
+        let caller = caller.map(|node| {
+            format!(
+                "node {node} of a cluster calls this one, so list it as a controller in \
+                 controller.quorum.bootstrap.servers"
+            )
+        });
+        problems.chain(caller).map(|problem| format!("; {problem}")).collect()
+    }
+}
+
+/// Why the node at `address` is of no use, for the operator.
+fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> {
+    let Some((objection, theirs)) = contact.objection.zip(contact.heartbeat.as_ref()) else {
+        return (!contact.is_usable)
+            .then(|| format!("cannot reach {address}: {}", contact.failure));
+    };
+    Some(match objection {
+        Objection::OtherCluster if own.cluster() == theirs.cluster() => {
+            format!("{address} is in a cluster that {TWO_CLUSTERS}")
+        }
+        Objection::OtherCluster => format!(
+            "{address} is in cluster {}, but this node's log.dirs belong to cluster {}",
+            theirs.cluster().unwrap_or_default(),
+            own.cluster().unwrap_or_default()
+        ),
+        Objection::OtherVoters => format!(
+            "controller.quorum.voters has the nodes {:?} at {address}, but {:?} here",
+            theirs.voters, own.voters
+        ),
+        Objection::DuplicateNodeId => {
+            let id = own.node;
+            format!("{address} knows another running node with node.id={id}; choose another ID")
+        }
+    })
+}
