@@ -68,11 +68,7 @@ impl Included {
         } else {
             consumer.assign(&found);
             for (topic, partition) in partitions.difference(&self.partitions) {
-                match start {
-                    // Asks no broker, so that a later look cannot fail half way.
-                    Start::Earliest => consumer.seek_to_beginning(topic, *partition)?,
-                    _ => start.seek(consumer, topic, *partition)?,
-                }
+                start.seek(consumer, topic, *partition)?;
             }
         }
         self.partitions = partitions;

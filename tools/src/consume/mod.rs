@@ -102,11 +102,15 @@ impl Consume {
         if has_group && self.offset.is_some() && self.partition.is_empty() {
             return Err(Failure::line("--offset with --group also needs --partition"));
         }
+        let lookup_limit = Duration::from_millis(config.client.default_api_timeout_ms);
         let mut consumer = Consumer::connect_secured(config, &security)?;
         consumer.on_long_retry(report_retry);
         let included = self.begin(&mut consumer, has_group, start)?;
+        // Before the idle time starts to count.
+        consumer.update_positions()?;
         let idle_limit = self.timeout_ms.flatten().map(Duration::from_millis);
-        let mut progress = Progress::new(self.max_messages.flatten(), self.exit_at_end, idle_limit);
+        let mut progress =
+            Progress::new(self.max_messages.flatten(), self.exit_at_end, idle_limit, lookup_limit);
         // Without a group and a count there is nothing left to do where a signal ends the process.
         let stop = (has_group || self.count).then(signal::flag).transpose();
         let stop = stop
@@ -212,7 +216,9 @@ impl Consume {
                 return output.flush().map(|()| unreadable);
             }
         }
-        output.flush().map(|()| None)
+        output
+            .flush()
+            .map(|()| if is_stopped() { None } else { progress.report_unavailable(consumer) })
     }
 
     fn print(

@@ -6,9 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::consumer::{Consumer, RecordView};
+use millrace_net::client::{
+    admin::OffsetSpec,
+    consumer::{Consumer, RecordView},
+    error::ClientError,
+};
 
-use super::start::Start;
 use crate::failure::Outcome;
 
 /// Counts records and looks for the end.
@@ -19,6 +22,10 @@ pub struct Progress {
     /// ends are not looked at.
     ends: Option<BTreeMap<Arc<str>, BTreeMap<i32, i64>>>,
     is_at_end: bool,
+    /// Since when the end of some partition cannot be looked up, and why.
+    unknown_end: Option<(Instant, ClientError)>,
+    /// How long an end is looked for: `default.api.timeout.ms`.
+    lookup_limit: Duration,
     /// The first record of each partition that came with the last poll and was not wanted.
     refused: BTreeMap<(Arc<str>, i32), i64>,
     last_record: Instant,
@@ -28,12 +35,19 @@ pub struct Progress {
 impl Progress {
     /// To stop after `left` records, at the end of what there is, or when none came for
     /// `idle_limit`; whichever is first.
-    pub fn new(left: Option<u64>, exit_at_end: bool, idle_limit: Option<Duration>) -> Self {
+    pub fn new(
+        left: Option<u64>,
+        exit_at_end: bool,
+        idle_limit: Option<Duration>,
+        lookup_limit: Duration,
+    ) -> Self {
         Self {
             left,
             count: 0,
             ends: exit_at_end.then(BTreeMap::new),
             is_at_end: false,
+            unknown_end: None,
+            lookup_limit,
             refused: BTreeMap::new(),
             last_record: Instant::now(),
             idle_limit,
@@ -66,26 +80,49 @@ impl Progress {
     }
 
     /// Looks whether all partitions that are read were read to their end, also where the last
-    /// offsets hold no record. Without any there is nothing that could be at its end.
+    /// offsets hold no record. Without any there is nothing that could be at its end. A partition
+    /// whose end cannot be looked up is given up after the lookup limit.
     pub fn check_end_offsets(&mut self, consumer: &mut Consumer) -> Outcome {
         let Some(ends) = &mut self.ends else { return Ok(()) };
         let read = consumer.assignment();
-        let mut is_at_end = !read.is_empty();
-        for (topic, partition) in read {
-            let ends = ends.entry(topic.clone()).or_default();
-            let end = match ends.get(&partition) {
-                Some(&end) => end,
-                None => {
-                    let end = Start::Latest.resolve(consumer, &topic, partition)?;
-                    ends.insert(partition, end);
-                    end
-                }
-            };
-            // Where it is not known yet, the next poll asks again.
-            is_at_end &= consumer.position(&topic, partition).is_ok_and(|at| at >= end);
+        let mut unknown = read.clone();
+        unknown.retain(|(topic, at)| ends.get(topic).is_none_or(|ends| !ends.contains_key(at)));
+        let mut failure = None;
+        for ((topic, partition), found) in consumer.try_offsets(&unknown, OffsetSpec::Latest)? {
+            match found {
+                Ok(end) => drop(ends.entry(topic).or_default().insert(partition, end.offset)),
+                Err(error) => failure = failure.or(Some(error)),
+            }
         }
-        self.is_at_end = is_at_end;
+        let since = self.unknown_end.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+        self.unknown_end = failure.map(|error| (since, error));
+        let positions = consumer.consumed();
+        let is_at_end =
+            |key: &(Arc<str>, i32)| match ends.get(&key.0).and_then(|ends| ends.get(&key.1)) {
+                Some(end) => positions.get(key).is_some_and(|at| at.offset >= *end),
+                None => since.elapsed() >= self.lookup_limit,
+            };
+        self.is_at_end = !read.is_empty() && read.iter().all(is_at_end);
         Ok(())
+    }
+
+    /// Names the partitions that were unavailable at the end, unless enough records were printed.
+    /// Returns an error if one of them was to be read to its end.
+    pub fn report_unavailable(&self, consumer: &Consumer) -> Option<ClientError> {
+        let unavailable = consumer.unavailable().into_iter();
+        let names: Vec<_> = unavailable.map(|(topic, at)| format!("{topic}-{at}")).collect();
+        if self.left == Some(0) {
+            return None;
+        }
+        let message =
+            format!("records of these unavailable partitions may be missing: {}", names.join(", "));
+        if let Some((_, error)) = &self.unknown_end {
+            return Some(ClientError::invalid(format!("{error}; {message}")));
+        }
+        if !names.is_empty() && !self.is_at_end {
+            millrace_engine::notice!("millrace: {message}");
+        }
+        None
     }
 
     /// Whether it is time to stop.

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use millrace_net::client::{admin::OffsetSpec, consumer::Consumer, error::Result};
+use millrace_net::client::{consumer::Consumer, error::Result};
 
 /// A place to start reading a partition at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,30 +40,15 @@ impl FromStr for Start {
 }
 
 impl Start {
-    /// The offset it stands for in one partition, now.
-    pub fn resolve(self, consumer: &mut Consumer, topic: &str, partition: i32) -> Result<i64> {
-        let spec = match self {
-            Self::At(offset) => return Ok(offset),
-            Self::Earliest => OffsetSpec::Earliest,
-            Self::Time(timestamp_ms) => OffsetSpec::Timestamp(timestamp_ms),
-            Self::Latest | Self::BeforeEnd(_) => OffsetSpec::Latest,
-        };
-        let found = consumer.offset(topic, partition, spec)?.offset;
-        match self {
-            // No record is that late.
-            Self::Time(_) if found < 0 => Self::Latest.resolve(consumer, topic, partition),
-            Self::BeforeEnd(count) => {
-                let first = consumer.offset(topic, partition, OffsetSpec::Earliest)?.offset;
-                Ok(found.saturating_sub(count).max(first))
-            }
-            _ => Ok(found),
-        }
-    }
-
-    /// Moves `consumer` there.
+    /// Moves `consumer` there. It looks the offset up later, once the partition has a leader.
     pub fn seek(self, consumer: &mut Consumer, topic: &str, partition: i32) -> Result<()> {
-        let offset = self.resolve(consumer, topic, partition)?;
-        consumer.seek(topic, partition, offset)
+        match self {
+            Self::Earliest => consumer.seek_to_beginning(topic, partition),
+            Self::Latest => consumer.seek_to_end(topic, partition),
+            Self::At(offset) => consumer.seek(topic, partition, offset),
+            Self::BeforeEnd(count) => consumer.seek_before_end(topic, partition, count),
+            Self::Time(timestamp_ms) => consumer.seek_to_time(topic, partition, timestamp_ms),
+        }
     }
 }
 

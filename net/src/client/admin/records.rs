@@ -16,7 +16,7 @@ use crate::{
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
         list_offsets::{
             ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
-            ListOffsetsTopic,
+            ListOffsetsResponse, ListOffsetsTopic,
         },
     },
 };
@@ -38,7 +38,7 @@ pub enum OffsetSpec {
 }
 
 impl OffsetSpec {
-    fn code(self) -> i64 {
+    pub(in crate::client) fn code(self) -> i64 {
         match self {
             Self::Latest => -1,
             Self::Earliest => -2,
@@ -99,10 +99,11 @@ impl Admin {
     }
 
     /// Looks up the offset `spec` of each of `partitions`, with one request per leader. Retriable
-    /// partition errors are retried a few times.
+    /// partition errors are retried a few times, and an unreachable leader until the timeout.
     ///
     /// # Errors
-    /// If no broker responds. An unknown or leaderless partition has an error in its own entry.
+    /// If no broker responds. A partition that is unknown, or has no reachable leader, has an
+    /// error in its own entry.
     pub fn list_offsets_of(
         &mut self,
         partitions: &Partitions,
@@ -118,14 +119,20 @@ impl Admin {
             if attempt > 0 {
                 thread::sleep(backoff.next_wait());
             }
-            let answers =
-                self.call(|links, deadline| offsets_at_leaders(links, &left, spec, deadline))?;
-            found.extend(answers);
-            left.retain(|one| {
-                found.get(one).is_none_or(|result| {
-                    result.as_ref().is_err_and(|it| it.is_retriable() && !it.is_unknown_topic())
-                })
+            let mut has_metadata = false;
+            let called = self.call(|links, deadline| {
+                let level = IsolationLevel::ReadUncommitted;
+                let (answers, unreachable) =
+                    offsets_at_leaders(links, &left, spec, level, || deadline)?;
+                has_metadata = true;
+                found.extend(answers);
+                left.retain(|one| found.get(one).is_none_or(is_worth_a_retry));
+                unreachable.map_or(Ok(()), Err)
             });
+            match called {
+                Err(error) if has_metadata && error.is_retriable() => break,
+                called => called?,
+            }
         }
         Ok(found)
     }
@@ -155,16 +162,26 @@ impl Admin {
     }
 }
 
-/// One attempt to ask the leaders of `partitions` for an offset of each.
-fn offsets_at_leaders(
+fn is_worth_a_retry(result: &Result<ListedOffset>) -> bool {
+    result.as_ref().is_err_and(|it| it.is_retriable() && !it.is_unknown_topic())
+}
+
+/// One attempt to ask the leaders of `partitions` for an offset of each. `deadline` gives the
+/// deadline of each request. Returns an entry for each partition, and the error of a leader that
+/// did not respond.
+///
+/// # Errors
+/// If there is no metadata, or a request fails with a non-retriable error.
+pub fn offsets_at_leaders(
     links: &mut Links,
     partitions: &Partitions,
     spec: OffsetSpec,
-    deadline: Instant,
-) -> Result<ListedOffsets> {
+    isolation_level: IsolationLevel,
+    deadline: impl Fn() -> Instant,
+) -> Result<(ListedOffsets, Option<ClientError>)> {
     let mut topics: Vec<&str> = partitions.iter().map(|(topic, _)| &**topic).collect();
     topics.dedup();
-    links.refresh(Some(&topics), false, deadline)?;
+    links.refresh(Some(&topics), false, deadline())?;
     let mut found = ListedOffsets::new();
     let mut by_leader: BTreeMap<i32, Vec<ListOffsetsTopic>> = BTreeMap::new();
     for (topic, partition) in partitions {
@@ -185,19 +202,42 @@ fn offsets_at_leaders(
             }
         }
     }
+    let mut unreachable = None;
     for (leader, topics) in by_leader {
         let mut request = ListOffsetsRequest::default();
-        request.replica_id = -1;
+        (request.replica_id, request.isolation_level) = (-1, isolation_level.code());
         request.topics = topics;
-        let response = links.call_node(leader, &request, deadline)?;
-        for topic in &response.topics {
-            let name: Arc<str> = topic.name.as_str().into();
-            for result in &topic.partitions {
-                found.insert((name.clone(), result.partition_index), listed(result));
-            }
+        let response = links.call_node(leader, &request, deadline());
+        match &response {
+            Err(error) if !error.is_retriable() => return Err(error.clone()),
+            Err(error) => unreachable = Some(error.clone()),
+            Ok(_) => {}
+        }
+        found.extend(results_of(&request, response));
+    }
+    Ok((found, unreachable))
+}
+
+/// The result of each partition of `request`.
+fn results_of(
+    request: &ListOffsetsRequest,
+    response: Result<ListOffsetsResponse>,
+) -> ListedOffsets {
+    let error = response.as_ref().err().cloned().unwrap_or_else(|| missing("the partition"));
+    let mut results = ListedOffsets::new();
+    for topic in &request.topics {
+        let name: Arc<str> = topic.name.as_str().into();
+        let keys = topic.partitions.iter().map(|it| (name.clone(), it.partition_index));
+        results.extend(keys.map(|key| (key, Err(error.clone()))));
+    }
+    for topic in response.iter().flat_map(|it| &it.topics) {
+        let name: Arc<str> = topic.name.as_str().into();
+        for result in &topic.partitions {
+            let key = (name.clone(), result.partition_index);
+            results.entry(key).and_modify(|entry| *entry = listed(result));
         }
     }
-    Ok(found)
+    results
 }
 
 fn listed_partition(info: &PartitionInfo, spec: OffsetSpec) -> ListOffsetsPartition {

@@ -3,12 +3,13 @@
 //! It keeps one fetch in flight per broker while the caller processes the previous response.
 //!
 //! Lost connections, leader changes and missing topics are retried with exponential backoff for as
-//! long as the caller polls. An out-of-range position follows `auto.offset.reset`. Corrupt data and
-//! non-retriable errors fail the poll.
+//! long as the caller polls, and the other partitions are read meanwhile. An out-of-range position
+//! follows `auto.offset.reset`. Corrupt data and non-retriable errors fail the poll.
 
 mod decode;
 mod fetch;
 mod group;
+mod lookups;
 mod outages;
 mod positions;
 mod session;
@@ -23,12 +24,13 @@ use decode::Fetched;
 pub use decode::RecordView;
 use fetch::Fetches;
 use group::Group;
+use lookups::Lookups;
 use positions::{Position, Positions};
 
 use super::{
     admin::{ListedOffset, OffsetSpec, list_offset},
     cluster::Cluster,
-    config::{ConsumerConfig, OffsetReset},
+    config::ConsumerConfig,
     error::{ClientError, Result},
     links::Links,
     security::ClientSecurity,
@@ -62,6 +64,7 @@ pub struct Consumer {
     config: ConsumerConfig,
     links: Links,
     fetches: Fetches,
+    lookups: Lookups,
     positions: Positions,
     fetched: VecDeque<Fetched>,
     /// Records of a batch that was larger than a poll may return.
@@ -88,12 +91,14 @@ impl Consumer {
         let deadline = links.deadline();
         links.refresh(Some(&[]), false, deadline)?;
         let fetches = Fetches::new(config.client.retry_backoff_ms);
+        let lookups = Lookups::new(config.client.retry_backoff_ms);
         let group = Group::of(&config, security)?;
         Ok(Self {
             group,
             config,
             links,
             fetches,
+            lookups,
             positions: Positions::default(),
             fetched: VecDeque::new(),
             ready: VecDeque::new(),
@@ -160,6 +165,22 @@ impl Consumer {
         self.moved(topic, partition, Position::Find(OffsetSpec::Latest))
     }
 
+    /// Seeks to the first record at or after this timestamp, or to the end if there is none.
+    ///
+    /// # Errors
+    /// `Invalid` when the partition is not assigned.
+    pub fn seek_to_time(&mut self, topic: &str, partition: i32, timestamp_ms: i64) -> Result<()> {
+        self.moved(topic, partition, Position::Find(OffsetSpec::Timestamp(timestamp_ms)))
+    }
+
+    /// Seeks to `count` offsets before the end, or to the log start offset if that is later.
+    ///
+    /// # Errors
+    /// `Invalid` when the partition is not assigned.
+    pub fn seek_before_end(&mut self, topic: &str, partition: i32, count: i64) -> Result<()> {
+        self.moved(topic, partition, Position::BeforeEnd(count))
+    }
+
     fn moved(&mut self, topic: &str, partition: i32, position: Position) -> Result<()> {
         self.positions.seek(topic, partition, position)?;
         self.fetched.retain(|it| !(&*it.topic == topic && it.partition == partition));
@@ -175,6 +196,7 @@ impl Consumer {
     pub fn position(&mut self, topic: &str, partition: i32) -> Result<i64> {
         let deadline = self.links.deadline();
         self.find_positions(deadline)?;
+        self.wait_for_position(topic, partition)?;
         if let Some(record) =
             self.ready.iter().find(|it| &*it.topic == topic && it.partition == partition)
         {
@@ -280,42 +302,6 @@ impl Consumer {
     fn has_a_little_left(&self) -> bool {
         let add = |sum, it: &Fetched| Some(sum + it.left_bytes()).filter(|sum| *sum < LITTLE_BYTES);
         self.fetched.iter().try_fold(0, add).is_some_and(|bytes| bytes > 0)
-    }
-
-    /// Asks for the offsets that positions without a number stand for.
-    fn find_positions(&mut self, deadline: Instant) -> Result<()> {
-        self.find_committed(deadline)?;
-        let unknown = OffsetSpec::from_reset(self.config.auto_offset_reset);
-        for (topic, partition, spec) in self.positions.unknown() {
-            let Some(spec) = spec.or(unknown) else {
-                return Err(ClientError::invalid(format!(
-                    "{topic}-{partition} has no position and auto.offset.reset=none; seek first"
-                )));
-            };
-            let level = self.config.isolation_level;
-            match list_offset(&mut self.links, &topic, partition, spec, level, deadline) {
-                Ok(found) => {
-                    self.positions.seek(&topic, partition, Position::At(found.offset.max(0)))?;
-                }
-                // The next poll asks again.
-                Err(error) if error.is_retriable() => {
-                    self.fetches.outages.note(&topic, partition, &error, Instant::now());
-                    return Ok(());
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
-}
-
-impl OffsetSpec {
-    fn from_reset(reset: OffsetReset) -> Option<Self> {
-        match reset {
-            OffsetReset::Earliest => Some(Self::Earliest),
-            OffsetReset::Latest => Some(Self::Latest),
-            OffsetReset::None => None,
-        }
     }
 }
 

@@ -36,6 +36,11 @@ impl Outages {
         }
     }
 
+    /// Whether this partition is not served.
+    pub fn contains(&self, key: &(Arc<str>, i32)) -> bool {
+        self.since.contains_key(key)
+    }
+
     /// Forgets the partitions that are served, or nobody's concern any more.
     pub fn end(&mut self, is_over: impl Fn(&str, i32) -> bool) {
         // Of every partition of every answer: there is nearly always nothing to forget.

@@ -20,6 +20,10 @@ pub enum Position {
     Committed,
     /// What a look-up finds.
     Find(OffsetSpec),
+    /// So many offsets before the end.
+    BeforeEnd(i64),
+    /// At this offset, or at the log start offset if that is later.
+    AtLeast(i64),
     /// At this offset.
     At(i64),
 }
@@ -43,6 +47,33 @@ impl Assigned {
     #[must_use]
     pub fn is_known(&self) -> bool {
         matches!(self.position, Position::At(_))
+    }
+
+    /// The lookup that its position needs next, if any. The inner `None` stands for that of
+    /// `auto.offset.reset`.
+    #[must_use]
+    pub fn lookup(&self) -> Option<Option<OffsetSpec>> {
+        match self.position {
+            Position::Unset => Some(None),
+            Position::Find(spec) => Some(Some(spec)),
+            Position::BeforeEnd(_) => Some(Some(OffsetSpec::Latest)),
+            Position::AtLeast(_) => Some(Some(OffsetSpec::Earliest)),
+            Position::At(_) | Position::Committed => None,
+        }
+    }
+
+    /// Its position after that lookup has found `offset`.
+    #[must_use]
+    pub fn after_lookup(&self, offset: i64) -> Position {
+        match self.position {
+            // No record is that late.
+            Position::Find(OffsetSpec::Timestamp(_)) if offset < 0 => {
+                Position::Find(OffsetSpec::Latest)
+            }
+            Position::BeforeEnd(count) => Position::AtLeast(offset.saturating_sub(count)),
+            Position::AtLeast(least) => Position::At(offset.max(least).max(0)),
+            _ => Position::At(offset.max(0)),
+        }
     }
 
     /// Takes the position as lost, to be found by `auto.offset.reset`.
@@ -85,7 +116,9 @@ impl Positions {
         self.get(topic, partition).is_some()
     }
 
-    fn get(&self, topic: &str, partition: i32) -> Option<&Assigned> {
+    /// The assigned partition, if it is one.
+    #[must_use]
+    pub fn get(&self, topic: &str, partition: i32) -> Option<&Assigned> {
         self.assigned.iter().find(|it| it.partition == partition && &*it.topic == topic)
     }
 
@@ -160,14 +193,8 @@ impl Positions {
     /// Partitions whose offset has to be asked for of their leader, and which one.
     #[must_use]
     pub fn unknown(&self) -> Vec<(Arc<str>, i32, Option<OffsetSpec>)> {
-        self.assigned
-            .iter()
-            .filter_map(|it| match it.position {
-                Position::Unset => Some((it.topic.clone(), it.partition, None)),
-                Position::Find(spec) => Some((it.topic.clone(), it.partition, Some(spec))),
-                Position::At(_) | Position::Committed => None,
-            })
-            .collect()
+        let lookup = |it: &Assigned| it.lookup().map(|spec| (it.topic.clone(), it.partition, spec));
+        self.assigned.iter().filter_map(lookup).collect()
     }
 
     /// The high watermark as last seen.
