@@ -7,8 +7,12 @@ use std::{
 
 use millrace_tests::{
     broker::{Broker, Options, binary, fresh_folder, millrace},
-    command::{CONSUME_TIMEOUT, done, done_saying, failed},
+    cluster::Cluster,
+    cluster_admin::{STEADY, partitions_at},
+    command::{CONSUME_TIMEOUT, done, done_saying, failed, run},
     kernel::{self, Signal},
+    port::free_port,
+    wire::Connection,
 };
 
 /// A broker whose groups wait for nobody, with a topic of two partitions, "a" to "d" in the first
@@ -129,7 +133,104 @@ fn offsets_are_saved_to_a_file_and_brought_back() {
     assert_eq!(reset(&["--group", "g", "--from-file", file, "--execute"]), saved);
     assert_eq!(consumed(&broker, "g", &["--exit-at-end"]), ["0d"]);
     std::fs::write(file, "g,line,0,99\nother,line,0,1\n").expect("written");
-    assert_eq!(reset(&["--all-groups", "--from-file", file]), "g,line,0,4\n");
+    assert_eq!(reset(&["--all-groups", "--from-file", file]), "g,line,0,4\nother,line,0,1\n");
+}
+
+/// The groups of the file were skipped unless they existed, which none does after an import.
+#[test]
+fn a_file_of_offsets_brings_its_groups_to_a_new_cluster() {
+    let (broker, folder) = (start(), fresh_folder("plan"));
+    let file = folder.path().join("offsets.csv");
+    let file = file.to_str().expect("our own name");
+    let reset = ["groups", "reset-offsets", "--from-file", file, "--execute"];
+    for (group, scope) in [("a", &["--all-groups"][..]), ("b", &[])] {
+        let rows = format!("{group}1,line,0,3\n{group}1,line,1,1\n{group}2,line,0,2\n");
+        std::fs::write(file, rows).expect("written");
+        done_saying(&broker, &[&reset[..], scope].concat(), "");
+        assert_eq!(consumed(&broker, &format!("{group}1"), &["--exit-at-end"]), ["0d"]);
+        assert_eq!(consumed(&broker, &format!("{group}2"), &["--exit-at-end"]), ["0c", "0d"]);
+    }
+    let bootstrap = format!("--bootstrap-server={}", broker.bootstrap());
+    std::fs::write(file, "c,line,0,1\nd,absent,0,1\n").expect("written");
+    assert!(failed(&[&reset[..], &[&bootstrap]].concat(), "").contains("absent-0"));
+    std::fs::write(file, "line,0,1\n").expect("written");
+    assert!(failed(&[&reset[..], &[&bootstrap]].concat(), "").contains("a single --group"));
+    assert_eq!(done(&broker, &["groups", "list"], ""), "a1\na2\nb1\nb2\n");
+    let unscoped = run(&["groups", "reset-offsets", "--all-topics", "--to-latest", &bootstrap], "");
+    assert!(String::from_utf8_lossy(&unscoped.stderr).contains("--group"), "{unscoped:?}");
+}
+
+/// A command's exit code, its sorted lines of output, and its standard error.
+fn outcome(server: &str, line: &str) -> (Option<i32>, String, String) {
+    let arguments: Vec<_> = line.split(' ').chain(["--bootstrap-server", server]).collect();
+    let output = run(&arguments, "");
+    let [printed, said] =
+        [output.stdout, output.stderr].map(|it| String::from_utf8(it).expect("text"));
+    let mut lines: Vec<_> = printed.lines().collect();
+    lines.sort_unstable();
+    (output.status.code(), lines.join(" "), said)
+}
+
+/// The consumer waited for the first partition's offset, printed nothing and failed.
+#[test]
+fn a_partition_without_a_leader_keeps_no_other_from_being_read() {
+    let mut cluster = Cluster::start_steady(&[("group.initial.rebalance.delay.ms", "0")]);
+    cluster.create_topic("t", &[&[3], &[1], &[2]], &[]);
+    let server = cluster.node(1).address().to_string();
+    for (partition, lines) in [("0", "a\n"), ("1", "b\nc\n"), ("2", "d\n")] {
+        let produce = ["produce", "--topic=t", "--partition", partition];
+        let output = run(&[&produce[..], &["--bootstrap-server", &server]].concat(), lines);
+        assert!(output.status.success(), "{output:?}");
+    }
+    let saved = outcome(&server, "groups reset-offsets --group s --topic t --to-latest --execute");
+    assert_eq!(saved.0, Some(0), "{saved:?}");
+    assert!(cluster.node(3).stop(Signal::Terminate).success());
+    cluster.agree("t-0 has no leader", |it| partitions_at(it, "t")[0].leader, |it| *it == -1);
+    for (flags, expected) in [
+        ("--topic t --from-beginning --max-messages 3", "b c d"),
+        ("--topic t --from-beginning --max-messages 3 --group g", "b c d"),
+        ("--include t.* --offset timestamp:0 --max-messages 3", "b c d"),
+        ("--topic t --offset -1 --max-messages 2", "c d"),
+    ] {
+        let (code, printed, said) =
+            outcome(&server, &format!("kafka-console-consumer {flags} --timeout-ms 120000"));
+        assert_eq!((code, printed.as_str()), (Some(0), expected), "{flags}: {said}");
+    }
+    let (code, _, said) = outcome(&server, "consume --topic t --timeout-ms 200");
+    assert!(code == Some(0) && said.contains("may be missing: t-0"), "{said}");
+    let to_end = "consume --topic t --from-beginning -e --consumer-property";
+    let (code, printed, said) = outcome(&server, &format!("{to_end} default.api.timeout.ms=2000"));
+    assert_eq!((code, printed.as_str()), (Some(1), "b c d"), "{said}");
+    assert!(said.contains("t-0 currently has no leader") && said.ends_with("missing: t-0\n"));
+    let export = "groups reset-offsets --group s --all-topics --to-current --export";
+    assert_eq!(outcome(&server, export).1, "t,0,1 t,1,2 t,2,1");
+
+    let mut command = millrace(binary());
+    command.args(["consume", "--topic=t", "--from-beginning", "--max-messages=4"]);
+    command.args(CONSUME_TIMEOUT).args(["--bootstrap-server", &server]).stdout(Stdio::piped());
+    kernel::end_with_parent(&mut command);
+    let mut reader = command.stderr(Stdio::null()).spawn().expect("the binary starts");
+    let mut lines = BufReader::new(reader.stdout.take().expect("piped above")).lines();
+    assert_eq!(lines.by_ref().take(3).count(), 3);
+    cluster.node(3).start();
+    assert_eq!(lines.next().expect("the partition is back").expect("text"), "a");
+    assert!(reader.wait().expect("our own child").success());
+}
+
+#[test]
+fn a_leader_that_clients_cannot_reach_hides_no_other_partitions_offsets() {
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
+    let nowhere = format!("PLAINTEXT://127.0.0.1:{}", free_port());
+    cluster.node(1).set("advertised.listeners", &nowhere);
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    let server = cluster.node(2).address().to_string();
+    let mut link = Connection::open(cluster.node(2).address()).expect("it listens");
+    link.create_topic("t", 3).expect("one partition on each broker");
+    cluster.wait_for("t", "it has leaders", |it| it.leader > 0);
+    let (code, printed, said) = outcome(&server, "offsets get --topic t --timeout-ms 2s");
+    assert_eq!((code, printed.matches("t:").count()), (Some(0), 2), "{printed}: {said}");
+    assert!(said.contains("skipping t-") && said.contains("address of broker 1"), "{said}");
 }
 
 #[test]

@@ -27,6 +27,8 @@ use crate::{
 
 /// Reset the committed offsets of an inactive group
 #[derive(Debug, Args)]
+#[command(mut_group("Scope", |group| group.required(false)))]
+#[command(mut_arg("group", |arg| arg.required_unless_present_any(["all_groups", "from_file"])))]
 pub struct ResetOffsets {
     #[command(flatten)]
     administration: Administration,
@@ -88,7 +90,8 @@ struct Target {
     /// Reset to the first record within this duration before now, such as 90m, P7D or PT1H30M
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     by_duration: Option<i64>,
-    /// Reset to the offsets in a CSV file written by --export; --topic selects a subset
+    /// Reset the groups and offsets in a CSV file written by --export; --group and --topic select
+    /// a subset
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
 }
@@ -162,13 +165,15 @@ impl ResetOffsets {
         Ok(plan)
     }
 
-    /// The same for those of them that a file has offsets of.
+    /// The same for the rows of a file. Unless `--group` selects some, all groups of the file
+    /// count, including those that the cluster does not know yet.
     fn plan_of_file(&self, admin: &mut Admin, groups: &[String], path: &Path) -> Outcome<Plan> {
         let rows = plan::read(path, self.scope.only())?;
         let chosen = partitions(admin, &self.topics.topic)?;
         let (mut plan, mut skipped) = (Plan::new(), Vec::new());
         for row in rows {
-            if groups.contains(&row.group) && (chosen.is_empty() || chosen.contains(&row.place)) {
+            if self.scope.includes(&row.group) && (chosen.is_empty() || chosen.contains(&row.place))
+            {
                 plan.entry(row.group).or_default().insert(row.place, row.offset);
             } else {
                 skipped.push(row);
@@ -242,6 +247,14 @@ impl Target {
         }
         let since_ms =
             self.to_datetime.or(self.by_duration.map(|ago_ms| (now_ms() - ago_ms).max(0)));
+        let at = |place: &(Arc<str>, i32)| committed.get(place).map(|it| it.offset);
+        if self.to_current {
+            // A partition with a committed offset needs no leader.
+            let unread = wanted.iter().filter(|place| at(place).is_none()).cloned().collect();
+            let mut places = listed(admin, &unread, OffsetSpec::Latest)?;
+            places.extend(wanted.iter().filter_map(|place| Some((place.clone(), at(place)?))));
+            return Ok(places);
+        }
         let last = listed(admin, wanted, OffsetSpec::Latest)?;
         if let Some(since_ms) = since_ms {
             let mut found = listed(admin, wanted, OffsetSpec::Timestamp(since_ms))?;
@@ -253,14 +266,6 @@ impl Target {
         }
         if self.to_latest {
             return Ok(last);
-        }
-        let at = |place: &(Arc<str>, i32)| committed.get(place).map(|it| it.offset);
-        if self.to_current {
-            let mut places = last;
-            for (place, offset) in &mut places {
-                *offset = at(place).unwrap_or(*offset);
-            }
-            return Ok(places);
         }
         let first = listed(admin, wanted, OffsetSpec::Earliest)?;
         let mut places = TargetOffsets::new();

@@ -26,6 +26,11 @@ impl Scope {
         }
     }
 
+    /// Whether `--group` names this group, or is not given.
+    pub fn includes(&self, id: &str) -> bool {
+        self.group.is_empty() || self.group.iter().any(|it| it == id)
+    }
+
     /// Their ids.
     pub fn ids(&self, admin: &mut Admin) -> Outcome<Vec<String>> {
         if !self.all_groups {
