@@ -7,13 +7,21 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millrace_engine::{
+    batch::{BatchBuilder, BatchOptions, NewRecord},
+    types::{Offset, uuid_text},
+};
+use millrace_net::client::{admin::Admin, config::ClientConfig};
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
+    cluster::eventually,
     command::{CONSUME_TIMEOUT, done, failed, run},
+    kafka::{self, Kafka},
     kernel::Signal,
     speed::TIMEOUT,
     wire::Connection,
 };
+use tempfile::TempDir;
 
 const FIRST: &str = "t-0/00000000000000000000.log";
 
@@ -181,4 +189,201 @@ fn what_cannot_be_imported_whole_is_refused_and_leaves_nothing() {
     fs::create_dir(old.data_dir().join("t-2")).expect("made");
     assert!(refusal(&to, "--topic=t").contains("t-1 is missing"));
     assert_eq!(log(&["stats", "--json"], data.path(), 0), "[]\n");
+}
+
+const SEGMENT: &str = "00000000000000000000.log";
+const TOPIC_ID: [u8; 16] = [7; 16];
+
+/// A batch of one record.
+fn batch(offset: i64, epoch: i32, value: &[u8]) -> Vec<u8> {
+    let (mut builder, mut bytes) = (BatchBuilder::new(), Vec::new());
+    let record = NewRecord { timestamp_ms: 1, key: None, value: Some(value), headers: &[] };
+    builder.push(&record).expect("it fits");
+    let options = BatchOptions { base_offset: Offset(offset), ..BatchOptions::default() };
+    builder.finish(&options, &mut bytes).expect("it has a record");
+    bytes[12..16].copy_from_slice(&epoch.to_be_bytes());
+    bytes
+}
+
+/// A segment with a batch for each letter, whose leader epoch is the digit after it. A `-` is an
+/// offset that compaction has removed.
+fn segment(records: &str) -> Vec<u8> {
+    let records = (0..).zip(records.split_whitespace()).filter(|(_, it)| *it != "-");
+    let batch = |(offset, record): (i64, &str)| {
+        batch(offset, record[1..].parse().expect("an epoch"), record.as_bytes())
+    };
+    records.flat_map(batch).collect()
+}
+
+/// The log directory of a stopped Kafka broker.
+struct KafkaDir(TempDir);
+
+impl KafkaDir {
+    /// With a replica of `t-0` that has these records and this high watermark.
+    fn new(records: &str, high_watermark: i64) -> Self {
+        let dir = Self(fresh_folder("kafka"));
+        dir.write("replication-offset-checkpoint", format!("0\n1\nt 0 {high_watermark}\n"));
+        dir.partition("t-0", records);
+        dir
+    }
+
+    fn write(&self, name: &str, bytes: impl AsRef<[u8]>) {
+        let path = self.0.path().join(name);
+        fs::create_dir_all(path.parent().expect("it is in the folder")).expect("our own folder");
+        fs::write(path, bytes).expect("written");
+    }
+
+    fn partition(&self, name: &str, records: &str) {
+        self.write(&format!("{name}/{SEGMENT}"), segment(records));
+        let id = format!("version: 0\ntopic_id: {}", uuid_text(&TOPIC_ID));
+        self.write(&format!("{name}/partition.metadata"), id);
+    }
+
+    /// Adds a copy of the metadata log with these records.
+    fn metadata(&self, records: &[Vec<u8>]) {
+        let batches = (0..).zip(records).flat_map(|(offset, record)| batch(offset, 1, record));
+        self.write(&format!("__cluster_metadata-0/{SEGMENT}"), batches.collect::<Vec<_>>());
+    }
+}
+
+/// The metadata records that create a topic with a one-letter name, and two replicas of each
+/// partition.
+fn created(name: u8, id: [u8; 16], partitions: u8) -> Vec<Vec<u8>> {
+    let replicas = [3, 0, 0, 0, 1, 0, 0, 0, 2];
+    let partition = |index| [&[1, 3, 0, 0, 0, 0, index][..], &id, &replicas].concat();
+    let topic = [&[1, 2, 0, 2, name][..], &id, &[0]].concat();
+    [topic].into_iter().chain((0..partitions).map(partition)).collect()
+}
+
+/// Imports into a new node. Returns its segment of `t-0` unless that failed, and standard error.
+fn import(sources: &[&KafkaDir], flags: &[&str]) -> (Option<Vec<u8>>, String) {
+    let data = fresh_folder("new");
+    let to = format!("--data-dir={}", data.path().display());
+    let from: Vec<_> = sources.iter().map(|it| it.0.path().to_str().expect("our name")).collect();
+    let output = run(&[&["log", "import", &to], &from[..], flags].concat(), "");
+    let imported = output.status.success().then(|| fs::read(data.path().join(FIRST)).expect("t-0"));
+    (imported, String::from_utf8(output.stderr).expect("text"))
+}
+
+#[test]
+fn an_import_takes_the_replica_that_has_every_committed_record() {
+    let conflict = "different records from offset 1 on";
+    for (one, other, chosen, notice) in [
+        (("a0 b0", 2), ("a0 b0", 2), Some("a0 b0"), "Imported t."),
+        (("a0", 1), ("a0 b0 c1", 2), Some("a0 b0 c1"), "it ends at offset 1"),
+        (("a0 b0", 2), ("- b0 c0", 3), Some("- b0 c0"), "it ends at offset 2"),
+        (("a0 x0 y0", 1), ("a0 b1", 2), Some("a0 b1"), "uncommitted records from offset 1"),
+        // An unclean election, and logs of unrelated topics.
+        (("a0 x0 y0", 3), ("a0 b1", 2), None, conflict),
+        (("a0 x0", 0), ("a0 b0", 0), None, conflict),
+        // The replica that got furthest has lost its last records.
+        (("a0 b0", 3), ("a0 b0", 2), None, "a segment is missing"),
+        (("a0", 2), ("a0 b0", 1), Some("a0 b0"), "Imported t."),
+    ] {
+        let [one, other] = [one, other].map(|(records, mark)| KafkaDir::new(records, mark));
+        for sources in [[&one, &other], [&other, &one]] {
+            let (imported, said) = import(&sources, &["--topic=t"]);
+            assert!(imported == chosen.map(segment) && said.contains(notice), "{notice}: {said}");
+        }
+    }
+
+    // The last leader has written nothing, so only its file of epochs shows that it is newer.
+    let (leader, former) = (KafkaDir::new("a0 b0", 1), KafkaDir::new("a0 x1", 1));
+    leader.write("t-0/leader-epoch-checkpoint", "0\n2\n0 0\n2 2\n");
+    assert!(import(&[&former, &leader], &[]).0 == Some(segment("a0 b0")));
+
+    let mut corrupt = segment("a0 b0");
+    corrupt[65] ^= 1;
+    former.write(FIRST, &corrupt);
+    leader.write("t-0/leader-epoch-checkpoint", "0\n1\n0 0\n");
+    let (imported, said) = import(&[&former, &leader], &[]);
+    assert!(imported == Some(segment("a0 b0")) && said.contains("is corrupt or"), "{said}");
+    let (imported, said) = import(&[&former, &KafkaDir::new("a0", 1)], &[]);
+    assert!(imported.is_none() && said.contains("no valid batch"), "{said}");
+}
+
+#[test]
+fn an_import_skips_what_was_not_selected_and_names_what_is_missing() {
+    let (one, other) = (KafkaDir::new("a0", 1), KafkaDir::new("a0", 1));
+    one.partition("u-0", "x0");
+    other.partition("u-0", "y0");
+    for ending in ["delete", "future", "stray"] {
+        one.partition(&format!("t-0.0123abcd-{ending}"), "a0 z5");
+    }
+    let (imported, said) = import(&[&one, &other], &["--topic=t"]);
+    assert!(imported == Some(segment("a0")) && said.contains("count in Kafka was 1"), "{said}");
+
+    let removal = vec![[&[1, 9, 0][..], &[9; 16], &[0]].concat()];
+    let history = [created(b't', TOPIC_ID, 1), created(b'w', [9; 16], 1), removal].concat();
+    one.metadata(&history[..4]);
+    other.metadata(&history);
+    let (imported, said) = import(&[&one, &other], &["--topic=t"]);
+    assert!(imported.is_some() && said == "Imported t. Partitions: 1, records: 1.\n", "{said}");
+    let (imported, said) = import(&[&one, &one], &["--topic=t"]);
+    assert!(imported.is_some() && said.contains("only 1 of the 2 replicas of t-0"), "{said}");
+
+    // The topic has grown, and a topic has all its partitions on other brokers.
+    let later = [history, created(b't', TOPIC_ID, 2).split_off(2), created(b'v', [8; 16], 1)];
+    other.metadata(&later.concat());
+    let (imported, said) = import(&[&one, &other], &[]);
+    assert!(imported.is_none() && said.contains("3 of 3 topics were not imported"), "{said}");
+    assert!(said.contains("t-1 is missing") && said.contains("v-0 is missing"), "{said}");
+
+    other.write(&format!("__cluster_metadata-0/{SEGMENT}"), [1; 100]);
+    let (imported, said) = import(&[&other], &["--topic=t"]);
+    assert!(imported.is_some() && said.contains("is corrupt or incomplete; ignoring"), "{said}");
+    other.partition("t-1.0123abcd-future", "a0");
+    let (imported, said) = import(&[&other], &["--topic=t"]);
+    assert!(imported.is_none() && said.contains("t-1 is missing (") && said.contains("-future"));
+    fs::create_dir(other.0.path().join("t-1")).expect("our own folder");
+    let (imported, said) = import(&[&other], &["--topic=t"]);
+    assert!(imported.is_some() && said.contains("Partitions: 2, records: 1."), "{said}");
+}
+
+#[test]
+#[ignore = "needs Java and Maven"]
+fn an_import_reads_the_metadata_and_the_replicas_that_apache_kafka_wrote() {
+    let snapshots = ("metadata.log.max.record.bytes.between.snapshots".into(), "512".into());
+    let options = kafka::Options { settings: vec![snapshots], ..kafka::Options::default() };
+    let mut kafka = Kafka::start(options).expect("Apache Kafka starts");
+    let produce = |kafka: &Kafka, partition: &str| {
+        let server = format!("--bootstrap-server={}", kafka.address());
+        let output = run(&["produce", "--topic=t", "--partition", partition, &server], "a\n");
+        assert!(output.status.success(), "{output:?}");
+    };
+    let mut link = Connection::open(kafka.address()).expect("it answers");
+    ["t", "gone"].iter().try_for_each(|name| link.create_topic(name, 2)).expect("two topics");
+    produce(&kafka, "0");
+    kafka.stop();
+    let stale = fresh_folder("stale");
+    let mut copy = std::process::Command::new("cp");
+    let copied = copy.arg("-aT").arg(kafka.data_dir()).arg(stale.path()).status();
+    assert!(copied.expect("cp runs").success());
+    fs::remove_dir_all(stale.path().join("gone-0")).expect("our own copy");
+    fs::remove_dir_all(stale.path().join("gone-1")).expect("our own copy");
+
+    kafka.restart().expect("Apache Kafka starts again");
+    produce(&kafka, "0");
+    let mut admin = Admin::connect(ClientConfig::new(kafka.address().to_string())).expect("up");
+    assert!(admin.delete_topics(&["gone"]).expect("it answers")[0].is_ok());
+    admin.create_partitions("t", 3).expect("a third partition");
+    eventually("the partition exists", || kafka.data_dir().join("t-2").exists().then_some(()));
+    kafka.stop();
+    let names = fs::read_dir(kafka.data_dir().join("__cluster_metadata-0")).expect("its metadata");
+    let mut names = names.flatten().map(|it| it.file_name().to_string_lossy().into_owned());
+    assert!(names.any(|it| it.ends_with("1.checkpoint") || it.ends_with("2.checkpoint")));
+
+    let import = || {
+        let data = fresh_folder("new");
+        let dirs =
+            [stale.path(), &kafka.data_dir(), data.path()].map(|it| it.display().to_string());
+        let output = run(&["log", "import", &dirs[0], &dirs[1], "--data-dir", &dirs[2]], "");
+        (output.status.success(), String::from_utf8(output.stderr).expect("text"))
+    };
+    let (is_done, said) = import();
+    assert!(is_done && said.ends_with("Imported t. Partitions: 3, records: 2.\n"), "{said}");
+    assert!(!said.contains("millrace:"), "no warning: {said}");
+    fs::remove_dir_all(kafka.data_dir().join("t-2")).expect("our own folder");
+    let (is_done, said) = import();
+    assert!(!is_done && said.contains("partition t-2 is missing"), "{said}");
 }

@@ -1,13 +1,16 @@
 //! Topics out of the data directories of Apache Kafka into those of a node, while neither runs.
 //!
-//! Batches are copied as they lie, so offsets, timestamps and leader epochs stay. Kafka's metadata
-//! is not read: a topic has the partitions that are found and the settings that are given.
+//! Batches are copied as they lie, so offsets, timestamps and leader epochs stay. A topic has the
+//! settings that are given. Kafka's metadata log is read only to detect missing partitions.
 //!
 //! Invariant: a topic is there whole or not at all. Its copies have names that a start removes
 //! until all are durable, then those of strays, which a start takes back once the record that makes
 //! the topic is durable too. Kafka's files are only read. A failed flush ends all imports of
 //! the process.
 
+mod batches;
+mod kraft;
+mod replicas;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -19,6 +22,7 @@ use std::{
 };
 
 use crate::{
+    cluster::OnlyMember,
     config::{BrokerConfig, Overrides},
     error::{Error, FlushFailed, Kind, Result},
     io::{
@@ -26,7 +30,7 @@ use crate::{
         health::DiskHealth,
     },
     log::{adoption, deleted_name, inspect::Verified, stray_name},
-    meta::{NewTopic, Stopped, partition_metadata},
+    meta::{CLUSTER_METADATA, NewTopic, Stopped, partition_metadata},
     planted::{Bug, is_planted},
     txn::TRANSACTION_STATE_TOPIC,
     types::{LeaderEpoch, TopicId},
@@ -41,7 +45,7 @@ const IN_DOUBT: &str = "is either imported completely or not at all; start the b
 
 /// An import under way; holds the locks of the node's directories.
 pub struct Import {
-    found: BTreeMap<String, source::Partitions>,
+    found: BTreeMap<String, source::Topic>,
     node: Stopped,
     log_dirs: Vec<PathBuf>,
     /// One for all directories.
@@ -68,7 +72,7 @@ impl Import {
         let (mut found, log_dirs) = (source::topics(sources)?, broker.log_dirs.clone());
         // Kafka's transactional IDs are not imported, because no producer state is.
         found.remove(TRANSACTION_STATE_TOPIC);
-        if found.is_empty() {
+        if found.values().all(|topic| topic.partitions.is_empty()) {
             return Err(invalid(
                 "no partitions found; pass the directories of Kafka's log.dirs".to_owned(),
             ));
@@ -84,10 +88,16 @@ impl Import {
             )));
         }
         let health = DiskHealth::new();
-        Ok(Self { found, node: Stopped::open(broker, &health)?, log_dirs, health, placed: 0 })
+        Ok(Self {
+            found,
+            node: Stopped::open_with(broker, &health, OnlyMember::open)?,
+            log_dirs,
+            health,
+            placed: 0,
+        })
     }
 
-    /// The names of all topics that were found, sorted.
+    /// The names of all topics in the directories or in Kafka's metadata log, sorted.
     pub fn topics(&self) -> impl Iterator<Item = &String> {
         self.found.keys()
     }
@@ -96,12 +106,15 @@ impl Import {
     ///
     /// # Errors
     /// One line, and the topic is not there: it exists already, a partition is missing or damaged
-    /// or has an open transaction, a setting is wrong, the disk is full or has failed. Only where
-    /// the metadata log fails it may be there, whole, and the line says so.
+    /// or has an open transaction, its replicas conflict, a setting is wrong, the disk is full or
+    /// has failed. Only where the metadata log fails it may be there, whole, and the line says so.
     pub fn topic(&mut self, name: &str, settings: &Overrides) -> Result<(usize, u64)> {
         self.health.failure().map_or(Ok(()), Err)?;
-        let partitions = self.found.get(name).cloned().unwrap_or_default();
-        let count = source::count(name, &partitions)?;
+        if [CLUSTER_METADATA, TRANSACTION_STATE_TOPIC].contains(&name) {
+            return Err(invalid(format!("{name} is internal to Kafka and is never imported")));
+        }
+        let found = self.found.get(name).cloned().unwrap_or_default();
+        let count = found.count(name)?;
         let given = settings.iter().map(|(name, value)| (&**name, &**value));
         let configs = KEEP_ALL.into_iter().chain(given).map(|it| (it.0.into(), Some(it.1.into())));
         let topic = NewTopic {
@@ -110,7 +123,8 @@ impl Import {
             ..NewTopic::with_defaults(name)
         };
         let id = self.node.admit(&topic)?;
-        let transfers = partitions
+        let transfers = found
+            .partitions
             .iter()
             .map(|(index, it)| self.plan_transfer(&format!("{name}-{index}"), id, it));
         let transfers = transfers.collect::<Result<Vec<_>>>()?;
@@ -134,6 +148,7 @@ impl Import {
                  directories at the next startup"
             );
         }
+        found.warn_if_incomplete(name);
         Ok((transfers.len(), transfers.iter().map(|it| it.seen.records).sum()))
     }
 
@@ -141,7 +156,7 @@ impl Import {
         &mut self,
         name: &str,
         id: TopicId,
-        partition: &source::Partition,
+        replicas: &[source::Replica],
     ) -> Result<Transfer> {
         for other in self.log_dirs.iter().map(|dir| dir.join(name)) {
             if files().exists(&other).map_err(at(&other))? {
@@ -155,7 +170,7 @@ impl Import {
         self.placed += 1;
         let (unfinished, target) = (dir.join(deleted_name(name, 0)), dir.join(name));
         Ok(Transfer {
-            seen: partition.verify()?,
+            seen: replicas::choose(name, replicas)?,
             unfinished,
             stray: dir.join(stray_name(name, id)),
             target,

@@ -1,4 +1,4 @@
-//! What the data directories of Apache Kafka hold: which partitions, and where each begins.
+//! What the data directories of Apache Kafka hold: topics, partitions and their replicas.
 
 #![expect(clippy::disallowed_methods, reason = "Kafka's files are only read, and no shard runs")]
 
@@ -8,13 +8,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{at, invalid};
+use super::{at, invalid, kraft};
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, file::ReadOnlyDisk, probe},
     log::inspect::{self, Verified},
-    meta::partition_metadata,
-    types::Offset,
+    meta::{CLUSTER_METADATA, partition_metadata},
+    types::{LeaderEpoch, Offset, TopicId},
 };
 
 /// Where Kafka notes what DeleteRecords has taken that segments still have.
@@ -23,71 +23,154 @@ const LOG_STARTS: &str = "log-start-offset-checkpoint";
 /// Where it notes how far each log was durable.
 const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 
-/// The directory of a partition.
+/// Where it notes how far each log was committed.
+const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+
+/// Where a replica notes the start offset of each leader epoch.
+const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
+
+/// The endings of directories that Kafka does not serve, after `<topic>-<partition>.<id>`.
+const SET_ASIDE: [&str; 3] = ["-delete", "-future", "-stray"];
+
+/// One directory of a partition, with its entries in Kafka's checkpoint files.
 #[derive(Clone, Debug)]
-pub(super) struct Partition {
-    dir: PathBuf,
-    log_start: Offset,
+pub(super) struct Replica {
+    pub(super) dir: PathBuf,
+    pub(super) log_start: Offset,
+    pub(super) high_watermark: Offset,
     recovery_point: Offset,
 }
 
-/// The partitions of a topic, by index.
-pub(super) type Partitions = BTreeMap<i32, Partition>;
+/// What was found of a topic.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Topic {
+    /// The replicas of each partition, by index.
+    pub(super) partitions: BTreeMap<i32, Vec<Replica>>,
+    /// Directories that are never imported, but show that a partition exists.
+    set_aside: Vec<(i32, PathBuf)>,
+    /// The topic of this name in Kafka's metadata log.
+    metadata: Option<kraft::Topic>,
+}
 
-/// The topics in `dirs`, by name; an error for a partition that is twice there, or in use.
-pub(super) fn topics(dirs: &[PathBuf]) -> Result<BTreeMap<String, Partitions>> {
-    let mut topics = BTreeMap::<String, Partitions>::new();
+/// The topics in `dirs` and in their metadata log, by name; an error if a directory is in use.
+pub(super) fn topics(dirs: &[PathBuf]) -> Result<BTreeMap<String, Topic>> {
+    let (mut topics, mut seen) = (BTreeMap::new(), BTreeSet::new());
     for data_dir in dirs {
-        if probe::is_in_use(data_dir) {
-            return Err(invalid(format!(
-                "{} is in use by a running broker; stop it first",
-                data_dir.display()
-            )));
+        if seen.insert(data_dir.canonicalize().map_err(at(data_dir))?) {
+            add_directory(data_dir, &mut topics)?;
         }
-        let names = list(data_dir)?;
-        let noted =
-            [offsets(&data_dir.join(LOG_STARTS))?, offsets(&data_dir.join(RECOVERY_POINTS))?];
-        for name in names {
-            let dir = data_dir.join(&name);
-            let named = inspect::partition_named(&name).filter(|_| dir.is_dir());
-            let Some((topic, index)) = named else { continue };
-            let [log_start, recovery_point] =
-                noted.each_ref().map(|it| it.get(&name).copied().unwrap_or_default());
-            let partition = Partition { dir, log_start, recovery_point };
-            if let Some(other) =
-                topics.entry(topic.to_owned()).or_default().insert(index, partition)
-            {
-                let (one, other) = (other.dir.display(), data_dir.display());
-                return Err(invalid(format!(
-                    "partition {one} also exists in {other}; import only the leader's replica"
-                )));
-            }
-        }
+    }
+    let copies = topics.remove(CLUSTER_METADATA).unwrap_or_default().partitions.into_values();
+    let copies: Vec<_> = copies.flatten().map(|copy| copy.dir).collect();
+    topics.retain(|_, topic| !topic.partitions.is_empty() || topic.is_being_moved());
+    for known in kraft::topics(&copies) {
+        let topic: &mut Topic = topics.entry(known.name.clone()).or_default();
+        topic.metadata = Some(known);
     }
     Ok(topics)
 }
 
-/// How many partitions the topic `name` has; an error where they are not all of one topic.
-pub(super) fn count(name: &str, partitions: &Partitions) -> Result<i32> {
-    let count = (0..i32::MAX).find(|index| !partitions.contains_key(index)).unwrap_or(0);
-    if partitions.keys().last().is_none_or(|last| *last > count) {
+fn add_directory(data_dir: &Path, topics: &mut BTreeMap<String, Topic>) -> Result<()> {
+    if probe::is_in_use(data_dir) {
         return Err(invalid(format!(
-            "partition {name}-{count} is missing; add the directory that contains it"
+            "{} is in use by a running broker; stop it first",
+            data_dir.display()
         )));
     }
-    let id = |it: &Partition| {
-        partition_metadata::parse(&fs::read(it.dir.join(partition_metadata::FILE_NAME)).ok()?)
-    };
-    if partitions.values().filter_map(id).collect::<BTreeSet<_>>().len() > 1 {
-        return Err(invalid(format!(
-            "the partitions of {name} have different topic IDs; move away those of deleted topics \
-             with the same name"
-        )));
+    let names = list(data_dir)?;
+    let read = |name: &str| offsets(&data_dir.join(name));
+    let noted = [read(LOG_STARTS)?, read(HIGH_WATERMARKS)?, read(RECOVERY_POINTS)?];
+    for name in names {
+        let dir = data_dir.join(&name);
+        let aside = SET_ASIDE.iter().find_map(|end| name.strip_suffix(end)?.rsplit_once('.'));
+        let named = inspect::partition_named(aside.map_or(name.as_str(), |it| it.0));
+        let Some((topic, index)) = named.filter(|_| dir.is_dir()) else { continue };
+        let topic = topics.entry(topic.to_owned()).or_default();
+        if aside.is_some() {
+            topic.set_aside.push((index, dir));
+            continue;
+        }
+        let [log_start, high_watermark, recovery_point] =
+            noted.each_ref().map(|it| it.get(&name).copied().unwrap_or_default());
+        let replica = Replica { dir, log_start, high_watermark, recovery_point };
+        topic.partitions.entry(index).or_default().push(replica);
     }
-    Ok(count)
+    Ok(())
 }
 
-fn list(dir: &Path) -> Result<Vec<String>> {
+impl Topic {
+    /// A future replica is the incomplete copy of a live partition in another log directory.
+    fn is_being_moved(&self) -> bool {
+        self.set_aside.iter().any(|(_, dir)| dir.to_string_lossy().ends_with("-future"))
+    }
+
+    /// The number of its partitions; an error if one is missing or belongs to another topic.
+    pub(super) fn count(&self, name: &str) -> Result<i32> {
+        let id = self.id(name)?;
+        let is_own = |dir: &Path| id.is_none() || topic_id(dir) == id;
+        let aside: Vec<_> = self.set_aside.iter().filter(|(_, dir)| is_own(dir)).collect();
+        let known = self.known(id).and_then(|it| it.replicas.keys().last());
+        let indexes = self.partitions.keys().chain(aside.iter().map(|it| &it.0)).chain(known);
+        let count = (0..i32::MAX).find(|index| !self.partitions.contains_key(index)).unwrap_or(0);
+        if indexes.max().is_some_and(|last| *last < count) {
+            return Ok(count);
+        }
+        let unused = aside.iter().find(|it| it.0 == count).map(|(_, dir)| {
+            format!(" ({} is not used, because it may be incomplete)", dir.display())
+        });
+        Err(invalid(format!(
+            "partition {name}-{count} is missing{}; add the directory that contains it",
+            unused.unwrap_or_default()
+        )))
+    }
+
+    /// Warns about the partitions and replicas that the directories may lack.
+    pub(super) fn warn_if_incomplete(&self, name: &str) {
+        let Some(known) = self.id(name).ok().and_then(|id| self.known(id)) else {
+            return crate::notice!(
+                "millrace: found no KRaft metadata for topic {name}, so a missing last partition \
+                 cannot be detected; check that its partition count in Kafka was {}",
+                self.partitions.len()
+            );
+        };
+        let found = |index: &i32| self.partitions.get(index).map_or(0, Vec::len);
+        let mut lacking = known.replicas.iter().filter(|(index, all)| found(index) < **all);
+        if let Some((index, all)) = lacking.next() {
+            let (found, others) = (found(index), lacking.count());
+            let more = format!(", and too few of {others} more partition(s)");
+            crate::notice!(
+                "millrace: found only {found} of the {all} replicas of {name}-{index}{}; records \
+                 that only the other replicas have were not imported",
+                if others > 0 { more.as_str() } else { "" }
+            );
+        }
+    }
+
+    /// The topic ID that its replicas have, if any has one.
+    fn id(&self, name: &str) -> Result<Option<TopicId>> {
+        let replicas = self.partitions.values().flatten();
+        let mut ids = replicas.filter_map(|it| Some((topic_id(&it.dir)?, it.dir.display())));
+        let Some((id, one)) = ids.next() else { return Ok(None) };
+        match ids.find(|it| it.0 != id) {
+            None => Ok(Some(id)),
+            Some((_, other)) => Err(invalid(format!(
+                "the partitions of {name} have different topic IDs, such as {one} and {other}; \
+                 move away those of deleted topics with the same name"
+            ))),
+        }
+    }
+
+    /// Its metadata, unless that is of another topic with the same name.
+    fn known(&self, id: Option<TopicId>) -> Option<&kraft::Topic> {
+        self.metadata.as_ref().filter(|it| id.is_none_or(|id| id == it.id))
+    }
+}
+
+fn topic_id(dir: &Path) -> Option<TopicId> {
+    partition_metadata::parse(&fs::read(dir.join(partition_metadata::FILE_NAME)).ok()?)
+}
+
+pub(super) fn list(dir: &Path) -> Result<Vec<String>> {
     ReadOnlyDisk::wait(ReadOnlyDisk.list(dir)).map_err(at(dir))
 }
 
@@ -111,9 +194,22 @@ fn offsets(path: &Path) -> Result<BTreeMap<String, Offset>> {
     })
 }
 
-impl Partition {
-    /// Reads all of it; an error where consumers would get anything else here than from Kafka.
-    pub(super) fn verify(&self) -> Result<Verified> {
+impl Replica {
+    /// The offset that its log has reached according to the checkpoint files.
+    pub(super) fn noted_end(&self) -> Offset {
+        self.log_start.max(self.recovery_point).max(self.high_watermark)
+    }
+
+    /// The newest leader epoch that it has noted, and the offset at which that epoch starts.
+    pub(super) fn last_epoch(&self) -> Option<(LeaderEpoch, Offset)> {
+        let text = fs::read_to_string(self.dir.join(LEADER_EPOCHS)).ok()?;
+        let (epoch, offset) = text.lines().skip(2).last()?.split_once(' ')?;
+        Some((LeaderEpoch(epoch.parse().ok()?), Offset(offset.parse().ok()?)))
+    }
+
+    /// Reads all of it. Fails if it ends before `end`, or if consumers would get anything else
+    /// here than from Kafka.
+    pub(super) fn verify(&self, end: Offset) -> Result<Verified> {
         let dir = &self.dir;
         let mut seen = ReadOnlyDisk::wait(inspect::verify(&ReadOnlyDisk, dir)).map_err(at(dir))?;
         let refuse = |why: &str| Err(invalid(format!("{}: {why}", dir.display())));
@@ -132,7 +228,7 @@ impl Partition {
                  producer finish or abort it with kafka-transactions.sh, then import again",
             );
         }
-        if self.log_start.max(self.recovery_point) > seen.stats.log_end {
+        if end > seen.stats.log_end {
             return refuse(
                 "the log ends before the offset in Kafka's checkpoint files, so a segment is \
                  missing; restore it or import another replica",

@@ -49,7 +49,13 @@ const ENGINE: [(&str, &[&str]); 25] = [
     ),
     ("group", &["acl", "log", "batch", "config", "types", "limits", "error"]),
     ("txn", &["group", "log", "batch", "config", "types", "limits", "error", "planted"]),
-    ("import", &["log", "meta", "txn", "io", "config", "types", "error", "notice", "planted"]),
+    (
+        "import",
+        &[
+            "cluster", "log", "meta", "txn", "batch", "io", "config", "types", "limits", "error",
+            "notice", "planted",
+        ],
+    ),
     ("metrics", &["io", "types", "limits", "notice"]),
     ("shard", &["*"]),
     ("lib", &["*"]),

@@ -17,7 +17,7 @@ use crate::{
 /// imported. An imported topic has unlimited retention until you configure it.
 #[derive(Debug, Args)]
 pub struct Import {
-    /// Kafka's log.dirs; together they must hold exactly one replica of each partition
+    /// The log.dirs of all Kafka brokers, and metadata.log.dir if it is separate
     #[arg(required = true, value_name = "KAFKA_DIR")]
     sources: Vec<PathBuf>,
     /// Comma-separated topics to import [default: all whose names do not start with __]
