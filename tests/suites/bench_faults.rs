@@ -60,6 +60,28 @@ fn three_nodes_keep_every_record_through_a_pause_a_kill_and_a_rolling_restart() 
     assert!(!out.path().join("brokers").exists(), "the nodes' data is removed");
 }
 
+/// The gap at the hand-back counted as the kill's, and could be the longer one.
+#[test]
+#[ignore = "long: the node has to recover before the load ends"]
+fn a_hand_back_of_leadership_has_its_own_gap() {
+    let out = fresh_folder("bench");
+    let out_flag = format!("--out={}", out.path().display());
+    let load = ["--warmup=0", "--duration=15", "--rate=200", "--targets=millrace+shards=1"];
+    let bench = ["bench", "run", "failover", "--faults=kill leader at 1s for 2s", &out_flag];
+    let output = run(&[&bench[..], &load].concat(), "");
+    let result = RunResult::read(out.path()).unwrap_or_else(|it| panic!("{it}: {output:?}"));
+    let (target, kill) = (&result.targets[0], &result.targets[0].faults[0]);
+    let us = target.hand_back_gap_us(0).unwrap_or_else(|| panic!("no hand-back gap: {kill:?}"));
+    let gap = kill.longest_gap.expect("records waited");
+    assert!(gap.from_s < kill.recovered_s.expect("the node recovered"), "{kill:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains(" at the hand-back\n"), "{output:?}");
+    let read = |name| fs::read_to_string(out.path().join(name)).expect("a report");
+    let csv = read("result.csv");
+    assert!(csv.contains(",fault_1_hand_back_gap_length_us\r\n"), "{csv}");
+    assert!(csv.ends_with(&format!(",{us}\r\n")), "{csv}");
+    assert_eq!(read("report.html").contains("Handing leadership back stopped"), result.valid);
+}
+
 #[test]
 fn no_node_outlives_a_benchmark_that_ends_during_a_pause() {
     // After SIGKILL, as after a panic in a release build, no destructor runs.

@@ -54,13 +54,25 @@ impl Gaps {
     /// The longest gap that overlaps `span`. Only its part from the start of `span` on counts,
     /// because a fault is not the cause of an earlier wait.
     pub fn longest(&self, span: &Range<Duration>) -> Option<Gap> {
+        self.longest_of(span, |_| true)
+    }
+
+    /// The longest gaps of `span` before and after `border`. A gap that crosses the border counts
+    /// whole, for the side that has most of it.
+    pub fn longest_around(&self, span: &Range<Duration>, border: Duration) -> [Option<Gap>; 2] {
+        let is_after = |wait: &Wait| wait.from + wait.length / 2 >= border;
+        [false, true].map(|side| self.longest_of(span, |wait| is_after(wait) == side))
+    }
+
+    fn longest_of(&self, span: &Range<Duration>, counts: impl Fn(&Wait) -> bool) -> Option<Gap> {
         let later = self.longest.range(tick(span.start)..).map(|(_, wait)| wait);
         let overlapping = later.filter(|it| it.from < span.end && it.from + it.length > span.start);
         let clipped = overlapping.map(|wait| {
             let from = wait.from.max(span.start);
             Wait { from, length: wait.from + wait.length - from, ..*wait }
         });
-        let Wait { from, length, partition } = clipped.max_by_key(|wait| wait.length)?;
+        let Wait { from, length, partition } =
+            clipped.filter(counts).max_by_key(|wait| wait.length)?;
         let (topic, partition) = partition;
         Some(Gap { from_s: from.as_secs_f64(), length_us: microseconds(length), topic, partition })
     }

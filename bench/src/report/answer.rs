@@ -88,7 +88,7 @@ pub fn card(view: &TargetView<'_>) -> Element {
         .children(note)
 }
 
-/// The gaps of the `other` kinds of faults, and the delivery check.
+/// The gaps of the `other` kinds of faults and of the hand-backs, and the delivery check.
 fn fault_facts(
     target: &TargetResult,
     others: &[(FaultKind, Option<f64>)],
@@ -100,9 +100,12 @@ fn fault_facts(
         FaultKind::Restart => ("in a restart", duration(*us)),
     };
     let mut facts: Vec<_> = others.iter().map(gap).collect();
+    facts.extend(
+        faults::longest_hand_back_us(target).map(|us| ("at a hand-back", units::duration(us))),
+    );
     let latency = &target.ack_latency_us;
     let percentiles = [("p50 ack", latency.p50), ("p99 ack", latency.p99), ("max", latency.max)];
-    let room = percentiles.len() - others.len();
+    let room = percentiles.len() - facts.len();
     facts.extend(percentiles.into_iter().take(room).map(|(name, us)| (name, duration(us))));
     let delivery = &target.delivery;
     let counts = [

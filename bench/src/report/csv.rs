@@ -4,7 +4,7 @@
 use millrace_engine::text::csv_cell;
 
 use super::{faults::gap_us, target_view::TargetView};
-use crate::result::{FaultResult, Latency, RunResult};
+use crate::result::{FaultResult, Latency, RunResult, hand_back_name};
 
 /// Writes the table, its names in the first line.
 pub fn csv(runs: &[RunResult]) -> String {
@@ -12,8 +12,10 @@ pub fn csv(runs: &[RunResult]) -> String {
     let views = TargetView::all(&runs);
     let faults = views.iter().map(|it| it.target.faults.len()).max().unwrap_or(0);
     let with_faults = |view: &TargetView<'_>| {
+        let gap = |at| view.target.hand_back_gap_us(at).map(|us| us.to_string());
+        let hand_backs = (0..faults).map(|at| (hand_back_name(at), gap(at).unwrap_or_default()));
         let faults = (0..faults).flat_map(|at| fault(at + 1, view.target.faults.get(at)));
-        row(view).into_iter().chain(faults).collect::<Vec<_>>()
+        row(view).into_iter().chain(faults).chain(hand_backs).collect::<Vec<_>>()
     };
     let rows: Vec<_> = views.iter().map(with_faults).collect();
     let line = |cells: &mut dyn Iterator<Item = String>| {

@@ -21,8 +21,17 @@ const MARK_PX: f64 = 2.0;
 /// cut off there, or it would flatten everything else.
 const HEADROOM: f64 = 1.5;
 
-const COLUMNS: [&str; 8] =
-    ["At", "Without acks", "Recovered after", "Acked", "Lost", "Duplicated", "Reordered", "Failed"];
+const COLUMNS: [&str; 9] = [
+    "At",
+    "Without acks",
+    "At hand-back",
+    "Recovered after",
+    "Acked",
+    "Lost",
+    "Duplicated",
+    "Reordered",
+    "Failed",
+];
 
 /// Whether any target had a fault.
 pub fn are_present(views: &[TargetView<'_>]) -> bool {
@@ -44,48 +53,65 @@ pub fn gap_us(fault: &FaultResult) -> Option<f64> {
     fault.longest_gap.map(|gap| gap.length_us)
 }
 
-/// The headline: the longest gap of each valid target for the first kind of fault, and the check.
-pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
-    let valid = || views.iter().filter(|it| it.invalid().is_none());
-    let (kind, _) = *longest_gaps(valid().next()?.target).first()?;
-    let gap = |view: &TargetView<'_>| longest_gaps(view.target).iter().find(|it| it.0 == kind)?.1;
-    let gaps: Vec<_> = valid().filter_map(|view| Some((view, gap(view)?))).collect();
-    let start = format!("After a {}, acknowledgements stopped for ", kind.name());
-    let mut claim = element("p").with("class", "claim").text(start);
+/// The longest gap in microseconds at any hand-back of leadership.
+pub fn longest_hand_back_us(target: &TargetResult) -> Option<f64> {
+    (0..target.faults.len()).filter_map(|at| target.hand_back_gap_us(at)).reduce(f64::max)
+}
+
+/// Adds a sentence that has the gap of each target after `start`, unless there is no gap.
+fn sentence(mut claim: Element, start: &str, gaps: &[(&TargetView<'_>, f64)]) -> Element {
     for (at, (view, us)) in gaps.iter().enumerate() {
         let before = match at {
-            0 => "",
+            0 => start,
             _ if at + 1 == gaps.len() => " and for ",
             _ => ", for ",
         };
         let time = element("b").with("class", view.tint).text(units::duration(*us));
         claim = claim.text(before).child(time).text(format!(" on {}", view.name));
     }
+    if gaps.is_empty() { claim } else { claim.text(".") }
+}
+
+/// The headline: the longest gap of each valid target for the first kind of fault and for the
+/// hand-backs, and the check.
+pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
+    let valid = || views.iter().filter(|it| it.invalid().is_none());
+    let (kind, _) = *longest_gaps(valid().next()?.target).first()?;
+    let gap = |view: &TargetView<'_>| longest_gaps(view.target).iter().find(|it| it.0 == kind)?.1;
+    let gaps: Vec<_> = valid().filter_map(|view| Some((view, gap(view)?))).collect();
+    let start = format!("After a {}, acknowledgements stopped for ", kind.name());
+    let claim = sentence(element("p").with("class", "claim"), &start, &gaps);
+    let hand_backs: Vec<_> =
+        valid().filter_map(|view| Some((view, longest_hand_back_us(view.target)?))).collect();
+    let claim = sentence(claim, " Handing leadership back stopped them for ", &hand_backs);
     let is_clean = views.iter().all(|view| {
         let delivery = &view.target.delivery;
         view.invalid().is_none() && delivery.lost + delivery.duplicated + delivery.reordered == 0
     });
     let check = if is_clean { " No record was lost, duplicated or reordered." } else { "" };
-    (!gaps.is_empty()).then(|| claim.text(".").text(check))
+    (!gaps.is_empty()).then(|| claim.text(check))
 }
 
 /// One line for each fault of a target, for a terminal.
 pub fn lines(view: &TargetView<'_>) -> Vec<String> {
-    let line = |fault: &FaultResult| {
+    let line = |(at, fault): (usize, &FaultResult)| {
         let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, .. } =
             fault.delivery;
         let gap = gap_us(fault).map(|us| units::duration(us) + " without acknowledgements");
+        let hand_back = view.target.hand_back_gap_us(at);
+        let hand_back = hand_back.map(|us| format!("; {} at the hand-back", units::duration(us)));
         format!(
             "{}: {} at {}: {}; {} acknowledged, {lost} lost, {duplicated} \
-             duplicated, {reordered} reordered, {failed} failed",
+             duplicated, {reordered} reordered, {failed} failed{}",
             view.name,
             title(fault, view.target),
             seconds(fault.at_s),
             gap.as_deref().unwrap_or("no record waited"),
             units::whole(acknowledged as f64),
+            hand_back.unwrap_or_default(),
         )
     };
-    view.target.faults.iter().map(line).collect()
+    view.target.faults.iter().enumerate().map(line).collect()
 }
 
 fn title(fault: &FaultResult, target: &TargetResult) -> String {
@@ -230,7 +256,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
     let table = |view: &TargetView<'_>| {
         let column = |name: &str| element("th").with("scope", "col").text(name);
         let head = element("tr").child(column(&view.label())).children(COLUMNS.map(column));
-        let rows = view.target.faults.iter().map(|fault| row(fault, view.target));
+        let rows = view.target.faults.iter().enumerate().map(|it| row(it, view.target));
         element("table")
             .with("class", format!("faults {}", view.tint))
             .child(element("thead").child(head))
@@ -240,7 +266,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
     element("div").with("class", "scroll").children(faulted.map(table))
 }
 
-fn row(fault: &FaultResult, target: &TargetResult) -> Element {
+fn row((at, fault): (usize, &FaultResult), target: &TargetResult) -> Element {
     let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, late } = fault.delivery;
     let plural = if fault.partitions_led == 1 { "" } else { "s" };
     let mut details = format!("led {} partition{plural}", fault.partitions_led);
@@ -260,6 +286,7 @@ fn row(fault: &FaultResult, target: &TargetResult) -> Element {
         .child(name.child(element("small").text(details)))
         .child(cell(seconds(fault.at_s)))
         .child(cell(units::or_missing(gap_us(fault), units::duration)).with("class", "main"))
+        .child(cell(units::or_missing(target.hand_back_gap_us(at), units::duration)))
         .child(cell(units::or_missing(fault.recovered_s.map(|it| it - fault.at_s), seconds)))
         .child(cell(units::whole(acknowledged as f64)))
         .children([lost, duplicated, reordered, failed].map(violations))

@@ -95,9 +95,10 @@ fn fault_section(
 
 const FAULTS_NOTE: &str = "The time without acks is the longest that any one partition left \
     records waiting. It includes the client's retries, and a client leaves a paused leader only \
-    after request.timeout.ms. A node has recovered when it is in sync and leads its partitions \
-    again. Each record counts for the nearest fault. Bursts after an outage are cut off in the \
-    timelines, and dashed lines mark the faults in the charts below.";
+    after request.timeout.ms. Once the node is in sync, the benchmark hands the leadership of its \
+    partitions back to it. That causes a gap of its own, which does not count for the fault. The \
+    node has then recovered. Each record counts for the nearest fault. Bursts after an outage are \
+    cut off in the timelines, and dashed lines mark the faults in the charts below.";
 
 const PARETO_NOTE: &str = "Lower and further right is better. Large dots, and bold rows in the \
     tables, are the Pareto front: no other point of the same broker has both higher throughput \

@@ -2,6 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::TargetResult;
+
+/// How the name of a hand-back's gap ends, after `fault_N`.
+const HAND_BACK_SUFFIX: &str = "_hand_back_gap_length_us";
+
 /// What was done to a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -52,10 +57,32 @@ pub struct FaultResult {
     pub ended_s: Option<f64>,
     /// When it was in sync and led its partitions again; `None` if that never happened.
     pub recovered_s: Option<f64>,
-    /// The longest time without acknowledgements; `None` if no record waited during the fault.
+    /// The longest time without acknowledgements before leadership was handed back to the node;
+    /// `None` if no record waited.
     pub longest_gap: Option<Gap>,
     /// What became of the records that were due around this fault.
     pub delivery: FaultDelivery,
+}
+
+/// The name of the hand-back gap of the fault at index `at`, in the CSV and in
+/// [`Second::metrics`](super::Second::metrics).
+pub(crate) fn hand_back_name(at: usize) -> String {
+    format!("fault_{}{HAND_BACK_SUFFIX}", at + 1)
+}
+
+/// Whether this entry of [`Second::metrics`](super::Second::metrics) is a hand-back gap.
+pub(crate) fn is_hand_back_name(name: &str) -> bool {
+    name.starts_with("fault_") && name.ends_with(HAND_BACK_SUFFIX)
+}
+
+impl TargetResult {
+    /// The longest time without acknowledgements, in microseconds, while leadership was handed
+    /// back to the node of `faults[at]`. `None` if there was no hand-back or no record waited.
+    #[must_use]
+    pub fn hand_back_gap_us(&self, at: usize) -> Option<f64> {
+        let name = hand_back_name(at);
+        self.seconds.iter().find_map(|second| second.metrics.get(&name).copied())
+    }
 }
 
 /// A time in which a producer waited for a partition and got no acknowledgement from it.

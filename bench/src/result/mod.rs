@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use fault::{FaultDelivery, FaultKind, FaultResult, Gap};
+pub(crate) use fault::{hand_back_name, is_hand_back_name};
 pub use latency::{CurvePoint, Latency, Stages};
 pub use plan::{Estimate, Goal, KNEE_RULE, Knee, Lineup, Point, WorkerClock};
 pub use series::{HeatMap, Second};

@@ -42,7 +42,8 @@ pub struct Second {
     /// Share of the second in which each core of the host was not idle, from 0 to 1.
     #[serde(default)]
     pub core_loads: Vec<f64>,
-    /// What was scraped from a Prometheus endpoint at its end, by name.
+    /// What was scraped from a Prometheus endpoint at its end, by name. The gap of a hand-back is
+    /// here too, in the second in which it began: see [`super::TargetResult::hand_back_gap_us`].
     #[serde(default)]
     pub metrics: BTreeMap<String, f64>,
 }

@@ -14,7 +14,9 @@ use crate::{
     compare::estimates,
     latency::{Distribution, microseconds},
     recording::Times,
-    result::{Delivery, HeatMap, Latency, Repetition, Second, Stages, TargetResult},
+    result::{
+        Delivery, HeatMap, Latency, Repetition, Second, Stages, TargetResult, hand_back_name,
+    },
     scenario::{Driver, Mode, Scenario},
 };
 
@@ -204,14 +206,23 @@ fn cpu_us(
 
 /// Each second of each load, one load after the other; each begins anew with 0.
 fn over_time(loads: &[Measurement], scenario: &Scenario) -> Vec<Second> {
-    let seconds = loads.iter().flat_map(|load| {
-        (0..).zip(0..length_s(load)).map(move |(at_s, second)| Second {
+    let (mut all, mut fault_indexes) = (Vec::new(), 0..);
+    for load in loads {
+        let start = all.len();
+        all.extend((0..).zip(0..length_s(load)).map(|(at_s, second)| Second {
             at_s,
             warm_up: u64::from(at_s) < scenario.warmup_s,
             ..of_second(load, second)
-        })
-    });
-    seconds.collect()
+        }));
+        for (gap, at) in faults::hand_back_gaps(load).zip(&mut fault_indexes) {
+            let Some(gap) = gap else { continue };
+            let began = all[start..].iter_mut().rfind(|it| f64::from(it.at_s) <= gap.from_s);
+            if let Some(second) = began {
+                second.metrics.insert(hand_back_name(at), gap.length_us);
+            }
+        }
+    }
+    all
 }
 
 /// Seconds from the start to the last acknowledgement.

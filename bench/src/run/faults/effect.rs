@@ -8,7 +8,7 @@ use std::{ops::Range, time::Duration};
 use super::{Event, SETTLE};
 use crate::{
     delivery::Ledger,
-    result::{FaultDelivery, FaultResult},
+    result::{FaultDelivery, FaultResult, Gap},
     run::measurement::Measurement,
     scenario::Scenario,
     tally::{Tally, tick_start},
@@ -19,6 +19,19 @@ impl Event {
     fn span(&self) -> Range<Duration> {
         self.began..self.recovered.map_or(Duration::MAX, |at| at + SETTLE)
     }
+
+    /// The longest gap that the fault caused, and the longest that the hand-back caused.
+    fn gaps(&self, load: &Measurement) -> [Option<Gap>; 2] {
+        match self.handed_back {
+            Some(border) => load.handed.gaps.longest_around(&self.span(), border),
+            None => [load.handed.gaps.longest(&self.span()), None],
+        }
+    }
+}
+
+/// For each fault of `load`, the longest gap while leadership was handed back to its node.
+pub fn hand_back_gaps(load: &Measurement) -> impl Iterator<Item = Option<Gap>> {
+    load.faults.events.iter().map(|event| event.gaps(load)[1])
 }
 
 /// The effect of each fault of `load`, which is repetition number `repetition`.
@@ -42,7 +55,7 @@ pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<
         at_s: event.began.as_secs_f64(),
         ended_s: event.ended.map(|it| it.as_secs_f64()),
         recovered_s: event.recovered.map(|it| it.as_secs_f64()),
-        longest_gap: load.handed.gaps.longest(&event.span()),
+        longest_gap: event.gaps(load)[0],
         delivery: delivery(load, &(borders[at]..borders[at + 1]), [&firsts[at], &firsts[at + 1]]),
     };
     events.iter().enumerate().map(result).collect()

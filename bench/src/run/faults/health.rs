@@ -46,25 +46,30 @@ impl<'h> Health<'h> {
         Some(Leaders { partitions, controller })
     }
 
-    /// Whether every node reports all replicas in sync and all preferred leaders in place. Requests
-    /// the election of these leaders, which brokers start only every five minutes by themselves.
+    /// Whether all preferred leaders are in place; `None` until every node reports all replicas in
+    /// sync.
     ///
     /// Every node is asked, because one that was paused or has just started has stale metadata.
-    pub fn restore(&self) -> bool {
+    pub fn is_balanced(&self) -> Option<bool> {
         let mut is_balanced = true;
         for index in 0..self.nodes.count() {
-            let Some(cluster) = self.metadata(index) else { return false };
-            let Some(partitions) = self.partitions(&cluster) else { return false };
+            let cluster = self.metadata(index)?;
+            let partitions = self.partitions(&cluster)?;
             let is_in_sync = |it: &&PartitionInfo| it.isr.len() == it.replicas.len();
             if cluster.brokers.len() < self.nodes.count() || !partitions.iter().all(is_in_sync) {
-                return false;
+                return None;
             }
             is_balanced &= partitions.iter().all(|it| it.replicas.first() == Some(&it.leader));
         }
-        if !is_balanced && let Some(mut admin) = self.admin() {
-            let _checked_by_the_next_call = admin.elect_leaders(Election::Preferred, None);
+        Some(is_balanced)
+    }
+
+    /// Requests the election of the preferred leaders, which brokers start only every five minutes
+    /// by themselves.
+    pub fn hand_back(&self) {
+        if let Some(mut admin) = self.admin() {
+            let _checked_by_is_balanced = admin.elect_leaders(Election::Preferred, None);
         }
-        is_balanced
     }
 
     /// The metadata as one node has it. A new client asks only its bootstrap server.

@@ -78,14 +78,26 @@ impl<'i> Injector<'i> {
             partitions_led: leaders.partitions.iter().filter(|it| **it == node).count(),
             began,
             ended: None,
+            handed_back: None,
             recovered: None,
         });
         let event = events.last_mut().expect("it was just added");
         self.end(event)?;
         event.ended = Some(self.clock.now());
+        self.recover(event)
+    }
+
+    /// Waits until the node is in sync, and hands its partitions back to it.
+    fn recover(&self, event: &mut Event) -> Step {
+        let number = event.node + 1;
         self.wait_for(&format!("node {number} to be in sync and lead its partitions"), || {
             self.check_running()?;
-            Ok(self.health.restore().then_some(()))
+            let is_balanced = self.health.is_balanced();
+            if is_balanced == Some(false) {
+                event.handed_back.get_or_insert(self.clock.now());
+                self.health.hand_back();
+            }
+            Ok((is_balanced == Some(true)).then_some(()))
         })?;
         event.recovered = Some(self.clock.now());
         Ok(())
@@ -114,7 +126,7 @@ impl<'i> Injector<'i> {
         })
     }
 
-    fn wait_for<T>(&self, what: &str, check: impl Fn() -> Step<Option<T>>) -> Step<T> {
+    fn wait_for<T>(&self, what: &str, mut check: impl FnMut() -> Step<Option<T>>) -> Step<T> {
         let deadline = self.clock.now() + WAIT_LIMIT;
         while self.clock.now() < deadline {
             if let Some(found) = check()? {

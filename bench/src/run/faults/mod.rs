@@ -10,7 +10,7 @@ mod inject;
 
 use std::time::Duration;
 
-pub use effect::{excused, overran, results};
+pub use effect::{excused, hand_back_gaps, overran, results};
 pub use inject::Injector;
 
 use crate::scenario::Fault;
@@ -43,6 +43,8 @@ pub struct Event {
     pub began: Duration,
     /// When it was started again or resumed.
     pub ended: Option<Duration>,
+    /// When the benchmark asked to hand its partitions back to it; `None` if it still led them.
+    pub handed_back: Option<Duration>,
     /// When it was in sync and led its partitions again.
     pub recovered: Option<Duration>,
 }

@@ -47,6 +47,7 @@ fn load(late: std::ops::Range<u32>, delivered: impl Iterator<Item = u32>) -> Mea
         partitions_led: 1,
         began: fault.at,
         ended: Some(fault.at + fault.length),
+        handed_back: None,
         recovered: Some(fault.at + fault.length),
     };
     load.faults.events = scenario.faults.iter().enumerate().map(event).collect();
@@ -72,6 +73,27 @@ fn each_fault_has_its_own_gap_and_its_share_of_the_records() {
     let page = report::html(&[run(result)]);
     assert!(page.contains("No record was lost") && page.contains("700\u{a0}ms"));
     assert!(!page.contains("NaN"));
+}
+
+#[test]
+fn a_longer_gap_at_the_hand_back_is_not_blamed_on_the_kill() {
+    let with_hand_back = || {
+        let mut load = load(0..0, 0..10_000);
+        load.faults.events[0].handed_back = Some(MS * 3_000);
+        // Its record was in flight when the election was requested.
+        load.handed.gaps.note((1, 0), MS * 2_990, MS * 3_890);
+        load
+    };
+    let result = summary::target("t", &scenario(), &[with_hand_back(), with_hand_back()]);
+    let gaps = [0, 1, 2, 3].map(|at| result.hand_back_gap_us(at).map(f64::round));
+    assert_eq!(gaps, [Some(900_000.0), None, Some(900_000.0), None]);
+    assert_eq!(result.faults[0].longest_gap.map(|gap| gap.length_us.round()), Some(700_000.0));
+    let runs = [RunResult::from_json(&run(result).to_json()).expect("our own format")];
+    let page = report::html(&runs);
+    let (kill, hand_back) = page.split_once("Handing leadership back").expect("its own sentence");
+    assert!(kill.contains(">700\u{a0}ms</b>") && hand_back.contains(">900\u{a0}ms</b>"));
+    assert!(!page.contains("scraped from Prometheus"));
+    assert!(report::summary(&runs[0]).contains("0 failed; 900 ms at the hand-back"));
 }
 
 #[test]
