@@ -5,8 +5,9 @@ use std::{fs, process::Command};
 
 use millrace_net::client::admin::{QuotaKind, Resource};
 use millrace_tests::{
-    cluster::{Cluster, Node},
+    cluster::{Cluster, Node, eventually},
     cluster_admin::{STEADY, partitions_at},
+    command::run,
     kernel::Signal,
 };
 
@@ -91,6 +92,36 @@ fn an_old_directory_stays_alone_until_it_is_converted_and_then_grows_to_three_no
     cluster.node(1).start();
     cluster.wait_for_isr("orders", &[1, 2, 3]);
     cluster.wait_for_equal_replicas("orders-0", &[1, 2, 3]);
+}
+
+/// A grown cluster keeps the default of one replica, and nothing said so.
+#[test]
+fn a_topic_with_one_replica_gets_a_warning_once_the_node_has_grown() {
+    let mut cluster = configure();
+    enable_cluster(&mut cluster);
+    let server = format!("--bootstrap-server={}", cluster.node(1).address());
+    let create = |name: &str, flags: &[&str]| {
+        let output = run(&[&["topics", "create", "--topic", name, &server], flags].concat(), "");
+        assert_eq!(output.stdout, format!("Created topic {name}.\n").as_bytes(), "{output:?}");
+        String::from_utf8(output.stderr).expect("text")
+    };
+    cluster.node(1).start();
+    cluster.wait_for_brokers();
+    assert!(!create("alone", &[]).contains("one replica"));
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    let advice = "`millrace cluster balance --topic thin --replication-factor 3`";
+    let said = create("thin", &[]);
+    assert!(said.contains("one replica in a cluster of 3") && said.contains(advice), "{said}");
+    assert!(said.contains("default.replication.factor"), "{said}");
+    assert!(!create("chosen", &["--replication-factor=1"]).contains("one replica"));
+    assert!(!create("safe", &["--replication-factor=3"]).contains("one replica"));
+    assert!(run(&["produce", "--topic=automatic", &server], "a\n").status.success());
+    let log = eventually("the log warns", || {
+        Some(cluster.node(1).log())
+            .filter(|it| it.contains("WARN  topic automatic has one replica"))
+    });
+    assert!(!log.contains("topic alone has one") && !log.contains("topic safe has one"), "{log}");
 }
 
 #[test]

@@ -1,6 +1,9 @@
 //! `millrace topics create`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
+use millrace_engine::limits::NODE_ID_STEP;
 use millrace_net::{
     client::{
         admin::{Admin, NewTopic},
@@ -15,6 +18,9 @@ use crate::{
     output::Output,
     settings,
 };
+
+/// The replication factor that the warning about a single replica suggests.
+const USUAL_REPLICAS: usize = 3;
 
 /// Create a topic
 #[derive(Debug, Args)]
@@ -48,7 +54,7 @@ impl Create {
     pub(super) fn run(self) -> Outcome {
         let topic = self.topic()?;
         let mut admin = self.administration.connect()?;
-        match admin.create_topic(&topic, self.validate_only) {
+        let created = match admin.create_topic(&topic, self.validate_only) {
             Err(error) if self.if_not_exists && error.is_topic_exists() => {
                 return Ok(());
             }
@@ -57,7 +63,28 @@ impl Create {
         let done = if self.validate_only { "Could create" } else { "Created" };
         let mut output = Output::new();
         output.escaped_line(&format!("{done} topic {}.", self.topic))?;
-        output.flush()
+        output.flush()?;
+        let is_default = topic.replication_factor == -1 && topic.assignments.is_empty();
+        if is_default && created.replication_factor == 1 {
+            self.warn_in_a_cluster(&mut admin);
+        }
+        Ok(())
+    }
+
+    /// The default of one replica is easy to keep by mistake after a node has grown into a cluster.
+    fn warn_in_a_cluster(&self, admin: &mut Admin) {
+        let Some(brokers) = broker_count(admin).filter(|count| *count > 1) else { return };
+        let (topic, factor) = (&self.topic, brokers.min(USUAL_REPLICAS));
+        let advice = if self.validate_only {
+            format!("pass --replication-factor {factor}")
+        } else {
+            format!("run `millrace cluster balance --topic {topic} --replication-factor {factor}`")
+        };
+        millrace_engine::notice!(
+            "millrace: warning: topic {topic} gets one replica in a cluster of {brokers} brokers, \
+             so one failed disk loses its records; {advice}, and raise \
+             default.replication.factor for new topics"
+        );
     }
 
     /// The broker's error, and the replication factor that would work if that was too high.
@@ -66,8 +93,7 @@ impl Create {
         // The metadata lists decommissioned brokers too, and then the broker's message says more.
         let is_factor = error.code() == ErrorCode::InvalidReplicationFactor
             && !message.contains("decommissioned");
-        let cluster = is_factor.then(|| admin.metadata(Some(&[])).ok()).flatten();
-        let advice = match cluster.map(|cluster| cluster.brokers.len()) {
+        let advice = match is_factor.then(|| broker_count(admin)).flatten() {
             None | Some(0) => return Failure::line(message),
             Some(1) => "the cluster has 1 broker, so use --replication-factor 1".to_owned(),
             Some(count) => format!(
@@ -88,6 +114,13 @@ impl Create {
         }
         Ok(topic)
     }
+}
+
+/// The number of online brokers. The per-core listeners of a node count as one.
+fn broker_count(admin: &mut Admin) -> Option<usize> {
+    let cluster = admin.metadata(Some(&[])).ok()?;
+    let nodes = cluster.brokers.values().map(|it| (it.node_id % NODE_ID_STEP, &it.host));
+    Some(nodes.collect::<BTreeSet<_>>().len())
 }
 
 fn assignments(text: &str) -> Outcome<Vec<Vec<i32>>> {
