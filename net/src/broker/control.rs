@@ -17,6 +17,7 @@ use std::{
 
 use millrace_engine::{
     cluster::{Node, NodeOptions, Storage},
+    config::Founding,
     error::{Error, Kind, Result},
     io::{
         Clock, Spawn,
@@ -35,7 +36,7 @@ use millrace_engine::{
     types::ShardId,
 };
 
-use super::sickness;
+use super::{controller_clients::ControllerClients, sickness};
 use crate::{
     limits::{ACCEPT_PAUSE, UNAUTHENTICATED_BYTES_PER_SHARD},
     monitor::MetadataWatch,
@@ -65,6 +66,7 @@ enum Order {
 /// What the control thread is started from.
 pub(super) struct Setup {
     pub(super) options: NodeOptions,
+    pub(super) founding: Founding,
     pub(super) listener: Listener,
     /// The addresses of the client listeners.
     pub(super) clients: Vec<SocketAddr>,
@@ -97,7 +99,7 @@ impl ControlLink {
         let remote = self.remote.clone();
         let forward = move |requests| drop(remote.try_send(THREAD, Order::Forward(requests)));
         Replication {
-            network: peer::network(self.security.clone(), env, pool),
+            network: peer::replication_network(self.security.clone(), env, pool),
             controller: Box::new(forward),
             incarnation: self.incarnation,
             history: self.history,
@@ -173,6 +175,7 @@ impl Control {
         })?;
         match reports.recv().ok() {
             Some(Report::Joined(local, (image, history))) => {
+                local.forget_founding();
                 let link = ControlLink { remote: thread.remote(), incarnation, history, security };
                 Ok((Self { thread, link, reports, local }, image))
             }
@@ -261,17 +264,19 @@ async fn run(
     watch: Arc<MetadataWatch>,
     reports: mpsc::SyncSender<Report>,
 ) {
-    let Setup { options, listener, clients, security, local, health, published } = setup;
+    let Setup { options, founding, listener, clients, security, local, health, published } = setup;
     let (env, config, feed) = (context.env, options.config.clone(), Rc::<ShardFeed>::default());
+    let (admins, _admin_thread) = ControllerClients::start(&options, security.clone());
     let network = peer::network(security, &env, &context.pool);
-    let node = Node::new(env.clone(), network.clone(), options);
-    env.spawn(accept(env.clone(), listener, network, node.clone(), feed.clone()));
+    let node = Node::formatted(env.clone(), network.clone(), options, founding);
+    env.spawn(accept(env.clone(), listener, network, node.clone(), feed.clone(), admins.clone()));
     env.spawn(sickness::disconnect_while_sick(env.clone(), node.clone(), clients));
-    let publishing = feed.clone();
+    let (publishing, describing) = (feed.clone(), admins.clone());
     let publish = Box::new(move |image: Arc<Image>| {
         published.store(image.version(), Ordering::Release);
         publishing.newest.replace(Some(image.clone()));
         publishing.flush();
+        describing.publish(&image);
         watch.publish(image);
     });
     let joining = async {
@@ -282,7 +287,9 @@ async fn run(
             disk.map_err(|e| Error::from_io(&config.log_dirs[0].display().to_string(), &e))?;
         let (directory, converted) = (local.directory(), local.converted_records());
         node.start(Storage { disk, directory, converted, publish }).await?;
-        Ok(Report::Joined(Box::new(local), node.joined().await?))
+        let joined = node.joined().await?;
+        admins.begin(&joined.0);
+        Ok(Report::Joined(Box::new(local), joined))
     };
     match Box::pin(joining).await {
         Ok(joined) => drop(reports.send(joined)),
@@ -340,6 +347,7 @@ async fn accept(
     network: Rc<dyn Network>,
     node: Node,
     feed: Rc<ShardFeed>,
+    admins: ControllerClients,
 ) {
     let silent = Admission::new(UNAUTHENTICATED_BYTES_PER_SHARD, PEER_CONNECT_TIMEOUT * 5);
     loop {
@@ -349,22 +357,31 @@ async fn accept(
         };
         let (waiting, node, feed) = (env.clone(), node.clone(), feed.clone());
         let (network, ticket) = (network.clone(), silent.admit(accepted.peer().ip()));
+        let admins = admins.clone();
         env.spawn(async move {
             let limit = async move {
                 ticket.expired(&waiting).await;
             };
-            match race(accepted.read_destination(), limit).await {
-                Some(Ok((socket, Destination::Control))) => {
+            let of_node = async {
+                let (accepted, is_node) = accepted.is_from_node().await.ok()?;
+                if !is_node {
+                    admins.serve(accepted);
+                    return None;
+                }
+                accepted.read_destination().await.ok()
+            };
+            match race(of_node, limit).await.flatten() {
+                Some((socket, Destination::Control)) => {
                     network.accept(socket).await.into_iter().for_each(|link| node.accept(link));
                 }
-                Some(Ok((socket, Destination::Shard(shard)))) => {
+                Some((socket, Destination::Shard(shard))) => {
                     // A follower whose link is dropped connects again.
                     if let Some(to) = feed.remote().filter(|it| usize::from(shard) < it.shards()) {
                         drop(to.try_send(ShardId(shard), Message::Follower(socket)));
                     }
                 }
                 // A Kafka client, a port scanner or a health check.
-                Some(Err(_)) | None => {}
+                None => {}
             }
         });
     }

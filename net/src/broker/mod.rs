@@ -6,7 +6,9 @@
 
 mod accept;
 mod control;
+mod controller_clients;
 mod member;
+mod peer_address;
 mod replay;
 mod resources;
 mod route;

@@ -10,7 +10,7 @@ use millrace_engine::io::buf::{Chain, Slice, TailBuf};
 use crate::{
     handler::{self, Kind},
     limits,
-    wire::{ApiKey, frame::request_length},
+    wire::{ApiKey, DecodeError, InvalidRequest, frame::request_length},
 };
 
 /// Bytes of the length in front of every frame.
@@ -86,6 +86,15 @@ impl Frames {
             return Err(BadLength);
         }
         Ok(self.take_frame(length))
+    }
+
+    /// What is known of the request whose length was bad.
+    pub(super) fn refused(&self) -> InvalidRequest {
+        let bytes = self.slices.iter().flat_map(|slice| slice.iter()).skip(LENGTH_PREFIX_BYTES);
+        let front: Vec<u8> = bytes.take(InvalidRequest::FRONT_BYTES).copied().collect();
+        let claimed = i32::from_be_bytes(self.front());
+        let cap_bytes = self.cap_bytes.min(self.kind().frame_cap_bytes());
+        InvalidRequest::of_front(&front, DecodeError::FrameLength { claimed, cap_bytes })
     }
 
     fn take_frame(&mut self, length: usize) -> Option<Chain> {

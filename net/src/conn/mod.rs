@@ -5,6 +5,7 @@
 //! later requests start. Knows neither files nor partitions. Whatever a client sends, the worst
 //! that happens is that its own connection closes.
 
+mod controller;
 mod frames;
 mod listener_limit;
 mod login;
@@ -36,6 +37,7 @@ use millrace_engine::{
     shard::{message::Arrival, signal::Signal},
 };
 
+pub(crate) use self::controller::ControllerConnections;
 use self::{
     frames::Frames,
     listener_limit::ListenerLimits,
@@ -48,7 +50,7 @@ use crate::{
     limits,
     recorder::Refusal,
     security::{Admission, Ticket, tls::Transport},
-    wire::{ApiKey, Cursor, RequestHeader, frame::cap_bytes},
+    wire::{ApiKey, Cursor, DecodeError, InvalidRequest, RequestHeader, frame::cap_bytes},
 };
 
 /// A request whose answer is due after those before it.
@@ -125,12 +127,6 @@ impl Shared {
         self.came.fire();
         self.done.fire();
         self.nudge.fire();
-    }
-
-    /// Counts and logs a request that closes the connection.
-    fn report_invalid_request(&self) {
-        let now_ns = self.broker.shard.env().monotonic_ns();
-        self.broker.recorder.refused(Refusal::InvalidRequest, self.peer.address, now_ns);
     }
 
     /// Adds received bytes to `frames`. An invalid TLS record ends the connection.
@@ -309,7 +305,7 @@ async fn read(shared: &Rc<Shared>) {
                     }
                 }
                 Ok(None) => break,
-                Err(_) => return shared.report_invalid_request(),
+                Err(_) => return shared.broker.report_invalid(&shared.peer, &frames.refused()),
             }
         }
         match receive(shared, &mut frames).await {
@@ -349,12 +345,7 @@ async fn receive(shared: &Rc<Shared>, frames: &mut Frames) -> Option<Slice> {
 /// Starts one request; `false` when the connection is to be closed. `frames` holds what came behind
 /// it.
 async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
-    let mut body = Cursor::new(&frame);
-    let header = RequestHeader::read(&mut body).ok();
-    let Some((row, header)) = header.and_then(|it| Some((handler::row(it.key)?, it))) else {
-        shared.report_invalid_request();
-        return false;
-    };
+    let Some((row, header)) = header_of(shared, &frame) else { return false };
     let (kind, api, received_ns) = (row.kind, header.key, shared.heard_ns.get());
     // The frame may have waited in the buffer, so the time of its arrival does not count.
     if !shared.peer.admits(api, shared.broker.shard.env()) {
@@ -401,6 +392,19 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
     };
     pause_reading(shared, frames, wait_for(shared, || shared.open.get() < open_max)).await
         && !shared.peer.login.has_failed()
+}
+
+/// The header of a request and the row of its API. A request without them is logged.
+fn header_of<'a>(
+    shared: &Shared,
+    frame: &'a Chain,
+) -> Option<(&'static handler::Row, RequestHeader<'a>)> {
+    let found = RequestHeader::read(&mut Cursor::new(frame)).and_then(|header| {
+        let row = handler::row(header.key).ok_or(DecodeError::UnknownApi(header.key.code()))?;
+        Ok((row, header))
+    });
+    let invalid = |error| InvalidRequest::of_frame(frame, error);
+    found.map_err(|error| shared.broker.report_invalid(&shared.peer, &invalid(error))).ok()
 }
 
 /// A copy of a request outside the shared receive buffers. Most are small and find a small buffer

@@ -2,10 +2,12 @@
 //!
 //! `table` has one row per API, with its permission, memory cost and function. `authorize` applies
 //! the permission, `api` holds the functions, and `shared` the machinery that they share. Imports
-//! go in that order only. A handler never panics on what a client sent.
+//! go in that order only. `controller` has the few APIs of the controller listener. A handler never
+//! panics on what a client sent.
 
 mod api;
 mod authorize;
+mod controller;
 mod shared;
 mod table;
 
@@ -34,7 +36,11 @@ pub use self::{
     },
     table::{Effect, HANDLERS, Kind, Row},
 };
-pub(crate) use self::{api::sasl::step as sasl_step, shared::login_turns::LoginTurns};
+pub(crate) use self::{
+    api::sasl::step as sasl_step,
+    controller::{Controller, ControllerState},
+    shared::login_turns::LoginTurns,
+};
 use crate::wire::{ApiKey, Cursor, RequestHeader};
 
 /// The row of an API; `None` for one that is not served.

@@ -149,7 +149,7 @@ async fn decode<'a, Q: Decode<'a> + Decoded>(
     } else {
         None
     };
-    let request = Q::read(call.body, call.header.version).ok()?;
+    let request = call.decoded(Q::read(call.body, call.header.version))?;
     if let Some(permit) = &mut permit {
         permit.shrink_to(body_bytes + request.held_bytes());
     }

@@ -27,10 +27,7 @@ impl Refusal {
             Self::ConnectionLimit => "max.connections is reached",
             Self::ListenerLimit => "the listener's max.connections is reached",
             Self::RateQuota => "the address exceeds its connection_creation_rate quota",
-            Self::InvalidRequest => {
-                "its request is too large, has an unsupported API or version, or is not Kafka's \
-                 plaintext protocol"
-            }
+            Self::InvalidRequest => "its request is invalid",
         }
     }
 }

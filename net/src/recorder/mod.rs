@@ -113,8 +113,19 @@ impl Recorder {
 
     /// Counts and logs a connection that the broker turns away.
     pub(crate) fn refused(&self, refusal: Refusal, address: IpAddr, now_ns: u64) {
+        self.refused_because(refusal, address, now_ns, &refusal.explanation());
+    }
+
+    /// As [`Recorder::refused`], with a reason that says more.
+    pub(crate) fn refused_because(
+        &self,
+        refusal: Refusal,
+        address: IpAddr,
+        now_ns: u64,
+        reason: &dyn std::fmt::Display,
+    ) {
         self.count(|it| it.refusals(refusal).add(1));
-        let (address, reason) = (address.to_canonical(), refusal.explanation());
+        let address = address.to_canonical();
         self.refusal_lines.borrow_mut().log(
             Duration::from_nanos(now_ns),
             Level::Warn,

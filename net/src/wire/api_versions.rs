@@ -239,7 +239,7 @@ pub struct ApiVersion {
 }
 
 impl ApiVersion {
-    const fn of(api: Api) -> Self {
+    pub(crate) const fn of(api: Api) -> Self {
         Self { api_key: api.key.code(), min_version: api.min, max_version: api.max }
     }
 }

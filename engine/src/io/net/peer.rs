@@ -113,6 +113,21 @@ async fn wait_until(socket: Arc<OwnedFd>, events: i16) -> io::Result<OwnedFd> {
 }
 
 impl Accepted {
+    /// Waits for the first byte of a connection to the peer listener, and leaves it unread. Returns
+    /// whether it is a node's. Neither a Kafka request nor a TLS record starts with that byte.
+    ///
+    /// # Errors
+    /// The connection has ended without a byte.
+    pub async fn is_from_node(self) -> io::Result<(Self, bool)> {
+        let Self { socket, peer, local } = self;
+        let stream = TcpStream::from(wait_until(Arc::new(socket), libc::POLLIN).await?);
+        let mut first = [0];
+        if stream.peek(&mut first)? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        Ok((Self { socket: stream.into(), peer, local }, first[0] == Handshake::None.magic()[0]))
+    }
+
     /// Reads the first bytes of a connection to the peer listener.
     ///
     /// # Errors

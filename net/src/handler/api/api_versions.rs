@@ -27,7 +27,7 @@ const fn supported(feature: Feature) -> SupportedFeature<'static> {
 }
 
 /// The features in force. As in Kafka, one at level 0 is none.
-fn finalized(image: &Image) -> Vec<FinalizedFeature<'static>> {
+pub(in crate::handler) fn finalized(image: &Image) -> Vec<FinalizedFeature<'static>> {
     let levels = Feature::ALL.map(|feature| (feature, image.feature_level(feature)));
     let in_force = levels.into_iter().filter(|(_, level)| *level > 0);
     let finalized = in_force.map(|(feature, level)| FinalizedFeature {
@@ -38,23 +38,40 @@ fn finalized(image: &Image) -> Vec<FinalizedFeature<'static>> {
     finalized.collect()
 }
 
+/// `finalized` is what [`finalized`] has returned for `image`.
+pub(in crate::handler) fn add_features<'a>(
+    response: &mut ApiVersionsResponse<'a>,
+    image: &Image,
+    finalized: &'a [FinalizedFeature<'a>],
+) {
+    response.supported_features = List::Values(SUPPORTED);
+    response.finalized_features = List::Values(finalized);
+    response.finalized_features_epoch = i64::try_from(image.version()).unwrap_or(i64::MAX);
+}
+
+/// `served` if the request is valid, and else its refusal, with the version to write it in.
+pub(in crate::handler) fn response_to<'a>(
+    query: &Query<'_>,
+    version: i16,
+    served: ApiVersionsResponse<'a>,
+) -> (i16, ApiVersionsResponse<'a>) {
+    match query {
+        Query::UnsupportedVersion => (0, ApiVersionsResponse::unsupported()),
+        Query::InvalidSoftware => {
+            (version, ApiVersionsResponse::refused(ErrorCode::InvalidRequest))
+        }
+        Query::Valid(_) => (version, served),
+    }
+}
+
 pub(in crate::handler) async fn api_versions(call: Call<'_>) -> Option<Chain> {
     let header = &call.header;
     let image = call.broker.image();
     let finalized = finalized(&image);
-    let (version, mut response) = match Query::read(call.body, header.version).ok()? {
-        Query::UnsupportedVersion => (0, ApiVersionsResponse::unsupported()),
-        Query::InvalidSoftware => {
-            (header.version, ApiVersionsResponse::refused(ErrorCode::InvalidRequest))
-        }
-        Query::Valid(_) => {
-            let mut response = ApiVersionsResponse::served();
-            response.supported_features = List::Values(SUPPORTED);
-            response.finalized_features = List::Values(&finalized);
-            response.finalized_features_epoch = i64::try_from(image.version()).unwrap_or(i64::MAX);
-            (header.version, response)
-        }
-    };
+    let query = call.decoded(Query::read(call.body, header.version))?;
+    let mut served = ApiVersionsResponse::served();
+    add_features(&mut served, &image, &finalized);
+    let (version, mut response) = response_to(&query, header.version, served);
     call.broker.recorder.error(header.key, response.error_code);
     response.throttle_time_ms = call.quota.answered(call.broker, call.peer);
     call.broker.encoder.borrow_mut().response(version, header.correlation_id, &response).ok()

@@ -3,8 +3,10 @@
 
 use millrace_engine::{
     cluster::{MemberStatus, QuorumStatus},
+    config::BrokerConfig,
     io::Clock,
     meta::CLUSTER_METADATA,
+    types::NodeId,
 };
 
 use crate::{
@@ -31,16 +33,16 @@ pub(in crate::handler) async fn describe_quorum(
     version: i16,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
+    let (image, now_ms) = (broker.image(), broker.shard.env().wall_ms());
+    if let Some(status) = &broker.quorum {
+        let (config, own) = (&broker.config, image.node_id());
+        return of_cluster(config, own, &status.quorum(), now_ms, version, request);
+    }
     if !names_the_metadata(&request) {
         return unknown(version, request);
     }
-    if let Some(status) = &broker.quorum {
-        return of_cluster(broker, version, &status.quorum());
-    }
-    let image = broker.image();
     let node = broker.nodes.first(peer.listener);
     let end = i64::try_from(image.version()).unwrap_or(i64::MAX);
-    let now_ms = broker.shard.env().wall_ms();
     let this = filled!(ReplicaState {
         replica_id: node.id,
         log_end_offset: end,
@@ -68,10 +70,19 @@ pub(in crate::handler) async fn describe_quorum(
     response
 }
 
-/// The quorum as this node knows it from Raft and from the members' heartbeats.
-fn of_cluster(broker: &Broker, version: i16, status: &QuorumStatus) -> DescribeQuorumResponse {
-    let (now_ms, signed) =
-        (broker.shard.env().wall_ms(), |it: u64| i64::try_from(it).unwrap_or(-1));
+/// The quorum as the node `own` knows it from Raft and from the members' heartbeats.
+pub(in crate::handler) fn of_cluster(
+    config: &BrokerConfig,
+    own: NodeId,
+    status: &QuorumStatus,
+    now_ms: i64,
+    version: i16,
+    request: DescribeQuorumRequest,
+) -> DescribeQuorumResponse {
+    if !names_the_metadata(&request) {
+        return unknown(version, request);
+    }
+    let signed = |it: u64| i64::try_from(it).unwrap_or(-1);
     let state = |member: &MemberStatus| {
         let heard_ms = member.last_heard.map_or(-1, |(_, ago_ms)| now_ms - signed(ago_ms));
         let log_end = member.last_heard.map_or(-1, |(log_end, _)| signed(log_end));
@@ -91,25 +102,50 @@ fn of_cluster(broker: &Broker, version: i16, status: &QuorumStatus) -> DescribeQ
         })
     };
     let members = |are_voters| status.members.iter().filter(move |it| it.is_voter == are_voters);
-    let error =
-        if status.leader.is_some() { ErrorCode::None } else { ErrorCode::NotLeaderOrFollower };
-    let partition = filled!(PartitionData {
-        error_code: error.code(),
+    let mut partition = filled!(PartitionData {
         leader_id: status.leader.map_or(-1, |leader| leader.0),
         leader_epoch: i32::try_from(status.term).unwrap_or(i32::MAX),
         high_watermark: signed(status.committed),
         current_voters: members(true).map(state).collect(),
         observers: members(false).map(state).collect(),
     });
+    if status.leader.is_none() {
+        partition.error_code = ErrorCode::NotLeaderOrFollower.code();
+        if version >= NODES_SINCE {
+            partition.error_message = Some(why_no_leader(own, status).into());
+        }
+    }
+    let name = config.peer_protocol().map_or_else(|_| "CONTROLLER".into(), |(name, _)| name);
     let nodes = members(true).filter(|_| version >= NODES_SINCE).filter_map(|member| {
-        let (host, port) = member.address.rsplit_once(':')?;
-        let (host, port) = (host.trim_matches(['[', ']']).into(), port.parse().ok()?);
-        let listener = filled!(Listener { name: "CONTROLLER".into(), host: host, port: port });
+        let (host, port) = host_and_port(&member.address)?;
+        let listener =
+            filled!(Listener { name: name.as_str().into(), host: host.into(), port: port });
         Some(filled!(Node { node_id: member.node.0, listeners: vec![listener] }))
     });
     let topic =
         filled!(TopicData { topic_name: CLUSTER_METADATA.into(), partitions: vec![partition] });
     filled!(DescribeQuorumResponse { topics: vec![topic], nodes: nodes.collect() })
+}
+
+/// The parts of `HOST:PORT`, without the brackets of an IPv6 address.
+pub(in crate::handler) fn host_and_port(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']), port.parse().ok()?))
+}
+
+fn why_no_leader(NodeId(own): NodeId, status: &QuorumStatus) -> String {
+    let voters = || status.members.iter().filter(|member| member.is_voter);
+    let silent = voters().filter(|voter| !voter.is_reachable());
+    let silent: Vec<_> = silent.map(|it| format!("node {} at {}", it.node.0, it.address)).collect();
+    match (voters().count(), silent.len()) {
+        (0, _) => format!("node {own} has not joined a quorum yet, and its log says why"),
+        (all, count) if count * 2 < all => {
+            format!("node {own} reaches most voters, but is sick or knows no leader yet")
+        }
+        (all, count) => {
+            format!("node {own} cannot reach {count} of {all} voters: {}", silent.join(", "))
+        }
+    }
 }
 
 /// Whether a request asks for the one partition of the one log that has a quorum, and nothing else.

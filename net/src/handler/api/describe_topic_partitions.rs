@@ -38,14 +38,8 @@ pub(in crate::handler) async fn describe_topic_partitions(
     let guard = Guard::new(&image, peer, ApiKey::DescribeTopicPartitions);
     if request.topics.is_empty() {
         let names = image.topics().map(|topic| &*topic.name).filter(|name| *name >= start.topic);
-        return page(
-            broker,
-            &image,
-            guard,
-            names.filter(|name| guard.sees_topic(name)),
-            start,
-            limit,
-        );
+        let visible = names.filter(|name| guard.sees_topic(name));
+        return page(broker, peer, &image, visible, start, limit);
     }
     // Each topic once, however often it is named.
     let names = request.topics.iter().map(|topic| topic.name.as_str());
@@ -53,7 +47,7 @@ pub(in crate::handler) async fn describe_topic_partitions(
     let is_allowed =
         |name: &&str| guard.require(Operation::Describe, ResourceType::Topic.named(name)).is_ok();
     let (allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(is_allowed);
-    let mut response = page(broker, &image, guard, allowed.into_iter(), start, limit);
+    let mut response = page(broker, peer, &image, allowed.into_iter(), start, limit);
     response.topics.extend(denied.into_iter().map(|name| {
         filled!(DescribeTopicPartitionsResponseTopic {
             error_code: ErrorCode::TopicAuthorizationFailed.code(),
@@ -97,8 +91,8 @@ fn refused(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsR
 /// Describes `names`, which ascend, up to `limit` partitions, and says where to go on.
 fn page<'a>(
     broker: &Broker,
+    peer: &Peer,
     image: &Image,
-    guard: Guard<'_>,
     names: impl Iterator<Item = &'a str>,
     start: Start<'_>,
     limit: usize,
@@ -116,7 +110,7 @@ fn page<'a>(
         };
         let first = if name == start.topic { start.partition } else { 0 };
         let end = topic.partitions.len().min(first.saturating_add(left));
-        let described = describe(broker, topic, first, end);
+        let described = describe(broker, peer, topic, first, end);
         left -= described.partitions.len();
         response.topics.push(described);
         if end < topic.partitions.len() {
@@ -124,6 +118,7 @@ fn page<'a>(
             break;
         }
     }
+    let guard = Guard::new(image, peer, ApiKey::DescribeTopicPartitions);
     for topic in &mut response.topics {
         let resource = ResourceType::Topic.named(topic.name.as_deref().unwrap_or_default());
         topic.topic_authorized_operations = guard.operations(resource, true);
@@ -140,6 +135,7 @@ fn cursor(topic: &str, partition: usize) -> Cursor {
 /// further.
 fn describe(
     broker: &Broker,
+    peer: &Peer,
     topic: &Topic,
     first: usize,
     end: usize,
@@ -147,7 +143,7 @@ fn describe(
     let states = (0..).zip(&topic.partitions).take(end).skip(first);
     let partitions = states.map(|(index, state)| {
         let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
-        describe_partition(broker, partition, state)
+        describe_partition(broker, peer, partition, state)
     });
     filled!(DescribeTopicPartitionsResponseTopic {
         name: Some((&*topic.name).into()),
@@ -161,6 +157,7 @@ fn describe(
 /// none.
 fn describe_partition(
     broker: &Broker,
+    peer: &Peer,
     partition: TopicPartition,
     state: &PartitionState,
 ) -> DescribeTopicPartitionsResponsePartition {
@@ -169,13 +166,13 @@ fn describe_partition(
     let ids = |hosts: &Replicas| hosts.iter().map(id).collect();
     filled!(DescribeTopicPartitionsResponsePartition {
         partition_index: partition.partition.0,
-        leader_id: broker.leader_id(&image, partition, state),
+        leader_id: broker.leader_id(&image, peer, partition, state),
         leader_epoch: state.leader_epoch.0,
         replica_nodes: ids(&state.replicas),
         isr_nodes: ids(&state.isr),
         eligible_leader_replicas: Some(ids(&state.eligible)),
         last_known_elr: Some(Vec::new()),
-        offline_replicas: broker.offline_replicas(&image, partition, state),
+        offline_replicas: broker.offline_replicas(&image, peer, partition, state),
     })
 }
 

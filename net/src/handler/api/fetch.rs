@@ -80,7 +80,7 @@ struct Entry {
 }
 
 pub(in crate::handler) async fn fetch(call: Call<'_>) -> Option<Chain> {
-    let request = FetchRequest::read(call.body, call.header.version).ok()?;
+    let request = call.decoded(FetchRequest::read(call.body, call.header.version))?;
     let session_use = match session_use(&call, &request) {
         Ok(session_use) => session_use,
         Err(error) => return respond(&call, 0, error, 0, &[], &[]),
@@ -255,7 +255,8 @@ fn plan<'a>(call: &Call<'_>, request: &FetchRequest<'a>, session_use: &SessionUs
     let allows_follower = version >= FOLLOWERS_SINCE && !request.rack_id.is_empty();
     let redirects = allows_follower && call.broker.shard.serves_from_followers();
     let spec = |partition: TopicPartition, asked: &Asked| {
-        let preferred = redirects.then(|| follower_in_rack(&image, partition, &request.rack_id));
+        let rack = &request.rack_id;
+        let preferred = redirects.then(|| follower_in_rack(call, &image, partition, rack));
         ReadSpec {
             offset: asked.fetch_offset,
             max_bytes: u32::try_from(asked.max_bytes).unwrap_or(0),
@@ -314,11 +315,18 @@ impl Plan<'_> {
     }
 }
 
-/// An in-sync follower in the consumer's rack, unless the leader is in that rack itself.
-fn follower_in_rack(image: &Image, id: TopicPartition, rack: &str) -> Option<NodeId> {
+/// An in-sync follower with the consumer's rack and listener, unless the leader is in that rack.
+fn follower_in_rack(
+    call: &Call<'_>,
+    image: &Image,
+    id: TopicPartition,
+    rack: &str,
+) -> Option<NodeId> {
     let state = image.topic_by_id(id.topic)?.partition(id.partition)?;
-    let is_near =
-        |node: &NodeId| image.broker(*node).is_some_and(|it| it.rack.as_deref() == Some(rack));
+    let is_near = |node: &NodeId| {
+        image.broker(*node).is_some_and(|it| it.rack.as_deref() == Some(rack))
+            && !call.broker.lacks_listener(image, call.peer, *node)
+    };
     state.isr.iter().copied().find(is_near).filter(|_| !is_near(&state.leader))
 }
 
@@ -423,7 +431,7 @@ fn answers<'a>(
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch
         );
         if sends_elsewhere && call.header.version >= LEADER_HINTS_SINCE {
-            data.current_leader = Some(leader_of(call.broker, read.partition));
+            data.current_leader = Some(leader_of(call.broker, call.peer, read.partition));
         }
         data
     };

@@ -27,6 +27,11 @@ type Missing = (ErrorCode, &'static str);
 const NOT_READY: Missing =
     (ErrorCode::CoordinatorNotAvailable, "The coordinator is not available yet; retry.");
 
+const NO_LISTENER: Missing = (
+    ErrorCode::CoordinatorNotAvailable,
+    "The coordinator does not have the listener that this client uses.",
+);
+
 pub(in crate::handler) async fn find_coordinator(
     broker: &Broker,
     peer: &Peer,
@@ -77,15 +82,19 @@ async fn prepare(broker: &Broker, key_type: i8) -> Result<(), Missing> {
 fn answer(broker: &Broker, peer: &Peer, ready: Result<i8, Missing>, key: &str) -> Coordinator {
     let coordinator = |key_type| {
         let partition = match key_type {
-            GROUP => broker.shard.coordinator_of(key)?,
-            _ => broker.shard.transaction_coordinator_of(key)?,
+            GROUP => broker.shard.coordinator_of(key),
+            _ => broker.shard.transaction_coordinator_of(key),
         };
-        let image = broker.image();
-        let state = image.topic_by_id(partition.topic)?.partition(partition.partition)?;
+        let (image, partition) = (broker.image(), partition.ok_or(NOT_READY)?);
+        let topic = image.topic_by_id(partition.topic).ok_or(NOT_READY)?;
+        let state = topic.partition(partition.partition).ok_or(NOT_READY)?;
+        if broker.lacks_listener(&image, peer, state.leader) {
+            return Err(NO_LISTENER);
+        }
         let id = broker.replica_id(&image, state.leader, partition);
-        broker.online_nodes(peer).into_iter().find(|node| node.id == id)
+        broker.online_nodes(peer).into_iter().find(|node| node.id == id).ok_or(NOT_READY)
     };
-    match ready.and_then(|key_type| coordinator(key_type).ok_or(NOT_READY)) {
+    match ready.and_then(coordinator) {
         Ok(node) => {
             filled!(Coordinator { node_id: node.id, host: node.host.into(), port: node.port })
         }

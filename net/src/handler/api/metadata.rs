@@ -37,6 +37,9 @@ use crate::{
 /// have a place for an id in the request, and none for a topic without a name in the answer.
 const TOPIC_IDS_SINCE: i16 = 12;
 
+/// From this version on a leader without the client's listener has an error of its own.
+const LISTENER_NOT_FOUND_SINCE: i16 = 6;
+
 pub(in crate::handler) async fn metadata(
     broker: &Broker,
     peer: &Peer,
@@ -53,7 +56,7 @@ pub(in crate::handler) async fn metadata(
         None => {
             let guard = Guard::new(&image, peer, ApiKey::Metadata);
             let visible = image.topics().filter(|topic| guard.sees_topic(&topic.name));
-            visible.map(|topic| describe(broker, topic)).collect::<Vec<_>>()
+            visible.map(|topic| describe(broker, peer, version, topic)).collect::<Vec<_>>()
         }
         Some(wanted) => {
             let may_create =
@@ -66,7 +69,7 @@ pub(in crate::handler) async fn metadata(
             // and counts nowhere while further topics are made.
             found
                 .into_iter()
-                .map(|found| found.map_or_else(failed, |it| describe(broker, &it)))
+                .map(|found| found.map_or_else(failed, |it| describe(broker, peer, version, &it)))
                 .collect()
         }
     };
@@ -81,7 +84,7 @@ pub(in crate::handler) async fn metadata(
     filled!(MetadataResponse {
         brokers: brokers(broker, peer, request.topics.is_some_and(|it| !it.is_empty())),
         cluster_id: Some(image.cluster_id().into()),
-        controller_id: broker.controller_id(),
+        controller_id: broker.controller_id(peer),
         topics: topics.into_iter().map(with_operations).collect(),
         cluster_authorized_operations: guard
             .operations(Resource::CLUSTER, request.include_cluster_authorized_operations),
@@ -243,14 +246,14 @@ async fn create(
     }
 }
 
-fn describe(broker: &Broker, topic: &Topic) -> MetadataResponseTopic {
+fn describe(broker: &Broker, peer: &Peer, version: i16, topic: &Topic) -> MetadataResponseTopic {
     if broker.has_stale_metadata() {
         return failed((Wanted::Name(topic.name.to_string()), ErrorCode::LeaderNotAvailable));
     }
     let image = broker.image();
     let partitions = (0..).zip(&topic.partitions).map(|(index, state)| {
         let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
-        describe_partition(broker, &image, partition, state)
+        describe_partition(broker, &image, peer, version, partition, state)
     });
     filled!(MetadataResponseTopic {
         name: Some((&*topic.name).into()),
@@ -265,21 +268,32 @@ fn describe(broker: &Broker, topic: &Topic) -> MetadataResponseTopic {
 fn describe_partition(
     broker: &Broker,
     image: &Image,
+    peer: &Peer,
+    version: i16,
     partition: TopicPartition,
     state: &PartitionState,
 ) -> MetadataResponsePartition {
+    // Clients of version 0 expect an address for every replica that the response names.
+    let is_listed = |host: &&NodeId| version > 0 || broker.is_available(image, peer, **host);
     let id = |host: &NodeId| broker.replica_id(image, *host, partition);
     let mut described = filled!(MetadataResponsePartition {
         partition_index: partition.partition.0,
-        leader_id: broker.leader_id(image, partition, state),
-        offline_replicas: broker.offline_replicas(image, partition, state),
+        leader_id: broker.leader_id(image, peer, partition, state),
+        offline_replicas: broker.offline_replicas(image, peer, partition, state),
         leader_epoch: state.leader_epoch.0,
-        replica_nodes: state.replicas.iter().map(id).collect(),
-        isr_nodes: state.isr.iter().map(id).collect(),
+        replica_nodes: state.replicas.iter().filter(is_listed).map(id).collect(),
+        isr_nodes: state.isr.iter().filter(is_listed).map(id).collect(),
     });
-    if described.leader_id == NO_LEADER {
-        described.error_code = ErrorCode::LeaderNotAvailable.code();
-    }
+    let names_listener = version >= LISTENER_NOT_FOUND_SINCE;
+    let error = match described.leader_id {
+        NO_LEADER if names_listener && broker.lacks_listener(image, peer, state.leader) => {
+            ErrorCode::ListenerNotFound
+        }
+        NO_LEADER => ErrorCode::LeaderNotAvailable,
+        _ if described.replica_nodes.len() < state.replicas.len() => ErrorCode::ReplicaNotAvailable,
+        _ => ErrorCode::None,
+    };
+    described.error_code = error.code();
     described
 }
 

@@ -1,11 +1,14 @@
 //! SaslHandshake (key 17) and SaslAuthenticate (key 36). The connection closes after a failure.
 
-use millrace_engine::io::Clock;
+use millrace_engine::io::{Clock, runtime::RealEnv};
 
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Broker, Peer, filled, login_turns::LoginTurns},
     limits::SASL_SESSION_MAX_MS,
-    security::HandshakeError,
+    security::{
+        HandshakeError,
+        scram::{ScramCredential, ScramMechanism},
+    },
     wire::{
         ErrorCode,
         typed::{
@@ -15,11 +18,22 @@ use crate::{
     },
 };
 
+/// The response to one SASL message and the lifetime of the session in ms or 0, or the error.
+pub(crate) type Step = Result<(Vec<u8>, u64), (ErrorCode, String)>;
+
 pub(in crate::handler) async fn sasl_handshake(
     _broker: &Broker,
     peer: &Peer,
     version: i16,
     request: SaslHandshakeRequest,
+) -> SaslHandshakeResponse {
+    handshake(peer, version, &request)
+}
+
+pub(in crate::handler) fn handshake(
+    peer: &Peer,
+    version: i16,
+    request: &SaslHandshakeRequest,
 ) -> SaslHandshakeResponse {
     let name: &str = &request.mechanism;
     let code = match peer.login.handshake(name, version == 0) {
@@ -41,7 +55,11 @@ pub(in crate::handler) async fn sasl_authenticate(
     _version: i16,
     request: SaslAuthenticateRequest,
 ) -> SaslAuthenticateResponse {
-    match step(broker, peer, request.auth_bytes.to_vec()).await {
+    response_to(step(broker, peer, request.auth_bytes.to_vec()).await)
+}
+
+pub(in crate::handler) fn response_to(step: Step) -> SaslAuthenticateResponse {
+    match step {
         Ok((response, lifetime_ms)) => filled!(SaslAuthenticateResponse {
             auth_bytes: response.into(),
             session_lifetime_ms: lifetime_ms.min(SASL_SESSION_MAX_MS).cast_signed(),
@@ -53,25 +71,28 @@ pub(in crate::handler) async fn sasl_authenticate(
     }
 }
 
-/// Takes one SASL message. Returns the response, and the lifetime of the session in ms or 0.
-pub(crate) async fn step(
-    broker: &Broker,
+/// Takes one SASL message.
+pub(crate) async fn step(broker: &Broker, peer: &Peer, message: Vec<u8>) -> Step {
+    let image = broker.image();
+    let users = move |user: &str, hash| image.scram_credential(user, hash).cloned();
+    step_with(broker.shard.env(), &broker.logins, peer, message, users).await
+}
+
+/// As [`step`], where `users` finds the SCRAM credentials.
+pub(in crate::handler) async fn step_with(
+    env: &RealEnv,
+    logins: &LoginTurns,
     peer: &Peer,
     message: Vec<u8>,
-) -> Result<(Vec<u8>, u64), (ErrorCode, String)> {
-    let (login, env) = (&peer.login, broker.shard.env());
+    users: impl Fn(&str, ScramMechanism) -> Option<ScramCredential> + Send + 'static,
+) -> Step {
+    let login = &peer.login;
     let Some((mut exchange, sasl)) = login.take_exchange().zip(login.listener().sasl()) else {
         let text = "SaslAuthenticate request received after successful authentication";
         return Err((ErrorCode::IllegalSaslState, text.into()));
     };
-    let image = broker.image();
-    let work = move || {
-        (
-            exchange.step(&message, &|user, hash| image.scram_credential(user, hash).cloned()),
-            exchange,
-        )
-    };
-    let (outcome, exchange) = broker.logins.run(env, peer.address, work).await;
+    let work = move || (exchange.step(&message, &users), exchange);
+    let (outcome, exchange) = logins.run(env, peer.address, work).await;
     let rejection = match outcome.and_then(|(response, identity)| {
         Ok((response, login.advance(exchange, identity, env.monotonic_ns())?))
     }) {

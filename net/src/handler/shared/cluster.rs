@@ -93,10 +93,36 @@ impl Broker {
         self.quorum.as_ref().is_some_and(SharedStatus::is_stale)
     }
 
+    /// Whether `host` is a registered broker without the listener that the client came through.
+    pub(in crate::handler) fn lacks_listener(
+        &self,
+        image: &Image,
+        peer: &Peer,
+        host: NodeId,
+    ) -> bool {
+        let name = &self.nodes.first(peer.listener).at.listener;
+        let has_it = |broker: &Registration| {
+            broker.endpoints.iter().flatten().any(|endpoint| endpoint.listener == *name)
+        };
+        image.broker(host).is_some_and(|broker| !has_it(broker))
+    }
+
+    /// Whether `host` is neither fenced nor without the client's listener.
+    pub(in crate::handler) fn is_available(
+        &self,
+        image: &Image,
+        peer: &Peer,
+        host: NodeId,
+    ) -> bool {
+        !image.broker(host).is_some_and(|broker| broker.is_fenced)
+            && !self.lacks_listener(image, peer, host)
+    }
+
     /// The broker that clients send admin requests to. Every broker takes them.
-    pub(in crate::handler) fn controller_id(&self) -> i32 {
+    pub(in crate::handler) fn controller_id(&self, peer: &Peer) -> i32 {
         let image = self.image();
         let mut online = image.unfenced_brokers();
+        online.retain(|node| !self.lacks_listener(&image, peer, *node));
         online.retain(|node| *node != image.node_id() || !self.shard.is_sick());
         online.iter().find(|it| **it == image.node_id()).or(online.first()).map_or(-1, |it| it.0)
     }
@@ -118,30 +144,34 @@ impl Broker {
     }
 
     /// The ID of the partition's leader, or -1. A replica that did not open leads nothing, and
-    /// neither does a sick node.
+    /// neither does a sick node. A leader without the client's listener is of no use to it.
     pub(in crate::handler) fn leader_id(
         &self,
         image: &Image,
+        peer: &Peer,
         partition: TopicPartition,
         state: &PartitionState,
     ) -> i32 {
         let is_offline = state.leader == image.node_id()
             && (self.shard.is_offline(partition) || self.shard.is_sick());
-        if is_offline || state.leader == meta::NO_LEADER || self.has_stale_metadata() {
+        let is_missing =
+            state.leader == meta::NO_LEADER || self.lacks_listener(image, peer, state.leader);
+        if is_offline || is_missing || self.has_stale_metadata() {
             return NO_LEADER;
         }
         self.replica_id(image, state.leader, partition)
     }
 
-    /// The replicas on fenced brokers, and this node's if it did not open.
+    /// The replicas on brokers that the client cannot use, and this node's if it did not open.
     pub(in crate::handler) fn offline_replicas(
         &self,
         image: &Image,
+        peer: &Peer,
         partition: TopicPartition,
         state: &PartitionState,
     ) -> Vec<i32> {
         let is_offline = |host: &&NodeId| {
-            image.broker(**host).is_some_and(|broker| broker.is_fenced)
+            !self.is_available(image, peer, **host)
                 || (**host == image.node_id() && self.shard.is_offline(partition))
         };
         state

@@ -21,10 +21,10 @@ use super::{
     producer_ids::ProducerIds, quota_charge::Throttle, semaphore::Semaphore,
 };
 use crate::{
-    recorder::Recorder,
+    recorder::{Recorder, Refusal},
     security::{ListenerSecurity, Login, audit},
     session::Sessions,
-    wire::{ApiKey, Encoder},
+    wire::{ApiKey, Encoder, InvalidRequest},
 };
 
 /// What every handler of a shard works with.
@@ -113,6 +113,19 @@ impl Peer {
         }
     }
 
+    /// As [`Peer::of`], before the TLS handshake and the login that `security` asks for.
+    pub(crate) fn secured(
+        listener: usize,
+        address: IpAddr,
+        security: Arc<ListenerSecurity>,
+    ) -> Self {
+        Self {
+            authenticated: security.tls().is_none() && security.sasl().is_none(),
+            login: Rc::new(Login::new(security)),
+            ..Self::of(listener, address)
+        }
+    }
+
     /// The name of its user without `User:`, or `ANONYMOUS`.
     #[must_use]
     pub fn user(&self) -> &str {
@@ -145,12 +158,13 @@ impl Peer {
 impl Broker {
     /// The peer of a new connection to the listener with this index.
     pub(crate) fn new_peer(&self, listener: usize, address: IpAddr) -> Peer {
-        let security = self.listeners[listener].clone();
-        Peer {
-            authenticated: security.tls().is_none() && security.sasl().is_none(),
-            login: Rc::new(Login::new(security)),
-            ..Peer::of(listener, address)
-        }
+        Peer::secured(listener, address, self.listeners[listener].clone())
+    }
+
+    /// Counts and logs a request that closes its connection.
+    pub(crate) fn report_invalid(&self, peer: &Peer, request: &InvalidRequest) {
+        let now_ns = self.shard.env().monotonic_ns();
+        self.recorder.refused_because(Refusal::InvalidRequest, peer.address, now_ns, request);
     }
 
     /// The metadata in force.

@@ -14,6 +14,7 @@ pub(in crate::handler) const NO_LEADER: i32 = -1;
 /// Who leads `partition` now; -1 for what is not known.
 pub(in crate::handler) fn leader_of(
     broker: &Broker,
+    peer: &Peer,
     partition: TopicPartition,
 ) -> LeaderIdAndEpoch {
     let image = broker.image();
@@ -21,7 +22,7 @@ pub(in crate::handler) fn leader_of(
     match topic.and_then(|topic| topic.partition(partition.partition)) {
         None => LeaderIdAndEpoch { leader_id: NO_LEADER, leader_epoch: -1 },
         Some(state) => {
-            let leader_id = broker.leader_id(&image, partition, state);
+            let leader_id = broker.leader_id(&image, peer, partition, state);
             LeaderIdAndEpoch { leader_id, leader_epoch: state.leader_epoch.0 }
         }
     }

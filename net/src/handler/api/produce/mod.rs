@@ -43,7 +43,7 @@ use crate::{
     },
     limits::MOVED_AT_A_TIME_BYTES,
     wire::{
-        Cursor, Decode, DecodeError, ErrorCode, Grouped, Item, List, RequestHeader,
+        Cursor, Decode, DecodeError, ErrorCode, Grouped, InvalidRequest, Item, List, RequestHeader,
         Topic as WireTopic,
         produce::{
             PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
@@ -109,7 +109,8 @@ pub async fn start(
     frame: Chain,
     keeps: impl Fn(usize) -> bool,
 ) -> Option<Started> {
-    let (header, request) = request_of(&frame).ok()?;
+    let report = |error| broker.report_invalid(peer, &InvalidRequest::of_frame(&frame, error));
+    let (header, request) = request_of(&frame).map_err(report).ok()?;
     let mut started = Started::new(broker, &header, &request);
     if started.take_items(broker, peer, &request, FrameMemory::Shared, &keeps).await? == Taken::All
     {
@@ -464,7 +465,7 @@ impl Started {
             })
             .collect();
         if version >= LEADER_HINTS_SINCE {
-            tell_leaders(broker, &topics, &mut answers);
+            tell_leaders(broker, peer, &topics, &mut answers);
         }
         let leaders = answers.iter().filter_map(|answer| answer.current_leader);
         let endpoints = endpoints_of(broker, peer, leaders);
@@ -482,6 +483,7 @@ impl Started {
 /// Says of each partition that is not led here who leads it.
 fn tell_leaders(
     broker: &Broker,
+    peer: &Peer,
     topics: &[StartedTopic],
     mut answers: &mut [PartitionProduceResponse<'_>],
 ) {
@@ -492,8 +494,8 @@ fn tell_leaders(
         for answer in own {
             if answer.error_code == ErrorCode::NotLeaderOrFollower {
                 let partition = PartitionIndex(answer.index);
-                let leader = leader_of(broker, TopicPartition { topic: known.id, partition });
-                answer.current_leader = Some(leader);
+                let id = TopicPartition { topic: known.id, partition };
+                answer.current_leader = Some(leader_of(broker, peer, id));
             }
         }
     }
