@@ -7,13 +7,19 @@ use millrace_net::client::{
     admin::Admin, config::ClientConfig, error::ClientError, security::ClientSecurity,
 };
 
-use crate::{failure::Outcome, quantity, settings};
+use crate::{
+    failure::{Failure, Outcome},
+    quantity, settings,
+};
 
 /// The port that `--zookeeper HOST` is taken to mean: ours, and Kafka's.
 const DEFAULT_PORT: u16 = 9092;
 
 /// Whom a command asks that is told of no server.
 pub const DEFAULT_SERVERS: &str = "localhost:9092";
+
+/// What to do instead of `--bootstrap-controller`, for all but describing the quorum.
+pub const ANY_BROKER: &str = "use --bootstrap-server; every broker takes admin requests";
 
 /// Which cluster.
 #[derive(Clone, Debug, Args)]
@@ -97,6 +103,21 @@ impl Administration {
         let mut admin = Admin::connect_secured(config, &security)?;
         admin.on_long_retry(report_retry);
         Ok(admin)
+    }
+}
+
+/// The flag of `kafka-metadata-quorum.sh` that its actions other than `describe` refuse.
+#[derive(Clone, Debug, Args)]
+pub struct BrokersOnly {
+    #[arg(long, hide = true, value_name = "HOST:PORT")]
+    bootstrap_controller: Option<String>,
+}
+
+impl BrokersOnly {
+    /// Fails if the flag is given.
+    pub fn check(&self) -> Outcome {
+        let text = format!("--bootstrap-controller only describes the quorum: {ANY_BROKER}");
+        self.bootstrap_controller.as_ref().map_or(Ok(()), |_| Err(Failure::line(text)))
     }
 }
 

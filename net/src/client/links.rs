@@ -18,7 +18,7 @@ use super::{
     security::ClientSecurity,
 };
 use crate::wire::{
-    ErrorCode, Request,
+    ApiKey, ErrorCode, Request,
     typed::{
         StrBytes,
         metadata::{MetadataRequest, MetadataRequestTopic},
@@ -29,7 +29,7 @@ use crate::wire::{
 pub const BACKOFF_MAX_MS: u64 = 1_000;
 
 /// A SASL listener answers ApiVersions, and closes the connection at any other request.
-const SASL_ADVICE: &str =
+pub(super) const SASL_ADVICE: &str =
     "if the listener requires SASL, set security.protocol to SASL_SSL or SASL_PLAINTEXT";
 
 /// Exponential backoff, capped at one second.
@@ -324,6 +324,7 @@ impl Links {
         }
         for address in bootstrap(&self.config.bootstrap_servers)? {
             let answer = self.open_link(address).and_then(|mut link| {
+                refuse_controller(&link, address)?;
                 link.call(request, deadline).map_err(|error| error.if_dropped(SASL_ADVICE))
             });
             match answer {
@@ -351,6 +352,16 @@ impl Links {
             .get_mut(&node_id)
             .ok_or_else(|| ClientError::new(Kind::Closed, "the connection is closed"))
     }
+}
+
+/// Fails if `link` leads to a controller listener, which describes the quorum and has no Metadata.
+fn refuse_controller(link: &Link, address: &str) -> Result<()> {
+    let offers = |key| link.versions().pick(key, i16::MAX).is_ok();
+    if offers(ApiKey::DescribeQuorum) && !offers(ApiKey::Metadata) {
+        let text = format!("{address} is a controller listener; use the address of a broker");
+        return Err(ClientError::invalid(text));
+    }
+    Ok(())
 }
 
 /// The addresses of `bootstrap.servers`. As in Kafka, a listener name in front of an address, such

@@ -8,16 +8,13 @@ use super::{
     layout::{Layout, set_listed, some_names},
     moves::{Moving, Plan},
     planner::Planner,
+    quorum::is_reachable,
 };
 use crate::{
     failure::{Failure, Outcome},
-    groups::now_ms,
     json::Json,
     output::Output,
 };
-
-/// A voter that has been silent for longer than this counts as down.
-const SILENCE_MAX_MS: i64 = 2_000;
 
 /// Move all replicas off a broker and remove it from the quorum's voters
 ///
@@ -126,10 +123,7 @@ impl Decommission {
 /// Returns whether the node votes. The broker checks the majority again before it removes one.
 pub(super) fn check_quorum(quorum: &Quorum, id: i32) -> Outcome<bool> {
     let others: Vec<_> = quorum.voters.iter().filter(|it| it.node_id != id).collect();
-    // The times are by the broker's clock, which has just heard at least the quorum's leader.
-    let latest_ms = quorum.voters.iter().filter_map(|it| it.last_fetch_ms).max();
-    let since_ms = latest_ms.unwrap_or_else(now_ms) - SILENCE_MAX_MS;
-    let up = others.iter().filter(|it| it.last_fetch_ms >= Some(since_ms)).count();
+    let up = others.iter().filter(|it| is_reachable(quorum, it)).count();
     match others.len() {
         all if all == quorum.voters.len() => Ok(false),
         0 => Err(Failure::line(format!(

@@ -5,7 +5,7 @@ use clap::Args;
 use millrace_engine::types::uuid_text;
 
 use crate::{
-    bootstrap::Administration,
+    bootstrap::{Administration, BrokersOnly},
     failure::{Failure, Outcome},
     output::Output,
     settings,
@@ -18,6 +18,8 @@ pub struct AddVoter {
     node: Option<i32>,
     #[command(flatten)]
     administration: Administration,
+    #[command(flatten)]
+    brokers_only: BrokersOnly,
     /// Change nothing
     #[arg(long)]
     dry_run: bool,
@@ -33,6 +35,8 @@ pub struct RemoveVoter {
     directory_id: Option<String>,
     #[command(flatten)]
     administration: Administration,
+    #[command(flatten)]
+    brokers_only: BrokersOnly,
     /// Change nothing
     #[arg(long)]
     dry_run: bool,
@@ -55,6 +59,7 @@ fn print(text: &str) -> Outcome {
 
 impl AddVoter {
     pub fn run(self) -> Outcome {
+        self.brokers_only.check()?;
         let given = settings::listed("--command-config", self.administration.command_config())?;
         let given =
             given.iter().rev().find_map(|it| it.strip_prefix("node.id=")?.trim().parse().ok());
@@ -71,6 +76,7 @@ impl AddVoter {
 
 impl RemoveVoter {
     pub fn run(self) -> Outcome {
+        self.brokers_only.check()?;
         let (mut admin, id) = (self.administration.connect()?, self.node);
         let quorum = admin.describe_quorum()?;
         let voter = quorum.voters.iter().find(|voter| voter.node_id == id);

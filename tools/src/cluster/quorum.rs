@@ -2,12 +2,19 @@
 
 use clap::Args;
 use millrace_engine::types::uuid_text;
-use millrace_net::client::admin::{Quorum as Found, QuorumNode};
+use millrace_net::client::admin::{Admin, Quorum as Found, QuorumNode};
 
 use crate::{
-    bootstrap::Administration, failure::Outcome, groups::now_ms, json::Json, output::Output,
+    bootstrap::{Administration, report_retry},
+    failure::Outcome,
+    groups::now_ms,
+    json::Json,
+    output::Output,
     table::Table,
 };
+
+/// A node that has been silent for longer than this counts as down.
+const SILENCE_MAX_MS: i64 = 2_000;
 
 /// The id of a directory that has none.
 const NO_DIRECTORY: [u8; 16] = [0; 16];
@@ -17,6 +24,9 @@ const NO_DIRECTORY: [u8; 16] = [0; 16];
 pub struct Quorum {
     #[command(flatten)]
     administration: Administration,
+    /// Ask these controller listeners, separated by commas, instead of a broker
+    #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["bootstrap_server", "zookeeper"])]
+    bootstrap_controller: Option<String>,
     /// Print each node's replication progress instead of the summary
     #[arg(long)]
     replication: bool,
@@ -31,8 +41,7 @@ pub struct Quorum {
 impl Quorum {
     /// Runs the command.
     pub fn run(self) -> Outcome {
-        let mut admin = self.administration.connect()?;
-        let quorum = admin.describe_quorum()?;
+        let (cluster_id, quorum) = self.describe()?;
         if self.json {
             return object(&quorum).print();
         }
@@ -40,11 +49,30 @@ impl Quorum {
         if self.replication {
             replication(&quorum, self.human_readable.then(now_ms)).print_lines(&mut output)?;
         } else {
-            let cluster_id = admin.describe_cluster()?.cluster_id;
             status(&cluster_id, &quorum).iter().try_for_each(|line| output.escaped_line(line))?;
         }
         output.flush()
     }
+
+    /// The cluster ID and the quorum.
+    fn describe(&self) -> Outcome<(String, Found)> {
+        let Some(controllers) = &self.bootstrap_controller else {
+            let mut admin = self.administration.connect()?;
+            let quorum = admin.describe_quorum()?;
+            return Ok((admin.describe_cluster()?.cluster_id, quorum));
+        };
+        let (mut config, security) = self.administration.config()?;
+        config.bootstrap_servers.clone_from(controllers);
+        Ok(Admin::describe_quorum_at_controllers(config, &security, report_retry)?)
+    }
+}
+
+/// Whether the node that has described `quorum` has heard from `node` a moment ago.
+pub(super) fn is_reachable(quorum: &Found, node: &QuorumNode) -> bool {
+    // The times are by the clock of that node, which has just heard at least itself.
+    let members = quorum.voters.iter().chain(&quorum.observers);
+    let latest_ms = members.filter_map(|it| it.last_fetch_ms).max().unwrap_or_else(now_ms);
+    node.last_fetch_ms >= Some(latest_ms - SILENCE_MAX_MS)
 }
 
 fn leader(quorum: &Found) -> Option<&QuorumNode> {

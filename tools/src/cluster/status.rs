@@ -3,12 +3,16 @@
 use std::collections::BTreeSet;
 
 use indicatif::HumanBytes;
-use millrace_net::client::admin::Quorum;
+use millrace_net::client::{
+    admin::{Quorum, QuorumNode},
+    error::ClientError,
+};
 
 use super::{
     Query,
     layout::{Layout, Sizes, counted, list, name},
     moves::{ids, number, progress},
+    quorum::is_reachable,
 };
 use crate::{failure::Outcome, json::Json, output::Output, table::Table};
 
@@ -17,8 +21,8 @@ const MOVES_SHOWN: usize = 20;
 
 struct Status {
     layout: Layout,
-    /// `None` while the quorum has no leader.
-    quorum: Option<Quorum>,
+    /// Its leader is -1 while there is none.
+    quorum: Result<Quorum, ClientError>,
     sizes: Sizes,
 }
 
@@ -29,6 +33,10 @@ struct Row {
     rack: Option<String>,
     /// `None` if it is not a broker.
     is_online: Option<bool>,
+    /// Its controller listener, if it is a voter.
+    controller_address: Option<String>,
+    /// Whether it answers the heartbeats of the broker that was asked; `None` if it gets none.
+    is_reachable: Option<bool>,
     is_drained: bool,
     is_decommissioned: bool,
     role: Option<&'static str>,
@@ -41,28 +49,72 @@ pub fn run(query: &Query) -> Outcome {
     let layout = Layout::read(&mut query.administration.connect()?)?;
     // Without a quorum a dead broker stays listed, and the status is needed most.
     let mut impatient = query.administration.connect_briefly()?;
-    let (quorum, sizes) = (impatient.describe_quorum().ok(), layout.sizes(&mut impatient));
+    let quorum = impatient.describe_quorum_without_leader();
+    let sizes = layout.sizes(&mut impatient);
     let status = Status { layout, quorum, sizes: sizes.unwrap_or_default() };
     if query.json { status.json().print() } else { status.print() }
 }
 
+/// The `HOST:PORT` of a voter's controller listener.
+fn controller_address(node: &QuorumNode) -> Option<&str> {
+    Some(node.endpoints.first()?.split_once("://")?.1)
+}
+
+fn silent_voters(quorum: &Quorum) -> Vec<&QuorumNode> {
+    quorum.voters.iter().filter(|voter| !is_reachable(quorum, voter)).collect()
+}
+
+/// What is wrong with the voters, if anything is.
+fn voters_line(quorum: &Quorum) -> Option<String> {
+    let (silent, all) = (silent_voters(quorum), quorum.voters.len());
+    let named = silent.iter().map(|voter| match controller_address(voter) {
+        Some(address) => format!("node {} at {address}", voter.node_id),
+        None => format!("node {}", voter.node_id),
+    });
+    let (up, named) = (all - silent.len(), named.collect::<Vec<_>>().join(", "));
+    (up < all).then(|| format!("{up} of {all} reachable; no response from {named}"))
+}
+
 impl Status {
+    fn leader(&self) -> Option<i32> {
+        self.quorum.as_ref().ok().map(|quorum| quorum.leader_id).filter(|id| *id >= 0)
+    }
+
+    fn controller_line(&self) -> String {
+        match (&self.quorum, self.leader()) {
+            (Err(error), _) => format!("unknown; {error}"),
+            (_, Some(leader)) => format!("node {leader}"),
+            (Ok(quorum), None) if silent_voters(quorum).len() * 2 < quorum.voters.len() => {
+                "none; this broker is sick or knows no leader yet, so this may be stale".into()
+            }
+            (Ok(_), None) => "none; most voters are unreachable, so this may be stale".into(),
+        }
+    }
+
     fn rows(&self) -> Vec<Row> {
         let members = self.quorum.iter().flat_map(|it| it.voters.iter().chain(&it.observers));
         let all = self.layout.nodes.keys().copied().chain(members.map(|it| it.node_id));
         let row = |id: i32| {
             let (node, partitions) = (self.layout.nodes.get(&id), self.layout.partitions.values());
             let sizes = self.sizes.iter().filter(|((_, broker), _)| *broker == id);
+            let quorum = self.quorum.as_ref().ok();
+            let voter = quorum.and_then(|it| it.voters.iter().find(|it| it.node_id == id));
+            // A broker that is no controller sends heartbeats only to the voters.
+            let observers = quorum.into_iter().flat_map(|it| &it.observers);
+            let mut watched = observers.filter(|it| it.last_fetch_ms.is_some());
+            let member = voter.or_else(|| watched.find(|it| it.node_id == id));
             Row {
                 id,
                 address: node.map(|it| it.broker.address()),
                 rack: node.and_then(|it| it.broker.rack.clone()),
                 is_online: node.map(|it| it.is_online),
+                controller_address: voter.and_then(controller_address).map(str::to_owned),
+                is_reachable: quorum.zip(member).map(|(quorum, it)| is_reachable(quorum, it)),
                 is_drained: node.is_some_and(|it| it.is_drained),
                 is_decommissioned: node.is_some_and(|it| it.is_decommissioned),
-                role: self.quorum.as_ref().map(|quorum| match id {
+                role: quorum.filter(|it| !it.voters.is_empty()).map(|quorum| match id {
                     _ if quorum.leader_id == id => "leader",
-                    _ if quorum.voters.iter().any(|it| it.node_id == id) => "voter",
+                    _ if voter.is_some() => "voter",
                     _ => "observer",
                 }),
                 leaders: partitions.clone().filter(|it| it.leader == id).count(),
@@ -85,11 +137,11 @@ impl Status {
     fn print(&self) -> Outcome {
         let (mut output, layout, (short, offline)) =
             (Output::new(), &self.layout, self.unhealthy());
-        let controller = self.quorum.as_ref().map(|it| format!("node {}", it.leader_id));
-        let controller = controller
-            .unwrap_or_else(|| "none; most voters are unreachable, so this may be stale".into());
         output.escaped_line(&format!("Cluster:     {}", layout.cluster_id))?;
-        output.line(&format!("Controller:  {controller}"))?;
+        output.escaped_line(&format!("Controller:  {}", self.controller_line()))?;
+        if let Some(voters) = self.quorum.as_ref().ok().and_then(voters_line) {
+            output.escaped_line(&format!("Voters:      {voters}"))?;
+        }
         output.line(&format!(
             "Partitions:  {} total, {short} under-replicated, {offline} offline, {} being \
              reassigned",
@@ -136,7 +188,7 @@ impl Status {
         });
         Json::Object(vec![
             ("cluster_id", layout.cluster_id.as_str().into()),
-            ("controller", self.quorum.as_ref().map(|it| it.leader_id).into()),
+            ("controller", self.leader().into()),
             ("partitions", number(layout.partitions.len())),
             ("under_replicated", number(short)),
             ("offline", number(offline)),
@@ -149,13 +201,19 @@ impl Status {
 impl Row {
     fn cells(self) -> Vec<String> {
         let states = [
-            self.is_online.map(|is_online| if is_online { "online" } else { "offline" }),
+            match (self.is_online, self.is_reachable) {
+                (Some(false), _) => Some("offline"),
+                // Only a controller fences, and it fences only brokers.
+                (_, Some(false)) => Some("unreachable"),
+                (None, None) => None,
+                _ => Some("online"),
+            },
             self.is_drained.then_some("drained"),
             self.is_decommissioned.then_some("decommissioned"),
         ];
         vec![
             self.id.to_string(),
-            self.address.unwrap_or_default(),
+            self.address.or(self.controller_address).unwrap_or_default(),
             self.rack.unwrap_or_default(),
             list(states.into_iter().flatten()),
             self.role.unwrap_or_default().to_owned(),
@@ -171,6 +229,7 @@ impl Row {
             ("address", self.address.as_deref().into()),
             ("rack", self.rack.as_deref().into()),
             ("online", self.is_online.into()),
+            ("reachable", self.is_reachable.into()),
             ("drained", self.is_drained.into()),
             ("decommissioned", self.is_decommissioned.into()),
             ("quorum", self.role.into()),

@@ -4,6 +4,7 @@ use super::tool::{
     Effect, Flag, PLAIN, Takes, Tool, Words, chooses, holds, ignored, perhaps, refused,
     refused_value, renamed, same, switch,
 };
+use crate::bootstrap::ANY_BROKER;
 
 /// What tools take that ask a cluster something.
 pub const CLIENT: &[Flag] = &[
@@ -13,8 +14,6 @@ pub const CLIENT: &[Flag] = &[
     same("zookeeper"),
     refused_value("bootstrap-controller", ANY_BROKER),
 ];
-
-const ANY_BROKER: &str = "use --bootstrap-server; every broker takes admin requests";
 
 /// All of them.
 pub const TOOLS: &[Tool] = &[
@@ -258,19 +257,20 @@ const METADATA_QUORUM: Tool = Tool {
     name: "kafka-metadata-quorum",
     command: &["cluster"],
     words: Words::Actions(QUORUM_ACTIONS),
-    flags: &[
-        CLIENT,
-        &[
-            holds("status"),
-            switch("replication"),
-            switch("human-readable"),
-            switch("dry-run"),
-            renamed("controller-id", "node"),
-            renamed("i", "node"),
-            renamed("controller-directory-id", "directory-id"),
-            renamed("d", "directory-id"),
-        ],
-    ],
+    flags: &[&[
+        same("bootstrap-server"),
+        same("bootstrap-controller"),
+        same("command-config"),
+        same("zookeeper"),
+        holds("status"),
+        switch("replication"),
+        switch("human-readable"),
+        switch("dry-run"),
+        renamed("controller-id", "node"),
+        renamed("i", "node"),
+        renamed("controller-directory-id", "directory-id"),
+        renamed("d", "directory-id"),
+    ]],
     ..PLAIN
 };
 

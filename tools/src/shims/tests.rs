@@ -91,6 +91,10 @@ fn the_cluster_and_its_start() {
             "kafka-metadata-quorum --bootstrap-server b:1 describe --status",
             "cluster quorum --bootstrap-server=b:1",
         ),
+        (
+            "kafka-metadata-quorum --bootstrap-controller c:1 describe --status",
+            "cluster quorum --bootstrap-controller=c:1",
+        ),
         ("kafka-metadata-quorum describe --replication", "cluster quorum --replication"),
         (
             "kafka-broker-api-versions --bootstrap-server b:1",
@@ -128,7 +132,8 @@ fn the_cluster_and_its_start() {
         ("kafka-storage random-uuid", "storage random-uuid"),
         (
             "kafka-storage format --standalone -t MkU3OEVBNTcwNTJENDM2Qg -c server.properties",
-            "storage format --cluster-id=MkU3OEVBNTcwNTJENDM2Qg --config=server.properties",
+            "storage format --standalone --cluster-id=MkU3OEVBNTcwNTJENDM2Qg \
+             --config=server.properties",
         ),
     ]);
 }
@@ -216,7 +221,9 @@ fn the_docs_list_the_flags_that_are_refused_and_no_others() {
     let page = include_str!("../../../docs/tools.md");
     for tool in tools() {
         let own = format!("| `{}` |", tool.name);
-        let rows = page.lines().filter(|row| row.starts_with(&own) || row.starts_with("| all "));
+        let exception = format!(" but `{}` |", tool.name);
+        let is_general = |row: &str| row.starts_with("| all ") && !row.contains(&exception);
+        let rows = page.lines().filter(|row| row.starts_with(&own) || is_general(row));
         let listed: Vec<&str> = rows.flat_map(|row| row.split('`')).collect();
         for flag in tool.flags() {
             let is_listed = listed.iter().any(|it| it.trim_start_matches('-') == flag.name);
