@@ -6,7 +6,13 @@ use millrace_engine::{
     config::{Property, parse_properties},
     text::{self, FileKind, escape_controls, hide_if_secret, split_setting},
 };
-use millrace_net::client::{error::ClientError, security::SecuritySettings};
+use millrace_net::{
+    client::{
+        error::ClientError,
+        security::{PROTOCOL, SecuritySettings},
+    },
+    security::jaas,
+};
 
 use crate::failure::{Failure, Outcome};
 
@@ -79,7 +85,20 @@ pub fn apply_file(
             "millrace: {file}: ignoring settings unknown to this client: {names}"
         );
     }
+    add_jaas_file(&mut security);
     Ok(security)
+}
+
+/// As in Kafka, a SASL client without a login takes that of the JAAS file in `KAFKA_OPTS`.
+fn add_jaas_file(security: &mut SecuritySettings) {
+    let has_sasl = security.get(PROTOCOL).is_some_and(|it| it.to_uppercase().starts_with("SASL"));
+    if !has_sasl || security.get("sasl.jaas.config").or(security.get("sasl.username")).is_some() {
+        return;
+    }
+    match jaas::client_entry(&std::env::var("KAFKA_OPTS").unwrap_or_default()) {
+        Ok(entry) => entry.iter().for_each(|it| _ = security.set_if_known("sasl.jaas.config", it)),
+        Err(why) => millrace_engine::notice!("millrace: ignoring {why}"),
+    }
 }
 
 /// Gives the `name=value` arguments of `flag` to `set`, or adds them to `security`. A security

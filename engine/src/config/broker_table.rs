@@ -30,8 +30,9 @@ const fn row(
 #[rustfmt::skip] // a table: name, rule and default on one line, the description below
 pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("advertised.listeners", Rule::List, None,
-        "The addresses that clients are told to connect to, one per listener. Required if a \
-         listener binds all interfaces. By default the bound address is advertised."),
+        "The addresses that clients are told to connect to, one per listener. By default the \
+         bound address is advertised, or the machine's host name for a listener without a host. \
+         Required if a listener binds 0.0.0.0."),
     row("authorizer.class.name", Rule::Text, Some(""),
         "`org.apache.kafka.metadata.authorizer.StandardAuthorizer` turns ACLs on, together with \
          `super.users` and `allow.everyone.if.no.acl.found`."),
@@ -66,9 +67,10 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          and a single node binds none."),
     row("controller.quorum.bootstrap.servers", Rule::List, Some(""),
         "The controllers as `HOST:PORT`, used if `controller.quorum.voters` is not set. A new \
-         cluster starts when all of them are up."),
+         cluster starts when all of them are up, unless they were formatted."),
     row("controller.quorum.voters", Rule::List, Some(""),
-        "The controllers as `ID@HOST:PORT`. A new cluster starts when all of them are up."),
+        "The controllers as `ID@HOST:PORT`. A new cluster starts when all of them are up, unless \
+         they were formatted."),
     row("controller.quota.window.num", Rule::Integer(Int, 1, INT_MAX), Some("11"),
         "The number of windows of `controller_mutation_rate` that a client may use in one burst."),
     row("controller.quota.window.size.seconds", Rule::Integer(Int, 1, INT_MAX), Some("1"),
@@ -119,8 +121,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The minimum `session.timeout.ms` for members of classic groups."),
     row("inter.broker.listener.name", Rule::Text, None,
         "The listener whose host other nodes use to reach the peer port of a broker without a \
-         controller listener. By default it is the first one. If it is set, the peer listener \
-         must be as protected as this one."),
+         controller listener. By default it is the first one. If it is set, replication is at \
+         least as protected as this listener."),
     row("leader.imbalance.check.interval.seconds", Rule::Integer(Long, 1, MAX), Some("300"),
         "How often the controller returns leadership to preferred replicas."),
     row("leader.replication.throttled.rate",
@@ -132,8 +134,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"),
         "Maps listener names to security protocols."),
     row("listeners", Rule::List, Some("PLAINTEXT://127.0.0.1:9092"),
-        "The addresses to bind, each as NAME://HOST:PORT. An empty host binds all interfaces, and \
-         0.0.0.0 binds all IPv4 interfaces; both require `advertised.listeners`. Unlike Kafka, \
+        "The addresses to bind, each as NAME://HOST:PORT. An empty host binds all interfaces. \
+         0.0.0.0 binds all IPv4 interfaces, and requires `advertised.listeners`. Unlike Kafka, \
          the default binds only the loopback interface."),
     row("log.cleaner.backoff.ms", Rule::Integer(Long, 0, MAX), Some("15000"),
         "How long the log cleaner sleeps when no log needs compaction."),
@@ -237,9 +239,9 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          that a standard consumer cannot read. With false, the broker saves the CPU time for \
          decompression, but a faulty producer can store a batch that stops every consumer."),
     row("millrace.cluster.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
-        "Whether new log directories become those of a cluster member. With `auto` they do if \
-         the settings name several controllers or a single role. `true` also converts the \
-         directories of a single node, which cannot be undone."),
+        "Whether new log directories become those of a cluster member. With `auto` they do if the \
+         settings name a quorum that Kafka would start. `true` also converts the directories of a \
+         single node, which cannot be undone."),
     row("millrace.config.strict", Rule::Boolean, Some("false"),
         "Whether a setting that is unknown or has no effect stops the startup. By default it \
          causes a warning."),
@@ -311,8 +313,9 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
          listener, or a free port on a node without one."),
     row("millrace.peer.principals", Rule::Text, None,
         "The user names of the nodes, separated by semicolons. Each is `ID:NAME`, or a name in \
-         which `{id}` stands for any node ID. By default, only the nodes in \
-         `controller.quorum.voters` have names: `node-ID` and `CN=node-ID`."),
+         which `{id}` stands for any node ID. By default, the nodes in `controller.quorum.voters` \
+         may be `node-ID` or `CN=node-ID`. If a node has another name, it accepts every user with \
+         ClusterAction as a node, as Kafka does."),
     row("millrace.quorum.snapshot.entries", Rule::Integer(Int, 1, 100_000), Some("1000"),
         "A cluster member replaces its metadata log with a snapshot after this many entries."),
     row("millrace.removed.voters", Rule::NodeIds, Some(""),
@@ -397,12 +400,15 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The mechanisms of a SASL listener: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or \
          `OAUTHBEARER`. Kafka's default, Kerberos, stops the startup."),
     row("sasl.jaas.config", Rule::Password, None,
-        "A login module with the users of PLAIN or of the peer listener, and with this node's \
-         own `username` and `password`."),
+        "A login module with the users of PLAIN or of the peer listener, and with this node's own \
+         `username` and `password`. By default it comes from the JAAS file that `KAFKA_OPTS` \
+         names."),
     row("sasl.mechanism.controller.protocol", Rule::Text, Some("GSSAPI"),
-        "The SCRAM mechanism between nodes, if the controller listener uses SASL."),
+        "The mechanism between nodes, if the controller listener uses SASL: `PLAIN`, \
+         `SCRAM-SHA-256` or `SCRAM-SHA-512`."),
     row("sasl.mechanism.inter.broker.protocol", Rule::Text, Some("GSSAPI"),
-        "The mechanism with which a broker logs in to measure consumer lag."),
+        "The mechanism with which a broker logs in to replicate and to measure consumer lag, if \
+         the inter-broker listener uses SASL."),
     row("sasl.oauthbearer.clock.skew.seconds",
         Rule::Integer(Int, INT_MIN, INT_MAX), Some("30"),
         "The tolerance for the `exp` and `nbf` claims of a token."),
@@ -426,8 +432,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
     row("security.inter.broker.protocol",
         Rule::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]),
         Some("PLAINTEXT"),
-        "The least protection that the peer listener must have, unless \
-         `inter.broker.listener.name` is set."),
+        "The protocol and name of the inter-broker listener, unless `inter.broker.listener.name` \
+         is set."),
     row("socket.listen.backlog.size", Rule::Integer(Int, 1, INT_MAX), Some("4096"),
         "The listen backlog, which the kernel caps at `net.core.somaxconn`. Kafka's default of 50 \
          makes a burst of new connections wait a second for a retry."),

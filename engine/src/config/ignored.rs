@@ -7,11 +7,13 @@ use super::{
 use crate::limits::IGNORED_SETTINGS_NAMED_MAX;
 
 /// Starts of names that Kafka 4 ignores too: removed settings, and those of vendors and plug-ins.
-const FOREIGN_PREFIXES: [&str; 12] = [
+const FOREIGN_PREFIXES: [&str; 14] = [
     "broker.id.generation.",
+    "client.quota.callback.static.",
     "confluent.",
     "cruise.control.",
     "kafka.",
+    "kafka.rest.",
     "ldap.",
     "listener.name.",
     "log.message.downconversion.",
@@ -50,6 +52,15 @@ const FOREIGN_NAMES: [&str; 26] = [
     "reserved.broker.max.id",
     "security.protocol",
     "super.users",
+];
+
+/// What the scripts of container images read, and then leave in the settings file.
+const IMAGE_NAMES: [&str; 5] = [
+    "ssl.key.credentials",
+    "ssl.keystore.credentials",
+    "ssl.keystore.filename",
+    "ssl.truststore.credentials",
+    "ssl.truststore.filename",
 ];
 
 /// The ignored settings, in the order in which they were written.
@@ -149,12 +160,13 @@ fn is_meant_for_millrace(name: &str) -> bool {
 pub(super) fn is_of_other_software(name: &str) -> bool {
     let mut others =
         FOREIGN_PREFIXES.iter().filter(|it| !["kafka.", "listener.name."].contains(it));
-    others.any(|prefix| name.starts_with(prefix))
+    others.any(|prefix| name.starts_with(prefix)) || IMAGE_NAMES.contains(&name)
 }
 
 fn is_known_elsewhere(name: &str) -> bool {
     ruling_definition(name).is_some()
         || FOREIGN_NAMES.contains(&name)
+        || IMAGE_NAMES.contains(&name)
         || FOREIGN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 

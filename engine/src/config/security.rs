@@ -24,6 +24,10 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 /// The name of `millrace.metrics.listener` in `listener.name.NAME.` prefixes.
 pub const METRICS_LISTENER: &str = "METRICS";
 
+/// The user as which a node measures consumer lag. It is a super user, so no client may log in
+/// under this name.
+pub const LAG_USER: &str = "<millrace-lag>";
+
 /// The authorizer's own settings. As in Kafka, DescribeConfigs has no definition for them.
 pub(super) static AUTHORIZER_DEFINITIONS: [Definition; 2] =
     [of_authorizer(ALLOW_EVERYONE, Rule::Boolean), of_authorizer(SUPER_USERS, Rule::Text)];
@@ -52,7 +56,7 @@ pub struct SecurityConfig {
 /// The settings of the authorizer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthorizerConfig {
-    /// `super.users`, each as `User:NAME`.
+    /// `super.users` and [`LAG_USER`], each as `User:NAME`.
     pub super_users: Vec<String>,
     /// `allow.everyone.if.no.acl.found`.
     pub allow_everyone_if_no_acl: bool,
@@ -96,8 +100,9 @@ fn authorizer(
             format!("{SUPER_USERS}: {user} is not User:NAME; separate users with semicolons");
         return Err(ConfigError::new(SUPER_USERS, text));
     }
+    let users = users.into_iter().map(str::to_owned);
     Ok(Some(AuthorizerConfig {
-        super_users: users.into_iter().map(str::to_owned).collect(),
+        super_users: users.chain([format!("User:{LAG_USER}")]).collect(),
         allow_everyone_if_no_acl: text(ALLOW_EVERYONE) == "true",
     }))
 }
@@ -185,6 +190,12 @@ impl BrokerConfig {
             .filter(|(name, _)| is_of_listeners(name) && (*name != CLIENT_AUTH || is_ssl));
         let own = given.filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?, text)));
         general.chain(own).map(|(name, text)| (name.to_owned(), text)).collect()
+    }
+
+    /// The variable `KAFKA_OPTS`, which may name a JAAS file and may have secrets in it.
+    #[must_use]
+    pub fn java_options(&self) -> &str {
+        &self.startup().java_options
     }
 
     /// The security settings that [`BrokerConfig::explain`] lacks, with secrets hidden.

@@ -40,6 +40,8 @@ pub(super) struct Startup {
     pub security: BTreeMap<String, Given>,
     /// The files that hold the secrets among them.
     pub files_with_secrets: BTreeSet<String>,
+    /// The variable `KAFKA_OPTS`.
+    pub java_options: String,
     /// Whether some listener uses TLS or SASL.
     pub is_secured: bool,
     /// One line about the ignored settings, and one about an advertised host name.
@@ -81,6 +83,8 @@ impl Startup {
             }
             startup.warnings.push(format!("ignoring {}", escape_controls(&line)));
         }
+        let java_options = sources.environment.iter().find(|(name, _)| name == "KAFKA_OPTS");
+        startup.java_options = java_options.map(|(_, text)| text.clone()).unwrap_or_default();
         startup.warnings.extend(host_name::advertise(&mut startup.settings));
         Ok(startup)
     }

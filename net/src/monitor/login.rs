@@ -6,7 +6,7 @@ use std::{net::IpAddr, time::Instant};
 
 use millrace_engine::{
     acl::{Operation, Resource},
-    config::METRICS_LISTENER,
+    config::{LAG_USER, METRICS_LISTENER},
     meta::Image,
 };
 
@@ -58,7 +58,7 @@ impl Logins {
             }
         };
         let (operation, resource) = (Operation::Describe, Resource::CLUSTER);
-        if image.access(&user, address).allows(operation, resource) {
+        if user != LAG_USER && image.access(&user, address).allows(operation, resource) {
             return Ok(());
         }
         audit::denied(&user, address, format_args!("HTTP"), operation.name(), &resource);

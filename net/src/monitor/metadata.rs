@@ -21,7 +21,10 @@ use millrace_engine::{
 };
 
 use super::lock;
-use crate::limits::PARTITIONS_PER_LINE;
+use crate::{limits::PARTITIONS_PER_LINE, security::LatestImage};
+
+/// The replication factor that the warning about a single replica suggests.
+const USUAL_REPLICAS: usize = 3;
 
 /// Changes of the partitions that this node leads.
 #[derive(Clone, Copy, Default)]
@@ -39,6 +42,7 @@ pub(crate) struct MetadataWatch {
     latest: Mutex<Latest>,
     /// Only the publishing thread takes it.
     log: Mutex<ChangeLog>,
+    for_logins: LatestImage,
 }
 
 #[derive(Default)]
@@ -50,10 +54,15 @@ struct Latest {
 }
 
 impl MetadataWatch {
+    /// Keeps `for_logins` current too.
+    pub(super) fn new(for_logins: LatestImage) -> Self {
+        Self { for_logins, ..Self::default() }
+    }
+
     /// The node has caught up with `image`. Later changes are logged and counted.
     pub(crate) fn begin(&self, image: Arc<Image>) {
         let mut latest = lock(&self.latest);
-        latest.image.get_or_insert(image);
+        self.for_logins.set(latest.image.get_or_insert(image).clone());
         latest.has_begun = true;
     }
 
@@ -61,6 +70,9 @@ impl MetadataWatch {
     pub(crate) fn publish(&self, image: Arc<Image>) {
         let before = {
             let mut latest = lock(&self.latest);
+            if latest.has_begun {
+                self.for_logins.set(image.clone());
+            }
             latest.image.replace(image.clone()).filter(|_| latest.has_begun)
         };
         if let Some(before) = before {
@@ -85,6 +97,7 @@ struct ChangeLog {
     started: Instant,
     counts: ChangeCounts,
     topics: RateLimit,
+    single_replicas: RateLimit,
     settings: RateLimit,
     elections: RateLimit,
     replicas: RateLimit,
@@ -97,6 +110,7 @@ impl Default for ChangeLog {
             started: Instant::now(),
             counts: ChangeCounts::default(),
             topics: limit("topics"),
+            single_replicas: limit("topics with one replica"),
             settings: limit("settings"),
             elections: limit("elections"),
             replicas: limit("replicas and ISRs"),
@@ -118,7 +132,7 @@ impl ChangeLog {
             }
             match old.next_if(|it| it.id == topic.id) {
                 Some(earlier) => self.compare_topic(earlier, topic, after.node_id()),
-                None => self.created(topic),
+                None => self.created(topic, after.brokers().count()),
             }
         }
         old.for_each(|gone| self.topic_line(format_args!("deleted topic {}", gone.name)));
@@ -136,12 +150,21 @@ impl ChangeLog {
         self.topics.log(self.started.elapsed(), Level::Info, line);
     }
 
-    fn created(&mut self, topic: &Topic) {
+    fn created(&mut self, topic: &Topic, brokers: usize) {
         let (name, count) = (&topic.name, topic.partitions.len());
         let replicas = topic.partitions.first().map_or(0, |it| it.replicas.len());
         self.topic_line(format_args!(
             "created topic {name} with {count} partition(s) and replication factor {replicas}"
         ));
+        if replicas == 1 && brokers > 1 {
+            let factor = brokers.min(USUAL_REPLICAS);
+            let line = format_args!(
+                "topic {name} has one replica in a cluster of {brokers} brokers, so one failed \
+                 disk loses its records; to add replicas, run `millrace cluster balance --topic \
+                 {name} --replication-factor {factor}`"
+            );
+            self.single_replicas.log(self.started.elapsed(), Level::Warn, line);
+        }
         self.compare_settings(format_args!("topic {name}"), &Overrides::new(), &topic.overrides);
     }
 

@@ -73,11 +73,11 @@ impl Monitor {
         Self {
             console: Access::new(config.metrics.console, listener),
             collector: Mutex::new(Collector::new(config.metrics.topics_max)),
+            metadata: Arc::new(MetadataWatch::new(security.metadata().clone())),
             config,
             security,
             started_ms: wall_ms(),
             disks,
-            metadata: Arc::default(),
             quorum: OnceLock::new(),
             offline: OnceLock::new(),
             lag: OnceLock::new(),

@@ -1,10 +1,10 @@
 //! The start of a secure link: TLS if the listener has it, and then each node's introduction.
 //!
-//! An introduction is the node ID, followed by a SCRAM login if the listener has SASL. The node
-//! that connects goes first, so a node never sends a proof to an unknown caller. Each message has a
-//! length of two bytes in front.
+//! An introduction is the node ID. With SASL, named nodes each log in after theirs, and other nodes
+//! need one login, in which SCRAM authenticates both sides. The node that connects goes first, so a
+//! node never sends a proof to an unknown caller. Each message has a length of two bytes in front.
 
-use std::io::IoSlice;
+use std::{io::IoSlice, sync::Arc};
 
 use millrace_engine::io::{
     Spawn,
@@ -15,8 +15,16 @@ use millrace_engine::io::{
 use super::{SecureNetwork, link::SecureLink};
 use crate::{
     limits::PEER_HANDSHAKE_BYTES_MAX,
-    security::{Ticket, tls::Session},
+    security::{
+        ANONYMOUS, NodeUsers, Ticket,
+        sasl::{ClientExchange, Mechanism},
+        scram::ScramCredential,
+        tls::Session,
+    },
 };
+
+const OTHER_PROTOCOL: &str = "the other node uses another protocol; check that both have the same \
+                              security protocol and millrace.peer.principals";
 
 pub(super) enum Failure {
     /// The other side has closed the connection without a byte, as a plaintext node does.
@@ -52,23 +60,34 @@ impl<'a> Handshaker<'a> {
         Self { network, stream, ticket, tls: None, unread: Vec::new(), received_bytes: 0 }
     }
 
-    pub(super) async fn connect(mut self, host: &str) -> Result<SecureLink, Failure> {
-        if let Some(context) = self.network.security.tls().cloned() {
-            let host = host.to_owned();
+    pub(super) async fn connect(mut self, host: String) -> Result<SecureLink, Failure> {
+        let security = &self.network.security;
+        if let Some(context) = security.tls().cloned() {
             self.tls = Some(self.compute(move || context.connect(&host)).await?);
             self.flush().await?;
         }
         while self.tls.as_ref().is_some_and(Session::is_handshaking) {
             self.receive_more().await?;
         }
-        self.introduce().await?;
-        let node = self.identify().await?;
+        match security.users().filter(|_| !security.names_nodes()) {
+            Some(users) => self.call(users).await?,
+            None => self.introduce().await?,
+        }
+        // Without names, TLS or SCRAM has authenticated the other node as it would in Kafka.
+        let node = match security.names_nodes() {
+            true => self.identify().await?,
+            false => self.receive_node().await?,
+        };
         Ok(self.finish(node))
     }
 
     pub(super) async fn accept(mut self) -> Result<SecureLink, Failure> {
-        self.tls = self.network.security.tls().map(|context| context.accept()).transpose()?;
-        let node = self.identify().await?;
+        let security = &self.network.security;
+        self.tls = security.tls().map(|context| context.accept()).transpose()?;
+        let node = match security.users().filter(|_| !security.names_nodes()) {
+            Some(users) => self.answer(users).await?,
+            None => self.identify().await?,
+        };
         // The other node is known, and may send frames right after its last message.
         self.ticket = None;
         self.introduce().await?;
@@ -80,11 +99,62 @@ impl<'a> Handshaker<'a> {
     }
 
     async fn introduce(&mut self) -> Result<(), Failure> {
-        let security = self.network.security.clone();
+        let security = &self.network.security;
         self.send(&security.own_node().to_le_bytes()).await?;
-        let Some(mut login) = self.compute(move || security.own_login()).await? else {
-            return Ok(());
-        };
+        match security.users().filter(|_| security.names_nodes()) {
+            Some(users) => self.log_in(users.own_login()).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Takes the other node's introduction, and returns the node ID that it may have.
+    async fn identify(&mut self) -> Result<i32, Failure> {
+        let (security, node) = (&self.network.security, self.receive_node().await?);
+        if let Some(users) = security.users() {
+            return self.check_login(users, users.own_mechanism(), node, None).await;
+        }
+        let certificate = security.tls().zip(self.tls.as_ref().and_then(Session::certificate));
+        let user = certificate.map(|(context, der)| context.user(der)).transpose()?;
+        security.check_node(user.as_deref().unwrap_or(ANONYMOUS), node, self.stream.peer().ip())?;
+        Ok(node)
+    }
+
+    /// The introduction of a caller without a name. It adds its mechanism to its node ID. A broker
+    /// responds with its own mechanism and user for a return login, and other nodes with nothing.
+    async fn call(&mut self, users: &NodeUsers) -> Result<(), Failure> {
+        let (security, mechanism) = (&self.network.security, users.own_mechanism().name());
+        self.send(&[&security.own_node().to_le_bytes(), mechanism.as_bytes()].concat()).await?;
+        let response = String::from_utf8(self.receive().await?).map_err(|_| OTHER_PROTOCOL)?;
+        if response.is_empty() {
+            return self.log_in(users.own_login()).await;
+        }
+        let own = response.split_once(' ').filter(|_| security.has_return_logins());
+        let (mechanism, user) = own.ok_or(OTHER_PROTOCOL)?;
+        security.authorize(user, self.stream.peer().ip())?;
+        let (salt, login) = users.return_login(users.mechanism(mechanism.as_bytes())?, user)?;
+        self.send(&salt).await?;
+        self.log_in(login).await
+    }
+
+    /// The other side of [`Handshaker::call`]. Returns the caller's node ID.
+    async fn answer(&mut self, users: &Arc<NodeUsers>) -> Result<i32, Failure> {
+        let message = self.receive().await?;
+        let parts = message.split_first_chunk().filter(|(_, mechanism)| !mechanism.is_empty());
+        let (node, mechanism) = parts.ok_or(OTHER_PROTOCOL)?;
+        let node = i32::from_le_bytes(*node);
+        if !self.network.security.takes_return_logins() {
+            let mechanism = users.mechanism(mechanism)?;
+            self.send(&[]).await?;
+            return self.check_login(users, mechanism, node, None).await;
+        }
+        let mechanism = users.own_mechanism();
+        self.send(format!("{} {}", mechanism.name(), users.own_user()).as_bytes()).await?;
+        let (salt, own) = (self.receive().await?, users.clone());
+        let credential = self.compute(move || own.return_credential(&salt)).await?;
+        self.check_login(users, mechanism, node, Some(credential)).await
+    }
+
+    async fn log_in(&mut self, mut login: ClientExchange) -> Result<(), Failure> {
         let mut response = Vec::new();
         loop {
             let step;
@@ -95,28 +165,37 @@ impl<'a> Handshaker<'a> {
         }
     }
 
-    /// Takes the other node's introduction, and returns the node ID that it has proven.
-    async fn identify(&mut self) -> Result<i32, Failure> {
-        let security = &self.network.security;
-        let claimed = self.receive().await?.try_into();
-        let node = i32::from_le_bytes(claimed.map_err(|_| "the other node uses another protocol")?);
-        let Some(mut login) = security.peer_login() else {
-            let certificate = self.tls.as_ref().and_then(Session::certificate);
-            let (context, der) = security.tls().zip(certificate).ok_or("it has no certificate")?;
-            return Ok(security.check_node(&context.user(der)?, node).map(|()| node)?);
-        };
+    /// Takes the other node's login as `node`, and returns that ID. With the credential of a return
+    /// login, it has only this node's own user.
+    async fn check_login(
+        &mut self,
+        users: &Arc<NodeUsers>,
+        mechanism: Mechanism,
+        node: i32,
+        returned: Option<ScramCredential>,
+    ) -> Result<i32, Failure> {
+        let (security, mut login) = (&self.network.security, NodeUsers::peer_login(mechanism));
+        let address = self.stream.peer().ip();
         loop {
-            let (message, users) = (self.receive().await?, security.clone());
-            let work = move || (login.step(&message, &|user, _| users.credential(user)), login);
+            let (message, users, returned) =
+                (self.receive().await?, users.clone(), returned.clone());
+            let lookup = move |user: &str, _| match &returned {
+                Some(credential) => (user == users.own_user()).then(|| credential.clone()),
+                None => users.credential(mechanism, user),
+            };
             let step;
-            (step, login) = self.compute(work).await;
+            (step, login) = self.compute(move || (login.step(&message, &lookup), login)).await;
             let (response, identity) = step.map_err(|it| format!("node {node}: {}", it.reason))?;
-            identity.as_ref().map_or(Ok(()), |it| security.check_node(&it.user, node))?;
+            identity.as_ref().map_or(Ok(()), |it| security.check_node(&it.user, node, address))?;
             self.send(&response).await?;
             if identity.is_some() {
                 return Ok(node);
             }
         }
+    }
+
+    async fn receive_node(&mut self) -> Result<i32, Failure> {
+        Ok(i32::from_le_bytes(self.receive().await?.try_into().map_err(|_| OTHER_PROTOCOL)?))
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {

@@ -21,15 +21,28 @@ use self::handshake::{Failure, Handshaker};
 use crate::{
     handler::LoginTurns,
     limits::{PEER_REFUSED_PAUSE, UNAUTHENTICATED_PEERS_BYTES},
-    security::{Admission, PeerSecurity, audit},
+    security::{ANONYMOUS, Admission, LinkSecurity, PeerSecurity, audit},
 };
 
-/// The network of one shard or of the control thread.
+/// The network of the control thread.
 pub(crate) fn network(
     security: Option<Arc<PeerSecurity>>,
     env: &RealEnv,
     pool: &Pool,
 ) -> Rc<dyn Network> {
+    secured(security.and_then(|it| it.control()), env, pool)
+}
+
+/// The network of one shard.
+pub(crate) fn replication_network(
+    security: Option<Arc<PeerSecurity>>,
+    env: &RealEnv,
+    pool: &Pool,
+) -> Rc<dyn Network> {
+    secured(security.and_then(|it| it.replication()), env, pool)
+}
+
+fn secured(security: Option<Arc<LinkSecurity>>, env: &RealEnv, pool: &Pool) -> Rc<dyn Network> {
     let Some(security) = security else { return Rc::new(TcpNetwork) };
     let (env, pool, turns) = (env.clone(), pool.clone(), LoginTurns::default());
     let admission = Admission::new(UNAUTHENTICATED_PEERS_BYTES, security.timeout());
@@ -37,7 +50,7 @@ pub(crate) fn network(
 }
 
 struct SecureNetwork {
-    security: Arc<PeerSecurity>,
+    security: Arc<LinkSecurity>,
     env: RealEnv,
     pool: Pool,
     admission: Rc<Admission>,
@@ -60,10 +73,13 @@ impl Network for SecureNetwork {
         address: &'a str,
         destination: Destination,
     ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>> {
+        if self.security.is_plaintext() {
+            return TcpNetwork.connect(address, destination);
+        }
         Box::pin(async move {
             let stream =
                 self.in_time(TcpNetwork::open(address, destination, Handshake::Secure)).await?;
-            let (ip, host) = (stream.peer().ip(), address.rsplit_once(':').unwrap_or_default().0);
+            let (ip, host) = (stream.peer().ip(), self.security.host(address));
             let reason = match Handshaker::new(self, stream, None).connect(host).await {
                 Ok(link) => return Ok(Rc::new(link) as Rc<dyn Link>),
                 Err(Failure::Silent) if self.security.allows_plaintext() => {
@@ -85,7 +101,7 @@ impl Network for SecureNetwork {
     }
 
     fn login_timeout(&self) -> Duration {
-        self.security.timeout()
+        if self.security.is_plaintext() { Duration::ZERO } else { self.security.timeout() }
     }
 
     fn accept(&self, incoming: Incoming) -> LocalFuture<'_, Option<Rc<dyn Link>>> {
@@ -97,6 +113,11 @@ impl Network for SecureNetwork {
             let stream = incoming.attach();
             let address = stream.peer().ip();
             let refuse = |why: &str| audit::failed_login(self.security.name(), address, None, why);
+            if self.security.is_plaintext() {
+                let allowed = self.security.authorize(ANONYMOUS, address);
+                allowed.map_err(|why| refuse(&why)).ok()?;
+                return is_plain.then(|| Rc::new(stream) as Rc<dyn Link>);
+            }
             if is_plain {
                 refuse("the other node uses PLAINTEXT");
                 return None;

@@ -6,7 +6,7 @@ use millrace_engine::config::SecurityProtocol;
 
 use super::{
     Result, Settings,
-    sasl::{ClientExchange, Credentials, Mechanism},
+    sasl::{ClientExchange, Credentials, LagLogins, Mechanism},
     tls,
 };
 
@@ -64,6 +64,16 @@ impl ClientSecurity {
             Credentials::load(mechanism, &settings.of_mechanism(name)).map(Arc::new)
         });
         Ok(Self { tls: tls.transpose()?, sasl: sasl.transpose()? })
+    }
+
+    /// A node's client that measures consumer lag without a user of its own.
+    pub(super) fn for_lag(
+        protocol: SecurityProtocol,
+        settings: &Settings,
+        logins: Arc<LagLogins>,
+    ) -> Result<Self> {
+        let tls = protocol.has_tls().then(|| tls::Context::load(settings, tls::Role::Client));
+        Ok(Self { tls: tls.transpose()?, sasl: Some(Arc::new(Credentials::for_lag(logins))) })
     }
 
     /// Whether connections are encrypted.

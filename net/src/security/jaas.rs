@@ -1,11 +1,16 @@
-//! The syntax of `sasl.jaas.config`: `CLASS FLAG name=value ...;`.
+//! The syntax of `sasl.jaas.config`, which is `CLASS FLAG name=value ...;`, and of Java's JAAS
+//! file, which has sections of such entries.
 //!
 //! Errors never quote the text, because any part of a malformed entry may be a password.
+
+mod file;
 
 use std::{collections::BTreeMap, iter::Peekable, str::Chars};
 
 use zeroize::Zeroizing;
 
+pub(super) use self::file::JaasFile;
+pub use self::file::client_entry;
 use super::Result;
 
 /// One login module with its options.
@@ -20,6 +25,8 @@ enum Token {
     Text(String),
     Equals,
     Semicolon,
+    Open,
+    Close,
 }
 
 impl LoginModule {
@@ -79,6 +86,8 @@ fn tokenize(text: &str) -> Result<Vec<Token>, &'static str> {
         match letter {
             '=' => tokens.push(Token::Equals),
             ';' => tokens.push(Token::Semicolon),
+            '{' => tokens.push(Token::Open),
+            '}' => tokens.push(Token::Close),
             '"' | '\'' => tokens.push(Token::Text(quoted(&mut letters, letter)?)),
             '/' if letters.next_if_eq(&'/').is_some() => {
                 letters.find(|it| *it == '\n');

@@ -14,6 +14,19 @@ use super::{
 };
 use crate::wire::ApiKey;
 
+/// All that a node may send after it has logged in to measure consumer lag.
+const LAG_APIS: [ApiKey; 9] = [
+    ApiKey::ApiVersions,
+    ApiKey::ConsumerGroupDescribe,
+    ApiKey::DescribeGroups,
+    ApiKey::Fetch,
+    ApiKey::FindCoordinator,
+    ApiKey::ListGroups,
+    ApiKey::ListOffsets,
+    ApiKey::Metadata,
+    ApiKey::OffsetFetch,
+];
+
 /// The default is that of a plaintext listener.
 #[derive(Default)]
 pub(crate) struct Login {
@@ -100,6 +113,11 @@ impl Login {
             | (Stage::AwaitsHandshake, ApiKey::ApiVersions)
             | (Stage::AwaitsHandshake | Stage::Authenticated { .. }, ApiKey::SaslHandshake)
             | (Stage::AwaitsAuthenticate, ApiKey::SaslAuthenticate) => Ok(()),
+            (Stage::Authenticated { .. }, _)
+                if self.mechanism.get() == Some(&Mechanism::Lag) && !LAG_APIS.contains(&api) =>
+            {
+                Err("a login that measures consumer lag may only read")
+            }
             (Stage::Authenticated { .. }, _) if !self.has_expired(clock) => Ok(()),
             (Stage::Authenticated { .. }, _) => Err("the SASL session has expired"),
             _ => Err("a request came before the SASL login; check the client's security.protocol"),
@@ -116,7 +134,8 @@ impl Login {
         let sasl = self.listener.sasl().filter(|_| !is_raw || self.user.get().is_none());
         let sasl = sasl.ok_or(HandshakeError::Unexpected)?;
         self.stage.set(Stage::Failed);
-        let mechanism = sasl.mechanisms().find(|it| it.name() == name);
+        let lag = sasl.lag_logins().map(|_| Mechanism::Lag);
+        let mechanism = sasl.mechanisms().chain(lag).find(|it| it.name() == name);
         let mechanism = mechanism.filter(|it| self.mechanism.get_or_init(|| *it) == it);
         let mechanism = mechanism.ok_or(HandshakeError::UnsupportedMechanism)?;
         self.exchange.replace(Some(ServerExchange::new(sasl.clone(), mechanism)));

@@ -5,7 +5,9 @@
 //! | `settings`, `jaas`, `keystore`, `certificate`, `principal_rules` | Settings and files |
 //! | `tls`, `sasl`, `scram` | The protocols, without I/O |
 //! | `endpoint`, `key_set`, `token_key`, `token_source` | An OAuth provider, its keys and tokens |
-//! | `client`, `listener`, `peers`, `node`, `reload` | What a client or a node loads at startup |
+//! | `client`, `listener`, `node`, `reload` | What a client or a node loads at startup |
+//! | `peers`, `link`, `node_users` | The peer port, one kind of its links, and their passwords |
+//! | `metadata` | The newest metadata, for the logins of nodes |
 //! | `login`, `admission`, `audit` | The state, the budget and the log of logins |
 //!
 //! Invariant: no type that holds a secret implements `Debug` with it, and no error quotes one.
@@ -18,9 +20,12 @@ mod endpoint;
 pub mod jaas;
 mod key_set;
 pub mod keystore;
+mod link;
 mod listener;
 mod login;
+mod metadata;
 mod node;
+mod node_users;
 mod peers;
 mod principal_rules;
 mod reload;
@@ -35,9 +40,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub(crate) use self::{
     admission::{Admission, Ticket},
+    link::{ANONYMOUS, LinkSecurity},
     listener::ListenerSecurity,
     login::{HandshakeError, Login},
+    metadata::LatestImage,
     node::NodeSecurity,
+    node_users::NodeUsers,
     peers::PeerSecurity,
 };
 pub use self::{client::ClientSecurity, settings::Settings};

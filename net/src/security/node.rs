@@ -2,7 +2,12 @@
 //!
 //! Every error stops the startup. No listener falls back to less than its settings ask for.
 
-use std::{net::SocketAddr, os::unix::fs::MetadataExt, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    os::unix::fs::MetadataExt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use millrace_engine::{
     config::{BrokerConfig, METRICS_LISTENER, MemberConfig, SecurityProtocol},
@@ -10,12 +15,15 @@ use millrace_engine::{
 };
 
 use super::{
-    ClientSecurity, ListenerSecurity, PeerSecurity, Result, Settings,
-    listener::{UNAUTHENTICATED, UNENCRYPTED},
+    ClientSecurity, LatestImage, ListenerSecurity, PeerSecurity, Result, Settings,
+    jaas::JaasFile,
+    listener::UNENCRYPTED,
     reload::Reloader,
-    sasl::{self, Lookup},
+    sasl::{self, LagLogins, Lookup, Mechanism},
     tls,
 };
+
+const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
 
 /// The default has only plaintext listeners.
 #[derive(Default)]
@@ -25,78 +33,97 @@ pub(crate) struct NodeSecurity {
     listeners: Vec<Arc<ListenerSecurity>>,
     metrics: ListenerSecurity,
     reloader: Reloader,
+    /// It is read for the first listener with SASL.
+    jaas: OnceLock<JaasFile>,
+    metadata: LatestImage,
 }
 
 impl NodeSecurity {
     pub(crate) fn load(config: &Arc<BrokerConfig>) -> Result<Self> {
         let reloader = Reloader::new(Duration::from_millis(config.security.reload_interval_ms));
-        let load = |name: &str, protocol| -> Result<ListenerSecurity> {
-            let settings = settings(config, name, protocol);
-            let listener = ListenerSecurity::load(name, protocol, &settings);
-            let listener =
-                listener.map_err(|why| format!("listener {name} ({}): {why}", protocol.name()))?;
-            listener.tls().map_or(Ok(()), |tls| reloader.watch(Some(name), tls.clone()))?;
-            if protocol == SecurityProtocol::SaslSsl && !settings.has("ssl.client.auth") {
-                warn_about_general_client_auth(config, name);
+        let mut this = Self { config: config.clone(), reloader, ..Self::default() };
+        for (index, it) in config.listeners.iter().enumerate() {
+            let listener = this.load_listener(&it.name, it.protocol)?;
+            // Brokers that have a user there keep records from those who can read the metadata.
+            if let Some(sasl) = listener.sasl().filter(|_| index == config.inter_broker_index())
+                && settings(config, &it.name, it.protocol).is(INTER_BROKER_MECHANISM, "GSSAPI")
+            {
+                sasl.accept_lag_logins(LagLogins::new(this.metadata.clone()));
             }
-            Ok(listener)
+            this.listeners.push(Arc::new(listener));
+        }
+        this.metrics = match config.security.metrics_tls {
+            true => this.load_listener(METRICS_LISTENER, SecurityProtocol::Ssl)?,
+            false => this.load_listener(METRICS_LISTENER, SecurityProtocol::Plaintext)?,
         };
-        let listeners = config.listeners.iter().map(|it| load(&it.name, it.protocol).map(Arc::new));
-        let listeners = listeners.collect::<Result<_>>()?;
-        let metrics = match config.security.metrics_tls {
-            true => load(METRICS_LISTENER, SecurityProtocol::Ssl)?,
-            false => load(METRICS_LISTENER, SecurityProtocol::Plaintext)?,
-        };
-        warn_about_readable_secrets(config);
-        Ok(Self { config: config.clone(), listeners, metrics, reloader })
+        config.files_with_secrets().for_each(|path| warn_if_readable(path));
+        Ok(this)
     }
 
-    /// The security of the peer listener at `address`. `None` if it is plaintext.
+    fn load_listener(&self, name: &str, protocol: SecurityProtocol) -> Result<ListenerSecurity> {
+        let placed = |why| format!("listener {name} ({}): {why}", protocol.name());
+        let settings = self.settings(name, protocol).map_err(placed)?;
+        let listener = ListenerSecurity::load(name, protocol, &settings).map_err(placed)?;
+        listener.tls().map_or(Ok(()), |tls| self.reloader.watch(Some(name), tls.clone()))?;
+        if protocol == SecurityProtocol::SaslSsl && !settings.has("ssl.client.auth") {
+            warn_about_general_client_auth(&self.config, name);
+        }
+        Ok(listener)
+    }
+
+    /// The settings of a listener. The JAAS file fills in for a mechanism that has no
+    /// `sasl.jaas.config` with its prefix, unless the one without a prefix lists users.
+    pub(super) fn settings(&self, listener: &str, protocol: SecurityProtocol) -> Result<Settings> {
+        let mut settings = settings(&self.config, listener, protocol);
+        let general = sasl::login_module(&settings);
+        if !protocol.has_sasl() || general.is_ok_and(|it| it.options_with("user_").count() > 0) {
+            return Ok(settings);
+        }
+        let file = self.jaas.get_or_init(|| load_jaas_file(self.config.java_options()));
+        for mechanism in Mechanism::ALL {
+            let name = format!("{}.sasl.jaas.config", mechanism.name().to_ascii_lowercase());
+            if settings.get(&name).is_none()
+                && let Some(entry) = file.server_entry(listener, &mechanism.login_module())?
+            {
+                settings.set(&name, &entry);
+            }
+        }
+        Ok(settings)
+    }
+
+    /// The security of the peer listener at `address`. `None` if it is plaintext and open to all.
     pub(crate) fn load_peers(
         &self,
         member: &MemberConfig,
         address: SocketAddr,
     ) -> Result<Option<Arc<PeerSecurity>>> {
-        let config = &self.config.security;
-        let (name, protocol) = self.config.peer_protocol().map_err(|error| error.to_string())?;
-        let is_plaintext = protocol == SecurityProtocol::Plaintext;
-        let super_users = config.authorizer.as_ref().map(|it| &it.super_users);
-        let restricts = super_users.is_some_and(|it| !it.contains(&"User:ANONYMOUS".into()));
-        if (is_plaintext || config.allows_plaintext_peers) && restricts && is_public(address) {
-            return Err(format!(
-                "listener {name} takes plaintext, so anyone who reaches {address} could bypass \
-                 the ACLs; give it SSL or SASL, without millrace.peer.allow.plaintext"
-            ));
-        }
-        if is_plaintext {
-            warn_if_public(&name, address, Some(UNAUTHENTICATED));
-            return Ok(None);
-        }
-        let settings = settings(&self.config, &name, protocol);
-        let peers = PeerSecurity::load((&name, protocol), member.node.0, config, &settings);
-        let peers = peers.map_err(|why| format!("listener {name} ({}): {why}", protocol.name()))?;
-        if let Some(Err(why)) = peers.tls().map(|tls| tls.verify_as(&member.advertised.0)) {
-            notice!("millrace: other nodes will probably refuse this node's certificate: {why}");
-        }
-        peers.tls().map_or(Ok(()), |tls| self.reloader.watch(Some(&name), tls.clone()))?;
-        if config.allows_plaintext_peers {
-            notice!(
-                "millrace: listener {name} {UNAUTHENTICATED}; remove \
-                 millrace.peer.allow.plaintext once every node uses {}",
-                protocol.name()
-            );
-        }
-        Ok(Some(Arc::new(peers)))
+        Ok(PeerSecurity::load(self, member, address)?.map(Arc::new))
     }
 
     /// How this node connects to the client listener with this index, on any broker.
     pub(crate) fn own_client(&self, index: usize) -> Result<ClientSecurity> {
-        let listener = &self.config.listeners[index];
-        let settings = settings(&self.config, &listener.name, listener.protocol);
-        let mechanism = "sasl.mechanism.inter.broker.protocol";
-        let client = ClientSecurity::load(listener.protocol, mechanism, &settings)?;
+        let (name, protocol) =
+            (self.listeners[index].name(), self.config.listeners[index].protocol);
+        let settings = self.settings(name, protocol)?;
+        let client = match self.listeners[index].sasl().and_then(|sasl| sasl.lag_logins()) {
+            Some(logins) => ClientSecurity::for_lag(protocol, &settings, logins.clone())?,
+            None => ClientSecurity::load(protocol, INTER_BROKER_MECHANISM, &settings)?,
+        };
         client.tls_context().map_or(Ok(()), |tls| self.reloader.watch(None, tls))?;
         Ok(client)
+    }
+
+    pub(super) fn config(&self) -> &Arc<BrokerConfig> {
+        &self.config
+    }
+
+    pub(super) fn reloader(&self) -> &Reloader {
+        &self.reloader
+    }
+
+    /// Where the node's images are to be published.
+    pub(crate) fn metadata(&self) -> &LatestImage {
+        &self.metadata
     }
 
     /// Logs a warning for each weak listener that other hosts can reach.
@@ -141,11 +168,11 @@ fn settings(config: &BrokerConfig, listener: &str, protocol: SecurityProtocol) -
     config.listener_security(listener, protocol).into_iter().collect()
 }
 
-fn is_public(address: SocketAddr) -> bool {
+pub(super) fn is_public(address: SocketAddr) -> bool {
     !address.ip().to_canonical().is_loopback()
 }
 
-fn warn_if_public(listener: &str, address: SocketAddr, weakness: Option<&str>) {
+pub(super) fn warn_if_public(listener: &str, address: SocketAddr, weakness: Option<&str>) {
     if let Some(weakness) = weakness.filter(|_| is_public(address)) {
         notice!("millrace: listener {listener} on {address} {weakness}; see docs/security.md");
     }
@@ -161,10 +188,16 @@ fn warn_about_general_client_auth(config: &BrokerConfig, listener: &str) {
     }
 }
 
-fn warn_about_readable_secrets(config: &BrokerConfig) {
-    for path in config.files_with_secrets() {
-        if std::fs::metadata(path).is_ok_and(|it| it.is_file() && it.mode() & 0o004 != 0) {
-            notice!("millrace: every user can read the secrets in {path}; use chmod 600");
-        }
+/// The file only adds users, so a node that needs them stops later, and another one need not.
+fn load_jaas_file(java_options: &str) -> JaasFile {
+    JaasFile::path(java_options).into_iter().for_each(warn_if_readable);
+    JaasFile::load(java_options)
+        .inspect_err(|why| notice!("millrace: ignoring {why}"))
+        .unwrap_or_default()
+}
+
+fn warn_if_readable(path: &str) {
+    if std::fs::metadata(path).is_ok_and(|it| it.is_file() && it.mode() & 0o004 != 0) {
+        notice!("millrace: every user can read the secrets in {path}; use chmod 600");
     }
 }

@@ -60,6 +60,13 @@ pub fn credential(
     }
 }
 
+/// A credential with a new salt. It takes milliseconds.
+pub(super) fn new_credential(mechanism: ScramMechanism, password: &str) -> ScramCredential {
+    let salt = new_salt();
+    let salted = Zeroizing::new(salted_password(mechanism, password, &salt, ITERATIONS_MIN));
+    credential(mechanism, &salted, &salt, ITERATIONS_MIN)
+}
+
 pub(super) fn client_key(mechanism: ScramMechanism, salted_password: &[u8]) -> Zeroizing<Vec<u8>> {
     sign(mechanism, salted_password, b"Client Key").into()
 }

@@ -1,8 +1,11 @@
-//! The syntax of JAAS entries and of principal rules.
+//! The syntax of JAAS entries and files, and of principal rules.
 
 use millrace_engine::fuzz;
 
-use super::{jaas::LoginModule, principal_rules::PrincipalRules};
+use super::{
+    jaas::{JaasFile, LoginModule},
+    principal_rules::PrincipalRules,
+};
 
 const ENTRY: &str = r#"a.b.PlainLoginModule REQUIRED /* x=1 */ username=admin-1 // y=2
     password="hunter2 ;\"\\\101\t" 'user_a@b' = 'hunter2';"#;
@@ -39,6 +42,50 @@ fn hostile_jaas_entries_never_panic_or_show_a_password() {
             format!("M required a=\"{}\";", text.replace('\\', r"\\").replace('"', "\\\""));
         assert_eq!(LoginModule::parse(&quoted).expect("valid").option("a"), Some(&*text));
         LoginModule::parse(&text).inspect_err(|it| assert!(!it.contains("hunter"))).is_ok()
+    });
+}
+
+const FILE: &str = r#"Client { a.Kerberos required useKeyTab=true; };
+    KafkaServer { a.Scram required username="node" password="hunter2-${suffix}";
+        a.Plain required user_app="hunter2 \"\\"; a.Plain required user_app="later"; };
+    client.KafkaServer { a.Plain required user_other="hunter2"; };"#;
+
+#[test]
+fn a_listener_has_its_own_section_of_a_jaas_file_or_the_general_one() {
+    let file = JaasFile::parse(FILE, "-Xmx1g -Dsuffix=old -Dsuffix=new").expect("valid");
+    let options = |listener| {
+        let entry = file.server_entry(listener, "a.Plain").expect("filled").expect("a module");
+        let module = LoginModule::parse(&entry).expect("valid");
+        module.options_with("").map(|(name, it)| format!("{name}:{it}")).collect::<Vec<_>>()
+    };
+    assert_eq!(options("CLIENT"), ["user_other:hunter2"]);
+    assert_eq!(
+        options("OTHER"),
+        ["password:hunter2-new", "user_app:hunter2 \"\\", "username:node"]
+    );
+    assert_eq!(file.server_entry("CLIENT", "a.Scram"), Ok(None));
+    let unfilled = JaasFile::parse(FILE, "").expect("valid").server_entry("OTHER", "a.Plain");
+    assert!(unfilled.is_err_and(|why| why.contains("no -DNAME=VALUE")));
+    for wrong in ["A { M required; }", "A { M required };", "M required;", "A {}; A {};"] {
+        assert!(JaasFile::parse(wrong, "").is_err(), "{wrong}");
+    }
+    let path = JaasFile::path("-Da=b -Djava.security.auth.login.config==file:/etc/jaas.conf -ea");
+    assert_eq!(path, Some("/etc/jaas.conf"));
+}
+
+#[test]
+fn hostile_jaas_files_never_panic_and_give_valid_entries() {
+    fuzz::reaching_runs(|random| {
+        let mut bytes = Vec::from(FILE);
+        fuzz::damage(random, &mut bytes, ENTRY.as_bytes());
+        let Ok(file) = JaasFile::parse(&String::from_utf8_lossy(&bytes), "-Dsuffix=\"") else {
+            return false;
+        };
+        match file.server_entry("OTHER", "a.Plain") {
+            Ok(entry) => assert!(entry.is_none_or(|it| LoginModule::parse(&it).is_ok())),
+            Err(why) => assert!(!why.contains("hunter")),
+        }
+        true
     });
 }
 

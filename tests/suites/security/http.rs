@@ -1,9 +1,10 @@
 //! HTTPS and logins on the metrics listener.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
+use millrace_net::security::ClientSecurity;
 use millrace_tests::cluster::eventually;
 
-use super::rig::{AUTHORIZER, Client, PLAIN, Rig, wait_for_log};
+use super::rig::{AUTHORIZER, Client, PLAIN, Rig, assert_fails, wait_for_log};
 
 fn get(rig: &Rig, path: &str, login: &str, keystore: &str) -> String {
     let settings = [("ssl.keystore.location", keystore)];
@@ -54,4 +55,29 @@ fn the_console_and_the_metrics_need_a_user_who_may_describe_the_cluster() {
     });
     assert!(!page.contains("hunter2"));
     wait_for_log(rig.node(), "user=\"ops\" host=127.0.0.1 listener=METRICS");
+}
+
+#[test]
+fn the_login_for_lag_takes_no_client_and_is_off_if_brokers_have_a_user() {
+    let settings = [PLAIN[0], PLAIN[1], ("inter.broker.listener.name", "SECURE")];
+    let mut rig = Rig::start("SASL_PLAINTEXT", &settings);
+    // A SCRAM user with the name of the node.
+    rig.run("configs alter --user 1 --add-config SCRAM-SHA-256=[password=hunter2]", "")
+        .expect("set");
+    let security = ClientSecurity::from_settings([
+        ("security.protocol", "SASL_PLAINTEXT"),
+        ("sasl.mechanism", "SCRAM-SHA-256"),
+        ("sasl.username", "1"),
+        ("sasl.password", "hunter2"),
+    ]);
+    let mut exchange = security.and_then(|it| it.sasl()).expect("valid").expect("SASL");
+    let mut next = |response: &[u8]| exchange.step(response).expect("valid").expect("a message");
+    let mut client = Client::plain(rig.secure);
+    client.handshake(1, "MILLRACE-LAG").expect("it is on");
+    let (challenge, _) = client.authenticate(&next(&[])).expect("a challenge");
+    assert_fails(client.authenticate(&next(&challenge)), "Invalid username or password");
+    rig.node().kill();
+    rig.node().set("sasl.mechanism.inter.broker.protocol", "PLAIN");
+    rig.node().start();
+    assert_fails(Client::plain(rig.secure).handshake(1, "MILLRACE-LAG"), "error 33");
 }

@@ -148,8 +148,8 @@ fn a_peer_listener_never_starts_weaker_than_configured() {
         ("SSL", ("ssl.keystore.location", other.as_str()), "CN=node-2 is not node 1"),
         ("SSL", ("ssl.truststore.location", ""), "need ssl.truststore.location"),
         ("SSL", (MAP, "PLAINTEXT:SSL"), "CONTROLLER has no protocol"),
-        ("SASL_SSL", ("sasl.mechanism.controller.protocol", "PLAIN"), "nodes need SCRAM"),
-        ("PLAINTEXT", ("security.inter.broker.protocol", "SSL"), "replicates over the listener"),
+        ("SASL_SSL", ("sasl.mechanism.controller.protocol", "OAUTHBEARER"), "nodes need PLAIN"),
+        ("PLAINTEXT", ("security.inter.broker.protocol", "SSL"), "has no listener SSL"),
         ("PLAINTEXT", ("millrace.peer.listener", "0.0.0.0:0"), "could bypass the ACLs"),
         ("SSL", ("millrace.peer.listener", "0.0.0.0:0"), "could bypass the ACLs"),
     ] {

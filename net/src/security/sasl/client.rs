@@ -1,8 +1,10 @@
 //! A client's credentials, and its side of one login.
 
+use std::sync::Arc;
+
 use zeroize::Zeroizing;
 
-use super::{MALFORMED, Mechanism, login_module, scram};
+use super::{LagLogins, MALFORMED, Mechanism, lag, login_module, scram};
 use crate::security::{
     Result, Settings,
     scram::{ScramMechanism, are_equal},
@@ -18,6 +20,7 @@ pub(crate) struct Credentials {
 enum Secret {
     Password { user: String, password: Zeroizing<String> },
     Token { source: TokenSource, extensions: String },
+    Lag(Arc<LagLogins>),
 }
 
 impl Credentials {
@@ -44,12 +47,20 @@ impl Credentials {
         Ok(Self { mechanism, secret })
     }
 
+    pub(in crate::security) fn for_lag(logins: Arc<LagLogins>) -> Self {
+        Self { mechanism: Mechanism::Lag, secret: Secret::Lag(logins) }
+    }
+
     /// Starts a login. It blocks if it has to get a token.
     pub(crate) fn exchange(&self) -> Result<ClientExchange> {
         let (first, next) = match (&self.secret, self.mechanism) {
             (Secret::Password { user, password }, Mechanism::Scram(hash)) => {
-                let first = scram::client_first(user, &scram::new_nonce());
-                (format!("n,,{first}"), Next::Challenge { hash, password: password.clone(), first })
+                return Ok(ClientExchange::scram(hash, user, password));
+            }
+            (Secret::Lag(logins), mechanism) => {
+                let (user, password) = logins.own()?;
+                let exchange = ClientExchange::scram(lag::HASH, &user, &password);
+                return Ok(ClientExchange { mechanism, ..exchange });
             }
             (Secret::Password { user, password }, _) => {
                 (format!("\0{user}\0{}", password.as_str()), Next::EmptyResponse)
@@ -78,6 +89,15 @@ enum Next {
 }
 
 impl ClientExchange {
+    pub(in crate::security) fn scram(hash: ScramMechanism, user: &str, password: &str) -> Self {
+        let first = scram::client_first(user, &scram::new_nonce());
+        Self {
+            mechanism: Mechanism::Scram(hash),
+            first: Some(format!("n,,{first}")),
+            next: Next::Challenge { hash, password: password.to_owned().into(), first },
+        }
+    }
+
     /// The name for SaslHandshake.
     #[must_use]
     pub fn mechanism(&self) -> &'static str {

@@ -1,17 +1,18 @@
 //! SASL without I/O: the messages of PLAIN, SCRAM and OAUTHBEARER, for servers and clients.
 
 mod client;
+mod lag;
 mod oauth;
 mod plain;
 mod scram;
 mod server;
 
 pub use self::client::ClientExchange;
-pub(super) use self::scram::has_password;
 pub(crate) use self::{
     client::Credentials,
     server::{Authenticator, ServerExchange},
 };
+pub(super) use self::{lag::LagLogins, scram::has_password};
 use super::{
     Result, Settings,
     jaas::LoginModule,
@@ -24,25 +25,44 @@ pub(crate) enum Mechanism {
     Plain,
     Scram(ScramMechanism),
     OAuthBearer,
+    /// How nodes log in to measure consumer lag. No setting names it, and no response lists it.
+    Lag,
 }
 
 impl Mechanism {
+    /// Those that settings can name.
+    pub(super) const ALL: [Self; 4] = [
+        Self::Plain,
+        Self::Scram(ScramMechanism::Sha256),
+        Self::Scram(ScramMechanism::Sha512),
+        Self::OAuthBearer,
+    ];
+
+    /// The Java class that has its options in a JAAS file.
+    pub(super) fn login_module(self) -> String {
+        let class = match self {
+            Self::Plain => "plain.PlainLoginModule",
+            Self::Scram(_) | Self::Lag => "scram.ScramLoginModule",
+            Self::OAuthBearer => "oauthbearer.OAuthBearerLoginModule",
+        };
+        format!("org.apache.kafka.common.security.{class}")
+    }
+
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Plain => "PLAIN",
             Self::Scram(ScramMechanism::Sha256) => "SCRAM-SHA-256",
             Self::Scram(ScramMechanism::Sha512) => "SCRAM-SHA-512",
             Self::OAuthBearer => "OAUTHBEARER",
+            Self::Lag => "MILLRACE-LAG",
         }
     }
 
     /// The mechanism that `setting` names.
     pub(super) fn parse(setting: &str, name: &str) -> Result<Self> {
-        let [sha256, sha512] = [ScramMechanism::Sha256, ScramMechanism::Sha512].map(Self::Scram);
-        let all = [Self::Plain, sha256, sha512, Self::OAuthBearer];
-        all.into_iter().find(|it| it.name().eq_ignore_ascii_case(name)).ok_or_else(|| {
+        Self::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(name)).ok_or_else(|| {
             let name = if name == "GSSAPI" { "Kerberos (GSSAPI, Kafka's default)" } else { name };
-            let all = all.map(Self::name).join(", ");
+            let all = Self::ALL.map(Self::name).join(", ");
             format!("{setting}: {name} is not supported; choose from {all}")
         })
     }
@@ -81,6 +101,7 @@ impl Rejection {
 }
 
 pub(crate) const WRONG_PASSWORD: &str = "Invalid username or password";
+pub(crate) const RESERVED_USER: &str = "This username is reserved";
 const MALFORMED: &str = "The SASL message is malformed";
 const OTHER_AUTHORIZATION_ID: &str = "The authorization ID differs from the username";
 

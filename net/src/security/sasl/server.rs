@@ -1,9 +1,14 @@
 //! The mechanisms of a listener, and one client's exchange with them.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use millrace_engine::config::LAG_USER;
 
 use super::{
-    Identity, Lookup, MALFORMED, Mechanism, Rejection, login_module,
+    Identity, LagLogins, Lookup, MALFORMED, Mechanism, RESERVED_USER, Rejection, lag, login_module,
     oauth::TokenValidator,
     plain::Users,
     scram::{Challenge, new_nonce},
@@ -24,6 +29,7 @@ pub(crate) struct Authenticator {
     users: Users,
     tokens: Option<TokenValidator>,
     failure_delay: Duration,
+    lag: OnceLock<Arc<LagLogins>>,
 }
 
 impl Authenticator {
@@ -37,21 +43,36 @@ impl Authenticator {
         let mut this = Self { failure_delay: Duration::from_millis(delay_ms), ..Self::default() };
         for name in settings.list(ENABLED) {
             let (mechanism, own) = (Mechanism::parse(ENABLED, name)?, settings.of_mechanism(name));
-            own.refuse_plug_in("sasl.server.callback.handler.class", &BUILT_IN_HANDLERS)?;
+            Self::refuse_plug_in(&own)?;
             let module = login_module(&own)?;
             match mechanism {
                 Mechanism::Plain => {
                     this.users = Users::of(&module).ok_or(
                         "PLAIN has no users; add user_NAME=\"PASSWORD\" options to \
-                         listener.name.NAME.plain.sasl.jaas.config (JAAS files are not read)",
+                         listener.name.NAME.plain.sasl.jaas.config, or to the KafkaServer section \
+                         of the JAAS file in KAFKA_OPTS",
                     )?;
                 }
                 Mechanism::OAuthBearer => this.tokens = Some(TokenValidator::load(&own)?),
-                Mechanism::Scram(_) => {}
+                Mechanism::Scram(_) | Mechanism::Lag => {}
             }
             this.mechanisms.push((mechanism, own.number("connections.max.reauth.ms")?));
         }
         Ok(Arc::new(this))
+    }
+
+    /// Fails if a custom Java class is to check the logins of a mechanism.
+    pub(in crate::security) fn refuse_plug_in(settings: &Settings) -> Result<()> {
+        settings.refuse_plug_in("sasl.server.callback.handler.class", &BUILT_IN_HANDLERS)
+    }
+
+    /// Lets nodes log in to measure consumer lag.
+    pub(in crate::security) fn accept_lag_logins(&self, logins: LagLogins) {
+        self.lag.get_or_init(|| Arc::new(logins));
+    }
+
+    pub(in crate::security) fn lag_logins(&self) -> Option<&Arc<LagLogins>> {
+        self.lag.get()
     }
 
     pub(crate) fn mechanisms(&self) -> impl Iterator<Item = Mechanism> {
@@ -92,19 +113,27 @@ impl ServerExchange {
         lookup: Lookup<'_>,
     ) -> Result<(Vec<u8>, Option<Identity>), Rejection> {
         let message = str::from_utf8(message).map_err(|_| MALFORMED)?;
-        let Authenticator { users, tokens, mechanisms, .. } = &*self.authenticator;
+        let Authenticator { users, tokens, mechanisms, lag, .. } = &*self.authenticator;
+        let of_node = |name: &str, _| lag.get()?.credential(name);
+        let lookup: Lookup<'_> = if self.mechanism == Mechanism::Lag { &of_node } else { lookup };
         let (mut identity, response) = match (self.mechanism, self.challenge.take()) {
             (Mechanism::Plain, _) => (users.authenticate(message)?, String::new()),
             (Mechanism::OAuthBearer, _) => {
                 (tokens.as_ref().ok_or(MALFORMED)?.authenticate(message)?, String::new())
             }
-            (Mechanism::Scram(_), Some(challenge)) => challenge.verify(message, lookup)?,
-            (Mechanism::Scram(hash), None) => {
+            (_, Some(challenge)) => challenge.verify(message, lookup)?,
+            (mechanism, None) => {
+                let hash = if let Mechanism::Scram(hash) = mechanism { hash } else { lag::HASH };
                 let (challenge, response) = Challenge::new(hash, message, &new_nonce(), lookup)?;
                 self.challenge = Some(Box::new(challenge));
                 return Ok((response.into(), None));
             }
         };
+        if self.mechanism == Mechanism::Lag {
+            LAG_USER.clone_into(&mut identity.user);
+        } else if identity.user == LAG_USER {
+            return Err(Rejection::of(LAG_USER, RESERVED_USER));
+        }
         let limits = mechanisms.iter().filter(|(it, max_ms)| *it == self.mechanism && *max_ms > 0);
         identity.lifetime_ms = limits.map(|(_, max_ms)| *max_ms).chain(identity.lifetime_ms).min();
         Ok((response.into(), Some(identity)))

@@ -138,11 +138,8 @@ impl Parts {
     }
 
     fn client(&self, settings: &Settings) -> Result<Arc<ClientConfig>> {
-        const CHECK: &str = "ssl.endpoint.identification.algorithm";
-        let is_empty = settings.has(CHECK) && settings.get(CHECK).is_none();
-        let checks_host = !is_empty && !settings.is(CHECK, "none");
         let trust = self.trust.clone().unwrap_or_else(|| Arc::new(Trust::of_system()));
-        let verifier = Arc::new(ServerVerifier::new(trust, &self.provider, checks_host));
+        let verifier = Arc::new(ServerVerifier::new(trust, &self.provider, checks_host(settings)));
         let builder = ClientConfig::builder_with_provider(self.provider.clone());
         let builder = builder.with_protocol_versions(&self.versions).map_err(|_| NO_SUITE)?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
@@ -153,6 +150,13 @@ impl Parts {
         config.resumption = Resumption::disabled();
         Ok(Arc::new(config))
     }
+}
+
+/// Whether a server's certificate must name the host that was connected to.
+pub(in crate::security) fn checks_host(settings: &Settings) -> bool {
+    const CHECK: &str = "ssl.endpoint.identification.algorithm";
+    let is_empty = settings.has(CHECK) && settings.get(CHECK).is_none();
+    !is_empty && !settings.is(CHECK, "none")
 }
 
 fn provider(settings: &Settings) -> Result<Arc<CryptoProvider>> {

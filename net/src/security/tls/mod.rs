@@ -11,12 +11,13 @@ use std::{
     sync::{Arc, Mutex, OnceLock},
 };
 
+use millrace_engine::config::LAG_USER;
 use rustls::{ClientConfig, ServerConfig, pki_types::UnixTime};
 
 pub use self::session::Session;
 pub(crate) use self::transport::Transport;
 pub(super) use self::{
-    config::{ClientAuth, Role},
+    config::{ClientAuth, Role, checks_host},
     session::server_name,
 };
 use super::{
@@ -25,6 +26,7 @@ use super::{
     keystore::{KEY_FILES, TRUST_FILES},
     lock,
     principal_rules::PrincipalRules,
+    sasl::RESERVED_USER,
     settings::read_file,
 };
 
@@ -130,7 +132,8 @@ impl Context {
 
     /// The user that a verified certificate names.
     pub(crate) fn user(&self, certificate: &[u8]) -> Result<String> {
-        self.rules.user(&Certificate::parse(certificate)?.subject())
+        let user = self.rules.user(&Certificate::parse(certificate)?.subject())?;
+        if user == LAG_USER { Err(RESERVED_USER.into()) } else { Ok(user) }
     }
 }
 

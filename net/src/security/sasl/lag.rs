@@ -1,0 +1,59 @@
+//! How a node without a user of its own logs in to a client listener, to measure consumer lag.
+//!
+//! The exchange is SCRAM. The name is the node ID, and the password is the random incarnation in
+//! the node's registration, which only nodes can read. A single node makes up a password.
+
+use std::{collections::BTreeMap, sync::Mutex};
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use millrace_engine::types::NodeId;
+use zeroize::Zeroizing;
+
+use crate::security::{
+    LatestImage, Result, lock,
+    scram::{self, ScramCredential, ScramMechanism},
+};
+
+pub(super) const HASH: ScramMechanism = ScramMechanism::Sha256;
+
+type Password = Zeroizing<String>;
+
+pub(in crate::security) struct LagLogins {
+    metadata: LatestImage,
+    single_node_password: Password,
+    /// A credential takes milliseconds to derive, and must keep its salt during a login.
+    derived: Mutex<BTreeMap<NodeId, (Password, ScramCredential)>>,
+}
+
+impl LagLogins {
+    pub(in crate::security) fn new(metadata: LatestImage) -> Self {
+        let single_node_password = BASE64_STANDARD.encode(scram::new_salt()).into();
+        Self { metadata, single_node_password, derived: Mutex::default() }
+    }
+
+    /// This node's name and password.
+    pub(super) fn own(&self) -> Result<(String, Password)> {
+        let node = self.metadata.get().map(|image| image.node_id());
+        let login = node.and_then(|node| Some((node.0.to_string(), self.password(node)?)));
+        login.ok_or_else(|| "this node is fenced".into())
+    }
+
+    pub(super) fn credential(&self, name: &str) -> Option<ScramCredential> {
+        let node = NodeId(name.parse().ok()?);
+        let (password, mut derived) = (self.password(node)?, lock(&self.derived));
+        if derived.get(&node).is_none_or(|(known, _)| *known != password) {
+            let credential = scram::new_credential(HASH, &password);
+            derived.insert(node, (password, credential));
+        }
+        derived.get(&node).map(|(_, credential)| credential.clone())
+    }
+
+    fn password(&self, node: NodeId) -> Option<Password> {
+        let image = self.metadata.get()?;
+        if !image.is_replicated() {
+            return (node == image.node_id()).then(|| self.single_node_password.clone());
+        }
+        let broker = image.broker(node).filter(|broker| !broker.is_fenced)?;
+        Some(broker.incarnation.to_string().into())
+    }
+}
