@@ -1,0 +1,28 @@
+# shellcheck shell=bash
+for id in 1 2 3; do member "$id" broker,controller; done
+ready node-1 node-2 node-3
+eventually has_brokers 3
+millrace topics create --topic orders --partitions 4 --replication-factor 2
+seq 100 | millrace produce --topic orders
+inline 'cluster balance --topic orders --replication-factor 3'
+eventually prints 'ReplicationFactor: 3' millrace topics describe --topic orders
+
+member 4 broker
+eventually has_brokers 4
+run 'cluster balance --dry-run'
+eventually prints 'Replicas: [0-9,]*4' millrace topics describe --topic orders
+
+run 'plan.json'
+eventually prints 'Partition: 0.*Replicas: 3,2\s' millrace topics describe --topic orders
+
+inline 'millrace cluster drain --broker 2'
+millrace cluster drain --broker 2 --undo
+inline 'millrace cluster remove-voter --node 2'
+millrace cluster add-voter --node 2
+inline 'millrace configs describe --broker-defaults'
+
+run 'cluster decommission --broker 2'
+stop node-2
+eventually has_brokers 3
+inline 'cluster decommission --broker 2 --undo'
+has_records 100 orders

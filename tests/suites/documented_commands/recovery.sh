@@ -1,0 +1,20 @@
+# shellcheck shell=bash
+for id in 1 2 3; do member "$id" broker,controller; done
+eventually has_brokers 3
+millrace topics create --topic orders --replication-factor 3
+seq 10 | millrace produce --topic orders
+# The other nodes lose their disks while node 1 is still in sync.
+stop node-3
+stop node-1 node-2
+rm -r data-2 data-3
+
+cp node-1.properties server.properties
+run 'recover-quorum'
+run 'recover-quorum' 's/--dry-run/--yes/'
+for id in 1 2 3; do
+  member "$id" broker,controller
+  ready "node-$id"
+done
+inline 'millrace cluster status'
+inline 'elect-leaders --election-type unclean' 's/ T / orders /; s/ N$/ 0/'
+eventually has_records 10 orders
