@@ -101,12 +101,30 @@ impl Node {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// Starts the process and returns at once.
-    pub fn spawn(&mut self) {
-        assert!(self.process.is_none(), "the node is not running");
+    /// What it has logged in its latest run.
+    #[must_use]
+    pub fn latest_log(&self) -> String {
+        self.log().split_off(self.log_start)
+    }
+
+    /// Whether its process has ended by itself.
+    pub fn has_exited(&mut self) -> bool {
+        self.process.as_mut().is_some_and(|it| it.try_wait().expect("our own child").is_some())
+    }
+
+    /// Writes its `server.properties`, and returns the path.
+    #[must_use]
+    pub fn write_settings(&self) -> PathBuf {
         let file = self.folder.join("server.properties");
         let lines = self.settings.iter().map(|(name, value)| format!("{name}={value}\n"));
         fs::write(&file, lines.collect::<String>()).expect("our own folder");
+        file
+    }
+
+    /// Starts the process and returns at once.
+    pub fn spawn(&mut self) {
+        assert!(self.process.is_none(), "the node is not running");
+        let file = self.write_settings();
         self.log_start = self.log().len();
         let log = File::options().create(true).append(true).open(self.folder.join("server.log"));
         let mut command: Command = millrace(self.launcher.first().map_or(binary(), Path::new));

@@ -200,19 +200,16 @@ fn a_misconfigured_node_says_what_is_wrong_and_changes_nothing() {
     cluster.node(3).kill();
     let before = cluster.wait_for_isr("kept", &[1, 2]);
 
-    let voters = cluster.node(1).setting("controller.quorum.voters").to_owned();
     let own_data = cluster.node(3).setting("log.dirs").to_owned();
     // Every start writes the entries of the quorum's file again, in fewer blocks.
     let quorum_file = other.node(3).data_dir().join("__cluster_metadata/quorum");
     let mut foreign = files(other.node(3).data_dir());
     cluster.node(3).set("log.dirs", other.node(3).setting("log.dirs"));
-    cluster.node(4).set("controller.quorum.voters", voters.rsplit_once(',').expect("three").0);
     use_bootstrap_servers(cluster.node(5));
     cluster.node(5).set("node.id", "2");
-    [3, 4, 5].iter().for_each(|id| cluster.node(*id).spawn());
+    [3, 5].iter().for_each(|id| cluster.node(*id).spawn());
     for (id, reason) in [
         (3, "but this node's log.dirs belong to cluster "),
-        (4, "controller.quorum.voters has the nodes [1, 2, 3] at "),
         (5, "another running node with node.id=2"),
     ] {
         let said = refusal(cluster.node(id));
@@ -220,9 +217,7 @@ fn a_misconfigured_node_says_what_is_wrong_and_changes_nothing() {
     }
     foreign.insert(quorum_file.clone(), fs::read(quorum_file).expect("our own file"));
     assert!(files(other.node(3).data_dir()) == foreign, "the other cluster's files have changed");
-    for id in [4, 5] {
-        assert_eq!(files(cluster.node(id).data_dir()).len(), 0, "node {id}");
-    }
+    assert_eq!(files(cluster.node(5).data_dir()).len(), 0);
     assert_eq!(cluster.wait_for_isr("kept", &[1, 2]), before);
     assert_eq!(quorum_at(cluster.node(1).address()).observers, [0; 0]);
 
@@ -235,6 +230,17 @@ fn a_misconfigured_node_says_what_is_wrong_and_changes_nothing() {
     [2, 3].iter().for_each(|id| other.node(*id).spawn());
     [2, 3].iter().for_each(|id| other.node(*id).wait_until_ready());
     assert_eq!(other.values("foreign"), ["foreign"]);
+}
+
+#[test]
+fn a_new_node_whose_voters_differ_from_those_of_new_voters_says_so_and_changes_nothing() {
+    let mut cluster = Cluster::configure(&[LOOPBACK; 4], 3, &STEADY);
+    let voters = cluster.node(1).setting("controller.quorum.voters").to_owned();
+    cluster.node(4).set("controller.quorum.voters", voters.rsplit_once(',').expect("three").0);
+    [1, 2, 4].iter().for_each(|id| cluster.node(*id).spawn());
+    let said = refusal(cluster.node(4));
+    assert!(said.contains("controller.quorum.voters has the nodes [1, 2, 3] at "), "{said}");
+    assert_eq!(files(cluster.node(4).data_dir()).len(), 0);
 }
 
 #[test]

@@ -7,7 +7,8 @@ use std::{
 
 use clap::{Args, Subcommand};
 use millrace_engine::{
-    config::{BrokerConfig, Flag, Sources},
+    config::{BrokerConfig, Flag, Founding, Sources},
+    meta,
     text::escape_controls,
 };
 use millrace_net::broker::{self, Resources};
@@ -109,6 +110,11 @@ impl Settings {
         self.load_with(own_environment())
     }
 
+    /// The variable `CLUSTER_ID` of Kafka's container image, if its variables are read.
+    pub fn cluster_id(&self) -> Option<String> {
+        std::env::var("CLUSTER_ID").ok().filter(|id| self.kafka_env && !id.is_empty())
+    }
+
     fn load_with(&self, environment: Vec<(String, String)>) -> Outcome<BrokerConfig> {
         let load = match self.kafka_env {
             true => BrokerConfig::load_with_kafka_variables,
@@ -171,6 +177,11 @@ impl Serve {
             daemon::check_settings_file(path)?;
         }
         let config = self.settings.load()?;
+        if let Some(id) = self.settings.flags.cluster_id() {
+            // This repeats after a lost disk, so the node founds no cluster without all voters.
+            let old = meta::format(config.clone(), &id, &[], Some(Founding::Unanimous))?;
+            old.iter().for_each(|old| warn_if_other_cluster(old, &id));
+        }
         if self.daemon && daemon::detach()? == Role::Launcher {
             return Ok(());
         }
@@ -200,6 +211,15 @@ impl Serve {
         let text = format!("stopped; the shards sent each other {hops} messages");
         millrace_engine::notice!(info: "millrace: {text}");
         Ok(())
+    }
+}
+
+/// Warns if directories keep the cluster ID `old` although `wanted` was given.
+pub fn warn_if_other_cluster(old: &str, wanted: &str) {
+    if old != wanted {
+        millrace_engine::notice!(
+            "millrace: log.dirs belong to cluster {old}, so the cluster ID {wanted} is ignored"
+        );
     }
 }
 

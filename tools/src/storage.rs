@@ -1,17 +1,19 @@
-//! `millrace storage`: what `kafka-storage.sh` does. A start needs none of it; it is for those who
-//! choose the id of a cluster themselves, or need a first user.
+//! `millrace storage`: what `kafka-storage.sh` does. Formatting is optional. It chooses the
+//! cluster's ID, its first users and the nodes that found it.
 
+mod quorum;
 mod scram;
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use millrace_engine::{meta, types::parse_uuid};
+use millrace_engine::{meta, text::escape_controls};
 
+use self::quorum::QuorumFlags;
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
-    serve::Settings,
+    serve::{Settings, warn_if_other_cluster},
 };
 
 /// The actions on data directories.
@@ -21,6 +23,8 @@ pub enum Storage {
     RandomUuid,
     /// Format the log directories with a cluster ID
     Format(Box<Format>),
+    /// Show the cluster of the log directories, and fail if one is not formatted
+    Info(Box<Settings>),
 }
 
 /// Format the log directories with a cluster ID
@@ -28,9 +32,17 @@ pub enum Storage {
 pub struct Format {
     #[command(flatten)]
     settings: Settings,
-    /// Cluster ID, as printed by `storage random-uuid` [default: a new random ID]
-    #[arg(long, value_name = "ID", value_parser = cluster_id)]
+    /// Cluster ID, which is any text [default: $CLUSTER_ID with --kafka-env, or a random ID]
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     cluster_id: Option<String>,
+    #[command(flatten)]
+    quorum: QuorumFlags,
+    /// Kafka's metadata version; it has no effect
+    #[arg(long, value_name = "VERSION")]
+    release_version: Option<String>,
+    /// The level of one of Kafka's features; it has no effect (repeatable)
+    #[arg(long, value_name = "NAME=LEVEL", value_parser = feature)]
+    feature: Vec<String>,
     /// Succeed without changes if the directories are already formatted
     #[arg(long)]
     ignore_formatted: bool,
@@ -47,6 +59,7 @@ impl Storage {
         let line = match self {
             Self::RandomUuid => meta::new_cluster_id()?,
             Self::Format(action) => action.run()?,
+            Self::Info(settings) => return info(&settings),
         };
         let mut output = Output::new();
         output.line(&line)?;
@@ -63,11 +76,14 @@ impl Format {
         let dirs: Vec<String> =
             broker.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
         let dirs = dirs.join(", ");
-        let id = match self.cluster_id {
-            Some(id) => id,
-            None => meta::new_cluster_id()?,
-        };
-        match meta::begin_with_users(broker, &id, &users)? {
+        let chosen = self.cluster_id.or_else(|| self.settings.cluster_id());
+        let founding = self.quorum.founding(&broker, chosen.is_some())?;
+        let id = chosen.clone().map_or_else(meta::new_cluster_id, Ok)?;
+        let old = meta::format(broker, &id, &users, founding)?;
+        if let Some(old) = old.as_ref().filter(|_| self.ignore_formatted && chosen.is_some()) {
+            warn_if_other_cluster(old, &id);
+        }
+        match old {
             None => Ok(format!("Formatting {dirs} for cluster {id}.")),
             Some(old) if self.ignore_formatted => {
                 let note = if users.is_empty() { "" } else { " No user was added." };
@@ -81,12 +97,24 @@ impl Format {
     }
 }
 
-fn cluster_id(text: &str) -> Result<String, String> {
-    match parse_uuid(text) {
-        Some(_) => Ok(text.to_owned()),
-        None => {
-            Err("expected a 22-character ID, as printed by `millrace storage random-uuid`"
-                .to_owned())
+fn info(settings: &Settings) -> Outcome {
+    let broker = settings.load()?;
+    let (found, mut output) = (meta::formatted_as(&broker)?, Output::new());
+    let mut unformatted = Vec::new();
+    for (dir, identity) in broker.log_dirs.iter().zip(found) {
+        let dir = dir.display();
+        match identity {
+            Some((cluster, node)) => output.line(&escape_controls(&format!(
+                "Found log directory {dir} with metadata: {{cluster.id={cluster}, node.id={node}}}"
+            )))?,
+            None => unformatted.push(format!("{dir} is not formatted")),
         }
     }
+    output.flush()?;
+    if unformatted.is_empty() { Ok(()) } else { Err(Failure::line(unformatted.join("; "))) }
+}
+
+fn feature(text: &str) -> Result<String, String> {
+    let level = text.split_once('=').and_then(|(_, level)| level.trim().parse::<i16>().ok());
+    level.map(|_| text.to_owned()).ok_or_else(|| "expected NAME=LEVEL".to_owned())
 }

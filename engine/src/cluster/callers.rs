@@ -1,7 +1,11 @@
 //! What a node learns from the heartbeats that others send to it. Its own settings may not list
 //! those nodes.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+    time::Duration,
+};
 
 use super::runtime::Runtime;
 use crate::{limits::RECENTLY_HEARD, peer::control::Heartbeat};
@@ -13,12 +17,17 @@ pub(super) struct Callers {
     runtime: Rc<Runtime>,
     member: Last,
     senior: Last,
-    rival: Last,
+    rival: RefCell<Option<Heartbeat>>,
 }
 
 impl Callers {
     pub(super) fn new(runtime: Rc<Runtime>) -> Self {
-        Self { runtime, member: Last::default(), senior: Last::default(), rival: Last::default() }
+        Self {
+            runtime,
+            member: Last::default(),
+            senior: Last::default(),
+            rival: RefCell::default(),
+        }
     }
 
     pub(super) fn note(&self, own: &Heartbeat, theirs: &Heartbeat) {
@@ -32,8 +41,8 @@ impl Callers {
         if theirs.is_controller && theirs.node < own.node {
             self.senior.set(call);
         }
-        if theirs.is_controller && own.is_rival_of(theirs) {
-            self.rival.set(call);
+        if own.is_rival_of(theirs) {
+            self.rival.replace(Some(theirs.clone()));
         }
     }
 
@@ -47,9 +56,9 @@ impl Callers {
         self.recent(&self.senior)
     }
 
-    /// A controller of another cluster that has this one's ID.
-    pub(super) fn rival(&self) -> Option<i32> {
-        self.recent(&self.rival)
+    /// A node of another cluster with this one's ID, if it has called since the last look.
+    pub(super) fn take_rival(&self) -> Option<Heartbeat> {
+        self.rival.take()
     }
 
     fn recent(&self, last: &Last) -> Option<i32> {

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     config::Founding,
+    error::{Error, Kind},
     limits::{FOUNDING_DELAY, FOUNDING_STAGGER},
     meta,
     peer::control::{Heartbeat, ORIGIN_LEVEL},
@@ -67,10 +68,17 @@ impl Founder {
             return;
         };
         if let Some(member) = self.member_of_cluster().filter(|it| it.cluster() == Some(id)) {
+            if self.node.brings_topics() {
+                let text = format!(
+                    "node {} is in a cluster already, which lacks the topics of this former single \
+                     node; stop the other nodes, empty their log.dirs, and start this one first",
+                    member.node
+                );
+                return self.node.fail(Error::new(Kind::Invalid, text));
+            }
             return quorum.announce(id, own.origin().or(member.origin()));
         }
-        // Directories that have been online belong to a cluster that exists already.
-        if self.node.runs().has_been_online() || !self.is_due() {
+        if !self.is_due() {
             return;
         }
         let answers = self.answers();
@@ -177,7 +185,10 @@ impl Round<'_> {
                 && (have_all_answered || self.voters.len() == 1);
             return (is_standalone && is_unopposed).then_some(FOUNDING_DELAY);
         };
-        if answers().any(|it| it.is_controller && it.node < own.node) {
+        // A voter that may not found was told to join, or has lost its log but not its records.
+        let defers_to =
+            |it: &Heartbeat| if it.is_controller { it.node < own.node } else { !is_standalone };
+        if answers().any(defers_to) {
             return None;
         }
         if have_all_answered {
@@ -263,6 +274,20 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_voter_that_has_lost_only_its_log_is_part_of_no_new_majority() {
+        let (own, old) =
+            (new_voter(1, true), Heartbeat { is_controller: false, ..new_voter(2, true) });
+        let answering = |it| Contact { heartbeat: Some(it), is_usable: true, ..Contact::default() };
+        let down = Contact { failure: "refused".to_owned(), ..Contact::default() };
+        let (seeds, founding) =
+            (&[answering(own.clone()), answering(old), down], &Founding::Majority);
+        assert_eq!(
+            Round { founding, own: &own, seeds, voters: seeds, has_senior: false }.delay(),
+            None
+        );
     }
 
     #[test]

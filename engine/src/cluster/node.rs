@@ -86,6 +86,8 @@ pub(super) struct Shared {
     started: OnceCell<(Rc<Quorum>, Rc<Metadata>)>,
     runs: OnceCell<Runs>,
     phase: Cell<Phase>,
+    /// Whether its directories were a single node's, with topics.
+    is_converted: Cell<bool>,
     health: RefCell<Health>,
     /// What waits for this node, if it is the controller.
     requests: RefCell<VecDeque<ControllerRequest>>,
@@ -138,6 +140,11 @@ impl Shared {
     /// Panics before the node has started.
     pub(super) fn runs(&self) -> &Runs {
         self.runs.get().expect("it is read before the quorum starts")
+    }
+
+    /// Whether it has topics that no quorum knows yet, and that only its own founding keeps.
+    pub(super) fn brings_topics(&self) -> bool {
+        self.is_converted.get() && !self.runs().has_been_online()
     }
 
     pub(super) fn health(&self) -> RefMut<'_, Health> {
@@ -257,6 +264,7 @@ impl Node {
             started: OnceCell::new(),
             runs: OnceCell::new(),
             phase: Cell::new(Phase::Starting),
+            is_converted: Cell::new(false),
             requests: RefCell::default(),
             commands: RefCell::default(),
             connections: Cell::new(0),
@@ -301,6 +309,9 @@ impl Node {
         let (dirs, boot_id) = (&shared.options.config.log_dirs, shared.options.boot_id);
         let runs = Runs::read(disk.clone(), dirs, boot_id).await?;
         shared.runs.get_or_init(|| runs);
+        shared
+            .is_converted
+            .set(converted.iter().any(|it| matches!(it, Record::TopicCreated { .. })));
         runtime.spawn(watchdog::watch_space(shared.clone(), disk.clone(), dirs.clone()));
         // One or two voters have no majority without this one, so its file may be needed.
         if shared.options.member.seeds.len() > 2 || !shared.options.config.cluster.is_controller {

@@ -27,8 +27,8 @@ use crate::{
     meta::controller::Liveness,
     peer::{
         control::{
-            ControllerRequest, HealthReport, Heartbeat, MemberId, Objection, RaftRequest,
-            RaftResponse, Request, RequestBody, Response, ResponseBody,
+            ControllerRequest, HealthReport, Heartbeat, MemberId, ORIGIN_LEVEL, Objection,
+            RaftRequest, RaftResponse, Request, RequestBody, Response, ResponseBody,
         },
         frame::{FrameError, FrameReader},
     },
@@ -292,7 +292,9 @@ impl Peers {
         // Once either has joined, the quorum's own membership counts instead of the setting.
         let are_new = own.log_end == 0 && theirs.log_end == 0;
         let have_voters = !own.voters.is_empty() && !theirs.voters.is_empty();
-        if own.has_other_id_than(theirs) || own.is_rival_of(theirs) {
+        // An older release would take the origin for a part of the ID.
+        let is_too_old = own.origin().is_some() && theirs.max_level < ORIGIN_LEVEL;
+        if own.has_other_id_than(theirs) || own.is_rival_of(theirs) || is_too_old {
             Some(Objection::OtherCluster)
         } else if are_new && have_voters && own.voters != theirs.voters {
             Some(Objection::OtherVoters)

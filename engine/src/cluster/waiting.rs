@@ -1,6 +1,6 @@
 //! What a node logs while it waits for the quorum, and when it gives up.
 
-use std::{rc::Rc, time::Duration};
+use std::{cmp::Reverse, rc::Rc, time::Duration};
 
 use super::{node::Shared, peers::Contact, quorum::QuorumView};
 use crate::{
@@ -23,11 +23,14 @@ pub(super) struct Waiting {
     node: Rc<Shared>,
     refused_since: Option<Duration>,
     report_at: Duration,
+    /// When a rival may be logged again.
+    rivals_at: Duration,
 }
 
 impl Waiting {
     pub(super) fn new(node: Rc<Shared>) -> Self {
-        Self { report_at: node.runtime().now() + REPORT_AFTER.0, node, refused_since: None }
+        let report_at = node.runtime().now() + REPORT_AFTER.0;
+        Self { node, refused_since: None, report_at, rivals_at: Duration::ZERO }
     }
 
     pub(super) fn is_refused(&self) -> bool {
@@ -40,10 +43,7 @@ impl Waiting {
             (self.node.runtime().now(), self.node.peers().own(), self.node.seeds());
         let voters = view.members.iter().filter(|it| it.is_voter);
         let is_only_voter = voters.map(|it| it.id.node).eq([own.node]);
-        if is_only_voter && let Some(rival) = self.rival(&own, &seeds) {
-            let text = format!("node {rival} is in a cluster that {TWO_CLUSTERS}");
-            self.node.fail(Error::new(Kind::Invalid, text));
-        }
+        let rivals_at = self.check_rivals(&own, &seeds, is_only_voter);
         let objections = seeds.iter().filter(|(_, contact)| contact.objection.is_some()).count();
         let is_twin = seeds.iter().any(|(_, it)| it.objection == Some(Objection::DuplicateNodeId));
         let is_refused = !has_joined && !is_only_voter && (is_twin || objections * 2 > seeds.len());
@@ -60,16 +60,33 @@ impl Waiting {
             report_at = now + REPORT_AFTER.1;
             self.report(view, &seeds);
         }
-        (self.refused_since, self.report_at) = (refused_since, report_at);
+        (self.refused_since, self.report_at, self.rivals_at) =
+            (refused_since, report_at, rivals_at);
     }
 
-    /// A controller of another cluster with this one's ID. An only voter can have founded its
-    /// cluster unnoticed, while the other one has a majority too.
-    fn rival(&self, own: &Heartbeat, seeds: &[(&str, Contact)]) -> Option<i32> {
+    /// Logs nodes of another cluster with this one's ID, and returns when to do so again. An only
+    /// voter can have founded its cluster unnoticed, so it stops if the other has the longer log.
+    fn check_rivals(
+        &self,
+        own: &Heartbeat,
+        seeds: &[(&str, Contact)],
+        is_only_voter: bool,
+    ) -> Duration {
         let objecting = seeds.iter().filter(|(_, it)| it.objection.is_some());
-        let mut heartbeats = objecting.filter_map(|(_, it)| it.heartbeat.as_ref());
-        let seed = heartbeats.find(|it| it.is_controller && own.is_rival_of(it));
-        seed.map(|it| it.node).or_else(|| self.node.peers().callers().rival())
+        let listed = objecting.filter_map(|(_, it)| it.heartbeat.clone());
+        let rivals =
+            listed.filter(|it| own.is_rival_of(it)).chain(self.node.peers().callers().take_rival());
+        let rank = |it: &Heartbeat| (it.is_controller, it.log_end, Reverse(it.node));
+        let Some(rival) = rivals.max_by_key(rank) else { return self.rivals_at };
+        let text = format!("node {} is in a cluster that {TWO_CLUSTERS}", rival.node);
+        let now = self.node.runtime().now();
+        if is_only_voter && rank(&rival) > rank(own) {
+            self.node.fail(Error::new(Kind::Invalid, text));
+        } else if now >= self.rivals_at {
+            crate::notice!(error: "millrace: {text}");
+            return now + REPORT_AFTER.1;
+        }
+        self.rivals_at
     }
 
     fn report(&self, view: &QuorumView, seeds: &[(&str, Contact)]) {
@@ -97,10 +114,17 @@ impl Waiting {
         let (own, options) = (self.node.peers().own(), self.node.options());
         let answers = || seeds.iter().filter_map(|(_, it)| it.heartbeat.as_ref());
         let is_listed = answers().any(|it| it.incarnation == own.incarnation);
-        let has_no_founder =
-            answers().count() == seeds.len() && !answers().any(|it| it.is_controller);
-        match self.node.founding() {
-            founding if *founding == Founding::Join || has_no_founder => {
+        let (founding, has_joiner) = (self.node.founding(), answers().any(|it| !it.is_controller));
+        match founding {
+            _ if self.node.quorum().is_some() && self.node.runs().has_been_online() => {
+                "this node has lost its copy of the metadata; if most voters have, see docs/recovery.md"
+            }
+            Founding::Majority | Founding::Unanimous if has_joiner && !own.voters.is_empty() => {
+                "a voter has records of an earlier cluster; see docs/recovery.md"
+            }
+            _ if *founding == Founding::Join
+                || (has_joiner && *founding != Founding::Standalone) =>
+            {
                 "--no-initial-controllers founds no cluster, so one listed controller must be \
                  formatted with --standalone, or several with --initial-controllers"
             }
@@ -131,8 +155,8 @@ impl Waiting {
         let caller = peers.callers().member().filter(|_| own.log_end == 0 && seeds.len() == 1);
         let caller = caller.map(|node| {
             format!(
-                "node {node} of a cluster calls this one, so list it as a controller in \
-                 controller.quorum.bootstrap.servers"
+                "node {node} of a cluster calls this one, so list its controllers in \
+                 controller.quorum.bootstrap.servers, or see docs/recovery.md if there is no other"
             )
         });
         problems.chain(caller).map(|problem| format!("; {problem}")).collect()

@@ -43,7 +43,9 @@ impl BrokerConfig {
     #[must_use]
     pub fn founding(&self, wanted: Founding) -> Founding {
         match (wanted, self.cluster.has_static_voters()) {
-            (Founding::Initial(_) | Founding::Join, true) => Founding::Majority,
+            (Founding::Initial(_) | Founding::Join | Founding::Standalone, true) => {
+                Founding::Majority
+            }
             (Founding::Initial(voters), false) if voters.len() == 1 => Founding::Standalone,
             (Founding::Majority, false) => Founding::Unanimous,
             (wanted, _) => wanted,
@@ -65,7 +67,7 @@ impl BrokerConfig {
         }
         let is_standalone = founding == Some(&Founding::Standalone);
         if self.node_id.is_some_and(|node| cluster.lists_only_another_voter(node)) {
-            return if founding.is_none() || is_standalone { Mode::Apart } else { Mode::Member };
+            return if founding.is_none() { Mode::Apart } else { Mode::Member };
         }
         let Some(member) = self.member().ok().filter(|_| cluster.has_controller_listener()) else {
             return Mode::Alone;
@@ -87,14 +89,15 @@ impl BrokerConfig {
     /// As [`BrokerConfig::member`].
     pub fn starting_member(&self) -> Result<MemberConfig, super::ConfigError> {
         let mut member = self.member()?;
-        if !member.lists_only_itself() {
+        let is_alone = member.lists_only_itself();
+        if !is_alone && !matches!(&member.seeds[..], [seed] if is_on_loopback(seed)) {
             return Ok(member);
         }
         if is_loopback(&member.advertised.0) && is_wildcard(&member.bind.0) {
             let is_open =
                 self.listeners.iter().all(|it| it.protocol == SecurityProtocol::Plaintext);
             match self.listeners.get(self.inter_broker_index()) {
-                Some(it) if is_open && !is_loopback(&it.advertised_host) => {
+                Some(it) if is_alone && is_open && !is_loopback(&it.advertised_host) => {
                     member.advertised.0.clone_from(&it.advertised_host);
                 }
                 Some(_) if !self.cluster.names_other_nodes() => {
@@ -103,7 +106,9 @@ impl BrokerConfig {
                 _ => {}
             }
         }
-        member.seeds = vec![address_text(&member.advertised.0, member.advertised.1)];
+        if is_alone {
+            member.seeds = vec![address_text(&member.advertised.0, member.advertised.1)];
+        }
         Ok(member)
     }
 }

@@ -54,6 +54,9 @@ pub fn format(
     users: &[CredentialChange],
     founding: Option<Founding>,
 ) -> Result<Option<String>> {
+    if let Some(identity) = store::read_identity(&broker.log_dirs[0])? {
+        return Ok(Some(identity.cluster_id));
+    }
     let invalid = |text: String| Err(Error::new(Kind::Invalid, text));
     let has_valid_length = (1..=CLUSTER_ID_BYTES_MAX).contains(&cluster_id.len());
     if !has_valid_length || cluster_id.contains(char::is_control) {

@@ -4,7 +4,7 @@ use std::sync::{Arc, atomic::AtomicU64};
 
 use millrace_engine::{
     cluster::{NodeOptions, SharedStatus},
-    config::{BrokerConfig, address_text},
+    config::{BrokerConfig, Founding, MemberConfig, Mode, address_text},
     error::{Error, Kind, Result},
     io::{health::DiskHealth, net::Listener},
     meta::{LocalMetadata, Registration},
@@ -12,13 +12,12 @@ use millrace_engine::{
 
 use super::{
     control::{self, Setup},
-    sickness, sockets,
+    peer_address, sickness, sockets,
 };
-use crate::security::NodeSecurity;
+use crate::security::{NodeSecurity, PeerSecurity};
 
 /// What the control thread needs; `None` for a node that runs alone. A single node's directories
-/// stay a single node's until `millrace.cluster.enable=true` says otherwise, because earlier
-/// releases ignored the quorum's settings.
+/// stay a single node's until `millrace.cluster.enable=true` says otherwise.
 pub(super) fn prepare(
     config: &Arc<BrokerConfig>,
     security: &NodeSecurity,
@@ -32,17 +31,15 @@ pub(super) fn prepare(
         return Ok(None);
     }
     let mut local = LocalMetadata::open(config, health)?;
-    let is_member = local.as_ref().map_or(cluster.names_other_nodes(), LocalMetadata::is_member);
-    if !is_member && cluster.enable != Some(true) {
-        warn_if_alone(config)?;
+    let founding = local.as_ref().map(LocalMetadata::founding).transpose()?.flatten();
+    let founding = founding.map(|wanted| config.founding(wanted));
+    let mode = mode_of(config, local.as_ref(), founding.as_ref());
+    let Some((member, listener, security)) = peer_port_for(mode, config, security)? else {
         return Ok(None);
-    }
-    let member = config.member().map_err(|error| Error::new(Kind::Invalid, error.to_string()))?;
-    let listener = sockets::bind_peers(config, &member.bind)?;
-    let security = security.load_peers(&member, listener.local_address());
-    let security = security.map_err(|why| Error::new(Kind::Invalid, why))?;
+    };
     if let Some(local) = local.as_mut().filter(|local| !local.is_member()) {
-        convert(local, member.seeds.len() <= 1 && cluster.is_controller && cluster.is_broker)?;
+        let is_only_voter = member.seeds.len() <= 1 && cluster.is_controller && cluster.is_broker;
+        convert(local, is_only_voter || founding.is_some())?;
     }
     let (host, port) = &member.advertised;
     let address =
@@ -74,11 +71,80 @@ pub(super) fn prepare(
     sickness::adjust_reserves(if local.is_some() { &options.config.log_dirs } else { &[] });
     let clients = clients.iter().flatten().map(Listener::local_address).collect();
     let (health, published) = (health.clone(), published.clone());
-    Ok(Some(Setup { options, listener, clients, security, local, health, published }))
+    let founding = founding.unwrap_or_default();
+    Ok(Some(Setup { options, founding, listener, clients, security, local, health, published }))
 }
 
-fn convert(local: &mut LocalMetadata, is_only_voter: bool) -> Result<()> {
-    if !is_only_voter {
+fn mode_of(
+    config: &BrokerConfig,
+    local: Option<&LocalMetadata>,
+    founding: Option<&Founding>,
+) -> Mode {
+    match local {
+        None => config.mode(None),
+        Some(local) if local.is_member() || config.cluster.enable == Some(true) => Mode::Member,
+        // They are only formatted, perhaps with other settings.
+        Some(_) if founding.is_some() => config.mode(founding),
+        Some(_) if config.cluster.names_other_nodes() => Mode::Apart,
+        Some(_) => Mode::Alone,
+    }
+}
+
+type PeerPort = (MemberConfig, Listener, Option<Arc<PeerSecurity>>);
+
+/// `None` if the node runs alone.
+fn peer_port_for(
+    mode: Mode,
+    config: &Arc<BrokerConfig>,
+    security: &NodeSecurity,
+) -> Result<Option<PeerPort>> {
+    let warn = |error: &Error| {
+        millrace_engine::notice!("millrace: no other node can join this one: {error}");
+    };
+    match mode {
+        Mode::Member => open_peer_port(config, security)
+            .or_else(|error| {
+                let opened = open_private_port(config, security).ok_or_else(|| error.clone())?;
+                warn(&error);
+                Ok(opened)
+            })
+            .map(Some),
+        Mode::OnlyVoter => Ok(open_peer_port(config, security).inspect_err(warn).ok()),
+        _ => warn_if_alone(config, mode).map(|()| None),
+    }
+}
+
+fn open_peer_port(config: &Arc<BrokerConfig>, security: &NodeSecurity) -> Result<PeerPort> {
+    let member = config.starting_member();
+    let mut member = member.map_err(|error| Error::new(Kind::Invalid, error.to_string()))?;
+    peer_address::make_reachable(config, &mut member);
+    listen_as(member, config, security)
+}
+
+/// Lets a cluster of one node on `localhost` start although another program has its port.
+fn open_private_port(config: &Arc<BrokerConfig>, security: &NodeSecurity) -> Option<PeerPort> {
+    let mut member = config.starting_member().ok().filter(MemberConfig::advertises_loopback)?;
+    if config.cluster.names_other_nodes() || !member.lists_only_itself() {
+        return None;
+    }
+    member.advertised.1 = 0;
+    member.bind = member.advertised.clone();
+    listen_as(member, config, security).ok()
+}
+
+fn listen_as(
+    member: MemberConfig,
+    config: &Arc<BrokerConfig>,
+    security: &NodeSecurity,
+) -> Result<PeerPort> {
+    let listener = sockets::bind_peers(config, &member.bind)?;
+    let security = security.load_peers(&member, listener.local_address());
+    let security = security.map_err(|why| Error::new(Kind::Invalid, why))?;
+    Ok((member, listener, security))
+}
+
+fn convert(local: &mut LocalMetadata, is_allowed: bool) -> Result<()> {
+    if !is_allowed {
         let text = "a single node's log.dirs can only begin a cluster: give it both roles, and \
                     list only this node as a voter; the other nodes join it afterwards";
         return Err(Error::new(Kind::Invalid, text));
@@ -86,7 +152,7 @@ fn convert(local: &mut LocalMetadata, is_only_voter: bool) -> Result<()> {
     local.convert()
 }
 
-fn warn_if_alone(config: &BrokerConfig) -> Result<()> {
+fn warn_if_alone(config: &BrokerConfig, mode: Mode) -> Result<()> {
     if config.listeners.is_empty() {
         let text = "log.dirs belong to a single node, which needs the broker role";
         return Err(Error::new(Kind::Invalid, text));
@@ -96,6 +162,11 @@ fn warn_if_alone(config: &BrokerConfig) -> Result<()> {
             "millrace: {} was created by a single node, so this node ignores the other voters; to \
              grow it into a cluster, see docs/cluster.md; to join one, use empty log.dirs",
             config.log_dirs[0].display()
+        );
+    } else if mode == Mode::Apart {
+        millrace_engine::notice!(
+            "millrace: this node runs alone, although its settings name another controller; to \
+             join that one, empty log.dirs and set millrace.cluster.enable=true"
         );
     }
     Ok(())

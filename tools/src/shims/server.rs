@@ -1,7 +1,7 @@
 //! Kafka's tools that prepare, start and stop a broker.
 
 use super::tool::{
-    Flag, PLAIN, Tool, Words, chooses, holds, refused, refused_value, renamed, same, switch,
+    Flag, PLAIN, Tool, Words, chooses, refused, refused_value, renamed, same, switch,
 };
 
 /// All of them.
@@ -31,8 +31,6 @@ const SERVER_STOP: Tool = Tool {
     ..PLAIN
 };
 
-const VOTERS: &str = "omit it and set controller.quorum.voters; a cluster needs no format step";
-
 /// Flags that are known by a letter as well.
 const FORMAT: &[Flag] = &[
     same("config"),
@@ -41,24 +39,24 @@ const FORMAT: &[Flag] = &[
     renamed("t", "cluster-id"),
     switch("ignore-formatted"),
     Flag { name: "g", ..switch("ignore-formatted") },
-    holds("standalone"),
-    holds("s"),
-    holds("no-initial-controllers"),
-    holds("N"),
-    refused_value("initial-controllers", VOTERS),
-    refused_value("I", VOTERS),
+    switch("standalone"),
+    Flag { name: "s", ..switch("standalone") },
+    switch("no-initial-controllers"),
+    Flag { name: "N", ..switch("no-initial-controllers") },
+    same("initial-controllers"),
+    renamed("I", "initial-controllers"),
     same("add-scram"),
     renamed("S", "add-scram"),
-    refused_value("release-version", "omit it; Millrace uses its own storage format"),
-    refused_value("r", "omit it; Millrace uses its own storage format"),
-    refused_value("feature", "omit it; Millrace chooses the feature levels when it formats"),
-    refused_value("f", "omit it; Millrace chooses the feature levels when it formats"),
+    same("release-version"),
+    renamed("r", "release-version"),
+    same("feature"),
+    renamed("f", "feature"),
 ];
 
 const STORAGE_ACTIONS: &[Flag] = &[
     chooses("random-uuid", &["random-uuid"]),
     chooses("format", &["format"]),
-    refused("info", "use `kafka-cluster cluster-id` to query the running broker"),
+    chooses("info", &["info"]),
 ];
 
 const STORAGE: Tool = Tool {

@@ -14,11 +14,21 @@ pub(super) const FORM: &str = "SCRAM-SHA-256=[name=NAME,password=PASSWORD]";
 
 const KEYS: [&str; 5] = ["name", "password", "iterations", "salt", "saltedpassword"];
 
-/// The users of the arguments and of the file's lines.
+/// The users of the arguments and of the file's lines. As in Kafka, the last of a user's passwords
+/// for one mechanism counts.
 pub(super) fn users(
     arguments: &[String],
     file: Option<&Path>,
 ) -> Result<Vec<CredentialChange>, String> {
+    let mut users: Vec<CredentialChange> = Vec::new();
+    for new in read(arguments, file)? {
+        users.retain(|old| (&old.user, old.mechanism) != (&new.user, new.mechanism));
+        users.push(new);
+    }
+    Ok(users)
+}
+
+fn read(arguments: &[String], file: Option<&Path>) -> Result<Vec<CredentialChange>, String> {
     let parsed = arguments.iter().map(|it| parse(it).map_err(|why| format!("--add-scram: {why}")));
     let mut users = parsed.collect::<Result<Vec<_>, _>>()?;
     let Some(path) = file else { return Ok(users) };

@@ -1,1 +1,0 @@
-//! The files and format commands that form one Kafka cluster form one Millrace cluster.

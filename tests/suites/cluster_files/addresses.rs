@@ -1,0 +1,107 @@
+//! Addresses that change, or that do not lead to their node.
+
+use std::process::Command;
+
+use millrace_tests::{
+    broker::binary,
+    cluster::{Cluster, Node},
+    cluster_admin::STEADY,
+    mount,
+    port::free_ports,
+};
+
+use super::{
+    VOTERS, assert_one_cluster, bootstrap_from, configure, controller_address, start,
+    wait_until_it_says,
+};
+
+/// Gives the three voters these controller addresses, in all files.
+fn move_voters(cluster: &mut Cluster, addresses: &[String]) {
+    let voters: Vec<_> = (1..).zip(addresses).map(|(id, it)| format!("{id}@{it}")).collect();
+    for (node, address) in cluster.nodes().iter_mut().zip(addresses) {
+        node.set("listeners", &format!("PLAINTEXT://{},CONTROLLER://{address}", node.address()));
+    }
+    cluster.nodes().iter_mut().for_each(|node| node.set(VOTERS, &voters.join(",")));
+}
+
+#[test]
+fn the_configured_addresses_win_after_all_voters_have_moved() {
+    let mut cluster = configure(4, 3);
+    cluster.start_all();
+    assert_one_cluster(&mut cluster, "kept", &[1, 2, 3, 4]);
+
+    cluster.nodes().iter_mut().for_each(Node::kill);
+    move_voters(&mut cluster, &[(); 3].map(|()| format!("127.0.0.1:{}", free_ports(1))));
+    cluster.start_all();
+    assert_one_cluster(&mut cluster, "moved", &[1, 2, 3, 4]);
+
+    // Each voter takes the address of another, and the files no longer say which one.
+    cluster.nodes().iter_mut().for_each(Node::kill);
+    let rotated = [2, 3, 1].map(|id| controller_address(cluster.node(id)));
+    move_voters(&mut cluster, &rotated);
+    bootstrap_from(&mut cluster, &[1, 2, 3]);
+    cluster.start_all();
+    cluster.wait_for_isr("kept", &[1, 2, 3, 4]);
+    assert_eq!(cluster.values("kept"), ["kept"]);
+}
+
+#[test]
+fn a_broker_that_the_controller_cannot_reach_names_the_address() {
+    let mut cluster = configure(2, 2);
+    bootstrap_from(&mut cluster, &[1]);
+    let (clients, wrong) = (cluster.node(2).address(), format!("127.0.0.1:{}", free_ports(1)));
+    cluster.node(2).set("process.roles", "broker");
+    cluster
+        .node(2)
+        .set("advertised.listeners", &format!("PLAINTEXT://{clients},CONTROLLER://{wrong}"));
+    cluster.node(1).start();
+    cluster.node(2).spawn();
+    let text = format!("the controller cannot reach this node at {wrong}: Connection refused");
+    wait_until_it_says(cluster.node(2), &text);
+    cluster.node(2).kill();
+    cluster.node(2).unset("advertised.listeners");
+    start(&mut cluster, &[2]);
+    assert_one_cluster(&mut cluster, "both", &[1, 2]);
+}
+
+#[test]
+fn a_broker_that_advertises_only_localhost_serves_beside_a_controller_on_another_host() {
+    if !mount::may_mount_with(&["ip", "nsenter", "unshare"]) {
+        return;
+    }
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 2], 1, &STEADY);
+    for node in cluster.nodes() {
+        node.launch_with(&[
+            "unshare",
+            "--net",
+            "sh",
+            "-c",
+            "ip link set lo up; exec \"$0\" \"$@\"",
+        ]);
+        node.set(VOTERS, "1@10.77.0.1:9093");
+    }
+    cluster.node(1).set("process.roles", "controller");
+    cluster.node(1).set("listeners", "CONTROLLER://:9093");
+    cluster.node(2).set("listeners", "PLAINTEXT://:9092");
+    cluster.node(2).set("advertised.listeners", "PLAINTEXT://localhost:9092");
+    cluster.node(1).start();
+    cluster.node(2).spawn();
+    wait_until_it_says(cluster.node(2), "cannot reach 10.77.0.1:9093: Network is unreachable");
+
+    let pids = [1, 2].map(|id| cluster.node(id).pid());
+    let inside = |pid: u32, script: &str| {
+        let mut command = Command::new("nsenter");
+        command.arg(format!("--net=/proc/{pid}/ns/net")).args(["sh", "-ec", script]).arg(binary());
+        let output = command.output().expect("nsenter runs");
+        assert!(output.status.success(), "{output:?}");
+        output.stdout
+    };
+    inside(pids[0], &format!("ip link add name eth0 type veth peer name eth0 netns {}", pids[1]));
+    for (id, pid) in (1..).zip(pids) {
+        inside(pid, &format!("ip address add 10.77.0.{id}/24 dev eth0; ip link set eth0 up"));
+    }
+    cluster.node(2).wait_until_ready();
+    let script = "echo served | \"$0\" produce --topic t
+                  \"$0\" consume --topic t --from-beginning --max-messages 1";
+    assert_eq!(inside(pids[1], script), b"served\n");
+}
