@@ -1,28 +1,56 @@
 # From the root of the repository: docker build -f packaging/container/Dockerfile -t millrace .
+#
+# --build-arg SOURCE=prebuilt  Take a tarball of packaging/build, or a binary, instead of compiling
+# --build-arg PREBUILT=PATH    That file, relative to the root of the repository
+# --build-arg BASE=IMAGE       Another Debian 12 image to build on
+ARG BASE=debian:bookworm-slim
+ARG SOURCE=compiled
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.95-bookworm AS compiled
 RUN apt-get update && apt-get install -y --no-install-recommends jq
 WORKDIR /src
 COPY . .
-RUN packaging/build --no-deb --out /packages \
- && mkdir /unpacked \
- && tar -C /unpacked --strip-components=1 -xf /packages/millrace-*.tar.gz
+RUN packaging/build --no-deb --out /input
 
-FROM debian:bookworm-slim
-COPY --from=build /unpacked/bin /usr/local/bin
-COPY --from=build /unpacked/share/doc /usr/local/share/doc
-COPY packaging/container/entrypoint /usr/local/bin/millrace-entrypoint
-COPY packaging/container/healthcheck /usr/local/bin/millrace-healthcheck
-# The user ID, /var/lib/kafka/data and /opt/kafka/bin are those of the apache/kafka image. Group 0
-# may write too, for platforms that choose the user ID.
+FROM $BASE AS prebuilt
+ARG PREBUILT=target/packages/millrace-*-linux.tar.gz
+COPY $PREBUILT /input/
+
+FROM $SOURCE AS unpacked
+RUN set -- /input/* && mkdir -p /unpacked/share/doc \
+ && if [ $# != 1 ]; then echo "PREBUILT must match one file, but matches $*" >&2; exit 1; fi \
+ && case $1 in \
+      *.tar.gz) tar -C /unpacked --strip-components=1 -xf "$1" ;; \
+      *) install -D "$1" /unpacked/bin/millrace ;; \
+    esac
+
+FROM $BASE
+# OAUTHBEARER needs the authorities, and many health checks need nc.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd \
+ && rm -rf /var/lib/apt/lists/*
+# The user ID and the paths are those of the Apache, Confluent and Bitnami images. A new volume takes
+# the owner of the directory that it covers. Group 0 may write too, for platforms that choose the user.
 RUN useradd --uid 1000 --user-group --create-home millrace \
- && install -d -o millrace -g root -m 770 /var/lib/millrace /var/lib/kafka/data \
- && millrace shims install --program /usr/local/bin/millrace /opt/kafka/bin
-ENV PATH=$PATH:/opt/kafka/bin
-ENV MILLRACE_METRICS_LISTENER=127.0.0.1:9404
-USER 1000:1000
+ && install -d -o millrace -g root -m 770 /var/lib/millrace /var/lib/kafka /var/lib/kafka/data \
+      /bitnami /bitnami/kafka /bitnami/kafka/data /tmp/kraft-combined-logs /tmp/kafka-logs \
+ && mkdir -p /etc/kafka/secrets /mnt/shared/config /opt/bitnami/kafka/config \
+ && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin \
+ && for script in /usr/local/bin/millrace-entrypoint /etc/kafka/docker/run /etc/confluent/docker/run \
+      /opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh; do \
+      mkdir -p "${script%/*}" && ln -s /usr/local/lib/millrace/entrypoint "$script" || exit; \
+    done \
+ && ln -s /usr/local/lib/millrace/healthcheck /usr/local/bin/millrace-healthcheck \
+ && ln -s /usr/local/lib/millrace/cub /usr/local/bin/cub
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/kafka/bin \
+    MILLRACE_METRICS_LISTENER=127.0.0.1:9404
 WORKDIR /home/millrace
 VOLUME /var/lib/millrace
 EXPOSE 9092
-HEALTHCHECK --interval=5s --timeout=5s --start-period=5m CMD ["millrace-healthcheck"]
+HEALTHCHECK --interval=5s --timeout=5s --start-period=5m CMD ["millrace-healthcheck", "--if-broker"]
 ENTRYPOINT ["millrace-entrypoint"]
+COPY --from=unpacked /unpacked/bin /usr/local/bin
+COPY --from=unpacked /unpacked/share/doc /usr/local/share/doc
+RUN millrace shims install --program /usr/local/bin/millrace /opt/kafka/bin && ln -s /opt/kafka/bin/* /usr/bin
+COPY packaging/container/entrypoint packaging/container/bitnami.sh packaging/container/healthcheck \
+     packaging/container/cub /usr/local/lib/millrace/
+USER 1000:1000

@@ -58,7 +58,12 @@ pub(super) fn millrace_settings(variables: &[(String, String)]) -> impl Iterator
 /// Appends the settings in `KAFKA_*` variables to those of the file.
 pub(super) fn add_kafka_settings(variables: &[(String, String)], all: &mut Vec<Written>) {
     let mut advertised = None;
-    for (variable, text) in variables {
+    // Aliases come first, so that a variable with the setting's own name wins.
+    let aliases = variables.iter().filter_map(|(variable, text)| {
+        Some(Written::new(&aliased(variable)?, text, Origin::Environment(variable.clone())))
+    });
+    all.extend(aliases.filter(|it| !it.text.is_empty()));
+    for (variable, text) in variables.iter().filter(|(variable, _)| aliased(variable).is_none()) {
         let Some(rest) = variable.strip_prefix("KAFKA_") else { continue };
         if OF_THE_JVM.iter().any(|it| rest.starts_with(it)) || is_of_a_service(variable, text) {
             continue;
@@ -81,9 +86,35 @@ pub(super) fn add_kafka_settings(variables: &[(String, String)], all: &mut Vec<W
     }
 }
 
-/// One underscore stands for a dot, two for an underscore and three for a hyphen.
+/// The setting for which Bitnami's image has a variable with another name.
+fn aliased(variable: &str) -> Option<String> {
+    let name = match variable.strip_prefix("KAFKA_")? {
+        "LOGS_DIRS" => "log.dirs",
+        "MAX_MESSAGE_BYTES" => "message.max.bytes",
+        "SEGMENT_BYTES" => "log.segment.bytes",
+        "TLS_CLIENT_AUTH" => "ssl.client.auth",
+        other => {
+            let listener = other.strip_prefix("TLS_")?.strip_suffix("_CLIENT_AUTH")?;
+            return Some(format!("listener.name.{}.ssl.client.auth", listener.to_lowercase()));
+        }
+    };
+    Some(name.to_owned())
+}
+
+/// One underscore stands for a dot, two for an underscore and three for a hyphen. As in Bitnami's
+/// image, the listeners `SASL_SSL` and `SASL_PLAINTEXT` may be written with one underscore.
 fn setting_name(variable: &str) -> String {
-    variable.to_ascii_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
+    let name =
+        variable.to_ascii_lowercase().replace('_', ".").replace("...", "-").replace("..", "_");
+    match name.strip_prefix("listener.name.sasl.") {
+        Some(rest)
+            if (rest.starts_with("ssl.") || rest.starts_with("plaintext."))
+                && all_names().all(|known| known != rest) =>
+        {
+            format!("listener.name.sasl_{rest}")
+        }
+        _ => name,
+    }
 }
 
 fn on_all_interfaces(listener: String) -> String {
@@ -101,4 +132,35 @@ pub(super) fn is_of_a_service(name: &str, text: &str) -> bool {
         || name.contains("_SERVICE_PORT")
         || name.ends_with("_PORT") && text.contains("://")
         || name.split("_PORT_").skip(1).any(of_a_port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(variables: &[&str]) -> Vec<String> {
+        let variables: Vec<_> = variables.iter().map(|&it| (it.into(), "1".into())).collect();
+        let mut all = Vec::new();
+        add_kafka_settings(&variables, &mut all);
+        all.into_iter().map(|it| it.name).collect()
+    }
+
+    #[test]
+    fn bitnamis_aliases_come_before_the_variables_that_override_them() {
+        assert_eq!(
+            names(&["KAFKA_CFG_NODE_ID", "KAFKA_TLS_CLIENT_AUTH", "KAFKA_TLS_IN_1_CLIENT_AUTH"]),
+            ["ssl.client.auth", "listener.name.in_1.ssl.client.auth", "node.id"]
+        );
+    }
+
+    #[test]
+    fn the_listener_sasl_ssl_is_told_from_the_listener_sasl() {
+        assert_eq!(
+            names(&[
+                "KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH",
+                "KAFKA_CFG_LISTENER_NAME_SASL_SSL_CLIENT_AUTH",
+            ]),
+            ["listener.name.sasl_ssl.ssl.client.auth", "listener.name.sasl.ssl.client.auth"]
+        );
+    }
 }
