@@ -1,1 +1,253 @@
 //! A secured cluster is upgraded node by node under load, with no failed write.
+
+use std::{
+    env, fs,
+    io::Write,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+use millrace_tests::{
+    broker::{binary, fresh_folder, millrace},
+    cluster::{Cluster, eventually},
+    cluster_admin::STEADY,
+    command, install,
+    kernel::{self, Signal},
+    pki::Authority,
+    speed::TIMEOUT,
+};
+use tempfile::TempDir;
+
+const RELEASE: &str = "b0f9e66";
+const PARTITIONS: usize = 3;
+const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
+
+/// `MILLRACE_TEST_OLD_BIN`, or else the release, which is built once into the cache.
+fn old_binary() -> &'static Path {
+    static BINARY: OnceLock<PathBuf> = OnceLock::new();
+    BINARY.get_or_init(|| {
+        env::var_os("MILLRACE_TEST_OLD_BIN").map(PathBuf::from).unwrap_or_else(|| {
+            let home = install::cache("release").expect("a cache");
+            install::once(&home, RELEASE, build_release).expect("the release is built");
+            home.join("millrace")
+        })
+    })
+}
+
+fn build_release(home: &Path) -> install::Outcome<()> {
+    let (archive, source) = (home.join("source.tar"), home.join("source"));
+    let mut git = Command::new("git");
+    git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+    install::run(git.args(["archive", "--prefix=source/", "-o"]).arg(&archive).arg(RELEASE))?;
+    install::run(Command::new("tar").arg("-xf").arg(&archive).current_dir(home))?;
+    let build = ["build", "--locked", "--package=millrace", "--target-dir=target"];
+    install::run(install::cargo().args(build).current_dir(&source))?;
+    fs::rename(source.join("target/debug/millrace"), home.join("millrace"))?;
+    Ok(fs::remove_file(archive).and_then(|()| fs::remove_dir_all(source))?)
+}
+
+/// A cluster of the release with an authorizer, whose clients use SCRAM over TLS.
+struct Secured {
+    cluster: Cluster,
+    authority: Authority,
+    folder: TempDir,
+}
+
+impl Secured {
+    fn start(peer_protocol: &str) -> Self {
+        let cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
+        let (authority, folder) = (Authority::new("ours"), fresh_folder("upgrade"));
+        let mut this = Self { cluster, authority, folder };
+        for id in 1..=3 {
+            this.configure(id, peer_protocol);
+            let mut format = millrace(old_binary());
+            format.args(["storage", "format", "--cluster-id=zdtZQeTWRf6c2wVkPPqBRw"]);
+            format.arg("--add-scram=SCRAM-SHA-512=[name=admin,password=admin-secret]");
+            for name in ["node.id", "log.dirs", "controller.quorum.voters"] {
+                format.arg(format!("--set={name}={}", this.cluster.node(id).setting(name)));
+            }
+            let output = command::finish(format, "");
+            assert!(output.status.success(), "{output:?}");
+        }
+        this.cluster.start_all();
+        this
+    }
+
+    fn configure(&mut self, id: i32, peer_protocol: &str) {
+        let node = self.cluster.node(id);
+        // The launcher is followed by the new binary, which `shift` drops.
+        node.launch_with(&[
+            "sh",
+            "-c",
+            r#"shift; exec "$0" "$@""#,
+            &old_binary().to_string_lossy(),
+        ]);
+        node.set("listeners", &node.setting("listeners").replace("PLAINTEXT:", "CLIENT:"));
+        let protocols = format!("CLIENT:SASL_SSL,CONTROLLER:{peer_protocol}");
+        node.set("listener.security.protocol.map", &protocols);
+        node.set("ssl.keystore.location", &self.authority.keystore(&format!("node-{id}")));
+        node.set("ssl.truststore.location", &self.authority.truststore());
+        node.set("sasl.enabled.mechanisms", "SCRAM-SHA-512");
+        node.set(
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        );
+        node.set("super.users", "User:admin");
+        node.set("default.replication.factor", "3");
+        node.set("min.insync.replicas", "2");
+        node.set("group.initial.rebalance.delay.ms", "0");
+        if peer_protocol == "SASL_SSL" {
+            let others = (1..=3).filter(|it| *it != id);
+            let others: String = others.map(|it| format!(r#" user_node-{it}="s{it}""#)).collect();
+            let login = format!(r#"{SCRAM} username="node-{id}" password="s{id}"{others};"#);
+            node.set("listener.name.controller.scram-sha-512.sasl.jaas.config", &login);
+            node.set("sasl.mechanism.controller.protocol", "SCRAM-SHA-512");
+        }
+    }
+
+    /// Runs a command of the release as a user, and returns its output or its error.
+    fn ask(&self, user: &str, line: &str, input: &str) -> Result<String, String> {
+        let file = self.folder.path().join("client.properties");
+        let settings = format!(
+            "security.protocol=SASL_SSL\nssl.truststore.location={}\nsasl.mechanism=SCRAM-SHA-512\n\
+             sasl.jaas.config={SCRAM} username=\"{user}\" password=\"{user}-secret\";\n",
+            self.authority.truststore()
+        );
+        fs::write(&file, settings).expect("our own folder");
+        let mut tool = millrace(old_binary());
+        tool.args(line.split(' ')).args(["--bootstrap-server", &self.cluster.bootstrap()]);
+        tool.arg("--command-config").arg(file);
+        let output = command::finish(tool, input);
+        let text = |bytes| String::from_utf8(bytes).expect("text");
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    }
+
+    fn admin(&self, line: &str) -> String {
+        self.ask("admin", line, "").expect("the command succeeds")
+    }
+
+    /// kcat as the user `app`, on one partition. It outlasts lost connections.
+    fn kcat(&self, partition: usize) -> Command {
+        let mut kcat = Command::new("kcat");
+        kcat.args(["-E", "-t", "orders", "-p", &partition.to_string()]);
+        kcat.args(["-b", &self.cluster.bootstrap(), "-Xsecurity.protocol=SASL_SSL"]);
+        kcat.arg(format!("-Xssl.ca.location={}", self.authority.truststore()));
+        kcat.args(["-Xsasl.mechanism=SCRAM-SHA-512", "-Xsasl.username=app"]);
+        kcat.args(["-Xsasl.password=app-secret", "-Xreconnect.backoff.max.ms=200"]);
+        kernel::end_with_parent(&mut kcat);
+        kcat
+    }
+
+    fn end_offsets(&self) -> Vec<usize> {
+        let lines = self.admin("offsets get --topic orders");
+        let offsets = lines.lines().filter_map(|line| line.rsplit(':').next()?.parse().ok());
+        offsets.collect()
+    }
+
+    /// Waits until every partition has committed more records.
+    fn wait_for_progress(&self) {
+        let before = self.end_offsets();
+        eventually("every partition takes writes", || {
+            let grown = self.end_offsets().into_iter().zip(&before).filter(|it| it.0 > it.1 + 300);
+            (grown.count() == PARTITIONS).then_some(())
+        });
+    }
+
+    /// Restarts one node after the other with the new binary, as `docs/cluster.md` describes it.
+    fn restart_each_node(&mut self) {
+        for id in 1..=3 {
+            assert!(self.cluster.node(id).stop(Signal::Terminate).success());
+            self.wait_for_progress();
+            let node = self.cluster.node(id);
+            node.launch_with(&[]);
+            node.start();
+            eventually("all replicas are in sync", || {
+                self.admin("topics describe --under-replicated-partitions").is_empty().then_some(())
+            });
+            // The restarted node now leads followers of the other version too.
+            eventually("the preferred replicas lead", || {
+                self.ask("admin", "topics elect-leaders --all-topic-partitions", "").ok()
+            });
+            self.wait_for_progress();
+        }
+    }
+
+    fn assert_all_nodes_run(&mut self, program: &Path) {
+        for node in self.cluster.nodes() {
+            let running = fs::read_link(format!("/proc/{}/exe", node.pid())).expect("it runs");
+            assert_eq!(running, program.canonicalize().expect("the program exists"));
+        }
+    }
+}
+
+/// Feeds numbers to an idempotent producer until `must_stop`, and returns how many. kcat exits with
+/// 0 only if every record was acknowledged.
+fn write_numbers(mut kcat: Command, must_stop: Arc<AtomicBool>) -> JoinHandle<usize> {
+    thread::spawn(move || {
+        kcat.args(["-P", "-Xenable.idempotence=true"]).stdin(Stdio::piped());
+        let mut kcat = kcat.spawn().expect("kcat is installed");
+        let (mut input, mut count) = (kcat.stdin.take().expect("piped above"), 0);
+        while !must_stop.load(Ordering::Acquire) {
+            writeln!(input, "{count:0100}").expect("kcat runs");
+            count += 1;
+            thread::sleep(Duration::from_millis(1));
+        }
+        drop(input);
+        let status = kernel::wait_within(TIMEOUT, &mut kcat).expect("our own child");
+        assert!(status.is_some_and(|it| it.success()), "a write has failed: {status:?}");
+        count
+    })
+}
+
+fn upgrade_under_load(peer_protocol: &str) {
+    let mut secured = Secured::start(peer_protocol);
+    secured.assert_all_nodes_run(old_binary());
+    secured.ask("admin", "users set --user app", "app-secret").expect("a user");
+    secured.admin("acls add --allow-principal User:app --producer --topic orders");
+    secured.admin("acls add --allow-principal User:app --consumer --topic orders --group billing");
+    secured.admin(&format!("topics create --topic orders --partitions {PARTITIONS}"));
+    let must_stop = Arc::<AtomicBool>::default();
+    let writers = (0..PARTITIONS).map(|it| write_numbers(secured.kcat(it), must_stop.clone()));
+    let writers: Vec<_> = writers.collect();
+    secured.wait_for_progress();
+    let consume = "consume --topic orders --group billing --from-beginning";
+    secured.ask("app", &format!("{consume} --max-messages 100"), "").expect("records");
+
+    secured.restart_each_node();
+    secured.assert_all_nodes_run(binary());
+    // The cluster has raised its protocol level by now, which each node must also start with.
+    secured.restart_each_node();
+
+    must_stop.store(true, Ordering::Release);
+    let counts: Vec<_> =
+        writers.into_iter().map(|it| it.join().expect("no failed write")).collect();
+    for (partition, count) in counts.iter().enumerate() {
+        let output = secured.kcat(partition).args(["-C", "-e", "-o", "beginning"]).output();
+        let read = String::from_utf8(output.expect("kcat is installed").stdout).expect("text");
+        let read: Vec<usize> = read.lines().map(|it| it.parse().expect("a number")).collect();
+        let misplaced = read.iter().enumerate().find(|(offset, value)| offset != *value);
+        assert_eq!((read.len(), misplaced), (*count, None), "partition {partition}");
+    }
+    let rest = secured.ask("app", &format!("{consume} --exit-at-end"), "").expect("records");
+    assert_eq!(100 + rest.lines().count(), counts.iter().sum::<usize>(), "the group resumes");
+    let denial = secured.ask("app", "topics delete --topic orders", "").expect_err("no ACL");
+    assert!(denial.to_lowercase().contains("authoriz"), "{denial}");
+}
+
+#[test]
+#[ignore = "long: builds an earlier release; needs kcat"]
+fn nodes_that_use_certificates_are_upgraded_under_load() {
+    upgrade_under_load("SSL");
+}
+
+#[test]
+#[ignore = "long: builds an earlier release; needs kcat"]
+fn nodes_that_use_scram_are_upgraded_under_load() {
+    upgrade_under_load("SASL_SSL");
+}
