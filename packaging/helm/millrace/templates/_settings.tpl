@@ -1,0 +1,61 @@
+{{/* server.properties, which all pods share. files/start adds what differs between them. */}}
+{{- define "millrace.settings" -}}
+{{- $name := include "millrace.name" . }}
+{{- $protocol := include "millrace.protocol" . }}
+{{- $tls := .Values.tls }}
+{{- if and (not $tls.secretName) (or (ne $tls.clientAuth "none") $tls.combinedKey) }}
+{{- fail "tls.clientAuth and tls.combinedKey need tls.secretName" }}
+{{- end }}
+{{- $voters := list }}
+{{- range until (int (min .Values.replicas .Values.controllers)) }}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:9093" . $name . (include "millrace.domain" $)) }}
+{{- end }}
+{{- $own := dict
+  "millrace.cluster.enable" "true"
+  "controller.quorum.voters" (join "," $voters)
+  "controller.listener.names" "CONTROLLER"
+  "inter.broker.listener.name" "CLIENT"
+  "listener.security.protocol.map" (printf "CLIENT:%s,CONTROLLER:%s,PROBE:SASL_PLAINTEXT" $protocol $protocol)
+  "listener.name.probe.sasl.enabled.mechanisms" "PLAIN"
+  "log.dirs" "/var/lib/millrace/data" }}
+{{- if $tls.secretName }}
+{{- $_ := set $own "ssl.truststore.location" "/etc/millrace/tls/ca.crt" }}
+{{- $_ := set $own "listener.name.client.ssl.client.auth" $tls.clientAuth }}
+{{- if not .Values.sasl.secretName }}
+{{- $_ := set $own "listener.name.controller.ssl.client.auth" "required" }}
+{{- end }}
+{{- if $tls.combinedKey }}
+{{- $_ := set $own "ssl.keystore.location" (print "/etc/millrace/tls/" $tls.combinedKey) }}
+{{- else }}
+{{- $_ := set $own "config.providers" "dir" }}
+{{- $_ := set $own "config.providers.dir.class" "org.apache.kafka.common.config.provider.DirectoryConfigProvider" }}
+{{- $_ := set $own "ssl.keystore.key" "${dir:/etc/millrace/tls:tls.key}" }}
+{{- $_ := set $own "ssl.keystore.certificate.chain" "${dir:/etc/millrace/tls:tls.crt}" }}
+{{- end }}
+{{- end }}
+{{- if .Values.sasl.secretName }}
+{{- $_ := set $own "sasl.mechanism.controller.protocol" "SCRAM-SHA-512" }}
+{{- $_ := set $own "sasl.enabled.mechanisms" "SCRAM-SHA-512" }}
+{{- end }}
+{{- if .Values.authorization.enabled }}
+{{- if and (not .Values.sasl.secretName) (eq $tls.clientAuth "none") }}
+{{- fail "authorization.enabled needs sasl.secretName or tls.clientAuth, or every client is anonymous" }}
+{{- end }}
+{{- $_ := set $own "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" }}
+{{- $_ := set $own "super.users" (join ";" (append .Values.authorization.superUsers "User:millrace-probe")) }}
+{{- end }}
+{{- $reserved := concat (keys $own) (list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners"
+  "authorizer.class.name" "super.users" "ssl.client.auth" "millrace.metrics.listener" "millrace.metrics.ssl.enable"
+  "millrace.peer.listener") }}
+{{- $all := dict "default.replication.factor" (min .Values.replicas 3) "min.insync.replicas" (ternary 2 1 (ge (int .Values.replicas) 3)) }}
+{{- range $setting, $value := .Values.config }}
+{{- if has $setting $reserved }}
+{{- fail (printf "config cannot have %s, which the chart controls; see the values tls, sasl and authorization" $setting) }}
+{{- end }}
+{{- /* YAML's numbers are floats, which would be printed with an exponent. */}}
+{{- $_ := set $all $setting (ternary $value (toJson $value) (kindIs "string" $value)) }}
+{{- end }}
+{{- range $setting, $value := merge $own $all }}
+{{ $setting }}={{ toString $value | replace "\\" "\\\\" | replace "\n" "\\n" }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,17 @@
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "millrace.name" . }}
+  labels: {{- include "millrace.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "millrace.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 9092}, {port: 9404}]
+    - ports: [{port: 9093}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "millrace.selector" . | nindent 14 }}
+{{- end }}
