@@ -5,7 +5,6 @@ pub mod sandbox;
 mod site;
 
 use millrace_tests::cluster::eventually;
-use serde_json::Value;
 use site::Site;
 
 /// A shape's cluster, and the records that it has acknowledged.
@@ -38,10 +37,6 @@ impl Story {
         self.site.client(&format!("{line} {}", self.brokers[broker]), input)
     }
 
-    fn json(&self, broker: usize, line: &str) -> Value {
-        serde_json::from_str(&self.ask(broker, &format!("{line} --json"), "")).expect("JSON")
-    }
-
     /// Every broker must report the chosen cluster ID, all brokers, and all controllers as voters.
     fn assert_one_cluster(&self) {
         let controllers = self.site.nodes.iter().filter(|it| it.role != "broker");
@@ -50,10 +45,10 @@ impl Story {
         for broker in 0..self.brokers.len() {
             assert_eq!(self.ask(broker, "kafka-cluster.sh cluster-id", ""), id);
             eventually("all controllers are voters", || {
-                let quorum = self.json(broker, "millrace cluster quorum");
-                let voters =
-                    quorum["nodes"].as_array()?.iter().filter(|it| it["part"] != "observer");
-                let mut voters: Vec<_> = voters.filter_map(|it| it["id"].as_i64()).collect();
+                let rows = self.ask(broker, "kafka-metadata-quorum.sh describe --replication", "");
+                let rows = rows.lines().filter(|it| !it.contains("Observer"));
+                let mut voters: Vec<i64> =
+                    rows.filter_map(|it| it.split_whitespace().next()?.parse().ok()).collect();
                 voters.sort_unstable();
                 (voters == controllers).then_some(())
             });
