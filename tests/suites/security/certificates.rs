@@ -35,6 +35,23 @@ fn connect_to(rig: &mut Rig, keystore: &str) -> Result<(), String> {
 }
 
 #[test]
+fn a_root_of_version_1_is_an_authority_for_those_whose_own_certificate_it_has_signed() {
+    let (trusted, signed) = (fixture("trust.pem"), fixture("by-self-v1.pem"));
+    let stores = [(TRUSTSTORE, &*trusted), (KEYSTORE, &*signed)];
+    let mut rig = Rig::start("SSL", &[stores[0], stores[1], ("ssl.client.auth", "required")]);
+    let connect = |rig: &Rig| {
+        rig.connect(&[stores[0], stores[1], ("ssl.endpoint.identification.algorithm", "")])?
+            .metadata()
+    };
+    assert_eq!(connect(&rig), Ok(()));
+    // To have that certificate as its own does not make it an authority.
+    rig.node().kill();
+    rig.node().set(KEYSTORE, &fixture("self-v1.pem"));
+    rig.node().start();
+    assert!(connect(&rig).is_err());
+}
+
+#[test]
 fn a_trusted_certificate_that_is_no_authority_signs_for_nobody() {
     let mut rig = with_client_certificates();
     for issuer in ["keytool", "self-v1", "lone", "no-signer"] {

@@ -81,13 +81,14 @@ pub(super) fn load(settings: &Settings, role: Role) -> Result<Loaded> {
     settings.refuse_plug_in("ssl.engine.factory.class", &["DefaultSslEngineFactory"])?;
     let (identity, trusted) = (Store::identity(settings)?, Store::trusted(settings)?);
     let key = identity.as_ref().map(Store::certified_key).transpose()?;
+    let own = identity.as_ref().and_then(|store| store.certificates().first());
     let parts = Parts {
         provider: provider(settings)?,
         versions: versions(settings)?,
         key: key.map(|key| Arc::new(key.into())),
         trust: trusted
             .as_ref()
-            .map(|it| Trust::new(it.certificates()).map(Arc::new))
+            .map(|it| Trust::new(it.certificates(), own).map(Arc::new))
             .transpose()?,
     };
     let (server, client) = match role {
@@ -99,7 +100,7 @@ pub(super) fn load(settings: &Settings, role: Role) -> Result<Loaded> {
         let expiry = |der: &[u8]| Some(Certificate::parse(der).ok()?.expiry_s());
         Some((name, store?.certificates().iter().filter_map(|der| expiry(der)).min()?))
     };
-    let own = identity.as_ref().and_then(|store| store.certificates().first());
+
     let certificate = own.map(|der| Certificate::parse(der)).transpose()?;
     let chain = identity.iter().flat_map(Store::certificates);
     let start_s = chain.filter_map(|der| Some(Certificate::parse(der).ok()?.start_s())).max();

@@ -1,7 +1,8 @@
 //! What each certificate of a trust store may vouch for.
 //!
 //! Every certificate stands for itself. Only an authority also vouches for those that it has
-//! signed. rustls lets every root sign, so it gets the authorities only.
+//! signed. A version 1 certificate cannot say that it is one, so it counts only if it has signed
+//! this side's own certificate. rustls lets every root sign, so it gets the authorities only.
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
@@ -16,6 +17,8 @@ use crate::security::certificate::{Certificate, Usage};
 pub(super) struct Trust {
     certificates: Vec<(CertificateDer<'static>, Certificate)>,
     roots: Arc<RootCertStore>,
+    /// This side's own certificate.
+    own: Option<Certificate>,
 }
 
 /// Why a certificate is refused, and how to replace it.
@@ -39,8 +42,12 @@ fn refusal(text: String) -> Error {
 }
 
 impl Trust {
-    pub(super) fn new(certificates: &[CertificateDer<'static>]) -> Result<Self, String> {
-        let mut trust = Self::empty();
+    pub(super) fn new(
+        certificates: &[CertificateDer<'static>],
+        own: Option<&CertificateDer<'_>>,
+    ) -> Result<Self, String> {
+        let own = own.map(|der| Certificate::parse(der)).transpose()?;
+        let mut trust = Self { own, ..Self::empty() };
         for der in certificates {
             let added = trust.add(der.clone());
             added.map_err(|why| format!("the trust store has an unusable certificate: {why}"))?;
@@ -58,16 +65,24 @@ impl Trust {
     }
 
     fn empty() -> Self {
-        Self { certificates: Vec::new(), roots: Arc::new(RootCertStore::empty()) }
+        Self { certificates: Vec::new(), roots: Arc::new(RootCertStore::empty()), own: None }
     }
 
     fn add(&mut self, der: CertificateDer<'static>) -> Result<(), String> {
         let certificate = Certificate::parse(&der)?;
-        if certificate.is_authority() {
+        if self.is_authority(&certificate) {
             Arc::make_mut(&mut self.roots).add(der.clone()).map_err(|error| error.to_string())?;
         }
         self.certificates.push((der, certificate));
         Ok(())
+    }
+
+    fn is_authority(&self, trusted: &Certificate) -> bool {
+        let has_signed = |own: &Certificate| {
+            own.is_signed_by(trusted) && !own.has_public_key(&trusted.public_key_der())
+        };
+        trusted.is_authority()
+            || (trusted.is_version_1() && self.own.as_ref().is_some_and(has_signed))
     }
 
     /// The authorities.
@@ -77,7 +92,7 @@ impl Trust {
 
     /// The issuers that a server names. A Java client sends only a certificate of one of them.
     pub(super) fn issuers(&self) -> Vec<DistinguishedName> {
-        let names = self.certificates.iter().map(|(_, it)| match it.is_authority() {
+        let names = self.certificates.iter().map(|(_, it)| match self.is_authority(it) {
             true => it.subject_der(),
             false => it.issuer_der(),
         });
@@ -116,7 +131,7 @@ impl Trust {
     /// constraints, so an authority that has some does not count.
     fn verify_version_1(&self, certificate: &Certificate) -> Result<(), Error> {
         let mut signers = self.signers(certificate);
-        if signers.any(|it| it.is_authority() && !it.has_name_constraints()) {
+        if signers.any(|it| self.is_authority(it) && !it.has_name_constraints()) {
             return Ok(());
         }
         Err(refusal(format!(
@@ -127,7 +142,7 @@ impl Trust {
 
     fn signed_by_no_authority(&self, certificate: &Certificate) -> Option<Error> {
         let signers: Vec<_> = self.signers(certificate).collect();
-        let signer = signers.first().filter(|_| !signers.iter().any(|it| it.is_authority()))?;
+        let signer = signers.first().filter(|_| !signers.iter().any(|it| self.is_authority(it)))?;
         Some(refusal(format!(
             "the certificate's issuer is no authority (CA:TRUE, keyCertSign); only if it is meant \
              to be one, reissue it with `openssl req -x509 -key ca.key -subj SUBJECT -days 3650 \
