@@ -109,7 +109,16 @@ fn peer_port_for(
                 Ok(opened)
             })
             .map(Some),
-        Mode::OnlyVoter => Ok(open_peer_port(config, security).inspect_err(warn).ok()),
+        Mode::OnlyVoter => {
+            let opened = open_peer_port(config, security).and_then(|port| {
+                let text = "the controller listener would serve records without a login; secure it";
+                match security.exposes_records(port.2.as_deref(), port.1.local_address()) {
+                    true => Err(Error::new(Kind::Invalid, text)),
+                    false => Ok(port),
+                }
+            });
+            Ok(opened.inspect_err(warn).ok())
+        }
         _ => warn_if_alone(config, mode).map(|()| None),
     }
 }

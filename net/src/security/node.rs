@@ -17,7 +17,7 @@ use millrace_engine::{
 use super::{
     ClientSecurity, LatestImage, ListenerSecurity, PeerSecurity, Result, Settings,
     jaas::JaasFile,
-    listener::UNENCRYPTED,
+    listener::{UNAUTHENTICATED, UNENCRYPTED},
     reload::Reloader,
     sasl::{self, LagLogins, Lookup, Mechanism},
     tls,
@@ -62,7 +62,7 @@ impl NodeSecurity {
 
     fn load_listener(&self, name: &str, protocol: SecurityProtocol) -> Result<ListenerSecurity> {
         let placed = |why| format!("listener {name} ({}): {why}", protocol.name());
-        let settings = self.settings(name, protocol).map_err(placed)?;
+        let settings = self.settings(name, protocol);
         let listener = ListenerSecurity::load(name, protocol, &settings).map_err(placed)?;
         listener.tls().map_or(Ok(()), |tls| self.reloader.watch(Some(name), tls.clone()))?;
         if protocol == SecurityProtocol::SaslSsl && !settings.has("ssl.client.auth") {
@@ -73,22 +73,27 @@ impl NodeSecurity {
 
     /// The settings of a listener. The JAAS file fills in for a mechanism that has no
     /// `sasl.jaas.config` with its prefix, unless the one without a prefix lists users.
-    pub(super) fn settings(&self, listener: &str, protocol: SecurityProtocol) -> Result<Settings> {
+    pub(super) fn settings(&self, listener: &str, protocol: SecurityProtocol) -> Settings {
         let mut settings = settings(&self.config, listener, protocol);
         let general = sasl::login_module(&settings);
         if !protocol.has_sasl() || general.is_ok_and(|it| it.options_with("user_").count() > 0) {
-            return Ok(settings);
+            return settings;
         }
         let file = self.jaas.get_or_init(|| load_jaas_file(self.config.java_options()));
         for mechanism in Mechanism::ALL {
             let name = format!("{}.sasl.jaas.config", mechanism.name().to_ascii_lowercase());
-            if settings.get(&name).is_none()
-                && let Some(entry) = file.server_entry(listener, &mechanism.login_module())?
+            match settings
+                .get(&name)
+                .is_none()
+                .then(|| file.server_entry(listener, &mechanism.login_module()))
             {
-                settings.set(&name, &entry);
+                Some(Ok(Some(entry))) => settings.set(&name, &entry),
+                // A mechanism that needs the entry fails later.
+                Some(Err(why)) => notice!("millrace: ignoring {why}"),
+                Some(Ok(None)) | None => {}
             }
         }
-        Ok(settings)
+        settings
     }
 
     /// The security of the peer listener at `address`. `None` if it is plaintext and open to all.
@@ -97,14 +102,34 @@ impl NodeSecurity {
         member: &MemberConfig,
         address: SocketAddr,
     ) -> Result<Option<Arc<PeerSecurity>>> {
-        Ok(PeerSecurity::load(self, member, address)?.map(Arc::new))
+        let peers = PeerSecurity::load(self, member, address)?;
+        let control = peers.as_ref().and_then(PeerSecurity::control);
+        let is_encrypted = control.is_some_and(|it| it.tls().is_some() && !it.allows_plaintext());
+        if is_public(address) && !is_encrypted {
+            let logins = self.listeners.iter().filter_map(|it| it.sasl()?.lag_logins());
+            logins.for_each(|it| it.distrust_incarnations());
+        }
+        Ok(peers.map(Arc::new))
+    }
+
+    /// Whether a peer port would hand out records that every client listener protects.
+    pub(crate) fn exposes_records(
+        &self,
+        peers: Option<&PeerSecurity>,
+        address: SocketAddr,
+    ) -> bool {
+        let is_open =
+            peers.and_then(PeerSecurity::replication).is_none_or(|it| it.allows_anonymous());
+        let has_open_listener =
+            self.listeners.iter().any(|it| it.weakness() == Some(UNAUTHENTICATED));
+        is_public(address) && is_open && !has_open_listener
     }
 
     /// How this node connects to the client listener with this index, on any broker.
     pub(crate) fn own_client(&self, index: usize) -> Result<ClientSecurity> {
         let (name, protocol) =
             (self.listeners[index].name(), self.config.listeners[index].protocol);
-        let settings = self.settings(name, protocol)?;
+        let settings = self.settings(name, protocol);
         let client = match self.listeners[index].sasl().and_then(|sasl| sasl.lag_logins()) {
             Some(logins) => ClientSecurity::for_lag(protocol, &settings, logins.clone())?,
             None => ClientSecurity::load(protocol, INTER_BROKER_MECHANISM, &settings)?,

@@ -94,7 +94,7 @@ fn load_links(
     host: &str,
 ) -> Result<Arc<LinkSecurity>> {
     let placed = |why| format!("listener {name} ({}): {why}", protocol.name());
-    let settings = node.settings(name, protocol).map_err(placed)?;
+    let settings = node.settings(name, protocol);
     let (listener, sources) = ((name, protocol, purpose), (node.config(), node.metadata()));
     let links = LinkSecurity::load(listener, member.node.0, sources, &settings).map_err(placed)?;
     if let Some(tls) = links.tls() {
@@ -189,7 +189,7 @@ fn load_kafka_clients(
     control: &LinkSecurity,
     protocol: SecurityProtocol,
 ) -> Result<Option<Arc<ListenerSecurity>>> {
-    let (name, mut settings) = (control.name(), node.settings(control.name(), protocol)?);
+    let (name, mut settings) = (control.name(), node.settings(control.name(), protocol));
     if protocol == SecurityProtocol::Plaintext {
         settings = Settings::default();
     } else if protocol == SecurityProtocol::Ssl && control.names_nodes() {

@@ -144,6 +144,24 @@ fn single_nodes_serve_whatever_their_files_say_of_a_controller() {
 }
 
 #[test]
+fn a_single_node_that_asks_for_logins_opens_no_peer_port_without_them() {
+    let mut cluster = configure(1, 1);
+    let node = cluster.node(1);
+    let (clients, peers) = (node.address(), controller_address(node));
+    let port = peers.rsplit_once(':').expect("a port").1;
+    node.set("listeners", &format!("SASL_PLAINTEXT://{clients},CONTROLLER://:{port}"));
+    node.set(
+        "listener.security.protocol.map",
+        "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+    );
+    node.set("sasl.enabled.mechanisms", "SCRAM-SHA-256");
+    node.set(VOTERS, &format!("1@kafka.invalid:{port}"));
+    node.start();
+    assert!(node.log().contains("would serve records without a login"), "{}", node.log());
+    assert!(std::net::TcpStream::connect(peers).is_err());
+}
+
+#[test]
 fn an_empty_second_cluster_stops_and_the_first_goes_on() {
     let mut cluster = configure(2, 2);
     bootstrap_from(&mut cluster, &[2]);

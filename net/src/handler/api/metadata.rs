@@ -59,8 +59,9 @@ pub(in crate::handler) async fn metadata(
             visible.map(|topic| describe(broker, peer, version, topic)).collect::<Vec<_>>()
         }
         Some(wanted) => {
-            let may_create =
-                request.allow_auto_topic_creation && broker.settings.auto_create_topics;
+            let may_create = request.allow_auto_topic_creation
+                && broker.settings.auto_create_topics
+                && peer.user() != millrace_engine::config::LAG_USER;
             let mut found = Vec::with_capacity(wanted.len());
             for topic in wanted {
                 found.push(find(broker, peer, quota, &mut image, topic, may_create).await);
