@@ -25,6 +25,7 @@ struct Extent<'a> {
     start: Offset,
     /// Its end by its batches or its checkpoints, so that one which lost a segment still counts.
     end: Offset,
+    records: i64,
 }
 
 impl<'a> Extent<'a> {
@@ -36,11 +37,13 @@ impl<'a> Extent<'a> {
         let (mut epoch, epoch_start) = replica.last_epoch().unwrap_or((LeaderEpoch(-1), start));
         let mut end = replica.noted_end().max(epoch_start).max(last);
         let mut batches = Batches::of(segments.into_iter().map(|(_, path)| path));
+        let mut records = 0_i64;
         while let Some(header) = batches.read(None)? {
+            records = records.saturating_add(header.record_count.into());
             (epoch, end) =
                 (epoch.max(header.partition_leader_epoch), end.max(header.next_offset()));
         }
-        Ok(Self { replica, epoch, start, end })
+        Ok(Self { replica, epoch, start, end, records })
     }
 }
 
@@ -64,13 +67,21 @@ pub(super) fn choose(name: &str, replicas: &[Replica]) -> Result<Verified> {
     }
     // A replica that was offline may have missed a DeleteRecords request.
     let log_start = agreeing.iter().map(|it| it.replica.log_start).max().unwrap_or_default();
-    agreeing.sort_by_key(|it| it.start);
+    // Kafka's logs may have gaps, so only the count shows a missing segment.
+    agreeing.sort_by_key(|it| (Reverse(it.records), it.start));
     let (complete, shorter): (Vec<_>, Vec<_>) =
         agreeing.into_iter().partition(|it| it.end == longest.end);
     let mut seen = first_intact(&complete)?;
     seen.stats.log_start = seen.stats.log_start.max(log_start);
-    for Extent { replica, end, .. } in shorter {
+    let most = complete.first().map_or(0, |it| it.records);
+    for Extent { replica, end, records, .. } in shorter {
         let (dir, chosen) = (replica.dir.display(), longest.end);
+        if *records > most {
+            crate::notice!(
+                "millrace: {dir} has older records that the imported replica lacks; move the \
+                 longer replicas away to import it instead"
+            );
+        }
         crate::notice!(info: "Skipping {dir}: it ends at offset {end}, another at {chosen}.");
     }
     Ok(seen)
@@ -97,7 +108,7 @@ fn first_intact(replicas: &[&Extent<'_>]) -> Result<Verified> {
 /// Fails unless Kafka would have truncated `other` at `offset` without losing a committed record.
 fn skip_diverged(name: &str, newer: &Extent<'_>, other: &Extent<'_>, offset: Offset) -> Result<()> {
     let (kept, skipped) = (newer.replica.dir.display(), other.replica.dir.display());
-    if other.replica.high_watermark > offset || other.epoch == newer.epoch {
+    if other.replica.high_watermark.is_none_or(|it| it > offset) || other.epoch == newer.epoch {
         return Err(invalid(format!(
             "the replicas {kept} and {skipped} of {name} have different records from offset \
              {offset} on, and both may be committed; move away the one whose records you give up"

@@ -37,7 +37,7 @@ const SET_ASIDE: [&str; 3] = ["-delete", "-future", "-stray"];
 pub(super) struct Replica {
     pub(super) dir: PathBuf,
     pub(super) log_start: Offset,
-    pub(super) high_watermark: Offset,
+    pub(super) high_watermark: Option<Offset>,
     recovery_point: Offset,
 }
 
@@ -91,7 +91,9 @@ fn add_directory(data_dir: &Path, topics: &mut BTreeMap<String, Topic>) -> Resul
             continue;
         }
         let [log_start, high_watermark, recovery_point] =
-            noted.each_ref().map(|it| it.get(&name).copied().unwrap_or_default());
+            noted.each_ref().map(|it| it.get(&name).copied());
+        let [log_start, recovery_point] =
+            [log_start, recovery_point].map(Option::unwrap_or_default);
         let replica = Replica { dir, log_start, high_watermark, recovery_point };
         topic.partitions.entry(index).or_default().push(replica);
     }
@@ -197,7 +199,7 @@ fn offsets(path: &Path) -> Result<BTreeMap<String, Offset>> {
 impl Replica {
     /// The offset that its log has reached according to the checkpoint files.
     pub(super) fn noted_end(&self) -> Offset {
-        self.log_start.max(self.recovery_point).max(self.high_watermark)
+        self.log_start.max(self.recovery_point).max(self.high_watermark.unwrap_or_default())
     }
 
     /// The newest leader epoch that it has noted, and the offset at which that epoch starts.
