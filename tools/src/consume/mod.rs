@@ -177,7 +177,9 @@ impl Consume {
     ) -> Outcome<Option<ClientError>> {
         let mut output = Output::new();
         let mut text = Vec::new();
+        let began = std::time::Instant::now();
         progress.check_end_offsets(consumer)?;
+        progress.note_step(began, Duration::ZERO);
         let is_stopped = || stop.is_some_and(|stop| stop.load(Ordering::Relaxed));
         while !progress.is_done() && !is_stopped() {
             text.clear();
@@ -191,7 +193,7 @@ impl Consume {
                     continue;
                 }
             }
-            let mut unreadable = None;
+            let (mut unreadable, began) = (None, std::time::Instant::now());
             let polled = consumer.poll_each(wait, &mut |record: &RecordView<'_>| {
                 if unreadable.is_none() && progress.take(record) {
                     unreadable = self.print(format, record, &mut text).err();
@@ -206,6 +208,7 @@ impl Consume {
             };
             output.bytes(&text)?;
             progress.check_end_offsets(consumer)?;
+            progress.note_step(began, wait);
             if count == 0 || stop.is_some() || output.is_watched() {
                 output.flush()?;
             }

@@ -30,6 +30,8 @@ pub struct Progress {
     refused: BTreeMap<(Arc<str>, i32), i64>,
     last_record: Instant,
     idle_limit: Option<Duration>,
+    /// How many more stalls do not count as idle time.
+    stalls_left: u8,
 }
 
 impl Progress {
@@ -51,6 +53,16 @@ impl Progress {
             refused: BTreeMap::new(),
             last_record: Instant::now(),
             idle_limit,
+            stalls_left: 2,
+        }
+    }
+
+    /// Notes a step that was to take `wait`. A leader that does not respond delays the first
+    /// fetches from the others, which must not count as time without records.
+    pub fn note_step(&mut self, began: Instant, wait: Duration) {
+        let stall = began.max(self.last_record).elapsed().saturating_sub(wait);
+        if stall > Duration::from_secs(1) && self.stalls_left > 0 {
+            (self.last_record, self.stalls_left) = (self.last_record + stall, self.stalls_left - 1);
         }
     }
 

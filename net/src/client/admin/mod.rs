@@ -48,8 +48,8 @@ pub use millrace_engine::acl::{
 pub use quorum::{Quorum, QuorumNode};
 pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};
 pub use reassignments::{Reassignment, Reassignments};
-pub(super) use records::{list_offset, offsets_at_leaders};
 pub use records::{ListedOffset, ListedOffsets, OffsetSpec};
+pub(super) use records::{list_offset, offsets_at_leaders};
 pub use topics::{NewTopic, TopicCreated};
 pub use transactions::{
     PartitionProducers, ProducerState, TransactionDescription, TransactionFilter,

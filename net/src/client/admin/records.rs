@@ -130,7 +130,13 @@ impl Admin {
                 unreachable.map_or(Ok(()), Err)
             });
             match called {
-                Err(error) if has_metadata && error.is_retriable() => break,
+                Err(error)
+                    if has_metadata
+                        && error.is_retriable()
+                        && found.values().any(Result::is_ok) =>
+                {
+                    break;
+                }
                 called => called?,
             }
         }
