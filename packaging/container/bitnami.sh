@@ -203,8 +203,11 @@ bitnami_initialize() {
   if [ -n "$initial_controllers" ]; then flags+=("--initial-controllers=$initial_controllers"); fi
   if [ ${#scram_mechanisms[@]} -gt 0 ]; then flags+=(--add-scram-file /dev/stdin); fi
   if [ ${#flags[@]} -gt 0 ]; then
-    print_scram_users |
-      millrace storage format --ignore-formatted ${CLUSTER_ID:+"--cluster-id=$CLUSTER_ID"} "${flags[@]}" "$@"
+    local quorum=${given[controller.quorum.voters]:-}${given[controller.quorum.bootstrap.servers]:-}
+    if [ -z "${CLUSTER_ID:-}" ] && [[ $quorum == *,* || ${given[process.roles]:-} == broker ]]; then
+      fail "set KAFKA_CLUSTER_ID to the same value on all nodes"
+    fi
+    print_scram_users | millrace storage format --ignore-formatted "${flags[@]}" "$@"
   fi
   if [ ! -e $marker ] && compgen -G '/docker-entrypoint-initdb.d/*.sh' > /dev/null; then
     for script in /docker-entrypoint-initdb.d/*.sh; do

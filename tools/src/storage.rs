@@ -7,7 +7,7 @@ mod scram;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use millrace_engine::{meta, text::escape_controls};
+use millrace_engine::{config::Founding, meta, text::escape_controls};
 
 use self::quorum::QuorumFlags;
 use crate::{
@@ -76,8 +76,10 @@ impl Format {
         let dirs: Vec<String> =
             broker.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
         let dirs = dirs.join(", ");
+        let founding = self.quorum.founding(&broker, self.cluster_id.is_some())?;
         let chosen = self.cluster_id.or_else(|| self.settings.cluster_id());
-        let founding = self.quorum.founding(&broker, chosen.is_some())?;
+        // A container formats at every start, also after it has lost its disk.
+        let founding = founding.or(chosen.as_ref().map(|_| Founding::Unanimous));
         let id = chosen.clone().map_or_else(meta::new_cluster_id, Ok)?;
         let old = meta::format(broker, &id, &users, founding)?;
         if let Some(old) = old.as_ref().filter(|_| self.ignore_formatted && chosen.is_some()) {

@@ -89,7 +89,6 @@ pub(super) fn add_kafka_settings(variables: &[(String, String)], all: &mut Vec<W
 /// The setting for which Bitnami's image has a variable with another name.
 fn aliased(variable: &str) -> Option<String> {
     let name = match variable.strip_prefix("KAFKA_")? {
-        "LOGS_DIRS" => "log.dirs",
         "MAX_MESSAGE_BYTES" => "message.max.bytes",
         "SEGMENT_BYTES" => "log.segment.bytes",
         "TLS_CLIENT_AUTH" => "ssl.client.auth",
