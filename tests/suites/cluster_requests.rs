@@ -100,7 +100,7 @@ fn garbage_on_a_peer_port_and_peer_frames_on_a_client_port_close_only_their_conn
         [peer_frame(1, &noise), peer_frame(1, &[]), peer_frame(99, &[]), flipped, too_long];
     for clients in cluster.brokers() {
         let peers = SocketAddr::new(clients.ip(), clients.port() - 1);
-        for bytes in [&noise[..], &wire::request(18, 0, 1, &[]), b"MRPL\x07\0"] {
+        for bytes in [&noise[..], &wire::request(3, 1, 1, &[0; 4]), b"MRPL\x07\0"] {
             assert_closed_without_a_response(peers, bytes);
         }
         for frame in &frames {

@@ -117,7 +117,7 @@ impl Waiting {
         let (founding, has_joiner) = (self.node.founding(), answers().any(|it| !it.is_controller));
         match founding {
             _ if self.node.quorum().is_some() && self.node.runs().has_been_online() => {
-                "this node has lost its copy of the metadata; if most voters have, see docs/recovery.md"
+                "this node has lost its metadata; if most voters have, see docs/recovery.md"
             }
             Founding::Majority | Founding::Unanimous if has_joiner && !own.voters.is_empty() => {
                 "a voter has records of an earlier cluster; see docs/recovery.md"

@@ -207,7 +207,9 @@ fn assert_recorded(lines: &[String]) {
 #[test]
 fn every_api_allows_and_denies_what_kafka_does() {
     assert_eq!(HANDLERS.len(), API_TABLE.len(), "every API has a row");
-    let mut nodes = cluster::Cluster::configure(&["127.0.0.1"], 1, &[]);
+    // Like the recorded Kafka's, the voters of a single node cannot change.
+    let single = [("millrace.cluster.enable", "false")];
+    let mut nodes = cluster::Cluster::configure(&["127.0.0.1"], 1, &single);
     let sasl = secure(nodes.node(1), all_users().keys().map(String::as_str));
     nodes.start_all();
     assert_recorded(&results(nodes.node(1).address(), sasl, Duration::ZERO));

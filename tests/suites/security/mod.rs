@@ -3,7 +3,7 @@
 mod certificates;
 mod flood;
 mod http;
-mod manual;
+
 mod peers;
 mod rig;
 mod sasl;

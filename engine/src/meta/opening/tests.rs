@@ -5,6 +5,7 @@
 use std::fs;
 
 use super::*;
+use crate::meta::begin;
 use crate::{
     meta::{identity::Identity, journal},
     types::TopicId,
