@@ -3,7 +3,11 @@
 //! Only heartbeats are answered until one has shown that both nodes are in the same cluster. A
 //! corrupt frame closes its link and nothing else.
 
-use std::{cell::Cell, rc::Rc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+    time::Duration,
+};
 
 use super::{node::Shared, outbox::Outbox};
 use crate::{
@@ -21,7 +25,8 @@ use crate::{
 
 struct Connection {
     outbox: Outbox,
-    is_trusted: Cell<bool>,
+    /// The cluster ID and origin in the other node's last heartbeat, unless this node objected.
+    cluster_id: RefCell<Option<String>>,
     /// The highest protocol level that the other node supports.
     level: Cell<u16>,
     /// The Raft requests in progress.
@@ -30,9 +35,18 @@ struct Connection {
     reported: Cell<HealthReport>,
 }
 
+impl Connection {
+    /// This node's own ID gains an origin when it founds or joins a cluster. A request from before
+    /// that must not pass, or its sender would get the log without the origin.
+    fn is_trusted(&self, node: &Shared) -> bool {
+        let theirs = self.cluster_id.borrow();
+        theirs.is_some() && *theirs == node.peers().own().cluster_id
+    }
+}
+
 pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
-    let (outbox, is_trusted, level, requests, reported) = Default::default();
-    let connection = Rc::new(Connection { outbox, is_trusted, level, requests, reported });
+    let (outbox, cluster_id, level, requests, reported) = Default::default();
+    let connection = Rc::new(Connection { outbox, cluster_id, level, requests, reported });
     let (mut reader, idle) = (FrameReader::new(link.clone()), Duration::from_millis(PEER_IDLE_MS));
     let read = async {
         loop {
@@ -102,10 +116,9 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
             let (own, objection) = (node.peers().own(), node.peers().objection_to(&theirs));
             node.peers().callers().note(&own, &theirs);
             connection.level.set(theirs.max_level);
-            let is_known = own.cluster_id.is_some() && own.cluster_id == theirs.cluster_id;
-            connection.is_trusted.set(is_known && objection.is_none());
+            connection.cluster_id.replace(theirs.cluster_id.filter(|_| objection.is_none()));
             let report = node.peers().own_report();
-            let may_report = connection.is_trusted.get()
+            let may_report = connection.is_trusted(node)
                 && theirs.max_level >= HEALTH_REPORT_LEVEL
                 && !connection.outbox.is_full();
             if may_report && connection.reported.replace(report) != report {
@@ -113,7 +126,7 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
             }
             connection.outbox.push(&Response { id, body: ResponseBody::Heartbeat(own, objection) });
         }
-        RequestBody::Controller(request) if connection.is_trusted.get() => {
+        RequestBody::Controller(request) if connection.is_trusted(node) => {
             if let ControllerRequest::Join { address, .. } = &request
                 && connection.level.get() >= ORIGIN_LEVEL
                 && let Some(body) = advice_on_join(node, address)
@@ -125,7 +138,7 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
         RequestBody::Controller(_) => {}
         RequestBody::Metadata => {
             let leads =
-                connection.is_trusted.get() && node.quorum().is_some_and(|it| it.is_leader());
+                connection.is_trusted(node) && node.quorum().is_some_and(|it| it.is_leader());
             if let Some((version, records)) =
                 node.metadata().filter(|_| leads).map(|it| it.snapshot())
             {
@@ -136,7 +149,7 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
         }
         RequestBody::Raft(to, request) => {
             let admits =
-                connection.is_trusted.get() && connection.requests.get() < PEER_REQUESTS_MAX;
+                connection.is_trusted(node) && connection.requests.get() < PEER_REQUESTS_MAX;
             let Some(quorum) = node.quorum().filter(|it| admits && it.member() == to) else {
                 return connection.outbox.push(&Response { id, body: ResponseBody::Raft(None) });
             };

@@ -96,6 +96,11 @@ impl Machine {
         }
     }
 
+    /// Gives the empty disk a cluster ID, as `storage format` does.
+    pub fn format(&self) {
+        self.cluster_id.replace(Some("formatted".to_owned()));
+    }
+
     fn sim(&self) -> &Sim {
         self.sim.as_ref().expect("it is taken only while it is replaced")
     }

@@ -99,6 +99,12 @@ fn nothing_committed_is_lost_and_the_cluster_recovers() {
 }
 
 #[test]
+fn formatted_nodes_form_one_cluster() {
+    notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
+    run_seeds("formatted_nodes", 40, |seed| World::new(seed).form_formatted());
+}
+
+#[test]
 fn a_seed_replays_exactly() {
     let [first, again, other] = [3, 3, 4].map(|seed| run(seed, &all_faults_and(&[])));
     assert_eq!(first, again);

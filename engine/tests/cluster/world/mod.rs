@@ -98,6 +98,12 @@ impl World {
         Self { transactions: Some(transactions::Clients::new()), ..self }
     }
 
+    /// Only forms the cluster, from nodes that know its ID before they meet.
+    pub fn form_formatted(mut self) -> Result<u64, String> {
+        self.machines.iter().for_each(Machine::format);
+        self.form().map(|()| 0)
+    }
+
     pub fn run(mut self, faults: &[Fault]) -> Result<u64, String> {
         self.form()?;
         let end_ms = self.now_ms + FAULTY_MS;
