@@ -23,7 +23,7 @@ use super::{
 use crate::{
     cluster::{metadata::Metadata, runtime::Runtime},
     error::{Error, Kind, Result},
-    peer::control::{Entry, EntryId, MemberId, Snapshot, Stored, Vote},
+    peer::control::{Entry, EntryId, MemberId, Payload, Snapshot, Stored, Vote},
     planted::{Bug, is_planted},
     types::NodeId,
 };
@@ -207,6 +207,15 @@ impl RaftLogStorage<Types> for Store {
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
         self.persist(vec![Stored::Vote(from_vote(vote))]).await
+    }
+
+    /// The members change one step at a time, so the second last change is committed. The library
+    /// assumes that at a start, and must not truncate that entry before it installs a snapshot.
+    async fn read_committed(&mut self) -> io::Result<Option<LogIdOf<Types>>> {
+        let contents = self.0.contents.borrow();
+        let mut changes =
+            contents.entries.values().filter(|it| matches!(it.payload, Payload::Members(_)));
+        Ok(changes.nth_back(1).map(|entry| to_id(entry.id)))
     }
 
     async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> io::Result<()>
