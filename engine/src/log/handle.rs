@@ -418,6 +418,6 @@ fn must_record<E: Env>(shared: &Shared<E>) -> bool {
     let log_start = state.offsets.log_start();
     let by_segments = state.segments.front().map(|first| (first.base, first.size > 0));
     let by_record = log_start.0 > 0 && by_segments != Some((log_start, true));
-    let is_outdated = state.tasks.checkpointer.names_missing_segment();
+    let is_outdated = state.tasks.checkpointer.is_outdated();
     state.status.is_open() && (taken_over || by_record || is_outdated)
 }

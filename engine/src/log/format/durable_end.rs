@@ -34,7 +34,7 @@ pub(crate) struct Checkpoint {
 pub(crate) struct Witness {
     /// The base of the oldest segment, if it has durable records.
     pub(crate) first_segment: Option<Offset>,
-    /// The base of the newest segment that has records and a durable file name.
+    /// The base of the newest segment that has a durable file name.
     pub(crate) last_segment: Option<Offset>,
     /// The checksum of the leader epochs from the log start to the durable end.
     pub(crate) epochs_checksum: u32,

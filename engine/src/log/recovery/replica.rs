@@ -72,8 +72,8 @@ impl<E: Env> Recovery<'_, E> {
             state.offsets.hold_stored_high_watermark();
         }
         let named = found.and_then(|witness| witness.last_segment);
-        if named.is_some_and(|base| base >= state.offsets.log_end()) {
-            state.tasks.checkpointer.note_missing_segment();
+        if self.volume.interruption().is_some() && named != state.last_segment_file() {
+            state.tasks.checkpointer.note_outdated();
         }
         if self.is_suspect {
             state.status.mark_suspect();

@@ -22,13 +22,16 @@ pub(super) fn missing_segment(inventory: &Inventory) -> Option<Offset> {
     let (witness, names) = (inventory.checkpoint.witness?, &inventory.names);
     let (first, last) = (*names.logs.first()?, *names.logs.last()?);
     assert!(first <= last, "the names are sorted");
-    let lacks_start = |base: &Offset| *base < first && inventory.checkpoint.log_start < first;
+    let start = inventory.checkpoint.log_start;
+    // A replica stores its start before it deletes a segment, and the end of legal gaps likewise.
+    let gap = (!inventory.dense_from.continues(start, first)).then_some(start);
+    let lacks_start = |base: &Offset| *base < first && start < first;
     // Between compacted segments a gap is legal, so only the segment's other files show it.
     let is_lost = |base: &Offset| {
         let renamed = file_name(*base, LOG_SUFFIX) + DELETED_SUFFIX;
         (first..last).contains(base) && !names.deleted.contains(&renamed)
     };
-    witness.first_segment.filter(lacks_start).or_else(|| names.orphans().find(is_lost))
+    witness.first_segment.or(gap).filter(lacks_start).or_else(|| names.orphans().find(is_lost))
 }
 
 /// Whether the file of the newest segment is gone from a log that ends at `log_end`.

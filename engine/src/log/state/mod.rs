@@ -189,6 +189,13 @@ impl<E: Env> State<E> {
         self.writer.rewind(end);
         self.tasks.flusher.rewind(end);
     }
+
+    /// The base of the newest segment that has a file. An empty one counts, because no checkpoint
+    /// precedes its first records.
+    pub(crate) fn last_segment_file(&self) -> Option<Offset> {
+        let named = self.segments.iter().filter(|it| it.is_sealed() || it.file.is_some());
+        named.map(|segment| segment.base).rfind(|base| *base <= self.offsets.log_end())
+    }
 }
 
 /// Held by a task that acts on the log's files by their names: a deletion waits for it.

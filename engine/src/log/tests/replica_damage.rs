@@ -15,8 +15,9 @@ use crate::{
         fake::{FakeEnv, Sim},
     },
     log::{
-        Interruption, Log, LossMarker, RUN_FILE_NAME, Read, Settings, is_journal_name,
-        replay_journals, replay_journals_after_kill,
+        Interruption, Log, LossMarker, RUN_FILE_NAME, Read, Settings,
+        format::durable_end::{self, Checkpoint, CheckpointFile, Witness},
+        is_journal_name, replay_journals, replay_journals_after_kill,
     },
     planted::{Bug, seeds::assert_caught},
     types::{LeaderEpoch, Offset},
@@ -201,6 +202,49 @@ fn each_file_is_deleted_or_flipped_in_turn_and_no_loss_goes_unreported() {
             let found = contents(sim, Interruption::PowerCut);
             assert!(found.is_none_or(|found| found == whole), "{name}, byte {at:?}");
         }
+    }
+}
+
+#[test]
+fn a_lost_first_segment_is_reported_although_only_the_journal_made_it_durable() {
+    let world = start(Sim::new(SEED), Interruption::Kill);
+    journal::enable(&world.volume, 256 << 10);
+    let (log, _) = world.open(&small_segments());
+    (0..RECORDS).for_each(|n| send(&log, n));
+    world.sim.settle();
+    // The replay leaves the batches in the segments alone.
+    let sim = start(world.sim.kill(SEED), Interruption::Kill).sim.kill(SEED);
+    let disk = sim.disk();
+    let record = disk.content(&file(durable_end::FILE_NAME)).expect("it was written");
+    let CheckpointFile::Good(record) = Checkpoint::find(&record) else { panic!("it is valid") };
+    let witness = record.witness.map(|it| Witness { first_segment: None, ..it });
+    let early = Checkpoint { durable_end: Offset(0), witness, ..record };
+    disk.edit(&file(durable_end::FILE_NAME), |bytes| {
+        bytes.fill(0);
+        bytes[..early.encode().len()].copy_from_slice(&early.encode());
+    });
+    remove(&sim, &file("00000000000000000000.log"));
+    assert_eq!(contents(sim, Interruption::PowerCut), None);
+}
+
+#[test]
+fn a_lost_segment_is_reported_although_it_was_empty_when_the_log_was_opened() {
+    for is_truncated in [false, true] {
+        let world = start(killed_replica(&Settings::default(), false), Interruption::Kill);
+        if is_truncated {
+            let (log, _) = world.open(&Settings::default());
+            let truncating = async move { log.close_and_truncate(Offset(0)).await };
+            world.sim.block_on(truncating).expect("truncated");
+        } else {
+            world.sim.disk().edit(&file("00000000000000000000.log"), |bytes| bytes.fill(0));
+        }
+        let (log, _) = world.open(&Settings::default());
+        assert_eq!(end(&log), Offset(0));
+        send(&log, 0);
+        world.sim.settle();
+        let sim = world.sim.kill(SEED);
+        remove(&sim, &file("00000000000000000000.log"));
+        assert_eq!(contents(sim, Interruption::Kill), None, "truncated: {is_truncated}");
     }
 }
 

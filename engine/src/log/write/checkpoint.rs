@@ -129,10 +129,10 @@ fn witness<E: Env>(state: &State<E>) -> Witness {
     let offsets = state.offsets;
     assert!(offsets.durable_commit().is_some(), "recovery holds a replica's high watermark");
     let first = state.segments.front().filter(|first| first.base < offsets.durable_end());
-    let named = state.segments.iter().filter(|it| it.is_sealed() || it.file.is_some());
+
     Witness {
         first_segment: first.map(|first| first.base),
-        last_segment: named.map(|segment| segment.base).rfind(|base| *base < offsets.log_end()),
+        last_segment: state.last_segment_file(),
         epochs_checksum: state
             .epochs
             .entries()

@@ -8,7 +8,7 @@ pub(crate) struct Checkpointer {
     /// The volume's flush count when the last checkpoint was written, if it was not synced.
     unsynced_at_flush: Option<u64>,
     is_file_synced: bool,
-    names_missing_segment: bool,
+    is_outdated: bool,
 }
 
 impl Checkpointer {
@@ -21,7 +21,7 @@ impl Checkpointer {
             position,
             unsynced_at_flush,
             is_file_synced: false,
-            names_missing_segment: false,
+            is_outdated: false,
         }
     }
 
@@ -37,15 +37,15 @@ impl Checkpointer {
         self.unsynced_at_flush = Some(flushes);
     }
 
-    /// Notes that the checkpoint names a segment which recovery has removed or has reported.
-    pub(crate) fn note_missing_segment(&mut self) {
+    /// Notes that the checkpoint names another last segment than recovery has left.
+    pub(crate) fn note_outdated(&mut self) {
         assert!(!self.is_writing, "recovery runs before any checkpoint is written");
-        self.names_missing_segment = true;
+        self.is_outdated = true;
     }
 
-    /// Whether the next recovery would take the found checkpoint for a sign of a lost segment.
-    pub(crate) fn names_missing_segment(&self) -> bool {
-        self.names_missing_segment
+    /// Whether the found checkpoint would mislead the next recovery about a lost segment.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.is_outdated
     }
 
     /// Takes the right to write the file. Returns `false` if another task has it.
