@@ -165,6 +165,10 @@ fn voters_are_removed_down_to_one_and_added_again() {
     let last = cluster.wait_for_voters(&voters);
     assert_refused(&mut cluster, &format!("cluster remove-voter --node {last}"), "the last one");
     assert_refused(&mut cluster, &format!("cluster add-voter --node {last}"), "already a voter");
+    let file = cluster.node(last).write_settings();
+    let added =
+        run(&mut cluster, &format!("cluster add-voter --command-config {}", file.display()));
+    assert_eq!(added.trim(), format!("Controller {last} is already a voter"));
     // The controller keeps its last voter even if the setting is changed directly.
     let all = "configs alter --broker-defaults --add-config millrace.removed.voters=[1,2,3]";
     run(&mut cluster, all);

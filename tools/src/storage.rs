@@ -93,7 +93,7 @@ impl Format {
             }
             Some(old) => Err(Failure::line(format!(
                 "{dirs} is already formatted for cluster {old}; pass --ignore-formatted to keep \
-                 it and continue"
+                 it and continue, or empty it, which deletes its data"
             ))),
         }
     }

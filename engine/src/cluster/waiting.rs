@@ -119,6 +119,9 @@ impl Waiting {
             _ if self.node.quorum().is_some() && self.node.runs().has_been_online() => {
                 "this node has lost its metadata; if most voters have, see docs/recovery.md"
             }
+            _ if self.node.peers().callers().member().is_some() => {
+                "this node founds no cluster, because one exists"
+            }
             Founding::Majority | Founding::Unanimous if has_joiner && !own.voters.is_empty() => {
                 "a voter has records of an earlier cluster; see docs/recovery.md"
             }
@@ -174,7 +177,8 @@ fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> 
             format!("{address} is in a cluster that {TWO_CLUSTERS}")
         }
         Objection::OtherCluster => format!(
-            "{address} is in cluster {}, but this node's log.dirs belong to cluster {}",
+            "{address} is in cluster {}, but this node's log.dirs belong to cluster {}; correct \
+             the address, or empty log.dirs, which deletes this node's data",
             theirs.cluster().unwrap_or_default(),
             own.cluster().unwrap_or_default()
         ),

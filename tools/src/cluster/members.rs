@@ -3,6 +3,7 @@
 
 use clap::Args;
 use millrace_engine::types::uuid_text;
+use millrace_net::wire::ErrorCode;
 
 use crate::{
     bootstrap::{Administration, BrokersOnly},
@@ -69,8 +70,15 @@ impl AddVoter {
         if self.dry_run {
             return print(&format!("DRY RUN of adding controller {id}"));
         }
-        admin.add_voter(id)?;
-        print(&format!("Added controller {id}"))
+        match admin.add_voter(id) {
+            // Kafka's procedure adds each new controller by its file, but here it joins by itself.
+            Err(error) if self.node.is_none() && error.code() == ErrorCode::DuplicateVoter => {
+                print(&format!("Controller {id} is already a voter"))
+            }
+            added => {
+                added.map_err(Failure::from).and_then(|()| print(&format!("Added controller {id}")))
+            }
+        }
     }
 }
 
@@ -84,7 +92,7 @@ impl RemoveVoter {
         let directory = uuid_text(&voter.directory_id);
         if let Some(given) = self.directory_id.filter(|given| *given != directory) {
             return Err(Failure::line(format!(
-                "voter {id} has the directory ID {directory}, not {given}"
+                "voter {id} has the directory ID {directory} in the quorum, not {given}; use that one"
             )));
         }
         if self.dry_run {
