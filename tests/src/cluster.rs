@@ -131,6 +131,10 @@ impl Node {
         if let [_, arguments @ ..] = &self.launcher[..] {
             command.args(arguments).arg(binary());
         }
+        if self.settings.contains_key("millrace.executor") {
+            // The variable of `MILLRACE_TEST_EXECUTOR` would win over the file.
+            command.env_remove("MILLRACE_EXECUTOR");
+        }
         command.args(["serve", "--config"]).arg(file).stdin(Stdio::null()).stdout(Stdio::null());
         kernel::end_with_parent(command.stderr(log.expect("a log file")));
         self.process = Some(command.spawn().expect("the binary starts"));
