@@ -303,6 +303,19 @@ fn an_import_takes_the_replica_that_has_every_committed_record() {
 }
 
 #[test]
+fn an_import_prefers_a_replica_without_a_hole_to_one_with_older_records() {
+    let (holed, whole) = (KafkaDir::new("a0 b0 c0 - e0", 5), KafkaDir::new("", 5));
+    fs::remove_file(whole.0.path().join("t-0").join(SEGMENT)).expect("it is there");
+    let (name, records) = ("t-0/00000000000000000002.log", segment("- - c0 d0 e0"));
+    whole.write(name, &records);
+    let data = fresh_folder("new");
+    let to = format!("--data-dir={}", data.path().display());
+    let [holed, whole] = [&holed, &whole].map(|it| it.0.path().to_str().expect("our name"));
+    assert!(run(&["log", "import", &to, holed, whole, "--topic=t"], "").status.success());
+    assert_eq!(fs::read(data.path().join(name)).ok(), Some(records));
+}
+
+#[test]
 fn an_import_skips_what_was_not_selected_and_names_what_is_missing() {
     let (one, other) = (KafkaDir::new("a0", 1), KafkaDir::new("a0", 1));
     one.partition("u-0", "x0");

@@ -45,6 +45,15 @@ impl<'a> Extent<'a> {
         }
         Ok(Self { replica, epoch, start, end, records })
     }
+
+    /// How many records it has in the batches that begin at `offset` or later.
+    fn records_from(&self, offset: Offset) -> Result<i64> {
+        let (mut batches, mut records) = (Batches::of_log(&self.replica.dir)?, self.records);
+        while let Some(header) = batches.read(None)?.filter(|it| it.base_offset < offset) {
+            records = records.saturating_sub(header.record_count.into());
+        }
+        Ok(records)
+    }
 }
 
 /// Verifies the replica to import of the partition `name`.
@@ -67,10 +76,9 @@ pub(super) fn choose(name: &str, replicas: &[Replica]) -> Result<Verified> {
     }
     // A replica that was offline may have missed a DeleteRecords request.
     let log_start = agreeing.iter().map(|it| it.replica.log_start).max().unwrap_or_default();
-    // Kafka's logs may have gaps, so only the count shows a missing segment.
-    agreeing.sort_by_key(|it| (Reverse(it.records), it.start));
     let (complete, shorter): (Vec<_>, Vec<_>) =
         agreeing.into_iter().partition(|it| it.end == longest.end);
+    let complete = fullest_first(complete)?;
     let mut seen = first_intact(&complete)?;
     seen.stats.log_start = seen.stats.log_start.max(log_start);
     let most = complete.first().map_or(0, |it| it.records);
@@ -85,6 +93,16 @@ pub(super) fn choose(name: &str, replicas: &[Replica]) -> Result<Verified> {
         crate::notice!(info: "Skipping {dir}: it ends at offset {end}, another at {chosen}.");
     }
     Ok(seen)
+}
+
+/// Orders equally long replicas. Kafka's logs may have gaps, so only the count of records shows a
+/// missing segment. Each broker applies its own retention, so their common range counts first.
+fn fullest_first<'a>(replicas: Vec<&'a Extent<'a>>) -> Result<Vec<&'a Extent<'a>>> {
+    let shared = replicas.iter().map(|it| it.start).max().unwrap_or_default();
+    let count = |it: &'a Extent<'a>| Ok((it.records_from(shared)?, it));
+    let mut counted = replicas.into_iter().map(count).collect::<Result<Vec<_>>>()?;
+    counted.sort_by_key(|(records, it)| (Reverse((*records, it.records)), it.start));
+    Ok(counted.into_iter().map(|(_, it)| it).collect())
 }
 
 /// Verifies equally long replicas in turn, until one can be imported.
