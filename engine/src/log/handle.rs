@@ -68,9 +68,13 @@ impl<E: Env> Log<E> {
         shared.volume.join(&shared);
         let new_producers = shared.state.borrow_mut().producers.take_new_count();
         producer_limit::note(&shared, new_producers);
-        if must_record(&shared) {
-            let written = checkpoint::write(&shared).await;
-            written.map_err(|error| Error::from_io(&path, &error))?;
+        let is_needed = must_record(&shared);
+        if is_needed || names_other_segment(&shared) {
+            // A full disk must not keep the log closed, because retention frees its space.
+            let error = checkpoint::write(&shared).await.err();
+            if let Some(error) = error.filter(|it| is_needed || !Error::is_out_of_resources(it)) {
+                return Err(Error::from_io(&path, &error));
+            }
         }
         seal::start(&shared);
         reindex::start(&shared);
@@ -410,7 +414,7 @@ impl<E: Env> Log<E> {
 
 /// Whether a durable-end record is due before anybody sees the opened log: it was Kafka's and is
 /// ours from here on, or its start follows from a record that may lie in a cache which a killed
-/// process filled. So is one if the found record names a segment that is gone.
+/// process filled.
 fn must_record<E: Env>(shared: &Shared<E>) -> bool {
     let mut state = shared.state.borrow_mut();
     state.tasks.checkpointer.assume_unsynced(shared.volume.flushes());
@@ -418,6 +422,11 @@ fn must_record<E: Env>(shared: &Shared<E>) -> bool {
     let log_start = state.offsets.log_start();
     let by_segments = state.segments.front().map(|first| (first.base, first.size > 0));
     let by_record = log_start.0 > 0 && by_segments != Some((log_start, true));
-    let is_outdated = state.tasks.checkpointer.is_outdated();
-    state.status.is_open() && (taken_over || by_record || is_outdated)
+    state.status.is_open() && (taken_over || by_record)
+}
+
+/// Whether a replica's durable-end record names another last segment than the opened log has.
+fn names_other_segment<E: Env>(shared: &Shared<E>) -> bool {
+    let state = shared.state.borrow();
+    state.status.is_open() && state.tasks.checkpointer.is_outdated()
 }

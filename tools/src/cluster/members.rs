@@ -92,7 +92,8 @@ impl RemoveVoter {
         let directory = uuid_text(&voter.directory_id);
         if let Some(given) = self.directory_id.filter(|given| *given != directory) {
             return Err(Failure::line(format!(
-                "voter {id} has the directory ID {directory} in the quorum, not {given}; use that one"
+                "voter {id} has the directory ID {directory} in the quorum, not {given}; use \
+                 that one"
             )));
         }
         if self.dry_run {

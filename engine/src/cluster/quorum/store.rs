@@ -1,7 +1,8 @@
 //! The library's log storage and state machine: the log in memory, backed by the quorum's file.
 //!
 //! Invariant: a vote or an entry is durable before the library is told so. The state machine is
-//! not stored. A start loads the last snapshot, and the leader says what is committed after it.
+//! not stored. A start loads the last snapshot and applies the entries that are known to be
+//! committed. The leader says what is committed after them.
 
 use std::{cell::RefCell, collections::BTreeMap, fmt::Debug, io, ops::RangeBounds, rc::Rc};
 

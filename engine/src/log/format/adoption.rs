@@ -10,7 +10,6 @@ use super::{
     snapshot,
 };
 use crate::{
-    limits::DIRECT_ALIGNMENT_BYTES,
     log::producers::{Producers, transactions::AbortedIndex},
     types::Offset,
 };
@@ -24,21 +23,10 @@ pub(crate) fn adoption(
     let mut producers = Producers::default();
     producers.transactions_mut().restore_aborted(aborted);
     assert!(log_start <= end, "a log does not end before it begins");
-    let slots = [0, 1].map(|sequence| {
-        let mut slot = Checkpoint {
-            sequence,
-            durable_end: end,
-            log_start,
-            dense_from: end,
-            high_watermark: None,
-            witness: None,
-        }
-        .encode();
-        slot.resize(DIRECT_ALIGNMENT_BYTES, 0);
-        slot
-    });
+    let record =
+        Checkpoint { durable_end: end, log_start, dense_from: end, ..Checkpoint::default() };
     [
-        (durable_end::FILE_NAME.to_owned(), slots.concat()),
+        (durable_end::FILE_NAME.to_owned(), record.encode_file()),
         (file_name(end, PRODUCERS_SUFFIX), snapshot::encode(&producers, end)),
         // A snapshot counts at the border of a segment.
         (file_name(end, LOG_SUFFIX), Vec::new()),

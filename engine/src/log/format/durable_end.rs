@@ -67,6 +67,16 @@ impl Checkpoint {
         FORMAT.encode(&content)
     }
 
+    /// A whole file with this record in both slots.
+    pub(crate) fn encode_file(self) -> Vec<u8> {
+        let slots = [0, 1].map(|sequence| {
+            let mut slot = Self { sequence, ..self }.encode();
+            slot.resize(DIRECT_ALIGNMENT_BYTES, 0);
+            slot
+        });
+        slots.concat()
+    }
+
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(FORMAT.decode(bytes)?);
         let record = Self {

@@ -23,7 +23,8 @@ pub(super) fn missing_segment(inventory: &Inventory) -> Option<Offset> {
     let (first, last) = (*names.logs.first()?, *names.logs.last()?);
     assert!(first <= last, "the names are sorted");
     let start = inventory.checkpoint.log_start;
-    // A replica stores its start before it deletes a segment, and the end of legal gaps likewise.
+    // A replica stores its log start before it deletes a segment, and its gap limit before it
+    // leaves a gap.
     let gap = (!inventory.dense_from.continues(start, first)).then_some(start);
     let lacks_start = |base: &Offset| *base < first && start < first;
     // Between compacted segments a gap is legal, so only the segment's other files show it.

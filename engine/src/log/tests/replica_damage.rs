@@ -12,12 +12,13 @@ use crate::{
     io::{
         Disk,
         buf::Slice,
-        fake::{FakeEnv, Sim},
+        fake::{FakeEnv, FaultPoint, Sim},
     },
     log::{
         Interruption, Log, LossMarker, RUN_FILE_NAME, Read, Settings,
         format::durable_end::{self, Checkpoint, CheckpointFile, Witness},
         is_journal_name, replay_journals, replay_journals_after_kill,
+        transfer::Transfer,
     },
     planted::{Bug, seeds::assert_caught},
     types::{LeaderEpoch, Offset},
@@ -275,4 +276,23 @@ fn retention_is_not_taken_for_a_missing_segment() {
     let removed = world.sim.block_on(async move { log.apply_retention(1_000).await });
     assert!(removed.expect("applied") > 0);
     assert!(contents(world.sim.crash(SEED), Interruption::PowerCut).is_some());
+}
+
+#[test]
+fn a_move_off_a_disk_too_full_for_retention_is_not_taken_for_a_missing_segment() {
+    let settings = Settings { retention_bytes: 1_000, ..small_segments() };
+    let world = start(killed_replica(&settings, false), Interruption::Kill);
+    let (log, _) = world.open(&settings);
+    log.set_commit_limit(end(&log));
+    world.sim.settle();
+    world.sim.disk().fail(FaultPoint::Any, 0, libc::ENOSPC);
+    let (env, volume) = (world.sim.env(), world.volume.clone());
+    let (copy, _) = world.sim.block_on(async move {
+        assert!(log.apply_retention(1_000).await.is_err());
+        let dir = Path::new(ROOT).join("copy-0");
+        let transfer = Transfer::begin(&log, &volume, dir.clone()).await.expect("begun");
+        transfer.complete().await.expect("copied");
+        Log::open(env, volume, log.shared.pool.clone(), dir, settings).await.expect("opened")
+    });
+    assert!(!copy.is_corrupt() && copy.offsets().log_start() > Offset(0));
 }

@@ -24,6 +24,7 @@ use crate::{
     io::{Disk, Env, sticky::StickyDisk},
     log::{
         format::{
+            durable_end::{self, Checkpoint},
             files::ignore_missing,
             names::{
                 DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX,
@@ -33,6 +34,7 @@ use crate::{
         handle::Log,
         pacing::throttler::Throttler,
         state::{Shared, volume::Volume},
+        write::checkpoint,
     },
     types::Offset,
 };
@@ -166,7 +168,19 @@ impl<E: Env> Transfer<E> {
             let length = parse_name(name, LOG_SUFFIX).map(|_| 0);
             self.extend(name, 0, length, |_| {}).await?;
         }
+        if let Some(record) = self.record_without_removed_segment() {
+            let path = self.dir.join(durable_end::FILE_NAME);
+            self.disk.write_file(&path, &record.encode_file()).await.map_err(failed(&path))?;
+        }
         self.disk.sync_dir(&self.dir).await.map_err(failed(&self.dir))
+    }
+
+    /// The copy lacks a segment that retention is still removing. On a full disk the log's own
+    /// checkpoint may still name it, and a replica would take that for a loss.
+    fn record_without_removed_segment(&self) -> Option<Checkpoint> {
+        let state = self.log.state.borrow();
+        let is_due = state.tasks.retention.removing().is_some() && !state.status.is_corrupt();
+        is_due.then(|| checkpoint::next_record(&self.log, &state))
     }
 
     /// Whether a file of the log is to be copied that is no segment's, or an empty one's.

@@ -98,15 +98,7 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
         let state = shared.state.borrow();
         assert!(state.tasks.checkpointer.is_writing(), "records are written one at a time");
         assert!(!state.status.is_corrupt(), "a corrupt log's record is its evidence");
-        let record = Checkpoint {
-            sequence: state.tasks.checkpointer.sequence() + 1,
-            durable_end: state.offsets.durable_end(),
-            log_start: state.offsets.log_start(),
-            dense_from: state.dense_from,
-            high_watermark: state.offsets.durable_commit(),
-            witness: shared.volume.interruption().map(|_| witness(&state)),
-        };
-        (record, state.writer.position())
+        (next_record(shared, &state), state.writer.position())
     };
     let bytes = record.encode();
     let mut block = TailBuf::unpooled(DIRECT_ALIGNMENT_BYTES);
@@ -123,6 +115,18 @@ async fn write_next<E: Env>(shared: &Shared<E>, durable: Durable) -> io::Result<
     let mut state = shared.state.borrow_mut();
     state.tasks.checkpointer.complete(record.sequence, recorded, unsynced_at_flush);
     Ok(())
+}
+
+/// The record that describes the log as it is now.
+pub(crate) fn next_record<E: Env>(shared: &Shared<E>, state: &State<E>) -> Checkpoint {
+    Checkpoint {
+        sequence: state.tasks.checkpointer.sequence() + 1,
+        durable_end: state.offsets.durable_end(),
+        log_start: state.offsets.log_start(),
+        dense_from: state.dense_from,
+        high_watermark: state.offsets.durable_commit(),
+        witness: shared.volume.interruption().map(|_| witness(state)),
+    }
 }
 
 fn witness<E: Env>(state: &State<E>) -> Witness {
