@@ -483,7 +483,8 @@ fn answers_that_nobody_takes_give_way() {
 #[test]
 fn bytes_behind_waiting_requests_leave_the_buffers_and_are_bounded() {
     const BEGUN_BYTES_PER_SHARD: usize = 128 << 20;
-    const BEHIND_BYTES: usize = 1 << 20;
+    // While buffers are short, the broker leaves more than this in the socket, where it is free.
+    const BEHIND_BYTES: usize = 512 << 10;
     const REQUESTS: usize = 32;
     let options = Options::default().with("millrace.buffer.bytes", &BUDGET_BYTES.to_string());
     let broker = Broker::start(options.with_shards(1));
