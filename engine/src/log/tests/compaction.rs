@@ -836,8 +836,9 @@ fn a_swap_whose_files_are_damaged_is_refused_and_nothing_is_changed() {
             harm.flip(&world, &swap, &cleaned);
             let names = world.sim.disk().names(dir());
             let opened = world.try_open(&compacted()).map(|_| ());
-            let error = opened.expect_err(&what).to_string();
-            assert!(error.contains("swap"), "{what}: {error}");
+            let error = opened.expect_err(&what);
+            assert!(error.to_string().contains("swap"), "{what}: {error}");
+            assert_eq!(error.kind(), Kind::Corrupt, "{what}: {error}");
             assert_eq!(world.sim.disk().names(dir()), names, "{what}");
             refused += 1;
             harm.flip(&world, &swap, &cleaned);
