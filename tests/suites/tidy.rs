@@ -280,6 +280,39 @@ fn an_import_against_the_order_of_the_logs_parts_is_reported() {
 }
 
 #[test]
+fn the_parts_of_the_shard_depend_on_each_other_in_one_direction() {
+    let findings = tidy::shard_cycles(&repository());
+    let lines: Vec<String> = findings.iter().map(Finding::to_string).collect();
+    assert!(lines.is_empty(), "{} findings:\n{}", lines.len(), lines.join("\n"));
+}
+
+#[test]
+fn a_dependency_against_the_order_of_the_shards_parts_is_reported() {
+    let in_shard = |code| format!("impl<E: Env> Shard<E> {{\n    {code}\n}}\n");
+    for (file, text, count) in [
+        ("partition/role.rs", "use crate::shard::replication::feed::Feed;\n".to_owned(), 1),
+        ("partition/role.rs", "use crate::shard::Shard;\n".to_owned(), 1),
+        ("groups/mod.rs", "use super::{Shard, api, sync};\n".to_owned(), 1),
+        ("groups/mod.rs", "use super::Claim;\n".to_owned(), 1),
+        ("drawer/mod.rs", "fn f() {}\n".to_owned(), 1),
+        ("groups/mod.rs", in_shard("fn f(&self) { self.reopen() }"), 1),
+        ("groups/mod.rs", "fn f() { driver.shard()\n    .reopen() }\n".to_owned(), 1),
+        ("groups/mod.rs", in_shard("fn f(&self) { self.inner.moves.copies() }"), 1),
+        ("groups/mod.rs", "impl Other {\n    fn f(&self) { self.reopen() }\n}\n".to_owned(), 0),
+        ("api/mod.rs", in_shard("fn f(&self) { self.reopen(self.inner.moves) }"), 0),
+    ] {
+        let root = "struct Inner {\n    moves: Rc<lifecycle::Moves>,\n}\n".to_owned();
+        let files = [
+            ("mod.rs", root),
+            ("lifecycle/reopen.rs", in_shard("fn reopen(&self) {}")),
+            (file, text.clone()),
+        ];
+        let tree = files.map(|(file, text)| (format!("engine/src/shard/{file}"), text)).into();
+        assert_eq!(tidy::shard_cycles(&tree).len(), count, "{file}: {text}");
+    }
+}
+
+#[test]
 fn a_struct_of_the_log_that_exposes_many_fields_is_reported() {
     let with = |field: &str, count| format!("struct A<E> {{\n{}}}\n", field.repeat(count));
     let (public, private) = ("    pub(super) a: io::Error,\n", "    a: io::Error,\n");

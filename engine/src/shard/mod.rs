@@ -1,81 +1,79 @@
 //! A shard: one pinned core, the partitions that it owns, and its mailbox.
 //!
-//! - `api`: the operations that request handlers call, such as produce and fetch.
-//! - `groups`: the group coordinators of this shard, and the routing of group requests to them.
-//! - `transactions`: the same for transaction coordinators, and their requests to partitions.
-//! - `coordinator`: the loading, appending and fail-over that both kinds of coordinator share.
-//! - `partition`: one open partition, with the requests that wait for it.
-//! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
-//! - `lifecycle`: startup, shutdown, and opening and deleting partitions as the metadata changes.
-//! - `directories`: finding, placing and moving partition directories.
-//! - `background`: retention, compaction, scrubbing and retries.
-//! - `messaging`: requests and responses between shards.
-//! - `sync`: synchronization between the tasks of one shard.
+//! Each part imports and calls only the parts before it in this list:
 //!
-//! This file holds the state that they share. A shard knows no Kafka API versions or error codes.
+//! - `failure`, `sync`, `values`: refusals, synchronization between tasks, and plain values.
+//! - `messaging`: the messages between shards, and how they are sent.
+//! - `context`: the clock, buffers, log directories and metadata.
+//! - `partition`: the table of open partitions, with the requests that wait for each.
+//! - `requests`: typed requests to other shards.
+//! - `quotas`: the usage of clients.
+//! - `coordinator`: the loading, appending and fail-over that both kinds of coordinator share.
+//! - `groups`, `transactions`, `coordinators`: each kind, and the starting and ending of both.
+//! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
+//! - `directories`: finding and placing partition directories.
+//! - `lifecycle`: opening, repairing, moving and deleting partitions.
+//! - `background`: retention, compaction, scrubbing and retries.
+//! - `api`: the operations that request handlers call, such as produce and fetch.
+//! - `run`: startup, the mailbox and shutdown.
+//!
+//! A call in the other direction goes through a trait that the lower part defines. The parts up to
+//! `partition` do not know [`Shard`]. A shard knows no Kafka API versions or error codes.
 //!
 //! Invariants: only the owning shard touches a partition, and no borrow is held across an await. An
 //! invalid message ends the process, because only this process can have sent it.
 
 mod api;
 mod background;
+mod context;
 mod coordinator;
+mod coordinators;
 mod directories;
 pub mod failure;
 mod groups;
 mod lifecycle;
 mod messaging;
 mod partition;
+mod quotas;
 mod replication;
+mod requests;
+mod run;
 mod sync;
 #[cfg(test)]
 mod tests;
 mod transactions;
+mod values;
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
-    collections::{BTreeSet, HashMap, VecDeque},
-    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
-    path::PathBuf,
     rc::Rc,
     sync::Arc,
 };
 
 pub use self::{
-    api::{
-        calls,
-        produce::ClaimedBatch,
-        query, reads,
-        statistics::{Activity, LogSample},
-    },
-    lifecycle::{offline::OfflinePartitions, recovered::Recovered},
+    api::{calls, query, reads, statistics::LogSample},
+    context::{log_directory::LogDirectory, owner::owner_in_cluster},
+    lifecycle::recovered::Recovered,
     messaging::{frame, message},
-    partition::{Produced, transactions::Claim},
+    partition::offline::OfflinePartitions,
     replication::{ControllerRequests, History, Loss, Replication, Vitals},
     sync::{join, signal},
+    values::{
+        activity::Activity,
+        produce::{Claim, ClaimedBatch, Produced},
+    },
 };
 pub use crate::log::ActiveProducer;
 
 use self::{
-    api::quotas,
-    directories::{moving, placement::AtStart},
-    frame::PartitionKey,
-    join::Slot,
-    lifecycle::{deletion, images, reopen},
-    message::Message,
-    messaging::pending::Pending,
-    partition::{Partition, stalled::StalledMemory},
-    replication::Replicator,
-    signal::Signal,
+    context::owner::owner_of, message::Message, messaging::postbox::Postbox, partition::Partition,
 };
 use crate::{
-    group::{self, call::Outcome},
-    io::{Env, buf::Pool, health::DiskHealth, mesh::Mesh, sticky::StickyDisk},
-    limits,
-    log::{JournalOptions, Volume},
-    meta::{Directory, Image},
+    group,
+    io::{Env, buf::Pool, mesh::Mesh},
+    meta::{Directory, Image, Topic},
     quota,
-    types::{PartitionIndex, ShardId, TopicId, TopicPartition},
+    types::{PartitionIndex, ShardId, TopicPartition},
 };
 
 /// The former name of [`query`].
@@ -92,37 +90,6 @@ pub struct Shard<E: Env> {
 impl<E: Env> Clone for Shard<E> {
     fn clone(&self) -> Self {
         Self { inner: self.inner.clone() }
-    }
-}
-
-/// A directory of `log.dirs` as this shard sees it.
-pub struct LogDirectory<E: Env> {
-    path: PathBuf,
-    disk: StickyDisk<E::Disk>,
-    /// Its flush domain on this shard.
-    volume: Volume<E>,
-    /// Partitions of this shard that are open in it.
-    partitions: Cell<usize>,
-}
-
-impl<E: Env> LogDirectory<E> {
-    /// The directory at `path` on `disk`. `health` is shared by all shards: a failed flush on one
-    /// fails the disk on all.
-    #[must_use]
-    pub fn new(env: &E, pool: &Pool, path: PathBuf, disk: E::Disk, health: DiskHealth) -> Self {
-        let tail_budget_bytes = pool.budget_bytes() / limits::TAIL_BUDGET_SHARE;
-        let volume = Volume::new(env.clone(), disk, health, tail_budget_bytes);
-        Self { path, disk: volume.disk().clone(), volume, partitions: Cell::new(0) }
-    }
-
-    /// Lets the shard keep journals here. [`crate::log::replay_journals`] must have run before.
-    pub fn enable_journals(&self, options: JournalOptions) {
-        assert_eq!(options.directory, self.path, "a journal is beside the logs that it serves");
-        self.volume.enable_journals(options);
-    }
-
-    fn has_failed(&self) -> bool {
-        self.disk.health().is_failed()
     }
 }
 
@@ -143,7 +110,7 @@ pub struct Parts<E: Env> {
     /// Data directories that the node had and that are gone: a partition that is nowhere at the
     /// start may be in them.
     pub absent: Vec<Directory>,
-    /// The partitions that nobody serves, the same for all shards.
+    /// The offline partitions. All shards share this set.
     pub offline: OfflinePartitions,
     /// The metadata to start from.
     pub image: Arc<Image>,
@@ -162,71 +129,30 @@ pub struct Counters {
     pub recovered: Recovered,
 }
 
-/// A request to another shard, kept until its response arrives.
-enum PendingRequest {
-    Produce(Slot<Produced>),
-    Read(Slot<reads::Fetched>),
-    Call(Slot<Result<calls::CallResponse, failure::Failure>>),
-    Group(Slot<Outcome>),
-    Query(Slot<query::QueryResponse>),
-    Transaction(Slot<transactions::Response>),
-}
-
-/// The open partitions. The hash has no random key, so that a simulation is repeatable.
-type PartitionTable<E> =
-    HashMap<TopicPartition, Rc<Partition<E>>, BuildHasherDefault<DefaultHasher>>;
-
+/// The state of each part. The path of a field's type names the part that owns it.
 struct Inner<E: Env> {
-    id: ShardId,
     count: u16,
-    env: E,
-    pool: Pool,
-    mesh: Mesh<Message>,
-    directories: Vec<LogDirectory<E>>,
-    at_start: AtStart,
-    image: RefCell<Arc<Image>>,
-    partitions: RefCell<PartitionTable<E>>,
-    /// Set at the start of a cluster member.
-    replicator: OnceCell<Replicator<E>>,
-    pending_requests: RefCell<Pending<PendingRequest>>,
-    watches: RefCell<HashMap<u64, Rc<Signal>>>,
-    last_watch: Cell<u64>,
-    /// Responses that found a full queue, by target shard. The outstanding requests bound it.
-    outbox: RefCell<Vec<VecDeque<Message>>>,
-    connections: RefCell<VecDeque<message::Arrival>>,
-    connection_came: Signal,
-    applied: images::Applied<E>,
-    coordinators: groups::Coordinators<E>,
-    transactions: transactions::Coordinators<E>,
+    context: Rc<context::Context<E>>,
+    partitions: Rc<partition::table::Table<E>>,
+    unopened: partition::unopened::Unopened,
     accounts: quotas::Accounts,
-    unopened: reopen::Unopened,
-    moves: moving::Moves<E>,
-    /// Deleted partitions whose directories could not be given up yet.
-    leftovers: RefCell<deletion::Leftovers>,
-    deleted_topics: RefCell<partition::sequences::DeletedTopics>,
-    /// Log directories that could not be listed at the start.
-    uncleared: RefCell<BTreeSet<usize>>,
-    stopping: Cell<bool>,
-    stop: Signal,
-    /// Fired when a log cannot take a batch yet.
-    stalled: Signal,
-    /// The memory of the stalled batches.
-    stalled_memory: StalledMemory,
-    /// The partitions with stalled batches, sorted so that a simulation is repeatable.
-    stalled_partitions: RefCell<BTreeSet<TopicPartition>>,
-    /// Which shards ask nothing any more.
-    drained: RefCell<Vec<bool>>,
-    all_drained: Signal,
-    hops: Cell<u64>,
-    activity: Cell<Activity>,
-    recovered: Cell<Recovered>,
+    groups: groups::Coordinators<E>,
+    transactions: transactions::Coordinators<E>,
+    /// Only a cluster member has one.
+    replicator: OnceCell<replication::Replicator<E>>,
+    applied: lifecycle::images::Applied<E>,
+    moves: lifecycle::moving::Moves<E>,
+    leftovers: RefCell<lifecycle::deletion::Leftovers>,
+    recovered: Cell<lifecycle::recovered::Recovered>,
+    connections: api::connections::Connections,
+    drained: run::shutdown::Drained,
 }
 
 impl<E: Env> Shard<E> {
     /// Which shard this is.
     #[must_use]
     pub fn id(&self) -> ShardId {
-        self.inner.id
+        self.inner.context.id()
     }
 
     /// How many shards there are.
@@ -238,25 +164,25 @@ impl<E: Env> Shard<E> {
     /// The world of this shard.
     #[must_use]
     pub fn env(&self) -> &E {
-        &self.inner.env
+        self.inner.context.env()
     }
 
     /// The shard's buffers.
     #[must_use]
     pub fn pool(&self) -> &Pool {
-        &self.inner.pool
+        self.inner.context.pool()
     }
 
     /// The newest metadata this shard has applied.
     #[must_use]
     pub fn image(&self) -> Arc<Image> {
-        self.inner.image.borrow().clone()
+        self.inner.context.image().clone()
     }
 
     /// What this shard has counted so far.
     #[must_use]
     pub fn counters(&self) -> Counters {
-        Counters { hops: self.inner.hops.get(), recovered: self.inner.recovered.get() }
+        Counters { hops: self.postbox().hops(), recovered: self.inner.recovered.get() }
     }
 
     /// The shard that owns `partition`. Consecutive partitions of a topic go to consecutive
@@ -269,30 +195,43 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    /// Counts partitions that open in the log directory `at`, or close.
-    fn count_partition(&self, at: usize, difference: isize) {
-        let count = &self.inner.directories[at].partitions;
-        let changed = count.get().checked_add_signed(difference);
-        count.set(changed.expect("each is counted once"));
+    /// Completes when the shard is told to stop.
+    pub async fn stopped(&self) {
+        self.inner.context.stop().wait().await;
+    }
+
+    /// Whether the shard was told to stop.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.inner.context.stop().is_fired()
+    }
+
+    /// The partitions of `topic` that are this shard's if they have a replica on this node.
+    fn owned<'a>(&'a self, topic: &'a Topic) -> impl Iterator<Item = TopicPartition> + 'a {
+        let indexes = 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+        indexes
+            .map(|index| TopicPartition { topic: topic.id, partition: PartitionIndex(index) })
+            .filter(|partition| self.owner(*partition) == self.id())
+    }
+
+    fn postbox(&self) -> &Rc<Postbox<E>> {
+        self.inner.context.postbox()
+    }
+
+    fn log_directories(&self) -> &[LogDirectory<E>] {
+        self.inner.context.directories()
     }
 
     /// A partition's name for the operator, which is its directory's.
     fn name_of(&self, partition: TopicPartition) -> String {
-        self.directory_name(partition).unwrap_or_else(|| {
+        self.inner.context.directory_name(partition).unwrap_or_else(|| {
             let index = partition.partition.0;
             format!("partition {index} of the deleted topic {}", partition.topic)
         })
     }
 
-    /// The name of a partition's directory, as long as there is its topic.
-    fn directory_name(&self, partition: TopicPartition) -> Option<String> {
-        let image = self.image();
-        let topic = image.topic_by_id(partition.topic)?;
-        Some(format!("{}-{}", topic.name, partition.partition.0))
-    }
-
     fn find(&self, partition: TopicPartition) -> Option<Rc<Partition<E>>> {
-        self.inner.partitions.borrow().get(&partition).cloned()
+        self.inner.partitions.find(partition)
     }
 
     /// The log of an open partition, for a simulator's checks.
@@ -312,52 +251,5 @@ impl<E: Env> Shard<E> {
     fn absence(&self, partition: TopicPartition) -> failure::Failure {
         let known = self.inner.unopened.failure(partition);
         known.unwrap_or(failure::Failure::NotOwner)
-    }
-}
-
-fn owner_of(partition: TopicPartition, count: u16) -> ShardId {
-    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(partition.topic.0);
-    let index = u64::from(partition.partition.0.unsigned_abs());
-    assert!(count > 0, "there is a shard");
-    let shard = (hash % u64::from(count) + index) % u64::from(count);
-    ShardId(u16::try_from(shard).expect("a shard number is below the count"))
-}
-
-/// The shard that owns `partition` on a cluster member with `count` shards. Other nodes compute
-/// this too, so it is part of the peer protocol. The rounds over the shards shift by one each
-/// time that they come back into step with three brokers, which would otherwise each lead on only
-/// a third of 6 or 12 shards.
-#[must_use]
-pub fn owner_in_cluster(partition: TopicPartition, count: u16) -> ShardId {
-    let [low, high, ..] = partition.topic.0;
-    let (first, count) = (u64::from(u16::from_le_bytes([low, high])), u64::from(count));
-    let index = u64::from(partition.partition.0.unsigned_abs());
-    let period = if count.is_multiple_of(3) { count } else { count * 3 };
-    ShardId(u16::try_from((first + index + index / period) % count).expect("it is below the count"))
-}
-
-fn key_of(partition: TopicPartition) -> PartitionKey {
-    PartitionKey { topic: partition.topic.0, partition: partition.partition.0 }
-}
-
-fn partition_of(key: PartitionKey) -> TopicPartition {
-    TopicPartition { topic: TopicId(key.topic), partition: PartitionIndex(key.partition) }
-}
-
-#[cfg(test)]
-mod owner_tests {
-    use super::*;
-
-    #[test]
-    fn each_of_three_brokers_leads_equally_on_all_its_shards() {
-        for (count, broker) in (1..=32).flat_map(|count| [0, 1, 2].map(|it| (count, it))) {
-            let owner = |index| {
-                let partition = PartitionIndex(i32::from(index));
-                owner_in_cluster(TopicPartition { topic: TopicId([7; 16]), partition }, count).0
-            };
-            let mut owners: Vec<_> = (broker..count * 3).step_by(3).map(owner).collect();
-            owners.sort_unstable();
-            assert!(owners.into_iter().eq(0..count), "{count} shards");
-        }
     }
 }

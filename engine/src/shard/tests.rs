@@ -18,14 +18,20 @@ mod unmarked;
 
 use std::{
     future::Future,
-    path::Path,
+    path::{Path, PathBuf},
     pin::pin,
     sync::atomic::{AtomicBool, Ordering},
     task::{Context, Waker},
     time::Duration,
 };
 
-use super::{calls::Call, join::Join, *};
+use super::{
+    calls::Call,
+    join::Join,
+    lifecycle::{deletion, images},
+    requests::Stop,
+    *,
+};
 use crate::{
     batch::{Accepted, HEADER_BYTES, Header},
     config::BrokerConfig,
@@ -33,9 +39,12 @@ use crate::{
         Clock,
         buf::Chain,
         file::RealDisk,
+        health::DiskHealth,
         runtime::{RealEnv, RuntimeOptions, ShardContext, run_shards},
     },
+    limits,
     meta::{Command, NewTopic, writer},
+    types::TopicId,
 };
 
 /// Runs `main` as shard 0, beside a shard 1 that takes no message and ends once it is told so.
@@ -147,10 +156,10 @@ fn poll_once(future: impl Future) -> bool {
 /// Asks until no more questions find room; each of those asked counts until it is answered.
 fn fill_the_queue(shard: &Shard<RealEnv>) -> usize {
     loop {
-        let before = shard.inner.pending_requests.borrow().len();
+        let before = shard.postbox().outstanding();
         let asked = shard.call(theirs(shard), Call::Latest, 0);
         assert!(!poll_once(asked), "nobody answers");
-        let after = shard.inner.pending_requests.borrow().len();
+        let after = shard.postbox().outstanding();
         if after == before {
             return after;
         }
@@ -169,11 +178,7 @@ fn a_question_that_never_left_is_forgotten() {
             let slot = Join::new(1).slot(0);
             assert!(!poll_once(shard.produce(theirs(&shard), batch, 1, 0, slot)), "no room");
         }
-        assert_eq!(
-            shard.inner.pending_requests.borrow().len(),
-            full,
-            "those given up are forgotten"
-        );
+        assert_eq!(shard.postbox().outstanding(), full, "those given up are forgotten");
     });
 }
 
@@ -187,6 +192,6 @@ fn a_shard_that_asks_one_that_has_ended_stops_and_has_its_answer() {
         assert!(shard.is_stopping(), "the process is stopping");
         shard.stopped().await;
         assert!(shard.next_connection().await.is_none(), "no connection is taken");
-        assert_eq!(shard.inner.pending_requests.borrow().len(), full, "the last one is forgotten");
+        assert_eq!(shard.postbox().outstanding(), full, "the last one is forgotten");
     });
 }

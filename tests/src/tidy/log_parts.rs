@@ -46,7 +46,7 @@ pub(super) fn imports(source: &Source, findings: &mut Vec<Finding>) {
         return push(1, format!("log::{part} is missing from the table of the log's parts"));
     };
     for (line, path) in paths(source) {
-        let path = absolute(&module, &path);
+        let path = absolute("log", &module, &path);
         let named = match path.as_slice() {
             ["log", named, ..] => *named,
             [] | ["*"] | ["log"] => "self",
@@ -58,9 +58,9 @@ pub(super) fn imports(source: &Source, findings: &mut Vec<Finding>) {
     }
 }
 
-/// `path` from the root of the crate, as the file of `module` in the log means it.
-fn absolute<'a>(module: &[&'a str], path: &[&'a str]) -> Vec<&'a str> {
-    let mut absolute = [&["log"], module].concat();
+/// `path` from the root of the crate, as the file of `module` in the module `top` means it.
+pub(super) fn absolute<'a>(top: &'a str, module: &[&'a str], path: &[&'a str]) -> Vec<&'a str> {
+    let mut absolute = [&[top], module].concat();
     for name in path {
         match *name {
             "crate" => absolute.clear(),
@@ -74,7 +74,7 @@ fn absolute<'a>(module: &[&'a str], path: &[&'a str]) -> Vec<&'a str> {
 
 /// Every path of the production code that starts with `crate` or `super`, with its first line.
 /// Groups such as `super::{a, b::c}` are expanded.
-fn paths(source: &Source) -> Vec<(usize, Vec<&str>)> {
+pub(super) fn paths(source: &Source) -> Vec<(usize, Vec<&str>)> {
     let (lines, tokens): (Vec<usize>, Vec<&str>) = source
         .production_code()
         .flat_map(|(line, code)| tokens(code).map(move |token| (line, token)))
@@ -96,7 +96,7 @@ fn paths(source: &Source) -> Vec<(usize, Vec<&str>)> {
 }
 
 /// Names and single punctuation characters.
-fn tokens(code: &str) -> impl Iterator<Item = &str> {
+pub(super) fn tokens(code: &str) -> impl Iterator<Item = &str> {
     let mut rest = code;
     std::iter::from_fn(move || {
         rest = rest.trim_start();

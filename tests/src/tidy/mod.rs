@@ -11,6 +11,7 @@ mod imports;
 mod licences;
 mod log_parts;
 mod references;
+mod shard_parts;
 mod sizes;
 mod source;
 mod tree;
@@ -20,6 +21,7 @@ mod words;
 pub use density::{Density, densities};
 pub use licences::{list_dependencies, refused_licences};
 pub use references::missing_tests;
+pub use shard_parts::shard_cycles;
 pub use source::Source;
 pub use tree::{Tree, read_tree};
 

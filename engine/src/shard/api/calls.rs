@@ -3,19 +3,12 @@
 
 pub use crate::shard::messaging::frame::CallCode as Call;
 use crate::{
-    io::{Env, buf::Chain},
-    shard::{
-        PendingRequest, Shard,
-        failure::Failure,
-        key_of,
-        messaging::frame::{CallResultCode, Header},
-        partition::Partition,
-        sync::join::Join,
-    },
-    types::{LeaderEpoch, Offset, ShardId, TopicPartition},
+    io::Env,
+    shard::{Shard, failure::Failure, partition::Partition, requests::Request},
+    types::{LeaderEpoch, Offset, TopicPartition},
 };
 
-/// An answer: where, when, and under which leader; -1 for what does not apply.
+/// An offset with its timestamp and leader epoch. A field that does not apply is -1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallResponse {
     /// Offset, or -1 when there is none.
@@ -35,94 +28,49 @@ impl CallResponse {
 }
 
 impl<E: Env> Shard<E> {
-    /// Asks the owner of `partition`; what `argument` means is the call's to say.
+    /// Sends `call` to the owner of `partition`. Each kind of call documents its `argument`.
     pub async fn call(
         &self,
         partition: TopicPartition,
         call: Call,
         argument: i64,
     ) -> Result<CallResponse, Failure> {
-        let owner = self.owner(partition);
-        if owner == self.id() {
-            return self.answer(partition, call, argument).await;
-        }
-        let join = Join::new(1);
-        let token =
-            self.inner.pending_requests.borrow_mut().insert(PendingRequest::Call(join.slot(0)));
-        let partition = key_of(partition);
-        self.send_request(
-            owner,
-            token,
-            &Header::Call { token, partition, call, argument },
-            Chain::new(),
-        )
-        .await;
-        join.wait().await.pop().flatten().unwrap_or(Err(Failure::NotOwner))
+        let request = PartitionCall { partition, call, argument };
+        self.ask(self.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
     }
+}
 
-    async fn answer(
-        &self,
-        partition: TopicPartition,
-        call: Call,
-        argument: i64,
-    ) -> Result<CallResponse, Failure> {
+struct PartitionCall {
+    partition: TopicPartition,
+    call: Call,
+    argument: i64,
+}
+
+impl<E: Env> Request<E> for PartitionCall {
+    type Response = Result<CallResponse, Failure>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        let Self { partition, call, argument } = self;
+        assert_eq!(shard.owner(partition), shard.id(), "a request comes to the partition's shard");
         if call == Call::MoveTo {
             let to = usize::try_from(argument).map_err(|_| Failure::Invalid)?;
-            return self.move_to(partition, to).await.map(|()| CallResponse::NONE);
+            return shard.move_to(partition, to).await.map(|()| CallResponse::NONE);
         }
-        let found = self.find(partition).ok_or_else(|| self.absence(partition))?;
-        found.answer_call(call, argument).await
-    }
-
-    pub(in crate::shard) fn answer_call(
-        &self,
-        to: ShardId,
-        token: u64,
-        partition: TopicPartition,
-        call: Call,
-        argument: i64,
-    ) {
-        let shard = self.clone();
-        self.inner.env.spawn(async move {
-            let answer = shard.answer(partition, call, argument).await;
-            let failure = Failure::code_of(&answer);
-            let answer = answer.unwrap_or(CallResponse::NONE);
-            let result = CallResultCode {
-                failure,
-                offset: answer.offset,
-                timestamp_ms: answer.timestamp_ms,
-                leader_epoch: answer.leader_epoch,
-            };
-            shard.post(to, &Header::CallDone { token, result }, Chain::new());
-        });
-    }
-
-    pub(in crate::shard) fn call_done(&self, token: u64, result: CallResultCode) {
-        if let Some(PendingRequest::Call(slot)) =
-            self.inner.pending_requests.borrow_mut().take(token)
-        {
-            slot.fulfil(match Failure::from_code(result.failure) {
-                Some(failure) => Err(failure),
-                None => Ok(CallResponse {
-                    offset: result.offset,
-                    timestamp_ms: result.timestamp_ms,
-                    leader_epoch: result.leader_epoch,
-                }),
-            });
-        }
+        let found = shard.find(partition).ok_or_else(|| shard.absence(partition))?;
+        found.serve_call(call, argument).await
     }
 }
 
 impl<E: Env> Partition<E> {
-    async fn answer_call(&self, call: Call, argument: i64) -> Result<CallResponse, Failure> {
-        let marks = self.log().offsets();
+    async fn serve_call(&self, call: Call, argument: i64) -> Result<CallResponse, Failure> {
+        let offsets = self.log().offsets();
         let at = |offset: Offset| CallResponse {
             offset: offset.0,
             timestamp_ms: -1,
             leader_epoch: self.epoch().0,
         };
         let is_isolated = matches!(call, Call::StableAtTimestamp | Call::StableMaxTimestamp);
-        let end = if is_isolated { marks.last_stable_offset() } else { marks.high_watermark() };
+        let end = if is_isolated { offsets.last_stable_offset() } else { offsets.high_watermark() };
         match call {
             _ if !self.leads() => Err(Failure::NotOwner),
             // KIP-207: an offset must not go back after an election.
@@ -138,11 +86,11 @@ impl<E: Env> Partition<E> {
                 Err(Failure::Busy)
             }
             Call::Earliest => Ok(CallResponse {
-                leader_epoch: self.log().epoch_at(marks.log_start()).unwrap_or(self.epoch()).0,
-                ..at(marks.log_start())
+                leader_epoch: self.log().epoch_at(offsets.log_start()).unwrap_or(self.epoch()).0,
+                ..at(offsets.log_start())
             }),
-            Call::Latest => Ok(at(marks.high_watermark())),
-            Call::LatestStable => Ok(at(marks.last_stable_offset())),
+            Call::Latest => Ok(at(offsets.high_watermark())),
+            Call::LatestStable => Ok(at(offsets.last_stable_offset())),
             Call::AtTimestamp | Call::StableAtTimestamp => {
                 self.found(self.log().offset_for_timestamp(argument, end).await, end)
             }

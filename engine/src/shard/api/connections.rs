@@ -1,40 +1,57 @@
 //! Passes accepted connections to the shard that serves them.
 
+use std::{cell::RefCell, collections::VecDeque};
+
 use crate::{
     io::Env,
     shard::{
         Shard,
         messaging::message::{Arrival, Message},
+        sync::signal::Signal,
     },
     types::ShardId,
 };
+
+/// The connections that wait to be served on this shard.
+#[derive(Default)]
+pub(in crate::shard) struct Connections {
+    waiting: RefCell<VecDeque<Arrival>>,
+    changed: Signal,
+}
+
+impl Connections {
+    pub(in crate::shard) fn add(&self, arrival: Arrival) {
+        self.waiting.borrow_mut().push_back(arrival);
+        self.wake();
+    }
+
+    /// Wakes the task that waits for the next connection.
+    pub(in crate::shard) fn wake(&self) {
+        self.changed.fire();
+    }
+}
 
 impl<E: Env> Shard<E> {
     /// Hands a connection to the shard that is to serve it; this one included.
     pub fn give_connection(&self, to: ShardId, arrival: Arrival) {
         if to == self.id() {
-            self.connection_came(arrival);
+            self.inner.connections.add(arrival);
         } else {
-            self.post_message(to, Message::Connection(arrival));
+            self.postbox().post_message(to, Message::Connection(arrival));
         }
     }
 
     /// The next connection to serve; `None` once the shard is stopping.
     pub async fn next_connection(&self) -> Option<Arrival> {
         loop {
-            if self.inner.stopping.get() {
+            if self.is_stopping() {
                 return None;
             }
-            if let Some(arrival) = self.inner.connections.borrow_mut().pop_front() {
+            if let Some(arrival) = self.inner.connections.waiting.borrow_mut().pop_front() {
                 return Some(arrival);
             }
-            self.inner.connection_came.rearm();
-            self.inner.connection_came.wait().await;
+            self.inner.connections.changed.rearm();
+            self.inner.connections.changed.wait().await;
         }
-    }
-
-    pub(in crate::shard) fn connection_came(&self, arrival: Arrival) {
-        self.inner.connections.borrow_mut().push_back(arrival);
-        self.inner.connection_came.fire();
     }
 }

@@ -5,9 +5,8 @@
 //! exchange.
 
 pub mod calls;
-mod connections;
-pub(super) mod produce;
+pub(super) mod connections;
+mod produce;
 pub mod query;
-pub(super) mod quotas;
 pub mod reads;
 pub(super) mod statistics;

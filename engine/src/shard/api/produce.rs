@@ -2,35 +2,22 @@
 
 use crate::{
     batch::Accepted,
-    io::{Env, buf::Chain},
+    io::Env,
     log::Appended,
     shard::{
-        Claim, PendingRequest, Shard,
+        Shard,
         failure::Failure,
-        key_of,
         messaging::{
-            frame::{Header, ProducedCode},
+            frame::{Header, ProducedCode, key_of},
             message::Message,
+            postbox::Waiter,
         },
-        partition::{ProduceReply, Produced},
+        partition::reply::ProduceReply,
         sync::join::Slot,
+        values::produce::{ClaimedBatch, Produced},
     },
-    types::{Offset, ShardId, TopicPartition},
+    types::{Offset, TopicPartition},
 };
-
-/// The arguments of [`Shard::produce`] for a transactional batch, with the producer's claim.
-pub struct ClaimedBatch {
-    /// Where it is appended.
-    pub partition: TopicPartition,
-    /// The checked batch.
-    pub batch: Accepted,
-    /// The transaction that it belongs to.
-    pub claim: Claim,
-    /// Kafka's acks: 0, 1 or -1.
-    pub acks: i8,
-    /// The wall clock, in milliseconds.
-    pub now_ms: i64,
-}
 
 impl<E: Env> Shard<E> {
     /// Appends a checked batch on the owning shard. Completes when the batch has its place in the
@@ -53,11 +40,12 @@ impl<E: Env> Shard<E> {
             }
             return;
         }
-        let token = self.inner.pending_requests.borrow_mut().insert(PendingRequest::Produce(slot));
-        let partition = key_of(partition);
-        let header =
-            Header::Produce { token, partition, acks, now_ms, batch: batch.header.encode() };
-        self.send_request(owner, token, &header, batch.payload).await;
+        let message = |token| {
+            let (partition, header) = (key_of(partition), batch.header.encode());
+            let header = Header::Produce { token, partition, acks, now_ms, batch: header };
+            self.postbox().frame(&header, batch.payload)
+        };
+        self.send_request(owner, Waiter::Produce(slot), message).await;
     }
 
     /// As [`Shard::produce`], for a transactional batch. If it is the first of its transaction in
@@ -67,10 +55,9 @@ impl<E: Env> Shard<E> {
         if owner == self.id() {
             return self.take_claimed(claimed, ProduceReply::Local(slot));
         }
-        let token = self.inner.pending_requests.borrow_mut().insert(PendingRequest::Produce(slot));
-        let message = Message::Claimed { from: self.id(), token, batch: Box::new(claimed) };
-        self.count_hop();
-        self.send_request_message(owner, token, message).await;
+        let (from, batch) = (self.id(), Box::new(claimed));
+        let message = |token| Message::Claimed { from, token, batch };
+        self.send_request(owner, Waiter::Produce(slot), message).await;
     }
 
     pub(in crate::shard) fn take_claimed(&self, claimed: ClaimedBatch, reply: ProduceReply) {
@@ -78,34 +65,12 @@ impl<E: Env> Shard<E> {
         assert!(batch.header.is_transactional(), "only a transactional batch has a claim");
         match self.find(partition) {
             Some(found) => found.produce_claimed(batch, claim, acks, now_ms, reply),
-            None => self.reply_to_produce(reply, Err(self.absence(partition))),
+            None => reply.send(self.postbox(), Err(self.absence(partition))),
         }
-    }
-
-    pub(in crate::shard) fn reply_to_produce(&self, reply: ProduceReply, produced: Produced) {
-        match reply {
-            ProduceReply::Local(slot) => slot.fulfil(produced),
-            ProduceReply::Remote(to, token) => self.post_produced(to, token, &produced),
-            ProduceReply::Then(then) => then(produced),
-        }
-    }
-
-    pub(in crate::shard) fn post_produced(&self, to: ShardId, token: u64, produced: &Produced) {
-        let mut result = ProducedCode { failure: Failure::code_of(produced), ..Default::default() };
-        if let Ok(appended) = produced {
-            result.base_offset = appended.base_offset.0;
-            result.last_offset = appended.last_offset.0;
-            result.log_append_time_ms = appended.log_append_time_ms;
-            result.log_start = appended.log_start.0;
-            result.duplicate = appended.duplicate;
-        }
-        self.post(to, &Header::Produced { token, result }, Chain::new());
     }
 
     pub(in crate::shard) fn produced(&self, token: u64, result: ProducedCode) {
-        if let Some(PendingRequest::Produce(slot)) =
-            self.inner.pending_requests.borrow_mut().take(token)
-        {
+        if let Some(Waiter::Produce(slot)) = self.postbox().take_waiter(token) {
             slot.fulfil(produced_of(result));
         }
     }

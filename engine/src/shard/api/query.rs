@@ -1,69 +1,26 @@
 //! Administrative queries, off the hot path: open logs, active producers, and the state of the log
 //! directories.
 //!
-//! A cross-shard query and its response can have any size, so they travel as plain values instead
-//! of frames. A shard that has stopped contributes no results.
+//! A shard that has stopped contributes no results.
 
 use std::path::Path;
 
+pub use crate::shard::values::query::{OpenLog, Query, QueryResponse};
 use crate::{
     io::{Disk, Env, Space},
     log::ActiveProducer,
     metrics::DiskMetrics,
-    shard::{
-        PendingRequest, Shard,
-        failure::Failure,
-        messaging::message::Message,
-        sync::join::{Join, Slot},
-    },
+    shard::{Shard, failure::Failure, requests::Request},
     types::{ShardId, TopicPartition},
 };
-
-/// A query from one shard to another.
-#[derive(Clone, Copy, Debug)]
-pub enum Query {
-    /// The logs that it has open, and the copies that are to take their place.
-    Logs,
-    /// The producers that the log of a partition of its knows.
-    Producers(TopicPartition),
-}
-
-/// The response to a [`Query`].
-#[derive(Clone, Debug)]
-pub enum QueryResponse {
-    /// To `Logs`.
-    Logs(Vec<OpenLog>),
-    /// To `Producers`, by ascending id.
-    Producers(Result<Vec<ActiveProducer>, Failure>),
-}
-
-/// A partition's log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OpenLog {
-    /// The partition.
-    pub partition: TopicPartition,
-    /// Index of the directory of `log.dirs` that it lies in.
-    pub directory: usize,
-    /// Bytes of its batches, without space prepared for further ones.
-    pub size_bytes: u64,
-    /// Of a copy that is to take the log's place: offsets that it lacks, at most. `None` for the
-    /// log itself.
-    pub copy_lag: Option<i64>,
-}
 
 impl<E: Env> Shard<E> {
     /// The logs of all shards that are open, with the copies that are to take the place of some, in
     /// the order of topic ids and partitions.
     pub async fn open_logs(&self) -> Vec<OpenLog> {
-        let join = Join::new(usize::from(self.count()));
-        for shard in 0..self.count() {
-            self.send_query(ShardId(shard), Query::Logs, join.slot(usize::from(shard))).await;
-        }
         let mut logs = Vec::new();
-        for answer in join.wait().await.into_iter().flatten() {
-            if let QueryResponse::Logs(some) = answer {
-                logs.extend(some);
-            }
+        for shard in (0..self.count()).map(ShardId) {
+            logs.extend(self.ask(shard, OpenLogs).await.unwrap_or_default());
         }
         logs.sort_unstable_by_key(|log| log.partition);
         logs
@@ -78,17 +35,14 @@ impl<E: Env> Shard<E> {
         &self,
         partition: TopicPartition,
     ) -> Result<Vec<ActiveProducer>, Failure> {
-        let join = Join::new(1);
-        self.send_query(self.owner(partition), Query::Producers(partition), join.slot(0)).await;
-        match join.wait().await.pop().flatten() {
-            Some(QueryResponse::Producers(producers)) => producers,
-            _ => Err(Failure::NotOwner),
-        }
+        self.ask(self.owner(partition), Producers(partition))
+            .await
+            .unwrap_or(Err(Failure::NotOwner))
     }
 
     /// The size and free space of the file system of the `at`th directory of `log.dirs`.
     pub async fn space_of_directory(&self, at: usize) -> Result<Space, Failure> {
-        let directory = self.inner.directories.get(at).ok_or(Failure::Invalid)?;
+        let directory = self.log_directories().get(at).ok_or(Failure::Invalid)?;
         if directory.has_failed() {
             return Err(Failure::Storage);
         }
@@ -97,67 +51,46 @@ impl<E: Env> Shard<E> {
 
     /// The directories of `log.dirs`, in their order.
     pub fn directories(&self) -> impl Iterator<Item = &Path> {
-        self.inner.directories.iter().map(|directory| directory.path.as_path())
+        self.log_directories().iter().map(|directory| directory.path.as_path())
     }
 
     /// The disk metrics of this shard, for each of its log directories.
     #[must_use]
     pub fn disk_metrics(&self) -> Vec<DiskMetrics> {
-        let metrics = self.inner.directories.iter().map(|directory| {
+        let metrics = self.log_directories().iter().map(|directory| {
             let (meter, health) = (directory.disk.metering().meter(), directory.disk.health());
             DiskMetrics::new(&directory.path, self.id(), meter, health.clone())
         });
         metrics.collect()
     }
+}
 
-    async fn send_query(&self, shard: ShardId, query: Query, slot: Slot<QueryResponse>) {
-        if shard == self.id() {
-            return slot.fulfil(self.run_query(query));
-        }
-        let token = self.inner.pending_requests.borrow_mut().insert(PendingRequest::Query(slot));
-        self.count_hop();
-        self.send_request_message(
-            shard,
-            token,
-            Message::Question { from: self.id(), token, question: query },
-        )
-        .await;
+/// Asks a shard for its open logs, and for the copies that are to replace some of them.
+struct OpenLogs;
+
+impl<E: Env> Request<E> for OpenLogs {
+    type Response = Vec<OpenLog>;
+
+    async fn serve(self, shard: Shard<E>) -> Vec<OpenLog> {
+        let logs = shard.inner.partitions.all().into_iter().map(|partition| OpenLog {
+            partition: partition.id,
+            directory: partition.directory(),
+            size_bytes: partition.log().size_bytes(),
+            copy_lag: None,
+        });
+        logs.chain(shard.inner.moves.copies()).collect()
     }
+}
 
-    /// Responds to a query from another shard.
-    pub(in crate::shard) fn handle_query(&self, to: ShardId, token: u64, query: Query) {
-        assert_ne!(to, self.id(), "a shard looks up itself what it has");
-        let answer = Box::new(self.run_query(query));
-        self.count_hop();
-        self.post_message(to, Message::Answer { token, answer });
-    }
+/// Asks the owner of a partition for the producers that its log knows.
+struct Producers(TopicPartition);
 
-    /// Delivers the response of another shard to the task that waits for it.
-    pub(in crate::shard) fn handle_query_response(&self, token: u64, answer: QueryResponse) {
-        if let Some(PendingRequest::Query(slot)) =
-            self.inner.pending_requests.borrow_mut().take(token)
-        {
-            slot.fulfil(answer);
-        }
-    }
+impl<E: Env> Request<E> for Producers {
+    type Response = Result<Vec<ActiveProducer>, Failure>;
 
-    fn run_query(&self, query: Query) -> QueryResponse {
-        match query {
-            Query::Logs => {
-                let partitions = self.inner.partitions.borrow();
-                let logs = partitions.values().map(|partition| OpenLog {
-                    partition: partition.id,
-                    directory: partition.directory(),
-                    size_bytes: partition.log().size_bytes(),
-                    copy_lag: None,
-                });
-                QueryResponse::Logs(logs.chain(self.inner.moves.copies()).collect())
-            }
-            Query::Producers(id) => {
-                assert_eq!(self.owner(id), self.id(), "its owner is asked");
-                let found = self.find(id).ok_or_else(|| self.absence(id));
-                QueryResponse::Producers(found.map(|partition| partition.log().active_producers()))
-            }
-        }
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        assert_eq!(shard.owner(self.0), shard.id(), "a request comes to the partition's shard");
+        let found = shard.find(self.0).ok_or_else(|| shard.absence(self.0))?;
+        Ok(found.log().active_producers())
     }
 }

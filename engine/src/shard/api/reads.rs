@@ -9,7 +9,7 @@ use std::{rc::Rc, time::Duration};
 
 use smallvec::SmallVec;
 
-pub use crate::shard::messaging::frame::ReadSpec;
+pub use crate::shard::{messaging::frame::ReadSpec, values::fetched::Fetched};
 use crate::{
     batch,
     io::{
@@ -18,12 +18,14 @@ use crate::{
         race,
     },
     limits,
-    log::{AbortedIndex, ColdRead, LogOffsets},
     shard::{
-        PendingRequest, Shard,
+        Shard,
         failure::Failure,
-        key_of,
-        messaging::frame::{Header, ReadCode},
+        messaging::{
+            frame::{Header, ReadCode, key_of},
+            postbox::Waiter,
+        },
+        partition::reads::Reading,
         sync::{
             join::{Join, Slot},
             signal::Signal,
@@ -44,96 +46,18 @@ pub struct FetchPartition {
 /// How long a fetch waits and for how much.
 #[derive(Clone, Copy, Debug)]
 pub struct FetchRules {
-    /// Longest wait, in milliseconds; 0 or less answers at once.
+    /// The longest wait in milliseconds. With 0 or less, the fetch returns immediately.
     pub max_wait_ms: i32,
-    /// Bytes worth an answer before the time is up.
+    /// The fetch returns early once this many bytes are readable.
     pub min_bytes: usize,
-    /// The most bytes of the answer; the first batch may exceed it.
+    /// The size limit of the response. The first batch may exceed it.
     pub max_bytes: usize,
 }
 
-/// What a fetch found in one partition.
-#[derive(Clone, Debug)]
-pub struct Fetched {
-    /// Why nothing was read, if something is wrong.
-    pub failure: Option<Failure>,
-    /// High watermark, -1 on failure.
-    pub high_watermark: i64,
-    /// Last stable offset, -1 on failure.
-    pub last_stable_offset: i64,
-    /// Log start offset, -1 on failure.
-    pub log_start: i64,
-    /// Whole record batches as they lie in the log.
-    pub records: Chain,
-    /// For a `read_committed` fetch, the producer and the first offset of each aborted transaction
-    /// in the records.
-    pub aborted: Option<Box<[(ProducerId, Offset)]>>,
-    /// Where the reader's log parts from this one, so that nothing was read: the last leader epoch
-    /// that they share, and where it ends here. Rare, and in the way of every read.
-    pub diverging: Option<Box<(i32, i64)>>,
-    /// Whether nothing was read because the reader is to go to [`ReadSpec::preferred_replica`].
-    pub is_redirected: bool,
-    /// Bytes that could be read, where only that was asked.
-    pub(in crate::shard) readable_bytes: usize,
-}
-
-/// What was found in each partition of a fetch; that of a single one lies in place.
+/// The result for each partition of a fetch. A single result needs no allocation.
 pub type FetchedAll = SmallVec<[Fetched; 1]>;
 
-/// A read so far.
-pub(in crate::shard) enum Reading {
-    /// Nothing is left to do.
-    Done(Fetched),
-    /// The records are on disk. These are the aborted transactions that the reader must skip.
-    Cold(Fetched, ColdRead, AbortedIndex),
-}
-
 impl Fetched {
-    pub(in crate::shard) fn empty(marks: &LogOffsets) -> Self {
-        Self {
-            failure: None,
-            high_watermark: marks.high_watermark().0,
-            last_stable_offset: marks.last_stable_offset().0,
-            log_start: marks.log_start().0,
-            records: Chain::new(),
-            aborted: None,
-            diverging: None,
-            is_redirected: false,
-            readable_bytes: 0,
-        }
-    }
-
-    pub(in crate::shard) fn set_records(&mut self, records: Chain, aborted: &AbortedIndex) {
-        let aborted = aborted.within(&records);
-        self.aborted = (!aborted.is_empty()).then(|| aborted.into());
-        self.records = records;
-    }
-
-    /// Whether there is nothing to wait for: the reader has to do something else first.
-    pub(in crate::shard) fn is_final(&self) -> bool {
-        self.failure.is_some() || self.diverging.is_some() || self.is_redirected
-    }
-
-    pub(in crate::shard) fn failed(self, failure: Failure) -> Self {
-        Self::of_failure(failure)
-    }
-
-    /// An answer that says only what is wrong.
-    #[must_use]
-    pub fn of_failure(failure: Failure) -> Self {
-        Self {
-            failure: Some(failure),
-            high_watermark: -1,
-            last_stable_offset: -1,
-            log_start: -1,
-            records: Chain::new(),
-            aborted: None,
-            diverging: None,
-            is_redirected: false,
-            readable_bytes: 0,
-        }
-    }
-
     fn code(&self) -> ReadCode {
         ReadCode {
             failure: self.failure.map_or(0, |failure| failure as u8),
@@ -181,17 +105,17 @@ impl Fetched {
 }
 
 impl<E: Env> Shard<E> {
-    /// Reads all `wanted` partitions, in order of priority, waiting as `rules` say. The answer has
-    /// one entry per partition; together they obey `max_bytes`, the first batch excepted.
+    /// Reads all `wanted` partitions in order of priority, and waits as `rules` say. The response
+    /// has one entry per partition. Together they obey `max_bytes`, except for the first batch.
     pub async fn fetch(&self, wanted: &[FetchPartition], rules: FetchRules) -> FetchedAll {
         let wait_ns = u64::try_from(rules.max_wait_ms).unwrap_or(0) * 1_000_000;
-        let deadline_ns = self.inner.env.monotonic_ns() + wait_ns;
+        let deadline_ns = self.env().monotonic_ns() + wait_ns;
         let watch = Watch::new(self, wanted, wait_ns > 0);
         // Any batch is worth a single byte: then reading tells as much as counting.
         let counts = wait_ns > 0 && rules.min_bytes > 1;
         loop {
             watch.signal.rearm();
-            let is_time_up = || self.inner.env.monotonic_ns() >= deadline_ns;
+            let is_time_up = || self.env().monotonic_ns() >= deadline_ns;
             if !counts || is_time_up() || self.is_due(wanted, &watch, &rules).await {
                 let fetched = self.read_all(wanted, &watch, rules.max_bytes).await;
                 let bytes: usize = fetched.iter().map(|one| one.records.len()).sum();
@@ -202,8 +126,8 @@ impl<E: Env> Shard<E> {
                     return fetched;
                 }
             }
-            let left_ns = deadline_ns.saturating_sub(self.inner.env.monotonic_ns());
-            race(watch.signal.wait(), self.inner.env.sleep(Duration::from_nanos(left_ns))).await;
+            let left_ns = deadline_ns.saturating_sub(self.env().monotonic_ns());
+            race(watch.signal.wait(), self.env().sleep(Duration::from_nanos(left_ns))).await;
         }
     }
 
@@ -251,7 +175,7 @@ impl<E: Env> Shard<E> {
         let mut kept_bytes = 0;
         while fetched.len() < wanted.len() {
             let rest = &wanted[fetched.len()..];
-            // A round may answer a single one, and prepares for all that it is given.
+            // A round allocates for all partitions that it is given, and may read only one.
             let rest = &rest[..rest.len().min(limits::PARTITIONS_READ_AT_ONCE)];
             let mut round = self.read_some(rest, watch, kept_bytes, max_bytes).await;
             assert!(!round.is_empty(), "each round brings the answer forward");
@@ -266,8 +190,8 @@ impl<E: Env> Shard<E> {
         fetched
     }
 
-    /// Reads as many of `wanted`, from the first on, as the rest of the answer may take. What other
-    /// shards are asked for counts in full until they have answered.
+    /// Reads as many of `wanted`, from the first on, as fit into the rest of the response. A read
+    /// on another shard counts with its full limit until its response arrives.
     async fn read_some(
         &self,
         wanted: &[FetchPartition],
@@ -287,7 +211,8 @@ impl<E: Env> Shard<E> {
             }
             let mut read = one.read;
             read.max_bytes = read.max_bytes.min(u32::try_from(room).unwrap_or(u32::MAX));
-            // Where nothing fits, only the marks are told. The first read takes a batch at least.
+            // If no records fit, only the offsets are returned. The first read returns at least one
+            // batch.
             let looks = read.max_bytes == 0 && is_begun;
             let owner = self.owner(one.partition);
             if owner == self.id() {
@@ -296,7 +221,7 @@ impl<E: Env> Shard<E> {
                     if is_begun {
                         fetched.records = Chain::new();
                     } else if is_asking {
-                        // Whether it is the first of the answer is for the others to tell.
+                        // The outstanding reads decide whether this batch is the response's first.
                         break;
                     }
                 }
@@ -341,15 +266,16 @@ impl<E: Env> Shard<E> {
         slot: Slot<Fetched>,
         watch: u64,
     ) {
-        let token = self.inner.pending_requests.borrow_mut().insert(PendingRequest::Read(slot));
         let partition = key_of(one.partition);
-        assert_ne!(owner, self.id(), "a shard asks others only");
-        let header = Header::Read { token, partition, read, counts, watch };
-        self.send_request(owner, token, &header, Chain::new()).await;
+        let message = |token| {
+            let header = Header::Read { token, partition, read, counts, watch };
+            self.postbox().frame(&header, Chain::new())
+        };
+        self.send_request(owner, Waiter::Read(slot), message).await;
     }
 
-    /// Answers a read of another shard: at once from memory, a cold one on a task of its own, so
-    /// that the mailbox moves.
+    /// Serves a read of another shard. A read from disk gets a task of its own, so that it does not
+    /// block the mailbox.
     pub(in crate::shard) fn answer_read(
         &self,
         to: ShardId,
@@ -373,7 +299,7 @@ impl<E: Env> Shard<E> {
             Reading::Done(fetched) => self.post_read(to, token, fetched),
             Reading::Cold(begun, cold, aborted) => {
                 let shard = self.clone();
-                self.inner.env.spawn(async move {
+                self.env().spawn(async move {
                     let fetched = partition.read_disk(&read, begun, cold, aborted).await;
                     shard.post_read(to, token, fetched);
                 });
@@ -383,38 +309,19 @@ impl<E: Env> Shard<E> {
 
     fn post_read(&self, to: ShardId, token: u64, fetched: Fetched) {
         let result = fetched.code();
-        self.post(to, &Header::ReadDone { token, result }, fetched.into_payload());
+        self.postbox().post(to, &Header::ReadDone { token, result }, fetched.into_payload());
     }
 
     pub(in crate::shard) fn read_done(&self, token: u64, result: ReadCode, records: Chain) {
-        if let Some(PendingRequest::Read(slot)) =
-            self.inner.pending_requests.borrow_mut().take(token)
-        {
+        if let Some(Waiter::Read(slot)) = self.postbox().take_waiter(token) {
             slot.fulfil(Fetched::from_code(result, records));
         }
     }
-
-    pub(in crate::shard) fn moved(&self, watch: u64) {
-        if let Some(signal) = self.inner.watches.borrow().get(&watch) {
-            signal.fire();
-        }
-    }
-
-    pub(in crate::shard) fn post_moved(&self, to: ShardId, watch: u64) {
-        self.post(to, &Header::Moved { watch }, Chain::new());
-    }
-
-    fn next_watch(&self) -> u64 {
-        let watch = self.inner.last_watch.get() + 1;
-        self.inner.last_watch.set(watch);
-        assert_ne!(watch, 0, "zero stands for no watch");
-        watch
-    }
 }
 
-/// Cuts what exceeds the limits, that of the answer and those of its partitions, in order of
-/// priority and between batches; returns the bytes kept, with those kept before. The first batch of
-/// an answer is kept whatever its size, so that a consumer always moves on (KIP-74).
+/// Drops whole batches that exceed the limits of the response and of its partitions, in order of
+/// priority. Returns the bytes that are kept, including `kept_before`. The response's first batch
+/// is kept whatever its size, so that a consumer always makes progress (KIP-74).
 fn keep_within(
     fetched: &mut [Fetched],
     wanted: &[FetchPartition],
@@ -458,10 +365,7 @@ struct Watch<'a, E: Env> {
 impl<'a, E: Env> Watch<'a, E> {
     fn new(shard: &'a Shard<E>, wanted: &'a [FetchPartition], waits: bool) -> Self {
         let signal = Rc::<Signal>::default();
-        let token = if waits { shard.next_watch() } else { 0 };
-        if waits {
-            shard.inner.watches.borrow_mut().insert(token, signal.clone());
-        }
+        let token = if waits { shard.inner.partitions.watches().add(signal.clone()) } else { 0 };
         Self { shard, wanted, signal, token }
     }
 }
@@ -471,7 +375,7 @@ impl<E: Env> Drop for Watch<'_, E> {
         if self.token == 0 {
             return;
         }
-        self.shard.inner.watches.borrow_mut().remove(&self.token);
+        self.shard.inner.partitions.watches().remove(self.token);
         for one in self.wanted {
             let owner = self.shard.owner(one.partition);
             if owner == self.shard.id() {
@@ -481,7 +385,7 @@ impl<E: Env> Drop for Watch<'_, E> {
             } else {
                 let partition = key_of(one.partition);
                 let header = Header::Unwatch { watch: self.token, partition };
-                self.shard.post(owner, &header, Chain::new());
+                self.shard.postbox().post(owner, &header, Chain::new());
             }
         }
     }

@@ -3,24 +3,9 @@
 use crate::{
     io::Env,
     limits::LOGS_SAMPLED_AT_A_TIME,
-    shard::Shard,
+    shard::{Shard, values::activity::Activity},
     types::{Offset, TopicPartition},
 };
-
-/// Work of a shard outside requests, since its start.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Activity {
-    /// New generations or target assignments of its groups.
-    pub rebalances: u64,
-    /// Compaction passes that made progress.
-    pub compactions: u64,
-    /// Compaction passes that failed.
-    pub failed_compactions: u64,
-    /// The duration of all compaction passes.
-    pub compaction_ns: u64,
-    /// The logs that are due for compaction now.
-    pub compactions_due: u64,
-}
 
 /// One open log at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -45,22 +30,16 @@ impl<E: Env> Shard<E> {
     /// What this shard has done outside requests.
     #[must_use]
     pub fn activity(&self) -> Activity {
-        self.inner.activity.get()
-    }
-
-    pub(in crate::shard) fn count_activity(&self, change: impl FnOnce(&mut Activity)) {
-        let mut activity = self.activity();
-        change(&mut activity);
-        self.inner.activity.set(activity);
+        self.inner.context.activity()
     }
 
     /// Samples this shard's open logs, in no order. Other tasks run in between.
     pub async fn sample_logs(&self) -> Vec<LogSample> {
-        let ids: Vec<_> = self.inner.partitions.borrow().keys().copied().collect();
+        let ids = self.inner.partitions.ids();
         let mut samples = Vec::with_capacity(ids.len());
         for some in ids.chunks(LOGS_SAMPLED_AT_A_TIME) {
             samples.extend(some.iter().filter_map(|id| self.sample_log(*id)));
-            self.inner.env.yield_now().await;
+            self.env().yield_now().await;
         }
         assert!(samples.len() <= ids.len(), "each log is sampled once at most");
         samples

@@ -26,7 +26,7 @@ impl<E: Env> Shard<E> {
         while !self.is_stopping() {
             let (_, limits) = rules(self.image().config());
             if self.clean_due(&limits, &mut reported).await {
-                self.inner.env.yield_now().await;
+                self.env().yield_now().await;
             } else if race(self.stopped(), self.back_off(&rules)).await.is_some() {
                 return;
             }
@@ -43,7 +43,7 @@ impl<E: Env> Shard<E> {
                 return;
             };
             let piece = left.min(CLEAN_BACKOFF_PIECE);
-            self.inner.env.sleep(piece).await;
+            self.env().sleep(piece).await;
             slept += piece;
         }
     }
@@ -56,7 +56,7 @@ impl<E: Env> Shard<E> {
     ) -> bool {
         let mut further = false;
         let dirty = self.dirty();
-        self.count_activity(|it| it.compactions_due = dirty.len() as u64);
+        self.inner.context.count_activity(|it| it.compactions_due = dirty.len() as u64);
         for (partition, _) in dirty {
             if self.is_stopping() {
                 return false;
@@ -69,10 +69,10 @@ impl<E: Env> Shard<E> {
             if partition.ask_leader(Leader::is_being_copied) == Some(true) {
                 continue;
             }
-            let began_ns = self.inner.env.monotonic_ns();
+            let began_ns = self.env().monotonic_ns();
             let compacted = partition.log().compact(limits).await;
-            self.count_activity(|it| {
-                it.compaction_ns += self.inner.env.monotonic_ns() - began_ns;
+            self.inner.context.count_activity(|it| {
+                it.compaction_ns += self.env().monotonic_ns() - began_ns;
                 it.compactions += u64::from(matches!(compacted, Ok(true)));
                 it.failed_compactions += u64::from(compacted.is_err());
             });
@@ -96,7 +96,7 @@ impl<E: Env> Shard<E> {
 
     /// The partitions that are due, the most urgent first.
     fn dirty(&self) -> Vec<(Rc<Partition<E>>, DirtyRatio)> {
-        let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
+        let partitions = self.inner.partitions.all();
         let with_dirt = |partition: Rc<Partition<E>>| {
             let dirt = partition.log().dirty_ratio(partition.log().guarded_wall_ms())?;
             Some((partition, dirt))

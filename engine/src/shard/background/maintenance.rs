@@ -14,7 +14,7 @@ impl<E: Env> Shard<E> {
     /// Retention, idle rolls and expiry, every `interval`, one partition at a time.
     pub async fn run_maintenance(self, interval: Duration) {
         while race(self.stopped(), self.maintenance_due(interval)).await.is_none() {
-            let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
+            let partitions = self.inner.partitions.all();
             for partition in partitions {
                 if self.is_stopping() {
                     return;
@@ -32,17 +32,17 @@ impl<E: Env> Shard<E> {
                 }
                 // Appends that need a file would wait behind thousands of seals. Not for ever: a
                 // log may end segments as fast as it seals them.
-                race(partition.log().sealed(), self.inner.env.sleep(limits::SEAL_WAIT)).await;
-                self.inner.env.yield_now().await;
+                race(partition.log().sealed(), self.env().sleep(limits::SEAL_WAIT)).await;
+                self.env().yield_now().await;
             }
-            self.inner.pool.trim(limits::BUFFERS_KEPT_PER_CLASS);
+            self.pool().trim(limits::BUFFERS_KEPT_PER_CLASS);
             self.report_slow_disks();
         }
     }
 
     /// Completes after `interval`, or sooner if a cluster member is short of disk space.
     async fn maintenance_due(&self, interval: Duration) {
-        let env = &self.inner.env;
+        let env = self.env();
         let Some(vitals) = self.vitals() else { return env.sleep(interval).await };
         let is_full = async {
             env.sleep(limits::SPACE_CHECK_INTERVAL).await;
@@ -60,7 +60,7 @@ impl<E: Env> Shard<E> {
     }
 
     fn report_slow_disks(&self) {
-        for directory in &self.inner.directories {
+        for directory in self.log_directories() {
             if let Some(slow) = directory.disk.metering().take_slow_flushes() {
                 let path = directory.path.display();
                 crate::notice!(

@@ -19,24 +19,23 @@ impl<E: Env> Shard<E> {
     /// shard stops.
     pub async fn run_scrubber(self, interval: Duration, bytes_per_second: f64) {
         let mut pause = interval.min(SCRUB_FIRST_AFTER);
-        while race(self.stopped(), self.inner.env.sleep(pause)).await.is_none() {
+        while race(self.stopped(), self.env().sleep(pause)).await.is_none() {
             self.scrub_all(bytes_per_second).await;
             pause = interval;
         }
     }
 
     async fn scrub_all(&self, bytes_per_second: f64) {
-        let mut ids: Vec<_> = self.inner.partitions.borrow().keys().copied().collect();
-        let first = self.inner.env.next_u64().checked_rem(ids.len() as u64).unwrap_or(0);
+        let mut ids = self.inner.partitions.ids();
+        let first = self.env().next_u64().checked_rem(ids.len() as u64).unwrap_or(0);
         ids.rotate_left(usize::try_from(first).expect("below a length"));
         for id in ids {
-            let partition = self.inner.partitions.borrow().get(&id).cloned();
-            let Some(partition) = partition else { continue };
+            let Some(partition) = self.find(id) else { continue };
             for damage in partition.log().scrub(bytes_per_second).await {
                 crate::notice!(error: "millrace: scrubbing found corruption: {damage}; {REMEDY}");
                 self.report_damage(&partition, &damage);
             }
-            self.inner.env.yield_now().await;
+            self.env().yield_now().await;
         }
     }
 }

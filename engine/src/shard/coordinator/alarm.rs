@@ -7,7 +7,7 @@ use std::{cell::Cell, time::Duration};
 
 use crate::{
     io::{Env, race},
-    shard::signal::Signal,
+    shard::sync::signal::Signal,
 };
 
 /// See the module.

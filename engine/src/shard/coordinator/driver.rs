@@ -26,10 +26,7 @@ use crate::{
         GROUP_CALLS_WAITING, GROUP_LOAD_WAIT_MS, GROUP_RELOAD_PAUSE_MAX_MS,
         GROUP_RELOAD_PAUSE_MIN_MS,
     },
-    shard::{
-        Shard,
-        partition::{ProduceReply, Produced},
-    },
+    shard::{Shard, partition::reply::ProduceReply, values::produce::Produced},
     types::TopicPartition,
 };
 
@@ -165,7 +162,7 @@ impl<E: Env, L: Logic<E>> Driver<E, L> {
     fn now(&self) -> Now {
         let env = self.shard.env();
         let wall_ms = env.wall_ms();
-        let jumped_ms = wall_ms - self.shard.inner.directories[0].volume.guarded_wall_ms();
+        let jumped_ms = wall_ms - self.shard.log_directories()[0].volume.guarded_wall_ms();
         Now { monotonic_ms: env.monotonic_ns() / 1_000_000, wall_ms, jumped_ms }
     }
 

@@ -56,7 +56,7 @@ pub(super) async fn load<E: Env, S: Replay>(
         }
         let batches = read(&found.log(), next, up_to).await;
         if let Some(error) = batches.as_ref().err().filter(|it| it.kind() == Kind::Corrupt) {
-            shard.report_damage(&found, error);
+            found.report_corruption(error);
         }
         match batches? {
             Some(batches) if batches.is_empty() => next = up_to,

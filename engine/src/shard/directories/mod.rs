@@ -1,7 +1,6 @@
-//! Partition directories: which log directory holds one, which topic it belongs to, and how it
-//! moves.
+//! Partition directories: which log directory holds one, and which topic it belongs to.
 
 pub(super) mod identity;
-pub(super) mod moving;
-pub(super) mod placement;
+pub(super) mod interrupted_moves;
+mod placement;
 pub(super) mod strays;

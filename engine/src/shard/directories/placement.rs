@@ -5,55 +5,21 @@
 //! created over another's files. As in Kafka, a new partition goes to the log directory with the
 //! fewest partitions. Failed and full disks are avoided.
 
-use std::{collections::HashMap, io::ErrorKind};
+use std::io::ErrorKind;
 
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env},
-    meta::{Directory, Image, partition_metadata},
+    meta::partition_metadata,
     shard::{
         Shard,
         directories::{
             identity::{self, Found},
-            moving::Moved,
+            interrupted_moves::Moved,
         },
     },
-    types::{TopicId, TopicPartition, uuid_text},
+    types::{TopicPartition, uuid_text},
 };
-
-/// What there was at the start: only that can be in a data directory that is gone.
-pub(in crate::shard) struct AtStart {
-    /// Data directories that the node had and that are gone.
-    absent: Vec<Directory>,
-    /// Topics and how many partitions each had.
-    partitions: HashMap<TopicId, usize>,
-    /// The first producer ID that had not been reserved.
-    next_producer_id: i64,
-}
-
-impl AtStart {
-    pub(in crate::shard) fn new(absent: Vec<Directory>, image: &Image) -> Self {
-        let partitions = image.topics().map(|topic| (topic.id, topic.partitions.len()));
-        let next_producer_id = image.next_producer_id();
-        Self { absent, partitions: partitions.collect(), next_producer_id }
-    }
-
-    /// A data directory that the node had and that is gone, if there is one.
-    pub(in crate::shard) fn absent(&self) -> Option<&Directory> {
-        self.absent.first()
-    }
-
-    /// Whether this producer may have written to the partition before the process started.
-    pub(in crate::shard) fn may_have_written(&self, producer: i64, id: TopicPartition) -> bool {
-        producer < self.next_producer_id && self.had(id)
-    }
-
-    fn had(&self, partition: TopicPartition) -> bool {
-        let count = self.partitions.get(&partition.topic);
-        let index = usize::try_from(partition.partition.0).ok();
-        count.zip(index).is_some_and(|(count, index)| index < *count)
-    }
-}
 
 /// In which log directories the name of a partition is, but for other topics' directories.
 #[derive(Default)]
@@ -102,7 +68,7 @@ impl<E: Env> Shard<E> {
     /// aside.
     async fn search_directories(&self, name: &str, partition: TopicPartition) -> Result<Locations> {
         let mut locations = Locations::default();
-        for (at, directory) in self.inner.directories.iter().enumerate() {
+        for (at, directory) in self.log_directories().iter().enumerate() {
             if !self.may_lie_in(at, partition) {
                 continue;
             }
@@ -132,15 +98,15 @@ impl<E: Env> Shard<E> {
     /// can only be where it was tried: nobody need look for it on a disk that has failed, which may
     /// not even say that nothing is there.
     pub(in crate::shard) fn may_lie_in(&self, at: usize, partition: TopicPartition) -> bool {
-        !self.inner.directories[at].has_failed()
-            || self.inner.at_start.had(partition)
+        !self.log_directories()[at].has_failed()
+            || self.inner.context.at_start().had(partition)
             || self.inner.unopened.tries_in(at, partition) > 0
     }
 
     /// One of the two is a copy, and whichever were served, records could be missing.
     fn is_in_both(&self, name: &str, locations: [usize; 2]) -> Error {
         let [one, other] =
-            locations.map(|at| self.inner.directories[at].path.display().to_string());
+            locations.map(|at| self.log_directories()[at].path.display().to_string());
         let text = format!(
             "partition {name} exists in both {one} and {other}; move the older copy out of \
              log.dirs"
@@ -151,7 +117,7 @@ impl<E: Env> Shard<E> {
     /// Refuses a directory that has files but no `partition.metadata`. The files may be an
     /// incomplete copy or a deleted topic's, and must not be served as this partition.
     async fn refuse_files(&self, at: usize, name: &str, partition: TopicPartition) -> Result<()> {
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         let path = directory.path.join(name);
         if identity::is_begun(&directory.disk, &path).await? {
             return Ok(());
@@ -176,7 +142,7 @@ impl<E: Env> Shard<E> {
         name: &str,
         partition: TopicPartition,
     ) -> Result<()> {
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         let path = directory.path.join(name);
         match identity::find(&directory.disk, &path).await? {
             Found::Nothing => return Ok(()),
@@ -201,8 +167,8 @@ impl<E: Env> Shard<E> {
     /// With a data directory gone since before the start, a partition that there was then and that
     /// is nowhere may be in it, whenever it is looked for.
     fn refuse_lost(&self, name: &str, partition: TopicPartition) -> Result<()> {
-        let start = &self.inner.at_start;
-        let Some(gone) = start.absent.first().filter(|_| start.had(partition)) else {
+        let start = self.inner.context.at_start();
+        let Some(gone) = start.absent().filter(|_| start.had(partition)) else {
             return Ok(());
         };
         let text = format!(
@@ -219,7 +185,7 @@ impl<E: Env> Shard<E> {
     /// An earlier try or process may have left names that no directory sync covered; they would be
     /// taken for durable now that they are found.
     pub(in crate::shard) async fn sync_names(&self, at: usize, name: &str) -> Result<()> {
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         for path in [&directory.path, &directory.path.join(name)] {
             let synced = directory.disk.sync_dir(path).await;
             synced.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
@@ -235,14 +201,14 @@ impl<E: Env> Shard<E> {
         let begun = self.identify(at, name, partition).await;
         if begun.as_ref().is_err_and(Error::is_resource_exhaustion) {
             // Lets the next attempt choose another disk. A non-empty directory stays.
-            let directory = &self.inner.directories[at];
+            let directory = &self.log_directories()[at];
             let _may_stay = directory.disk.remove_dir(&directory.path.join(name)).await;
         }
         begun
     }
 
     async fn identify(&self, at: usize, name: &str, partition: TopicPartition) -> Result<usize> {
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         let path = directory.path.join(name);
         let failed = |error| Error::from_io(&path.display().to_string(), &error);
         directory.disk.create_dir(&path).await.map_err(failed)?;
@@ -257,10 +223,10 @@ impl<E: Env> Shard<E> {
     /// test for free space, because it succeeds on a disk that is too full for an append.
     fn emptiest_directory(&self, partition: TopicPartition) -> usize {
         let unopened = &self.inner.unopened;
-        let open = self.inner.directories.iter().map(|directory| directory.partitions.get());
+        let open = self.log_directories().iter().map(|directory| directory.partitions.get());
         let mut counts: Vec<_> = open.collect();
         unopened.count_by_directory(&mut counts);
-        let locations = self.inner.directories.iter().enumerate();
+        let locations = self.log_directories().iter().enumerate();
         let healthy = locations.filter(|(_, directory)| !directory.has_failed());
         let best = healthy.min_by_key(|(at, directory)| {
             let tries = unopened.tries_in(*at, partition);

@@ -35,7 +35,7 @@ impl<E: Env> Shard<E> {
         name: &str,
         topic: TopicId,
     ) -> Result<()> {
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         let path = directory.path.join(name);
         if self.may_delete_strays() && self.image().topic_by_id(topic).is_none() {
             return self.delete_stray(at, &path).await;
@@ -51,7 +51,7 @@ impl<E: Env> Shard<E> {
     }
 
     async fn delete_stray(&self, at: usize, path: &Path) -> Result<()> {
-        let deleted = delete_directory(&self.inner.directories[at].volume, path).await;
+        let deleted = delete_directory(&self.log_directories()[at].volume, path).await;
         deleted.map_err(|error| Error::from_io(&path.display().to_string(), &error))
     }
 
@@ -64,7 +64,7 @@ impl<E: Env> Shard<E> {
     ) -> Result<bool> {
         let aside = stray_name(name, partition.topic);
         let mut location = None;
-        for (at, directory) in self.inner.directories.iter().enumerate() {
+        for (at, directory) in self.log_directories().iter().enumerate() {
             if !self.may_lie_in(at, partition) {
                 continue;
             }
@@ -78,7 +78,7 @@ impl<E: Env> Shard<E> {
             }
         }
         let Some(at) = location else { return Ok(false) };
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         let (path, aside) = (directory.path.join(name), directory.path.join(&aside));
         self.clear_destination(at, name, partition).await?;
         rename(&directory.disk, &aside, &path).await?;
@@ -101,13 +101,13 @@ impl<E: Env> Shard<E> {
         crate::notice!(
             "millrace: {}: {} partition directories belong to no known topic and were renamed to \
              end in -stray: {named}{more}; delete them if their records are not needed",
-            self.inner.directories[at].path.display(),
+            self.log_directories()[at].path.display(),
             strays.len()
         );
     }
 
     async fn move_strays(&self, at: usize, names: Vec<String>) -> Vec<String> {
-        let (directory, image) = (&self.inner.directories[at], self.image());
+        let (directory, image) = (&self.log_directories()[at], self.image());
         let mut strays = Vec::new();
         for name in names.into_iter().filter(|name| is_unclaimed(&image, name)) {
             let path = directory.path.join(&name);

@@ -55,7 +55,7 @@ impl<E: Env> Logic<E> for Groups {
     const RELOADS_WITHOUT_CALLS: bool = false;
 
     fn empty(shard: &Shard<E>) -> Loaded {
-        Loaded::new(shard.inner.coordinators.make())
+        Loaded::new(shard.inner.groups.make())
     }
 
     /// The coordinator begins, and forgets the topics that no longer exist.
@@ -143,7 +143,7 @@ fn decision<E: Env>(
         );
     }
     let (shard, image) = (driver.shard(), driver.shard().image());
-    let longest_bytes = shard.inner.coordinators.batch_bytes_max;
+    let longest_bytes = shard.inner.groups.batch_bytes_max;
     let with_ids = Some(&*image).filter(|image| image.is_replicated());
     let mut batches = Batches::of(&records, now.wall_ms, longest_bytes, with_ids);
     if let Some(options) = producer.map(BatchOptions::in_transaction) {

@@ -1,10 +1,9 @@
 //! Consumer groups on this shard: the coordinators of the partitions of `__consumer_offsets` that
 //! it owns, and the way of a call to the one that it is for.
 //!
-//! Owns who asks and where the answer goes. Knows nothing of members and offsets: that is
-//! `crate::group`. Invariant: every call is answered exactly once, after minutes if need be, and no
-//! answer is ahead of the log. Failure behaviour: a coordinator that is not here, or no more, says
-//! so, and its callers look it up again.
+//! The decisions are in `crate::group`. Invariant: every call gets exactly one response, which may
+//! take minutes, and no response is sent before its records are committed. If the coordinator is
+//! not on this shard, the call is refused and the client looks the coordinator up again.
 
 mod load;
 mod logic;
@@ -18,13 +17,7 @@ use std::{
 };
 
 use self::logic::{GroupDriver, Groups};
-use super::{
-    PendingRequest, Shard,
-    coordinator::Driver,
-    failure::Failure,
-    messaging::message::Message,
-    sync::join::{Join, Slot},
-};
+use super::{Shard, coordinator::Driver, failure::Failure, requests::Request, sync::join::Join};
 use crate::{
     batch::Marker,
     group::{
@@ -39,15 +32,16 @@ use crate::{
     },
     meta::{Image, Topic},
     notice::{Level, RateLimit},
-    types::{PartitionIndex, ProducerId, ShardId, TopicPartition},
+    types::{PartitionIndex, ProducerId, TopicPartition},
 };
 
 /// The coordinators of one shard; sorted, so that a simulation repeats itself.
 pub(super) struct Coordinators<E: Env> {
     settings: Settings,
-    /// What a log can take and a start can read again: Kafka takes 1 MiB (`max.message.bytes`).
+    /// The longest batch that a log accepts and can load again. Kafka's limit is 1 MiB
+    /// (`max.message.bytes`).
     batch_bytes_max: usize,
-    /// What the members of all their groups take.
+    /// The memory that the members of all these groups use.
     memory: Memory,
     /// The first metadata of this process.
     first_image: OnceCell<Arc<Image>>,
@@ -56,7 +50,7 @@ pub(super) struct Coordinators<E: Env> {
 }
 
 impl<E: Env> Coordinators<E> {
-    /// None so far, on a shard with so much memory for buffers.
+    /// Creates an empty set for a shard whose buffer pool has `buffer_bytes`.
     pub(super) fn new(settings: Settings, buffer_bytes: usize) -> Self {
         let batch_bytes_max = GROUP_RECORD_BYTES_MAX.min(buffer_bytes / BATCH_SHARE);
         let record_bytes_max = batch_bytes_max.saturating_sub(GROUP_RECORD_FRAME_BYTES);
@@ -78,7 +72,7 @@ impl<E: Env> Coordinators<E> {
         self.drivers.take();
     }
 
-    /// One that knows of no group.
+    /// Creates a coordinator without groups.
     fn make(&self) -> Coordinator {
         Coordinator::new(self.settings).sharing(self.memory.clone())
     }
@@ -101,6 +95,24 @@ impl<E: Env> Coordinators<E> {
         self.drivers.borrow().get(&partition).cloned()
     }
 
+    pub(super) fn has(&self, partition: TopicPartition) -> bool {
+        self.drivers.borrow().contains_key(&partition)
+    }
+
+    pub(super) fn end(&self, partition: TopicPartition) {
+        let driver = self.drivers.borrow_mut().remove(&partition);
+        driver.inspect(|driver| driver.end());
+    }
+
+    pub(super) fn end_all(&self) {
+        self.drivers.take().into_values().for_each(|driver| driver.end());
+    }
+
+    /// Refuses the calls that wait for other members or for the log to be loaded.
+    pub(super) fn dismiss(&self) {
+        self.all().into_iter().for_each(|driver| driver.dismiss());
+    }
+
     /// All of them. They may come and go while they are called.
     fn all(&self) -> Vec<GroupDriver<E>> {
         self.drivers.borrow().values().cloned().collect()
@@ -113,12 +125,27 @@ fn expression_of(call: &Call) -> Option<String> {
     beat.expression.clone().filter(|text| !text.is_empty())
 }
 
-/// Where the answer to a call goes.
-pub(super) enum Requester {
-    /// To a task of this shard.
-    Here(Slot<Outcome>),
-    /// To another shard, by its token.
-    There(ShardId, u64),
+/// A call to the group coordinator of a partition.
+pub(super) struct GroupCall(pub(super) TopicPartition, pub(super) Call);
+
+impl<E: Env> Request<E> for GroupCall {
+    type Response = Option<Outcome>;
+
+    /// The coordinator gets the call at once, so that calls keep their order.
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = Option<Outcome>> + 'static {
+        let (Self(partition, call), join) = (self, Join::new(1));
+        assert_eq!(shard.owner(partition), shard.id(), "a call comes to the coordinator's shard");
+        let slot = join.slot(0);
+        match shard.inner.groups.find(partition) {
+            Some(driver) => driver.call(call, Box::new(move |outcome| slot.fulfil(outcome))),
+            None => slot.fulfil(Err(match shard.absence(partition) {
+                Failure::NotOwner => Refusal::NotCoordinator,
+                // The partition is on this shard, but its log could not be opened.
+                _ => Refusal::Unreadable,
+            })),
+        }
+        async move { join.wait().await.pop().flatten() }
+    }
 }
 
 impl<E: Env> Shard<E> {
@@ -133,59 +160,24 @@ impl<E: Env> Shard<E> {
         Some(TopicPartition { topic: topic.id, partition })
     }
 
-    /// Asks the coordinator of that partition, on whichever shard it is. The answer may take as
-    /// long as the members of a group have to join it.
+    /// Calls the group coordinator of that partition, on whichever shard it is. The response can
+    /// take as long as a rebalance.
     ///
     /// # Errors
-    /// The coordinator's refusal; `InvalidExpression` before it is asked; `NotCoordinator` where
-    /// none is served there, or the shard stops before the answer is known; `Unavailable` where its
-    /// log takes long to be read, `Unreadable` where that fails.
+    /// The coordinator's refusal, or one of these: `InvalidExpression` for a bad subscription
+    /// pattern, `NotCoordinator` if this node does not have it or the shard stops, `Unavailable`
+    /// while its log is being loaded, and `Unreadable` if that fails.
     pub async fn call_group(&self, coordinator: TopicPartition, call: Call) -> Outcome {
         if let Some(text) = expression_of(&call) {
             self.env().run_long(move || check_expression(&text)).await?;
         }
-        let owner = self.owner(coordinator);
-        let join = Join::new(1);
-        if owner == self.id() {
-            self.take_group_call(coordinator, call, Requester::Here(join.slot(0)));
-        } else {
-            let token = self
-                .inner
-                .pending_requests
-                .borrow_mut()
-                .insert(PendingRequest::Group(join.slot(0)));
-            let (from, call) = (self.id(), Box::new(call));
-            let message = Message::GroupCall { from, token, partition: coordinator, call };
-            self.count_hop();
-            self.send_request_message(owner, token, message).await;
-        }
-        join.wait().await.pop().flatten().unwrap_or(Err(Refusal::NotCoordinator))
-    }
-
-    /// Hands a call to the coordinator of `partition`, which this shard owns.
-    pub(super) fn take_group_call(
-        &self,
-        partition: TopicPartition,
-        call: Call,
-        requester: Requester,
-    ) {
-        assert_eq!(self.owner(partition), self.id(), "a call comes to the coordinator's shard");
-        if let Some(driver) = self.inner.coordinators.find(partition) {
-            let shard = self.clone();
-            return driver
-                .call(call, Box::new(move |outcome| shard.answer_group(requester, outcome)));
-        }
-        let refusal = match self.absence(partition) {
-            Failure::NotOwner => Refusal::NotCoordinator,
-            // It is here, and its log could not be opened.
-            _ => Refusal::Unreadable,
-        };
-        self.answer_group(requester, Err(refusal));
+        let outcome = self.ask(self.owner(coordinator), GroupCall(coordinator, call)).await;
+        outcome.flatten().unwrap_or(Err(Refusal::NotCoordinator))
     }
 
     fn report_rebalance(&self, Rebalance { group, generation, members }: &Rebalance) {
-        self.count_activity(|activity| activity.rebalances += 1);
-        self.inner.coordinators.rebalance_lines.borrow_mut().log(
+        self.inner.context.count_activity(|activity| activity.rebalances += 1);
+        self.inner.groups.rebalance_lines.borrow_mut().log(
             Duration::from_nanos(self.env().monotonic_ns()),
             Level::Info,
             format_args!(
@@ -195,57 +187,14 @@ impl<E: Env> Shard<E> {
         );
     }
 
-    fn answer_group(&self, requester: Requester, outcome: Outcome) {
-        match requester {
-            Requester::Here(slot) => slot.fulfil(outcome),
-            Requester::There(to, token) => {
-                let outcome = Box::new(outcome);
-                self.count_hop();
-                self.post_message(to, Message::GroupAnswer { token, outcome });
-            }
-        }
-    }
-
-    /// The response to a call that went to another shard.
-    pub(super) fn group_answered(&self, token: u64, outcome: Outcome) {
-        if let Some(PendingRequest::Group(slot)) =
-            self.inner.pending_requests.borrow_mut().take(token)
-        {
-            slot.fulfil(outcome);
-        }
-    }
-
-    pub(super) fn has_coordinator(&self, partition: TopicPartition) -> bool {
-        self.inner.coordinators.find(partition).is_some() || self.inner.transactions.has(partition)
-    }
-
-    /// Begins to load the group or transaction coordinator of a partition that this shard has come
-    /// to lead, if it has one.
-    pub(super) fn begin_coordinator(&self, topic: &Topic, partition: TopicPartition) {
-        self.begin_transactions(topic, partition);
+    /// Begins to load a group coordinator, if `topic` is `__consumer_offsets`.
+    pub(super) fn begin_groups(&self, topic: &Topic, partition: TopicPartition) {
         if &*topic.name == OFFSETS_TOPIC {
-            let first_image = self.inner.coordinators.first_image.get().cloned();
+            let first_image = self.inner.groups.first_image.get().cloned();
             let groups = Groups::new(first_image.unwrap_or_else(|| self.image()));
             let driver = Driver::start(self.clone(), partition, groups);
-            let other = self.inner.coordinators.drivers.borrow_mut().insert(partition, driver);
+            let other = self.inner.groups.drivers.borrow_mut().insert(partition, driver);
             assert!(other.is_none(), "a partition has one coordinator");
-        }
-    }
-
-    /// The partition is served here no more: all who wait for its coordinator are told.
-    pub(super) fn end_coordinator(&self, partition: TopicPartition) {
-        self.inner.transactions.end(partition);
-        let driver = self.inner.coordinators.drivers.borrow_mut().remove(&partition);
-        if let Some(driver) = driver {
-            driver.end();
-        }
-    }
-
-    /// The same for all partitions.
-    pub(super) fn end_all_coordinators(&self) {
-        self.inner.transactions.end_all();
-        for driver in self.inner.coordinators.drivers.take().into_values() {
-            driver.end();
         }
     }
 
@@ -257,24 +206,15 @@ impl<E: Env> Shard<E> {
         producer: ProducerId,
         outcome: Marker,
     ) {
-        if let Some(driver) = self.inner.coordinators.find(partition) {
+        if let Some(driver) = self.inner.groups.find(partition) {
             driver.with_state(|loaded, _| loaded.coordinator.end_transaction(producer, outcome));
-        }
-    }
-
-    /// Answers all who wait for other members, which may take minutes: the shard is stopping. What
-    /// is decided already is still written and answered.
-    pub(super) fn dismiss_coordinators(&self) {
-        self.inner.transactions.dismiss();
-        for driver in self.inner.coordinators.all() {
-            driver.dismiss();
         }
     }
 
     /// Tells all coordinators of the topics as they are now: groups whose members read one that
     /// appears, grows or vanishes are assigned anew.
     pub(super) fn tell_groups_of_topics(&self, before: &Image, image: &Arc<Image>) {
-        let drivers = self.inner.coordinators.all();
+        let drivers = self.inner.groups.all();
         if drivers.is_empty() {
             return;
         }
@@ -287,7 +227,7 @@ impl<E: Env> Shard<E> {
     /// The offsets that groups have committed for deleted topics go with them, as in Kafka: they
     /// mean nothing for the next topics of their names.
     pub(super) fn forget_committed(&self, gone: &[Arc<Topic>]) {
-        for driver in self.inner.coordinators.all() {
+        for driver in self.inner.groups.all() {
             let topics = gone.iter().map(|topic| &topic.name);
             driver.decide(|loaded, now| logic::forget_topics(&driver, loaded, now, topics));
         }

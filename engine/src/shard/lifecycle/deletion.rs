@@ -7,7 +7,7 @@
 //! Leftovers in a log directory that cannot be listed are kept too.
 
 use std::{
-    collections::{HashSet, VecDeque},
+    collections::{BTreeSet, HashSet, VecDeque},
     io,
 };
 
@@ -19,7 +19,7 @@ use crate::{
     meta::Topic,
     shard::{
         Shard,
-        directories::{identity, moving::LeftCopy, strays},
+        directories::{identity, interrupted_moves::LeftCopy, strays},
     },
     types::{PartitionIndex, TopicId, TopicPartition},
 };
@@ -44,10 +44,12 @@ impl Leftover {
 pub(in crate::shard) struct Leftovers {
     queue: VecDeque<Leftover>,
     known: HashSet<Leftover>,
+    /// The log directories that could not be listed at startup.
+    uncleared: BTreeSet<usize>,
 }
 
 impl Leftovers {
-    /// Puts one behind the others, if it is not among them.
+    /// Adds a deletion to the end of the queue, unless it is queued already.
     pub(in crate::shard) fn keep(&mut self, leftover: Leftover) {
         if self.known.insert(leftover.clone()) {
             self.queue.push_back(leftover);
@@ -71,7 +73,7 @@ impl<E: Env> Shard<E> {
     /// is met half-way.
     pub(in crate::shard) async fn clear_directories(&self) {
         let mut copies = Vec::new();
-        for at in 0..self.inner.directories.len() {
+        for at in 0..self.log_directories().len() {
             if let Some(names) = self.remove_deleted(at).await {
                 copies.extend(LeftCopy::among(at, &names));
                 self.delete_unassigned(at, &names).await;
@@ -102,7 +104,7 @@ impl<E: Env> Shard<E> {
     }
 
     async fn keep_unassigned(&self, at: usize, name: &str, topic: TopicId) {
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         let (path, aside) =
             (directory.path.join(name), directory.path.join(stray_name(name, topic)));
         match strays::rename(&directory.disk, &path, &aside).await {
@@ -120,17 +122,17 @@ impl<E: Env> Shard<E> {
     /// this process deletes itself may be removed twice, which does no harm. Returns how many log
     /// directories are done with.
     pub(in crate::shard) async fn clear_again(&self) -> usize {
-        let waiting = self.inner.uncleared.borrow().clone();
+        let waiting = self.inner.leftovers.borrow().uncleared.clone();
         for at in &waiting {
             self.remove_deleted(*at).await;
         }
-        waiting.len() - self.inner.uncleared.borrow().len()
+        waiting.len() - self.inner.leftovers.borrow().uncleared.len()
     }
 
     /// Removes in the background what was renamed for deletion in the log directory `at`. Returns
     /// all names that are there, if they can be read.
     async fn remove_deleted(&self, at: usize) -> Option<Vec<String>> {
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         let names = match directory.disk.list(&directory.path).await {
             Ok(names) => names,
             Err(error) => {
@@ -138,7 +140,7 @@ impl<E: Env> Shard<E> {
                 return None;
             }
         };
-        self.inner.uncleared.borrow_mut().remove(&at);
+        self.inner.leftovers.borrow_mut().uncleared.remove(&at);
         for name in names.iter().filter(|name| is_deleted_name(name)) {
             remove_later(&directory.volume, directory.path.join(name));
         }
@@ -147,12 +149,12 @@ impl<E: Env> Shard<E> {
 
     fn note_uncleared(&self, at: usize, error: &io::Error) {
         let is_short = Error::is_out_of_resources(error);
-        let mut uncleared = self.inner.uncleared.borrow_mut();
+        let uncleared = &mut self.inner.leftovers.borrow_mut().uncleared;
         let known = if is_short { !uncleared.insert(at) } else { uncleared.remove(&at) };
         // A shortage was told when it began.
         if !(is_short && known) {
             let next = if is_short { "retrying" } else { "they stay until the next startup" };
-            let path = self.inner.directories[at].path.display();
+            let path = self.log_directories()[at].path.display();
             crate::notice!(
                 "millrace: cannot list {path} to remove the files of deleted partitions: {error}; \
                  {next}"
@@ -162,13 +164,14 @@ impl<E: Env> Shard<E> {
 
     /// Whether no deletion waits for another try.
     pub(in crate::shard) fn has_nothing_to_delete(&self) -> bool {
-        self.inner.leftovers.borrow().len() == 0 && self.inner.uncleared.borrow().is_empty()
+        self.inner.leftovers.borrow().len() == 0
+            && self.inner.leftovers.borrow().uncleared.is_empty()
     }
 
     /// Takes a partition of a deleted topic off the table and gives its directories up.
     pub(in crate::shard) async fn give_up(&self, topic: &Topic, partition: TopicPartition) {
         let leftover = Leftover::new(topic, partition);
-        let found = self.inner.partitions.borrow_mut().remove(&partition);
+        let found = self.inner.partitions.remove(partition);
         if let Some(found) = found {
             self.end_coordinator(partition);
             found.retire();
@@ -218,7 +221,7 @@ impl<E: Env> Shard<E> {
 
     /// Whether a directory left over has, or may have, the name of a new topic's partition.
     async fn is_in_the_way(&self, leftover: &Leftover) -> bool {
-        for directory in &self.inner.directories {
+        for directory in self.log_directories() {
             let found = identity::find(&directory.disk, &directory.path.join(&leftover.name)).await;
             let in_the_way = match found {
                 Ok(found) => found.topic() == Some(leftover.topic),
@@ -235,7 +238,7 @@ impl<E: Env> Shard<E> {
     /// left, and what earlier processes stored. Returns what went wrong.
     async fn delete_directories(&self, leftover: &Leftover, names: &[String]) -> Vec<Error> {
         let mut errors = Vec::new();
-        for directory in &self.inner.directories {
+        for directory in self.log_directories() {
             for name in names {
                 let path = directory.path.join(name);
                 let found = identity::find(&directory.disk, &path).await;

@@ -17,7 +17,7 @@ use std::{
 
 use crate::{
     error::{Kind, Result},
-    io::{Env, buf::Chain, race},
+    io::{Env, race},
     limits::{
         CREATED_AT_ONCE, HEARTBEAT_INTERVAL, OPENED_AT_ONCE, OPENING_BUFFER_BYTES,
         SHARED_SYNC_FROM_PARTITIONS,
@@ -25,17 +25,20 @@ use crate::{
     log::{Log, Settings},
     meta::{Image, Topic},
     shard::{
-        Recovered, Shard,
-        directories::moving::Move,
-        lifecycle::recovered::truncation,
+        Shard,
+        lifecycle::{
+            moving::Move,
+            recovered::{Recovered, truncation},
+        },
         messaging::frame::Header,
-        partition::{Partition, settings},
+        partition::{Partition, role::Role, settings},
+        replication::TableChanges,
         sync::{join::Join, signal::Signal},
     },
-    types::{PartitionIndex, ShardId, TopicPartition},
+    types::{ShardId, TopicPartition},
 };
 
-/// Image versions by shard, and who waits for the lowest of them to rise.
+/// The image version that each shard has reached, and the tasks that wait for the lowest to rise.
 struct Progress {
     versions: RefCell<Vec<u64>>,
     waiting: RefCell<Vec<Rc<Signal>>>,
@@ -112,17 +115,18 @@ impl<E: Env> Shard<E> {
         self.inner.applied.served.everywhere(version).await;
     }
 
-    /// The version of the last image that this shard has applied completely.
-    pub(in crate::shard) fn applied_version(&self) -> u64 {
-        self.inner.applied.served.of(self.id())
-    }
-
     pub(in crate::shard) fn other_retired(&self, shard: ShardId, version: u64) {
         self.inner.applied.retired.set(shard, version);
     }
 
     pub(in crate::shard) fn other_applied(&self, shard: ShardId, version: u64) {
         self.inner.applied.served.set(shard, version);
+    }
+
+    /// Takes a new image. The roles of the open replicas follow it at once.
+    pub fn receive_image(&self, image: Arc<Image>) {
+        self.follow_image(&image);
+        self.queue_image(image);
     }
 
     pub(in crate::shard) fn queue_image(&self, image: Arc<Image>) {
@@ -144,7 +148,7 @@ impl<E: Env> Shard<E> {
             return;
         }
         let shard = self.clone();
-        self.inner.env.spawn(async move { shard.apply_queued().await });
+        self.env().spawn(async move { shard.apply_queued().await });
     }
 
     async fn apply_queued(&self) {
@@ -179,9 +183,8 @@ impl<E: Env> Shard<E> {
 
     /// Makes `image` the one that requests and coordinators see. Returns the one before.
     fn adopt(&self, image: &Arc<Image>) -> Arc<Image> {
-        let before = self.inner.image.replace(image.clone());
-        assert!(image.version() >= before.version(), "images are applied in their order");
-        self.inner.coordinators.see(image);
+        let before = self.inner.context.replace_image(image.clone());
+        self.inner.groups.see(image);
         self.forget_usage(image);
         self.tell_groups_of_topics(&before, image);
         // Whatever a coordinator decides from now on, it has heard of all of them.
@@ -198,7 +201,7 @@ impl<E: Env> Shard<E> {
         }
         let version = image.version();
         self.inner.applied.retired.set(self.id(), version);
-        self.broadcast(&Header::Retired { shard: self.id().0, version });
+        self.postbox().broadcast(&Header::Retired { shard: self.id().0, version });
         // Logs obey this setting of the broker beside those of their topic.
         let expiration_ms = |image: &Image| image.config().producer_id_expiration_ms;
         let all =
@@ -219,30 +222,12 @@ impl<E: Env> Shard<E> {
         let outcome = self.open_together(unopened).await;
         self.admit_waiting_followers();
         self.inner.applied.served.set(self.id(), version);
-        self.broadcast(&Header::Applied { shard: self.id().0, version });
+        self.postbox().broadcast(&Header::Applied { shard: self.id().0, version });
         outcome
     }
 
-    /// Tells all other shards.
-    fn broadcast(&self, header: &Header) {
-        for other in (0..self.count()).map(ShardId).filter(|other| *other != self.id()) {
-            self.post(other, header, Chain::new());
-        }
-    }
-
-    /// The partitions of `topic` that are this shard's if they have a replica on this node.
-    pub(in crate::shard) fn owned<'a>(
-        &'a self,
-        topic: &'a Topic,
-    ) -> impl Iterator<Item = TopicPartition> + 'a {
-        let indexes = 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        indexes
-            .map(|index| TopicPartition { topic: topic.id, partition: PartitionIndex(index) })
-            .filter(|partition| self.owner(*partition) == self.id())
-    }
-
     fn hosts(&self, topic: &Topic, partition: TopicPartition) -> bool {
-        let own = self.inner.image.borrow().node_id();
+        let own = self.inner.context.image().node_id();
         let state =
             topic.partition(partition.partition).filter(|_| self.inner.replicator.get().is_some());
         state.is_none_or(|state| state.replicas.contains(&own))
@@ -250,7 +235,7 @@ impl<E: Env> Shard<E> {
 
     async fn retire(&self, topic: &Topic) {
         let next_producer_id = self.image().next_producer_id();
-        self.inner.deleted_topics.borrow_mut().note(topic.name.clone(), next_producer_id);
+        self.inner.partitions.deleted_topics().note(topic.name.clone(), next_producer_id);
         for partition in self.owned(topic) {
             self.give_up(topic, partition).await;
             self.repair_all().await;
@@ -263,16 +248,16 @@ impl<E: Env> Shard<E> {
         partitions: VecDeque<(Arc<Topic>, TopicPartition)>,
     ) -> Result<()> {
         let most = if self.is_starting() { OPENED_AT_ONCE } else { CREATED_AT_ONCE };
-        let buffers = self.inner.pool.budget_bytes() / OPENING_BUFFER_BYTES;
+        let buffers = self.pool().budget_bytes() / OPENING_BUFFER_BYTES;
         let tasks = buffers.clamp(1, most).min(partitions.len());
         let share_syncs = |is_shared| {
-            self.inner.directories.iter().for_each(|it| it.volume.share_recovery_syncs(is_shared));
+            self.log_directories().iter().for_each(|it| it.volume.share_recovery_syncs(is_shared));
         };
         share_syncs(self.is_starting() && partitions.len() >= SHARED_SYNC_FROM_PARTITIONS);
         let (left, join) = (Rc::new(RefCell::new(partitions)), Join::new(tasks));
         for index in 0..tasks {
             let (shard, left, slot) = (self.clone(), left.clone(), join.slot(index));
-            self.inner.env.spawn(async move {
+            self.env().spawn(async move {
                 let mut outcome = Ok(());
                 let next = || left.borrow_mut().pop_front();
                 while let Some((topic, partition)) = next() {
@@ -353,9 +338,10 @@ impl<E: Env> Shard<E> {
         let log = self.open_log(topic, &name, at).await?;
         let index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
         let epoch = topic.partitions.get(index).map(|state| state.leader_epoch).unwrap_or_default();
-        let opened = Partition::new(partition, log, epoch, at, self.clone());
-        let other = self.inner.partitions.borrow_mut().insert(partition, opened.clone());
-        assert!(other.is_none(), "a partition is opened once");
+        let role = if self.inner.replicator.get().is_some() { Role::Idle } else { Role::Alone };
+        let (table, events) = (self.inner.partitions.clone(), Box::new(self.clone()));
+        let opened = Partition::new(partition, log, epoch, at, role, table, events);
+        self.inner.partitions.insert(opened.clone());
         match opened.is_replicated() {
             true => self.replica_opened(&opened),
             false => self.begin_coordinator(topic, partition),
@@ -371,11 +357,11 @@ impl<E: Env> Shard<E> {
         name: &str,
         at: usize,
     ) -> Result<Log<E>> {
-        let directory = &self.inner.directories[at];
+        let directory = &self.log_directories()[at];
         let (log, report) = Log::open(
-            self.inner.env.clone(),
+            self.env().clone(),
             directory.volume.clone(),
-            self.inner.pool.clone(),
+            self.pool().clone(),
             directory.path.join(name),
             self.settings_of(topic),
         )
@@ -403,14 +389,28 @@ impl<E: Env> Shard<E> {
     /// a new topic's in that place by then, it would go instead.
     async fn wait_for_retirement(&self) {
         let applied = &self.inner.applied;
-        // At a start no log is open that could be deleted, and nobody takes messages yet.
+        // At startup no log is open that could be deleted, and no shard reads its mailbox yet.
         if self.is_starting() {
             return;
         }
         let retired = || applied.retired.everywhere(applied.retired.of(self.id()));
-        while race(retired(), self.inner.env.sleep(HEARTBEAT_INTERVAL)).await.is_none() {
+        while race(retired(), self.env().sleep(HEARTBEAT_INTERVAL)).await.is_none() {
             self.repair_all().await;
         }
+    }
+}
+
+impl<E: Env> TableChanges for Shard<E> {
+    fn queue_repairs(&self) {
+        self.queue_work(Work::Repair);
+    }
+
+    fn queue_reopening(&self) {
+        self.queue_work(Work::Reopen);
+    }
+
+    fn applied_version(&self) -> u64 {
+        self.inner.applied.served.of(self.id())
     }
 }
 

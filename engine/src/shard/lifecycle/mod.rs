@@ -1,11 +1,11 @@
-//! The startup and shutdown of a shard, and the opening and deletion of its partitions.
+//! Opens, repairs, moves and deletes the partitions of a shard.
 //!
 //! All changes to the partition table run one at a time, from the queue in `images`.
 
 pub(super) mod deletion;
+mod events;
 pub(super) mod images;
-pub(super) mod offline;
+pub(super) mod moving;
 pub(super) mod recovered;
-pub(super) mod reopen;
-mod shutdown;
-mod startup;
+mod reopen;
+mod repair;

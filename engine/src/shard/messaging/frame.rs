@@ -13,12 +13,15 @@ use rkyv::{
     util::Align,
 };
 
-use crate::limits::HOP_FRAME_BYTES;
+use crate::{
+    limits::HOP_FRAME_BYTES,
+    types::{PartitionIndex, TopicId, TopicPartition},
+};
 
 /// Names the layout of [`Header`]; grows with every change to it.
 pub const SCHEMA: u32 = 6;
 
-/// What one shard asks or answers another. Integers only: their meaning is the caller's.
+/// A request or response between shards. It holds only integers, which the caller interprets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum Header {
     /// Append a checked batch; its bytes from the 62nd on travel beside.
@@ -73,7 +76,7 @@ pub enum Header {
         /// The partition that is watched.
         partition: PartitionKey,
     },
-    /// A request that is not on the hot path.
+    /// A request that is not on the hot path. Shards no longer send or accept it.
     Call {
         /// The asking shard's token.
         token: u64,
@@ -119,6 +122,14 @@ pub struct PartitionKey {
     pub topic: [u8; 16],
     /// Partition index.
     pub partition: i32,
+}
+
+pub(in crate::shard) fn key_of(partition: TopicPartition) -> PartitionKey {
+    PartitionKey { topic: partition.topic.0, partition: partition.partition.0 }
+}
+
+pub(in crate::shard) fn partition_of(key: PartitionKey) -> TopicPartition {
+    TopicPartition { topic: TopicId(key.topic), partition: PartitionIndex(key.partition) }
 }
 
 /// The response to a produce, as integers.

@@ -1,6 +1,6 @@
 //! The messages that a shard receives from other shards and from the control thread.
 
-use std::sync::Arc;
+use std::{any::Any, sync::Arc};
 
 use crate::{
     group::call::{Call, Outcome},
@@ -11,12 +11,11 @@ use crate::{
     meta::Image,
     quota::Usage,
     shard::{
-        api::{
+        messaging::frame::Frame,
+        values::{
             produce::ClaimedBatch,
             query::{Query, QueryResponse},
         },
-        messaging::frame::Frame,
-        transactions::{Request, Response},
     },
     types::{ShardId, TopicPartition},
 };
@@ -29,12 +28,25 @@ pub struct Arrival {
     pub listener: usize,
 }
 
+/// A typed request or response on its way between two shards of this process.
+pub struct Envelope(Box<dyn Any + Send + Sync>);
+
+impl Envelope {
+    pub(in crate::shard) fn new<T: Send + Sync + 'static>(contents: T) -> Self {
+        Self(Box::new(contents))
+    }
+
+    pub(in crate::shard) fn open<T: 'static>(self) -> T {
+        *self.0.downcast().expect("both shards run the same code")
+    }
+}
+
 #[expect(clippy::large_enum_variant, reason = "the hot one is the large one; no box")]
 /// A message to a shard, from another shard or from the control thread.
 pub enum Message {
     /// A header with its payload handle (empty for most).
     Data {
-        /// Who sent it.
+        /// The sending shard.
         from: ShardId,
         /// The encoded header.
         frame: Frame,
@@ -47,10 +59,10 @@ pub enum Message {
     Connection(Arrival),
     /// A replication link that a follower has opened, from the control thread.
     Follower(Incoming),
-    /// A request to a group coordinator. It and its response are not frames, because they are off
-    /// the hot path.
+    /// A request to a group coordinator.
+    #[deprecated(note = "shards no longer send or accept it")]
     GroupCall {
-        /// Who asks.
+        /// The requesting shard.
         from: ShardId,
         /// The asking shard's token.
         token: u64,
@@ -60,42 +72,45 @@ pub enum Message {
         call: Box<Call>,
     },
     /// The response to `GroupCall`.
+    #[deprecated(note = "shards no longer send or accept it")]
     GroupAnswer {
         /// The asking shard's token.
         token: u64,
-        /// What the coordinator answers.
+        /// The coordinator's response.
         outcome: Box<Outcome>,
     },
     /// A transactional batch. Its response is that of any other produce.
     Claimed {
-        /// Who asks.
+        /// The requesting shard.
         from: ShardId,
         /// The asking shard's token.
         token: u64,
         /// The request.
         batch: Box<ClaimedBatch>,
     },
-    /// Any other request about a transaction.
+    /// A typed request of any kind. It uses this released variant because a new one would break
+    /// callers that match on all variants.
     TransactionRequest {
-        /// Who asks.
+        /// The requesting shard.
         from: ShardId,
         /// The asking shard's token.
         token: u64,
-        /// The partition that is asked, or whose coordinator is.
+        /// Unused: the request itself names its partition.
         partition: TopicPartition,
         /// The request.
-        request: Box<Request>,
+        request: Box<Envelope>,
     },
     /// The response to `TransactionRequest`.
     TransactionResponse {
         /// The asking shard's token.
         token: u64,
         /// The response.
-        response: Box<Response>,
+        response: Box<Envelope>,
     },
     /// A cross-shard query, whose response can have any size.
+    #[deprecated(note = "shards no longer send or accept it")]
     Question {
-        /// Who asks.
+        /// The requesting shard.
         from: ShardId,
         /// The asking shard's token.
         token: u64,
@@ -103,6 +118,7 @@ pub enum Message {
         question: Query,
     },
     /// The response to `Question`.
+    #[deprecated(note = "shards no longer send or accept it")]
     Answer {
         /// The asking shard's token.
         token: u64,

@@ -4,32 +4,64 @@ use std::{rc::Rc, time::Duration};
 
 use super::Partition;
 use crate::{
-    io::Env,
+    io::{Env, link::Link},
+    log::LogOffsets,
     planted::{Bug, is_planted},
     replica::Leader,
-    shard::{
-        failure::Failure,
-        replication::{feed::Feed, subscription::Subscription},
-    },
-    types::{LeaderEpoch, Offset},
+    shard::failure::Failure,
+    types::{LeaderEpoch, NodeId, Offset},
 };
 
 /// How often DeleteRecords checks whether the followers have deleted the records too.
 const DELETION_POLL: Duration = Duration::from_millis(5);
 
-pub(in crate::shard) enum Role<E: Env> {
+/// The stream of batches from a leader to one follower.
+pub(in crate::shard) trait Outflow {
+    fn follower(&self) -> NodeId;
+
+    /// Has it send what is new.
+    fn wake(self: Rc<Self>);
+
+    /// Ends it, because the leader's role has ended.
+    fn end(&self);
+
+    /// Ends it, because the follower has subscribed again over `link`. If that is another link,
+    /// the follower may still be using the old one, so the old one is closed.
+    fn supersede(&self, link: &Rc<dyn Link>);
+
+    /// Lets `elapsed_ms` pass at `rate` bytes per second. `None` lifts the throttle.
+    fn throttle(&self, rate: Option<u64>, elapsed_ms: u64);
+
+    /// Whether the follower lacks records, the high watermark or the log start offset. The high
+    /// watermark is sent with records or at a tick, unless followers serve consumers.
+    fn has_news(&self, offsets: &LogOffsets) -> bool;
+}
+
+/// The stream of batches from the leader to this follower.
+pub(in crate::shard) trait Inflow {
+    /// Has it append what waits, and report to the leader.
+    fn wake(self: Rc<Self>);
+
+    /// Ends it for good. Nothing is appended or reported afterwards.
+    fn end(&self);
+
+    /// Whether the leader has found this log to match its own, and is sending what follows.
+    fn is_copying(&self) -> bool;
+}
+
+pub(in crate::shard) enum Role {
     /// The only replica, on a single node.
     Alone,
     /// It neither serves clients nor copies.
     Idle,
     /// It leads, and feeds these followers.
-    Leader(Box<Leader>, Vec<Rc<Feed<E>>>),
-    Follower(Rc<Subscription<E>>),
+    Leader(Box<Leader>, Vec<Rc<dyn Outflow>>),
+    Follower(Rc<dyn Inflow>),
 }
 
 impl<E: Env> Partition<E> {
     /// Ends the current role and takes another. Requests that wait for a leader are refused.
-    pub(in crate::shard) fn set_role(&self, role: Role<E>, epoch: LeaderEpoch) {
+    pub(in crate::shard) fn set_role(&self, role: Role, epoch: LeaderEpoch) {
         assert!(epoch >= self.epoch(), "a replica never returns to an older leader epoch");
         // An idle follower commits what it is still storing, so that retention can delete it.
         let keeps_limit = matches!(role, Role::Idle) && !self.leads();
@@ -38,7 +70,7 @@ impl<E: Env> Partition<E> {
             Role::Idle => {}
             Role::Leader(_, feeds) => {
                 feeds.iter().for_each(|feed| feed.end());
-                self.shard.end_coordinator(self.id);
+                self.events.leadership_ended(self.id);
                 self.fail_behind(Offset(0), Failure::NotOwner);
                 self.producers.borrow_mut().end_leadership();
                 self.notify_watchers();
@@ -73,7 +105,7 @@ impl<E: Env> Partition<E> {
         matches!(*self.role.borrow(), Role::Alone | Role::Leader(..))
     }
 
-    pub(in crate::shard) fn subscription(&self) -> Option<Rc<Subscription<E>>> {
+    pub(in crate::shard) fn subscription(&self) -> Option<Rc<dyn Inflow>> {
         match &*self.role.borrow() {
             Role::Follower(subscription) => Some(subscription.clone()),
             _ => None,
@@ -86,7 +118,7 @@ impl<E: Env> Partition<E> {
         let offsets = self.log().offsets();
         self.subscription().is_some_and(|subscription| subscription.is_copying())
             && (offsets.log_start()..=offsets.log_end()).contains(&offset)
-            && self.shard.is_in_sync(self.id)
+            && self.events.is_in_isr(self.id)
     }
 
     pub(in crate::shard) fn note_copy(&self, copy: Option<(u64, Offset)>) {
@@ -109,7 +141,7 @@ impl<E: Env> Partition<E> {
     /// Changes the leader's state, and at once the high watermark's limit, which follows from it.
     pub(in crate::shard) fn update_leader<T>(
         &self,
-        change: impl FnOnce(&mut Leader, &mut Vec<Rc<Feed<E>>>) -> T,
+        change: impl FnOnce(&mut Leader, &mut Vec<Rc<dyn Outflow>>) -> T,
     ) -> Option<T> {
         let (result, limit, has_min_isr) = match &mut *self.role.borrow_mut() {
             Role::Leader(leader, feeds) => {
@@ -140,7 +172,7 @@ impl<E: Env> Partition<E> {
     /// Has the followers sent what is new. That happens before the leader's own write completes.
     pub(in crate::shard) fn wake_feeds(&self) {
         if let Role::Leader(_, feeds) = &*self.role.borrow() {
-            feeds.iter().for_each(Feed::wake);
+            feeds.iter().cloned().for_each(Outflow::wake);
         }
     }
 
@@ -160,7 +192,7 @@ impl<E: Env> Partition<E> {
                 None => return Err(Failure::NotOwner),
                 Some((true, _)) => break,
                 Some((_, false)) => return Err(Failure::NotEnoughReplicas),
-                Some(_) => self.shard.env().sleep(DELETION_POLL).await,
+                Some(_) => self.context().env().sleep(DELETION_POLL).await,
             }
         }
         Ok(())

@@ -7,7 +7,7 @@
 //! A retry that is older than the five remembered batches counts as a duplicate if the log is known
 //! to have stored all its sequence numbers.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 
 use super::Partition;
 use crate::{
@@ -23,21 +23,25 @@ use crate::{
 #[derive(Default)]
 pub(in crate::shard) struct DeletedTopics {
     /// Each name with the first producer ID that had not been handed out then, oldest first.
-    names: VecDeque<(Arc<str>, i64)>,
+    names: RefCell<VecDeque<(Arc<str>, i64)>>,
 }
 
 impl DeletedTopics {
-    pub(in crate::shard) fn note(&mut self, name: Arc<str>, next_producer_id: i64) {
-        if self.names.len() == DELETED_TOPICS_REMEMBERED {
-            self.names.pop_front();
+    pub(in crate::shard) fn note(&self, name: Arc<str>, next_producer_id: i64) {
+        let mut names = self.names.borrow_mut();
+        if names.len() == DELETED_TOPICS_REMEMBERED {
+            names.pop_front();
         }
-        self.names.push_back((name, next_producer_id));
-        assert!(self.names.len() <= DELETED_TOPICS_REMEMBERED, "the list is bounded");
+        names.push_back((name, next_producer_id));
+        assert!(names.len() <= DELETED_TOPICS_REMEMBERED, "the list is bounded");
     }
 
     /// Whether `producer` may have written to a deleted topic of this name.
     fn may_have_written(&self, producer: ProducerId, name: &str) -> bool {
-        self.names.iter().any(|(deleted, next_id)| producer.0 < *next_id && **deleted == *name)
+        self.names
+            .borrow()
+            .iter()
+            .any(|(deleted, next_id)| producer.0 < *next_id && **deleted == *name)
     }
 }
 
@@ -78,11 +82,11 @@ impl<E: Env> Partition<E> {
         if !continues || self.log().offsets().log_end() > Offset(0) {
             return false;
         }
-        let (image, inner, producer) = (self.shard.image(), &self.shard.inner, header.producer_id);
+        let (image, producer) = (self.context().image(), header.producer_id);
         let Some(topic) = image.topic_by_id(self.id.topic) else { return false };
         self.log().failure().is_none()
             && topic.partition(self.id.partition).is_some_and(|it| it.unclean_epoch.is_none())
-            && !inner.at_start.may_have_written(producer.0, self.id)
-            && !inner.deleted_topics.borrow().may_have_written(producer, &topic.name)
+            && !self.context().at_start().may_have_written(producer.0, self.id)
+            && !self.table.deleted_topics().may_have_written(producer, &topic.name)
     }
 }

@@ -4,12 +4,54 @@
 //! batches beyond the budget are refused, so a slow disk delays producers but does not exhaust the
 //! broker's memory.
 
-use std::{cell::Cell, rc::Rc};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    rc::Rc,
+};
 
 use crate::{
     io::buf::{Chain, TailBuf},
     limits::{DIRECT_ALIGNMENT_BYTES, STALLED_COPY_BYTES_MAX},
+    shard::sync::signal::Signal,
+    types::TopicPartition,
 };
+
+/// The stalled batches of one shard: their memory, and the partitions that must retry.
+pub(in crate::shard) struct Stalls {
+    memory: StalledMemory,
+    /// They are sorted, so that a simulation is repeatable.
+    partitions: RefCell<BTreeSet<TopicPartition>>,
+    added: Signal,
+}
+
+impl Stalls {
+    pub(super) fn new(bound_bytes: usize) -> Self {
+        let (partitions, added) = Default::default();
+        Self { memory: StalledMemory::new(bound_bytes), partitions, added }
+    }
+
+    pub(in crate::shard) fn memory(&self) -> &StalledMemory {
+        &self.memory
+    }
+
+    /// Schedules a retry of the stalled batches of `partition`.
+    pub(super) fn retry_later(&self, partition: TopicPartition) {
+        self.partitions.borrow_mut().insert(partition);
+        self.added.fire();
+    }
+
+    /// Completes when a retry has been scheduled since the last call.
+    pub(in crate::shard) async fn wait(&self) {
+        self.added.wait().await;
+        self.added.rearm();
+    }
+
+    /// Takes the partitions that must retry.
+    pub(in crate::shard) fn take(&self) -> BTreeSet<TopicPartition> {
+        self.partitions.take()
+    }
+}
 
 /// What those batches hold together.
 pub(in crate::shard) struct StalledMemory {

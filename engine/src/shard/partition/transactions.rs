@@ -4,10 +4,7 @@
 //! batch waits for a [`Permit`] from the coordinator, and the transaction's marker revokes that
 //! permit. Every check is made at the moment of the append, because a batch may wait before it.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, VecDeque};
 
 use super::{Partition, ProduceReply, Wanted, stalled, stalled::Reserved};
 use crate::{
@@ -15,27 +12,12 @@ use crate::{
     io::Env,
     limits::{REFUSED_PRODUCERS_KEPT, TRANSACTION_MEMORY_MS},
     planted::{Bug, is_planted},
-    shard::failure::Failure,
+    shard::{
+        failure::Failure,
+        values::produce::{Claim, Permit},
+    },
     types::{ProducerId, ProducerIdAndEpoch},
 };
-
-/// What a producer says about the transaction that its write belongs to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claim {
-    /// Its transactional ID.
-    pub id: Arc<str>,
-    /// Whether the write adds the partition to the transaction, as in the second protocol. In the
-    /// first one, the producer has added it before.
-    pub adds_partition: bool,
-}
-
-/// A coordinator's confirmation that a partition is in an open transaction.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Permit {
-    /// The number of the transaction.
-    pub(in crate::shard) number: i64,
-    pub(in crate::shard) coordinator_epoch: i32,
-}
 
 /// Why a batch with the transactional flag is written.
 pub(super) enum Purpose {
@@ -129,7 +111,7 @@ impl<E: Env> Partition<E> {
         number: Option<i64>,
         reply: ProduceReply,
     ) {
-        let now_ms = self.shard.env().wall_ms();
+        let now_ms = self.context().env().wall_ms();
         let purpose = Some(Box::new(Purpose::Marker(marker, number)));
         self.enqueue(Wanted {
             batch: marker.batch(producer, now_ms),
@@ -149,7 +131,7 @@ impl<E: Env> Partition<E> {
     ) -> Result<(), Failure> {
         let generation = self.producers.borrow().generation;
         while !self.may_write(producer)? {
-            let permit = self.shard.ask_coordinator(self.id, producer, claim).await?;
+            let permit = self.events.verify(self.id, producer, claim).await?;
             if self.producers.borrow().generation != generation {
                 return Err(Failure::NotOwner);
             }
@@ -163,7 +145,7 @@ impl<E: Env> Partition<E> {
         id: ProducerId,
         work: impl FnOnce(&mut TransactionalProducer) -> T,
     ) -> T {
-        work(self.producers.borrow_mut().of(id, self.shard.env().monotonic_ns() / 1_000_000))
+        work(self.producers.borrow_mut().of(id, self.context().env().monotonic_ns() / 1_000_000))
     }
 
     /// Whether a marker is certain to follow a batch that `producer` appends now.
@@ -254,7 +236,7 @@ impl<E: Env> Partition<E> {
             entry.first_sequence = Some(earlier.map_or(sequence, |it| it.min(sequence)));
         });
         wanted.batch.payload = stalled::compact(wanted.batch.payload);
-        let Some(reserved) = self.shard.inner.stalled_memory.reserve(&wanted.batch.payload) else {
+        let Some(reserved) = self.table.stalls().memory().reserve(&wanted.batch.payload) else {
             self.producers.borrow_mut().forget_refused(producer.id, true);
             return self.answer(wanted.reply, Err(Failure::Full));
         };
@@ -262,10 +244,10 @@ impl<E: Env> Partition<E> {
             entry.waiting.push_back((wanted, reserved));
             entry.waiting.len() == 1
         });
-        let Some(partition) = self.shard.find(self.id).filter(|_| is_first) else { return };
+        let Some(partition) = self.table.find(self.id).filter(|_| is_first) else { return };
         let generation = self.producers.borrow().generation;
-        self.shard.env().spawn(async move {
-            let permit = partition.shard.ask_coordinator(partition.id, producer, &claim).await;
+        self.context().env().spawn(async move {
+            let permit = partition.events.verify(partition.id, producer, &claim).await;
             if partition.producers.borrow().generation == generation {
                 partition.resume(producer, permit.and_then(|it| partition.grant(producer, it)));
             }
@@ -326,7 +308,7 @@ impl<E: Env> Partition<E> {
             });
         }
         if is_open {
-            self.shard.end_pending_offsets(self.id, producer.id, marker.outcome);
+            self.events.transaction_ended(self.id, producer.id, marker.outcome);
         }
         left
     }

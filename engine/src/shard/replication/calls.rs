@@ -9,10 +9,11 @@ use crate::{
     peer::replication::ToLeader,
     shard::{
         Shard,
+        context::owner::owner_in_cluster,
         failure::Failure,
-        owner_in_cluster,
-        partition::transactions::Permit,
         sync::join::{Join, Slot},
+        transactions::routing::RemoteLeaders,
+        values::produce::Permit,
     },
     types::{NodeId, TopicPartition},
 };
@@ -71,14 +72,14 @@ impl<E: Env> Shard<E> {
     fn leader_of(&self, id: TopicPartition) -> Option<NodeId> {
         Some(self.replicator().image().topic_by_id(id.topic)?.partition(id.partition)?.leader)
     }
+}
 
-    /// Whether the newest metadata has this node lead `id`. A single node leads everything.
-    pub(in crate::shard) fn leads_here(&self, id: TopicPartition) -> bool {
+impl<E: Env> RemoteLeaders for Shard<E> {
+    fn leads_here(&self, id: TopicPartition) -> bool {
         self.inner.replicator.get().is_none() || self.leader_of(id) == Some(self.image().node_id())
     }
 
-    /// Sends an encoded request to the shard of another node that leads `id`.
-    pub(in crate::shard) async fn call_remote_leader(
+    async fn call_remote_leader(
         &self,
         id: TopicPartition,
         request: Vec<u8>,

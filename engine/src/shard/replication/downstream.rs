@@ -29,9 +29,10 @@ use crate::{
     shard::{
         Shard,
         failure::Failure,
-        partition::{Partition, transactions::Permit},
+        partition::{Partition, role::Outflow},
         sync::signal::Signal,
         transactions::peer::PeerRequest,
+        values::produce::Permit,
     },
     types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition},
 };
@@ -97,8 +98,11 @@ impl<E: Env> Downstream<E> {
         self.admit_waiting();
     }
 
-    pub(super) fn close(&self) {
-        self.link.close();
+    /// Closes its link, unless that is `link`.
+    pub(super) fn close_unless(&self, link: &Rc<dyn Link>) {
+        if !Rc::ptr_eq(&self.link, link) {
+            self.link.close();
+        }
     }
 
     pub(super) fn queue(&self, feed: Rc<Feed<E>>) {
@@ -248,13 +252,13 @@ impl<E: Env> Downstream<E> {
             partition.update_leader(|leader, feeds| {
                 feeds
                     .extract_if(.., |old| old.follower() == node)
-                    .for_each(|old| old.supersede(self));
+                    .for_each(|old| old.supersede(&self.link));
                 feeds.push(feed.clone());
                 leader.subscribed(node, request.incarnation);
                 feed.throttle(self.shard.replicator().rate(partition.id, node, leader), 0);
             });
             self.feeds.borrow_mut().insert(session, feed.clone());
-            feed.wake();
+            feed.request_turn();
         }
         true
     }

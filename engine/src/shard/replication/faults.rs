@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use super::{ControllerRequests, Loss, hosted, repair::RepairKind};
+use super::{ControllerRequests, Loss, TableChanges, hosted, repair::RepairKind};
 use crate::{
     error::{Error, Kind, Result},
     io::Env,
@@ -19,22 +19,12 @@ use crate::{
     meta::{Image, NO_LEADER, PartitionState},
     peer::control::PartitionAction,
     planted::{Bug, is_planted},
-    shard::{Shard, lifecycle::images::Work, partition::Partition},
+    shard::{
+        Shard,
+        partition::{Partition, events::FaultKind},
+    },
     types::{LeaderEpoch, NodeId, TopicPartition},
 };
-
-/// What is wrong with a replica. A later kind outweighs an earlier one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::shard) enum FaultKind {
-    /// The log is valid, but may have lost its end.
-    Stale,
-    /// The log cannot be opened, or has failed.
-    Offline,
-    /// The log is corrupt.
-    Damaged,
-    /// The directory is gone.
-    Missing,
-}
 
 #[derive(Clone, Copy)]
 struct Fault {
@@ -91,7 +81,7 @@ impl<E: Env> Shard<E> {
             );
         }
         let ending = if loss == Loss::None { Interruption::Kill } else { Interruption::PowerCut };
-        for directory in &self.inner.directories {
+        for directory in self.log_directories() {
             directory.volume.hold_replicas(ending);
             match LossMarker::find(&directory.disk, &directory.path).await {
                 Some(LossMarker::Any) => loss = Loss::Any,
@@ -218,7 +208,7 @@ impl<E: Env> Shard<E> {
             }
         }
         if must_create {
-            self.queue_work(Work::Reopen);
+            self.queue_reopening();
         }
     }
 

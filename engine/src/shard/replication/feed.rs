@@ -8,16 +8,16 @@ use std::{
 use super::downstream::Downstream;
 use crate::{
     batch::Header,
-    io::{Env, buf::Chain},
+    io::{Env, buf::Chain, link::Link},
     limits::{REPLICATION_READ_BYTES, THROTTLE_BURST_MS},
     log::{ColdRead, LogOffsets, Read},
     peer::replication::ToFollower,
-    shard::partition::Partition,
+    shard::partition::{Partition, role::Outflow},
     types::{NodeId, Offset},
 };
 
 /// See the module.
-pub(in crate::shard) struct Feed<E: Env> {
+pub(super) struct Feed<E: Env> {
     session: u64,
     follower: NodeId,
     partition: Weak<Partition<E>>,
@@ -58,30 +58,9 @@ impl<E: Env> Feed<E> {
         })
     }
 
-    pub(super) fn follower(&self) -> NodeId {
-        self.follower
-    }
-
     /// Its partition, as long as the feed lasts.
     pub(super) fn partition(&self) -> Option<Rc<Partition<E>>> {
         self.partition.upgrade().filter(|_| !self.has_ended.get())
-    }
-
-    /// Lets `elapsed_ms` pass at `rate` bytes per second. `None` lifts the throttle.
-    pub(super) fn throttle(&self, rate: Option<u64>, elapsed_ms: u64) {
-        let allowance = rate.map(|rate| {
-            let bytes = |ms| i64::try_from(rate.saturating_mul(ms).div_ceil(1_000));
-            let [added, most] = [elapsed_ms, THROTTLE_BURST_MS].map(bytes).map(Result::ok);
-            let allowance = self.allowance.get().unwrap_or(0).saturating_add(added.unwrap_or(0));
-            allowance.min(most.unwrap_or(i64::MAX))
-        });
-        self.allowance.set(allowance);
-    }
-
-    /// The high watermark is sent with records or at a tick, unless followers serve consumers.
-    pub(super) fn has_news(&self, offsets: &LogOffsets) -> bool {
-        self.next.get() < offsets.log_end()
-            || self.sent.get() != (offsets.high_watermark(), offsets.log_start())
     }
 
     /// Whether the follower is closer to `log_end` than when this was last asked.
@@ -90,15 +69,8 @@ impl<E: Env> Feed<E> {
         lag < self.lag.replace(lag)
     }
 
-    /// Ends a feed that the follower has replaced over `link`. If this one's link is another, the
-    /// follower may still be using that instead, and must notice.
-    pub(super) fn supersede(&self, link: &Rc<Downstream<E>>) {
-        self.end();
-        self.downstream.upgrade().filter(|own| !Rc::ptr_eq(own, link)).inspect(|own| own.close());
-    }
-
     /// Asks its link for a turn.
-    pub(in crate::shard) fn wake(self: &Rc<Self>) {
+    pub(super) fn request_turn(self: &Rc<Self>) {
         if let Some(downstream) =
             self.downstream.upgrade().filter(|_| !self.is_queued.replace(true))
         {
@@ -106,19 +78,11 @@ impl<E: Env> Feed<E> {
         }
     }
 
-    /// The leader's role has ended.
-    pub(in crate::shard) fn end(&self) {
-        self.has_ended.set(true);
-        if let Some(downstream) = self.downstream.upgrade() {
-            downstream.forget(self.session);
-        }
-    }
-
     /// The follower has gone, or must start again.
     pub(super) fn unsubscribe(self: &Rc<Self>) {
         if let Some(partition) = self.partition() {
             partition.update_leader(|leader, feeds| {
-                feeds.retain(|feed| !Rc::ptr_eq(feed, self));
+                feeds.retain(|feed| !std::ptr::addr_eq(Rc::as_ptr(feed), Rc::as_ptr(self)));
                 leader.unsubscribed(self.follower);
             });
             self.end();
@@ -186,7 +150,44 @@ impl<E: Env> Feed<E> {
         let (high_watermark, log_start) = (marks.0.0, marks.1.0);
         downstream.push(ToFollower::Records { session, bytes, high_watermark, log_start }, batches);
         if at > 0 && self.next.get() < offsets.log_end() {
-            self.wake();
+            self.request_turn();
         }
+    }
+}
+
+impl<E: Env> Outflow for Feed<E> {
+    fn follower(&self) -> NodeId {
+        self.follower
+    }
+
+    fn end(&self) {
+        self.has_ended.set(true);
+        if let Some(downstream) = self.downstream.upgrade() {
+            downstream.forget(self.session);
+        }
+    }
+
+    fn throttle(&self, rate: Option<u64>, elapsed_ms: u64) {
+        let allowance = rate.map(|rate| {
+            let bytes = |ms| i64::try_from(rate.saturating_mul(ms).div_ceil(1_000));
+            let [added, most] = [elapsed_ms, THROTTLE_BURST_MS].map(bytes).map(Result::ok);
+            let allowance = self.allowance.get().unwrap_or(0).saturating_add(added.unwrap_or(0));
+            allowance.min(most.unwrap_or(i64::MAX))
+        });
+        self.allowance.set(allowance);
+    }
+
+    fn has_news(&self, offsets: &LogOffsets) -> bool {
+        self.next.get() < offsets.log_end()
+            || self.sent.get() != (offsets.high_watermark(), offsets.log_start())
+    }
+
+    fn wake(self: Rc<Self>) {
+        self.request_turn();
+    }
+
+    fn supersede(&self, link: &Rc<dyn Link>) {
+        self.end();
+        self.downstream.upgrade().inspect(|own| own.close_unless(link));
     }
 }

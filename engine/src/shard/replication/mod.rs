@@ -8,7 +8,7 @@
 //! - `faults`: replicas that must not be elected, until the controller knows.
 //! - `vitals`: the signs by which the control thread sees that this shard makes progress.
 //! - `refusals`: followers that keep committed records which their leader lacks.
-//! - `repair`: truncating a follower's log, or starting it again.
+//! - `repair`: the followers' logs that are to be truncated or started again.
 //!
 //! The decisions are in `crate::replica`. Roles change as soon as an image arrives, ahead of the
 //! queue that opens and deletes partitions, because that queue waits for disks.
@@ -16,11 +16,11 @@
 mod calls;
 mod downstream;
 mod faults;
-pub(in crate::shard) mod feed;
+mod feed;
 mod refusals;
-mod repair;
+pub(super) mod repair;
 mod roles;
-pub(in crate::shard) mod subscription;
+mod subscription;
 mod throttles;
 mod upstream;
 mod vitals;
@@ -33,13 +33,15 @@ use std::{
     time::Duration,
 };
 
-pub(in crate::shard) use self::faults::FaultKind;
 pub use self::vitals::Vitals;
 use self::{
     downstream::Downstream, faults::Faults, refusals::Refusals, repair::Repair,
     throttles::Throttles, upstream::Upstream,
 };
-use super::Shard;
+use super::{
+    Shard,
+    partition::{events::FaultKind, role::Outflow},
+};
 use crate::{
     io::{
         Env,
@@ -96,6 +98,18 @@ impl ControllerRequests {
     pub(crate) fn into_inner(self) -> Vec<PartitionRequest> {
         self.0
     }
+}
+
+/// The queue of changes to the partition table, as replication uses it.
+pub(super) trait TableChanges {
+    /// Has the scheduled repairs carried out.
+    fn queue_repairs(&self);
+
+    /// Has the offline partitions opened again.
+    fn queue_reopening(&self);
+
+    /// The version of the last image that this shard has applied completely.
+    fn applied_version(&self) -> u64;
 }
 
 /// The peer address of a broker, and the number of one of its shards.
@@ -201,8 +215,8 @@ impl<E: Env> Shard<E> {
         hosted(&image, id).is_some_and(|state| state.isr.contains(&image.node_id()))
     }
 
-    /// Takes a new image. The roles of the open replicas follow it at once.
-    pub fn receive_image(&self, image: Arc<Image>) {
+    /// Gives the open replicas the roles that a new image assigns.
+    pub(super) fn follow_image(&self, image: &Arc<Image>) {
         if let Some(replicator) = self.inner.replicator.get() {
             let before = replicator.image.replace(image.clone());
             assert!(image.version() >= before.version(), "roles never follow older metadata");
@@ -210,11 +224,10 @@ impl<E: Env> Shard<E> {
             let fenced = before.unfenced_brokers().into_iter().filter(is_fenced);
             let now_ns = self.env().monotonic_ns();
             replicator.fenced_ns.borrow_mut().extend(fenced.map(|node| (node, now_ns)));
-            replicator.throttles.replace(Throttles::of(&image));
-            replicator.refusals.expire(&image);
-            self.update_roles(&before, &image);
+            replicator.throttles.replace(Throttles::of(image));
+            replicator.refusals.expire(image);
+            self.update_roles(&before, image);
         }
-        self.queue_image(image);
     }
 
     /// The time since this shard saw `node` being fenced, if it has.
@@ -271,7 +284,7 @@ impl<E: Env> Shard<E> {
         replicator.removed.borrow_mut().retain(|_, version| *version > applied);
         let cluster = &image.config().cluster;
         let limits = LagLimits { blocking_ms: cluster.blocking_max_ms, any_ms: cluster.lag_max_ms };
-        let partitions: Vec<_> = self.inner.partitions.borrow().values().cloned().collect();
+        let partitions = self.inner.partitions.all();
         replicator.vitals.tick();
         for partition in &partitions {
             self.check_log(partition);
@@ -291,7 +304,11 @@ impl<E: Env> Shard<E> {
                         elapsed_ms,
                     );
                 }
-                feeds.iter().filter(|feed| feed.has_news(&offsets)).for_each(feed::Feed::wake);
+                feeds
+                    .iter()
+                    .filter(|feed| feed.has_news(&offsets))
+                    .cloned()
+                    .for_each(Outflow::wake);
                 proposal
             });
             let is_full = partition.log().failure().is_some();

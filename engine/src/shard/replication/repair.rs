@@ -1,26 +1,21 @@
-//! Truncates a follower's log, or starts it again empty (rule 5).
+//! Schedules the repairs of followers' logs: a truncation, or a new and empty log (rule 5).
 //!
-//! Repairs run in the queue of changes to the partition table, so none overlaps a deletion or a
-//! move. The partition is off the table meanwhile, and subscribes again when it is reopened.
+//! They are carried out in the queue of changes to the partition table.
 
-use std::rc::Rc;
-
-use super::{FaultKind, hosted};
+use super::{TableChanges, hosted};
 use crate::{
-    error::{Error, Kind, Result},
-    io::{Disk, Env},
+    io::Env,
     limits::REPAIRS_AT_ONCE,
-    log::{AbortedIndex, Log, adoption, corrupt_name},
-    meta::{NO_LEADER, Topic},
+    meta::NO_LEADER,
     shard::{
-        Shard, directories::strays::rename, failure::Failure, lifecycle::images::Work,
-        partition::Partition, sync::join::Join,
+        Shard,
+        partition::{Partition, events::FaultKind},
     },
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RepairKind {
+pub(in crate::shard) enum RepairKind {
     /// Removes the records from this offset on.
     Truncate(Offset),
     /// Deletes the log, and begins an empty one at this offset.
@@ -47,113 +42,38 @@ impl<E: Env> Shard<E> {
         }
         let mut repairs = replicator.repairs.borrow_mut();
         if repairs.is_empty() {
-            self.queue_work(Work::Repair);
+            self.queue_repairs();
         }
         repairs.insert(id, Repair(kind, state.leader_epoch));
     }
 
-    /// Carries out all repairs that wait, several at a time.
-    pub(in crate::shard) async fn repair_all(&self) {
-        let Some(repairs) = self.inner.replicator.get().map(|it| &it.repairs) else { return };
-        while !repairs.borrow().is_empty() {
-            let round: Vec<_> = repairs.borrow().keys().take(REPAIRS_AT_ONCE).copied().collect();
-            let join = Join::new(round.len());
-            for (index, id) in round.into_iter().enumerate() {
-                let (shard, slot) = (self.clone(), join.slot(index));
-                self.env().spawn(async move {
-                    Box::pin(shard.repair(id)).await;
-                    slot.fulfil(());
-                });
-            }
-            join.wait().await;
-        }
+    /// The partitions of the next round of repairs.
+    pub(in crate::shard) fn next_repairs(&self) -> Vec<TopicPartition> {
+        let Some(replicator) = self.inner.replicator.get() else { return Vec::new() };
+        replicator.repairs.borrow().keys().take(REPAIRS_AT_ONCE).copied().collect()
     }
 
-    async fn repair(&self, id: TopicPartition) {
-        let (replicator, image) = (self.replicator(), self.image());
-        let Some(Repair(kind, epoch)) = replicator.repairs.borrow_mut().remove(&id) else { return };
-        let is_current = hosted(&replicator.image(), id).is_some_and(|it| it.leader_epoch == epoch);
-        let Some((topic, partition)) = image.topic_by_id(id.topic).zip(self.find(id)) else {
-            return;
-        };
-        let log = partition.log();
-        let is_blocked = matches!(kind, RepairKind::Truncate(_)) && log.is_compacting();
-        if !is_current || is_blocked || self.is_stopping() {
-            return;
-        }
-        assert!(!partition.leads(), "only a follower's log is repaired (rule 4)");
-        self.report_repair(&partition, kind);
-        self.inner.partitions.borrow_mut().remove(&id);
-        partition.retire();
-        let (at, name) = (partition.directory(), self.name_of(id));
-        drop(partition);
-        let directory = match self.repair_files(topic, id, &log, kind).await {
-            Ok(moved_to) => Ok(moved_to.unwrap_or(at)),
-            // The old log has stopped, and its files are as a crash would leave them.
-            Err(error) if error.kind() == Kind::Full || error.is_resource_exhaustion() => {
-                Err(error)
-            }
-            // What is on disk is unknown, and the old log may still write there.
-            Err(error) => Err(Error::until_restart(format!("cannot repair {name}: {error}"))),
-        };
-        if kind == RepairKind::Rebuild {
-            replicator.faults.clear(id);
-        }
-        if let Err(error) = self.open_in_or_note(topic, id, directory).await {
-            self.report_unopened(&error);
-        }
+    /// Takes the repair of `id` off the schedule. It is `None` if its leader epoch has ended.
+    pub(in crate::shard) fn take_repair(&self, id: TopicPartition) -> Option<RepairKind> {
+        let replicator = self.replicator();
+        let Repair(kind, epoch) = replicator.repairs.borrow_mut().remove(&id)?;
+        hosted(&replicator.image(), id).is_some_and(|it| it.leader_epoch == epoch).then_some(kind)
     }
 
-    /// Returns the log directory of the new log, if there is one.
-    async fn repair_files(
-        &self,
-        topic: &Topic,
-        id: TopicPartition,
-        log: &Rc<Log<E>>,
-        kind: RepairKind,
-    ) -> Result<Option<usize>> {
-        let start = match kind {
-            RepairKind::Truncate(to) => return log.close_and_truncate(to).await.map(|()| None),
-            RepairKind::Restart(start) => log.delete().await.map(|()| start)?,
-            RepairKind::Rebuild => log.set_aside().await.map(|()| Offset(0))?,
-        };
-        let at = self.locate(topic, id).await?;
-        if start > Offset(0) {
-            let (directory, [(file, bytes), ..]) =
-                (&self.inner.directories[at], adoption(start, start, AbortedIndex::default()));
-            let path = directory.path.join(format!("{}-{}", topic.name, id.partition.0)).join(file);
-            let written = directory.disk.write_file(&path, &bytes).await;
-            written.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
-        }
-        Ok(Some(at))
+    /// Forgets the fault of a replica whose corrupt log has been set aside.
+    pub(in crate::shard) fn replica_rebuilt(&self, id: TopicPartition) {
+        self.replicator().faults.clear(id);
     }
 
-    /// Sets aside a replica that is too corrupt to open, once it is not electable and another
-    /// replica leads. The next attempt to open it then starts an empty log.
-    pub(in crate::shard) async fn set_unopened_aside(&self, id: TopicPartition) {
-        let Some(image) = self.inner.replicator.get().map(|it| it.image()) else { return };
+    /// Whether this node's replica is not electable and another replica leads.
+    pub(in crate::shard) fn is_replaceable(&self, id: TopicPartition) -> bool {
+        let Some(image) = self.inner.replicator.get().map(|it| it.image()) else { return false };
         let own = image.node_id();
-        let is_spare = hosted(&image, id)
-            .is_some_and(|it| !it.is_electable(own) && it.leader != own && it.leader != NO_LEADER);
-        if !is_spare || !matches!(self.inner.unopened.failure(id), Some(Failure::Corrupt)) {
-            return;
-        }
-        assert!(self.find(id).is_none(), "no open log uses the directory");
-        let name = self.name_of(id);
-        for directory in &self.inner.directories {
-            let aside = directory.path.join(corrupt_name(&name, self.env().next_u64()));
-            // Most log directories do not have it. Any other error leaves the replica offline.
-            if rename(&directory.disk, &directory.path.join(&name), &aside).await.is_ok() {
-                crate::notice!(
-                    "millrace: copying {name} from its leader; the corrupt log stays in {} until \
-                     you delete it",
-                    aside.display()
-                );
-            }
-        }
+        hosted(&image, id)
+            .is_some_and(|it| !it.is_electable(own) && it.leader != own && it.leader != NO_LEADER)
     }
 
-    fn report_repair(&self, partition: &Partition<E>, kind: RepairKind) {
+    pub(in crate::shard) fn report_repair(&self, partition: &Partition<E>, kind: RepairKind) {
         let (name, log) = (self.name_of(partition.id), partition.log());
         let (start, end) = (log.offsets().log_start(), log.offsets().log_end());
         let unclean_epoch =

@@ -12,7 +12,8 @@ use crate::{
     meta::{Image, PartitionState},
     replica::{Assignment, Leader},
     shard::{
-        Shard, owner_in_cluster,
+        Shard,
+        context::owner::owner_in_cluster,
         partition::{Partition, role::Role},
     },
     txn::TRANSACTION_STATE_TOPIC,

@@ -22,7 +22,10 @@ use crate::{
     peer::replication::{Subscribe, ToFollower, ToLeader},
     planted::{Bug, is_planted},
     replica,
-    shard::{Shard, partition::Partition},
+    shard::{
+        Shard,
+        partition::{Partition, role::Inflow},
+    },
     types::{LeaderEpoch, Offset},
 };
 
@@ -38,7 +41,7 @@ enum Phase {
 }
 
 /// See the module.
-pub(in crate::shard) struct Subscription<E: Env> {
+pub(super) struct Subscription<E: Env> {
     session: u64,
     /// The incarnation of the leader.
     leader: u64,
@@ -75,7 +78,7 @@ impl<E: Env> Subscription<E> {
             is_queued: Cell::new(false),
         });
         upstream.add(session, subscription.clone());
-        subscription.wake();
+        subscription.request_turn();
         subscription
     }
 
@@ -84,17 +87,9 @@ impl<E: Env> Subscription<E> {
     }
 
     /// Asks its link for a turn.
-    pub(in crate::shard) fn wake(self: &Rc<Self>) {
+    pub(super) fn request_turn(self: &Rc<Self>) {
         if let Some(upstream) = self.upstream.upgrade().filter(|_| !self.is_queued.replace(true)) {
             upstream.queue(self.clone());
-        }
-    }
-
-    /// Ends it for good. Nothing is appended or reported afterwards.
-    pub(in crate::shard) fn end(&self) {
-        self.phase.set(Phase::Ended);
-        if let Some(upstream) = self.upstream.upgrade() {
-            upstream.remove(self.session, self.unappended.take().iter().map(Chain::len).sum());
         }
     }
 
@@ -107,14 +102,9 @@ impl<E: Env> Subscription<E> {
                 self.phase.set(Phase::New);
                 self.unappended.take();
                 self.reported.set(None);
-                self.wake();
+                self.request_turn();
             }
         }
-    }
-
-    /// Whether the leader has found this log to match its own, and is sending what follows.
-    pub(in crate::shard) fn is_copying(&self) -> bool {
-        self.phase.get() == Phase::Copying
     }
 
     pub(super) fn is_stalled(&self) -> bool {
@@ -185,7 +175,7 @@ impl<E: Env> Subscription<E> {
                     self.adopt_start(shard, &partition);
                 }
                 if is_planted(Bug::FollowOldLeader) {
-                    self.wake();
+                    self.request_turn();
                 }
             }
         }
@@ -198,7 +188,7 @@ impl<E: Env> Subscription<E> {
         partition.note_copy((!is_dense).then_some((self.leader, compacted_end)));
         self.phase.set(if is_dense { Phase::Copying } else { Phase::Preparing });
         if is_dense {
-            return self.wake();
+            return self.request_turn();
         }
         let subscription = self.clone();
         shard.env().spawn(async move {
@@ -208,7 +198,7 @@ impl<E: Env> Subscription<E> {
                 (Phase::Preparing, Err(_)) => partition.resign(),
                 _ => {}
             }
-            subscription.wake();
+            subscription.request_turn();
         });
     }
 
@@ -249,8 +239,25 @@ impl<E: Env> Subscription<E> {
                 let _a_failure_ends_the_log = partition.log().delete_records(start).await;
             }
             subscription.stored_start.set(None);
-            subscription.wake();
+            subscription.request_turn();
         });
+    }
+}
+
+impl<E: Env> Inflow for Subscription<E> {
+    fn end(&self) {
+        self.phase.set(Phase::Ended);
+        if let Some(upstream) = self.upstream.upgrade() {
+            upstream.remove(self.session, self.unappended.take().iter().map(Chain::len).sum());
+        }
+    }
+
+    fn is_copying(&self) -> bool {
+        self.phase.get() == Phase::Copying
+    }
+
+    fn wake(self: Rc<Self>) {
+        self.request_turn();
     }
 }
 

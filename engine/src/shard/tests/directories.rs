@@ -72,7 +72,7 @@ fn a_damaged_name_fails_its_partition_alone_until_it_is_repaired() {
                 assert_eq!(latest(&shard, ORDERS).await, Err(failure::Failure::Corrupt));
                 fs::write(&repaired, &good).expect("written");
                 while latest(&shard, ORDERS).await.is_err() {
-                    shard.inner.env.sleep(Duration::from_millis(1)).await;
+                    shard.env().sleep(Duration::from_millis(1)).await;
                 }
             }
         });

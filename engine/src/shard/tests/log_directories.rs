@@ -379,7 +379,7 @@ fn a_disk_where_an_append_found_no_room_takes_no_new_partition() {
 fn the_partitions_of_each_directory_are_counted() {
     let mut node = Node::new(2);
     let shard = node.start();
-    let counts = || [0, 1].map(|at: usize| shard.inner.directories[at].partitions.get());
+    let counts = || [0, 1].map(|at: usize| shard.log_directories()[at].partitions.get());
     for (name, topic) in [("orders", ORDERS), ("other", OTHER), ("notes", NOTES)] {
         node.create(name, topic);
         node.publish(&shard);

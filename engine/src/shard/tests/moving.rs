@@ -119,7 +119,7 @@ fn a_partition_moves_there_and_back_while_it_is_written_to() {
         assert_eq!(read_through(&node, &shard), 0..end);
         assert_tidy(&node, &shard, &to);
         assert_eq!(
-            shard.inner.directories.iter().map(|one| one.partitions.get()).sum::<usize>(),
+            shard.log_directories().iter().map(|one| one.partitions.get()).sum::<usize>(),
             1
         );
     }

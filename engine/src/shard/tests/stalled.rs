@@ -72,7 +72,7 @@ fn batches_that_find_no_room_are_bounded_and_keep_their_order() {
             for (offset, join) in (0_i64..).zip(waiting) {
                 assert_eq!(answer(join).await, Ok(offset), "in the order in which they came");
             }
-            assert_eq!(shard.inner.stalled_memory.bytes(), 0);
+            assert_eq!(shard.inner.partitions.stalls().memory().bytes(), 0);
             produce(&shard, partition).await.settled().await;
             shard.close().await.expect("closed");
         }

@@ -49,7 +49,7 @@ fn a_running_shard_creates_several_partitions_at_a_time() {
         most = most.max(world.sim.operations_under_way());
     }
     assert_eq!(most, limits::CREATED_AT_ONCE);
-    assert_eq!(world.shard.inner.partitions.borrow().len(), 21);
+    assert_eq!(world.shard.inner.partitions.all().len(), 21);
 }
 
 /// Each log took three syncs.
@@ -64,7 +64,7 @@ fn a_start_with_many_partitions_takes_at_most_one_sync_for_each() {
     let world = world.restarted();
     let before = world.sim.disk().syncs();
     world.publish();
-    assert_eq!(world.shard.inner.partitions.borrow().len(), limits::SHARED_SYNC_FROM_PARTITIONS);
+    assert_eq!(world.shard.inner.partitions.all().len(), limits::SHARED_SYNC_FROM_PARTITIONS);
     let syncs = world.sim.disk().syncs() - before;
     assert!(syncs <= limits::SHARED_SYNC_FROM_PARTITIONS as u64, "{syncs} syncs");
 }

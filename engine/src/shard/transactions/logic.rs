@@ -63,7 +63,7 @@ impl<E: Env> Logic<E> for Transactions {
     const RELOADS_WITHOUT_CALLS: bool = true;
 
     fn empty(shard: &Shard<E>) -> Coordinator {
-        let batch_bytes_max = shard.inner.coordinators.batch_bytes_max();
+        let batch_bytes_max = shard.inner.groups.batch_bytes_max();
         let record_bytes_max = batch_bytes_max.saturating_sub(GROUP_RECORD_FRAME_BYTES);
         Coordinator::new(shard.image().config().transactions, record_bytes_max)
     }
@@ -112,7 +112,7 @@ fn decision<E: Env>(
              the ID {first:.EVENT_TEXT_CHARS$}"
         ));
     }
-    let longest_bytes = driver.shard().inner.coordinators.batch_bytes_max();
+    let longest_bytes = driver.shard().inner.groups.batch_bytes_max();
     let then = (!markers.is_empty()).then(|| -> Box<dyn FnOnce()> {
         let (driver, generation) = (driver.clone(), driver.generation());
         Box::new(move || {

@@ -12,14 +12,16 @@
 mod logic;
 mod markers;
 pub(super) mod peer;
-mod routing;
+pub(super) mod routing;
 mod serve;
 
 use std::{cell::RefCell, collections::BTreeMap};
 
-use self::logic::{TransactionDriver, Transactions};
-pub use self::serve::{Request, Response};
-use super::{Claim, Shard, coordinator::Driver, failure::Failure};
+use self::{
+    logic::{TransactionDriver, Transactions},
+    serve::{Abort, CommitInTransaction, TransactionCall},
+};
+use super::{Shard, coordinator::Driver, failure::Failure, values::produce::Claim};
 use crate::{
     group::{self, call::CommitOffsets, partition_of},
     io::Env,
@@ -99,10 +101,8 @@ impl<E: Env> Shard<E> {
     /// # Errors
     /// The coordinator's refusal.
     pub async fn call_transactions(&self, coordinator: TopicPartition, call: Call) -> Outcome {
-        match self.ask_owner(coordinator, Request::Coordinator(call)).await {
-            Some(Response::Coordinator(outcome)) => outcome,
-            _ => Err(Refusal::NotCoordinator),
-        }
+        let outcome = self.ask(self.owner(coordinator), TransactionCall(coordinator, call)).await;
+        outcome.unwrap_or(Err(Refusal::NotCoordinator))
     }
 
     /// Commits offsets in the transaction of `producer`, if this node has the group's coordinator.
@@ -116,10 +116,8 @@ impl<E: Env> Shard<E> {
         claim: Claim,
         offsets: CommitOffsets,
     ) -> Result<group::call::Outcome, Failure> {
-        match self.ask_owner(coordinator, Request::Offsets(producer, claim, offsets)).await {
-            Some(Response::Offsets(outcome)) => outcome,
-            _ => Err(Failure::NotOwner),
-        }
+        let request = CommitInTransaction { partition: coordinator, producer, claim, offsets };
+        self.ask(self.owner(coordinator), request).await.unwrap_or(Err(Failure::NotOwner))
     }
 
     /// Aborts the transaction of `producer` in one partition that this node leads, without its
@@ -133,10 +131,8 @@ impl<E: Env> Shard<E> {
         producer: ProducerIdAndEpoch,
         coordinator_epoch: i32,
     ) -> Result<(), Failure> {
-        match self.ask_owner(partition, Request::Abort(producer, coordinator_epoch)).await {
-            Some(Response::Partition(outcome)) => outcome.map(drop),
-            _ => Err(Failure::NotOwner),
-        }
+        let request = Abort { partition, producer, coordinator_epoch };
+        self.ask(self.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
     }
 
     /// The figures of all transaction coordinators of this shard.

@@ -4,7 +4,7 @@
 use crate::{
     batch::{EndMarker, Marker},
     group::record::{Reader, RecordError, Writer},
-    shard::Claim,
+    shard::values::produce::Claim,
     types::{LeaderEpoch, PartitionIndex, ProducerId, ProducerIdAndEpoch, TopicPartition},
 };
 

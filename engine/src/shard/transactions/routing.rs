@@ -1,60 +1,31 @@
 //! Takes a request about a transaction to the shard that leads a partition.
 
-use super::{Request, Response, peer::PeerRequest};
+use super::{peer::PeerRequest, serve::ToLeader};
 use crate::{
     io::{Env, race},
     limits::{TRANSACTION_REQUEST_TIMEOUT, TRANSACTION_RETRY_PAUSES, TRANSACTION_VERIFY_MS},
     shard::{
-        Claim, PendingRequest, Shard, failure::Failure, messaging::message::Message,
-        partition::transactions::Permit, sync::join::Join,
+        Shard,
+        failure::Failure,
+        values::produce::{Claim, Permit},
     },
-    types::{ProducerIdAndEpoch, ShardId, TopicPartition},
+    types::{ProducerIdAndEpoch, TopicPartition},
 };
 
+/// The way to leaders on other nodes. Replication provides it, because it owns the links.
+pub(in crate::shard) trait RemoteLeaders {
+    /// Whether the newest metadata has this node lead `id`. A single node leads everything.
+    fn leads_here(&self, id: TopicPartition) -> bool;
+
+    /// Sends an encoded request to the shard of another node that leads `id`.
+    async fn call_remote_leader(
+        &self,
+        id: TopicPartition,
+        request: Vec<u8>,
+    ) -> Result<Permit, Failure>;
+}
+
 impl<E: Env> Shard<E> {
-    /// Asks the shard of this node that owns `partition`. `None` if that shard has stopped.
-    pub(super) async fn ask_owner(
-        &self,
-        partition: TopicPartition,
-        request: Request,
-    ) -> Option<Response> {
-        let owner = self.owner(partition);
-        if owner == self.id() {
-            return Some(self.serve(partition, request).await);
-        }
-        let join = Join::new(1);
-        let pending = PendingRequest::Transaction(join.slot(0));
-        let token = self.inner.pending_requests.borrow_mut().insert(pending);
-        let (from, request) = (self.id(), Box::new(request));
-        self.count_hop();
-        let message = Message::TransactionRequest { from, token, partition, request };
-        self.send_request_message(owner, token, message).await;
-        join.wait().await.pop().flatten()
-    }
-
-    pub(in crate::shard) fn take_transaction_request(
-        &self,
-        from: ShardId,
-        token: u64,
-        partition: TopicPartition,
-        request: Request,
-    ) {
-        assert_eq!(self.owner(partition), self.id(), "a request comes to the partition's shard");
-        let shard = self.clone();
-        self.env().spawn(async move {
-            let response = Box::new(shard.serve(partition, request).await);
-            shard.count_hop();
-            shard.post_message(from, Message::TransactionResponse { token, response });
-        });
-    }
-
-    pub(in crate::shard) fn take_transaction_response(&self, token: u64, response: Response) {
-        let pending = self.inner.pending_requests.borrow_mut().take(token);
-        if let Some(PendingRequest::Transaction(slot)) = pending {
-            slot.fulfil(response);
-        }
-    }
-
     /// Sends a request to the leader of `partition`, on whichever node it is. After a failure the
     /// request may still take effect.
     pub(super) async fn ask_leader(
@@ -66,14 +37,8 @@ impl<E: Env> Shard<E> {
             if !self.leads_here(partition) {
                 return self.call_remote_leader(partition, request.encode(partition)).await;
             }
-            let owner = self.owner(partition);
-            if owner == self.id() {
-                return self.serve_peer(partition, request).await;
-            }
-            match Box::pin(self.ask_owner(partition, Request::Peer(request))).await {
-                Some(Response::Partition(outcome)) => outcome,
-                _ => Err(Failure::NotOwner),
-            }
+            let response = self.ask(self.owner(partition), ToLeader(partition, request)).await;
+            response.unwrap_or(Err(Failure::NotOwner))
         };
         let timeout = self.env().sleep(TRANSACTION_REQUEST_TIMEOUT);
         race(asking, timeout).await.unwrap_or(Err(Failure::Busy))

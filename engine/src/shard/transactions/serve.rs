@@ -6,56 +6,89 @@ use crate::{
     group::{self, call::CommitOffsets},
     io::Env,
     shard::{
-        Claim, Shard,
+        Shard,
         failure::Failure,
-        groups::Requester,
-        partition::{Partition, ProduceReply, transactions::Permit},
+        groups::GroupCall,
+        partition::{Partition, reply::ProduceReply},
+        requests::Request,
         sync::join::Join,
+        values::produce::{Claim, Permit},
     },
     txn::call::{self, Call, Outcome, ProducerCall, Refusal},
     types::{ProducerIdAndEpoch, TopicPartition},
 };
 
-/// A request to the shard that owns a partition.
-pub enum Request {
-    /// To the transaction coordinator of the partition.
-    Coordinator(Call),
-    /// From a coordinator or from another partition's leader.
-    Peer(PeerRequest),
-    /// To the group coordinator of the partition: TxnOffsetCommit.
-    Offsets(ProducerIdAndEpoch, Claim, CommitOffsets),
-    /// From an operator, who has seen this coordinator epoch: WriteTxnMarkers.
-    Abort(ProducerIdAndEpoch, i32),
+/// A call to the transaction coordinator of a partition.
+pub(super) struct TransactionCall(pub(super) TopicPartition, pub(super) Call);
+
+impl<E: Env> Request<E> for TransactionCall {
+    type Response = Outcome;
+
+    async fn serve(self, shard: Shard<E>) -> Outcome {
+        assert_eq!(shard.owner(self.0), shard.id(), "a request comes to the partition's shard");
+        shard.call_here(self.0, self.1).await
+    }
 }
 
-/// The response to a [`Request`].
-pub enum Response {
-    /// To `Coordinator`.
-    Coordinator(Outcome),
-    /// To `Peer` and `Abort`. Only a verification has a meaningful permit.
-    Partition(Result<Permit, Failure>),
-    /// To `Offsets`.
-    Offsets(Result<group::call::Outcome, Failure>),
+/// A request to a partition's leader, from a coordinator or from another partition's leader.
+pub(super) struct ToLeader(pub(super) TopicPartition, pub(super) PeerRequest);
+
+impl<E: Env> Request<E> for ToLeader {
+    /// Only a verification has a meaningful permit.
+    type Response = Result<Permit, Failure>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        assert_eq!(shard.owner(self.0), shard.id(), "a request comes to the partition's shard");
+        shard.serve_peer(self.0, self.1).await
+    }
+}
+
+/// TxnOffsetCommit, to the group coordinator of `partition`.
+pub(super) struct CommitInTransaction {
+    pub(super) partition: TopicPartition,
+    pub(super) producer: ProducerIdAndEpoch,
+    pub(super) claim: Claim,
+    pub(super) offsets: CommitOffsets,
+}
+
+impl<E: Env> Request<E> for CommitInTransaction {
+    type Response = Result<group::call::Outcome, Failure>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        let Self { partition, producer, claim, offsets } = self;
+        assert_eq!(shard.owner(partition), shard.id(), "a request comes to the partition's shard");
+        let found = shard.find(partition).filter(|it| it.leads()).ok_or(Failure::NotOwner)?;
+        found.verify(producer, &claim).await?;
+        let call = group::call::Call::CommitInTransaction(producer, offsets);
+        GroupCall(partition, call).serve(shard).await.ok_or(Failure::NotOwner)
+    }
+}
+
+/// WriteTxnMarkers from an operator, who has seen this coordinator epoch.
+pub(super) struct Abort {
+    pub(super) partition: TopicPartition,
+    pub(super) producer: ProducerIdAndEpoch,
+    pub(super) coordinator_epoch: i32,
+}
+
+impl<E: Env> Request<E> for Abort {
+    type Response = Result<(), Failure>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        let Self { partition, producer, coordinator_epoch } = self;
+        assert_eq!(shard.owner(partition), shard.id(), "a request comes to the partition's shard");
+        let found = shard.find(partition).filter(|it| it.leads()).ok_or(Failure::NotOwner)?;
+        // An operator's marker raises no epoch, or it would fence the real producer and
+        // coordinator.
+        let known = found.log().producer(producer.id).filter(|it| it.epoch == producer.epoch);
+        let known = known.ok_or(Failure::InvalidProducerEpoch)?;
+        let coordinator_epoch = coordinator_epoch.min(known.coordinator_epoch);
+        let marker = EndMarker { outcome: Marker::Abort, coordinator_epoch };
+        write_marker(&found, producer, marker, None).await.map(drop)
+    }
 }
 
 impl<E: Env> Shard<E> {
-    pub(super) async fn serve(&self, partition: TopicPartition, request: Request) -> Response {
-        match request {
-            Request::Coordinator(call) => {
-                Response::Coordinator(self.call_here(partition, call).await)
-            }
-            Request::Peer(request) => {
-                Response::Partition(self.serve_peer(partition, request).await)
-            }
-            Request::Offsets(producer, claim, offsets) => {
-                Response::Offsets(self.commit_here(partition, producer, &claim, offsets).await)
-            }
-            Request::Abort(producer, epoch) => {
-                Response::Partition(self.abort_here(partition, producer, epoch).await)
-            }
-        }
-    }
-
     /// Serves a request of a coordinator or of a partition's leader, from this node or another.
     pub(in crate::shard) async fn serve_peer(
         &self,
@@ -111,43 +144,6 @@ impl<E: Env> Shard<E> {
             Err(Refusal::LimitReached) => Err(Failure::TransactionLimit),
             _ => Err(Failure::Busy),
         }
-    }
-
-    async fn commit_here(
-        &self,
-        partition: TopicPartition,
-        producer: ProducerIdAndEpoch,
-        claim: &Claim,
-        offsets: CommitOffsets,
-    ) -> Result<group::call::Outcome, Failure> {
-        let found = self.find(partition).filter(|it| it.leads()).ok_or(Failure::NotOwner)?;
-        // Boxed, because a verification is a request too.
-        Box::pin(found.verify(producer, claim)).await?;
-        let (join, call) =
-            (Join::new(1), group::call::Call::CommitInTransaction(producer, offsets));
-        self.take_group_call(partition, call, Requester::Here(join.slot(0)));
-        join.wait().await.pop().flatten().ok_or(Failure::NotOwner)
-    }
-
-    async fn abort_here(
-        &self,
-        partition: TopicPartition,
-        producer: ProducerIdAndEpoch,
-        coordinator_epoch: i32,
-    ) -> Result<Permit, Failure> {
-        let found = self.find(partition).filter(|it| it.leads()).ok_or(Failure::NotOwner)?;
-        // An operator's marker raises no epoch, or it would fence the real producer and
-        // coordinator.
-        let known = found.log().producer(producer.id).filter(|it| it.epoch == producer.epoch);
-        let known = known.ok_or(Failure::InvalidProducerEpoch)?;
-        let coordinator_epoch = coordinator_epoch.min(known.coordinator_epoch);
-        write_marker(
-            &found,
-            producer,
-            EndMarker { outcome: Marker::Abort, coordinator_epoch },
-            None,
-        )
-        .await
     }
 }
 

@@ -5,10 +5,12 @@ use crate::{
     io::{Env, buf::Chain},
     shard::{
         Shard,
-        groups::Requester,
-        messaging::{frame::Header, message::Message},
-        partition::{Partition, ProduceReply},
-        partition_of,
+        messaging::{
+            frame::{Header, partition_of},
+            message::Message,
+        },
+        partition::{Partition, reply::ProduceReply},
+        requests::Stop,
     },
     types::ShardId,
 };
@@ -17,33 +19,30 @@ impl<E: Env> Shard<E> {
     /// Takes messages in order for as long as the shard lives.
     pub(in crate::shard) async fn run_mailbox(self) {
         loop {
-            match self.inner.mesh.recv().await {
+            match self.postbox().receive().await {
                 Message::Data { from, frame, payload } => {
                     let header = frame.decode().expect("frames are made in this process");
                     self.take(from, header, payload);
                 }
                 Message::Image(image) => self.receive_image(image),
                 Message::Follower(socket) => self.accept_follower(socket),
-                Message::Connection(arrival) => self.connection_came(arrival),
-                Message::GroupCall { from, token, partition, call } => {
-                    self.take_group_call(partition, *call, Requester::There(from, token));
-                }
-                Message::GroupAnswer { token, outcome } => self.group_answered(token, *outcome),
+                Message::Connection(arrival) => self.inner.connections.add(arrival),
                 Message::Claimed { from, token, batch } => {
                     self.take_claimed(*batch, ProduceReply::Remote(from, token))
                 }
-                Message::TransactionRequest { from, token, partition, request } => {
-                    self.take_transaction_request(from, token, partition, *request)
+                Message::TransactionRequest { from, token, request, .. } => {
+                    self.take_request(from, token, *request)
                 }
                 Message::TransactionResponse { token, response } => {
-                    self.take_transaction_response(token, *response)
+                    self.take_response(token, *response)
                 }
-                Message::Question { from, token, question } => {
-                    self.handle_query(from, token, question);
-                }
-                Message::Answer { token, answer } => self.handle_query_response(token, *answer),
                 Message::Usage(used) => self.learn_usage(&used),
                 Message::Stop => self.begin_stop(),
+                #[expect(deprecated, reason = "the match must name all variants")]
+                Message::GroupCall { .. }
+                | Message::GroupAnswer { .. }
+                | Message::Question { .. }
+                | Message::Answer { .. } => unreachable!("no shard sends this message"),
             }
         }
     }
@@ -57,7 +56,7 @@ impl<E: Env> Shard<E> {
                 let partition = partition_of(partition);
                 match self.find(partition) {
                     Some(found) => found.produce(batch, acks, now_ms, reply),
-                    None => self.post_produced(from, token, &Err(self.absence(partition))),
+                    None => reply.send(self.postbox(), Err(self.absence(partition))),
                 }
             }
             Header::Produced { token, result } => self.produced(token, result),
@@ -65,16 +64,15 @@ impl<E: Env> Shard<E> {
                 self.answer_read(from, token, partition_of(partition), read, counts, watch);
             }
             Header::ReadDone { token, result } => self.read_done(token, result, payload),
-            Header::Moved { watch } => self.moved(watch),
+            Header::Moved { watch } => self.inner.partitions.watches().wake(watch),
             Header::Unwatch { watch, partition } => {
                 if let Some(found) = self.find(partition_of(partition)) {
                     Partition::unwatch(&found, from, watch);
                 }
             }
-            Header::Call { token, partition, call, argument } => {
-                self.answer_call(from, token, partition_of(partition), call, argument);
+            Header::Call { .. } | Header::CallDone { .. } => {
+                unreachable!("no shard sends this header")
             }
-            Header::CallDone { token, result } => self.call_done(token, result),
             Header::Drained { shard } => self.other_drained(ShardId(shard)),
             Header::Retired { shard, version } => self.other_retired(ShardId(shard), version),
             Header::Applied { shard, version } => self.other_applied(ShardId(shard), version),

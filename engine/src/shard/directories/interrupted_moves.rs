@@ -64,7 +64,7 @@ impl<E: Env> Shard<E> {
     ) -> Result<Option<usize>> {
         for from in moved {
             let copy = from.to.directory_of(name);
-            for (at, directory) in self.inner.directories.iter().enumerate() {
+            for (at, directory) in self.log_directories().iter().enumerate() {
                 let (copy, path) = (directory.path.join(&copy), directory.path.join(name));
                 if !self.may_lie_in(at, partition)
                     || identity::find(&directory.disk, &copy).await?
@@ -105,7 +105,7 @@ impl<E: Env> Shard<E> {
 
     /// Removes a directory that a partition has moved from; its name is free when it completes.
     pub(in crate::shard) async fn remove_moved(&self, from: &Moved) -> Result<()> {
-        let volume = &self.inner.directories[from.at].volume;
+        let volume = &self.log_directories()[from.at].volume;
         let deleted = delete_directory(volume, &from.path).await;
         deleted.map_err(|error| Error::from_io(&from.path.display().to_string(), &error))
     }
@@ -118,7 +118,7 @@ impl<E: Env> Shard<E> {
         }
         let recorded = self.recorded_copies().await;
         for copy in copies {
-            let directory = &self.inner.directories[copy.at];
+            let directory = &self.log_directories()[copy.at];
             let path = directory.path.join(&copy.name);
             match &recorded {
                 Ok(recorded) if recorded.contains(&copy.id) => {}
@@ -141,12 +141,12 @@ impl<E: Env> Shard<E> {
 
     /// The copies that partitions have moved to, by the records in all directories.
     async fn recorded_copies(&self) -> Result<BTreeSet<CopyId>> {
-        if let Some(absent) = self.inner.at_start.absent() {
+        if let Some(absent) = self.inner.context.at_start().absent() {
             let text = format!("log directory {} is missing from log.dirs", absent.path.display());
             return Err(Error::new(Kind::Retry, text));
         }
         let mut recorded = BTreeSet::new();
-        for directory in &self.inner.directories {
+        for directory in self.log_directories() {
             let failed = |error| Error::from_io(&directory.path.display().to_string(), &error);
             for name in directory.disk.list(&directory.path).await.map_err(failed)? {
                 let path = directory.path.join(name);

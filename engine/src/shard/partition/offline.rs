@@ -22,13 +22,13 @@ pub struct OfflinePartitions {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// How many there are. Nearly always there is none, and then nobody locks.
+    /// The size of the set. While it is zero, readers take no lock.
     count: AtomicUsize,
     partitions: Mutex<HashSet<TopicPartition>>,
 }
 
 impl OfflinePartitions {
-    /// Whether nobody serves `partition`, which exists.
+    /// Whether `partition` exists but no shard has it open.
     #[must_use]
     pub fn contains(&self, partition: TopicPartition) -> bool {
         self.shared.count.load(Ordering::Acquire) > 0 && self.lock().contains(&partition)

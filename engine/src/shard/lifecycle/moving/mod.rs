@@ -6,9 +6,8 @@
 //!
 //! Invariant: whenever the process ends, exactly one directory is authoritative for a partition. An
 //! error before the switch leaves the partition where it is, removes the copy and is logged.
-//! [`left`] cleans up moves that a shutdown or crash interrupted.
+//! `directories::interrupted_moves` cleans up after a shutdown or a crash.
 
-mod left;
 mod switch;
 
 use std::{
@@ -26,12 +25,11 @@ use crate::{
         transfer::{Transfer, moved::CopyId},
     },
     shard::{
-        Shard, api::query::OpenLog, failure::Failure, lifecycle::images::Work, partition::Partition,
+        Shard, failure::Failure, lifecycle::images::Work, partition::Partition,
+        values::query::OpenLog,
     },
     types::TopicPartition,
 };
-
-pub(in crate::shard) use left::{LeftCopy, Moved};
 
 /// The moves of one shard's partitions.
 pub(in crate::shard) struct Moves<E: Env> {
@@ -122,14 +120,14 @@ impl<E: Env> Shard<E> {
     /// that is all, and a move to elsewhere ends.
     ///
     /// # Errors
-    /// `Storage` where either disk has failed or the log is damaged, `Full` where the log has no
-    /// room there, or why the partition is not served.
+    /// `Storage` if either disk has failed or the log is corrupt, `Full` if the log does not fit,
+    /// or the reason why the partition is not served.
     pub(in crate::shard) async fn move_to(
         &self,
         id: TopicPartition,
         to: usize,
     ) -> std::result::Result<(), Failure> {
-        let directory = self.inner.directories.get(to).ok_or(Failure::Invalid)?;
+        let directory = self.log_directories().get(to).ok_or(Failure::Invalid)?;
         let find = || self.find(id).ok_or_else(|| self.absence(id));
         let found = find()?;
         if found.directory() != to
@@ -159,7 +157,7 @@ impl<E: Env> Shard<E> {
     /// Refuses a log that does not fit into the log directory `to`. Its copy would use up the free
     /// space of the other partitions and still fail.
     async fn check_free_space(&self, partition: &Partition<E>, to: usize) -> Result<()> {
-        let directory = &self.inner.directories[to];
+        let directory = &self.log_directories()[to];
         let (path, bytes) = (directory.path.display(), partition.log().size_bytes());
         let space = directory.disk.space(&directory.path).await;
         let space = space.map_err(|error| Error::from_io(&path.to_string(), &error))?;
@@ -179,13 +177,13 @@ impl<E: Env> Shard<E> {
             partition: partition.id,
             served: Rc::downgrade(partition),
             to,
-            id: CopyId(self.inner.env.next_u64()),
+            id: CopyId(self.env().next_u64()),
             transfer: RefCell::default(),
             cancelled: Cell::new(false),
             switched: switch::Switched::default(),
         }));
         if !moves.running.replace(true) {
-            self.inner.env.spawn_background(self.clone().run_moves());
+            self.env().spawn_background(self.clone().run_moves());
         }
     }
 
@@ -225,11 +223,11 @@ impl<E: Env> Shard<E> {
 
     async fn begin_copy(&self, moving: &Move<E>) -> Result<Rc<Transfer<E>>> {
         let partition = self.admit(moving)?;
-        // Those before it took their time, and room.
+        // Earlier moves may have used up the free space.
         self.check_free_space(&partition, moving.to).await?;
-        let directory = &self.inner.directories[moving.to];
+        let directory = &self.log_directories()[moving.to];
         // Its topic may have been deleted, and the partition not yet.
-        let name = self.directory_name(moving.partition).ok_or_else(over)?;
+        let name = self.inner.context.directory_name(moving.partition).ok_or_else(over)?;
         self.clear_destination(moving.to, &name, moving.partition).await?;
         let dir = directory.path.join(moving.id.directory_of(&name));
         let begun = Rc::new(Transfer::begin(&partition.log(), &directory.volume, dir).await?);
@@ -255,9 +253,9 @@ impl<E: Env> Shard<E> {
 
     /// Tells the operator what has become of a move, and removes the copy of one that is over.
     fn report_move(&self, moving: &Move<E>, status: &Result<MoveStatus>) {
-        let directory = &self.inner.directories[moving.to];
+        let directory = &self.log_directories()[moving.to];
         let path = directory.path.display();
-        match (status, self.directory_name(moving.partition)) {
+        match (status, self.inner.context.directory_name(moving.partition)) {
             (Ok(MoveStatus::Behind), _) => return,
             (Ok(MoveStatus::Done), Some(name)) => {
                 crate::notice!(info: "millrace: moved partition {name} to {path}");
@@ -274,7 +272,7 @@ impl<E: Env> Shard<E> {
     }
 }
 
-/// What ends the work on a move that is not wanted any more; nobody is told.
+/// The error that ends a cancelled move. It is not logged.
 fn over() -> Error {
     Error::new(Kind::Retry, "the move was cancelled")
 }

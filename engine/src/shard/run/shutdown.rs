@@ -12,9 +12,11 @@ use std::{
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{Env, buf::Chain, race},
+    io::{Env, race},
     limits::{CLOSE_DEADLINE_MS, LOGS_CLOSED_AT_ONCE},
-    shard::{Shard, messaging::frame::Header, partition::Partition, sync::signal::Signal},
+    shard::{
+        Shard, messaging::frame::Header, partition::Partition, requests::Stop, sync::signal::Signal,
+    },
     types::ShardId,
 };
 
@@ -27,41 +29,40 @@ struct Closing<E: Env> {
     ended: Signal,
 }
 
-impl<E: Env> Shard<E> {
-    /// Stops taking connections and tells all who wait for the end.
-    pub(in crate::shard) fn begin_stop(&self) {
-        self.inner.stopping.set(true);
-        self.inner.stop.fire();
-        self.inner.connection_came.fire();
+/// The shards that send no more requests.
+pub(in crate::shard) struct Drained {
+    shards: RefCell<Vec<bool>>,
+    all: Signal,
+}
+
+impl Drained {
+    pub(super) fn new(count: u16) -> Self {
+        Self { shards: RefCell::new(vec![false; usize::from(count)]), all: Signal::default() }
+    }
+}
+
+impl<E: Env> Stop for Shard<E> {
+    fn begin_stop(&self) {
+        self.inner.context.stop().fire();
+        self.inner.connections.wake();
         self.dismiss_coordinators();
     }
+}
 
-    /// Completes when the shard is told to stop.
-    pub async fn stopped(&self) {
-        self.inner.stop.wait().await;
-    }
-
-    /// Whether the shard was told to stop.
-    #[must_use]
-    pub fn is_stopping(&self) -> bool {
-        self.inner.stopping.get()
-    }
-
+impl<E: Env> Shard<E> {
     /// Tells the other shards that this one asks nothing any more, and completes when all have
     /// said so.
     pub async fn drained_everywhere(&self) {
         self.other_drained(self.id());
-        for other in (0..self.count()).map(ShardId).filter(|other| *other != self.id()) {
-            self.post(other, &Header::Drained { shard: self.id().0 }, Chain::new());
-        }
-        self.inner.all_drained.wait().await;
+        self.postbox().broadcast(&Header::Drained { shard: self.id().0 });
+        self.inner.drained.all.wait().await;
     }
 
     pub(in crate::shard) fn other_drained(&self, shard: ShardId) {
-        let mut drained = self.inner.drained.borrow_mut();
+        let mut drained = self.inner.drained.shards.borrow_mut();
         drained[usize::from(shard.0)] = true;
         if drained.iter().all(|drained| *drained) {
-            self.inner.all_drained.fire();
+            self.inner.drained.all.fire();
         }
     }
 
@@ -72,17 +73,17 @@ impl<E: Env> Shard<E> {
         self.end_all_coordinators();
         self.close_logs().await?;
         let close_journals = async {
-            for directory in &self.inner.directories {
+            for directory in self.log_directories() {
                 directory.volume.close_journals().await;
             }
         };
         // The next startup replays a journal that is left.
-        race(close_journals, self.inner.env.sleep(Duration::from_millis(CLOSE_DEADLINE_MS))).await;
+        race(close_journals, self.env().sleep(Duration::from_millis(CLOSE_DEADLINE_MS))).await;
         Ok(())
     }
 
     async fn close_logs(&self) -> Result<()> {
-        let waiting: Vec<_> = self.inner.partitions.take().into_values().collect();
+        let waiting = self.inner.partitions.take_all();
         let count = waiting.len();
         if count == 0 {
             return Ok(());
@@ -94,10 +95,10 @@ impl<E: Env> Shard<E> {
             ended: Signal::default(),
         });
         for _ in 0..count.min(LOGS_CLOSED_AT_ONCE) {
-            self.inner.env.spawn(close_remaining(closing.clone()));
+            self.env().spawn(close_remaining(closing.clone()));
         }
         let deadline = Duration::from_millis(CLOSE_DEADLINE_MS);
-        race(closing.ended.wait(), self.inner.env.sleep(deadline)).await;
+        race(closing.ended.wait(), self.env().sleep(deadline)).await;
         let left = closing.left.get();
         let outcome = closing.outcome.replace(Ok(()));
         if left > 0 {

@@ -2,22 +2,22 @@
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
-    collections::VecDeque,
     rc::Rc,
 };
 
+use super::shutdown::Drained;
 use crate::{
     io::Env,
-    limits,
     shard::{
-        Inner, Parts, Replication, Shard, Vitals,
-        api::quotas::Accounts,
-        directories::{moving::Moves, placement::AtStart},
-        groups::Coordinators,
-        lifecycle::{images::Applied, reopen::Unopened},
-        partition::stalled::StalledMemory,
-        replication::Replicator,
-        sync::signal::Signal,
+        Inner, Parts, Shard,
+        api::connections::Connections,
+        context::Context,
+        groups,
+        lifecycle::{images::Applied, moving::Moves},
+        messaging::postbox::Postbox,
+        partition::{table::Table, unopened::Unopened},
+        quotas::Accounts,
+        replication::{Replication, Replicator, Vitals},
         transactions,
     },
     types::ShardId,
@@ -29,8 +29,8 @@ impl<E: Env> Shard<E> {
     pub async fn start(parts: Parts<E>) -> Self {
         let shard = Self::without_partitions(parts);
         shard.open_partitions().await;
-        shard.inner.env.spawn(shard.clone().run_mailbox());
-        shard.inner.env.spawn(shard.clone().run_unstall());
+        shard.env().spawn(shard.clone().run_mailbox());
+        shard.env().spawn(shard.clone().run_unstall());
         shard
     }
 
@@ -38,7 +38,7 @@ impl<E: Env> Shard<E> {
     /// registration, so that it is not older than anything on disk.
     pub async fn start_replicated(parts: Parts<E>, replication: Replication) -> Self {
         let shard = Self::open_replicated(parts, replication).await;
-        shard.inner.env.spawn(shard.clone().run_mailbox());
+        shard.env().spawn(shard.clone().run_mailbox());
         shard
     }
 
@@ -52,7 +52,7 @@ impl<E: Env> Shard<E> {
     async fn open_replicated(parts: Parts<E>, replication: Replication) -> Self {
         assert!(parts.image.is_replicated(), "a member has the metadata of a cluster");
         let shard = Self::without_partitions(parts);
-        let directories = &shard.inner.directories;
+        let directories = shard.log_directories();
         directories.iter().for_each(|it| it.volume.keep_headroom());
         let disks = directories.iter().map(|it| (it.path.clone(), it.disk.metering().meter()));
         let vitals = Vitals::new(shard.id(), disks.collect());
@@ -61,8 +61,8 @@ impl<E: Env> Shard<E> {
         shard.end_with_its_tasks();
         shard.expect_replicas().await;
         shard.open_partitions().await;
-        shard.inner.env.spawn(shard.clone().run_unstall());
-        shard.inner.env.spawn(shard.clone().run_replication());
+        shard.env().spawn(shard.clone().run_unstall());
+        shard.env().spawn(shard.clone().run_replication());
         shard
     }
 
@@ -81,14 +81,14 @@ impl<E: Env> Shard<E> {
         struct ShardGuard<E: Env>(Shard<E>);
         impl<E: Env> Drop for ShardGuard<E> {
             fn drop(&mut self) {
-                self.0.inner.partitions.take();
-                self.0.inner.coordinators.forget();
+                self.0.inner.partitions.take_all();
+                self.0.inner.groups.forget();
                 self.0.inner.transactions.forget();
                 self.0.inner.replicator.get().into_iter().for_each(Replicator::forget);
             }
         }
         let guard = ShardGuard(self.clone());
-        self.inner.env.spawn(async move {
+        self.env().spawn(async move {
             let _guard = guard;
             std::future::pending::<()>().await;
         });
@@ -108,48 +108,26 @@ impl<E: Env> Shard<E> {
 
     /// A shard that serves nothing yet and does nothing by itself.
     pub(in crate::shard) fn without_partitions(parts: Parts<E>) -> Self {
-        let count = parts.count;
-        assert!(parts.id.0 < count, "a shard is one of those there are");
-        assert!(!parts.directories.is_empty(), "there is a disk");
-        let coordinators = Coordinators::new(parts.groups, parts.pool.budget_bytes());
-        // Batches beyond this bound are refused, so a memory limit does not lower it.
-        let stalled_bytes = parts.pool.full_budget_bytes() / limits::STALLED_SHARE;
+        let Parts { id, count, env, pool, mesh, directories, absent, image, .. } = parts;
+        assert!(id.0 < count, "a shard is one of those there are");
+        let groups = groups::Coordinators::new(parts.groups, pool.budget_bytes());
+        let postbox = Postbox::new(id, count, env.clone(), mesh);
+        let context = Rc::new(Context::new(id, env, pool, postbox, directories, absent, image));
         let inner = Inner {
-            id: parts.id,
             count,
-            env: parts.env,
-            pool: parts.pool,
-            mesh: parts.mesh,
-            directories: parts.directories,
-            at_start: AtStart::new(parts.absent, &parts.image),
-            image: RefCell::new(parts.image),
-            partitions: RefCell::default(),
-            replicator: OnceCell::new(),
-            pending_requests: RefCell::default(),
-            watches: RefCell::default(),
-            last_watch: Cell::new(0),
-            outbox: RefCell::new((0..count).map(|_| VecDeque::new()).collect()),
-            connections: RefCell::default(),
-            connection_came: Signal::default(),
-            applied: Applied::new(count),
-            coordinators,
-            transactions: transactions::Coordinators::default(),
-            accounts: Accounts::new(parts.quotas),
+            partitions: Table::new(context.clone()),
+            context,
             unopened: Unopened::new(parts.offline),
+            accounts: Accounts::new(parts.quotas),
+            groups,
+            transactions: transactions::Coordinators::default(),
+            replicator: OnceCell::new(),
+            applied: Applied::new(count),
             moves: Moves::default(),
             leftovers: RefCell::default(),
-            deleted_topics: RefCell::default(),
-            uncleared: RefCell::default(),
-            stopping: Cell::new(false),
-            stop: Signal::default(),
-            stalled: Signal::default(),
-            stalled_memory: StalledMemory::new(stalled_bytes),
-            stalled_partitions: RefCell::default(),
-            drained: RefCell::new(vec![false; usize::from(count)]),
-            all_drained: Signal::default(),
-            hops: Cell::new(0),
-            activity: Cell::default(),
             recovered: Cell::default(),
+            connections: Connections::default(),
+            drained: Drained::new(count),
         };
         Self { inner: Rc::new(inner) }
     }

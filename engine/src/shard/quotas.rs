@@ -17,7 +17,6 @@ use crate::{
     meta::Image,
     quota::{Account, Clients, Key, Settings, Usage},
     shard::{Shard, messaging::message::Message},
-    types::ShardId,
 };
 
 /// The clients that have quotas.
@@ -38,7 +37,7 @@ impl<E: Env> Shard<E> {
     /// empty client id is none.
     #[must_use]
     pub fn account(&self, key: Key, user: &str, client_id: &str) -> Option<Account> {
-        let image = self.inner.image.borrow();
+        let image = self.inner.context.image();
         let limit = image.quotas().limit(key, user, client_id)?;
         Some(self.inner.accounts.clients.borrow().account(key, &limit))
     }
@@ -65,7 +64,7 @@ impl<E: Env> Shard<E> {
     /// many milliseconds it is to be left alone, and ended then: 0 while the address is within its
     /// quota.
     pub fn connect(&self, address: IpAddr) -> u32 {
-        let Some(limit) = self.inner.image.borrow().quotas().connection_rate(address) else {
+        let Some(limit) = self.inner.context.image().quotas().connection_rate(address) else {
             return 0;
         };
         self.inner.accounts.clients.borrow_mut().connect(address, limit, self.now_ms())
@@ -79,7 +78,7 @@ impl<E: Env> Shard<E> {
         self.inner.accounts.clients.borrow_mut().delay_ms(account, amount, now_ms)
     }
 
-    /// Where nobody has quotas any more, what clients have used is forgotten.
+    /// Forgets the clients' usage if no quotas are left.
     pub(in crate::shard) fn forget_usage(&self, image: &Image) {
         if image.quotas().is_empty() {
             self.inner.accounts.clients.borrow_mut().clear();
@@ -87,7 +86,7 @@ impl<E: Env> Shard<E> {
     }
 
     fn now_ms(&self) -> u64 {
-        self.inner.env.monotonic_ns() / 1_000_000
+        self.env().monotonic_ns() / 1_000_000
     }
 
     pub(in crate::shard) fn learn_usage(&self, used: &[Usage]) {
@@ -100,24 +99,18 @@ impl<E: Env> Shard<E> {
             return;
         }
         let shard = self.clone();
-        self.inner.env.spawn(async move {
+        self.env().spawn(async move {
             while !shard.is_stopping() {
-                shard.inner.env.sleep(limits::QUOTA_BROADCAST_INTERVAL).await;
+                shard.env().sleep(limits::QUOTA_BROADCAST_INTERVAL).await;
                 let used = shard.inner.accounts.clients.borrow_mut().take_untold();
                 if used.is_empty() {
                     break;
                 }
-                shard.tell_all_of(&used.into());
+                // A shard with a full queue is so slow that its clients are held back anyway.
+                let used = Arc::<[Usage]>::from(used);
+                shard.postbox().offer_to_all(|| Message::Usage(used.clone()));
             }
             shard.inner.accounts.telling.set(false);
         });
-    }
-
-    fn tell_all_of(&self, used: &Arc<[Usage]>) {
-        for other in (0..self.count()).map(ShardId).filter(|other| *other != self.id()) {
-            self.count_hop();
-            // One that has no room for it is so far behind that its clients are held back anyway.
-            drop(self.inner.mesh.try_send(other, Message::Usage(used.clone())));
-        }
     }
 }

@@ -16,17 +16,22 @@ use std::{
     time::Duration,
 };
 
-use super::{Move, MoveStatus, Moved};
+use super::{Move, MoveStatus};
 use crate::{
     error::{Error, Result},
     io::{Disk, Env},
     limits::MOVE_READERS_MS,
     log::{Log, transfer::moved::CopyId},
     meta::Topic,
-    shard::{Shard, partition::Partition, replication::FaultKind, sync::signal::Signal},
+    shard::{
+        Shard,
+        directories::interrupted_moves::Moved,
+        partition::{Partition, events::FaultKind},
+        sync::signal::Signal,
+    },
 };
 
-/// What has become of a switch, for who waits for it.
+/// The outcome of a switch, for the task that waits for it.
 #[derive(Default)]
 pub(super) struct Switched {
     outcome: RefCell<Option<Result<MoveStatus>>>,
@@ -128,7 +133,7 @@ impl<E: Env> Shard<E> {
             handover.moving.id.directory_of(&handover.name),
         );
         let (from, to) =
-            (&self.inner.directories[handover.from], &self.inner.directories[handover.moving.to]);
+            (&self.log_directories()[handover.from], &self.log_directories()[handover.moving.to]);
         let recorded = handover.moving.id.record(&from.disk, &old).await;
         let named = match recorded {
             Ok(()) => {
@@ -150,7 +155,7 @@ impl<E: Env> Shard<E> {
 
     /// The partition's directory in the log directory `at`.
     fn path_of(&self, handover: &Handover<'_, E>, at: usize) -> PathBuf {
-        self.inner.directories[at].path.join(&handover.name)
+        self.log_directories()[at].path.join(&handover.name)
     }
 
     /// Takes a partition off the table whose log did not open again, to be tried as any other.
@@ -158,7 +163,7 @@ impl<E: Env> Shard<E> {
         let id = handover.moving.partition;
         crate::notice!("millrace: cannot reopen partition {} for a move: {error}", handover.name);
         self.raise_fault(id, FaultKind::Stale);
-        self.inner.partitions.borrow_mut().remove(&id);
+        self.inner.partitions.remove(id);
         self.end_coordinator(id);
         handover.partition.retire();
         if let Err(error) = self.open_or_note(handover.topic, id).await {
@@ -166,17 +171,17 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    /// Removes the directory that the partition has left, once nobody reads `log` there.
+    /// Removes the partition's old directory, after the last read of `log` has ended.
     async fn leave(&self, handover: &Handover<'_, E>, log: Rc<Log<E>>) {
         let step = Duration::from_millis(MOVE_READERS_MS / 100);
         for _ in 0..100 {
             if Rc::strong_count(&log) == 1 {
                 break;
             }
-            self.inner.env.sleep(step).await;
+            self.env().sleep(step).await;
         }
         log.abandon();
-        let to = &self.inner.directories[handover.moving.to];
+        let to = &self.log_directories()[handover.moving.to];
         // Without the record, a copy that has its old name back after a power cut would count for
         // nothing.
         match to.disk.sync_dir(&to.path).await {
@@ -193,8 +198,8 @@ impl<E: Env> Shard<E> {
     }
 }
 
-/// Opening reads what has no seal, and may meet damage that nobody knew of `before`. Offsets that
-/// readers have seen are not given out again then.
+/// Opening a log reads its unsealed segments, and may find corruption that `before` had not met.
+/// The log then fails, so that offsets which readers have seen are not assigned again.
 fn fail_if_shorter<E: Env>(name: &str, opened: &Log<E>, before: &Log<E>) {
     let (end, seen) = (opened.offsets().ack_end(), before.offsets().high_watermark());
     if end < seen {

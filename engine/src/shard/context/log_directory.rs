@@ -1,0 +1,40 @@
+//! One directory of `log.dirs`.
+
+use std::{cell::Cell, path::PathBuf};
+
+use crate::{
+    io::{Env, buf::Pool, health::DiskHealth, sticky::StickyDisk},
+    limits,
+    log::{JournalOptions, Volume},
+};
+
+/// A directory of `log.dirs` as this shard sees it.
+pub struct LogDirectory<E: Env> {
+    pub(in crate::shard) path: PathBuf,
+    pub(in crate::shard) disk: StickyDisk<E::Disk>,
+    /// Its flush domain on this shard.
+    pub(in crate::shard) volume: Volume<E>,
+    /// Partitions of this shard that are open in it.
+    pub(in crate::shard) partitions: Cell<usize>,
+}
+
+impl<E: Env> LogDirectory<E> {
+    /// The directory at `path` on `disk`. `health` is shared by all shards: a failed flush on one
+    /// fails the disk on all.
+    #[must_use]
+    pub fn new(env: &E, pool: &Pool, path: PathBuf, disk: E::Disk, health: DiskHealth) -> Self {
+        let tail_budget_bytes = pool.budget_bytes() / limits::TAIL_BUDGET_SHARE;
+        let volume = Volume::new(env.clone(), disk, health, tail_budget_bytes);
+        Self { path, disk: volume.disk().clone(), volume, partitions: Cell::new(0) }
+    }
+
+    /// Lets the shard keep journals here. [`crate::log::replay_journals`] must have run before.
+    pub fn enable_journals(&self, options: JournalOptions) {
+        assert_eq!(options.directory, self.path, "a journal is beside the logs that it serves");
+        self.volume.enable_journals(options);
+    }
+
+    pub(in crate::shard) fn has_failed(&self) -> bool {
+        self.disk.health().is_failed()
+    }
+}

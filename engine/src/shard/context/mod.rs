@@ -1,0 +1,113 @@
+//! What every part of a shard needs: its clock, buffers, disks, metadata and postbox.
+
+pub(super) mod at_start;
+pub(super) mod log_directory;
+pub(super) mod owner;
+
+use std::{
+    cell::{Cell, Ref, RefCell},
+    rc::Rc,
+    sync::Arc,
+};
+
+use self::{at_start::AtStart, log_directory::LogDirectory};
+use crate::{
+    io::{Env, buf::Pool},
+    meta::{Directory, Image},
+    shard::{messaging::postbox::Postbox, sync::signal::Signal, values::activity::Activity},
+    types::{ShardId, TopicPartition},
+};
+
+/// The resources of one shard. It knows nothing of partitions, coordinators or replication.
+pub(super) struct Context<E: Env> {
+    id: ShardId,
+    env: E,
+    pool: Pool,
+    postbox: Rc<Postbox<E>>,
+    directories: Vec<LogDirectory<E>>,
+    at_start: AtStart,
+    image: RefCell<Arc<Image>>,
+    stop: Signal,
+    activity: Cell<Activity>,
+}
+
+impl<E: Env> Context<E> {
+    pub(super) fn new(
+        id: ShardId,
+        env: E,
+        pool: Pool,
+        postbox: Rc<Postbox<E>>,
+        directories: Vec<LogDirectory<E>>,
+        absent: Vec<Directory>,
+        image: Arc<Image>,
+    ) -> Self {
+        assert!(!directories.is_empty(), "there is a disk");
+        let (at_start, image) = (AtStart::new(absent, &image), RefCell::new(image));
+        let (stop, activity) = Default::default();
+        Self { id, env, pool, postbox, directories, at_start, image, stop, activity }
+    }
+
+    pub(super) fn id(&self) -> ShardId {
+        self.id
+    }
+
+    pub(super) fn env(&self) -> &E {
+        &self.env
+    }
+
+    pub(super) fn pool(&self) -> &Pool {
+        &self.pool
+    }
+
+    pub(super) fn postbox(&self) -> &Rc<Postbox<E>> {
+        &self.postbox
+    }
+
+    pub(super) fn directories(&self) -> &[LogDirectory<E>] {
+        &self.directories
+    }
+
+    pub(super) fn at_start(&self) -> &AtStart {
+        &self.at_start
+    }
+
+    /// The metadata that requests see.
+    pub(super) fn image(&self) -> Ref<'_, Arc<Image>> {
+        self.image.borrow()
+    }
+
+    /// Replaces the metadata, and returns the previous image.
+    pub(super) fn replace_image(&self, image: Arc<Image>) -> Arc<Image> {
+        assert!(image.version() >= self.image().version(), "images are applied in their order");
+        self.image.replace(image)
+    }
+
+    /// The signal that fires when the shard begins to stop. It is never rearmed.
+    pub(super) fn stop(&self) -> &Signal {
+        &self.stop
+    }
+
+    pub(super) fn activity(&self) -> Activity {
+        self.activity.get()
+    }
+
+    pub(super) fn count_activity(&self, change: impl FnOnce(&mut Activity)) {
+        let mut activity = self.activity.get();
+        change(&mut activity);
+        self.activity.set(activity);
+    }
+
+    /// Counts partitions that open or close in the log directory `at`.
+    pub(super) fn count_partition(&self, at: usize, difference: isize) {
+        let count = &self.directories[at].partitions;
+        let changed = count.get().checked_add_signed(difference);
+        count.set(changed.expect("each is counted once"));
+    }
+
+    /// The name of a partition's directory. It is `None` once the topic is deleted.
+    pub(super) fn directory_name(&self, partition: TopicPartition) -> Option<String> {
+        let image = self.image();
+        let topic = image.topic_by_id(partition.topic)?;
+        Some(format!("{}-{}", topic.name, partition.partition.0))
+    }
+}

@@ -1,0 +1,119 @@
+//! Truncates a follower's log, or starts it again empty, as replication has decided.
+//!
+//! Repairs run in the queue of changes to the partition table, so none overlaps a deletion or a
+//! move. The partition is off the table meanwhile, and subscribes again when it is reopened.
+
+use std::rc::Rc;
+
+use crate::{
+    error::{Error, Kind, Result},
+    io::{Disk, Env},
+    log::{AbortedIndex, Log, adoption, corrupt_name},
+    meta::Topic,
+    shard::{
+        Shard, directories::strays::rename, failure::Failure, replication::repair::RepairKind,
+        sync::join::Join,
+    },
+    types::{Offset, TopicPartition},
+};
+
+impl<E: Env> Shard<E> {
+    /// Carries out all repairs that wait, several at a time.
+    pub(super) async fn repair_all(&self) {
+        loop {
+            let round = self.next_repairs();
+            if round.is_empty() {
+                return;
+            }
+            let join = Join::new(round.len());
+            for (index, id) in round.into_iter().enumerate() {
+                let (shard, slot) = (self.clone(), join.slot(index));
+                self.env().spawn(async move {
+                    Box::pin(shard.repair(id)).await;
+                    slot.fulfil(());
+                });
+            }
+            join.wait().await;
+        }
+    }
+
+    async fn repair(&self, id: TopicPartition) {
+        let Some(kind) = self.take_repair(id) else { return };
+        let image = self.image();
+        let Some((topic, partition)) = image.topic_by_id(id.topic).zip(self.find(id)) else {
+            return;
+        };
+        let log = partition.log();
+        let is_blocked = matches!(kind, RepairKind::Truncate(_)) && log.is_compacting();
+        if is_blocked || self.is_stopping() {
+            return;
+        }
+        assert!(!partition.leads(), "only a follower's log is repaired (rule 4)");
+        self.report_repair(&partition, kind);
+        self.inner.partitions.remove(id);
+        partition.retire();
+        let (at, name) = (partition.directory(), self.name_of(id));
+        drop(partition);
+        let directory = match self.repair_files(topic, id, &log, kind).await {
+            Ok(moved_to) => Ok(moved_to.unwrap_or(at)),
+            // The old log has stopped, and its files are as a crash would leave them.
+            Err(error) if error.kind() == Kind::Full || error.is_resource_exhaustion() => {
+                Err(error)
+            }
+            // What is on disk is unknown, and the old log may still write there.
+            Err(error) => Err(Error::until_restart(format!("cannot repair {name}: {error}"))),
+        };
+        if kind == RepairKind::Rebuild {
+            self.replica_rebuilt(id);
+        }
+        if let Err(error) = self.open_in_or_note(topic, id, directory).await {
+            self.report_unopened(&error);
+        }
+    }
+
+    /// Returns the log directory of the new log, if there is one.
+    async fn repair_files(
+        &self,
+        topic: &Topic,
+        id: TopicPartition,
+        log: &Rc<Log<E>>,
+        kind: RepairKind,
+    ) -> Result<Option<usize>> {
+        let start = match kind {
+            RepairKind::Truncate(to) => return log.close_and_truncate(to).await.map(|()| None),
+            RepairKind::Restart(start) => log.delete().await.map(|()| start)?,
+            RepairKind::Rebuild => log.set_aside().await.map(|()| Offset(0))?,
+        };
+        let at = self.locate(topic, id).await?;
+        if start > Offset(0) {
+            let (directory, [(file, bytes), ..]) =
+                (&self.log_directories()[at], adoption(start, start, AbortedIndex::default()));
+            let path = directory.path.join(format!("{}-{}", topic.name, id.partition.0)).join(file);
+            let written = directory.disk.write_file(&path, &bytes).await;
+            written.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
+        }
+        Ok(Some(at))
+    }
+
+    /// Sets aside a replica that is too corrupt to open, once it is not electable and another
+    /// replica leads. The next attempt to open it then starts an empty log.
+    pub(super) async fn set_unopened_aside(&self, id: TopicPartition) {
+        let is_corrupt = self.inner.unopened.failure(id) == Some(Failure::Corrupt);
+        if !is_corrupt || !self.is_replaceable(id) {
+            return;
+        }
+        assert!(self.find(id).is_none(), "no open log uses the directory");
+        let name = self.name_of(id);
+        for directory in self.log_directories() {
+            let aside = directory.path.join(corrupt_name(&name, self.env().next_u64()));
+            // Most log directories do not have it. Any other error leaves the replica offline.
+            if rename(&directory.disk, &directory.path.join(&name), &aside).await.is_ok() {
+                crate::notice!(
+                    "millrace: copying {name} from its leader; the corrupt log stays in {} until \
+                     you delete it",
+                    aside.display()
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Reads one partition for a fetch, and checks the reader's offset and leader epoch.
+
+use std::cmp::Ordering;
+
+use super::Partition;
+use crate::{
+    error::Kind,
+    io::Env,
+    log::{AbortedIndex, ColdRead, Read},
+    planted::{Bug, is_planted},
+    replica::Leader,
+    shard::{failure::Failure, messaging::frame::ReadSpec, values::fetched::Fetched},
+    types::{LeaderEpoch, NodeId, Offset},
+};
+
+/// A read so far.
+pub(in crate::shard) enum Reading {
+    /// Nothing is left to do.
+    Done(Fetched),
+    /// The records are on disk. These are the aborted transactions that the reader must skip.
+    Cold(Fetched, ColdRead, AbortedIndex),
+}
+
+impl<E: Env> Partition<E> {
+    /// Reads what is readable now: whole batches, from memory or, for the old part, from disk.
+    pub(in crate::shard) async fn read(&self, read: &ReadSpec) -> Fetched {
+        match self.read_memory(read) {
+            Reading::Done(fetched) => fetched,
+            Reading::Cold(begun, cold, aborted) => self.read_disk(read, begun, cold, aborted).await,
+        }
+    }
+
+    /// The part of a read that waits for nothing: all of it, unless the bytes are on disk.
+    pub(in crate::shard) fn read_memory(&self, read: &ReadSpec) -> Reading {
+        let mut fetched = self.look(read);
+        if fetched.is_final() {
+            return Reading::Done(fetched);
+        }
+        let (from, up_to) = (Offset(read.offset), self.readable_end(read));
+        match self.log().read(from, read.max_bytes as usize, up_to) {
+            Read::Ready(chain) => {
+                assert!(!chain.is_empty(), "a ready read holds a batch at least");
+                fetched.set_records(chain, &self.aborted_for(read));
+            }
+            Read::Empty => {}
+            Read::OutOfRange => fetched = fetched.failed(Failure::OffsetOutOfRange),
+            Read::Cold(cold) => return Reading::Cold(fetched, cold, self.aborted_for(read)),
+        }
+        Reading::Done(fetched)
+    }
+
+    /// Goes on with a read whose bytes are on disk.
+    pub(in crate::shard) async fn read_disk(
+        &self,
+        read: &ReadSpec,
+        mut begun: Fetched,
+        cold: ColdRead,
+        aborted: AbortedIndex,
+    ) -> Fetched {
+        match self.log().read_cold(cold).await {
+            Ok(chain) => begun.set_records(chain, &aborted),
+            // Retention may have taken the segment between the look-up and the read.
+            Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
+                let leads = self.leads();
+                return begun.failed(if leads {
+                    Failure::OffsetOutOfRange
+                } else {
+                    Failure::NotOwner
+                });
+            }
+            Err(error) => {
+                if error.kind() == Kind::Corrupt {
+                    self.report_corruption(&error);
+                }
+                // Clients retry at the new leader, whose copy is probably intact.
+                let failure = if self.leads() { error.kind().into() } else { Failure::NotOwner };
+                return begun.failed(failure);
+            }
+        }
+        begun
+    }
+
+    /// How much a read could bring, without reading.
+    pub(in crate::shard) fn count(&self, read: &ReadSpec) -> Fetched {
+        let mut fetched = self.look(read);
+        if !fetched.is_final() {
+            let bytes = self.log().bytes_between(Offset(read.offset), self.readable_end(read));
+            fetched.readable_bytes = bytes.min(read.max_bytes as usize);
+        }
+        fetched
+    }
+
+    /// The aborted transactions that a reader of this kind must skip.
+    fn aborted_for(&self, read: &ReadSpec) -> AbortedIndex {
+        if read.read_committed { self.log().aborted() } else { AbortedIndex::default() }
+    }
+
+    /// Offset up to which a reader of this kind may read.
+    fn readable_end(&self, read: &ReadSpec) -> Offset {
+        let offsets = self.log().offsets();
+        let is_isolated = read.read_committed && !is_planted(Bug::ReadPastStableOffset);
+        if is_isolated { offsets.last_stable_offset() } else { offsets.high_watermark() }
+    }
+
+    /// The partition's offsets or error, without records. A full fetch response still needs them.
+    pub(in crate::shard) fn look(&self, read: &ReadSpec) -> Fetched {
+        let offsets = self.log().offsets();
+        let mut fetched = Fetched::empty(&offsets);
+        if let Err(failure) = self.check_epoch(read.leader_epoch) {
+            return fetched.failed(failure);
+        }
+        let from = Offset(read.offset);
+        if !self.leads() {
+            let may_read = read.allows_follower && self.serves_as_follower(from);
+            return if may_read { fetched } else { fetched.failed(Failure::NotOwner) };
+        }
+        // A consumer may be ahead of a log that has lost its end. OFFSET_OUT_OF_RANGE would make it
+        // apply `auto.offset.reset` and read everything again.
+        if from > offsets.log_end() && self.log().may_have_lost_its_end() {
+            return fetched.failed(Failure::Storage);
+        }
+        if read.last_epoch >= 0 && from >= offsets.log_start() {
+            match self.divergence(from, LeaderEpoch(read.last_epoch)) {
+                Ok(None) => {}
+                Ok(diverging) => {
+                    fetched.diverging = diverging.map(Box::new);
+                    return fetched;
+                }
+                Err(failure) => return fetched.failed(failure),
+            }
+        }
+        if from < offsets.log_start() || from > offsets.log_end() {
+            return fetched.failed(Failure::OffsetOutOfRange);
+        }
+        let has_offset = |leader: &Leader| leader.can_serve(NodeId(read.preferred_replica), from);
+        fetched.is_redirected =
+            read.preferred_replica >= 0 && self.ask_leader(has_offset) == Some(true);
+        fetched
+    }
+
+    /// The last common epoch and its end, if the reader's log diverges from this one. The reader's
+    /// last record before `from` has the epoch `last`.
+    fn divergence(&self, from: Offset, last: LeaderEpoch) -> Result<Option<(i32, i64)>, Failure> {
+        let end = self.epoch_end(last).ok_or(Failure::OffsetOutOfRange)?;
+        let diverges = end.0 < last || end.1 < from;
+        Ok(diverges.then_some((end.0.0, end.1.0)))
+    }
+
+    /// The largest leader epoch at or below `asked` and its end. The current epoch ends with the
+    /// log, also before its first record. `None` if `asked` is negative or is yet to come.
+    ///
+    /// An epoch older than the log ends where the oldest known one starts, as in Kafka. Without an
+    /// end, a consumer would apply `auto.offset.reset`, which can skip all unread records.
+    pub(in crate::shard) fn epoch_end(&self, asked: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        match asked.cmp(&self.epoch()) {
+            Ordering::Less if asked.0 < 0 => None,
+            Ordering::Less => {
+                let log = self.log();
+                let (epoch, end) = log.epoch_end(asked).unwrap_or((asked, log.first_epoch_start()));
+                Some((epoch, end.max(log.offsets().log_start())))
+            }
+            Ordering::Equal => Some((asked, self.log().offsets().log_end())),
+            Ordering::Greater => None,
+        }
+    }
+
+    pub(in crate::shard) fn check_epoch(&self, asked: i32) -> Result<(), Failure> {
+        let ours = self.epoch.get().0;
+        match asked {
+            -1 => Ok(()),
+            older if older < ours => Err(Failure::FencedLeaderEpoch),
+            newer if newer > ours => Err(Failure::UnknownLeaderEpoch),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Requests to the shard that owns a partition, or to any other shard.
+//!
+//! A new kind of request needs only a type that implements [`Request`]. Produce and read travel as
+//! frames instead, because a frame allocates nothing.
+
+use crate::{
+    io::Env,
+    shard::{
+        Shard,
+        messaging::{
+            message::{Envelope, Message},
+            postbox::Waiter,
+        },
+        sync::join::Join,
+    },
+    types::{PartitionIndex, ShardId, TopicId, TopicPartition},
+};
+
+/// A request that any shard can send to any other, or to itself.
+pub(super) trait Request<E: Env>: Send + Sync + 'static {
+    type Response: Send + Sync + 'static;
+
+    /// Serves the request on the shard that was asked. The calls are made in the order in which
+    /// one shard has sent its requests, but the futures that they return run in any order.
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static;
+}
+
+/// What a shard does when it finds that another one has ended.
+pub(super) trait Stop {
+    /// Stops taking connections, and wakes the tasks that wait for the shutdown.
+    fn begin_stop(&self);
+}
+
+/// A request whose type is erased. It takes the serving shard, the requester and its token.
+type Handler<E> = Box<dyn FnOnce(&Shard<E>, ShardId, u64) + Send + Sync>;
+
+/// Fills the unused field of the message.
+const NO_PARTITION: TopicPartition =
+    TopicPartition { topic: TopicId([0; 16]), partition: PartitionIndex(-1) };
+
+impl<E: Env> Shard<E> {
+    /// Has the shard `to` serve `request`. The response is `None` if that shard has ended.
+    pub(super) async fn ask<R: Request<E>>(&self, to: ShardId, request: R) -> Option<R::Response> {
+        if to == self.id() {
+            return Some(request.serve(self.clone()).await);
+        }
+        let handler: Handler<E> =
+            Box::new(|shard, from, token| shard.respond(from, token, request));
+        let (join, from, request) = (Join::new(1), self.id(), Box::new(Envelope::new(handler)));
+        let message =
+            |token| Message::TransactionRequest { from, token, partition: NO_PARTITION, request };
+        self.send_request(to, Waiter::Typed(join.slot(0)), message).await;
+        join.wait().await.pop().flatten().map(Envelope::open)
+    }
+
+    /// Sends a message that expects a response. It completes when the message is in the queue.
+    pub(super) async fn send_request(
+        &self,
+        to: ShardId,
+        waiter: Waiter,
+        message: impl FnOnce(u64) -> Message,
+    ) {
+        if self.postbox().request(to, waiter, message).await.is_err() {
+            self.begin_stop();
+        }
+    }
+
+    /// Serves a request that another shard has sent with [`Shard::ask`].
+    pub(super) fn take_request(&self, from: ShardId, token: u64, request: Envelope) {
+        request.open::<Handler<E>>()(self, from, token);
+    }
+
+    fn respond(&self, to: ShardId, token: u64, request: impl Request<E>) {
+        assert_ne!(to, self.id(), "a shard serves its own requests without a message");
+        let (serving, postbox) = (request.serve(self.clone()), self.postbox().clone());
+        self.env().spawn(async move {
+            let response = Box::new(Envelope::new(serving.await));
+            postbox.count_hop();
+            postbox.post_message(to, Message::TransactionResponse { token, response });
+        });
+    }
+
+    /// Delivers the response of another shard to the task that waits for it.
+    pub(super) fn take_response(&self, token: u64, response: Envelope) {
+        if let Some(Waiter::Typed(slot)) = self.postbox().take_waiter(token) {
+            slot.fulfil(response);
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Plain values that several parts of the shard pass to each other.
+
+pub(super) mod activity;
+pub(super) mod fetched;
+pub(super) mod produce;
+pub(super) mod query;
