@@ -43,6 +43,7 @@ const THREE_NODES: &str = "
 The same suites run against a cluster of three nodes, with a default replication factor of 3. Tests
 that need several brokers are added. Tests that only Kafka passes on one node are left out. Kafka
 needs to run only the tests that Millrace does not pass, so its counts are not a full score.
+A suite that Kafka has not run is not compared, so the list after the table does not cover it.
 ";
 
 /// The results of `--bin differential`, which are shown beside those of the suites.
