@@ -348,23 +348,30 @@ impl World {
     fn check_logs(&mut self) -> Result<u64, String> {
         let mut digest = self.now_ms as u64;
         for at in 0..self.loads.len() {
-            let (id, state) = self.state(at).expect("the topic exists");
-            let (logs, count) = (Rc::new(RefCell::new(Vec::new())), state.replicas.len());
-            for &node in &state.replicas {
-                let (log, logs) = (self.machine(node).log_of(id), logs.clone());
-                let log = log.ok_or_else(|| format!("{node:?} has closed {}", self.loads[at]))?;
-                self.machine(node).spawn(async move {
-                    let read = read_all(&log).await.map_err(|error| format!("{node:?}: {error}"));
-                    logs.borrow_mut().push(read);
-                });
-            }
-            self.run_until("the logs are read", |_| logs.borrow().len() == count)?;
-            let logs: Vec<_> = logs.take().into_iter().collect::<Result<_, _>>()?;
+            let logs = self.read_replicas(at)?;
             self.loads[at].check_logs(&logs);
             self.check(at)?;
             digest ^= self.loads[at].history().borrow().digest();
         }
         Ok(digest)
+    }
+
+    /// A reassignment that was requested during a fault can still add an empty replica, so this
+    /// waits for the replicas to converge again.
+    fn read_replicas(&mut self, at: usize) -> Result<Vec<Chain>, String> {
+        self.run_until("the replicas converge", Self::is_converged)?;
+        let (id, state) = self.state(at).expect("the topic exists");
+        let (logs, count) = (Rc::new(RefCell::new(Vec::new())), state.replicas.len());
+        for &node in &state.replicas {
+            let (log, logs) = (self.machine(node).log_of(id), logs.clone());
+            let log = log.ok_or_else(|| format!("{node:?} has closed {}", self.loads[at]))?;
+            self.machine(node).spawn(async move {
+                let read = read_all(&log).await.map_err(|error| format!("{node:?}: {error}"));
+                logs.borrow_mut().push(read);
+            });
+        }
+        self.run_until("the logs are read", |_| logs.borrow().len() == count)?;
+        logs.take().into_iter().collect()
     }
 
     /// The group's coordinator must return every offset that it has acknowledged.
