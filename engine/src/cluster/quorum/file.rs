@@ -1,8 +1,9 @@
 //! The quorum's file: a magic number, then frames of records, each padded to whole blocks.
 //!
-//! A frame without records is a *seal*. It is written after the fsync of everything before it. A
-//! bad frame before a seal is therefore corruption, and any other bad frame is a torn write that
-//! nobody was told of. No block is written twice. A snapshot replaces the whole file.
+//! A frame without records is a *seal*. It is written after the fsync of everything before it, and
+//! an append is acknowledged only after the fsync of its seal. A bad frame before a seal is
+//! therefore corruption, and any other bad frame is a torn write that was never acknowledged. No
+//! block is written twice. A snapshot replaces the whole file.
 
 use std::{
     cell::RefCell,
@@ -111,7 +112,7 @@ impl<D: Disk> QuorumFile for DiskQuorumFile<D> {
         Box::pin(async move {
             if !records.is_empty() {
                 self.write(&blocks(&[], &records)).await?.sync().await?;
-                self.write(&blocks(&[], &Vec::new())).await?;
+                self.write(&blocks(&[], &Vec::new())).await?.sync().await?;
             }
             Ok(())
         })
@@ -158,6 +159,26 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Stored>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::io::fake::Sim;
+
+    #[test]
+    fn a_flipped_bit_in_the_last_acknowledged_frame_is_corruption_after_a_power_cut() {
+        let (directory, first) = (Path::new("/data"), vec![Stored::Truncate(1)]);
+        for seed in 0..32 {
+            let sim = Sim::new(seed);
+            let (disk, records) = (sim.disk(), first.clone());
+            sim.block_on(async move {
+                disk.create_dir(directory).await.expect("the disk works");
+                disk.sync_dir(Path::new("/")).await.expect("the disk works");
+                let file = DiskQuorumFile::new(disk, directory);
+                file.replace(records).await.expect("the disk works");
+                file.append(vec![Stored::Truncate(2)]).await.expect("the disk works");
+            });
+            let (disk, path) = (sim.crash(seed).disk(), directory.join(FILE_NAME));
+            disk.flip_bit(&path, whole_file(&first).len() + 17, 0);
+            assert!(decode(&disk.content(&path).expect("it is durable")).is_err(), "seed {seed}");
+        }
+    }
 
     #[test]
     fn a_torn_end_is_cut_and_damage_before_a_seal_is_corruption() {
