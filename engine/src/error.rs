@@ -53,6 +53,14 @@ impl Error {
         Self { os_code, is_final, ..Self::new(kind, format!("{what}: {error}")) }
     }
 
+    /// As [`Error::from_io`], but invalid data is corruption.
+    pub(crate) fn from_read(what: &str, error: &io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::InvalidData => Self::new(Kind::Corrupt, format!("{what}: {error}")),
+            _ => Self::from_io(what, error),
+        }
+    }
+
     /// What only another start can mend: a file system where a flush has failed, or one that is not
     /// there.
     pub(crate) fn until_restart(message: impl Into<String>) -> Self {

@@ -2,11 +2,11 @@
 //!
 //! The methods here state the contract and delegate to the folder that implements it.
 
-use std::{cell::RefCell, io::ErrorKind, path::PathBuf, rc::Rc};
+use std::{cell::RefCell, path::PathBuf, rc::Rc};
 
 use crate::{
     batch::{Accepted, Header, TimestampedOffset},
-    error::{Error, Kind, Result},
+    error::{Error, Result},
     io::{
         Disk, Env,
         buf::{Chain, Pool},
@@ -56,11 +56,8 @@ impl<E: Env> Log<E> {
         let path = dir.display().to_string();
         volume.disk().create_dir(&dir).await.map_err(|error| Error::from_io(&path, &error))?;
         let recovered = recovery::recover(&volume, &pool, &dir, settings, env.wall_ms()).await;
-        let (state, report) = recovered.map_err(|error| match error.kind() {
-            // A cluster member replaces a corrupt replica, but retries after any other error.
-            ErrorKind::InvalidData => Error::new(Kind::Corrupt, format!("{path}: {error}")),
-            _ => Error::from_io(&path, &error),
-        })?;
+        // A cluster member replaces a corrupt replica, but retries after any other error.
+        let (state, report) = recovered.map_err(|error| Error::from_read(&path, &error))?;
         let shared = Rc::new(Shared {
             env,
             volume,

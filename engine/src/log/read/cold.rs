@@ -122,10 +122,7 @@ pub(crate) fn read_error<E: Env>(shared: &Rc<Shared<E>>, base: Offset, error: &i
         // No fault of the disk.
         return Error::new(Kind::Retry, format!("{}: {error}", path.display()));
     }
-    if error.kind() == io::ErrorKind::InvalidData {
-        return Error::new(Kind::Corrupt, format!("{}: {error}", path.display()));
-    }
-    Error::from_io(&path.display().to_string(), error)
+    Error::from_read(&path.display().to_string(), error)
 }
 
 /// Tells the operator of corruption, or of a device that does not give the bytes, once for a
