@@ -5,6 +5,9 @@
 
 use rkyv::{Archive, Deserialize, Serialize};
 
+/// The protocol level from which a leader sends [`ToFollower::Response`].
+pub(crate) const RESPONSE_LEVEL: u16 = 4;
+
 /// A follower's request for the records of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub(crate) struct Subscribe {
@@ -58,6 +61,9 @@ pub(crate) enum ToFollower {
     Restart { session: u64, log_start: i64 },
     /// The next `bytes` of the payload are whole batches. There may be none.
     Records { session: u64, bytes: u32, high_watermark: i64, log_start: i64 },
-    /// The response to a call. `failure` is 0 or the code of a shard's failure.
+    /// The response to a call below [`RESPONSE_LEVEL`]. It can hold only a transaction's permit.
     Reply { call: u64, number: i64, coordinator_epoch: i32, failure: u8 },
+    /// The next `bytes` of the payload are the response to a call. `failure` is 0 or the code of a
+    /// shard's failure.
+    Response { call: u64, bytes: u32, failure: u8 },
 }

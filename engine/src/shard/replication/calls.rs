@@ -1,4 +1,4 @@
-//! Requests about transactions to the shards of other nodes. They share the replication links.
+//! Requests to the shards of other nodes. They share the replication links.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,21 +13,23 @@ use crate::{
         failure::Failure,
         sync::join::{Join, Slot},
         transactions::routing::RemoteLeaders,
-        values::produce::Permit,
     },
     types::{NodeId, TopicPartition},
 };
+
+/// The encoded response to a call, which only its caller interprets.
+pub(super) type Response = Result<Vec<u8>, Failure>;
 
 /// The calls of one link that have no reply yet.
 #[derive(Default)]
 pub(super) struct Calls {
     last: u64,
     unsent: VecDeque<(u64, Vec<u8>)>,
-    waiting: BTreeMap<u64, Slot<Result<Permit, Failure>>>,
+    waiting: BTreeMap<u64, Slot<Response>>,
 }
 
 impl Calls {
-    pub(super) fn add(&mut self, request: Vec<u8>, slot: Slot<Result<Permit, Failure>>) {
+    pub(super) fn add(&mut self, request: Vec<u8>, slot: Slot<Response>) {
         if self.waiting.len() >= TRANSACTION_REQUESTS_PER_LINK {
             return slot.fulfil(Err(Failure::Busy));
         }
@@ -57,8 +59,10 @@ impl Calls {
         payload
     }
 
-    pub(super) fn finish(&mut self, call: u64, reply: Result<Permit, Failure>) {
-        self.waiting.remove(&call).into_iter().for_each(|slot| slot.fulfil(reply));
+    pub(super) fn finish(&mut self, call: u64, failure: u8, bytes: Vec<u8>) {
+        if let Some(slot) = self.waiting.remove(&call) {
+            slot.fulfil(Failure::from_code(failure).map_or(Ok(bytes), Err));
+        }
     }
 
     /// Fails all calls, because the connection has broken or could not be made.
@@ -79,11 +83,7 @@ impl<E: Env> RemoteLeaders for Shard<E> {
         self.inner.replicator.get().is_none() || self.leader_of(id) == Some(self.image().node_id())
     }
 
-    async fn call_remote_leader(
-        &self,
-        id: TopicPartition,
-        request: Vec<u8>,
-    ) -> Result<Permit, Failure> {
+    async fn call_remote_leader(&self, id: TopicPartition, request: Vec<u8>) -> Response {
         let (image, join) = (self.replicator().image(), Join::new(1));
         let leader = self.leader_of(id).and_then(|leader| image.broker(leader));
         let leader = leader.filter(|_| image.supports_transactions()).ok_or(Failure::NotOwner)?;

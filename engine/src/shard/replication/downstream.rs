@@ -12,10 +12,15 @@ use std::{
     time::Duration,
 };
 
-use super::feed::Feed;
+use super::{calls::Response, feed::Feed};
 use crate::{
     error::Kind,
-    io::{Env, buf::Chain, link::Link, race},
+    io::{
+        Env,
+        buf::{Chain, Slice},
+        link::Link,
+        race,
+    },
     limits::{
         PARTITIONS_MAX, PEER_IDLE_MS, REPLICATION_READ_BYTES, REPLICATION_WINDOW_BYTES,
         TRANSACTION_REQUESTS_PER_LINK,
@@ -23,7 +28,7 @@ use crate::{
     log::{ColdRead, Event},
     peer::{
         frame::{self, FrameError, FrameReader},
-        replication::{Subscribe, ToFollower, ToLeader},
+        replication::{RESPONSE_LEVEL, Subscribe, ToFollower, ToLeader},
     },
     replica::{self, FollowerLog, LeaderLog, Verdict},
     shard::{
@@ -189,15 +194,23 @@ impl<E: Env> Downstream<E> {
         let link = self.clone();
         self.shard.env().spawn(async move {
             let reply = link.shard.serve_peer(target, request).await;
-            let (failure, permit) = (Failure::code_of(&reply), reply.unwrap_or_default());
-            let Permit { number, coordinator_epoch } = permit;
             link.calls.update(|calls| calls - 1);
-            link.push(
-                ToFollower::Reply { call, number, coordinator_epoch, failure },
-                &Chain::new(),
-            );
+            if link.shard.image().protocol_level() >= RESPONSE_LEVEL {
+                return link.respond(call, reply.map(Permit::encode));
+            }
+            let failure = Failure::code_of(&reply);
+            let Permit { number, coordinator_epoch } = reply.unwrap_or_default();
+            let message = ToFollower::Reply { call, number, coordinator_epoch, failure };
+            link.push(message, &Chain::new());
         });
         true
+    }
+
+    fn respond(&self, call: u64, response: Response) {
+        let failure = Failure::code_of(&response);
+        let payload = response.map_or_else(|_| Chain::new(), |it| Slice::copy_of(&it).into());
+        let bytes = u32::try_from(payload.len()).expect("a response is small");
+        self.push(ToFollower::Response { call, bytes, failure }, &payload);
     }
 
     pub(super) fn admit_waiting(self: &Rc<Self>) {

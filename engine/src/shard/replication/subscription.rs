@@ -146,7 +146,9 @@ impl<E: Env> Subscription<E> {
         let log = partition.log();
         match message {
             ToFollower::Accepted { compacted_end, .. } => self.accept(shard, Offset(compacted_end)),
-            ToFollower::Reply { .. } => unreachable!("a reply has no session"),
+            ToFollower::Reply { .. } | ToFollower::Response { .. } => {
+                unreachable!("a reply has no session")
+            }
             ToFollower::Restart { log_start, .. } => {
                 if !shard.refuses_to_restart(&partition, Offset(log_start)) {
                     shard.schedule_repair(&partition, RepairKind::Restart(Offset(log_start)));

@@ -23,7 +23,6 @@ use crate::{
     },
     shard::{
         Shard,
-        failure::Failure,
         sync::{join::Slot, signal::Signal},
         values::produce::Permit,
     },
@@ -88,7 +87,7 @@ impl<E: Env> Upstream<E> {
     }
 
     /// Sends a request about a transaction. The slot is dropped if the connection breaks.
-    pub(super) fn call(&self, request: Vec<u8>, slot: Slot<Result<Permit, Failure>>) {
+    pub(super) fn call(&self, request: Vec<u8>, slot: Slot<super::calls::Response>) {
         self.unused_ms.set(0);
         self.calls.borrow_mut().add(request, slot);
         self.has_work.fire();
@@ -208,9 +207,17 @@ impl<E: Env> Upstream<E> {
             for message in messages {
                 if let ToFollower::Reply { call, number, coordinator_epoch, failure } = message {
                     let permit = Permit { number, coordinator_epoch };
-                    self.calls
-                        .borrow_mut()
-                        .finish(call, Failure::from_code(failure).map_or(Ok(permit), Err));
+                    self.calls.borrow_mut().finish(call, failure, permit.encode());
+                    continue;
+                }
+                if let ToFollower::Response { call, bytes, failure } = message {
+                    let range = at..at + bytes as usize;
+                    if range.end > payload.len() {
+                        return FrameError::Corrupt;
+                    }
+                    at = range.end;
+                    self.return_credit(range.len());
+                    self.calls.borrow_mut().finish(call, failure, payload.sub(range).to_vec());
                     continue;
                 }
                 let Some((session, batches)) = checked(message, &payload, at) else {
@@ -237,7 +244,7 @@ fn checked(message: ToFollower, payload: &Chain, at: usize) -> Option<(u64, Chai
         ToFollower::Records { session, bytes, log_start, .. } => {
             (session, bytes as usize, log_start)
         }
-        ToFollower::Reply { .. } => return None,
+        ToFollower::Reply { .. } | ToFollower::Response { .. } => return None,
     };
     let is_in_range = crate::limits::SEGMENT_BASES.contains(&offset) && at + bytes <= payload.len();
     let batches = is_in_range.then(|| payload.sub(at..at + bytes))?;

@@ -17,12 +17,13 @@ pub(in crate::shard) trait RemoteLeaders {
     /// Whether the newest metadata has this node lead `id`. A single node leads everything.
     fn leads_here(&self, id: TopicPartition) -> bool;
 
-    /// Sends an encoded request to the shard of another node that leads `id`.
+    /// Sends an encoded request to the shard of another node that leads `id`, and returns the
+    /// encoded response.
     async fn call_remote_leader(
         &self,
         id: TopicPartition,
         request: Vec<u8>,
-    ) -> Result<Permit, Failure>;
+    ) -> Result<Vec<u8>, Failure>;
 }
 
 impl<E: Env> Shard<E> {
@@ -35,7 +36,9 @@ impl<E: Env> Shard<E> {
     ) -> Result<Permit, Failure> {
         let asking = async {
             if !self.leads_here(partition) {
-                return self.call_remote_leader(partition, request.encode(partition)).await;
+                let response =
+                    self.call_remote_leader(partition, request.encode(partition)).await?;
+                return Permit::decode(&response).ok_or(Failure::Invalid);
             }
             let response = self.ask(self.owner(partition), ToLeader(partition, request)).await;
             response.unwrap_or(Err(Failure::NotOwner))

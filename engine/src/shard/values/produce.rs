@@ -26,6 +26,18 @@ pub struct Permit {
     pub(in crate::shard) coordinator_epoch: i32,
 }
 
+impl Permit {
+    pub(in crate::shard) fn encode(self) -> Vec<u8> {
+        [&self.number.to_be_bytes()[..], &self.coordinator_epoch.to_be_bytes()].concat()
+    }
+
+    pub(in crate::shard) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (number, epoch) = bytes.split_first_chunk()?;
+        let coordinator_epoch = i32::from_be_bytes(epoch.try_into().ok()?);
+        Some(Self { number: i64::from_be_bytes(*number), coordinator_epoch })
+    }
+}
+
 /// The arguments of `Shard::produce` for a transactional batch, with the producer's claim.
 pub struct ClaimedBatch {
     /// Where it is appended.
