@@ -1,7 +1,7 @@
 //! Requests to the shard that owns a partition, or to any other shard.
 //!
-//! A new kind of request needs only a type that implements [`Request`]. Produce and read travel as
-//! frames instead, because a frame allocates nothing.
+//! A new kind of request needs only a type that implements [`Request`]. Produce and read have
+//! messages of their own: frames, which allocate nothing, and `Claimed` for a transactional batch.
 
 use crate::{
     io::Env,
@@ -20,8 +20,9 @@ use crate::{
 pub(super) trait Request<E: Env>: Send + Sync + 'static {
     type Response: Send + Sync + 'static;
 
-    /// Serves the request on the shard that was asked. The calls are made in the order in which
-    /// one shard has sent its requests, but the futures that they return run in any order.
+    /// Serves the request on the shard that was asked. A shard's requests arrive here in the
+    /// order in which it sent them, but the returned futures run in any order. Work that must keep
+    /// its order therefore belongs before the future, which rules out an `async fn`.
     fn serve(self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static;
 }
 
@@ -71,12 +72,25 @@ impl<E: Env> Shard<E> {
     }
 
     fn respond(&self, to: ShardId, token: u64, request: impl Request<E>) {
-        assert_ne!(to, self.id(), "a shard serves its own requests without a message");
-        let (serving, postbox) = (request.serve(self.clone()), self.postbox().clone());
-        self.env().spawn(async move {
+        let serving = request.serve(self.clone());
+        self.respond_with(to, async move {
             let response = Box::new(Envelope::new(serving.await));
+            Message::TransactionResponse { token, response }
+        });
+    }
+
+    /// Sends `response` to the shard `to` once it is ready, without delaying the mailbox.
+    pub(super) fn respond_with(
+        &self,
+        to: ShardId,
+        response: impl Future<Output = Message> + 'static,
+    ) {
+        assert_ne!(to, self.id(), "a shard serves its own requests without a message");
+        let postbox = self.postbox().clone();
+        self.env().spawn(async move {
+            let response = response.await;
             postbox.count_hop();
-            postbox.post_message(to, Message::TransactionResponse { token, response });
+            postbox.post_message(to, response);
         });
     }
 

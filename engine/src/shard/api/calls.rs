@@ -24,7 +24,7 @@ pub struct CallResponse {
 pub type CallAnswer = CallResponse;
 
 impl CallResponse {
-    const NONE: Self = Self { offset: -1, timestamp_ms: -1, leader_epoch: -1 };
+    pub(in crate::shard) const NONE: Self = Self { offset: -1, timestamp_ms: -1, leader_epoch: -1 };
 }
 
 impl<E: Env> Shard<E> {

@@ -10,7 +10,7 @@ use crate::{
     io::{Disk, Env, Space},
     log::ActiveProducer,
     metrics::DiskMetrics,
-    shard::{Shard, failure::Failure, requests::Request},
+    shard::{Shard, failure::Failure, requests::Request, sync::join::Join},
     types::{ShardId, TopicPartition},
 };
 
@@ -18,10 +18,14 @@ impl<E: Env> Shard<E> {
     /// The logs of all shards that are open, with the copies that are to take the place of some, in
     /// the order of topic ids and partitions.
     pub async fn open_logs(&self) -> Vec<OpenLog> {
-        let mut logs = Vec::new();
-        for shard in (0..self.count()).map(ShardId) {
-            logs.extend(self.ask(shard, OpenLogs).await.unwrap_or_default());
+        let join = Join::new(usize::from(self.count()));
+        for id in 0..self.count() {
+            let (shard, slot) = (self.clone(), join.slot(usize::from(id)));
+            self.env().spawn(async move {
+                slot.fulfil(shard.ask(ShardId(id), OpenLogs).await.unwrap_or_default());
+            });
         }
+        let mut logs: Vec<_> = join.wait().await.into_iter().flatten().flatten().collect();
         logs.sort_unstable_by_key(|log| log.partition);
         logs
     }
@@ -66,7 +70,7 @@ impl<E: Env> Shard<E> {
 }
 
 /// Asks a shard for its open logs, and for the copies that are to replace some of them.
-struct OpenLogs;
+pub(in crate::shard) struct OpenLogs;
 
 impl<E: Env> Request<E> for OpenLogs {
     type Response = Vec<OpenLog>;

@@ -76,7 +76,7 @@ pub enum Header {
         /// The partition that is watched.
         partition: PartitionKey,
     },
-    /// A request that is not on the hot path. Shards no longer send or accept it.
+    /// A request that is not on the hot path. Shards no longer send it.
     Call {
         /// The asking shard's token.
         token: u64,

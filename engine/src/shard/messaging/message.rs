@@ -1,6 +1,6 @@
 //! The messages that a shard receives from other shards and from the control thread.
 
-use std::{any::Any, sync::Arc};
+use std::{any::Any, panic::AssertUnwindSafe, sync::Arc};
 
 use crate::{
     group::call::{Call, Outcome},
@@ -29,15 +29,15 @@ pub struct Arrival {
 }
 
 /// A typed request or response on its way between two shards of this process.
-pub struct Envelope(Box<dyn Any + Send + Sync>);
+pub struct Envelope(AssertUnwindSafe<Box<dyn Any + Send + Sync>>);
 
 impl Envelope {
     pub(in crate::shard) fn new<T: Send + Sync + 'static>(contents: T) -> Self {
-        Self(Box::new(contents))
+        Self(AssertUnwindSafe(Box::new(contents)))
     }
 
     pub(in crate::shard) fn open<T: 'static>(self) -> T {
-        *self.0.downcast().expect("both shards run the same code")
+        *self.0.0.downcast().expect("both shards run the same code")
     }
 }
 
@@ -60,7 +60,7 @@ pub enum Message {
     /// A replication link that a follower has opened, from the control thread.
     Follower(Incoming),
     /// A request to a group coordinator.
-    #[deprecated(note = "shards no longer send or accept it")]
+    #[deprecated(note = "shards no longer send it")]
     GroupCall {
         /// The requesting shard.
         from: ShardId,
@@ -72,7 +72,7 @@ pub enum Message {
         call: Box<Call>,
     },
     /// The response to `GroupCall`.
-    #[deprecated(note = "shards no longer send or accept it")]
+    #[deprecated(note = "shards no longer send it")]
     GroupAnswer {
         /// The asking shard's token.
         token: u64,
@@ -108,7 +108,7 @@ pub enum Message {
         response: Box<Envelope>,
     },
     /// A cross-shard query, whose response can have any size.
-    #[deprecated(note = "shards no longer send or accept it")]
+    #[deprecated(note = "shards no longer send it")]
     Question {
         /// The requesting shard.
         from: ShardId,
@@ -118,7 +118,7 @@ pub enum Message {
         question: Query,
     },
     /// The response to `Question`.
-    #[deprecated(note = "shards no longer send or accept it")]
+    #[deprecated(note = "shards no longer send it")]
     Answer {
         /// The asking shard's token.
         token: u64,

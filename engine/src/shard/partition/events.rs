@@ -31,8 +31,8 @@ pub(in crate::shard) enum FaultKind {
 pub(in crate::shard) type Verification<'a> =
     Pin<Box<dyn Future<Output = Result<Permit, Failure>> + 'a>>;
 
-/// What a partition tells or asks replication and the coordinators. An ordinary produce or fetch
-/// makes none of these calls.
+/// What a partition tells or asks replication and the coordinators. A leader makes none of these
+/// calls for a fetch, or for a produce outside a transaction, unless it finds a fault.
 pub(in crate::shard) trait Events<E: Env> {
     /// The replica may lack committed records.
     fn found_fault(&self, id: TopicPartition, kind: FaultKind);
@@ -57,6 +57,6 @@ pub(in crate::shard) trait Events<E: Env> {
     /// Whether the newest metadata has this node's replica in the ISR.
     fn is_in_isr(&self, id: TopicPartition) -> bool;
 
-    /// Whether consumers may fetch from followers.
+    /// Whether consumers may fetch from followers. The setting never changes.
     fn has_follower_fetching(&self) -> bool;
 }

@@ -84,6 +84,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     notified: Cell<Offset>,
     table: Rc<Table<E>>,
     events: Box<dyn Events<E>>,
+    has_follower_fetching: bool,
 }
 
 impl<E: Env> Partition<E> {
@@ -116,6 +117,7 @@ impl<E: Env> Partition<E> {
             watchers: RefCell::default(),
             notified: Cell::default(),
             table,
+            has_follower_fetching: events.has_follower_fetching(),
             events,
         });
         partition.follow_log();
@@ -284,7 +286,7 @@ impl<E: Env> Partition<E> {
         assert!(readable >= self.notified.get(), "the high watermark never goes back");
         if self.notified.replace(readable) != readable || self.log().failure().is_some() {
             self.notify_watchers();
-            if self.events.has_follower_fetching() {
+            if self.has_follower_fetching {
                 self.wake_feeds();
             }
         }

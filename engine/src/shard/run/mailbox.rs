@@ -38,11 +38,16 @@ impl<E: Env> Shard<E> {
                 }
                 Message::Usage(used) => self.learn_usage(&used),
                 Message::Stop => self.begin_stop(),
-                #[expect(deprecated, reason = "the match must name all variants")]
-                Message::GroupCall { .. }
-                | Message::GroupAnswer { .. }
-                | Message::Question { .. }
-                | Message::Answer { .. } => unreachable!("no shard sends this message"),
+                #[expect(deprecated, reason = "released requests are still served")]
+                Message::GroupCall { from, token, partition, call } => {
+                    self.serve_released_group_call(from, token, partition, *call);
+                }
+                #[expect(deprecated, reason = "released requests are still served")]
+                Message::Question { from, token, question } => {
+                    self.serve_released_query(from, token, question);
+                }
+                #[expect(deprecated, reason = "no request of a shard waits for these responses")]
+                Message::GroupAnswer { .. } | Message::Answer { .. } => {}
             }
         }
     }
@@ -70,9 +75,10 @@ impl<E: Env> Shard<E> {
                     Partition::unwatch(&found, from, watch);
                 }
             }
-            Header::Call { .. } | Header::CallDone { .. } => {
-                unreachable!("no shard sends this header")
+            Header::Call { token, partition, call, argument } => {
+                self.serve_released_call(from, token, partition_of(partition), call, argument);
             }
+            Header::CallDone { .. } => {}
             Header::Drained { shard } => self.other_drained(ShardId(shard)),
             Header::Retired { shard, version } => self.other_retired(ShardId(shard), version),
             Header::Applied { shard, version } => self.other_applied(ShardId(shard), version),

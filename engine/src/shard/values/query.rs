@@ -2,7 +2,7 @@
 
 use crate::{log::ActiveProducer, shard::failure::Failure, types::TopicPartition};
 
-/// A query from one shard to another.
+/// The query of the deprecated `Message::Question`.
 #[derive(Clone, Copy, Debug)]
 pub enum Query {
     /// The logs that it has open, and the copies that are to take their place.
