@@ -9,11 +9,14 @@ pub mod acl;
 pub mod batch;
 pub mod cluster;
 pub mod config;
+mod coordination;
 #[cfg(test)]
 #[path = "../tests/memory/counting.rs"]
 mod counting;
 mod crc;
 pub mod error;
+#[doc(hidden)]
+pub mod fields;
 #[cfg(any(test, feature = "fake-io"))]
 pub mod fuzz;
 pub mod group;

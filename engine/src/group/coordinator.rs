@@ -19,24 +19,10 @@ use super::{
 };
 use crate::{
     batch::Marker,
+    coordination::{Now, Ticket},
     limits::GROUP_EXPIRED_PER_CHECK,
     types::{ProducerId, uuid_text},
 };
-
-/// The time of a call.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Now {
-    /// Of a clock that never goes back, in ms: timeouts.
-    pub monotonic_ms: u64,
-    /// Since the Unix epoch, in ms: what outlives a restart.
-    pub wall_ms: i64,
-    /// How much of that is a jump of the clock, by which nothing expires, in ms.
-    pub jumped_ms: i64,
-}
-
-/// The driver's name for somebody who waits for an answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Ticket(pub u64);
 
 /// What is to be done.
 #[derive(Debug, Default)]

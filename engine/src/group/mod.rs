@@ -25,12 +25,15 @@ mod topics;
 
 pub use self::{
     consumer::{Done, Work, check_expression, matcher},
-    coordinator::{Actions, Coordinator, Now, Rebalance, Ticket},
+    coordinator::{Actions, Coordinator, Rebalance},
     memory::Memory,
     state::State,
     topics::{GroupTimes, KnownTopic, Topics},
 };
-pub use crate::config::CoordinatorConfig as Settings;
+pub use crate::{
+    config::CoordinatorConfig as Settings,
+    coordination::{Now, Ticket},
+};
 
 /// Name of the topic that holds the groups' records.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";

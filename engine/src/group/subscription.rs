@@ -7,6 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::fields::Fields;
+
 /// The first version that tells which partitions the member has, and the first with its rack.
 const OWNED_SINCE: i16 = 1;
 const RACK_SINCE: i16 = 3;
@@ -29,21 +31,21 @@ pub(super) struct Subscription {
 impl Subscription {
     /// `None` if the bytes are of another form.
     pub(super) fn parse(metadata: &[u8]) -> Option<Self> {
-        let mut reader = Reader(metadata);
-        let version = reader.i16().filter(|version| *version >= 0)?;
-        let topics = (0..reader.i32()?).map(|_| reader.text().map(str::to_owned));
+        let mut fields = Fields::new(metadata);
+        let version = fields.i16().filter(|version| *version >= 0)?;
+        let topics = (0..fields.i32()?).map(|_| fields.string().map(str::to_owned));
         let mut parsed =
             Self { version, topics: topics.collect::<Option<_>>()?, ..Self::default() };
         // Old clients and other makes end here, or before the fields of their version.
-        if reader.nullable_bytes().is_none() {
+        if fields.nullable_bytes().is_none() {
             return Some(parsed);
         }
-        if version >= OWNED_SINCE && !reader.0.is_empty() {
-            parsed.owned = reader.partitions()?;
+        if version >= OWNED_SINCE && !fields.rest().is_empty() {
+            parsed.owned = read_partitions(&mut fields)?;
         }
-        if version >= RACK_SINCE && !reader.0.is_empty() {
-            reader.i32()?;
-            parsed.rack_id = reader.nullable_text()?.map(str::to_owned);
+        if version >= RACK_SINCE && !fields.rest().is_empty() {
+            fields.i32()?;
+            parsed.rack_id = fields.nullable_string()?.map(str::to_owned);
         }
         Some(parsed)
     }
@@ -55,10 +57,10 @@ pub(super) fn parse_assignment(assignment: &[u8]) -> Option<Named> {
     if assignment.is_empty() {
         return Some(Named::new());
     }
-    let mut reader = Reader(assignment);
-    reader.i16().filter(|version| *version >= 0)?;
-    let partitions = reader.partitions()?;
-    let rest = reader.nullable_bytes().flatten().unwrap_or_default();
+    let mut fields = Fields::new(assignment);
+    fields.i16().filter(|version| *version >= 0)?;
+    let partitions = read_partitions(&mut fields)?;
+    let rest = fields.nullable_bytes().flatten().unwrap_or_default();
     rest.is_empty().then_some(partitions)
 }
 
@@ -79,57 +81,18 @@ pub(super) fn write_assignment(version: i16, partitions: &Named) -> Vec<u8> {
     out
 }
 
-/// The rest of the bytes. Lengths have two or four, and -1 is null.
-struct Reader<'a>(&'a [u8]);
-
-impl<'a> Reader<'a> {
-    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(length)?;
-        self.0 = rest;
-        Some(taken)
-    }
-
-    fn i16(&mut self) -> Option<i16> {
-        Some(i16::from_be_bytes(self.take(2)?.try_into().ok()?))
-    }
-
-    fn i32(&mut self) -> Option<i32> {
-        Some(i32::from_be_bytes(self.take(4)?.try_into().ok()?))
-    }
-
-    fn nullable_text(&mut self) -> Option<Option<&'a str>> {
-        let length = self.i16()?;
-        if length == -1 {
-            return Some(None);
+/// Reads a list of topics with their partitions. A topic without partitions is left out.
+fn read_partitions(fields: &mut Fields<'_>) -> Option<Named> {
+    let mut named = Named::new();
+    for _ in 0..fields.i32()? {
+        let topic = fields.string()?.to_owned();
+        let partitions: BTreeSet<i32> =
+            (0..fields.i32()?).map(|_| fields.i32()).collect::<Option<_>>()?;
+        if !partitions.is_empty() {
+            named.entry(topic).or_default().extend(partitions);
         }
-        let text = self.take(usize::try_from(length).ok()?)?;
-        std::str::from_utf8(text).ok().map(Some)
     }
-
-    fn text(&mut self) -> Option<&'a str> {
-        self.nullable_text()?
-    }
-
-    fn nullable_bytes(&mut self) -> Option<Option<&'a [u8]>> {
-        let length = self.i32()?;
-        if length == -1 {
-            return Some(None);
-        }
-        self.take(usize::try_from(length).ok()?).map(Some)
-    }
-
-    fn partitions(&mut self) -> Option<Named> {
-        let mut named = Named::new();
-        for _ in 0..self.i32()? {
-            let topic = self.text()?.to_owned();
-            let partitions: BTreeSet<i32> =
-                (0..self.i32()?).map(|_| self.i32()).collect::<Option<_>>()?;
-            if !partitions.is_empty() {
-                named.entry(topic).or_default().extend(partitions);
-            }
-        }
-        Some(named)
-    }
+    Some(named)
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     batch::{for_each_record, is_intact},
     error::Result,
+    fields::Fields,
     limits::DECOMPRESSED_BATCH_CAP_BYTES,
     types::{Offset, TopicId},
 };
@@ -82,7 +83,7 @@ impl Metadata {
             }
             let is_walked = is_intact(&bytes)
                 && for_each_record(&bytes, DECOMPRESSED_BATCH_CAP_BYTES, |_, record| {
-                    is_readable = record.value.and_then(|it| self.apply(Fields(it))).is_some();
+                    is_readable = record.value.and_then(|it| self.apply(Fields::new(it))).is_some();
                     is_readable
                 })
                 .is_ok();
@@ -95,23 +96,23 @@ impl Metadata {
 
     /// Every version of these records starts with the same fields.
     fn apply(&mut self, mut fields: Fields<'_>) -> Option<()> {
-        fields.varint().filter(|version| *version == FRAME_VERSION)?;
-        let (kind, _version) = (fields.varint()?, fields.varint()?);
+        varint(&mut fields).filter(|version| *version == FRAME_VERSION)?;
+        let (kind, _version) = (varint(&mut fields)?, varint(&mut fields)?);
         match kind {
             TOPIC_RECORD => {
-                let length = fields.compact_length()?;
-                let name = std::str::from_utf8(fields.bytes(length)?).ok()?.to_owned();
-                let id = TopicId(fields.fixed()?);
+                let length = compact_length(&mut fields)?;
+                let name = fields.text(length)?.to_owned();
+                let id = TopicId(fields.array()?);
                 self.topics.insert(id, Topic { id, name, replicas: BTreeMap::new() });
             }
-            REMOVE_TOPIC_RECORD => drop(self.topics.remove(&TopicId(fields.fixed()?))),
+            REMOVE_TOPIC_RECORD => drop(self.topics.remove(&TopicId(fields.array()?))),
             PARTITION_RECORD | PARTITION_CHANGE_RECORD => {
-                let (index, id) = (i32::from_be_bytes(fields.fixed()?), TopicId(fields.fixed()?));
+                let (index, id) = (fields.i32()?, TopicId(fields.array()?));
                 let replicas = match kind {
                     PARTITION_RECORD => Some(fields),
-                    _ => fields.tagged(REPLICAS_TAG)?,
+                    _ => tagged(fields, REPLICAS_TAG)?,
                 };
-                if let Some(count) = replicas.and_then(|mut list| list.compact_length()) {
+                if let Some(count) = replicas.and_then(|mut list| compact_length(&mut list)) {
                     self.topics.get_mut(&id)?.replicas.insert(index, count);
                 }
             }
@@ -121,44 +122,23 @@ impl Metadata {
     }
 }
 
-/// The unread bytes of a record, in the flexible encoding of Kafka's protocol.
-struct Fields<'a>(&'a [u8]);
+fn varint(fields: &mut Fields<'_>) -> Option<usize> {
+    usize::try_from(fields.unsigned_varint()?).ok()
+}
 
-impl<'a> Fields<'a> {
-    fn bytes(&mut self, length: usize) -> Option<&'a [u8]> {
-        self.0.split_off(..length)
-    }
+/// Reads the length of a string or an array in the flexible encoding. Null gives `None`.
+fn compact_length(fields: &mut Fields<'_>) -> Option<usize> {
+    varint(fields)?.checked_sub(1)
+}
 
-    fn fixed<const N: usize>(&mut self) -> Option<[u8; N]> {
-        self.bytes(N)?.try_into().ok()
-    }
-
-    fn varint(&mut self) -> Option<usize> {
-        let mut value = 0;
-        for shift in (0..32).step_by(7) {
-            let [byte] = self.fixed()?;
-            value |= usize::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(value);
-            }
+/// Finds one of the tagged fields, which come next. The outer `None` means malformed.
+fn tagged(mut fields: Fields<'_>, wanted: usize) -> Option<Option<Fields<'_>>> {
+    for _ in 0..varint(&mut fields)? {
+        let (tag, length) = (varint(&mut fields)?, varint(&mut fields)?);
+        let value = fields.bytes(length)?;
+        if tag == wanted {
+            return Some(Some(Fields::new(value)));
         }
-        None
     }
-
-    /// The length of a string or an array; `None` for null.
-    fn compact_length(&mut self) -> Option<usize> {
-        self.varint()?.checked_sub(1)
-    }
-
-    /// Finds one of the tagged fields, which come next. The outer `None` means malformed.
-    fn tagged(mut self, wanted: usize) -> Option<Option<Self>> {
-        for _ in 0..self.varint()? {
-            let (tag, length) = (self.varint()?, self.varint()?);
-            let value = self.bytes(length)?;
-            if tag == wanted {
-                return Some(Some(Self(value)));
-            }
-        }
-        Some(None)
-    }
+    Some(None)
 }

@@ -1,6 +1,9 @@
 //! The fields that metadata records are made of: little-endian integers, counts and texts.
 
-use crate::types::{NodeId, TopicId};
+use crate::{
+    fields::Fields,
+    types::{NodeId, TopicId},
+};
 
 pub(super) fn put_count(out: &mut Vec<u8>, count: usize) {
     out.extend(u16::try_from(count).expect("checked against its limit when planned").to_le_bytes());
@@ -15,23 +18,20 @@ pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend(bytes);
 }
 
-/// The bytes not yet decoded.
-pub(super) struct Decoder<'a>(&'a [u8]);
+/// The bytes of a record that have not been decoded yet.
+pub(super) struct Decoder<'a>(Fields<'a>);
 
 impl<'a> Decoder<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes)
+        Self(Fields::new(bytes))
     }
 
     pub(super) fn remaining(&self) -> usize {
-        self.0.len()
+        self.0.rest().len()
     }
 
     pub(super) fn take<const N: usize>(&mut self) -> Result<[u8; N], String> {
-        let (head, tail) =
-            self.0.split_first_chunk::<N>().ok_or_else(|| "a record is truncated".to_owned())?;
-        self.0 = tail;
-        Ok(*head)
+        self.0.array().ok_or_else(truncated)
     }
 
     pub(super) fn u16(&mut self) -> Result<u16, String> {
@@ -58,10 +58,10 @@ impl<'a> Decoder<'a> {
         self.take().map(TopicId)
     }
 
-    /// A count of items of at least `item_bytes` each, which must be there.
+    /// Reads a count of items that have at least `item_bytes` each. Fails if they cannot all fit.
     pub(super) fn count(&mut self, item_bytes: usize, most: usize) -> Result<usize, String> {
         let count = usize::from(self.u16()?);
-        if count > most || count * item_bytes > self.0.len() {
+        if count > most || count * item_bytes > self.remaining() {
             return Err(format!("the count {count} exceeds the size of the record"));
         }
         Ok(count)
@@ -73,14 +73,16 @@ impl<'a> Decoder<'a> {
 
     pub(super) fn bytes(&mut self, most: usize) -> Result<Vec<u8>, String> {
         let length = self.count(1, most)?;
-        let (bytes, tail) = self.0.split_at(length);
-        self.0 = tail;
-        Ok(bytes.to_vec())
+        self.0.bytes(length).map(<[u8]>::to_vec).ok_or_else(truncated)
     }
 
-    /// The value that one byte stands for.
+    /// Reads a code of one byte, and returns the value that it stands for.
     pub(super) fn code<T>(&mut self, what: &str, of: fn(i8) -> Option<T>) -> Result<T, String> {
         let code = self.take().map(i8::from_le_bytes)?;
         of(code).ok_or_else(|| format!("unknown {what} {code}"))
     }
+}
+
+fn truncated() -> String {
+    "a record is truncated".to_owned()
 }

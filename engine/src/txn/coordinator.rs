@@ -14,7 +14,7 @@ use super::{
 use crate::{
     batch::Marker,
     config::TransactionConfig,
-    group::{
+    coordination::{
         Now, Ticket,
         record::{Record, RecordError},
     },

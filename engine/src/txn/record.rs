@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{State, call::Partition, transaction::Transaction};
 use crate::{
-    group::record::{Reader, Record, RecordError, Writer},
+    coordination::record::{Reader, Record, RecordError, Writer},
     types::{ProducerId, ProducerIdAndEpoch},
 };
 

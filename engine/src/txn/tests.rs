@@ -11,8 +11,8 @@ use super::{
 use crate::{
     batch::Marker::{self, Abort, Commit},
     config::{BrokerConfig, TransactionConfig},
+    coordination::{Now, Ticket, record::Record},
     fuzz::{damage, reaching_runs},
-    group::{Now, Ticket, record::Record},
     types::{ProducerId, ProducerIdAndEpoch},
 };
 

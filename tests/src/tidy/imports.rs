@@ -15,8 +15,9 @@ const CRATES: [(&str, &[&str]); 5] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 25] = [
+const ENGINE: [(&str, &[&str]); 27] = [
     ("crc", &[]),
+    ("fields", &[]),
     ("notice", &[]),
     ("planted", &[]),
     ("types", &[]),
@@ -27,7 +28,13 @@ const ENGINE: [(&str, &[&str]); 25] = [
     ("batch", &["crc", "io", "types", "limits", "error", "fuzz"]),
     ("text", &["limits"]),
     ("config", &["text", "types", "limits", "error"]),
-    ("log", &["batch", "crc", "io", "config", "types", "limits", "error", "notice", "planted"]),
+    (
+        "log",
+        &[
+            "batch", "crc", "fields", "io", "config", "types", "limits", "error", "notice",
+            "planted",
+        ],
+    ),
     ("replica", &["types", "planted"]),
     ("peer", &["crc", "io", "limits"]),
     (
@@ -43,17 +50,21 @@ const ENGINE: [(&str, &[&str]); 25] = [
     (
         "meta",
         &[
-            "acl", "sorted", "crc", "io", "config", "quota", "types", "limits", "error", "notice",
-            "planted",
+            "acl", "sorted", "crc", "fields", "io", "config", "quota", "types", "limits", "error",
+            "notice", "planted",
         ],
     ),
-    ("group", &["acl", "log", "batch", "config", "types", "limits", "error"]),
-    ("txn", &["group", "log", "batch", "config", "types", "limits", "error", "planted"]),
+    ("coordination", &["fields", "types"]),
+    (
+        "group",
+        &["coordination", "fields", "acl", "log", "batch", "config", "types", "limits", "error"],
+    ),
+    ("txn", &["coordination", "log", "batch", "config", "types", "limits", "error", "planted"]),
     (
         "import",
         &[
-            "cluster", "log", "meta", "txn", "batch", "io", "config", "types", "limits", "error",
-            "notice", "planted",
+            "cluster", "log", "meta", "txn", "batch", "fields", "io", "config", "types", "limits",
+            "error", "notice", "planted",
         ],
     ),
     ("metrics", &["io", "types", "limits", "notice"]),
@@ -84,7 +95,7 @@ const NET: [(&str, &[&str]); 15] = [
 const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
     ("sink", &["batch", "io"]),
     ("wire", &["types", "batch", "limits", "error", "io"]),
-    ("client", &["acl", "types", "batch", "limits", "error", "io", "text"]),
+    ("client", &["acl", "types", "batch", "limits", "error", "io", "text", "fields"]),
     ("admin", &["types", "metrics", "error", "config"]),
 ];
 

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Record, RecordError, reader::Reader, writer::Writer};
 use crate::{
+    coordination::record::{Reader, Record, RecordError, Writer},
     group::{assignor::Assignment, call::Opaque},
     types::TopicId,
 };

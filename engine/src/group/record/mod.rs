@@ -6,18 +6,14 @@
 //! damaged record is an error and never a panic; no count in it allocates.
 
 pub mod consumer;
-mod reader;
 #[cfg(test)]
 mod tests;
-mod writer;
 
 use std::sync::Arc;
 
-pub(crate) use self::{reader::Reader, writer::Writer};
 use super::call::{Committed, Opaque};
-
-/// Versions of a value, up to which one can be read; the last has compact lengths and tags.
-const FLEXIBLE_FROM: i16 = 4;
+use crate::coordination::record::{Reader, Writer};
+pub use crate::coordination::record::{Record, RecordError};
 
 /// The versions that are written: what Kafka writes, and the newest that all tools know.
 const OFFSET_VERSION: i16 = 3;
@@ -25,35 +21,6 @@ const GROUP_VERSION: i16 = 3;
 
 /// Of an offset with a time of its own at which it expires.
 const EXPIRING_OFFSET_VERSION: i16 = 1;
-
-/// A record to be appended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// Its key.
-    pub key: Vec<u8>,
-    /// Its value; `None` takes back the earlier ones of its key.
-    pub value: Option<Vec<u8>>,
-}
-
-impl Record {
-    /// Length of its key and value, in bytes.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.key.len() + self.value.as_ref().map_or(0, Vec::len)
-    }
-}
-
-/// Why bytes of the log are no record of a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RecordError;
-
-impl std::fmt::Display for RecordError {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.write_str("malformed coordinator record")
-    }
-}
-
-impl std::error::Error for RecordError {}
 
 /// What a record says.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,11 +3,9 @@
 
 use std::{io, path::Path};
 
-use super::{
-    files::read_rebuildable,
-    frame::{Fields, Format},
-};
+use super::{files::read_rebuildable, frame::Format};
 use crate::{
+    fields::Fields,
     io::Disk,
     limits::{OFFSETS, SMALL_FILE_CAP_BYTES},
     types::Offset,
@@ -32,7 +30,7 @@ pub(crate) async fn read(disk: &impl Disk, dir: &Path) -> io::Result<Offset> {
 
 /// The offset in the file's bytes; `None` if they are corrupt.
 pub(crate) fn decode(bytes: &[u8]) -> Option<Offset> {
-    let mut fields = Fields(FORMAT.decode(bytes)?);
+    let mut fields = Fields::new(FORMAT.decode(bytes)?);
     let offset = fields.i64()?;
-    (fields.0.is_empty() && OFFSETS.contains(&offset)).then_some(Offset(offset))
+    (fields.rest().is_empty() && OFFSETS.contains(&offset)).then_some(Offset(offset))
 }

@@ -3,8 +3,9 @@
 //! The file has two slots of one block each. They are written alternately, and the newer valid one
 //! counts, so a torn write never destroys the previous checkpoint. docs/format.md has the bytes.
 
-use super::frame::{Fields, Format};
+use super::frame::Format;
 use crate::{
+    fields::Fields,
     limits::{DIRECT_ALIGNMENT_BYTES, OFFSETS, SEGMENT_BASES},
     types::Offset,
 };
@@ -78,7 +79,7 @@ impl Checkpoint {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields(FORMAT.decode(bytes)?);
+        let mut fields = Fields::new(FORMAT.decode(bytes)?);
         let record = Self {
             sequence: fields.u64()?,
             durable_end: Offset(fields.i64()?),

@@ -3,7 +3,10 @@
 //!
 //! Decoding never panics. It returns `None` for any invalid input.
 
-use crate::crc::{crc32c, crc32c_append};
+use crate::{
+    crc::{crc32c, crc32c_append},
+    fields::Fields,
+};
 
 /// Bytes before the content.
 pub(crate) const FRAME_BYTES: usize = 16;
@@ -36,7 +39,7 @@ impl Format {
     /// The content of a frame at the front of `bytes`; what follows it is ignored.
     pub(crate) fn decode<'a>(&self, bytes: &'a [u8]) -> Option<&'a [u8]> {
         let (head, rest) = bytes.split_first_chunk::<FRAME_BYTES>()?;
-        let mut fields = Fields(head);
+        let mut fields = Fields::new(head);
         let known = fields.array::<4>()? == self.magic && fields.u16()? == self.version;
         let reserved = fields.u16()?;
         let content = rest.get(..usize::try_from(fields.u32()?).ok()?)?;
@@ -47,58 +50,4 @@ impl Format {
 
 fn checksum(head: &[u8], content: &[u8]) -> u32 {
     crc32c_append(crc32c(head), content)
-}
-
-/// Reads big-endian fields off the front; `None` when the bytes end.
-pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
-
-impl<'a> Fields<'a> {
-    /// The next `count` bytes.
-    pub(crate) fn bytes(&mut self, count: usize) -> Option<&'a [u8]> {
-        let (field, rest) = self.0.split_at_checked(count)?;
-        self.0 = rest;
-        Some(field)
-    }
-
-    /// The next `N` bytes.
-    pub(crate) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
-        let (field, rest) = self.0.split_first_chunk()?;
-        self.0 = rest;
-        Some(*field)
-    }
-
-    /// The next byte.
-    pub(crate) fn u8(&mut self) -> Option<u8> {
-        self.array().map(u8::from_be_bytes)
-    }
-
-    /// The next two bytes.
-    pub(crate) fn u16(&mut self) -> Option<u16> {
-        self.array().map(u16::from_be_bytes)
-    }
-
-    /// The next two bytes, signed.
-    pub(crate) fn i16(&mut self) -> Option<i16> {
-        self.array().map(i16::from_be_bytes)
-    }
-
-    /// The next four bytes.
-    pub(crate) fn u32(&mut self) -> Option<u32> {
-        self.array().map(u32::from_be_bytes)
-    }
-
-    /// The next four bytes, signed.
-    pub(crate) fn i32(&mut self) -> Option<i32> {
-        self.array().map(i32::from_be_bytes)
-    }
-
-    /// The next eight bytes.
-    pub(crate) fn u64(&mut self) -> Option<u64> {
-        self.array().map(u64::from_be_bytes)
-    }
-
-    /// The next eight bytes, signed.
-    pub(crate) fn i64(&mut self) -> Option<i64> {
-        self.array().map(i64::from_be_bytes)
-    }
 }

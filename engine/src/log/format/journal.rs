@@ -4,9 +4,10 @@
 //! therefore empties the file. No producer can guess it, so no payload can pass for a record.
 //! Decoding never panics, and allocates nothing.
 
-use super::frame::{FRAME_BYTES, Fields, Format};
+use super::frame::{FRAME_BYTES, Format};
 use crate::{
     crc::{crc32c, is_one_bit_off},
+    fields::Fields,
     io::buf::{Chain, TailBuf},
     limits::{DIRECT_ALIGNMENT_BYTES, JOURNAL_RECORD_BYTES},
     types::Offset,
@@ -69,13 +70,13 @@ impl Header {
     /// The header of a file's bytes. A file without a valid one has no records.
     pub(crate) fn decode(file: &[u8]) -> Option<Self> {
         let frame = FORMAT.decode(file).or_else(|| FORMAT.decode(file.get(HEADER_COPY_AT..)?));
-        let mut fields = Fields(frame?);
+        let mut fields = Fields::new(frame?);
         Some(Self { nonce: fields.u64()?, is_padded: fields.u8()? != 0 })
     }
 
     /// The version of a valid header that a later release wrote.
     pub(crate) fn later_version(file: &[u8]) -> Option<u16> {
-        let version = Fields(file.get(FORMAT.magic.len()..FRAME_BYTES)?).u16()?;
+        let version = Fields::new(file.get(FORMAT.magic.len()..FRAME_BYTES)?).u16()?;
         let is_valid = Format { version, ..FORMAT }.decode(file).is_some();
         (is_valid && version > FORMAT.version).then_some(version)
     }
@@ -87,7 +88,7 @@ impl Header {
 
     /// The entries of a file's valid records.
     pub(crate) fn entries(self, file: &[u8]) -> impl Iterator<Item = Entry<'_, &[u8]>> {
-        let records = self.records(file).flatten().map(Fields);
+        let records = self.records(file).flatten().map(Fields::new);
         records.flat_map(|mut fields| std::iter::from_fn(move || Entry::decode(&mut fields)))
     }
 
@@ -117,13 +118,13 @@ impl Header {
 
     /// Whether changing one bit makes `bytes` start with a valid record.
     fn has_flipped_bit(self, bytes: &[u8]) -> Option<bool> {
-        let mut fields = Fields(bytes);
+        let mut fields = Fields::new(bytes);
         let (nonce, length) = (fields.u64()?, fields.u32()?);
         if nonce != self.nonce {
             return Some((nonce ^ self.nonce).is_power_of_two());
         }
         let record = |length: u32| {
-            let mut fields = Fields(fields.0);
+            let mut fields = Fields::new(fields.rest());
             let entries = fields.bytes(usize::try_from(length).ok()?)?;
             let covered = [&nonce.to_be_bytes()[..], &length.to_be_bytes(), entries].concat();
             Some((covered, fields.u32()?))
@@ -149,10 +150,10 @@ impl Header {
     }
 
     fn decode_record(self, bytes: &[u8]) -> Option<&[u8]> {
-        let mut fields = Fields(bytes);
+        let mut fields = Fields::new(bytes);
         let (nonce, length) = (fields.u64()?, fields.u32()?);
         let entries = fields.bytes(usize::try_from(length).ok()?)?;
-        let covered = bytes.get(..bytes.len() - fields.0.len())?;
+        let covered = bytes.get(..bytes.len() - fields.rest().len())?;
         (nonce == self.nonce && fields.u32()? == crc32c(covered)).then_some(entries)
     }
 
@@ -208,7 +209,7 @@ pub(crate) struct Entry<'a, B> {
 impl<'a> Entry<'a, &'a [u8]> {
     fn decode(fields: &mut Fields<'a>) -> Option<Self> {
         let name_bytes = usize::from(fields.u8()?);
-        let directory = std::str::from_utf8(fields.bytes(name_bytes)?).ok()?;
+        let directory = fields.text(name_bytes)?;
         let (base, position, length) = (Offset(fields.i64()?), fields.u32()?, fields.u32()?);
         let bytes = fields.bytes(usize::try_from(length).ok()?)?;
         let is_name = !matches!(directory, "" | "." | "..") && !directory.contains(['/', '\0']);

@@ -4,8 +4,8 @@
 //! Invariant: it is durable before the journal's first record, and durably gone before either file
 //! is removed.
 
-use super::frame::{Fields, Format};
-use crate::io::TEMPORARY_SUFFIX;
+use super::frame::Format;
+use crate::{fields::Fields, io::TEMPORARY_SUFFIX};
 
 const FORMAT: Format = Format { magic: *b"MRJM", version: 1 };
 const SUFFIX: &str = ".manifest";
@@ -31,7 +31,7 @@ impl Manifest {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields(FORMAT.decode(bytes)?);
+        let mut fields = Fields::new(FORMAT.decode(bytes)?);
         let (ids, file_bytes) = ([fields.u64()?, fields.u64()?], fields.u64()?);
         Some(Self { ids, file_bytes, is_synced: fields.u8()? != 0 })
     }

@@ -4,12 +4,12 @@
 //! seal record, the indexes and the producer state. docs/format.md has the bytes.
 
 use super::{
-    frame::{FRAME_BYTES, Fields, Format},
+    frame::{FRAME_BYTES, Format},
     index::Indexes,
     seal_record::{FileChecksum, RECORD_BYTES, SealRecord},
     snapshot,
 };
-use crate::log::producers::Producers;
+use crate::{fields::Fields, log::producers::Producers};
 
 const FORMAT: Format = Format { magic: *b"MRRP", version: 1 };
 
@@ -33,9 +33,9 @@ impl RecoveryPoint {
 
     /// The point in a file's bytes; `None` if they are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields(FORMAT.decode(bytes)?);
+        let mut fields = Fields::new(FORMAT.decode(bytes)?);
         let record = SealRecord::decode(&fields.array::<{ FRAME_BYTES + RECORD_BYTES }>()?)?;
-        let (offsets, rest) = fields.0.split_at_checked(record.index.length as usize)?;
+        let (offsets, rest) = fields.rest().split_at_checked(record.index.length as usize)?;
         let (times, rest) = rest.split_at_checked(record.time_index.length as usize)?;
         let span = record.end.distance_from(record.base);
         let indexes = Indexes::decode(offsets, times, record.size, span)?;

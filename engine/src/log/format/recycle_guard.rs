@@ -6,8 +6,8 @@
 //! cover timestamps. Every batch of such a segment must therefore be newer than all stale ones, and
 //! a batch that is not starts a new segment. Appends and recovery apply the same test.
 
-use super::frame::{Fields, Format};
-use crate::{batch::Header, types::LeaderEpoch};
+use super::frame::Format;
+use crate::{batch::Header, fields::Fields, types::LeaderEpoch};
 
 const FORMAT: Format = Format { magic: *b"MRRF", version: 1 };
 
@@ -39,7 +39,7 @@ impl RecycleGuard {
 
     /// The recycle guard in a file's bytes; `None` if they are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields(FORMAT.decode(bytes)?);
+        let mut fields = Fields::new(FORMAT.decode(bytes)?);
         Some(Self { newest_stale_ms: fields.i64()?, leader_epoch: LeaderEpoch(fields.i32()?) })
     }
 }

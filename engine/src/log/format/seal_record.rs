@@ -7,12 +7,13 @@ use std::{io, path::Path};
 
 use super::{
     files::read_rebuildable,
-    frame::{Fields, Format},
+    frame::Format,
     index::Indexes,
     names::{INDEX_SUFFIX, SEAL_SUFFIX, TIME_INDEX_SUFFIX, file_name},
 };
 use crate::{
     crc::crc32c,
+    fields::Fields,
     io::Disk,
     limits::{INDEX_FILE_CAP_BYTES, OFFSETS, SEGMENT_OFFSETS_MAX},
     types::Offset,
@@ -77,7 +78,7 @@ impl SealRecord {
 
     /// The record in a file's bytes; `None` if they are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields(FORMAT.decode(bytes)?);
+        let mut fields = Fields::new(FORMAT.decode(bytes)?);
         let record = Self {
             base: Offset(fields.i64()?),
             end: Offset(fields.i64()?),

@@ -6,8 +6,9 @@
 
 use smallvec::SmallVec;
 
-use super::frame::{Fields, Format};
+use super::frame::Format;
 use crate::{
+    fields::Fields,
     limits::{OFFSETS, PRODUCER_BATCHES_KEPT, PRODUCERS_PER_LOG, STORED_SEQUENCES_MAX},
     log::producers::{
         Producer, ProducerBatch, Producers,
@@ -56,7 +57,7 @@ pub(crate) fn encode(producers: &Producers, end: Offset) -> Vec<u8> {
 /// The producers in a snapshot's bytes and the offset it was taken at; `None` if they are corrupt.
 pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
     let with_aborted = WITH_ABORTED.decode(bytes);
-    let mut fields = Fields(with_aborted.or_else(|| FORMAT.decode(bytes))?);
+    let mut fields = Fields::new(with_aborted.or_else(|| FORMAT.decode(bytes))?);
     let end = Offset(fields.i64()?);
     let count = usize::try_from(fields.u32()?).ok()?;
     if !OFFSETS.contains(&end.0) || count > PRODUCERS_PER_LOG {
@@ -71,12 +72,12 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Producers, Offset)> {
     if with_aborted.is_some() {
         producers.transactions_mut().restore_aborted(aborted(&mut fields, end)?);
     }
-    fields.0.is_empty().then_some((producers, end))
+    fields.rest().is_empty().then_some((producers, end))
 }
 
 fn aborted(fields: &mut Fields<'_>, end: Offset) -> Option<AbortedIndex> {
     let mut entries = Vec::new();
-    while !fields.0.is_empty() {
+    while !fields.rest().is_empty() {
         entries.push(Aborted {
             producer: ProducerId(fields.i64()?),
             first_offset: Offset(fields.i64()?),

@@ -8,14 +8,14 @@ use std::{io, path::Path};
 
 use super::{
     files::{self, ignore_missing},
-    frame::{Fields, Format},
+    frame::Format,
     names::{
         CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, SEAL_SUFFIX,
         SWAP_SUFFIX, TIME_INDEX_SUFFIX, file_name,
     },
     seal_record::SealRecord,
 };
-use crate::{io::Disk, types::Offset};
+use crate::{fields::Fields, io::Disk, types::Offset};
 
 const FORMAT: Format = Format { magic: *b"MRSR", version: 1 };
 
@@ -49,12 +49,12 @@ impl SwapRecord {
 
     /// The record in a file's bytes; `None` if they are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields(FORMAT.decode(bytes)?);
+        let mut fields = Fields::new(FORMAT.decode(bytes)?);
         let mut replaced = Vec::new();
         for _ in 0..fields.u32()? {
             replaced.push(Offset(fields.i64()?));
         }
-        let seal = SealRecord::decode(fields.0)?;
+        let seal = SealRecord::decode(fields.rest())?;
         let inside = replaced.iter().all(|base| (seal.base..seal.end).contains(base));
         let begins = replaced.first() == Some(&seal.base) && seal.base.0 >= 0;
         let good = begins && inside && replaced.is_sorted_by(|earlier, later| earlier < later);

@@ -8,12 +8,12 @@ use std::{
 
 use crate::{
     batch::{Codec, Header, Record, Records, record_bytes},
+    fields::Fields,
     io::{Disk, DiskFile, OpenMode, buf::Chain},
     limits::{DIRECT_ALIGNMENT_BYTES, FRAME_CAP_BYTES, SMALL_FILE_CAP_BYTES},
     log::format::{
         cleaner_offset,
         durable_end::{self, Checkpoint},
-        frame::Fields,
         leader_epochs,
         names::{
             INDEX_SUFFIX, LOG_SUFFIX, PRODUCERS_SUFFIX, RECOVERY_POINT_SUFFIX,
@@ -148,7 +148,7 @@ fn record_line(header: &Header, record: &Record<'_>) -> String {
 
 /// Entries of zeros, here and in a time index, are the room that Kafka keeps for more.
 fn index(bytes: &[u8], base: Offset, out: &mut dyn Write) -> io::Result<()> {
-    let mut fields = Fields(bytes);
+    let mut fields = Fields::new(bytes);
     while let Some((relative, position)) = fields.i32().zip(fields.i32()).filter(|it| *it != (0, 0))
     {
         writeln!(out, "offset: {} position: {position}", base.0 + i64::from(relative))?;
@@ -157,7 +157,7 @@ fn index(bytes: &[u8], base: Offset, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn time_index(bytes: &[u8], base: Offset, out: &mut dyn Write) -> io::Result<()> {
-    let mut fields = Fields(bytes);
+    let mut fields = Fields::new(bytes);
     while let Some((time_ms, relative)) = fields.i64().zip(fields.i32()) {
         if (time_ms, relative) != (0, 0) {
             writeln!(out, "timestamp: {time_ms} offset: {}", base.0 + i64::from(relative))?;

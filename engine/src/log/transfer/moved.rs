@@ -9,13 +9,11 @@ use std::{io, path::Path};
 
 use crate::{
     error::{Error, Kind, Result},
+    fields::Fields,
     io::Disk,
     limits::SMALL_FILE_CAP_BYTES,
     log::{
-        format::{
-            files::ignore_missing,
-            frame::{Fields, Format},
-        },
+        format::{files::ignore_missing, frame::Format},
         maintenance::delete::name_aside,
     },
 };
@@ -72,7 +70,7 @@ impl CopyId {
         let path = dir.join(FILE_NAME);
         let bytes = disk.read_file(&path, SMALL_FILE_CAP_BYTES).await;
         let bytes = bytes.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;
-        let id = FORMAT.decode(&bytes).and_then(|content| Fields(content).u64());
+        let id = FORMAT.decode(&bytes).and_then(|content| Fields::new(content).u64());
         id.map(Self).ok_or_else(|| {
             let text = format!(
                 "{} is corrupt, so the broker cannot tell which directory the partition was moved \

@@ -8,7 +8,8 @@ use smallvec::SmallVec;
 
 use crate::{
     batch::{Accepted, BatchBuilder, BatchOptions, HEADER_BYTES, NewRecord},
-    group::record::{self, Record, Stored},
+    coordination::record::Record,
+    group::record::{self, Stored},
     io::buf::Slice,
     limits::GROUP_BATCH_BYTES,
     meta::Image,

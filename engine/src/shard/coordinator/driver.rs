@@ -19,8 +19,8 @@ use super::{
 };
 use crate::{
     batch::Accepted,
+    coordination::Now,
     error::Result,
-    group::Now,
     io::Env,
     limits::{
         GROUP_CALLS_WAITING, GROUP_LOAD_WAIT_MS, GROUP_RELOAD_PAUSE_MAX_MS,

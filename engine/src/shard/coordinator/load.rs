@@ -7,8 +7,8 @@ use std::{borrow::Cow, fmt::Display, time::Duration};
 
 use crate::{
     batch::{Codec, HEADER_BYTES, Header, Record, RecordError, Records, checksum, record_bytes},
+    coordination::record,
     error::{Error, Kind, Result},
-    group::record,
     io::{Env, buf::Chain},
     limits::{
         DECOMPRESSED_BATCH_CAP_BYTES, GROUP_LOAD_PAUSE_MS, GROUP_LOAD_PIECE_BYTES,

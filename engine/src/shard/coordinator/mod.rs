@@ -16,7 +16,7 @@ pub(super) use self::driver::Driver;
 use self::{batches::Batches, load::Replay};
 use super::Shard;
 use crate::{
-    group::{Now, Ticket},
+    coordination::{Now, Ticket},
     io::Env,
 };
 

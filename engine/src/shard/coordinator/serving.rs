@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Logic, Outcome, Requester};
-use crate::{group::Ticket, io::Env};
+use crate::{coordination::Ticket, io::Env};
 
 /// An answer and who it is for.
 pub(super) type Reply<E, L> = (Requester<E, L>, Outcome<E, L>);

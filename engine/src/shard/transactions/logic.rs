@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::markers::MarkerWriter;
 use crate::{
     batch::{Header, Record},
-    group::{Now, Ticket, record::RecordError},
+    coordination::{Now, Ticket, record::RecordError},
     io::Env,
     limits::{EVENT_TEXT_CHARS, GROUP_RECORD_FRAME_BYTES},
     shard::{

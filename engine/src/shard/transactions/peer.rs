@@ -3,7 +3,7 @@
 
 use crate::{
     batch::{EndMarker, Marker},
-    group::record::{Reader, RecordError, Writer},
+    coordination::record::{Reader, RecordError, Writer},
     shard::values::produce::Claim,
     types::{LeaderEpoch, PartitionIndex, ProducerId, ProducerIdAndEpoch, TopicPartition},
 };

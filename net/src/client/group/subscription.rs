@@ -6,6 +6,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use millrace_engine::fields::Fields;
+
 use crate::client::error::{ClientError, Kind, Result};
 
 /// Partitions of topics, in order.
@@ -56,16 +58,19 @@ impl Subscription {
     /// `Protocol` when it is of no such form.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         let read = || {
-            let mut reader = Reader(bytes);
-            let version = reader.version()?;
+            let mut fields = Fields::new(bytes);
+            let version = read_version(&mut fields)?;
             let mut topics = BTreeSet::new();
-            for _ in 0..reader.i32()? {
-                topics.insert(reader.string()?);
+            for _ in 0..fields.i32()? {
+                topics.insert(Arc::from(fields.string()?));
             }
-            let user_data = reader.data()?;
-            let owned =
-                if version >= OWNED_SINCE { reader.partitions()? } else { Partitions::new() };
-            let generation = if version >= GENERATION_SINCE { reader.i32()? } else { -1 };
+            let user_data = fields.nullable_bytes()?.map(<[u8]>::to_vec);
+            let owned = if version >= OWNED_SINCE {
+                read_partitions(&mut fields)?
+            } else {
+                Partitions::new()
+            };
+            let generation = if version >= GENERATION_SINCE { fields.i32()? } else { -1 };
             Some(Self { topics, user_data, owned, generation })
         };
         read().ok_or_else(|| invalid_response("subscription"))
@@ -89,8 +94,10 @@ pub fn decode_assignment(bytes: &[u8]) -> Result<Partitions> {
     if bytes.is_empty() {
         return Ok(Partitions::new());
     }
-    let mut reader = Reader(bytes);
-    reader.version().and_then(|_| reader.partitions()).ok_or_else(|| invalid_response("assignment"))
+    let mut fields = Fields::new(bytes);
+    read_version(&mut fields)
+        .and_then(|_| read_partitions(&mut fields))
+        .ok_or_else(|| invalid_response("assignment"))
 }
 
 fn invalid_response(what: &str) -> ClientError {
@@ -137,50 +144,19 @@ fn put_partitions(out: &mut Vec<u8>, partitions: &Partitions) {
     }
 }
 
-/// Takes values off the front; `None` where they end too early.
-struct Reader<'a>(&'a [u8]);
+fn read_version(fields: &mut Fields<'_>) -> Option<i16> {
+    fields.i16().filter(|version| *version >= 0)
+}
 
-impl Reader<'_> {
-    fn take(&mut self, count: usize) -> Option<&[u8]> {
-        let (taken, rest) = self.0.split_at_checked(count)?;
-        self.0 = rest;
-        Some(taken)
-    }
-
-    fn i16(&mut self) -> Option<i16> {
-        self.take(2)?.try_into().ok().map(i16::from_be_bytes)
-    }
-
-    fn i32(&mut self) -> Option<i32> {
-        self.take(4)?.try_into().ok().map(i32::from_be_bytes)
-    }
-
-    fn version(&mut self) -> Option<i16> {
-        self.i16().filter(|version| *version >= 0)
-    }
-
-    fn string(&mut self) -> Option<Arc<str>> {
-        let length = usize::try_from(self.i16()?).ok()?;
-        std::str::from_utf8(self.take(length)?).ok().map(Arc::from)
-    }
-
-    fn data(&mut self) -> Option<Option<Vec<u8>>> {
-        match self.i32()? {
-            -1 => Some(None),
-            length => self.take(usize::try_from(length).ok()?).map(|data| Some(data.to_vec())),
+fn read_partitions(fields: &mut Fields<'_>) -> Option<Partitions> {
+    let mut partitions = Partitions::new();
+    for _ in 0..fields.i32()? {
+        let topic: Arc<str> = fields.string()?.into();
+        for _ in 0..fields.i32()? {
+            partitions.insert((topic.clone(), fields.i32()?));
         }
     }
-
-    fn partitions(&mut self) -> Option<Partitions> {
-        let mut partitions = Partitions::new();
-        for _ in 0..self.i32()? {
-            let topic = self.string()?;
-            for _ in 0..self.i32()? {
-                partitions.insert((topic.clone(), self.i32()?));
-            }
-        }
-        Some(partitions)
-    }
+    Some(partitions)
 }
 
 #[cfg(test)]

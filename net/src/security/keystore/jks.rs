@@ -4,35 +4,20 @@
 //! are masked with a chain of SHA-1 digests. Millrace never writes this weak format.
 
 use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
+use millrace_engine::fields::Fields;
 use pkcs8::der::{Decode, asn1::AnyRef};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::{Purpose, Result, Store};
 
 const CORRUPT: &str = "the JKS file is corrupt";
-const PRIVATE_KEY: usize = 1;
-const TRUSTED_CERTIFICATE: usize = 2;
+const PRIVATE_KEY: u32 = 1;
+const TRUSTED_CERTIFICATE: u32 = 2;
 
-struct Reader<'a>(&'a [u8]);
-
-impl<'a> Reader<'a> {
-    fn take(&mut self, count: usize) -> Result<&'a [u8]> {
-        Ok(self.0.split_off(..count).ok_or(CORRUPT)?)
-    }
-
-    fn number(&mut self, width: usize) -> Result<usize> {
-        Ok(self.take(width)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)))
-    }
-
-    /// The bytes after a length of `width` bytes.
-    fn field(&mut self, width: usize) -> Result<&'a [u8]> {
-        self.number(width).and_then(|length| self.take(length))
-    }
-
-    fn certificate(&mut self) -> Result<CertificateDer<'static>> {
-        let _type_name = self.field(2)?;
-        Ok(self.field(4)?.to_vec().into())
-    }
+enum Entry<'a> {
+    Trusted(CertificateDer<'static>),
+    /// A masked private key and its certificate chain.
+    Key(&'a [u8], Vec<CertificateDer<'static>>),
 }
 
 /// As in Java, the digest is not checked without a password.
@@ -41,29 +26,56 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>, purpose: Purpose<'_>) -
     if password.is_some_and(|it| digest(it, &[b"Mighty Aphrodite", body]) != stored) {
         return Err(format!("the password is wrong, or {CORRUPT}"));
     }
-    let (mut reader, mut store) = (Reader(body), Store::default());
-    let (_magic, 2) = (reader.take(4)?, reader.number(4)?) else { return Err(CORRUPT.into()) };
-    let mut trusted = Vec::new();
-    for _ in 0..reader.number(4)? {
-        let (kind, _alias, _time) = (reader.number(4)?, reader.field(2)?, reader.take(8)?);
-        match kind {
-            TRUSTED_CERTIFICATE => trusted.push(reader.certificate()?),
-            PRIVATE_KEY => {
-                let (key, first) = (reader.field(4)?, store.certificates.len());
-                for _ in 0..reader.number(4)? {
-                    store.certificates.push(reader.certificate()?);
-                }
+    let mut fields = Fields::new(body);
+    let (Some(_magic), Some(2), Some(count)) = (fields.u32(), fields.u32(), fields.u32()) else {
+        return Err(CORRUPT.into());
+    };
+    let (mut store, mut trusted) = (Store::default(), Vec::new());
+    for _ in 0..count {
+        match entry(&mut fields).ok_or(CORRUPT)? {
+            Entry::Trusted(certificate) => trusted.push(certificate),
+            Entry::Key(key, mut chain) => {
                 match purpose {
                     Purpose::Identity(password) => store.keys.push(unmask(key, password)?),
-                    Purpose::Trust => store.certificates.truncate(first + 1),
+                    Purpose::Trust => chain.truncate(1),
                 }
+                store.certificates.append(&mut chain);
             }
-            _ => return Err(CORRUPT.into()),
         }
     }
     // The chains of keys go before trusted entries.
     store.certificates.append(&mut trusted);
     Ok(store)
+}
+
+fn entry<'a>(fields: &mut Fields<'a>) -> Option<Entry<'a>> {
+    let (kind, _alias, _time) = (fields.u32()?, name(fields)?, fields.bytes(8)?);
+    match kind {
+        TRUSTED_CERTIFICATE => certificate(fields).map(Entry::Trusted),
+        PRIVATE_KEY => {
+            let key = data(fields)?;
+            let chain = (0..fields.u32()?).map(|_| certificate(fields));
+            Some(Entry::Key(key, chain.collect::<Option<_>>()?))
+        }
+        _ => None,
+    }
+}
+
+fn certificate(fields: &mut Fields<'_>) -> Option<CertificateDer<'static>> {
+    let _type_name = name(fields)?;
+    Some(data(fields)?.to_vec().into())
+}
+
+/// Reads the bytes after a length of two bytes.
+fn name<'a>(fields: &mut Fields<'a>) -> Option<&'a [u8]> {
+    let length = fields.u16()?;
+    fields.bytes(length.into())
+}
+
+/// Reads the bytes after a length of four bytes.
+fn data<'a>(fields: &mut Fields<'a>) -> Option<&'a [u8]> {
+    let length = fields.u32()?;
+    fields.bytes(length.try_into().ok()?)
 }
 
 fn unmask(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>> {

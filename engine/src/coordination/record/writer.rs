@@ -1,5 +1,5 @@
-//! Kafka's primitive types, as records of groups use them: lengths of two or four bytes, or compact
-//! ones and tagged fields in the values of newer kinds.
+//! Writes Kafka's primitive types into a key or value. Lengths have two or four bytes. A flexible
+//! version has compact lengths and tagged fields instead.
 
 use crate::types::TopicId;
 
@@ -61,7 +61,7 @@ impl Writer {
         self.unsigned_varint(u32::try_from(length).expect("shorter than what came in requests"));
     }
 
-    /// Cut where it is longer than its length can say, which no string off the wire is.
+    /// Truncates `text` to 32,767 bytes. No string from a request is longer.
     pub(crate) fn string(&mut self, text: &str) {
         let text = &text[..text.floor_char_boundary(usize::from(i16::MAX.unsigned_abs()))];
         if self.is_flexible {

@@ -1,19 +1,23 @@
 //! Reads what [`super::writer`] writes, and the compact lengths and tags of newer versions.
 
-use super::{FLEXIBLE_FROM, RecordError};
-use crate::types::TopicId;
+use super::RecordError;
+use crate::{fields::Fields, types::TopicId};
 
+/// The first version of an offset's or a classic group's value that has compact lengths and tags.
+const FLEXIBLE_FROM: i16 = 4;
+
+/// The unread part of a key or value.
 pub(crate) struct Reader<'a> {
-    bytes: &'a [u8],
+    fields: Fields<'a>,
     is_flexible: bool,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
-        Self { bytes, is_flexible: false }
+        Self { fields: Fields::new(bytes), is_flexible: false }
     }
 
-    /// The version that a value begins with; the rest is read accordingly.
+    /// Reads the version at the start of a value. It decides how later lengths are encoded.
     pub(crate) fn version(&mut self) -> Result<i16, RecordError> {
         let version = self.i16()?;
         self.is_flexible = version >= FLEXIBLE_FROM;
@@ -21,57 +25,41 @@ impl<'a> Reader<'a> {
         if version < 0 { Err(RecordError) } else { Ok(version) }
     }
 
-    /// The version of a value of one of the newer kinds, whose lengths are all compact.
+    /// Reads the version of a value that has compact lengths in every version.
     pub(crate) fn flexible_version(&mut self) -> Result<i16, RecordError> {
         let version = self.version()?;
         self.is_flexible = true;
         Ok(version)
     }
 
-    fn take(&mut self, length: usize) -> Result<&'a [u8], RecordError> {
-        let (taken, rest) = self.bytes.split_at_checked(length).ok_or(RecordError)?;
-        self.bytes = rest;
-        Ok(taken)
-    }
-
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], RecordError> {
-        self.take(N)?.try_into().map_err(|_| RecordError)
-    }
-
     pub(crate) fn i8(&mut self) -> Result<i8, RecordError> {
-        self.array().map(i8::from_be_bytes)
+        self.fields.array().map(i8::from_be_bytes).ok_or(RecordError)
     }
 
     pub(crate) fn i16(&mut self) -> Result<i16, RecordError> {
-        self.array().map(i16::from_be_bytes)
+        self.fields.i16().ok_or(RecordError)
     }
 
     pub(crate) fn i32(&mut self) -> Result<i32, RecordError> {
-        self.array().map(i32::from_be_bytes)
+        self.fields.i32().ok_or(RecordError)
     }
 
     pub(crate) fn i64(&mut self) -> Result<i64, RecordError> {
-        self.array().map(i64::from_be_bytes)
+        self.fields.i64().ok_or(RecordError)
     }
 
     pub(crate) fn id(&mut self) -> Result<TopicId, RecordError> {
-        self.array().map(TopicId)
+        self.fields.array().map(TopicId).ok_or(RecordError)
     }
 
+    /// As in Kafka, the bits beyond the first 32 are dropped.
     fn unsigned_varint(&mut self) -> Result<u32, RecordError> {
-        let mut value = 0_u32;
-        for shift in (0..u32::BITS).step_by(7) {
-            let [byte] = self.array()?;
-            value |= u32::from(byte & 0x7f).checked_shl(shift).ok_or(RecordError)?;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
-        }
-        Err(RecordError)
+        let value = self.fields.unsigned_varint().ok_or(RecordError)?;
+        u32::try_from(value & u64::from(u32::MAX)).map_err(|_| RecordError)
     }
 
-    /// A length or count; `None` is null. The narrow ones have two bytes, the others four, and
-    /// compact ones are a varint one higher.
+    /// Reads a length or count, which is `None` for null. A narrow one has two bytes and any other
+    /// has four. In a flexible version, both are a varint of the length plus one.
     fn length(&mut self, is_narrow: bool) -> Result<Option<usize>, RecordError> {
         let length = match (self.is_flexible, is_narrow) {
             (true, _) => i64::from(self.unsigned_varint()?) - 1,
@@ -86,8 +74,7 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn nullable_string(&mut self) -> Result<Option<&'a str>, RecordError> {
         let Some(length) = self.length(true)? else { return Ok(None) };
-        let text = std::str::from_utf8(self.take(length)?);
-        text.map(Some).map_err(|_| RecordError)
+        self.fields.text(length).map(Some).ok_or(RecordError)
     }
 
     pub(crate) fn string(&mut self) -> Result<&'a str, RecordError> {
@@ -96,22 +83,22 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn bytes(&mut self) -> Result<&'a [u8], RecordError> {
         let length = self.length(false)?.ok_or(RecordError)?;
-        self.take(length)
+        self.fields.bytes(length).ok_or(RecordError)
     }
 
-    /// Of elements that follow; each takes a byte at least, so a larger one is a lie.
+    /// Reads the length of an array. Fails if fewer bytes remain, as each element has at least one.
     pub(crate) fn count(&mut self) -> Result<usize, RecordError> {
         let count = self.length(false)?.ok_or(RecordError)?;
-        if count > self.bytes.len() { Err(RecordError) } else { Ok(count) }
+        if count > self.fields.rest().len() { Err(RecordError) } else { Ok(count) }
     }
 
-    /// Passes over the tagged fields behind a struct, where the version has such. Returns the one
-    /// with the tag 0, if it is there.
+    /// Skips the tagged fields after a struct, if the version has them. Returns the field with the
+    /// tag 0, if there is one.
     pub(crate) fn tags(&mut self) -> Result<Option<Self>, RecordError> {
         self.tag(0)
     }
 
-    /// As [`Reader::tags`], for the field with another tag.
+    /// Like [`Reader::tags`], but returns the field with the tag `wanted`.
     pub(crate) fn tag(&mut self, wanted: u32) -> Result<Option<Self>, RecordError> {
         let mut first = None;
         if !self.is_flexible {
@@ -120,9 +107,9 @@ impl<'a> Reader<'a> {
         for _ in 0..self.unsigned_varint()? {
             let tag = self.unsigned_varint()?;
             let length = usize::try_from(self.unsigned_varint()?).map_err(|_| RecordError)?;
-            let bytes = self.take(length)?;
+            let bytes = self.fields.bytes(length).ok_or(RecordError)?;
             if tag == wanted {
-                first = Some(Self { bytes, is_flexible: true });
+                first = Some(Self { fields: Fields::new(bytes), is_flexible: true });
             }
         }
         Ok(first)
