@@ -8,15 +8,16 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use super::{
-    ConfigError, CpuList, DynamicSettings, GroupConfig, QuotaConfig, TopicConfig,
+    ConfigError, CpuList, DynamicSettings, GroupConfig, Overrides, QuotaConfig, TopicConfig,
     cluster::{self, ClusterConfig},
     definition::{Usage, Value},
-    dynamic,
+    dynamic_layer,
     environment::KafkaVariables,
     groups,
     listener::{self, Listener},
     quotas,
-    source::{Origin, Settings, Sources, broker_definition},
+    reader::Reader,
+    source::{Origin, Settings, Sources},
     startup::Startup,
 };
 use crate::{limits::BATCH_SHARE, text::shown_value, types::NodeId};
@@ -178,7 +179,7 @@ impl BrokerConfig {
 
     fn of(given: Arc<Startup>, dynamic: DynamicSettings) -> Result<Self, ConfigError> {
         let mut settings = given.settings.clone();
-        dynamic::put_over(&mut settings, &dynamic)?;
+        dynamic_layer::put_over(&mut settings, &dynamic)?;
         let (texts, reader) = (texts_of(&settings), Reader(&settings));
         let dedupe_bytes = reader.integer("log.cleaner.dedupe.buffer.size");
         let is = |name, value| reader.text(name).as_deref() == Some(value);
@@ -220,7 +221,7 @@ impl BrokerConfig {
             forgotten_directories: reader.list("millrace.forgotten.directory.ids"),
             journal: journal(&reader),
             metrics: super::metrics::read(&reader),
-            security: super::security::read(&reader, &given)?,
+            security: super::security::read(&reader, &given.security)?,
             transactions: super::transactions::read(&reader),
             metrics_listener: metrics_listener(&reader)?,
             scrub_bytes_per_second: reader.number("millrace.scrub.bytes.per.second"),
@@ -321,63 +322,15 @@ impl BrokerConfig {
     }
 }
 
-/// Values by name, given or default.
-pub(super) struct Reader<'a>(pub(super) &'a Settings);
-
-impl Reader<'_> {
-    fn value(&self, name: &str) -> Option<Value> {
-        if let Some(given) = self.0.get(name) {
-            return Some(given.value.clone());
+impl TopicConfig {
+    /// The settings of a topic with `overrides` on `broker`. An unknown name, an ill-typed value
+    /// or a combination that Kafka refuses is an error that names the setting. Clients receive it
+    /// as INVALID_CONFIG.
+    pub fn resolve(broker: &BrokerConfig, overrides: &Overrides) -> Result<Self, ConfigError> {
+        if overrides.is_empty() {
+            return Ok((*broker.topic_defaults).clone());
         }
-        let definition = broker_definition(name).expect("a setting that is read is in the table");
-        let default = definition.default?;
-        Some(definition.rule.check(default).expect("the table's defaults obey its rules"))
-    }
-
-    pub(super) fn integer(&self, name: &str) -> i64 {
-        match self.value(name) {
-            Some(Value::Integer(value)) => value,
-            other => unreachable!("{name} is an integer, not {other:?}"),
-        }
-    }
-
-    pub(super) fn number<T: TryFrom<i64>>(&self, name: &str) -> T {
-        let value = T::try_from(self.integer(name)).ok();
-        value.unwrap_or_else(|| unreachable!("the table bounds {name} to its field"))
-    }
-
-    fn double(&self, name: &str) -> f64 {
-        match self.value(name) {
-            Some(Value::Double(value)) => value,
-            other => unreachable!("{name} is a number, not {other:?}"),
-        }
-    }
-
-    pub(super) fn boolean(&self, name: &str) -> bool {
-        self.value(name) == Some(Value::Boolean(true))
-    }
-
-    pub(super) fn text(&self, name: &str) -> Option<String> {
-        self.value(name).map(|value| value.to_string())
-    }
-
-    pub(super) fn list(&self, name: &str) -> Vec<String> {
-        match self.value(name) {
-            Some(Value::List(values)) => values,
-            _ => Vec::new(),
-        }
-    }
-
-    pub(super) fn is_given(&self, name: &str) -> bool {
-        self.0.contains_key(name)
-    }
-
-    /// The error with the origin of the setting that it is about.
-    pub(super) fn placed(&self, error: ConfigError) -> ConfigError {
-        match self.0.get(error.name()) {
-            Some(given) => ConfigError::new(error.name(), format!("{}: {error}", given.origin)),
-            None => error,
-        }
+        Self::from_texts(broker.given_texts(), overrides)
     }
 }
 
@@ -411,7 +364,7 @@ fn topic_defaults(
     settings: &Settings,
     texts: &BTreeMap<&'static str, String>,
 ) -> Result<TopicConfig, ConfigError> {
-    TopicConfig::defaults(texts).map_err(|error| {
+    TopicConfig::from_texts(texts, &Overrides::new()).map_err(|error| {
         let origin = settings.get(error.name()).map_or(Origin::Default, |it| it.origin.clone());
         ConfigError::new(error.name(), format!("{origin}: {error}"))
     })

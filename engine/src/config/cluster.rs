@@ -6,22 +6,21 @@
 use std::path::{Path, PathBuf};
 
 use super::{
-    BrokerConfig, ConfigError, NodeStates, SecurityProtocol,
-    broker::Reader,
-    host_name,
+    ConfigError, NodeStates, SecurityProtocol,
     listener::{self, Address},
+    reader::Reader,
 };
 use crate::{
     text::{self, FileKind},
     types::NodeId,
 };
 
-const VOTERS: &str = "controller.quorum.voters";
-const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
-const PEER_LISTENER: &str = "millrace.peer.listener";
+pub(super) const VOTERS: &str = "controller.quorum.voters";
+pub(super) const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
+pub(super) const PEER_LISTENER: &str = "millrace.peer.listener";
 const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-type HostAndPort = (String, u16);
+pub(super) type HostAndPort = (String, u16);
 
 /// The cluster settings as they were given.
 #[derive(Clone, Debug)]
@@ -52,29 +51,14 @@ pub struct ClusterConfig {
     pub nodes: NodeStates,
     voters: Vec<String>,
     bootstrap: Vec<String>,
-    peer_listener: Option<String>,
+    pub(super) peer_listener: Option<String>,
     metadata_log_dir: Option<PathBuf>,
     pub(super) inter_broker_listener: Option<String>,
     pub(super) inter_broker_protocol: SecurityProtocol,
     pub(super) controller_listeners: Vec<String>,
-    listeners: Vec<String>,
-    advertised: Vec<String>,
+    pub(super) listeners: Vec<String>,
+    pub(super) advertised: Vec<String>,
     pub(super) protocols: String,
-}
-
-/// The checked settings of a member of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberConfig {
-    /// `node.id`.
-    pub node: NodeId,
-    /// The node IDs of `controller.quorum.voters`, ascending.
-    pub voters: Vec<NodeId>,
-    /// The addresses of the voters or bootstrap servers, as `HOST:PORT`.
-    pub seeds: Vec<String>,
-    /// The host and port that the peer listener binds. An empty host is every address.
-    pub bind: (String, u16),
-    /// The host and port that peers connect to. Port 0 stands for the bound one.
-    pub advertised: (String, u16),
 }
 
 pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
@@ -157,7 +141,7 @@ impl ClusterConfig {
         self.controller_address(&self.listeners).is_some()
     }
 
-    fn parse_voters(&self) -> Result<Vec<(NodeId, HostAndPort)>, ConfigError> {
+    pub(super) fn parse_voters(&self) -> Result<Vec<(NodeId, HostAndPort)>, ConfigError> {
         let mut voters = Vec::new();
         for text in &self.voters {
             let parsed = text.split_once('@').and_then(|(id, address)| {
@@ -174,7 +158,7 @@ impl ClusterConfig {
         }
     }
 
-    fn parse_bootstrap(&self) -> Result<Vec<(String, u16)>, ConfigError> {
+    pub(super) fn parse_bootstrap(&self) -> Result<Vec<(String, u16)>, ConfigError> {
         let parse = |text: &String| {
             let address = text.split_once("://").map_or(text.as_str(), |(_, address)| address);
             reachable(address).ok_or_else(|| error(BOOTSTRAP, &format!("{text} is not HOST:PORT")))
@@ -183,120 +167,11 @@ impl ClusterConfig {
     }
 
     /// The host and port of the controller listener among `texts`.
-    fn controller_address(&self, texts: &[String]) -> Option<(String, u16)> {
+    pub(super) fn controller_address(&self, texts: &[String]) -> Option<(String, u16)> {
         let name = self.controller_listeners.first()?;
         let mut addresses = texts.iter().filter_map(|text| Address::parse("listeners", text).ok());
         addresses.find(|it| it.name.eq_ignore_ascii_case(name)).map(|it| (it.host, it.port))
     }
-}
-
-impl BrokerConfig {
-    /// The settings of this node as a member of a cluster.
-    ///
-    /// # Errors
-    /// One line that names the setting that is missing or wrong.
-    pub fn member(&self) -> Result<MemberConfig, ConfigError> {
-        let cluster = &self.cluster;
-        let node = self.node_id.ok_or_else(|| error("node.id", "a cluster member needs an ID"))?;
-        let voters = cluster.parse_voters()?;
-        let own = voters.iter().find(|(id, _)| *id == node).map(|(_, address)| address.clone());
-        if !voters.is_empty() && own.is_some() != cluster.is_controller {
-            let reason = format!(
-                "node {} must be listed if process.roles includes controller, and only then",
-                node.0
-            );
-            return Err(error(VOTERS, &reason));
-        }
-        let seeds = match voters.is_empty() {
-            true => cluster.parse_bootstrap()?,
-            false => voters.iter().map(|(_, address)| address.clone()).collect(),
-        };
-        if seeds.is_empty() {
-            return Err(error(VOTERS, &format!("a cluster member needs it, or {BOOTSTRAP}")));
-        }
-        let bind = self.peer_bind_address(own.as_ref())?;
-        let advertised = match own {
-            Some(own) if !listener::is_wildcard(&own.0) => own,
-            _ => self.peer_advertised_address(&bind, &seeds)?,
-        };
-        Ok(MemberConfig {
-            node,
-            voters: voters.iter().map(|(id, _)| *id).collect(),
-            seeds: seeds.iter().map(|(host, port)| address_text(host, *port)).collect(),
-            advertised,
-            bind,
-        })
-    }
-
-    /// The index of the client listener through which a broker calls the others.
-    #[must_use]
-    pub fn inter_broker_index(&self) -> usize {
-        let cluster = &self.cluster;
-        let name = cluster.inter_broker_listener.as_deref();
-        let name = name.unwrap_or(cluster.inter_broker_protocol.name());
-        self.listeners.iter().position(|it| it.name.eq_ignore_ascii_case(name)).unwrap_or(0)
-    }
-
-    fn inter_broker_listener(&self) -> Result<Option<&listener::Listener>, ConfigError> {
-        let Some(name) = &self.cluster.inter_broker_listener else {
-            return Ok(self.listeners.first());
-        };
-        match self.listeners.iter().find(|it| it.name.eq_ignore_ascii_case(name)) {
-            None if self.cluster.is_broker => {
-                Err(error("inter.broker.listener.name", &format!("{name} is not in listeners")))
-            }
-            found => Ok(found),
-        }
-    }
-
-    fn peer_bind_address(&self, own: Option<&(String, u16)>) -> Result<(String, u16), ConfigError> {
-        let cluster = &self.cluster;
-        if let Some(text) = &cluster.peer_listener {
-            let wrong = || error(PEER_LISTENER, &format!("{text} is not HOST:PORT"));
-            return listener::host_and_port(text).ok_or_else(wrong);
-        }
-        if let Some(address) = cluster.controller_address(&cluster.listeners).or(own.cloned()) {
-            return Ok(address);
-        }
-        match self.inter_broker_listener()?.filter(|_| !cluster.is_controller) {
-            Some(listener) => Ok((listener.host.clone(), 0)),
-            None => {
-                let reason = "a controller needs a listener that controller.listener.names names";
-                Err(error("listeners", reason))
-            }
-        }
-    }
-
-    fn peer_advertised_address(
-        &self,
-        bind: &HostAndPort,
-        seeds: &[HostAndPort],
-    ) -> Result<HostAndPort, ConfigError> {
-        let cluster = &self.cluster;
-        let advertised = cluster.controller_address(&cluster.advertised);
-        let (host, port) = match advertised.filter(|_| cluster.peer_listener.is_none()) {
-            Some(address) if !listener::is_wildcard(&address.0) => return Ok(address),
-            Some((_, port)) => (bind.0.clone(), port),
-            None => bind.clone(),
-        };
-        match self.inter_broker_listener()? {
-            Some(listener) if bind.1 == 0 || listener::is_wildcard(&host) => {
-                Ok((listener.advertised_host.clone(), port))
-            }
-            _ if !listener::is_wildcard(&host) => Ok((host, port)),
-            _ => own_host_name(seeds).map(|host| (host, port)).ok_or_else(|| {
-                let reason = "add the controller listener with a host that the other nodes reach";
-                error("advertised.listeners", reason)
-            }),
-        }
-    }
-}
-
-/// The machine's name, with its domain if a listed controller has that name.
-fn own_host_name(seeds: &[HostAndPort]) -> Option<String> {
-    let name = host_name::read()?;
-    let listed = seeds.iter().find(|(host, _)| host.split('.').next() == Some(name.as_str()));
-    Some(listed.map_or(name, |(host, _)| host.clone()))
 }
 
 /// `HOST:PORT`, with an IPv6 address in brackets.

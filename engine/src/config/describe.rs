@@ -11,7 +11,8 @@ use super::{
     ACCEPTED_DEFINITIONS, BROKER_DEFINITIONS, BrokerConfig, ConfigError, Overrides, TopicConfig,
     broker_definition,
     definition::{Definition, Synonym, ValueType},
-    dynamic::{Update, ruling_definition, update_of},
+    dynamic::{Update, update_of},
+    lookup::ruling_definition,
     topic::{check, fallback},
     topic_table::TOPIC_DEFINITIONS,
 };

@@ -4,24 +4,16 @@
 //! they are stored is for `meta`; what follows from them for the parts that obey them.
 
 use super::{
-    BrokerConfig, ConfigError, Overrides, broker_definition,
-    definition::{Definition, Value, ValueType},
-    source::{Given, Origin, Settings},
+    BrokerConfig, ConfigError, DynamicSettings, Overrides, broker_definition,
+    definition::{Definition, Value},
+    dynamic_layer::{ONLY_AT_A_START, checked},
+    lookup::{of_listener, ruling_definition},
+    source::Origin,
     topic_table::TOPIC_DEFINITIONS,
 };
 use crate::limits::{
     BROKER_CHANGES_BYTES_MAX, BROKER_CHANGES_MAX, METADATA_SETTING_NAME_BYTES_MAX,
 };
-
-/// Settings that were changed while the broker ran, as given. Names that no table has are kept, as
-/// in Kafka, whose plug-ins may know them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DynamicSettings {
-    /// Of all brokers.
-    pub all: Overrides,
-    /// Of this broker, over those of all.
-    pub own: Overrides,
-}
 
 /// Where a broker setting can be changed without a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,20 +127,6 @@ const OF_A_LISTENER: &[&str] = &[
     "ssl.truststore.type",
 ];
 
-/// Settings of a listener that one can have for each of its SASL mechanisms, whose name is then in
-/// front of them.
-const OF_A_MECHANISM: [&str; 5] = [
-    "connections.max.reauth.ms",
-    "sasl.jaas.config",
-    "sasl.login.callback.handler.class",
-    "sasl.login.class",
-    "sasl.server.callback.handler.class",
-];
-
-/// Taken where nothing changes by them, as Kafka's tools send them along; what a start is given
-/// goes before them.
-const ONLY_AT_A_START: [&str; 2] = ["listeners", "listener.security.protocol.map"];
-
 /// Numbers of threads, which Kafka lets no more than double or halve at a time. Sorted.
 const THREADS: [&str; 6] = [
     "background.threads",
@@ -174,54 +152,6 @@ pub fn update_of(name: &str) -> Update {
     } else {
         Update::ReadOnly
     }
-}
-
-/// The setting that `listener.name.NAME.SETTING` is one listener's form of.
-fn of_listener(name: &str) -> Option<&str> {
-    name.strip_prefix("listener.name.")?.split_once('.').map(|(_, setting)| setting)
-}
-
-/// The definition whose rule the value of `name` obeys: its own, or for a listener's that of the
-/// setting without the listener.
-pub(super) fn ruling_definition(name: &str) -> Option<&'static Definition> {
-    if let Some(definition) = broker_definition(name) {
-        return Some(definition);
-    }
-    let setting = of_listener(name)?;
-    let of_oauth = setting.strip_prefix("oauthbearer.").filter(|it| it.starts_with("sasl."));
-    let setting = of_oauth.unwrap_or(setting);
-    let of_mechanism = || OF_A_MECHANISM.into_iter().find(|known| setting.ends_with(known));
-    broker_definition(setting).or_else(|| broker_definition(of_mechanism()?))
-}
-
-/// Puts what was changed over what was given.
-pub(super) fn put_over(
-    settings: &mut Settings,
-    dynamic: &DynamicSettings,
-) -> Result<(), ConfigError> {
-    for (changes, origin) in
-        [(&dynamic.all, Origin::AllBrokers), (&dynamic.own, Origin::ThisBroker)]
-    {
-        for (name, text) in changes {
-            // Others are kept for whoever knows them.
-            let Some(definition) = broker_definition(name) else { continue };
-            if ONLY_AT_A_START.contains(&definition.name) {
-                continue;
-            }
-            let value = checked(name, definition, text)?;
-            let origin = origin.clone();
-            settings.insert(definition.name, Given { definition, value, origin });
-        }
-    }
-    Ok(())
-}
-
-fn checked(name: &str, definition: &Definition, text: &str) -> Result<Value, ConfigError> {
-    definition.rule.check(text).map_err(|reason| {
-        let is_secret = definition.rule.value_type() == ValueType::Password;
-        let shown = if is_secret { "[hidden]" } else { text };
-        ConfigError::new(name, format!("Invalid value {shown} for configuration {name}: {reason}"))
-    })
 }
 
 impl BrokerConfig {
@@ -345,6 +275,7 @@ fn check_size(changes: &Overrides) -> Result<(), ConfigError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::lookup::OF_A_MECHANISM;
 
     #[test]
     fn the_lists_are_sorted_and_every_name_is_known() {

@@ -1,7 +1,7 @@
 //! Settings in environment variables: `MILLRACE_*`, and `KAFKA_*` as Kafka's container image reads
 //! them. The caller hands in the variables.
 
-use super::{Origin, definition::split_list, layers::Written, source::all_names};
+use super::{Origin, definition::split_list, lookup::all_names, source::Written};
 
 /// Whether `KAFKA_*` variables are settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use super::{
     definition::{Definition, Value},
     describe::{Entry, EntrySource, EntrySynonym},
     group_table::GROUP_DEFINITIONS,
-    source::broker_definition,
+    lookup::broker_definition,
     topic::{check, fallback},
 };
 

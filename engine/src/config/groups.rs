@@ -1,6 +1,6 @@
 //! The settings of consumer groups, and of the topic that holds their records.
 
-use super::{ConfigError, broker::Reader, topic_table::SEGMENT_BYTES_MIN};
+use super::{ConfigError, reader::Reader, topic_table::SEGMENT_BYTES_MIN};
 use crate::limits::{GROUP_ASSIGN_STEPS_MAX, GROUP_RECORD_BYTES_MAX, GROUP_RECORD_FRAME_BYTES};
 
 /// All of them. Field names are Kafka's, the unit last.

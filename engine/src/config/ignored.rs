@@ -1,8 +1,12 @@
 //! The settings that were given at startup and have no effect, and the one line that lists them.
 
 use super::{
-    ConfigError, Origin, TOPIC_DEFINITIONS, broker_definition, dynamic::ruling_definition,
-    environment_name, layers::Written, nearest::nearest, security::AUTHORIZER, source::all_names,
+    ConfigError, Origin, TOPIC_DEFINITIONS,
+    authorizer_table::AUTHORIZER,
+    broker_definition, environment_name,
+    lookup::{all_names, ruling_definition},
+    nearest::nearest,
+    source::Written,
 };
 use crate::limits::IGNORED_SETTINGS_NAMED_MAX;
 

@@ -5,23 +5,9 @@ use super::{
     ConfigError, Origin, Sources,
     environment::{self, KafkaVariables},
     properties,
+    source::Written,
 };
 use crate::text::{hide_if_secret, split_setting};
-
-/// A setting as it was written.
-#[derive(Clone, Debug)]
-pub(super) struct Written {
-    /// The setting's name, or the variable's if a `MILLRACE_*` variable matches no setting.
-    pub name: String,
-    pub text: String,
-    pub origin: Origin,
-}
-
-impl Written {
-    pub(super) fn new(name: &str, text: &str, origin: Origin) -> Self {
-        Self { name: name.to_owned(), text: text.to_owned(), origin }
-    }
-}
 
 /// The value that wins for each name, in the order in which they were written.
 pub(super) fn collect(

@@ -1,6 +1,6 @@
 //! What the metrics listener serves.
 
-use super::broker::Reader;
+use super::reader::Reader;
 
 /// `millrace.metrics.*` and `millrace.console.enable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,18 +5,25 @@
 //! Texts come in and typed values go out. It knows no Kafka error code, and reads only the files of
 //! config providers and the host name.
 //!
+//! Imports go one way. The tables come first, then the sources of values, then the typed settings
+//! of each subject. `broker.rs` assembles those, and the files that take a [`BrokerConfig`] come
+//! last.
+//!
 //! Invariant: a typed configuration that exists is valid. Failure is a [`ConfigError`], one line
 //! that names the setting, where it came from and the nearest known name.
 
 mod accepted_table;
 mod alter;
+mod authorizer_table;
 mod broker;
+mod broker_security;
 mod broker_table;
 mod cluster;
 mod cpu_list;
 mod definition;
 mod describe;
 mod dynamic;
+mod dynamic_layer;
 mod environment;
 mod error;
 mod founding;
@@ -27,6 +34,8 @@ mod host_name;
 mod ignored;
 mod layers;
 mod listener;
+mod lookup;
+mod member;
 mod metrics;
 mod nearest;
 mod node_states;
@@ -34,6 +43,7 @@ mod peer_protocol;
 mod properties;
 mod providers;
 mod quotas;
+mod reader;
 mod security;
 mod source;
 mod startup;
@@ -45,11 +55,12 @@ pub use accepted_table::ACCEPTED_DEFINITIONS;
 pub use alter::{Change, Operation, Scope, apply};
 pub use broker::{BrokerConfig, Explained, JournalConfig};
 pub use broker_table::BROKER_DEFINITIONS;
-pub use cluster::{ClusterConfig, MemberConfig, address_text};
+pub use cluster::{ClusterConfig, address_text};
 pub use cpu_list::CpuList;
 pub use definition::{Definition, Rule, Synonym, Usage, Value, ValueType};
 pub use describe::{Entry, EntrySource, EntrySynonym};
-pub use dynamic::{DynamicSettings, Update, update_of};
+pub use dynamic::{Update, update_of};
+pub use dynamic_layer::DynamicSettings;
 pub use environment::environment_name;
 pub use error::ConfigError;
 pub use founding::{Founding, Mode};
@@ -58,13 +69,15 @@ pub use group_table::GROUP_DEFINITIONS;
 pub use groups::{Assignor, ConsumerGroupConfig, CoordinatorConfig, GroupConfig, Migration};
 pub use ignored::check_setting_name;
 pub use listener::{Listener, SecurityProtocol};
+pub use lookup::broker_definition;
+pub use member::MemberConfig;
 pub use metrics::MetricsConfig;
 pub use nearest::nearest;
 pub use node_states::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOVED_VOTERS};
 pub use properties::{Property, parse as parse_properties};
 pub use quotas::QuotaConfig;
 pub use security::{AuthorizerConfig, LAG_USER, METRICS_LISTENER, SecurityConfig};
-pub use source::{Flag, Origin, Sources, broker_definition};
+pub use source::{Flag, Origin, Sources};
 pub use topic::{
     CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,
 };

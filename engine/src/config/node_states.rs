@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ConfigError, Overrides, broker::Reader, definition::split_list, source::Settings};
+use super::{ConfigError, Overrides, definition::split_list, reader::Reader, source::Settings};
 use crate::types::NodeId;
 
 /// The setting that lists the brokers that lead only what no other replica can lead.

@@ -5,7 +5,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use super::{definition::split_list, layers::Written, properties};
+use super::{definition::split_list, properties, source::Written};
 use crate::text::{self, FileKind};
 
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";

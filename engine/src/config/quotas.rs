@@ -1,6 +1,6 @@
 //! How the rates of clients with quotas are measured.
 
-use super::broker::Reader;
+use super::reader::Reader;
 
 /// Kafka's windows for client quotas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

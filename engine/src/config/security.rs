@@ -1,25 +1,25 @@
 //! The settings of TLS, SASL and the authorizer. They are fixed at startup.
 //!
-//! This module selects the text that applies to each listener. The broker loads keys and users from
-//! it. If no listener is secured, the TLS and SASL settings are ignored with a warning.
+//! This module decides which settings apply to a listener. If no listener is secured, the TLS and
+//! SASL settings are ignored with a warning.
 
 use std::collections::BTreeMap;
 
 use super::{
-    BROKER_DEFINITIONS, BrokerConfig, ConfigError, Definition, Origin, Rule, SecurityProtocol,
-    Usage, broker::Reader, broker_definition, dynamic::ruling_definition,
-    ignored::is_of_other_software, listener, nearest::nearest, startup::Startup,
+    BROKER_DEFINITIONS, ConfigError, Definition, SecurityProtocol,
+    authorizer_table::{ALLOW_EVERYONE, AUTHORIZER, SUPER_USERS},
+    ignored::is_of_other_software,
+    listener,
+    lookup::ruling_definition,
+    nearest::nearest,
+    reader::Reader,
+    source::Given,
 };
-use crate::text::shown_value;
 
-pub(super) const AUTHORIZER: &str = "authorizer.class.name";
 const AUTHORIZERS: [&str; 2] = [
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "kafka.security.authorizer.AclAuthorizer",
 ];
-const SUPER_USERS: &str = "super.users";
-const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
-const CLIENT_AUTH: &str = "ssl.client.auth";
 
 /// The name of `millrace.metrics.listener` in `listener.name.NAME.` prefixes.
 pub const METRICS_LISTENER: &str = "METRICS";
@@ -27,14 +27,6 @@ pub const METRICS_LISTENER: &str = "METRICS";
 /// The user as which a node measures consumer lag. It is a super user, so no client may log in
 /// under this name.
 pub const LAG_USER: &str = "<millrace-lag>";
-
-/// The authorizer's own settings. As in Kafka, DescribeConfigs has no definition for them.
-pub(super) static AUTHORIZER_DEFINITIONS: [Definition; 2] =
-    [of_authorizer(ALLOW_EVERYONE, Rule::Boolean), of_authorizer(SUPER_USERS, Rule::Text)];
-
-const fn of_authorizer(name: &'static str, rule: Rule) -> Definition {
-    Definition { name, rule, default: None, synonyms: &[], usage: Usage::Honoured, doc: "" }
-}
 
 /// The security settings that belong to no listener.
 #[derive(Clone, Debug, Default)]
@@ -62,9 +54,13 @@ pub struct AuthorizerConfig {
     pub allow_everyone_if_no_acl: bool,
 }
 
-pub(super) fn read(reader: &Reader<'_>, startup: &Startup) -> Result<SecurityConfig, ConfigError> {
+/// `given` has the settings of TLS, SASL and the authorizer that are in use.
+pub(super) fn read(
+    reader: &Reader<'_>,
+    given: &BTreeMap<String, Given>,
+) -> Result<SecurityConfig, ConfigError> {
     Ok(SecurityConfig {
-        authorizer: authorizer(reader, startup)?,
+        authorizer: authorizer(reader, given)?,
         authentication_timeout_ms: reader.number("millrace.authentication.timeout.ms"),
         reload_interval_ms: reader.number("millrace.ssl.reload.interval.ms"),
         metrics_tls: reader.boolean("millrace.metrics.ssl.enable"),
@@ -84,14 +80,14 @@ fn peer_principals(reader: &Reader<'_>) -> String {
 
 fn authorizer(
     reader: &Reader<'_>,
-    startup: &Startup,
+    given: &BTreeMap<String, Given>,
 ) -> Result<Option<AuthorizerConfig>, ConfigError> {
     let Some(class) = reader.text(AUTHORIZER).filter(|it| !it.is_empty()) else { return Ok(None) };
     if !AUTHORIZERS.contains(&class.as_str()) {
         let text = format!("{AUTHORIZER}: authorization works only with {}", AUTHORIZERS[0]);
         return Err(reader.placed(ConfigError::new(AUTHORIZER, text)));
     }
-    let text = |name| startup.security.get(name).map(|it| it.value.to_string()).unwrap_or_default();
+    let text = |name| given.get(name).map(|it| it.value.to_string()).unwrap_or_default();
     let users = text(SUPER_USERS);
     let users: Vec<_> = users.split(';').map(str::trim).filter(|it| !it.is_empty()).collect();
     let is_wrong = |user: &&&str| user.strip_prefix("User:").is_none_or(|it| it.contains("User:"));
@@ -107,7 +103,8 @@ fn authorizer(
     }))
 }
 
-fn is_of_listeners(setting: &str) -> bool {
+/// Whether `setting` is a TLS or SASL setting without the prefix of a listener.
+pub(super) fn is_of_listeners(setting: &str) -> bool {
     let starts = ["ssl.", "sasl.", "principal.builder.", "delegation.token."];
     let others = ["connections.max.reauth.ms", "connection.failed.authentication.delay.ms"];
     starts.iter().any(|start| setting.starts_with(start)) || others.contains(&setting)
@@ -164,60 +161,4 @@ pub(super) fn has_known_prefix(reader: &Reader<'_>, name: &str, definition: &Def
     let is_known = [METRICS_LISTENER, &peer].contains(&listener)
         || !matches!(listener::mapped(listener, &map), Ok(None));
     is_known && mechanisms.contains(&mechanism)
-}
-
-impl BrokerConfig {
-    /// The TLS and SASL settings of a listener, with defaults and secrets. A setting with the
-    /// listener's prefix replaces the general one, and keeps the prefix of its SASL mechanism.
-    ///
-    /// As in Kafka (KIP-684), a general `ssl.client.auth` applies only to the protocol `SSL`.
-    #[must_use]
-    pub fn listener_security(
-        &self,
-        listener: &str,
-        protocol: SecurityProtocol,
-    ) -> BTreeMap<String, String> {
-        let prefix = format!("listener.name.{}.", listener.to_ascii_lowercase());
-        let given = self.startup().security.iter();
-        let given = given.map(|(name, given)| (name.as_str(), given.value.to_string()));
-        let is_http =
-            listener == METRICS_LISTENER && self.listeners.iter().all(|it| it.name != listener);
-        let is_ssl = protocol == SecurityProtocol::Ssl && !is_http;
-        let defaults =
-            BROKER_DEFINITIONS.iter().filter_map(|it| Some((it.name, it.default?.into())));
-        let general = defaults
-            .chain(given.clone())
-            .filter(|(name, _)| is_of_listeners(name) && (*name != CLIENT_AUTH || is_ssl));
-        let own = given.filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?, text)));
-        general.chain(own).map(|(name, text)| (name.to_owned(), text)).collect()
-    }
-
-    /// The variable `KAFKA_OPTS`, which may name a JAAS file and may have secrets in it.
-    #[must_use]
-    pub fn java_options(&self) -> &str {
-        &self.startup().java_options
-    }
-
-    /// The security settings that [`BrokerConfig::explain`] lacks, with secrets hidden.
-    pub fn explain_security(&self) -> impl Iterator<Item = (&String, String, &Origin)> {
-        let all = self.startup().security.iter();
-        all.filter(|(name, _)| broker_definition(name).is_none())
-            .map(|(name, it)| (name, shown_value(name, &it.value.to_string()), &it.origin))
-    }
-
-    /// The key stores in use, and the settings file if it has a password in it.
-    pub fn files_with_secrets(&self) -> impl Iterator<Item = &String> {
-        self.startup().files_with_secrets.iter()
-    }
-
-    /// Whether a dynamic change would seem to alter TLS or SASL. Setting the path that is in use,
-    /// which is how Kafka is told to reload a store, is no such change.
-    pub(super) fn changes_security(&self, name: &str, text: &str) -> bool {
-        let Some(definition) = definition(name) else { return false };
-        let (given, dynamic) = (&self.startup().security, self.dynamic());
-        let current = given.get(&name.to_ascii_lowercase()).or_else(|| given.get(definition.name));
-        self.startup().is_secured
-            && current.is_none_or(|it| it.value.to_string() != text)
-            && dynamic.own.get(name).is_none_or(|stored| stored != text)
-    }
 }

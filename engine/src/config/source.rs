@@ -5,11 +5,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use super::{
-    accepted_table::ACCEPTED_DEFINITIONS,
-    broker_table::BROKER_DEFINITIONS,
-    definition::{Definition, Value},
-};
+use super::definition::{Definition, Value};
 
 /// What a start is given: all that can set a broker setting, as text.
 #[derive(Clone, Debug, Default)]
@@ -68,6 +64,21 @@ impl fmt::Display for Origin {
     }
 }
 
+/// A setting as it was written.
+#[derive(Clone, Debug)]
+pub(super) struct Written {
+    /// The setting's name, or the variable's if a `MILLRACE_*` variable matches no setting.
+    pub name: String,
+    pub text: String,
+    pub origin: Origin,
+}
+
+impl Written {
+    pub(super) fn new(name: &str, text: &str, origin: Origin) -> Self {
+        Self { name: name.to_owned(), text: text.to_owned(), origin }
+    }
+}
+
 /// A value that was set, checked.
 #[derive(Clone, Debug)]
 pub(super) struct Given {
@@ -78,19 +89,3 @@ pub(super) struct Given {
 
 /// Everything that was set: for each name the one that wins.
 pub(super) type Settings = BTreeMap<&'static str, Given>;
-
-/// The definition of the broker setting `name`, or `None` for one that is not known.
-#[must_use]
-pub fn broker_definition(name: &str) -> Option<&'static Definition> {
-    [BROKER_DEFINITIONS, ACCEPTED_DEFINITIONS].into_iter().find_map(|table| {
-        let at = table.binary_search_by(|known| known.name.cmp(name)).ok()?;
-        table.get(at)
-    })
-}
-
-/// The names of all broker settings.
-pub(super) fn all_names() -> impl Iterator<Item = &'static str> {
-    let tables =
-        [BROKER_DEFINITIONS, ACCEPTED_DEFINITIONS, &super::security::AUTHORIZER_DEFINITIONS];
-    tables.into_iter().flatten().map(|definition| definition.name)
-}

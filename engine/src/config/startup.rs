@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     ConfigError, Definition, Origin, Rule, Sources, Usage, Value,
-    broker::Reader,
+    authorizer_table::{AUTHORIZER, AUTHORIZER_DEFINITIONS},
     broker_definition,
     definition::split_list,
-    dynamic::ruling_definition,
     environment::KafkaVariables,
     host_name,
     ignored::Ignored,
-    layers::{self, Written},
+    layers,
+    lookup::ruling_definition,
     providers::Providers,
-    security::{self, AUTHORIZER, AUTHORIZER_DEFINITIONS},
-    source::{Given, Settings},
+    reader::Reader,
+    security,
+    source::{Given, Settings, Written},
 };
 use crate::text::{escape_controls, shown_value};
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    BrokerConfig, ConfigError,
+    ConfigError,
     definition::{Definition, Rule, Value},
     nearest::nearest,
     topic_table::{DECOMPRESSED_MAX, TOPIC_DEFINITIONS},
@@ -113,21 +113,12 @@ impl Default for TopicConfig {
 }
 
 impl TopicConfig {
-    /// The settings of a topic with `overrides` on `broker`. An unknown name, an ill-typed value
-    /// or a combination that Kafka refuses is an error that names the setting. Clients receive it
-    /// as INVALID_CONFIG.
-    pub fn resolve(broker: &BrokerConfig, overrides: &Overrides) -> Result<Self, ConfigError> {
-        if overrides.is_empty() {
-            return Ok((*broker.topic_defaults).clone());
-        }
-        let values = values(broker.given_texts(), overrides)?;
-        check_together(&values)?;
-        Ok(Self::from_values(&values))
-    }
-
-    /// The settings of a topic without overrides, from the texts of the broker's own settings.
-    pub(super) fn defaults(given: &BTreeMap<&'static str, String>) -> Result<Self, ConfigError> {
-        let values = values(given, &Overrides::new())?;
+    /// The settings of a topic with `overrides`. `given` has the broker's settings as text.
+    pub(super) fn from_texts(
+        given: &BTreeMap<&'static str, String>,
+        overrides: &Overrides,
+    ) -> Result<Self, ConfigError> {
+        let values = values(given, overrides)?;
         check_together(&values)?;
         Ok(Self::from_values(&values))
     }

@@ -1,6 +1,6 @@
 //! The settings of transactions, and of the topic that holds their state.
 
-use super::{broker::Reader, topic_table::SEGMENT_BYTES_MIN};
+use super::{reader::Reader, topic_table::SEGMENT_BYTES_MIN};
 
 /// All of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
