@@ -11,8 +11,8 @@ use super::{
     node::Shared,
 };
 use crate::{
-    limits::{COMMAND_TIMEOUT, CONTROLLER_RETRY, METADATA_GROUP_BYTES},
-    meta::{self, Outcome, Record, Refusal, State, replicated::encode_records, writer::Submission},
+    limits::{COMMAND_TIMEOUT, CONTROLLER_RETRY},
+    meta::{self, Outcome, Planner, Record, Refusal, writer::Submission},
     peer::control::ControllerRequest,
     types::TopicId,
 };
@@ -31,9 +31,9 @@ impl Commands {
         Self { node, metadata }
     }
 
-    /// Gives a command without a deadline the default one. Returns its deadline.
-    pub(super) fn set_deadline(node: &Shared, submission: &mut Submission) -> u64 {
-        submission.deadline_or(node.runtime().monotonic_ns() + TIMEOUT_NS)
+    /// Gives a command without a deadline the default one.
+    pub(super) fn set_deadline(node: &Shared, submission: &mut Submission) {
+        submission.set_default_deadline(node.runtime().monotonic_ns() + TIMEOUT_NS);
     }
 
     pub(super) async fn run(self) {
@@ -62,33 +62,27 @@ impl Commands {
 
     /// Plans `first`, and as many waiting commands as fit into the same change.
     fn plan(&self, first: Vec<Submission>) -> (Planned, Vec<Record>) {
-        let (mut state, mut first) = (self.metadata.state(), first.into_iter());
-        let (mut planned, mut records, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let waiting = |bytes| (bytes < METADATA_GROUP_BYTES).then(|| self.node.next_command())?;
-        while let Some(mut submission) = first.next().or_else(|| waiting(bytes)) {
-            if Self::set_deadline(&self.node, &mut submission) <= self.node.runtime().monotonic_ns()
-            {
-                let text = "The request timed out in the metadata queue and was not applied.";
-                submission.answer(Err(Refusal::Busy(text.to_owned())));
+        let (mut planner, mut first) = (Planner::new(self.metadata.state()), first.into_iter());
+        let mut planned = Vec::new();
+        let waiting = |planner: &Planner| (!planner.is_full()).then(|| self.node.next_command())?;
+        while let Some(mut submission) = first.next().or_else(|| waiting(&planner)) {
+            Self::set_deadline(&self.node, &mut submission);
+            if let Err(refusal) = submission.check_deadline(self.node.runtime().monotonic_ns()) {
+                submission.answer(Err(refusal));
                 continue;
             }
-            let new_id = self.new_topic_id(&state);
-            let answer = state.execute(submission.command(), new_id).map(|(new, outcome)| {
-                bytes += encode_records(&new).len();
-                records.extend(new);
-                outcome
-            });
+            let answer = planner.plan(submission.command(), || Ok(self.random_topic_id()));
             planned.push((submission, answer));
         }
+        let (_, records) = planner.finish();
         (planned, records)
     }
 
-    fn new_topic_id(&self, state: &State) -> TopicId {
+    fn random_topic_id(&self) -> TopicId {
         let random = || u128::from(self.node.runtime().random());
         loop {
-            let id = meta::uuid((random() << 64 | random()).to_be_bytes()).map(TopicId);
-            if let Some(id) = id.filter(|id| state.image().topic_by_id(*id).is_none()) {
-                return id;
+            if let Some(id) = meta::uuid((random() << 64 | random()).to_be_bytes()) {
+                return TopicId(id);
             }
         }
     }

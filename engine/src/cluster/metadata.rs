@@ -12,7 +12,7 @@ use super::runtime::Runtime;
 use crate::{
     error::Result,
     meta::{
-        Image, Record, State,
+        IgnoredSettings, Image, Record, State,
         replicated::{decode_records, encode_records},
     },
     peer::control::Change,
@@ -38,6 +38,7 @@ pub(super) struct Metadata {
     awaited: Cell<(u64, Option<Fate>)>,
     /// Whether changes are news. Those that a starting node replays are not logged.
     is_current: Cell<bool>,
+    ignored_settings: RefCell<IgnoredSettings>,
 }
 
 impl Metadata {
@@ -53,6 +54,7 @@ impl Metadata {
             publish,
             awaited: Cell::new((0, None)),
             is_current: Cell::new(false),
+            ignored_settings: RefCell::default(),
         }
     }
 
@@ -96,15 +98,29 @@ impl Metadata {
 
     /// The state after `change`; `None` if that was planned on another version.
     pub(super) fn after(&self, change: &Change) -> Option<Result<State>> {
-        let state = self.state.borrow();
-        let is_current = change.base_version == state.image().version();
-        is_current.then(|| state.with_committed(&decode_records(&change.records)?))
+        Some(self.records_of(change)?.and_then(|it| self.state.borrow().with_committed(&it)))
+    }
+
+    /// The records of `change`; `None` if that was planned on another version.
+    fn records_of(&self, change: &Change) -> Option<Result<Vec<Record>>> {
+        let is_current = change.base_version == self.state.borrow().image().version();
+        is_current.then(|| decode_records(&change.records))
+    }
+
+    /// Makes `after`, which results from `records`, the next state to be published.
+    fn advance(&self, after: State, records: &[Record]) {
+        self.state.replace(after);
+        if self.is_current.get() {
+            let mut ignored_settings = self.ignored_settings.borrow_mut();
+            records.iter().for_each(|record| ignored_settings.warn(record));
+        }
     }
 
     /// Applies a committed change. [`Metadata::publish`] must follow before the task yields.
     pub(super) fn apply(&self, change: &Change) -> Result<()> {
-        let Some(after) = self.after(change).transpose()? else { return Ok(()) };
-        self.state.replace(after);
+        let Some(records) = self.records_of(change).transpose()? else { return Ok(()) };
+        let after = self.state.borrow().with_committed(&records)?;
+        self.advance(after, &records);
         let other = (!change.records.is_empty()).then_some(Fate::Superseded);
         self.decide(|id| if id == change.id { Some(Fate::Applied) } else { other });
         Ok(())
@@ -122,8 +138,9 @@ impl Metadata {
         if version < self.state.borrow().image().version() {
             return Ok(());
         }
-        let after = self.state.borrow().with_snapshot(&decode_records(records)?, version)?;
-        self.state.replace(after);
+        let records = decode_records(records)?;
+        let after = self.state.borrow().with_snapshot(&records, version)?;
+        self.advance(after, &records);
         self.decide(|_| Some(Fate::Unknown));
         self.publish();
         Ok(())
@@ -153,5 +170,30 @@ fn report_brokers(before: &Image, after: &Image) {
             (false, true) => crate::notice!("millrace: broker {node} is offline"),
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{io::fake::Sim, notice::TOLD, types::NodeId};
+
+    #[test]
+    fn a_member_warns_once_about_an_ignored_setting_but_not_during_replay() {
+        let sim = Sim::new(0);
+        let state = State::replicated(Arc::default(), "cluster", NodeId(1));
+        let metadata = Metadata::new(Runtime::new(sim.env()), state, Box::new(|_| {}));
+        let set = |threads: &str| {
+            let overrides = [("num.io.threads".to_owned(), threads.to_owned())].into();
+            let change = metadata.change(&[Record::BrokerConfigChanged { node: None, overrides }]);
+            metadata.apply(&change).expect("the change is valid");
+            metadata.publish();
+            TOLD.take()
+        };
+        assert!(set("7").is_empty(), "the node is still replaying its log");
+        metadata.mark_current();
+        let [warning] = &set("8")[..] else { panic!("not one line") };
+        assert!(warning.contains("num.io.threads is stored but has no effect"), "{warning}");
+        assert!(set("9").is_empty(), "each setting is reported once");
     }
 }

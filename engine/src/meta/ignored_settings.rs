@@ -8,13 +8,13 @@ use crate::config::{ACCEPTED_DEFINITIONS, GROUP_DEFINITIONS, TOPIC_DEFINITIONS, 
 
 /// The ignored settings that this process has reported.
 #[derive(Default)]
-pub(super) struct IgnoredSettings {
+pub(crate) struct IgnoredSettings {
     reported: BTreeSet<&'static str>,
 }
 
 impl IgnoredSettings {
     /// Logs a warning for each ignored setting in `record` that has not been reported yet.
-    pub(super) fn warn(&mut self, record: &Record) {
+    pub(crate) fn warn(&mut self, record: &Record) {
         let (resource, overrides, known) = match record {
             Record::TopicCreated { overrides, .. } | Record::ConfigChanged { overrides, .. } => {
                 ("topic", overrides, TOPIC_DEFINITIONS)

@@ -11,7 +11,10 @@ use crate::{
     types::NodeId,
 };
 
-/// The bytes of a list of records: each with its length in 32 bits before it.
+/// The size of the length field that precedes each record in a list.
+pub(super) const LENGTH_BYTES: usize = size_of::<u32>();
+
+/// Encodes a list of records, each preceded by its length.
 pub(crate) fn encode_records(records: &[Record]) -> Vec<u8> {
     let mut out = Vec::new();
     for record in records {

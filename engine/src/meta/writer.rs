@@ -1,12 +1,12 @@
-//! The one writer of the metadata log, on a thread of its own.
+//! The writer of a single node's metadata log, which runs on a thread of its own.
 //!
-//! Owns the order of things: plan, write and flush, publish the image, answer. Commands that wait
-//! together are committed by one flush. In a cluster, [`MetaHandle`] leads to the quorum instead.
+//! The writer plans the queued commands, commits their records with one fsync, publishes the image
+//! and then sends the responses. In a cluster, [`MetaHandle`] forwards commands to the quorum.
 //!
-//! Invariant: an image is published only when its records are durable, and a command is answered
-//! only when an image that holds its records is published. But for want of room, a failed write or
-//! flush is final: every command from then on is refused, and the images published so far stay as
-//! they are.
+//! Invariant: an image is published only after its records are durable, and a command gets its
+//! response only after that image is published. A write that runs out of disk space fails only its
+//! own group. After any other failed write or fsync, all later commands are refused, and the
+//! published images stay valid.
 
 use std::{
     fmt,
@@ -25,6 +25,7 @@ use super::{
     ignored_settings::IgnoredSettings,
     image::{Directory, Image},
     opening::{self, Opened},
+    planner::Planner,
     record::Record,
     state::State,
     store,
@@ -37,8 +38,8 @@ use crate::{
     types::TopicId,
 };
 
-/// How a command's sender learns what became of it. Called once, on the writer's thread (or the
-/// sender's, if the command was not taken); it must not block.
+/// Receives the result of a command. It is called once and must not block. It runs on the writer's
+/// thread, or on the sender's if the command was not queued.
 pub type Done = Box<dyn FnOnce(std::result::Result<Outcome, Refusal>) + Send>;
 
 /// Takes each new image, in order, on the writer's thread; it must not block.
@@ -88,16 +89,16 @@ impl fmt::Debug for MetaHandle {
     }
 }
 
-/// The receiving end, and whether anybody still serves it. The channel itself keeps what was sent
-/// to a receiver that is gone, unanswered, so whoever comes last empties it.
+/// The receiving end of the channel. A channel keeps its messages after the writer has ended, so
+/// the writer or a later sender must drain it.
 struct Queue {
     receiver: Receiver<Message>,
     ended: AtomicBool,
 }
 
 impl Queue {
-    /// Answers all that waits. A sender looks at `ended` after it has sent, the writer looks at
-    /// the queue after it has ended: one of them sees the other.
+    /// Refuses all queued commands. A sender checks `ended` after it sends, and the writer drains
+    /// the queue after it sets `ended`, so no command is missed.
     fn refuse_all(&self) {
         while self.receiver.try_recv().is_ok() {}
     }
@@ -118,13 +119,13 @@ enum Message {
     Stop,
 }
 
-/// A command whose sender waits. Dropped without an answer, it answers that the writer stopped.
+/// A command whose sender waits for the result. Dropping it sends [`Refusal::Stopping`].
 pub struct Submission {
     command: Command,
     /// When the sender stops waiting, on the monotonic clock.
     deadline_ns: Option<u64>,
     done: Option<Done>,
-    /// Its part of what all hold; `None` if that would be too much.
+    /// Its share of the queue's memory budget, or `None` if it did not fit.
     held: Option<Held>,
 }
 
@@ -139,12 +140,21 @@ impl Submission {
         &self.command
     }
 
-    /// The sender's deadline, which becomes `default_ns` if it has none.
-    pub(crate) fn deadline_or(&mut self, default_ns: u64) -> u64 {
-        *self.deadline_ns.get_or_insert(default_ns)
+    /// Sets the deadline unless the command has one.
+    pub(crate) fn set_default_deadline(&mut self, default_ns: u64) {
+        self.deadline_ns.get_or_insert(default_ns);
     }
 
-    /// Answers that too many commands wait.
+    /// Refuses the command if its deadline is `now_ns` or earlier.
+    pub(crate) fn check_deadline(&self, now_ns: u64) -> std::result::Result<(), Refusal> {
+        if self.deadline_ns.is_some_and(|deadline_ns| deadline_ns <= now_ns) {
+            let message = "The request timed out in the metadata queue and was not applied.";
+            return Err(Refusal::Busy(message.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Refuses the command because the queue is full.
     pub fn refuse_as_busy(self) {
         let message = "Too many metadata changes are queued. Try again later.";
         self.answer(Err(Refusal::Busy(message.to_owned())));
@@ -152,7 +162,7 @@ impl Submission {
 
     pub(crate) fn answer(mut self, answer: std::result::Result<Outcome, Refusal>) {
         let done = self.done.take();
-        // Its memory is free before its sender goes on.
+        // Release the command's memory before the sender can submit another.
         drop(self);
         if let Some(done) = done {
             done(answer);
@@ -167,7 +177,7 @@ struct Held {
 }
 
 impl Held {
-    /// Counts `bytes` more; `None` if the sum is too much then, unless they are all there is.
+    /// Reserves `bytes`, or returns `None` if they exceed the budget. A lone command always fits.
     fn take(sum_bytes: &Arc<AtomicUsize>, bytes: usize) -> Option<Self> {
         let added = |held: usize| {
             let sum = held.saturating_add(bytes);
@@ -194,10 +204,10 @@ impl Drop for Submission {
 }
 
 impl MetaHandle {
-    /// Hands `command` to the writer and returns at once. `done` is called with what became of it,
-    /// after the image that shows it was published; with [`Refusal::Busy`] if too many wait or
-    /// hold too much, or if its turn comes at `deadline_ns` of the monotonic clock or later. As in
-    /// Kafka's controller, nothing is done then that nobody waits for any more.
+    /// Queues `command` and returns at once. `done` gets the result after the image with the change
+    /// is published. The result is [`Refusal::Busy`] if the queue is full, or if the monotonic
+    /// clock has reached `deadline_ns` when the command is planned. As in Kafka's controller, such
+    /// a command is not applied.
     pub fn submit(&self, command: Command, deadline_ns: Option<u64>, done: Done) {
         let held = Held::take(&self.held_bytes, command.held_bytes());
         let submission = Submission { command, deadline_ns, done: Some(done), held };
@@ -237,8 +247,8 @@ impl MetaHandle {
         &self.directories.present
     }
 
-    /// Data directories that the node had and that are not in `log.dirs`, while partitions are
-    /// nowhere: those may be in them.
+    /// The node's former data directories that are missing from `log.dirs` and may hold partitions
+    /// that were not found.
     #[must_use]
     pub fn absent_directories(&self) -> &[Directory] {
         &self.directories.absent
@@ -250,17 +260,17 @@ impl MetaHandle {
         let Destination::Thread(writer) = &self.destination else { return };
         let thread = writer.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some(thread) = thread else { return };
-        // Where the queue is full, the writer makes room. Where the thread has ended by itself,
-        // nobody reads this, and there is room, since the end emptied the queue.
+        // This cannot block for ever. A running writer drains the queue, and a writer that has
+        // ended has emptied it.
         drop(writer.sender.send(Message::Stop));
         drop(thread.join());
     }
 }
 
-/// Opens the data directories of `broker`, recovers the metadata and starts the writer; `health` is
-/// that of the first directory's file system, where the metadata log lies. Returns a handle and the
-/// image as recovered; `publish` gets those that follow. An error is one line: a directory in use,
-/// of another node, or unusable; metadata that does not check out.
+/// Opens the data directories of `broker`, recovers the metadata and starts the writer. `health`
+/// belongs to the file system of the first directory, which holds the metadata log. Returns a
+/// handle and the recovered image, and `publish` gets the later images. Fails if a directory is in
+/// use, unusable or another node's, or if the metadata is corrupt.
 pub fn start(
     broker: Arc<BrokerConfig>,
     health: &DiskHealth,
@@ -311,15 +321,13 @@ struct Writer<J> {
     now: Now,
     ignored_settings: IgnoredSettings,
     failure: Option<Refusal>,
-    /// The last append found no room, and the operator knows.
+    /// Whether the last append ran out of disk space or file descriptors, which has been logged.
     is_short: bool,
 }
 
 /// Commands that one flush commits.
 struct Group {
-    after: State,
-    records: Vec<Record>,
-    record_bytes: usize,
+    planner: Planner,
     answers: Vec<(Submission, std::result::Result<Outcome, Refusal>)>,
 }
 
@@ -345,7 +353,7 @@ impl<J: Journal> Writer<J> {
                 break;
             }
         }
-        // Nothing can be done about a failure now, and recovery copes with what is there.
+        // A failure can be ignored here, because the next startup recovers the log.
         drop(self.journal.finish());
     }
 
@@ -353,20 +361,16 @@ impl<J: Journal> Writer<J> {
         assert!(!group.is_full(), "a full group is committed first");
         let answer = match &self.failure {
             Some(failure) => Err(failure.clone()),
-            None if self.is_late(&submission) => Err(Refusal::Busy(
-                "The request timed out in the metadata queue and was not applied.".to_owned(),
-            )),
-            None => group.execute(&submission.command),
+            None => submission
+                .check_deadline((self.now)())
+                .and_then(|()| group.planner.plan(&submission.command, random_topic_id)),
         };
         group.answers.push((submission, answer));
     }
 
-    fn is_late(&self, submission: &Submission) -> bool {
-        submission.deadline_ns.is_some_and(|deadline_ns| deadline_ns <= (self.now)())
-    }
-
     fn commit(&mut self, group: Group) {
-        let Group { after, records, answers, .. } = group;
+        let Group { planner, answers } = group;
+        let (after, records) = planner.finish();
         if !records.is_empty() {
             if let Err(error) = self.journal.append(&records) {
                 let failure = match error.kind() {
@@ -419,38 +423,18 @@ fn refusal_of(error: &Error) -> Refusal {
     Refusal::Failed(format!("The metadata log cannot be written: {error}"))
 }
 
+fn random_topic_id() -> std::result::Result<TopicId, Refusal> {
+    store::random_topic_id().map_err(|error| Refusal::Failed(error.to_string()))
+}
+
 impl Group {
-    fn new(after: State) -> Self {
-        Self { after, records: Vec::new(), record_bytes: 0, answers: Vec::new() }
+    fn new(state: State) -> Self {
+        Self { planner: Planner::new(state), answers: Vec::new() }
     }
 
-    /// Whether those that wait for it have waited for enough.
+    /// Whether the group must be committed before another command is planned.
     fn is_full(&self) -> bool {
-        self.record_bytes >= limits::METADATA_GROUP_BYTES
-            || self.answers.len() >= limits::METADATA_COMMANDS_QUEUED
-    }
-
-    fn execute(&mut self, command: &Command) -> std::result::Result<Outcome, Refusal> {
-        let new_id = self.new_topic_id()?;
-        let (records, outcome) = self.after.execute(command, new_id)?;
-        for record in &records {
-            let mut bytes = Vec::new();
-            record.encode(&mut bytes);
-            self.record_bytes += bytes.len();
-        }
-        self.records.extend(records);
-        assert!(self.record_bytes >= self.records.len(), "no record is empty");
-        Ok(outcome)
-    }
-
-    fn new_topic_id(&self) -> std::result::Result<TopicId, Refusal> {
-        loop {
-            let id =
-                store::random_topic_id().map_err(|error| Refusal::Failed(error.to_string()))?;
-            if self.after.image().topic_by_id(id).is_none() {
-                return Ok(id);
-            }
-        }
+        self.planner.is_full() || self.answers.len() >= limits::METADATA_COMMANDS_QUEUED
     }
 }
 

@@ -79,7 +79,7 @@ impl Node {
                 Submission { command, deadline_ns: None, done: Some(done), held: None };
             writer.plan(&mut group, submission);
         }
-        let after = Facts::of(group.after.image());
+        let after = Facts::of(group.planner.state().image());
         writer.commit(group);
         let is_acknowledged = answers.try_iter().any(|is_ok| is_ok);
         if is_acknowledged {
