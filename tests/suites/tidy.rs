@@ -280,6 +280,19 @@ fn an_import_against_the_order_of_the_logs_parts_is_reported() {
 }
 
 #[test]
+fn an_import_against_the_order_of_the_metadatas_parts_is_reported() {
+    for (file, text, rules) in [
+        ("records/record.rs", "use crate::meta::image::Image;\n", &["meta-import"][..]),
+        ("store/mod.rs", "use super::writer::Publish;\n", &["meta-import"]),
+        ("plans/plan.rs", "use crate::meta::State;\n", &["meta-import"]),
+        ("drawer.rs", "fn f() {}\n", &["meta-import"]),
+        ("plans/plan.rs", "use super::command;\nuse crate::meta::image::Image;\n", &[]),
+    ] {
+        assert_eq!(broken(&format!("engine/src/meta/{file}"), text), rules, "{file}: {text}");
+    }
+}
+
+#[test]
 fn the_parts_of_the_shard_depend_on_each_other_in_one_direction() {
     let findings = tidy::shard_cycles(&repository());
     let lines: Vec<String> = findings.iter().map(Finding::to_string).collect();

@@ -3,13 +3,17 @@
 use std::sync::Arc;
 
 use super::{
-    CLUSTER_FORMAT_LEVEL,
-    identity::{self, Identity},
+    image::state::State,
     local::LocalMetadata,
-    opening,
-    security::scram::CredentialChange,
-    state::{FORMAT_LEVEL, State},
-    store,
+    records::{
+        levels::{CLUSTER_FORMAT_LEVEL, FORMAT_LEVEL},
+        scram::CredentialChange,
+    },
+    store::{
+        self,
+        identity::{self, Identity},
+        opening,
+    },
 };
 use crate::{
     config::{BrokerConfig, Founding, Mode},

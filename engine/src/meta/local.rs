@@ -4,11 +4,12 @@
 use std::{path::PathBuf, sync::Arc};
 
 use super::{
-    CLUSTER_FORMAT_LEVEL, MetaHandle,
-    opening::{self, Opened},
-    record::Record,
-    store,
-    writer::Forward,
+    records::{levels::CLUSTER_FORMAT_LEVEL, record::Record},
+    store::{
+        self,
+        opening::{self, Opened},
+    },
+    writer::{Forward, MetaHandle},
 };
 use crate::{
     config::BrokerConfig, error::Result, io::health::DiskHealth, limits::METADATA_FILE_BYTES_MAX,

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use super::{
-    LocalMetadata, Registration, State,
-    command::{Command, NewTopic},
-    opening,
-    record::Record,
-    state::FORMAT_LEVEL,
-    store,
+    image::state::State,
+    local::LocalMetadata,
+    plans::command::{Command, NewTopic},
+    records::{levels::FORMAT_LEVEL, record::Record, registration::Registration},
+    store::{self, opening},
 };
 use crate::{
     config::BrokerConfig,

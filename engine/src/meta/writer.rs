@@ -20,15 +20,17 @@ use std::{
 use crossbeam::channel::{self, Receiver, Sender, TrySendError};
 
 use super::{
-    command::{Command, Outcome, Refusal},
-    directories::Directories,
-    ignored_settings::IgnoredSettings,
-    image::{Directory, Image},
-    opening::{self, Opened},
-    planner::Planner,
-    record::Record,
-    state::State,
-    store,
+    image::{Image, ignored_settings::IgnoredSettings, state::State},
+    plans::{
+        command::{Command, Outcome, Refusal},
+        planner::Planner,
+    },
+    records::record::Directory,
+    store::{
+        self, MetadataLog,
+        directories::Directories,
+        opening::{self, Opened},
+    },
 };
 use crate::{
     config::BrokerConfig,
@@ -50,17 +52,6 @@ pub type Forward = Arc<dyn Fn(Submission) + Send + Sync>;
 
 /// The monotonic clock, in nanoseconds.
 pub(super) type Now = Box<dyn Fn() -> u64 + Send>;
-
-/// Where records are kept.
-pub(super) trait Journal {
-    /// Appends the records; durable when it returns. A failure is final, but for one of kind
-    /// `Full`, which has changed nothing.
-    fn append(&mut self, records: &[Record]) -> Result<()>;
-    /// Puts a snapshot in place of the log if that has grown long. A failure is final.
-    fn checkpoint(&mut self, state: &State) -> Result<()>;
-    /// Makes everything durable at a clean stop.
-    fn finish(&mut self) -> Result<()>;
-}
 
 /// Sends commands to the writer; cheap to clone, from any thread.
 #[derive(Clone)]
@@ -284,9 +275,9 @@ pub fn start(
 }
 
 /// Starts the thread. `held` lives as long as it does.
-pub(super) fn run<J: Journal + Send + 'static, H: Send + 'static>(
+pub(super) fn run<L: MetadataLog + Send + 'static, H: Send + 'static>(
     state: State,
-    journal: J,
+    log: L,
     publish: Publish,
     now: Now,
     directories: Directories,
@@ -295,7 +286,7 @@ pub(super) fn run<J: Journal + Send + 'static, H: Send + 'static>(
     let (sender, receiver) = channel::bounded(limits::METADATA_COMMANDS_QUEUED);
     let ignored_settings = IgnoredSettings::default();
     let writer =
-        Writer { state, journal, publish, now, ignored_settings, failure: None, is_short: false };
+        Writer { state, log, publish, now, ignored_settings, failure: None, is_short: false };
     let queue = Arc::new(Queue { receiver, ended: AtomicBool::new(false) });
     let end = End(queue.clone());
     #[expect(clippy::disallowed_methods, reason = "the one thread of the metadata log")]
@@ -314,9 +305,9 @@ pub(super) fn run<J: Journal + Send + 'static, H: Send + 'static>(
     })
 }
 
-struct Writer<J> {
+struct Writer<L> {
     state: State,
-    journal: J,
+    log: L,
     publish: Publish,
     now: Now,
     ignored_settings: IgnoredSettings,
@@ -331,7 +322,7 @@ struct Group {
     answers: Vec<(Submission, std::result::Result<Outcome, Refusal>)>,
 }
 
-impl<J: Journal> Writer<J> {
+impl<L: MetadataLog> Writer<L> {
     fn serve(mut self, receiver: &Receiver<Message>) {
         while let Ok(Message::Submit(first)) = receiver.recv() {
             let mut group = Group::new(self.state.clone());
@@ -354,7 +345,7 @@ impl<J: Journal> Writer<J> {
             }
         }
         // A failure can be ignored here, because the next startup recovers the log.
-        drop(self.journal.finish());
+        drop(self.log.finish());
     }
 
     fn plan(&self, group: &mut Group, submission: Submission) {
@@ -372,7 +363,7 @@ impl<J: Journal> Writer<J> {
         let Group { planner, answers } = group;
         let (after, records) = planner.finish();
         if !records.is_empty() {
-            if let Err(error) = self.journal.append(&records) {
+            if let Err(error) = self.log.append(&records) {
                 let failure = match error.kind() {
                     Kind::Full => self.report_no_space(&error),
                     _ => self.fail(&error),
@@ -393,7 +384,7 @@ impl<J: Journal> Writer<J> {
         for (submission, answer) in answers {
             submission.answer(answer);
         }
-        if let Err(error) = self.journal.checkpoint(&self.state) {
+        if let Err(error) = self.log.checkpoint(&self.state) {
             self.fail(&error);
         }
     }

@@ -136,7 +136,7 @@ const SMALLVEC: &[&str] = &[
     "engine/src/log/format/snapshot.rs",
     "engine/src/log/state/tail.rs",
     "engine/src/log/state/volume/flush_queue.rs",
-    "engine/src/meta/partition.rs",
+    "engine/src/meta/records/partition.rs",
     "engine/src/shard/",
     "net/src/handler/api/fetch",
     "net/src/handler/api/produce/mod.rs",

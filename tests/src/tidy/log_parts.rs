@@ -35,25 +35,37 @@ const IMMUTABLE: [(&str, &str); 1] = [("engine/src/log/settings.rs", "Settings")
 
 /// A part of the log imports only from itself and from the parts before it.
 pub(super) fn imports(source: &Source, findings: &mut Vec<Finding>) {
-    let Some(inside) = source.path.strip_prefix(LOG) else { return };
+    check_order("log", &PARTS, "log-import", source, findings);
+}
+
+/// Reports under `rule` each import by a part of `engine/src/{top}` from a later one of `parts`.
+pub(super) fn check_order(
+    top: &str,
+    parts: &[&str],
+    rule: &'static str,
+    source: &Source,
+    findings: &mut Vec<Finding>,
+) {
+    let Some(inside) = source.path.strip_prefix(&format!("engine/src/{top}/")) else { return };
     let module: Vec<&str> =
         inside.trim_end_matches(".rs").split('/').filter(|name| *name != "mod").collect();
     let Some(part) = module.first().filter(|_| source.production_lines() > 0) else { return };
     let mut push = |line, text| {
-        findings.push(Finding { path: source.path.clone(), line, rule: "log-import", text });
+        findings.push(Finding { path: source.path.clone(), line, rule, text });
     };
-    let Some(rank) = PARTS.iter().position(|name| name == part) else {
-        return push(1, format!("log::{part} is missing from the table of the log's parts"));
+    let Some(rank) = parts.iter().position(|name| name == part) else {
+        return push(1, format!("{top}::{part} is missing from the table of its parts"));
     };
     for (line, path) in paths(source) {
-        let path = absolute("log", &module, &path);
+        let path = absolute(top, &module, &path);
         let named = match path.as_slice() {
-            ["log", named, ..] => *named,
-            [] | ["*"] | ["log"] => "self",
+            [first, named, ..] if *first == top => *named,
+            [first] if *first == top => "self",
+            [] | ["*"] => "self",
             _ => continue,
         };
-        if !PARTS[..=rank].contains(&named) {
-            push(line, format!("log::{part} must not import log::{named}"));
+        if !parts[..=rank].contains(&named) {
+            push(line, format!("{top}::{part} must not import {top}::{named}"));
         }
     }
 }

@@ -10,6 +10,7 @@ mod homes;
 mod imports;
 mod licences;
 mod log_parts;
+mod meta_parts;
 mod references;
 mod shard_parts;
 mod sizes;
@@ -50,7 +51,7 @@ impl fmt::Display for Finding {
 type Rule = fn(&Source, &mut Vec<Finding>);
 
 /// Every rule over a Rust file, with its short name.
-pub const RULES: [(&str, Rule); 13] = [
+pub const RULES: [(&str, Rule); 14] = [
     ("file-size", sizes::file),
     ("function-size", sizes::function),
     ("line-width", sizes::line),
@@ -62,6 +63,7 @@ pub const RULES: [(&str, Rule); 13] = [
     ("import", imports::modules),
     ("log-import", log_parts::imports),
     ("log-fields", log_parts::fields),
+    ("meta-import", meta_parts::imports),
     ("package", homes::packages),
     ("error-code", homes::error_codes),
 ];

@@ -9,15 +9,13 @@
 use std::io;
 
 use super::{
-    super::{
-        journal::{self, Recovered},
-        record::Record,
-    },
     Store, failed,
+    file_format::{self, Recovered},
 };
 use crate::{
     error::{Error, Kind, Result},
     limits::METADATA_PREALLOCATE_BYTES,
+    meta::records::record::Record,
     planted::{Bug, is_planted},
 };
 
@@ -53,7 +51,7 @@ impl Store {
     pub(super) fn append_frame(&mut self, records: &[Record]) -> Result<()> {
         self.pay_seal()?;
         let mut bytes = Vec::new();
-        journal::put_frame(&mut bytes, self.next_index, records);
+        file_format::put_frame(&mut bytes, self.next_index, records);
         self.put(&bytes)?;
         if !is_planted(Bug::AnswerUnflushedMetadata) {
             self.flush()?;
@@ -82,8 +80,8 @@ impl Store {
     }
 
     fn write_seal(&mut self) -> Result<()> {
-        let mut bytes = Vec::with_capacity(journal::SEAL_BYTES);
-        journal::put_seal(&mut bytes, self.salt, self.length, self.next_index);
+        let mut bytes = Vec::with_capacity(file_format::SEAL_BYTES);
+        file_format::put_seal(&mut bytes, self.salt, self.length, self.next_index);
         self.put(&bytes)
     }
 

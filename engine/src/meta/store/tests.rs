@@ -8,7 +8,7 @@ use super::*;
 use crate::{
     config::BrokerConfig,
     limits::METADATA_PREALLOCATE_BYTES,
-    meta::{PartitionState, writer::Journal},
+    meta::PartitionState,
     types::{NodeId, TopicId},
 };
 
@@ -76,7 +76,7 @@ fn a_log_cut_anywhere_in_its_last_group_opens_and_goes_on() {
     for (length, zeros_len) in cuts {
         fs::write(&path, [&whole[..length], &zeros[..zeros_len]].concat()).expect("cut");
         let (mut store, mut state) = reopen(temp.path()).expect("a torn write is cut");
-        let frame_is_whole = length >= whole.len() - journal::SEAL_BYTES;
+        let frame_is_whole = length >= whole.len() - file_format::SEAL_BYTES;
         assert_eq!(state.image().topic_count(), if frame_is_whole { 3 } else { 2 });
         keep(&mut store, &mut state, &[topic(4)]);
         let (_, again) = reopen(temp.path()).expect("what was mended is whole");
@@ -92,7 +92,7 @@ fn a_flipped_bit_stops_the_start_and_changes_no_file() {
     let path = log_path(temp.path(), 0);
     let whole = content(&store);
     drop(store);
-    for byte in 0..whole.len() - journal::SEAL_BYTES {
+    for byte in 0..whole.len() - file_format::SEAL_BYTES {
         let mut flipped = whole.clone();
         flipped[byte] ^= 0x10;
         fs::write(&path, &flipped).expect("written");
@@ -275,7 +275,7 @@ fn a_full_disk_is_no_failure_and_leaves_nothing_half_written() {
 
     // A frame whose seal found no room is durable; the seal comes before whatever follows.
     store.owes_seal = true;
-    store.length -= journal::SEAL_BYTES as u64;
+    store.length -= file_format::SEAL_BYTES as u64;
     store.clear_ahead().expect("cleared");
     let whole = std::mem::replace(&mut store.file, full());
     store.append(&[topic(5)]).expect_err("not even for the seal");
@@ -298,16 +298,16 @@ fn what_found_no_room_leaves_nothing_behind_the_end() {
     let temp = tempfile::tempdir().expect("a directory");
     let (mut store, mut state) = store_with_two(temp.path());
     let mut forged = Vec::new();
-    journal::put_frame(&mut forged, store.next_index + 1, &[topic(9)]);
+    file_format::put_frame(&mut forged, store.next_index + 1, &[topic(9)]);
     let mut real = Vec::new();
-    journal::put_frame(&mut real, store.next_index, &[topic(3)]);
-    let at = store.length + (real.len() + journal::SEAL_BYTES) as u64;
+    file_format::put_frame(&mut real, store.next_index, &[topic(3)]);
+    let at = store.length + (real.len() + file_format::SEAL_BYTES) as u64;
     store.file.write_all_at(&forged, at).expect("written");
     store.clear_ahead().expect("cleared");
     keep(&mut store, &mut state, &[topic(3)]);
     content(&store);
     // As after a kill in the middle of such a write.
-    let next = store.length + (real.len() + journal::SEAL_BYTES) as u64;
+    let next = store.length + (real.len() + file_format::SEAL_BYTES) as u64;
     store.file.write_all_at(&forged, next).expect("written");
     drop(store);
     let (mut store, mut state) = reopen(temp.path()).expect("a torn write is cleared");

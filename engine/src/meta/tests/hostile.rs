@@ -3,7 +3,7 @@
 use crate::{
     crc::crc32c,
     fuzz::{damage, reaching_runs},
-    meta::{identity::Identity, partition_metadata},
+    meta::store::{identity::Identity, partition_metadata},
     types::{NodeId, TopicId, uuid_text},
 };
 

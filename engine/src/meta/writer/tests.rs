@@ -13,7 +13,7 @@ use std::{
 use super::*;
 use crate::{
     config::{Flag, Sources},
-    meta::{NewTopic, TopicRef, partition_metadata},
+    meta::{NewTopic, Record, TopicRef, store::partition_metadata},
     types::NodeId,
 };
 
@@ -44,7 +44,7 @@ fn create(name: &str) -> Command {
     Command::CreateTopic(NewTopic::with_defaults(name))
 }
 
-/// A journal whose appends tell that they have begun, wait for leave, fail on demand, and are
+/// A log whose appends tell that they have begun, wait for leave, fail on demand, and are
 /// counted.
 struct Fake {
     begun: Sender<()>,
@@ -52,7 +52,7 @@ struct Fake {
     leave: Receiver<Result<()>>,
 }
 
-impl Journal for Fake {
+impl MetadataLog for Fake {
     fn append(&mut self, records: &[Record]) -> Result<()> {
         self.begun.send(()).ok();
         self.leave.recv().expect("the test gives leave")?;
@@ -86,7 +86,7 @@ fn rig() -> Rig {
     let (publish, images) = channel::unbounded();
     let (answered, answers) = channel::unbounded();
     let appended = Arc::new(AtomicU64::new(0));
-    let journal = Fake { begun: begun_sender, appended: appended.clone(), leave: leave_receiver };
+    let log = Fake { begun: begun_sender, appended: appended.clone(), leave: leave_receiver };
     let seen = appended.clone();
     let publish: Publish = Box::new(move |image| {
         assert_eq!(image.version(), seen.load(Ordering::SeqCst), "published once durable");
@@ -96,7 +96,7 @@ fn rig() -> Rig {
     let now_ns = Arc::new(AtomicU64::new(0));
     let clock = now_ns.clone();
     let now = Box::new(move || clock.load(Ordering::SeqCst));
-    let handle = run(state, journal, publish, now, Directories::default(), ()).expect("starts");
+    let handle = run(state, log, publish, now, Directories::default(), ()).expect("starts");
     Rig { handle, begun, now_ns, leave, images, answers, answered, appended }
 }
 

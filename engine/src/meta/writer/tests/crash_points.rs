@@ -59,7 +59,7 @@ impl Node {
         assert!(possible.is_empty() || possible.contains(&found), "{found:?} of {possible:?}");
         Ok(Writer {
             state,
-            journal: store,
+            log: store,
             publish: Box::new(|_| {}),
             now: Box::new(|| 0),
             ignored_settings: IgnoredSettings::default(),
@@ -98,11 +98,11 @@ impl Node {
             Ok(mut writer) => {
                 for (commands, has_snapshot) in groups {
                     if *has_snapshot {
-                        writer.journal.make_snapshot_due();
+                        writer.log.make_snapshot_due();
                     }
                     self.commit(&mut writer, commands.clone());
                 }
-                let _may_fail = writer.journal.finish();
+                let _may_fail = writer.log.finish();
             }
             Err(error) => {
                 let is_met = !self.sim.disk().fault_lies_ahead();

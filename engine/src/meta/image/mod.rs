@@ -1,0 +1,425 @@
+//! The metadata at one point of the log, and the state machine (`state`) that applies records.
+//!
+//! An image is immutable and shared. A reader keeps its image until it is given a newer one. A new
+//! image per change is cheap, because images share their topics and most of their indexes.
+
+pub(super) mod ignored_settings;
+mod replicated;
+pub(super) mod state;
+
+use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc};
+
+use super::records::{
+    features::{Feature, Levels},
+    levels::CLUSTER_FORMAT_LEVEL,
+    name,
+    partition::PartitionState,
+    record::Directory,
+    registration::Registration,
+    scram::{CredentialChange, ScramCredential, ScramMechanism},
+};
+use crate::{
+    acl::{Access, Acls},
+    config::{BrokerConfig, GroupSettings, Overrides, TopicConfig},
+    quota::{Entity, Quotas, Values},
+    sorted::Sorted,
+    types::{NodeId, PartitionIndex, TopicId},
+};
+
+/// One topic.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Topic {
+    /// Its name.
+    pub name: Arc<str>,
+    /// Its id, of this topic alone even if the name is used again.
+    pub id: TopicId,
+    /// Its partitions by index.
+    pub partitions: Vec<PartitionState>,
+    /// Settings that were given, as text.
+    pub overrides: Overrides,
+    /// The settings that hold.
+    pub config: Arc<TopicConfig>,
+}
+
+impl Topic {
+    /// Partition `index`, if there is one.
+    #[must_use]
+    pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionState> {
+        self.partitions.get(usize::try_from(index.0).ok()?)
+    }
+}
+
+/// The settings that were changed of each broker, and with `None` of all.
+pub(super) type BrokerOverrides = BTreeMap<Option<NodeId>, Overrides>;
+
+/// The SCRAM credentials of each mechanism, by user.
+type Credentials = BTreeMap<ScramMechanism, Sorted<Arc<str>, Arc<ScramCredential>>>;
+
+/// The cluster at one point of the metadata log.
+#[derive(Clone)]
+pub struct Image {
+    version: u64,
+    cluster_id: Arc<str>,
+    node_id: NodeId,
+    format_level: u16,
+    protocol_level: u16,
+    next_producer_id: i64,
+    directories: Arc<[Directory]>,
+    brokers: Arc<BTreeMap<NodeId, Registration>>,
+    quotas: Arc<Quotas>,
+    acls: Arc<Acls>,
+    credentials: Arc<Credentials>,
+    features: Levels,
+    partitions: usize,
+    config: Arc<BrokerConfig>,
+    broker_overrides: Arc<BrokerOverrides>,
+    group_overrides: Sorted<Arc<str>, Arc<Overrides>>,
+    by_name: Sorted<Arc<str>, Arc<Topic>>,
+    by_id: Sorted<TopicId, Arc<Topic>>,
+    folded: Sorted<String, Arc<str>>,
+}
+
+impl fmt::Debug for Image {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "Image(version {}, {} topics)", self.version, self.by_name.len())
+    }
+}
+
+impl Image {
+    /// An image before the first record.
+    pub(crate) fn empty() -> Self {
+        Self {
+            version: 0,
+            cluster_id: Arc::from(""),
+            node_id: NodeId(0),
+            format_level: 0,
+            protocol_level: 1,
+            next_producer_id: 0,
+            directories: Arc::default(),
+            brokers: Arc::default(),
+            quotas: Arc::default(),
+            acls: Arc::default(),
+            credentials: Arc::default(),
+            features: Levels::default(),
+            partitions: 0,
+            config: Arc::default(),
+            broker_overrides: Arc::default(),
+            group_overrides: Sorted::default(),
+            by_name: Sorted::default(),
+            by_id: Sorted::default(),
+            folded: Sorted::default(),
+        }
+    }
+
+    /// Records of the metadata log that are in the image: its offset there, never falling.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// The cluster's id: 22 characters of base64url, as Kafka makes them.
+    #[must_use]
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// This node.
+    #[must_use]
+    pub fn node_id(&self) -> NodeId {
+        self.node_id
+    }
+
+    /// What the records may contain; a newer level is refused by an older program.
+    #[must_use]
+    pub fn format_level(&self) -> u16 {
+        self.format_level
+    }
+
+    /// Whether this is the metadata of a cluster rather than of a single node.
+    #[must_use]
+    pub fn is_replicated(&self) -> bool {
+        self.format_level >= CLUSTER_FORMAT_LEVEL
+    }
+
+    /// The level of the peer protocol and the replicated records that the cluster uses.
+    #[must_use]
+    pub fn protocol_level(&self) -> u16 {
+        self.protocol_level
+    }
+
+    /// Whether every node understands the peer messages of transactions, which came with level 2.
+    #[must_use]
+    pub fn supports_transactions(&self) -> bool {
+        !self.is_replicated() || self.protocol_level >= 2
+    }
+
+    pub(super) fn raise_protocol_level(&mut self, level: u16) {
+        self.protocol_level = self.protocol_level.max(level);
+    }
+
+    /// The registered brokers by ascending ID. A single node does not register.
+    pub fn brokers(&self) -> impl Iterator<Item = &Registration> {
+        self.brokers.values()
+    }
+
+    /// The registration of `node`.
+    #[must_use]
+    pub fn broker(&self, node: NodeId) -> Option<&Registration> {
+        self.brokers.get(&node)
+    }
+
+    /// Whether `node` can be given replicas.
+    #[must_use]
+    pub fn has_broker(&self, node: NodeId) -> bool {
+        if self.is_replicated() { self.brokers.contains_key(&node) } else { node == self.node_id }
+    }
+
+    /// The brokers that can lead, by ascending ID.
+    #[must_use]
+    pub fn unfenced_brokers(&self) -> Vec<NodeId> {
+        if !self.is_replicated() {
+            return vec![self.node_id];
+        }
+        self.brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.node).collect()
+    }
+
+    /// Replaces the registration of `node`, or removes it.
+    pub(super) fn set_broker(&mut self, node: NodeId, registration: Option<Registration>) {
+        let brokers = Arc::make_mut(&mut self.brokers);
+        brokers.remove(&node);
+        brokers.extend(registration.map(|registration| (node, registration)));
+    }
+
+    /// The first producer id that has not been handed out.
+    #[must_use]
+    pub fn next_producer_id(&self) -> i64 {
+        self.next_producer_id
+    }
+
+    /// The data directories that the node has had and has not given up.
+    #[must_use]
+    pub fn directories(&self) -> &[Directory] {
+        &self.directories
+    }
+
+    /// The settings of this broker that hold: what its start was given, and over it what was
+    /// changed since.
+    #[must_use]
+    pub fn config(&self) -> &Arc<BrokerConfig> {
+        &self.config
+    }
+
+    /// The settings that were given to a consumer group.
+    #[must_use]
+    pub fn group_overrides(&self, group: &str) -> Option<&Arc<Overrides>> {
+        self.group_overrides.get(group)
+    }
+
+    /// What holds for a consumer group: its own settings, else the broker's for all groups.
+    #[must_use]
+    pub fn group_settings(&self, group: &str) -> GroupSettings {
+        let none = Overrides::new();
+        let overrides = self.group_overrides(group).map_or(&none, |overrides| overrides);
+        GroupSettings::resolve(&self.config, overrides)
+    }
+
+    /// The client quotas.
+    #[must_use]
+    pub fn quotas(&self) -> &Arc<Quotas> {
+        &self.quotas
+    }
+
+    /// The ACLs.
+    #[must_use]
+    pub fn acls(&self) -> &Acls {
+        &self.acls
+    }
+
+    pub(super) fn acls_mut(&mut self) -> &mut Acls {
+        Arc::make_mut(&mut self.acls)
+    }
+
+    /// What `user` (without `User:`) may do from `address`: everything, without an authorizer.
+    #[must_use]
+    pub fn access<'a>(&'a self, user: &'a str, address: IpAddr) -> Access<'a> {
+        Access::new(&self.acls, self.config.security.authorizer.as_ref(), user, address)
+    }
+
+    /// The credential of `user` for one mechanism.
+    #[must_use]
+    pub fn scram_credential(
+        &self,
+        user: &str,
+        mechanism: ScramMechanism,
+    ) -> Option<&ScramCredential> {
+        self.credentials.get(&mechanism)?.get(user).map(|credential| &**credential)
+    }
+
+    /// All credentials with their users.
+    pub fn scram_credentials(
+        &self,
+    ) -> impl Iterator<Item = (&str, ScramMechanism, &ScramCredential)> {
+        self.credentials.iter().flat_map(|(mechanism, users)| {
+            users.iter().map(|(user, credential)| (&**user, *mechanism, &**credential))
+        })
+    }
+
+    pub(super) fn set_credential(&mut self, change: &CredentialChange) {
+        let users = Arc::make_mut(&mut self.credentials).entry(change.mechanism).or_default();
+        match &change.credential {
+            Some(credential) => {
+                users.insert(Arc::from(&*change.user), Arc::new(credential.clone()))
+            }
+            None => drop(users.remove(&*change.user)),
+        }
+    }
+
+    /// The level of a feature of the cluster.
+    #[must_use]
+    pub fn feature_level(&self, feature: Feature) -> i16 {
+        self.features.of(feature)
+    }
+
+    /// The topic called `name`.
+    #[must_use]
+    pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
+        self.by_name.get(name)
+    }
+
+    /// The topic with `id`.
+    #[must_use]
+    pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
+        self.by_id.get(&id)
+    }
+
+    /// All topics by name, ascending.
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        self.by_name.iter().map(|(_, topic)| topic)
+    }
+
+    /// Number of topics.
+    #[must_use]
+    pub fn topic_count(&self) -> usize {
+        self.by_name.len()
+    }
+
+    /// Number of partitions of all topics.
+    #[must_use]
+    pub fn partition_count(&self) -> usize {
+        self.partitions
+    }
+
+    /// A topic whose name is the same as `name` but for `.` and `_`.
+    pub(super) fn colliding(&self, name: &str) -> Option<&Arc<str>> {
+        self.folded.get(name::folded(name).as_str())
+    }
+
+    pub(super) fn set_version(&mut self, version: u64) {
+        assert!(version >= self.version, "an image never goes back");
+        self.version = version;
+    }
+
+    pub(super) fn set_identity(&mut self, cluster_id: &str, node_id: NodeId) {
+        let same = self.cluster_id.is_empty() || &*self.cluster_id == cluster_id;
+        assert!(same, "a cluster keeps its id");
+        self.cluster_id = Arc::from(cluster_id);
+        self.node_id = node_id;
+    }
+
+    /// The settings that were changed of brokers.
+    pub(super) fn broker_overrides(&self) -> &Arc<BrokerOverrides> {
+        &self.broker_overrides
+    }
+
+    /// The value that a setting was given at run time for `node`, or else for all brokers.
+    pub(crate) fn dynamic_setting(&self, node: NodeId, name: &str) -> Option<&str> {
+        let of = |node: Option<NodeId>| self.broker_overrides.get(&node)?.get(name);
+        of(Some(node)).or_else(|| of(None)).map(String::as_str)
+    }
+
+    /// Sets what holds for this broker, and the changes that it comes from.
+    pub(super) fn set_config(&mut self, config: Arc<BrokerConfig>, changed: Arc<BrokerOverrides>) {
+        assert!(changed.values().all(|overrides| !overrides.is_empty()), "each has a setting");
+        self.config = config;
+        self.broker_overrides = changed;
+    }
+
+    /// All groups with settings of their own, by id.
+    pub fn groups(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<Overrides>)> {
+        self.group_overrides.iter()
+    }
+
+    /// How many groups have settings of their own.
+    pub(super) fn group_count(&self) -> usize {
+        self.group_overrides.len()
+    }
+
+    /// Sets all settings of a group; without any it is forgotten.
+    pub(super) fn set_group(&mut self, group: &str, overrides: Overrides) {
+        match overrides.is_empty() {
+            true => drop(self.group_overrides.remove(group)),
+            false => self.group_overrides.insert(Arc::from(group), Arc::new(overrides)),
+        }
+    }
+
+    /// Puts a data directory in, in place of the one with its id if there is one.
+    pub(super) fn put_directory(&mut self, directory: Directory) {
+        let others = self.directories.iter().filter(|other| other.id != directory.id).cloned();
+        self.directories = others.chain([directory.clone()]).collect();
+    }
+
+    /// Takes a data directory out; whether it was there.
+    pub(super) fn remove_directory(&mut self, id: &str) -> bool {
+        let before = self.directories.len();
+        self.directories =
+            self.directories.iter().filter(|other| other.id != id).cloned().collect();
+        self.directories.len() < before
+    }
+
+    /// Gives an entity these client quotas in place of those it had.
+    pub(super) fn set_quotas(&mut self, entity: &Entity, values: Values) {
+        Arc::make_mut(&mut self.quotas).set(entity, values);
+    }
+
+    pub(super) fn set_feature_level(&mut self, feature: Feature, level: i16) {
+        self.features.set(feature, level);
+    }
+
+    pub(super) fn set_format_level(&mut self, level: u16) {
+        assert!(level >= self.format_level, "the format never goes back");
+        self.format_level = level;
+    }
+
+    pub(super) fn set_next_producer_id(&mut self, next: i64) {
+        assert!(next >= self.next_producer_id, "a producer id is never handed out twice");
+        self.next_producer_id = next;
+    }
+
+    /// Puts a topic in, in place of the one with its id if there is one.
+    pub(super) fn put(&mut self, topic: Topic) {
+        assert!(!topic.name.is_empty(), "a topic has a name");
+        if let Some(old) = self.by_id.get(&topic.id) {
+            assert!(topic.partitions.len() >= old.partitions.len(), "partitions are never taken");
+            assert_eq!(old.name, topic.name, "a topic keeps its name");
+            self.partitions -= old.partitions.len();
+        }
+        self.partitions += topic.partitions.len();
+        let topic = Arc::new(topic);
+        self.folded.insert(name::folded(&topic.name), topic.name.clone());
+        self.by_id.insert(topic.id, topic.clone());
+        self.by_name.insert(topic.name.clone(), topic);
+        assert_eq!(self.by_id.len(), self.by_name.len(), "both indexes hold the same topics");
+    }
+
+    /// Takes a topic out; whether it was there.
+    pub(super) fn remove(&mut self, id: TopicId) -> bool {
+        let Some(topic) = self.by_id.get(&id).cloned() else { return false };
+        assert!(self.partitions >= topic.partitions.len(), "the count holds every partition");
+        self.partitions -= topic.partitions.len();
+        self.folded.remove(name::folded(&topic.name).as_str());
+        self.by_id.remove(&id);
+        self.by_name.remove(&*topic.name);
+        assert_eq!(self.by_id.len(), self.by_name.len(), "both indexes hold the same topics");
+        true
+    }
+}

@@ -1,0 +1,205 @@
+//! Chooses the replicas of new partitions, and checks those that a client has chosen.
+
+use super::command::Refusal;
+use crate::{
+    meta::{
+        image::Image,
+        records::partition::{PartitionState, Replicas},
+    },
+    types::{LeaderEpoch, NodeId},
+};
+
+/// Checks that there are enough registered brokers, with Kafka's messages.
+pub(super) fn check_replication_factor(image: &Image, factor: i16) -> Result<usize, Refusal> {
+    let registered = if image.is_replicated() { image.brokers().count() } else { 1 };
+    let (unfenced, fenced) = usable_brokers(image);
+    let usable = unfenced.len() + fenced.len();
+    let unable = format!("Unable to replicate the partition {factor} time(s):");
+    let message = match usize::try_from(factor) {
+        Err(_) | Ok(0) => {
+            "Replication factor must be larger than 0, or -1 to use the default value.".to_owned()
+        }
+        Ok(factor) if usable < registered && (factor > usable || unfenced.is_empty()) => format!(
+            "{unable} {} of the {registered} broker(s) are being decommissioned.",
+            registered - usable
+        ),
+        Ok(_) if unfenced.is_empty() => {
+            format!("{unable} All brokers are currently fenced.")
+        }
+        Ok(factor) if factor <= registered => return Ok(factor),
+        Ok(_) => format!(
+            "{unable} The target replication factor of {factor} cannot be reached because only \
+             {registered} broker(s) are registered."
+        ),
+    };
+    Err(Refusal::InvalidReplicationFactor(message))
+}
+
+/// `count` new partitions. Leaders go round the unfenced brokers, continuing from the cluster's
+/// last partition. The followers shift in each round, so that a dead leader's partitions spread
+/// over all others. As in Kafka, a fenced broker gets a replica only if there are too few others.
+pub(super) fn place(
+    image: &Image,
+    count: usize,
+    factor: i16,
+) -> Result<Vec<PartitionState>, Refusal> {
+    let factor = check_replication_factor(image, factor)?;
+    let (unfenced, fenced) = usable_brokers(image);
+    assert!(!unfenced.is_empty(), "a new partition has a broker that can lead it");
+    let unfenced = alternate_racks(image, &unfenced);
+    let place_one = |number: usize| {
+        let mut ring = unfenced.clone();
+        ring.rotate_left(number % unfenced.len());
+        ring[1..].rotate_left(number / unfenced.len() % (unfenced.len() - 1).max(1));
+        let mut replicas = Replicas::new();
+        spread(image, &mut replicas, &ring, factor);
+        spread(image, &mut replicas, &fenced, factor);
+        assert_eq!(replicas.len(), factor, "the replication factor was checked");
+        assign(image, &replicas, factor)
+    };
+    (image.partition_count()..).take(count).map(place_one).collect()
+}
+
+/// The unfenced and the fenced brokers that may get new replicas.
+fn usable_brokers(image: &Image) -> (Vec<NodeId>, Vec<NodeId>) {
+    let mut unfenced = image.unfenced_brokers();
+    let mut fenced: Vec<_> = image.brokers().filter(|it| it.is_fenced).map(|it| it.node).collect();
+    for nodes in [&mut unfenced, &mut fenced].into_iter().filter(|_| image.is_replicated()) {
+        nodes.retain(|node| !image.config().cluster.nodes.is_decommissioned(*node));
+    }
+    (unfenced, fenced)
+}
+
+/// How many of `nodes` are in the rack of `node`. Brokers without a rack count as one rack.
+fn in_same_rack(image: &Image, nodes: &[NodeId], node: NodeId) -> usize {
+    let rack = |node| image.broker(node).and_then(|broker| broker.rack.as_deref());
+    nodes.iter().filter(|other| rack(**other) == rack(node)).count()
+}
+
+/// The first broker of each rack, then the second of each, and so on. Followers that are taken in
+/// this order are spread evenly within each rack too.
+fn alternate_racks(image: &Image, nodes: &[NodeId]) -> Vec<NodeId> {
+    let rank = |(at, node): (usize, &NodeId)| {
+        let rack = image.broker(*node).and_then(|broker| broker.rack.as_deref());
+        (in_same_rack(image, &nodes[..at], *node), rack, *node)
+    };
+    let mut ranked: Vec<_> = nodes.iter().enumerate().map(rank).collect();
+    ranked.sort_unstable();
+    ranked.into_iter().map(|(_, _, node)| node).collect()
+}
+
+/// Adds candidates until there are `factor` replicas. Each is the first candidate whose rack has
+/// the fewest replicas so far.
+pub(super) fn spread(image: &Image, replicas: &mut Replicas, candidates: &[NodeId], factor: usize) {
+    while replicas.len() < factor {
+        let free = candidates.iter().copied().filter(|node| !replicas.contains(node));
+        match free.min_by_key(|node| in_same_rack(image, replicas, *node)) {
+            Some(node) => replicas.push(node),
+            None => return,
+        }
+    }
+}
+
+/// A new partition on `nodes`, in a topic whose partitions have `factor` replicas.
+pub(super) fn assign(
+    image: &Image,
+    nodes: &[NodeId],
+    factor: usize,
+) -> Result<PartitionState, Refusal> {
+    check_replicas(image, nodes)?;
+    check_not_decommissioned(image, nodes.iter())?;
+    if nodes.len() != factor {
+        return Err(Refusal::InvalidReplicaAssignment(format!(
+            "The manual partition assignment includes a partition with {} replica(s), but this is \
+             not consistent with previous partitions, which have {factor} replica(s).",
+            nodes.len()
+        )));
+    }
+    let is_unfenced = |node: &NodeId| image.broker(*node).is_none_or(|broker| !broker.is_fenced);
+    let isr: Replicas = nodes.iter().copied().filter(is_unfenced).collect();
+    let leader = *isr.first().ok_or_else(|| {
+        let message = "All brokers specified in the manual partition assignment are fenced.";
+        Refusal::InvalidReplicaAssignment(message.to_owned())
+    })?;
+    Ok(PartitionState::new(leader, LeaderEpoch(0), nodes.iter().copied().collect(), isr))
+}
+
+/// Checks brokers that are to get a new replica. An operator may wipe a decommissioned one.
+pub(super) fn check_not_decommissioned<'a>(
+    image: &Image,
+    mut nodes: impl Iterator<Item = &'a NodeId>,
+) -> Result<(), Refusal> {
+    let states = &image.config().cluster.nodes;
+    match nodes.find(|node| image.is_replicated() && states.is_decommissioned(**node)) {
+        Some(node) => Err(Refusal::InvalidReplicaAssignment(format!(
+            "The assignment includes broker {}, which is decommissioned.",
+            node.0
+        ))),
+        None => Ok(()),
+    }
+}
+
+impl Image {
+    /// The number of online brokers that may get new replicas.
+    #[must_use]
+    pub fn usable_broker_count(&self) -> usize {
+        usable_brokers(self).0.len()
+    }
+}
+
+/// Checks the replicas of one partition: each is a registered broker, and is named once. What is
+/// wrong is told in the words of Kafka's controller, which looks at the smallest ids first.
+///
+/// # Errors
+/// [`Refusal::InvalidReplicaAssignment`] for an empty list, a node that there is not, or one that
+/// is named more than once.
+pub fn check_replicas(image: &Image, nodes: &[NodeId]) -> Result<(), Refusal> {
+    let refused = |message: String| Err(Refusal::InvalidReplicaAssignment(message));
+    if nodes.is_empty() {
+        let message = "The manual partition assignment includes an empty replica list.";
+        return refused(message.to_owned());
+    }
+    let mut ids: Vec<i32> = nodes.iter().map(|node| node.0).collect();
+    ids.sort_unstable();
+    let mut previous = None;
+    for id in ids {
+        if !image.has_broker(NodeId(id)) {
+            return refused(format!(
+                "The manual partition assignment includes broker {id}, but no such broker is \
+                 registered."
+            ));
+        }
+        if previous.replace(id) == Some(id) {
+            return refused(format!(
+                "The manual partition assignment includes the broker {id} more than once."
+            ));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_smallest_id_that_is_wrong_is_told() {
+        let image = Image::empty();
+        let told = |ids: &[i32]| {
+            let nodes: Vec<NodeId> = ids.iter().copied().map(NodeId).collect();
+            check_replicas(&image, &nodes).map_err(|refusal| refusal.message().to_owned())
+        };
+        let unknown = |id: i32| {
+            Err(format!(
+                "The manual partition assignment includes broker {id}, but no such broker is \
+                 registered."
+            ))
+        };
+        let twice = "The manual partition assignment includes the broker 0 more than once.";
+        assert_eq!(told(&[0]), Ok(()));
+        assert_eq!(told(&[3, 2]), unknown(2));
+        assert_eq!(told(&[0, -1, 0]), unknown(-1));
+        assert_eq!(told(&[2, 0, 0]), Err(twice.to_owned()));
+        assert!(told(&[]).is_err());
+    }
+}

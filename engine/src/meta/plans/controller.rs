@@ -1,0 +1,327 @@
+//! The controller's decisions: fencing, elections, ISR changes and the end of reassignments.
+//!
+//! It does no I/O. The metadata, requests and the liveness of brokers go in, and records come out.
+//! docs/design/replication.md states the safety rules that the comments here refer to by number.
+
+use std::collections::BTreeMap;
+
+use super::{assignment::spread, reassignment};
+use crate::{
+    config::NodeStates,
+    meta::{
+        image::{Image, Topic},
+        records::{
+            partition::{NO_LEADER, PartitionState, Replicas},
+            record::Record,
+            registration::Registration,
+        },
+    },
+    planted::{Bug, is_planted},
+    types::{LeaderEpoch, NodeId, PartitionIndex, TopicPartition},
+};
+
+/// What the failure detector knows about one incarnation of a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Liveness {
+    /// It answered a moment ago.
+    Alive,
+    /// It is alive, but has no disk space for records, so it leads only what no other broker can.
+    Full,
+    /// It answers, but one of its disks or shards, or its metadata, stands still.
+    Sick,
+    /// It has not answered recently, but not for long enough to fence it.
+    Unknown,
+    /// Its process has ended, or it has been silent for too long.
+    Dead,
+}
+
+impl Liveness {
+    fn is_alive(self) -> bool {
+        matches!(self, Self::Alive | Self::Full)
+    }
+}
+
+/// The decisions of one round, on one version of the metadata.
+pub(crate) struct Decisions<'a> {
+    image: &'a Image,
+    liveness: &'a dyn Fn(&Registration) -> Liveness,
+    brokers: BTreeMap<NodeId, Registration>,
+    full: Vec<NodeId>,
+    changed: BTreeMap<TopicPartition, PartitionState>,
+}
+
+impl<'a> Decisions<'a> {
+    /// Begins a round by fencing the brokers that are dead or sick.
+    pub(crate) fn new(image: &'a Image, liveness: &'a dyn Fn(&Registration) -> Liveness) -> Self {
+        let mut brokers: BTreeMap<_, _> = image.brokers().map(|it| (it.node, it.clone())).collect();
+        for broker in brokers.values_mut() {
+            broker.is_fenced |= matches!(liveness(broker), Liveness::Dead | Liveness::Sick);
+        }
+        let full = image.brokers().filter(|it| liveness(it) == Liveness::Full);
+        let full = full.map(|broker| broker.node).collect();
+        Self { image, liveness, brokers, full, changed: BTreeMap::new() }
+    }
+
+    /// A new incarnation starts fenced, so it never leads in an epoch of the old one (rule 4).
+    pub(crate) fn register(&mut self, mut new: Registration) {
+        let old = self.brokers.get(&new.node);
+        let is_taken = |old: &Registration| {
+            !matches!((self.liveness)(old), Liveness::Dead | Liveness::Unknown)
+        };
+        if old.is_some_and(|old| old.incarnation == new.incarnation || is_taken(old)) {
+            return;
+        }
+        (new.is_fenced, new.run) = (true, old.map_or(0, |old| old.run));
+        self.brokers.insert(new.node, new);
+    }
+
+    /// Lets a broker lead and join ISRs, if the controller can reach it.
+    pub(crate) fn unfence(&mut self, node: NodeId, incarnation: u64, run: u64) {
+        let Some(broker) = self.brokers.get_mut(&node) else { return };
+        // The partitions of an earlier incarnation are taken away in a round of their own.
+        let is_settled = self.image.broker(node).is_some_and(|it| it.incarnation == incarnation);
+        let is_reachable = (self.liveness)(broker).is_alive();
+        if is_settled && is_reachable && broker.incarnation == incarnation {
+            (broker.is_fenced, broker.run) = (false, run);
+        }
+    }
+
+    /// Fences a broker at its own request.
+    pub(crate) fn fence(&mut self, node: NodeId, incarnation: u64) {
+        if let Some(broker) = self.brokers.get_mut(&node) {
+            broker.is_fenced |= broker.incarnation == incarnation;
+        }
+    }
+
+    /// Whether this incarnation is the registered one.
+    pub(crate) fn is_registered(&self, node: NodeId, incarnation: u64) -> bool {
+        self.brokers.get(&node).is_some_and(|broker| broker.incarnation == incarnation)
+    }
+
+    fn is_unfenced(&self, node: NodeId) -> bool {
+        self.brokers.get(&node).is_some_and(|broker| !broker.is_fenced)
+    }
+
+    fn can_lead(&self, node: NodeId) -> bool {
+        let broker = self.brokers.get(&node).filter(|broker| !broker.is_fenced);
+        broker.is_some_and(|broker| (self.liveness)(broker).is_alive())
+    }
+
+    fn node_states(&self) -> &NodeStates {
+        &self.image.config().cluster.nodes
+    }
+
+    /// The state of a partition so far in this round, and its minimum ISR.
+    fn current(&self, id: TopicPartition) -> Option<(PartitionState, usize)> {
+        let topic = self.image.topic_by_id(id.topic)?;
+        let state = self.changed.get(&id).or(topic.partition(id.partition))?;
+        Some((state.clone(), state.min_isr(topic.config.min_insync_replicas)))
+    }
+
+    fn change(&mut self, id: TopicPartition, mut state: PartitionState) {
+        state.partition_epoch += 1;
+        self.changed.insert(id, state);
+    }
+
+    /// A leader's compare-and-set on the ISR (rule 2). A refusal raises the partition epoch too,
+    /// which tells the leader that no copy of its proposal can succeed any more.
+    pub(crate) fn alter_isr(
+        &mut self,
+        id: TopicPartition,
+        leader: NodeId,
+        partition_epoch: i32,
+        followers: &[(NodeId, u64)],
+    ) {
+        let Some((mut state, min_isr)) = self.current(id) else { return };
+        if state.leader != leader || state.partition_epoch != partition_epoch {
+            return;
+        }
+        let is_valid = |&(node, incarnation): &(NodeId, u64)| {
+            state.isr.contains(&node)
+                || (self.is_unfenced(node) && self.is_registered(node, incarnation))
+        };
+        if followers.iter().all(is_valid) {
+            let is_wanted = |node: &NodeId| followers.iter().any(|(other, _)| other == node);
+            let isr = state.replicas.iter().copied().filter(|it| *it == leader || is_wanted(it));
+            let isr = isr.collect();
+            set_isr(&mut state, isr, min_isr);
+        }
+        self.change(id, state);
+    }
+
+    /// A replica may lack committed records (rule 6). The new leader epoch voids all that it has
+    /// acknowledged. The last electable replica stays so, unless it has nothing at all.
+    pub(crate) fn disqualify(
+        &mut self,
+        id: TopicPartition,
+        node: NodeId,
+        leader_epoch: LeaderEpoch,
+        is_empty: bool,
+    ) {
+        let Some((mut state, _)) = self.current(id) else { return };
+        if state.leader_epoch != leader_epoch || !state.replicas.contains(&node) {
+            return;
+        }
+        if is_empty || !state.depends_on(node) {
+            state.isr.retain(|other| *other != node);
+            state.eligible.retain(|other| *other != node);
+        }
+        if is_empty && !state.emptied.contains(&node) {
+            state.emptied.push(node);
+        }
+        state.leader_epoch.0 += 1;
+        self.change(id, state);
+    }
+
+    /// Gives a topic more replicas as brokers join, up to `wanted`.
+    pub(crate) fn grow(&mut self, topic: &Topic, wanted: usize) {
+        let is_usable =
+            |node: &NodeId| self.can_lead(*node) && !self.node_states().is_decommissioned(*node);
+        let brokers: Vec<_> = self.brokers.keys().copied().filter(is_usable).collect();
+        for (id, _) in partitions_of(topic) {
+            let Some((state, _)) = self.current(id) else { continue };
+            let first = id.partition.0.unsigned_abs() as usize;
+            let (mut rotated, mut target) = (brokers.clone(), state.replicas.clone());
+            rotated.rotate_left(first % brokers.len().max(1));
+            spread(self.image, &mut target, &rotated, wanted);
+            if target.len() > state.replicas.len() && !state.is_reassigning() {
+                // The first broker would otherwise stay the preferred leader of every partition.
+                let preferred = first % target.len();
+                target.rotate_left(preferred);
+                self.change(id, reassignment::begin(&state, &target));
+            }
+        }
+    }
+
+    /// Ends the round: every partition gets the leader and ISR that the brokers now allow. With
+    /// `rebalance`, preferred leaders take over where they can.
+    pub(crate) fn finish(mut self, rebalance: bool) -> Vec<Record> {
+        let image = self.image;
+        let is_new = |broker: &&Registration| image.broker(broker.node) != Some(*broker);
+        let mut records: Vec<_> =
+            self.brokers.values().filter(is_new).cloned().map(Record::BrokerChanged).collect();
+        let alive: Vec<_> = self.brokers.keys().copied().filter(|it| self.can_lead(*it)).collect();
+        for topic in image.topics() {
+            let mut changes = Vec::new();
+            for (id, stored) in partitions_of(topic) {
+                let before = self.changed.remove(&id).unwrap_or_else(|| stored.clone());
+                let mut state = before.clone();
+                self.settle(&mut state, topic, &alive, rebalance);
+                state.partition_epoch += i32::from(state != before);
+                if state != *stored {
+                    changes.push((id.partition.0.unsigned_abs(), state));
+                }
+            }
+            if !changes.is_empty() {
+                records.push(Record::PartitionsChanged { id: topic.id, changes });
+            }
+        }
+        let retired = image.brokers().filter(|broker| self.has_retired(broker));
+        records.extend(retired.map(|broker| Record::BrokerRemoved(broker.node)));
+        records
+    }
+
+    /// Whether a decommissioned broker has stopped and has no replicas left.
+    fn has_retired(&self, broker: &Registration) -> bool {
+        let mut partitions = self.image.topics().flat_map(|topic| &topic.partitions);
+        self.node_states().is_decommissioned(broker.node)
+            && self.brokers.get(&broker.node) == Some(broker)
+            && (self.liveness)(broker) == Liveness::Dead
+            && !partitions.any(|state| state.replicas.contains(&broker.node))
+    }
+
+    fn settle(&self, state: &mut PartitionState, topic: &Topic, alive: &[NodeId], rebalance: bool) {
+        let (leader, replicas) = (state.leader, state.replicas.len());
+        let configured = topic.config.min_insync_replicas;
+        let keeps = |node| is_planted(Bug::KeepEpochAfterRestart) && node == leader;
+        let mut isr: Replicas =
+            state.isr.iter().copied().filter(|it| self.is_unfenced(*it) || keeps(*it)).collect();
+        // Do not make the partition depend on replicas that may be dead too.
+        let has_lost_one = isr.len() < state.isr.len() || !isr.contains(&leader);
+        if has_lost_one && !isr.iter().any(|it| alive.contains(it) || keeps(*it)) {
+            isr.clear();
+        }
+        set_isr(state, isr, state.min_isr(configured));
+        reassignment::complete(state, configured, alive);
+        let may_take_over = |state: &PartitionState, node: &NodeId| {
+            state.isr.contains(node)
+                && alive.contains(node)
+                && !self.node_states().is_drained(*node)
+        };
+        let has_space = |node: &NodeId| !self.full.contains(node);
+        let preferred = state.replicas.first().copied().unwrap_or(NO_LEADER);
+        if rebalance && may_take_over(state, &preferred) && has_space(&preferred) {
+            state.leader = preferred;
+        }
+        if !state.isr.contains(&state.leader) {
+            elect(state, alive, topic.config.unclean_leader_election_enable);
+        }
+        if self.node_states().is_drained(state.leader) {
+            let successor = state.replicas.iter().copied().find(|it| may_take_over(state, it));
+            state.leader = successor.unwrap_or(state.leader);
+        }
+        if !has_space(&state.leader) {
+            let mut successors = state.replicas.iter().copied().filter(has_space);
+            state.leader = successors.find(|it| may_take_over(state, it)).unwrap_or(state.leader);
+        }
+        set_isr(state, state.isr.clone(), state.min_isr(configured));
+        // A replica that was removed deletes its log, so its acknowledgements are void.
+        if state.leader != leader || state.replicas.len() < replicas {
+            state.leader_epoch.0 += 1;
+        }
+    }
+}
+
+fn partitions_of(topic: &Topic) -> impl Iterator<Item = (TopicPartition, &PartitionState)> {
+    let ids = (0..).map(|at| TopicPartition { topic: topic.id, partition: PartitionIndex(at) });
+    ids.zip(&topic.partitions)
+}
+
+/// Replaces the ISR. Below the minimum nothing is committed, so those who leave stay eligible.
+fn set_isr(state: &mut PartitionState, isr: Replicas, min_isr: usize) {
+    if isr.len() >= min_isr {
+        state.eligible.clear();
+    } else {
+        state.eligible.extend(state.isr.iter().copied());
+        state.eligible.retain(|node| !isr.contains(node));
+    }
+    state.emptied.retain(|node| !isr.contains(node));
+    state.isr = isr;
+}
+
+/// Chooses the first live replica that is in sync, or else eligible, or else any if that is
+/// allowed. The caller raises the leader epoch.
+pub(super) fn elect(state: &mut PartitionState, alive: &[NodeId], allows_unclean: bool) {
+    let first = |is_wanted: &dyn Fn(&NodeId) -> bool| {
+        state.replicas.iter().copied().find(|node| alive.contains(node) && is_wanted(node))
+    };
+    if let Some(leader) = first(&|node| state.isr.contains(node)) {
+        state.leader = leader;
+        return;
+    }
+    let eligible = first(&|node| state.eligible.contains(node));
+    let has_nothing_to_lose = state.replicas.iter().all(|node| state.emptied.contains(node));
+    let unclean = first(&|node| !state.emptied.contains(node)).or(first(&|_| true));
+    let unclean = unclean.filter(|_| allows_unclean || has_nothing_to_lose);
+    state.leader = eligible.or(unclean).unwrap_or(NO_LEADER);
+    if state.leader == NO_LEADER {
+        return;
+    }
+    let leader = state.leader;
+    state.eligible.extend(state.isr.drain(..));
+    state.eligible.retain(|node| eligible.is_some() && *node != leader);
+    state.emptied.retain(|node| *node != leader);
+    state.isr.push(leader);
+    if eligible.is_none() {
+        state.unclean_epoch = Some(LeaderEpoch(state.leader_epoch.0 + 1));
+    }
+}
+
+/// The record that raises the protocol level to the highest that all members support, if that is
+/// higher. A member that has not been heard is `None`, and may run an older release.
+pub(crate) fn upgrade(image: &Image, members: impl Iterator<Item = Option<u16>>) -> Option<Record> {
+    members.min()?.filter(|level| *level > image.protocol_level()).map(Record::ProtocolLevel)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,149 @@
+//! Single decisions of the controller. The cluster simulator tests them together.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::*;
+use crate::{
+    config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS},
+    meta::{Command, ConfigResource, NewTopic, PROTOCOL_LEVEL_MAX, State, records::replicated},
+    types::TopicId,
+};
+
+const ID: TopicPartition = TopicPartition { topic: TopicId([1; 16]), partition: PartitionIndex(0) };
+
+/// Three brokers, and one partition on all of them with this setting.
+fn cluster(name: &str, value: &str) -> State {
+    let mut state = brokers(&[None; 3]);
+    let configs = [(name.to_owned(), Some(value.to_owned()))].into();
+    let topic = NewTopic { replication_factor: 3, configs, ..NewTopic::with_defaults("topic") };
+    state.execute(&Command::CreateTopic(topic), ID.topic).expect("valid");
+    state
+}
+
+/// Brokers in these racks, with IDs from 1.
+fn brokers(racks: &[Option<&str>]) -> State {
+    let broker = |(node, rack): (i32, &Option<&str>)| {
+        Record::BrokerChanged(Registration {
+            node: NodeId(node),
+            incarnation: 7,
+            run: 1,
+            is_fenced: false,
+            peer_address: "host:1".to_owned(),
+            rack: rack.map(str::to_owned),
+            shards: 1,
+            endpoints: vec![Vec::new()],
+        })
+    };
+    let empty = State::replicated(Arc::default(), "cluster", NodeId(1));
+    empty.with_committed(&(1..).zip(racks).map(broker).collect::<Vec<_>>()).expect("valid")
+}
+
+fn list(state: &mut State, setting: &str, nodes: &str) {
+    let overrides = [(setting.to_owned(), nodes.to_owned())].into();
+    let resource = ConfigResource::Broker(None);
+    let command = Command::ReplaceConfig { resource, overrides, validate_only: false };
+    state.execute(&command, ID.topic).expect("valid");
+}
+
+/// One round in which only the brokers `alive` run, and ask to be unfenced. Returns the leader,
+/// the ISR and the eligible replicas.
+fn round(state: &mut State, alive: &[i32]) -> (i32, Vec<i32>, Vec<i32>) {
+    let liveness = |it: &Registration| match alive.contains(&it.node.0) {
+        true => Liveness::Alive,
+        false => Liveness::Dead,
+    };
+    let mut decisions = Decisions::new(state.image(), &liveness);
+    alive.iter().for_each(|node| decisions.unfence(NodeId(*node), 7, 1));
+    let bytes = replicated::encode_records(&decisions.finish(false));
+    *state =
+        state.with_committed(&replicated::decode_records(&bytes).expect("valid")).expect("valid");
+    let partition = &state.image().topic("topic").expect("made").partitions[0];
+    let ids = |nodes: &Replicas| nodes.iter().map(|node| node.0).collect();
+    (partition.leader.0, ids(&partition.isr), ids(&partition.eligible))
+}
+
+#[test]
+fn a_partition_waits_for_a_replica_that_has_everything() {
+    let mut state = cluster("min.insync.replicas", "2");
+    assert_eq!(round(&mut state, &[2, 3]), (2, vec![2, 3], vec![]));
+    assert_eq!(round(&mut state, &[3]), (3, vec![3], vec![2]));
+    assert_eq!(round(&mut state, &[1]), (-1, vec![], vec![2, 3]));
+    assert_eq!(round(&mut state, &[1, 2]), (2, vec![2], vec![3]));
+}
+
+#[test]
+fn an_unclean_election_takes_the_first_replica_that_is_back() {
+    let mut state = cluster("unclean.leader.election.enable", "true");
+    assert_eq!(round(&mut state, &[3]), (3, vec![3], vec![]));
+    assert_eq!(round(&mut state, &[]), (-1, vec![], vec![3]));
+    assert_eq!(round(&mut state, &[1]), (1, vec![1], vec![]));
+    let partition = &state.image().topic("topic").expect("made").partitions[0];
+    assert_eq!(partition.unclean_epoch, Some(partition.leader_epoch));
+}
+
+#[test]
+fn a_protocol_level_takes_effect_only_when_every_member_supports_it() {
+    let state = cluster("min.insync.replicas", "1");
+    let raised = |levels: [Option<u16>; 3]| upgrade(state.image(), levels.into_iter());
+    assert_eq!(raised([Some(2), Some(1), Some(2)]), None);
+    assert_eq!(raised([Some(2), None, Some(2)]), None);
+    assert_eq!(raised([Some(3), Some(2), Some(3)]), Some(Record::ProtocolLevel(2)));
+    let too_new = state.with_committed(&[Record::ProtocolLevel(PROTOCOL_LEVEL_MAX + 1)]);
+    assert!(too_new.is_err_and(|error| error.to_string().contains("run the newer release")));
+}
+
+#[test]
+fn a_drained_broker_leads_only_what_no_other_can() {
+    let mut state = cluster("min.insync.replicas", "1");
+    list(&mut state, DRAINED_BROKERS, "1,2");
+    assert_eq!(round(&mut state, &[1, 2, 3]), (3, vec![1, 2, 3], vec![]));
+    assert_eq!(round(&mut state, &[1, 2]), (1, vec![1, 2], vec![]));
+}
+
+#[test]
+fn a_decommissioned_broker_gets_no_replicas_and_is_unregistered_once_it_is_empty_and_dead() {
+    let mut state = brokers(&[None; 3]);
+    list(&mut state, DECOMMISSIONED_BROKERS, "1");
+    let mut create = |replication_factor| {
+        let topic = NewTopic { replication_factor, ..NewTopic::with_defaults("topic") };
+        state.execute(&Command::CreateTopic(topic), ID.topic).map_err(|it| it.to_string())
+    };
+    assert!(create(3).is_err_and(|text| text.contains("being decommissioned")));
+    create(2).expect("two brokers remain");
+    assert_eq!(round(&mut state, &[1, 2, 3]), (2, vec![2, 3], vec![]));
+    assert_eq!(state.image().brokers().count(), 3);
+    list(&mut state, DECOMMISSIONED_BROKERS, "1,2");
+    for _ in 0..2 {
+        round(&mut state, &[3]);
+    }
+    assert!(state.image().brokers().map(|it| it.node.0).eq([2, 3]), "broker 2 has a replica");
+}
+
+#[test]
+fn new_replicas_use_all_racks_and_load_equal_racks_evenly() {
+    for (racks, factor) in [("aabbcc", 3), ("abcabc", 2), ("aaabbb", 3), ("aaab", 2), ("abbcc", 4)]
+    {
+        let names: Vec<_> = racks.matches(char::is_alphabetic).map(Some).collect();
+        let mut state = brokers(&names);
+        let topic = NewTopic::with_defaults("topic");
+        let topic = NewTopic { partitions: 60, replication_factor: factor, ..topic };
+        state.execute(&Command::CreateTopic(topic), ID.topic).expect("valid");
+        let partitions = &state.image().topic("topic").expect("made").partitions;
+        let rack = |node: &NodeId| names[node.0.unsigned_abs() as usize - 1];
+        let wanted = BTreeSet::from_iter(&names).len().min(factor.unsigned_abs().into());
+        for state in partitions {
+            assert_eq!(
+                BTreeSet::from_iter(state.replicas.iter().map(rack)).len(),
+                wanted,
+                "{racks}"
+            );
+        }
+        for node in state.image().unfenced_brokers() {
+            let led = partitions.iter().filter(|it| it.leader == node).count();
+            assert_eq!(led, 60 / names.len(), "{racks}");
+            let stored = partitions.iter().filter(|it| it.replicas.contains(&node)).count();
+            let share = 10 * usize::from(factor.unsigned_abs());
+            assert!(names.len() != 6 || stored == share, "{racks}: {node:?} has {stored}");
+        }
+    }
+}

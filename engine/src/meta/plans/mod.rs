@@ -1,0 +1,13 @@
+//! Decides which records to write, for admin commands and for the controller. It does no I/O.
+
+pub(super) mod assignment;
+pub(super) mod command;
+pub(crate) mod controller;
+mod features;
+mod partitions;
+pub(super) mod plan;
+pub(super) mod planner;
+mod quotas;
+mod reassignment;
+mod security;
+mod settings;

@@ -1,0 +1,109 @@
+//! What changes of settings come to, for each kind of what has them.
+//!
+//! Owns which refusal each fault is, as Kafka's controller and brokers have them: a broker's
+//! settings that cannot be are an invalid request, those of a topic or a group an invalid setting.
+
+use super::{
+    command::{ConfigResource, Refusal},
+    plan::{Plan, PlanOutcome, check_lengths, invalid},
+};
+use crate::{
+    config::{self, Change, GroupSettings, Overrides, Scope},
+    limits,
+    meta::{image::state::State, records::record::Record},
+    types::NodeId,
+};
+
+impl State {
+    pub(super) fn plan_changes(
+        &self,
+        resource: &ConfigResource,
+        changes: &[Change],
+        validate_only: bool,
+    ) -> Result<Plan, Refusal> {
+        let none = Overrides::new();
+        let (scope, before) = match resource {
+            ConfigResource::Topic(name) => (Scope::Topic, &self.known(name)?.overrides),
+            ConfigResource::Broker(node) => {
+                (Scope::Broker, self.image().broker_overrides().get(node).unwrap_or(&none))
+            }
+            ConfigResource::Group(group) => {
+                let known = self.image().group_overrides(group);
+                (Scope::Group, known.map_or(&none, |overrides| overrides))
+            }
+        };
+        let after = config::apply(scope, self.broker(), before, changes).map_err(invalid)?;
+        self.plan_settings(resource, after, validate_only)
+    }
+
+    /// What it comes to that `resource` is to have these settings and no others.
+    pub(super) fn plan_settings(
+        &self,
+        resource: &ConfigResource,
+        overrides: Overrides,
+        validate_only: bool,
+    ) -> Result<Plan, Refusal> {
+        match resource {
+            ConfigResource::Topic(name) => {
+                self.plan_topic_settings(self.known(name)?, overrides, validate_only)
+            }
+            ConfigResource::Broker(node) => {
+                self.plan_broker_settings(*node, overrides, validate_only)
+            }
+            ConfigResource::Group(group) => {
+                self.plan_group_settings(group, overrides, validate_only)
+            }
+        }
+    }
+
+    fn plan_broker_settings(
+        &self,
+        node: Option<NodeId>,
+        overrides: Overrides,
+        validate_only: bool,
+    ) -> Result<Plan, Refusal> {
+        if let Some(other) = node.filter(|node| !self.image().has_broker(*node)) {
+            return Err(Refusal::InvalidRequest(format!("Broker {} does not exist.", other.0)));
+        }
+        check_lengths(&overrides)?;
+        let checked = self.broker().check_dynamic(&overrides, node.is_some());
+        checked.map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+        let before = self.image().broker_overrides().get(&node);
+        let is_same = before.map_or(overrides.is_empty(), |before| *before == overrides);
+        let record = Record::BrokerConfigChanged { node, overrides };
+        // A topic's own settings may not go together with the new ones that it falls back to.
+        let applied = self.clone().apply(&record);
+        applied.map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+        let records = if is_same { Vec::new() } else { vec![record] };
+        Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
+    }
+
+    fn plan_group_settings(
+        &self,
+        group: &str,
+        overrides: Overrides,
+        validate_only: bool,
+    ) -> Result<Plan, Refusal> {
+        if group.is_empty() {
+            let message = "Default group resources are not allowed.";
+            return Err(Refusal::InvalidRequest(message.to_owned()));
+        }
+        let most = limits::METADATA_GROUP_ID_BYTES_MAX;
+        if group.len() > most {
+            let message = format!("The group ID is longer than {most} bytes.");
+            return Err(Refusal::InvalidRequest(message));
+        }
+        check_lengths(&overrides)?;
+        GroupSettings::check(self.broker(), &overrides).map_err(invalid)?;
+        let most = limits::GROUPS_WITH_SETTINGS_MAX;
+        let before = self.image().group_overrides(group);
+        if before.is_none() && !overrides.is_empty() && self.image().group_count() >= most {
+            let message = format!("At most {most} groups can have their own configuration.");
+            return Err(Refusal::InvalidRequest(message));
+        }
+        let is_same = before.map_or(overrides.is_empty(), |before| **before == overrides);
+        let record = Record::GroupConfigChanged { group: group.to_owned(), overrides };
+        let records = if is_same { Vec::new() } else { vec![record] };
+        Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
+    }
+}

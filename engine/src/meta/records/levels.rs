@@ -1,0 +1,13 @@
+//! The levels that decide which records a metadata log or a cluster may use.
+
+/// The format level of a single node's metadata. Level 1 had no directories. Level 2 had no broker
+/// or group settings, client quotas or feature levels.
+pub(in crate::meta) const FORMAT_LEVEL: u16 = 3;
+
+/// The highest protocol level that this release supports. A cluster starts at level 1. A release
+/// that adds a replicated record or a peer message raises this, and uses the addition only once
+/// `Image::protocol_level` has followed, which it does when every member supports it.
+pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 4;
+
+/// The format level of a cluster member's metadata. A single node stays at level 3.
+pub(in crate::meta) const CLUSTER_FORMAT_LEVEL: u16 = 4;

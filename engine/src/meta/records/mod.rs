@@ -1,0 +1,13 @@
+//! The metadata records, the values in them, and their encoding.
+
+mod acls;
+mod decoder;
+pub(super) mod features;
+pub(super) mod levels;
+pub(super) mod name;
+pub(super) mod partition;
+mod quotas;
+pub(super) mod record;
+pub(super) mod registration;
+pub(crate) mod replicated;
+pub(super) mod scram;
