@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use super::{
     metadata::{Fate, Metadata},
-    node::Shared,
+    shared::Shared,
 };
 use crate::{
     limits::{COMMAND_TIMEOUT, CONTROLLER_RETRY},

@@ -7,7 +7,7 @@
 use std::{rc::Rc, time::Duration};
 
 use super::{
-    founder::voters_needed, metadata::Metadata, node::Shared, quorum::Quorum, voters::Voters,
+    founder::voters_needed, metadata::Metadata, quorum::Quorum, shared::Shared, voters::Voters,
 };
 use crate::{
     group::OFFSETS_TOPIC,

@@ -7,9 +7,9 @@
 use std::{rc::Rc, time::Duration};
 
 use super::{
-    node::Shared,
     peers::Contact,
     quorum::{Quorum, QuorumView},
+    shared::Shared,
 };
 use crate::{
     config::Founding,

@@ -7,8 +7,8 @@ use std::{collections::BTreeSet, mem::Discriminant, rc::Rc, time::Duration};
 
 use super::{
     founder::Founder,
-    node::{Phase, Shared},
     quorum::{Quorum, QuorumView},
+    shared::{Phase, Shared},
     status::{MemberStatus, QuorumStatus},
     waiting::Waiting,
     watchdog::Watchdog,

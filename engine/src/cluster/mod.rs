@@ -11,6 +11,7 @@
 //! | `metadata` | the replicated state machine |
 //! | `runs` | what the logs may have lost since the node was last online |
 //! | `quorum` | Raft; the only part that names the library |
+//! | `shared` | the state that the tasks below share |
 //! | `controller` | what the quorum's leader does |
 //! | `voters` | how the controller adds and removes members |
 //! | `commands` | admin commands, from any node |
@@ -18,6 +19,7 @@
 //! | `founder`, `callers` | finding the cluster, or founding it |
 //! | `waiting` | what a node says, and when it gives up, if it cannot join |
 //! | `membership` | joining, registering and leaving |
+//! | `node` | the handle, which starts the tasks |
 
 mod callers;
 mod commands;
@@ -33,12 +35,14 @@ mod quorum;
 mod runs;
 mod runtime;
 mod server;
+mod shared;
 mod status;
 mod voters;
 mod waiting;
 mod watchdog;
 
-pub use node::{Node, NodeOptions, Storage};
+pub use node::{Node, Storage};
 pub(crate) use quorum::OnlyMember;
 pub use quorum::QuorumRecovery;
+pub use shared::NodeOptions;
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use super::{node::Shared, outbox::Outbox};
+use super::{outbox::Outbox, shared::Shared};
 use crate::{
     io::{link::Link, race},
     limits::{PEER_IDLE_MS, PEER_REQUESTS_MAX},

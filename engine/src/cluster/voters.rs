@@ -7,8 +7,8 @@ use std::{cell::Cell, rc::Rc};
 
 use super::{
     membership::{hand_over_quorum, is_reachable},
-    node::Shared,
     quorum::{Member, Quorum},
+    shared::Shared,
 };
 use crate::{limits::COMMAND_TIMEOUT, meta::Image, peer::control::MemberId, types::NodeId};
 

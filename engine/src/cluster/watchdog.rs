@@ -7,8 +7,8 @@ use std::{path::PathBuf, rc::Rc, time::Duration};
 
 use super::{
     health::Observation,
-    node::Shared,
     quorum::{Member, Quorum, QuorumView},
+    shared::Shared,
 };
 use crate::{
     io::Disk,
