@@ -17,6 +17,7 @@ impl State {
         let mut state = Self::new(config);
         let local = [Record::FormatLevel(CLUSTER_FORMAT_LEVEL), identity];
         state.load(&local, 0).expect("the settings were checked at startup");
+        assert!(state.image().is_replicated(), "the format level is that of a cluster");
         state
     }
 

@@ -13,6 +13,7 @@ use crate::{
 
 /// The records of the commands planned so far, and the state that results from them.
 pub(crate) struct Planner {
+    base_version: u64,
     state: State,
     records: Vec<Record>,
     record_bytes: usize,
@@ -20,7 +21,7 @@ pub(crate) struct Planner {
 
 impl Planner {
     pub(crate) fn new(state: State) -> Self {
-        Self { state, records: Vec::new(), record_bytes: 0 }
+        Self { base_version: state.image().version(), state, records: Vec::new(), record_bytes: 0 }
     }
 
     /// Whether the records are so large that no further command should join the group.
@@ -57,6 +58,8 @@ impl Planner {
 
     /// Returns the state after all planned commands, and their records in order.
     pub(crate) fn finish(self) -> (State, Vec<Record>) {
+        let added = self.state.image().version() - self.base_version;
+        assert_eq!(added, self.records.len() as u64, "the state holds exactly the planned records");
         (self.state, self.records)
     }
 }

@@ -290,14 +290,8 @@ impl Record {
                 group: rest.text(limits::METADATA_GROUP_ID_BYTES_MAX)?,
                 overrides: rest.overrides()?,
             },
-            QUOTAS_CHANGED => {
-                let (entity, values) = quotas::take(&mut rest)?;
-                Self::QuotasChanged { entity, values }
-            }
-            FEATURE_LEVEL_CHANGED => {
-                let (feature, level) = features::take(&mut rest)?;
-                Self::FeatureLevelChanged { feature, level }
-            }
+            QUOTAS_CHANGED => take_quotas(&mut rest)?,
+            FEATURE_LEVEL_CHANGED => take_feature_level(&mut rest)?,
             PARTITIONS_CHANGED => rest.changes()?,
             BROKER_CHANGED => Self::BrokerChanged(Registration::take(&mut rest)?),
             PROTOCOL_LEVEL => Self::ProtocolLevel(rest.u16()?),
@@ -312,6 +306,14 @@ impl Record {
             extra => Err(format!("{extra} extra bytes after a record of type {kind}")),
         }
     }
+}
+
+fn take_quotas(rest: &mut Decoder<'_>) -> Result<Record, String> {
+    quotas::take(rest).map(|(entity, values)| Record::QuotasChanged { entity, values })
+}
+
+fn take_feature_level(rest: &mut Decoder<'_>) -> Result<Record, String> {
+    features::take(rest).map(|(feature, level)| Record::FeatureLevelChanged { feature, level })
 }
 
 fn put_partitions(out: &mut Vec<u8>, partitions: &[PartitionState]) {
