@@ -56,9 +56,10 @@ fn tables() -> String {
     GROUP_DEFINITIONS.iter().for_each(|definition| row(&mut out, definition, true));
     out.push_str("\n## Broker settings that have no effect\n\n");
     let names = ACCEPTED_DEFINITIONS.iter().filter(|it| it.usage == Usage::Accepted);
-    let names: Vec<_> = names.map(|it| shown(it.name)).collect();
-    out.push_str(&names.join(",\n"));
-    out.push_str(".\n");
+    let names: Vec<_> = names.map(|it| it.name).collect();
+    for same_prefix in names.chunk_by(|a, b| a.split('.').next() == b.split('.').next()) {
+        writeln!(out, "- `{}`", same_prefix.join("`, `")).expect("a text");
+    }
     out
 }
 

@@ -1,5 +1,6 @@
 //! Generates the second half of `docs/compatibility.md` from the table of API versions and the
 //! result files in `tests/compatibility`. The text above [`MARKER`] is written by hand.
+//! It also generates the list of differences in responses, beside those files.
 
 use std::{
     cmp::Reverse,
@@ -15,7 +16,7 @@ use millrace_tests::{install::Outcome, kafka};
 use crate::{
     brokers::Nodes,
     case::Verdict,
-    score::{Line, Score},
+    score::{self, Line, Score},
     suite::Suite,
     terms::LeftOut,
 };
@@ -46,6 +47,11 @@ needs to run only the tests that Millrace does not pass, so its counts are not a
 A suite that Kafka has not run is not compared, so the list after the table does not cover it.
 ";
 
+const RESPONSES: &str = "
+[Differences in responses](../tests/compatibility/responses.md) has the reason for each
+`differential` response that is not equal.
+";
+
 /// The results of `--bin differential`, which are shown beside those of the suites.
 const DIFFERENTIAL: &str = "differential";
 
@@ -69,16 +75,25 @@ impl<'a> Difference<'a> {
     }
 }
 
-/// Regenerates the page.
+/// Regenerates both pages.
 ///
 /// # Errors
 /// A file cannot be read or written, or the page has lost its marker.
 pub fn write() -> Outcome<()> {
+    fs::write(responses_path(), current_responses()?)?;
     Ok(fs::write(path(), current_page()?)?)
 }
 
 fn path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/compatibility.md")
+}
+
+fn responses_path() -> PathBuf {
+    score::folder().join("responses.md")
+}
+
+fn current_responses() -> Outcome<String> {
+    Ok(response_differences(&[Score::read(DIFFERENTIAL, Nodes::One)?]))
 }
 
 fn current_page() -> Outcome<String> {
@@ -101,9 +116,8 @@ fn text(scores: &[Score]) -> String {
         let [kafka, millrace, all] = score.passed();
         [score.suite.to_owned(), all.to_string(), kafka.to_string(), millrace.to_string()]
     });
-    let (requests, failures): (Vec<_>, Vec<_>) =
-        differences(scores, |line| [line.kafka, line.millrace])
-            .partition(|difference| difference.suite == DIFFERENTIAL);
+    let failures = differences(scores, |line| [line.kafka, line.millrace]);
+    let failures: Vec<_> = failures.filter(|it| it.suite != DIFFERENTIAL).collect();
     let more = differences(scores, |line| [line.millrace, line.kafka]);
     let more = more.map(|it| [it.suite.to_owned(), format!("`{}`", it.test)]);
     [
@@ -111,14 +125,13 @@ fn text(scores: &[Score]) -> String {
         &table(["Key", "API", "Versions"], API_TABLE.iter().map(api_row)),
         SCORES,
         &table(["Suite", "Tests", &kafka, "Millrace passes"], totals),
+        RESPONSES,
         "\n### Client tests that only Kafka passes\n",
         &failure_table(&failures),
         "\n### Client tests that only Millrace passes\n",
         &table(["Suite", "Test"], more),
         "\n### Client tests that run against neither broker on one node\n",
         &table(["Suite", "Tests", "They need"], left_out(scores).into_iter()),
-        "\n## Differences in responses\n",
-        &response_differences(&requests),
     ]
     .concat()
 }
@@ -178,9 +191,10 @@ fn failure_table(failures: &[Difference<'_>]) -> String {
 }
 
 /// A summary, then one row for each reason, the most frequent first.
-fn response_differences(requests: &[Difference<'_>]) -> String {
+fn response_differences(scores: &[Score]) -> String {
+    let requests: Vec<_> = differences(scores, |line| [line.kafka, line.millrace]).collect();
     let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for request in requests {
+    for request in &requests {
         let area = request.test.split_once('/').map_or(request.test, |(area, _)| area);
         request.reasons().for_each(|reason| groups.entry(reason).or_default().push(area));
     }
@@ -193,9 +207,10 @@ fn response_differences(requests: &[Difference<'_>]) -> String {
     });
     let text_only = requests.iter().filter(|it| it.reasons().all(|it| it.starts_with(TEXT_ONLY)));
     format!(
-        "\n{} `differential` responses differ from Kafka's, {} of them only in message text. A \
+        "# Differences in responses\n\n{MARKER}\n\
+         {} `differential` responses differ from Kafka's, {} of them only in message text. A \
          response\ncan differ for several reasons. \
-         [`differential.tsv`](../tests/compatibility/differential.tsv) lists each request.\n{}",
+         [`differential.tsv`](differential.tsv) lists each request.\n{}",
         requests.len(),
         text_only.count(),
         table(["Reason", "Responses", "Test areas"], rows)
@@ -269,7 +284,7 @@ mod tests {
             let line = Line { kafka: PASSED, millrace: FAILED, reason: reason.to_owned() };
             score.lines.insert(test.to_owned(), line);
         }
-        let page = text(&[score]);
+        let page = response_differences(&[score]);
         assert!(page.contains("4 `differential` responses differ from Kafka's, 2 of"), "{page}");
         let rows = "|---|\n| Text only: wording | 3 | fetch, topics |\n\
                     | Other code | 1 | fetch |\n| not known yet | 1 | topics |\n";
@@ -283,7 +298,7 @@ mod tests {
         assert!(page.contains("| 47 | OffsetDelete | 0 |\n"), "{page}");
     }
 
-    /// With MILLRACE_TEST_WRITE_DOCS set, regenerates the page first.
+    /// With MILLRACE_TEST_WRITE_DOCS set, regenerates both pages first.
     #[test]
     fn the_compatibility_page_is_current() {
         if std::env::var_os("MILLRACE_TEST_WRITE_DOCS").is_some() {
@@ -291,6 +306,9 @@ mod tests {
         }
         let found = fs::read_to_string(path()).expect("the page exists");
         let current = current_page().expect("the results can be read");
+        assert!(found == current, "run this test with MILLRACE_TEST_WRITE_DOCS=1");
+        let found = fs::read_to_string(responses_path()).expect("the page exists");
+        let current = current_responses().expect("the results can be read");
         assert!(found == current, "run this test with MILLRACE_TEST_WRITE_DOCS=1");
     }
 }
