@@ -5,6 +5,10 @@
 #   single      one node: with and without fsync, with one shard, Kafka, and the fsync floor
 #   replicated  three nodes each, with three replicas
 #   executor    Millrace's default executor and glommio
+#   java        one node each, with Kafka's Java producer as the load
+#   hop         one partition of Millrace, through a connection on its own shard and on the other
+#
+# Without a part, the first three run. With CHECK_AIMS=1, the script fails if an aim is missed.
 #
 # Writes every run to OUT/runs.tsv, medians and ranges to OUT/medians.tsv, ratios and their aims to
 # OUT/ratios.tsv, and the comparison at 20,000 records/s to OUT/report.html. The tables cover all
@@ -13,12 +17,12 @@
 # Needs jq, Java, Maven, and `millrace` and `kafka` of `cargo build --release --workspace` on the
 # PATH. For a quick check, lower RUNS (5), DURATION (3 s) and PREHEAT (60 s of load on a new JVM).
 set -euo pipefail
-usage='usage: against-kafka.sh OUT [single] [replicated] [executor]'
+usage='usage: against-kafka.sh OUT [single] [replicated] [executor] [java] [hop]'
 out=${1:?$usage}
 shift
 [ $# -gt 0 ] || set -- single replicated executor
 for part; do
-  [[ $part =~ ^(single|replicated|executor)$ ]] || { echo "$usage" >&2; exit 1; }
+  [[ $part =~ ^(single|replicated|executor|java|hop)$ ]] || { echo "$usage" >&2; exit 1; }
 done
 for program in jq millrace; do
   command -v $program > /dev/null || { echo "$program is not on the PATH" >&2; exit 1; }
@@ -29,16 +33,18 @@ out=$(realpath "$out")
 work=$(mktemp -d -p "$out")
 trap 'stop_brokers; rm -rf "$work"' EXIT
 declare -A address=()
+started=0
 
 fsync='Millrace with fsync' no_fsync='Millrace without fsync' one_shard='Millrace with one shard'
 kafka='Kafka without fsync' floor='fsync floor'
 millrace_3='Millrace with 3 replicas' kafka_3='Kafka with 3 replicas'
 default='Millrace by default' glommio='Millrace with glommio'
+own_shard='the owning shard' other_shard='the other shard'
 steady=(--rate 20000 --linger-ms 0)
 
 # Name, command. Starts a broker, and takes its address from the line that says it is ready.
 start() {
-  local log=$work/${#address[@]}.log
+  local log=$work/$((started++)).log
   : > "$log"
   "${@:2}" &>> "$log" &
   until address[$1]=$(grep -m1 -oP '(ready|answers) on \K127\.0\.0\.1:\d+' "$log"); do
@@ -49,7 +55,7 @@ start() {
 
 # Name, flags.
 start_millrace() {
-  start "$1" millrace serve --listen 127.0.0.1:0 --data-dir "$work/${#address[@]}" "${@:2}"
+  start "$1" millrace serve --listen 127.0.0.1:0 --data-dir "$work/$started" "${@:2}"
 }
 
 stop_brokers() {
@@ -136,6 +142,44 @@ executor() {
   measure executor executor "$default" "$glommio" -- "${both_loads[@]}"
 }
 
+java() {
+  address[$fsync]=millrace address[$kafka]=kafka
+  address[$no_fsync]=millrace+log.flush.interval.messages=9223372036854775807
+  local flags=(--driver java --preheat "$preheat")
+  measure java-steady 'Java, 20,000 records/s' "$fsync" "$no_fsync" "$kafka" -- \
+    "${flags[@]}" "${steady[@]}"
+  flags+=(--mode saturate)
+  measure java-1k 'Java, maximum, 1 KiB' "$fsync" "$kafka" -- "${flags[@]}"
+  measure java-100 'Java, maximum, 100 B' "$fsync" "$kafka" -- "${flags[@]}" --record-size 100
+}
+
+# The broker assigns connections to its shards in turn, so one more connection moves the producer's
+# to the other shard. The broker's count of messages between shards shows which case a run was.
+hop() {
+  local metrics=127.0.0.1:${METRICS_PORT:-9894} round result name
+  local -A seen=([$own_shard]=0 [$other_shard]=0)
+  start_millrace "$default" --shards 2 --set "millrace.metrics.listener=$metrics"
+  for ((round = 0; seen[$own_shard] < runs || seen[$other_shard] < runs; round++)); do
+    ((round < 6 * runs)) || { echo "hop: one of the two cases was too rare" >&2; exit 1; }
+    ((round % 2 == 0)) || : <> "/dev/tcp/${address[$default]/://}"
+    result=$out/hop-$round/result.json
+    bench "${result%/*}" --bootstrap-server "${address[$default]}" --partitions 1 --consumers 0 \
+      "${steady[@]}" --prometheus "http://$metrics/metrics" --metric millrace_shard_messages_total
+    # The last seconds are left out, because the delivery check may read through the other shard.
+    jq --arg own "$own_shard" --arg other "$other_shard" --argjson seconds "$duration" '
+      .scenario = "one partition" | .targets[0] |= (
+        [.seconds[:$seconds][].metrics[]] as $totals
+        | if $totals | length < 2 then error("hop: too few samples; raise DURATION") else . end
+        | .name = if $totals[-1] - $totals[0] > 50 * $seconds then $other else $own end)' \
+      "$result" > "$work/named.json"
+    mv "$work/named.json" "$result"
+    name=$(jq -r '.targets[0].name' "$result")
+    seen[$name]=$((seen[$name] + 1))
+  done
+  tables
+  stop_brokers
+}
+
 # Prints a line for each run of all results in OUT.
 all_runs() {
   jq -rn --arg floor "$floor" '
@@ -184,7 +228,7 @@ ratio() {
 }
 
 ratios() {
-  local paced='20,000 records/s' maximum='maximum, 1 KiB'
+  local paced='20,000 records/s' maximum='maximum, 1 KiB' load
   printf '%s\t' load figure ours reference ratio aim result our_median reference_median our_invalid_runs
   echo reference_invalid_runs
   ratio "$paced" p99_ms "$no_fsync" "$kafka" 'at most 0.5'
@@ -206,6 +250,17 @@ ratios() {
   ratio "$paced" p99_ms "$glommio" "$default"
   ratio "$maximum" records_per_s "$glommio" "$default"
   ratio "$paced" cpu_us_per_record "$glommio" "$default"
+  # The stricter aim for p99 with fsync.
+  ratio "$paced" p99_ms "$fsync" "$kafka" 'at most 0.7'
+  ratio "Java, $paced" cpu_us_per_record "$fsync" "$kafka" 'at most 1.0'
+  ratio "Java, $paced" cpu_us_per_record "$no_fsync" "$kafka" 'at most 0.5'
+  for load in "Java, $maximum" 'Java, maximum, 100 B'; do
+    ratio "$load" records_per_s "$fsync" "$kafka" 'at least 1.0'
+    ratio "$load" cpu_us_per_record "$fsync" "$kafka" 'at most 0.6'
+  done
+  ratio 'one partition' p50_ms "$other_shard" "$own_shard" 'at most 1.5'
+  ratio 'one partition' p99_ms "$other_shard" "$own_shard"
+  ratio 'one partition' cpu_us_per_record "$other_shard" "$own_shard" 'at most 1.3'
 }
 
 tables() {
@@ -221,3 +276,7 @@ for part; do
     tee -a "$out/manifest.txt"
 done
 cut -f 1-7 "$out/ratios.tsv"
+if [ "${CHECK_AIMS:-}" = 1 ] && grep -q $'\tmiss\t' "$out/ratios.tsv"; then
+  echo "an aim was missed; see $out/ratios.tsv" >&2
+  exit 1
+fi

@@ -237,12 +237,6 @@ pub fn uptime_us() -> u64 {
     number(time.tv_sec) * 1_000_000 + number(time.tv_nsec) / 1000
 }
 
-/// Waits until all dirty pages of the host are on disk.
-pub fn sync_disks() {
-    // SAFETY: sync takes nothing and cannot fail.
-    unsafe { libc::sync() };
-}
-
 /// Resident memory of a process, in bytes (`VmRSS`).
 pub fn resident_bytes(pid: u32) -> io::Result<u64> {
     status_kib(pid, "VmRSS:")
@@ -304,20 +298,6 @@ fn schedstat(pid: u32) -> io::Result<[u64; 3]> {
         }
     }
     Ok(sums)
-}
-
-/// CPU time of each thread of a process whose name starts with `prefix`, in microseconds, by name.
-pub fn thread_cpu_us(pid: u32, prefix: &str) -> io::Result<Vec<(String, u64)>> {
-    let mut times = Vec::new();
-    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
-        let folder = thread?.path();
-        let name = fs::read_to_string(folder.join("comm"))?.trim().to_owned();
-        if name.starts_with(prefix) {
-            times.push((name, times_us(&folder.join("stat").to_string_lossy())?));
-        }
-    }
-    times.sort();
-    Ok(times)
 }
 
 fn times_us(path: &str) -> io::Result<u64> {

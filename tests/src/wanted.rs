@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 /// The bound of one median, or of the ratio of two.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted {
-    /// The figure's name, such as those of [`crate::load::Run::NAMES`].
+    /// The figure's name, such as `p99_ms`.
     pub figure: &'static str,
     /// On which side of the bound the ratio is to lie.
     side: Ordering,

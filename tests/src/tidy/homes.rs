@@ -102,7 +102,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/src/bin/clients/",
             "tests/src/bin/churn/",
             "tests/src/bin/chaos/",
-            "tests/src/bin/fail_over/",
+            "tests/src/bin/silent_death/",
         ],
     ),
     ("seccompiler", &["tests/src/kernel.rs"]),

@@ -1,4 +1,4 @@
-//! An idempotent librdkafka producer with `acks=all` that times each of its writes.
+//! An idempotent librdkafka producer with `acks=all` that times its probe writes.
 
 use std::{
     sync::{
@@ -29,14 +29,11 @@ pub struct Results {
     pub acknowledged: usize,
     /// Writes that failed.
     pub failed: usize,
-    /// The longest time from a write to its acknowledgement.
-    pub longest: Duration,
     /// When each write of the current probe was acknowledged.
     probes: Vec<Instant>,
 }
 
 struct Write {
-    sent: Instant,
     is_probe: bool,
 }
 
@@ -70,7 +67,6 @@ impl ProducerContext for Reports {
             return;
         }
         results.acknowledged += 1;
-        results.longest = write.sent.elapsed().max(results.longest);
         results.probes.extend(write.is_probe.then(Instant::now));
     }
 }
@@ -130,7 +126,7 @@ impl Drop for Writer {
 }
 
 fn send(producer: &ThreadedProducer<Reports>, partition: i32, is_probe: bool) {
-    let write = Box::new(Write { sent: Instant::now(), is_probe });
+    let write = Box::new(Write { is_probe });
     let record = BaseRecord::<[u8], [u8], _>::with_opaque_to(TOPIC, write);
     if let Err((error, _)) = producer.send(record.partition(partition).payload(&[b'x'; 100])) {
         let cause = producer.client().fatal_error().map_or(error.to_string(), |(_, text)| text);
