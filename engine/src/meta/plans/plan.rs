@@ -15,7 +15,7 @@ use crate::{
 };
 use std::sync::Arc;
 
-/// The records that a command comes to, and how it will be answered.
+/// The records of a command, and its response.
 #[derive(Debug)]
 pub struct Plan {
     /// The records, in order.
@@ -45,7 +45,7 @@ impl Plan {
         Self { records: vec![record], validate_only, answer }
     }
 
-    /// The answer, from the images before and after the records.
+    /// The response, from the images before and after the records.
     pub(super) fn outcome(&self, before: &Image, after: &Image) -> Outcome {
         let topic = |image: &Image, id: TopicId| -> Arc<Topic> {
             image.topic_by_id(id).expect("the planned topic is there").clone()

@@ -52,7 +52,7 @@ pub(super) struct Downstream<E: Env> {
     cold: RefCell<VecDeque<(Rc<Feed<E>>, ColdRead)>>,
     /// The header and the payload of the next frame.
     frame: RefCell<(Vec<ToFollower>, Chain)>,
-    /// Record bytes for which the follower has not returned credit.
+    /// Payload bytes for which the follower has not returned credit.
     in_flight: Cell<usize>,
     /// Whether the follower has sent an empty frame, which asks for a sign of life.
     owes_frame: Cell<bool>,

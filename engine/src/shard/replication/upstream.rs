@@ -86,7 +86,7 @@ impl<E: Env> Upstream<E> {
         self.has_work.fire();
     }
 
-    /// Sends a request about a transaction. The slot is dropped if the connection breaks.
+    /// Sends an encoded request. The slot is dropped if the connection breaks.
     pub(super) fn call(&self, request: Vec<u8>, slot: Slot<super::calls::Response>) {
         self.unused_ms.set(0);
         self.calls.borrow_mut().add(request, slot);

@@ -2,7 +2,7 @@
 //!
 //! No shard sends them, but a program that holds one end of the mesh can.
 
-#![expect(deprecated, reason = "the responses are as old as the requests")]
+#![expect(deprecated, reason = "released requests get released responses")]
 
 use crate::{
     group::call::{self as group, Refusal},
