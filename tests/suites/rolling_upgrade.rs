@@ -26,6 +26,8 @@ use tempfile::TempDir;
 
 const RELEASE: &str = "b0f9e66";
 const PARTITIONS: usize = 3;
+/// The number of transactional IDs.
+const IDS: usize = 3;
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 
 /// `MILLRACE_TEST_OLD_BIN`, or else the release, which is built once into the cache.
@@ -132,10 +134,14 @@ impl Secured {
         self.ask("admin", line, "").expect("the command succeeds")
     }
 
-    /// kcat as the user `app`, on one partition. It outlasts lost connections.
     fn kcat(&self, partition: usize) -> Command {
+        self.kcat_on("orders", partition)
+    }
+
+    /// kcat as the user `app`, on one partition. It outlasts lost connections.
+    fn kcat_on(&self, topic: &str, partition: usize) -> Command {
         let mut kcat = Command::new("kcat");
-        kcat.args(["-E", "-t", "orders", "-p", &partition.to_string()]);
+        kcat.args(["-E", "-t", topic, "-p", &partition.to_string()]);
         kcat.args(["-b", &self.cluster.bootstrap(), "-Xsecurity.protocol=SASL_SSL"]);
         kcat.arg(format!("-Xssl.ca.location={}", self.authority.truststore()));
         kcat.args(["-Xsasl.mechanism=SCRAM-SHA-512", "-Xsasl.username=app"]);
@@ -159,6 +165,17 @@ impl Secured {
         });
     }
 
+    /// Commits one record to each partition of `payments` with each of several transactional IDs,
+    /// so that coordinators and leaders of both versions call each other.
+    fn commit_transactions(&self) {
+        for (id, partition) in (0..IDS).flat_map(|id| (0..PARTITIONS).map(move |it| (id, it))) {
+            let mut kcat = self.kcat_on("payments", partition);
+            kcat.args(["-P", &format!("-Xtransactional.id=pay-{id}")]);
+            let output = command::finish(kcat, "paid\n");
+            assert!(output.status.success(), "{output:?}");
+        }
+    }
+
     /// Restarts one node after the other with the new binary, as `docs/cluster.md` describes it.
     fn restart_each_node(&mut self) {
         for id in 1..=3 {
@@ -175,6 +192,7 @@ impl Secured {
                 self.ask("admin", "topics elect-leaders --all-topic-partitions", "").ok()
             });
             self.wait_for_progress();
+            self.commit_transactions();
         }
     }
 
@@ -212,6 +230,9 @@ fn upgrade_under_load(peer_protocol: &str) {
     secured.admin("acls add --allow-principal User:app --producer --topic orders");
     secured.admin("acls add --allow-principal User:app --consumer --topic orders --group billing");
     secured.admin(&format!("topics create --topic orders --partitions {PARTITIONS}"));
+    secured.admin("acls add --allow-principal User:app --topic payments");
+    secured.admin("acls add --allow-principal User:app --transactional-id *");
+    secured.admin(&format!("topics create --topic payments --partitions {PARTITIONS}"));
     let must_stop = Arc::<AtomicBool>::default();
     let writers = (0..PARTITIONS).map(|it| write_numbers(secured.kcat(it), must_stop.clone()));
     let writers: Vec<_> = writers.collect();
@@ -234,6 +255,9 @@ fn upgrade_under_load(peer_protocol: &str) {
         let misplaced = read.iter().enumerate().find(|(offset, value)| offset != *value);
         assert_eq!((read.len(), misplaced), (*count, None), "partition {partition}");
     }
+    let payments = "consume --topic payments --from-beginning --exit-at-end";
+    let payments = secured.admin(&format!("{payments} --isolation-level read_committed"));
+    assert_eq!(payments.lines().count(), 6 * IDS * PARTITIONS, "one set for each restart");
     let rest = secured.ask("app", &format!("{consume} --exit-at-end"), "").expect("records");
     assert_eq!(100 + rest.lines().count(), counts.iter().sum::<usize>(), "the group resumes");
     let denial = secured.ask("app", "topics delete --topic orders", "").expect_err("no ACL");
