@@ -4,7 +4,7 @@
 #[cfg(test)]
 pub(crate) mod seeds;
 
-/// A bug that the model test must catch.
+/// A bug that the model test must catch. This enum is released, so new bugs go into [`AnyBug`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     /// Acknowledge once the device has taken the write, before any flush.
@@ -49,16 +49,6 @@ pub enum Bug {
     SkipTruncation,
     /// Let a replica whose directory is missing stay eligible (rule 6).
     TrustMissingReplica,
-    /// Let the replicas of a corrupt, truncated or missing journal stay eligible (rule 6).
-    TrustDamagedJournal,
-    /// Let Raft wait for the disk, and let a sick node keep the quorum.
-    KeepQuorumWhenSick,
-    /// Take a node for healthy although its metadata stands still or its disk is full.
-    TrustHeartbeats,
-    /// Take a node for healthy although one of its shards stands still.
-    IgnoreStuckShard,
-    /// Let a follower join the ISR that has the committed records but stores no others.
-    ReadmitStalledFollower,
     /// Leave out one marker of each transaction that was prepared before a fail-over.
     ForgetPreparedMarkers,
     /// Abort the transactions that were prepared before a fail-over, whatever was decided.
@@ -71,25 +61,55 @@ pub enum Bug {
     SkipVerification,
 }
 
+/// A [`Bug`], or a bug that is not in that enum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AnyBug {
+    /// A variant of [`Bug`].
+    Listed(Bug),
+    /// Let the replicas of a corrupt, truncated or missing journal stay eligible (rule 6).
+    TrustDamagedJournal,
+    /// Let Raft wait for the disk, and let a sick node keep the quorum.
+    KeepQuorumWhenSick,
+    /// Take a node for healthy although its metadata stands still or its disk is full.
+    TrustHeartbeats,
+    /// Take a node for healthy although one of its shards stands still.
+    IgnoreStuckShard,
+    /// Let a follower join the ISR that has the committed records but stores no others.
+    ReadmitStalledFollower,
+}
+
+impl From<Bug> for AnyBug {
+    fn from(bug: Bug) -> Self {
+        Self::Listed(bug)
+    }
+}
+
 #[cfg(any(test, feature = "fake-io"))]
 thread_local! {
-    static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+    static PLANTED: std::cell::Cell<Option<AnyBug>> = const { std::cell::Cell::new(None) };
 }
 
 /// Plants a bug on this thread, or takes it away.
 #[cfg(any(test, feature = "fake-io"))]
 pub fn plant(bug: Option<Bug>) {
-    PLANTED.set(bug);
+    PLANTED.set(bug.map(AnyBug::from));
+}
+
+/// Plants any bug on this thread, until the next call of [`plant`].
+#[cfg(any(test, feature = "fake-io"))]
+pub fn plant_any(bug: impl Into<AnyBug>) {
+    PLANTED.set(Some(bug.into()));
 }
 
 /// Whether this bug is planted.
 #[cfg(any(test, feature = "fake-io"))]
-pub(crate) fn is_planted(bug: Bug) -> bool {
-    PLANTED.get() == Some(bug)
+pub(crate) fn is_planted(bug: impl Into<AnyBug> + Copy) -> bool {
+    PLANTED.get() == Some(bug.into())
 }
 
 /// Whether this bug is planted: never.
 #[cfg(not(any(test, feature = "fake-io")))]
-pub(crate) const fn is_planted(_bug: Bug) -> bool {
+pub(crate) const fn is_planted(_bug: impl Into<AnyBug> + Copy) -> bool {
     false
 }

@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, fmt, path::PathBuf, time::Duration};
 use crate::{
     limits::RECOVERY_HOLD,
     peer::control::HealthReport,
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     shard::Vitals,
 };
 
@@ -107,7 +107,7 @@ impl Health {
     }
 
     pub(super) fn set_full(&mut self, is_full: bool) {
-        self.is_full = is_full && !is_planted(Bug::TrustHeartbeats);
+        self.is_full = is_full && !is_planted(AnyBug::TrustHeartbeats);
     }
 
     /// Judges the node, tells its shards, and returns what its peers are to know.
@@ -147,7 +147,7 @@ impl Health {
 
     fn note_progress(&mut self, seen: Observation) {
         let mut marks = Vec::new();
-        if !is_planted(Bug::TrustHeartbeats) {
+        if !is_planted(AnyBug::TrustHeartbeats) {
             // The mark is the version to reach, so a steady stream of changes is no stall.
             let wanted = self.waiting.get(&Part::Metadata).map(|(version, _)| *version);
             let wanted = wanted.into_iter().chain([seen.quorum_version]);
@@ -155,7 +155,7 @@ impl Health {
             marks.push((Part::Metadata, wanted.into_iter().find(is_missing)));
             marks.push((Part::QuorumFile, seen.quorum_write));
         }
-        for vitals in self.shards.iter().filter(|_| !is_planted(Bug::IgnoreStuckShard)) {
+        for vitals in self.shards.iter().filter(|_| !is_planted(AnyBug::IgnoreStuckShard)) {
             let shard = vitals.shard().0;
             marks.push((Part::Shard(shard), Some(vitals.ticks())));
             let busy = vitals.disks().filter(|(_, mark)| mark.is_some());

@@ -17,7 +17,7 @@ use crate::{
         RECENTLY_HEARD, SPACE_CHECK_INTERVAL,
     },
     peer::control::HealthReport,
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
 };
 
 pub(super) struct Watchdog {
@@ -33,7 +33,7 @@ impl Watchdog {
 
     /// Judges a node that has joined its cluster.
     pub(super) fn check(&mut self, quorum: &Rc<Quorum>, view: &QuorumView) {
-        if is_planted(Bug::KeepQuorumWhenSick) && quorum.is_leader() {
+        if is_planted(AnyBug::KeepQuorumWhenSick) && quorum.is_leader() {
             return;
         }
         self.copy_metadata();

@@ -6,7 +6,7 @@
 //! The controller raises that epoch when it refuses a proposal too, so a delayed copy is void.
 
 use crate::{
-    planted::{Bug, is_planted},
+    planted::{AnyBug, Bug, is_planted},
     types::{NodeId, Offset},
 };
 
@@ -260,7 +260,7 @@ impl Leader {
     fn propose(&self, committed: Offset, ack_end: Offset, limits: LagLimits) -> Option<Proposal> {
         let needed = committed.max(self.epoch_start);
         // Below the minimum ISR the high watermark stands still, so a stalled follower reaches it.
-        let keeps_up = |it: &Follower| it.lag_ms == 0 || is_planted(Bug::ReadmitStalledFollower);
+        let keeps_up = |it: &Follower| it.lag_ms == 0 || is_planted(AnyBug::ReadmitStalledFollower);
         let joins = |it: &Follower| it.may_join() && it.ack_end >= needed && keeps_up(it);
         let stays = |it: &Follower| it.is_in_isr && it.lag_ms <= limits.any_ms;
         let mut wanted: Vec<_> =

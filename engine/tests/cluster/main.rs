@@ -24,7 +24,7 @@ use std::{sync::Mutex, thread};
 use machine::Sickness;
 use millrace_engine::{
     notice::{self, Level},
-    planted::{Bug, plant},
+    planted::{AnyBug, Bug, plant, plant_any},
 };
 use world::{
     World,
@@ -112,8 +112,13 @@ fn a_seed_replays_exactly() {
 }
 
 /// Some seed must end with a violation that `counts`, and must pass without the bug.
-fn assert_found(bug: Bug, run: impl Fn(u64) -> Result<u64, String>, counts: impl Fn(&str) -> bool) {
-    plant(Some(bug));
+fn assert_found(
+    bug: impl Into<AnyBug>,
+    run: impl Fn(u64) -> Result<u64, String>,
+    counts: impl Fn(&str) -> bool,
+) {
+    let bug: AnyBug = bug.into();
+    plant_any(bug);
     let caught = (0..PLANTED_SEEDS).find(|seed| {
         let violation = run(*seed).err();
         println!("{bug:?}: seed {seed}: {violation:?}");
@@ -124,7 +129,7 @@ fn assert_found(bug: Bug, run: impl Fn(u64) -> Result<u64, String>, counts: impl
     run(seed).unwrap_or_else(|violation| panic!("seed {seed} without the bug: {violation}"));
 }
 
-fn assert_caught(bug: Bug, faults: &[Fault]) {
+fn assert_caught(bug: impl Into<AnyBug>, faults: &[Fault]) {
     assert_found(bug, |seed| run(seed, faults), |it| !it.starts_with(world::LIVENESS));
 }
 
@@ -160,11 +165,16 @@ fn rule_6_an_electable_replica_without_a_log_is_caught() {
 
 #[test]
 fn rule_6_an_electable_replica_with_a_damaged_journal_is_caught() {
-    assert_caught(Bug::TrustDamagedJournal, &[Fault::Damage(Files::Journals, Outage::AllNodes)]);
+    assert_caught(AnyBug::TrustDamagedJournal, &[Fault::Damage(Files::Journals, Outage::AllNodes)]);
 }
 
 /// Some seed with this one sick node must end with the `violation`.
-fn assert_harms(bug: Bug, fault: (Sickness, Target), settings: &[&str], violation: &str) {
+fn assert_harms(
+    bug: impl Into<AnyBug>,
+    fault: (Sickness, Target),
+    settings: &[&str],
+    violation: &str,
+) {
     let faults = [Fault::OneSickNode(fault.0, fault.1)];
     let run = |seed| run_world(World::with_settings(seed, settings), &faults);
     assert_found(bug, run, |it| it.starts_with(violation));
@@ -173,26 +183,26 @@ fn assert_harms(bug: Bug, fault: (Sickness, Target), settings: &[&str], violatio
 #[test]
 fn a_controller_that_keeps_the_quorum_on_a_hung_disk_pauses_writes() {
     let fault = (Sickness::HungDisk, Target::QuorumLeader);
-    assert_harms(Bug::KeepQuorumWhenSick, fault, &["min.insync.replicas=2"], PAUSED);
+    assert_harms(AnyBug::KeepQuorumWhenSick, fault, &["min.insync.replicas=2"], PAUSED);
 }
 
 #[test]
 fn a_full_node_that_is_judged_by_its_heartbeats_serves_stale_metadata() {
     let fault = (Sickness::OverrunDisk, Target::QuorumFollower);
-    assert_harms(Bug::TrustHeartbeats, fault, &["min.insync.replicas=2"], STALE);
+    assert_harms(AnyBug::TrustHeartbeats, fault, &["min.insync.replicas=2"], STALE);
 }
 
 #[test]
 fn a_stuck_shard_that_is_not_detected_pauses_writes() {
     let fault = (Sickness::StuckShard, Target::QuorumFollower);
-    assert_harms(Bug::IgnoreStuckShard, fault, &["min.insync.replicas=2"], PAUSED);
+    assert_harms(AnyBug::IgnoreStuckShard, fault, &["min.insync.replicas=2"], PAUSED);
 }
 
 #[test]
 fn a_stalled_follower_that_is_readmitted_makes_the_isr_flap() {
     let fault = (Sickness::HungDisk, Target::QuorumFollower);
     let settings = ["min.insync.replicas=3", "replica.lag.time.max.ms=1000"];
-    assert_harms(Bug::ReadmitStalledFollower, fault, &settings, FLAPPING);
+    assert_harms(AnyBug::ReadmitStalledFollower, fault, &settings, FLAPPING);
 }
 
 fn run_transactions(seed: u64, faults: &[Fault]) -> Result<u64, String> {
@@ -206,7 +216,7 @@ fn transactions_are_atomic_isolated_and_fenced() {
 }
 
 /// Some seed must violate the `rule` itself, whatever else the bug breaks.
-fn assert_violates(bug: Bug, rule: &str, faults: &[Fault]) {
+fn assert_violates(bug: impl Into<AnyBug>, rule: &str, faults: &[Fault]) {
     assert_found(bug, |seed| run_transactions(seed, faults), |it| it.starts_with(rule));
 }
 

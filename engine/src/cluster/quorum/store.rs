@@ -25,7 +25,7 @@ use crate::{
     cluster::{metadata::Metadata, runtime::Runtime},
     error::{Error, Kind, Result},
     peer::control::{Entry, EntryId, MemberId, Payload, Snapshot, Stored, Vote},
-    planted::{Bug, is_planted},
+    planted::{AnyBug, is_planted},
     types::NodeId,
 };
 
@@ -226,7 +226,7 @@ impl RaftLogStorage<Types> for Store {
         let origin = self.origin().filter(|_| !self.has_log()).map(Stored::Origin);
         let entries = entries.into_iter().map(from_entry).map(Stored::Entry);
         let write = self.stage(origin.into_iter().chain(entries).collect());
-        if is_planted(Bug::KeepQuorumWhenSick) {
+        if is_planted(AnyBug::KeepQuorumWhenSick) {
             flushed.io_completed(self.0.writer.write(write).await);
         } else {
             self.0.writer.submit(write, move |result| flushed.io_completed(result));
