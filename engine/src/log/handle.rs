@@ -264,7 +264,8 @@ impl<E: Env> Log<E> {
     /// # Errors
     /// `Invalid`, with nothing done, where `to` is not in the log or in what compaction has left
     /// alone, during a cleaning, and where the log has ended. Else the disk's; the log then ends
-    /// anywhere between the two ends. If space or descriptors ran out, it may be opened again.
+    /// anywhere between the two ends. If space or descriptors ran out, or the log is `Corrupt`, it
+    /// may be opened again.
     pub async fn close_and_truncate(&self, to: Offset) -> Result<()> {
         truncate::close_and_truncate(&self.shared, to).await
     }

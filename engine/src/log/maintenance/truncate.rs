@@ -42,7 +42,7 @@ pub(crate) async fn close_and_truncate<E: Env>(shared: &Rc<Shared<E>>, to: Offse
         }
     }
     if let Err(error) = close::close(shared).await {
-        if error.kind() == Kind::Full || error.is_resource_exhaustion() {
+        if matches!(error.kind(), Kind::Full | Kind::Corrupt) || error.is_resource_exhaustion() {
             delete::stop_all_tasks(shared).await;
         }
         return Err(error);
@@ -54,7 +54,7 @@ pub(crate) async fn close_and_truncate<E: Env>(shared: &Rc<Shared<E>>, to: Offse
     let _paths = PathGuard::begin(shared).ok_or_else(refused)?;
     let outcome = truncate_files(shared, to).await;
     delete::abandon(shared);
-    outcome.map_err(|error| Error::from_io(&dir, &error))
+    outcome.map_err(|error| Error::from_read(&dir, &error))
 }
 
 async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {

@@ -9,6 +9,7 @@ use std::{
 use super::{SEED, World, batch, end, file, journal, small_segments};
 use crate::{
     batch::{BatchOptions, HEADER_BYTES},
+    error::Kind,
     io::{
         Disk,
         buf::Slice,
@@ -247,6 +248,15 @@ fn a_lost_segment_is_reported_although_it_was_empty_when_the_log_was_opened() {
         remove(&sim, &file("00000000000000000000.log"));
         assert_eq!(contents(sim, Interruption::Kill), None, "truncated: {is_truncated}");
     }
+}
+
+#[test]
+fn a_truncation_that_meets_an_invalid_batch_reports_corruption() {
+    let world = start(killed_replica(&Settings::default(), false), Interruption::Kill);
+    let (log, _) = world.open(&Settings::default());
+    world.sim.disk().edit(&file("00000000000000000000.log"), |bytes| bytes[11] ^= 64);
+    let truncating = async move { log.close_and_truncate(Offset(2)).await };
+    assert_eq!(world.sim.block_on(truncating).expect_err("it is corrupt").kind(), Kind::Corrupt);
 }
 
 #[test]

@@ -60,6 +60,8 @@ impl<E: Env> Shard<E> {
             Err(error) if error.kind() == Kind::Full || error.is_resource_exhaustion() => {
                 Err(error)
             }
+            // The old log has stopped too. A later attempt to open it sets it aside.
+            Err(error) if error.kind() == Kind::Corrupt => Err(error),
             // What is on disk is unknown, and the old log may still write there.
             Err(error) => Err(Error::until_restart(format!("cannot repair {name}: {error}"))),
         };
