@@ -337,6 +337,8 @@ impl Run {
 
     /// Shows that the check notices a loss.
     fn plant_loss(&mut self) -> Outcome<()> {
+        // A client gives up if its first connection fails, so each must have one before the kill.
+        self.recover()?;
         // No startup follows the power cut, so records in a journal would look lost too.
         self.nodes.kill_all();
         for id in nodes::IDS {

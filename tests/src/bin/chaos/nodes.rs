@@ -257,15 +257,15 @@ fn index(id: i32) -> usize {
 
 /// Gives a node a certificate and a password for its peer listener. Clients stay in plaintext.
 fn secure(node: &mut Node, protocol: PeerProtocol, authority: &Authority) {
-    let protocol = match protocol {
+    let (protocol, principals) = match protocol {
         PeerProtocol::Plaintext => return,
-        PeerProtocol::Ssl => "SSL",
-        PeerProtocol::SaslSsl => "SASL_SSL",
+        PeerProtocol::Ssl => ("SSL", "CN=node-{id}"),
+        PeerProtocol::SaslSsl => ("SASL_SSL", "node-{id}"),
     };
     let (name, host) = (format!("node-{}", node.setting("node.id")), node.address().ip());
     let map = format!("PLAINTEXT:PLAINTEXT,CONTROLLER:{protocol}");
     node.set("listener.security.protocol.map", &map);
-    node.set("millrace.peer.principals", "node-{id}");
+    node.set("millrace.peer.principals", principals);
     node.set("ssl.keystore.location", &authority.issue(&name, &[&host.to_string()], 2090));
     node.set("ssl.truststore.location", &authority.truststore());
     node.set("sasl.mechanism.controller.protocol", "SCRAM-SHA-256");
