@@ -33,6 +33,9 @@ pub const BUFFER_CLASS_BYTES: [usize; 5] = [4 << 10, 16 << 10, 64 << 10, 256 << 
 /// Buffers in use from which on a shard takes its tail chunks out of huge pages, in bytes.
 pub const HUGE_PAGES_FROM_BYTES: usize = 16 << 20;
 
+/// A shard that takes new memory more slowly than this uses small pages for it.
+pub(crate) const HUGE_PAGES_FROM_BYTES_PER_S: u64 = 32 << 20;
+
 /// Free buffers of each class that a shard keeps after each maintenance pass.
 pub const BUFFERS_KEPT_PER_CLASS: usize = 64;
 

@@ -27,9 +27,9 @@ use crossbeam::queue::ArrayQueue;
 pub use self::chain::Chain;
 use self::{
     budget::Budget,
-    memory::{HugePage, discard_pages, free_block, new_block},
+    memory::{Growth, HugePage, PageSize, discard_pages, free_block, new_block},
 };
-use super::cache_budget::CacheAccount;
+use super::{cache_budget::CacheAccount, sys};
 use crate::limits::{
     BUFFER_CLASS_BYTES, DIRECT_ALIGNMENT_BYTES, HUGE_PAGES_FROM_BYTES, TAIL_BUDGET_SHARE,
     TAIL_CHUNK_MAX_BYTES,
@@ -70,6 +70,7 @@ struct Home {
     /// Bytes of its blocks that caches pay for.
     cached_bytes: AtomicUsize,
     budget: Budget,
+    growth: Growth,
 }
 
 struct BlockHandle(NonNull<Block>);
@@ -116,8 +117,8 @@ impl Pool {
             ArrayQueue::new((budget_bytes / class_bytes / share).clamp(4, 4096))
         });
         let budget = Budget::new(budget_bytes, full_bytes);
-        let (in_use_bytes, cached_bytes) = Default::default();
-        Self { home: Arc::new(Home { free, in_use_bytes, cached_bytes, budget }) }
+        let (in_use_bytes, cached_bytes, growth) = Default::default();
+        Self { home: Arc::new(Home { free, in_use_bytes, cached_bytes, budget, growth }) }
     }
 
     /// An empty buffer, of fresh or recycled memory, of the smallest class that holds `bytes` (the
@@ -135,7 +136,8 @@ impl Pool {
         let is_busy = size == TAIL_CHUNK_MAX_BYTES
             && before + self.home.cached_bytes.load(Ordering::Relaxed) >= HUGE_PAGES_FROM_BYTES;
         if is_busy && self.home.free[class].is_empty() {
-            HugePage::blocks(size, class).for_each(|block| recycle(&self.home, block));
+            let pages = self.home.growth.next_page_size(sys::monotonic_ns());
+            HugePage::blocks(size, class, pages).for_each(|block| recycle(&self.home, block));
         }
         let block = match self.home.free[class].pop() {
             Some(handle) => handle.0,
@@ -224,7 +226,7 @@ impl TailBuf {
     pub fn zeros(bytes: usize) -> Self {
         // Never written to, it is the kernel's own page of zeros: in one piece, and for nothing.
         let length = bytes.max(1).next_multiple_of(DIRECT_ALIGNMENT_BYTES);
-        if let Some(block) = HugePage::blocks(length, 0).next() {
+        if let Some(block) = HugePage::blocks(length, 0, PageSize::Huge).next() {
             return Self { block, length };
         }
         let mut this = Self::unpooled(bytes);

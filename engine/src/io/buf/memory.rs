@@ -6,13 +6,19 @@
 use std::{
     alloc::{Layout, alloc, dealloc, handle_alloc_error},
     ptr::{self, NonNull},
-    sync::{Arc, atomic::AtomicUsize},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+    },
 };
 
 use super::Block;
 use crate::{
     io::sys,
-    limits::{DIRECT_ALIGNMENT_BYTES, TAIL_CHUNK_MAX_BYTES},
+    limits::{
+        DIRECT_ALIGNMENT_BYTES, HUGE_PAGES_FROM_BYTES, HUGE_PAGES_FROM_BYTES_PER_S,
+        TAIL_CHUNK_MAX_BYTES,
+    },
 };
 
 const HUGE_PAGE_BYTES: usize = 2 << 20;
@@ -21,6 +27,35 @@ const MAPPED_BYTES: usize = 2 * HUGE_PAGE_BYTES - DIRECT_ALIGNMENT_BYTES;
 
 // `free_block` discards whole pages, so no two blocks may share one. Pages are 64 KiB at most.
 const _: () = assert!(TAIL_CHUNK_MAX_BYTES.is_multiple_of(64 << 10));
+
+/// The pages that the kernel should use for a mapping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PageSize {
+    Small,
+    Huge,
+}
+
+/// Chooses the page size by how fast a pool takes new memory.
+///
+/// The first touch of a huge page stalls the shard while the kernel compacts memory and clears
+/// 2 MiB. Small pages cost more CPU in total, but spread it evenly over the appends.
+#[derive(Default)]
+pub(super) struct Growth {
+    /// When a pool that grows at the threshold rate would have taken the mappings so far.
+    due_ns: AtomicU64,
+}
+
+impl Growth {
+    /// Counts a new mapping. The logs of a shard fill their chunks at about the same time, so a
+    /// short burst is no sign of fast growth.
+    pub(super) fn next_page_size(&self, now_ns: u64) -> PageSize {
+        let time_ns = |bytes: usize| bytes as u64 * 1_000_000_000 / HUGE_PAGES_FROM_BYTES_PER_S;
+        let burst_ns = time_ns(HUGE_PAGES_FROM_BYTES);
+        let ahead_ns = self.due_ns.load(Relaxed).saturating_sub(now_ns).min(2 * burst_ns);
+        self.due_ns.store(now_ns + ahead_ns + time_ns(HUGE_PAGE_BYTES), Relaxed);
+        if ahead_ns > burst_ns { PageSize::Huge } else { PageSize::Small }
+    }
+}
 
 /// A mapping that lasts as long as any block in it.
 pub(super) struct HugePage(NonNull<u8>);
@@ -31,9 +66,13 @@ unsafe impl Send for HugePage {}
 unsafe impl Sync for HugePage {}
 
 impl HugePage {
-    /// The blocks of a new one, all zeros; none where there is no mapping to be had.
-    pub(super) fn blocks(capacity: usize, class: usize) -> impl Iterator<Item = NonNull<Block>> {
-        let page = Self::map().map(Arc::new);
+    /// The blocks of a new mapping, all zeros. There are none if the kernel refuses the mapping.
+    pub(super) fn blocks(
+        capacity: usize,
+        class: usize,
+        pages: PageSize,
+    ) -> impl Iterator<Item = NonNull<Block>> {
+        let page = Self::map(pages).map(Arc::new);
         (0..HUGE_PAGE_BYTES / capacity).map_while(move |at| {
             let mapping = page.as_ref()?.0;
             let skipped = mapping.addr().get().wrapping_neg() % HUGE_PAGE_BYTES;
@@ -43,13 +82,16 @@ impl HugePage {
         })
     }
 
-    fn map() -> Option<Self> {
+    fn map(pages: PageSize) -> Option<Self> {
         let (access, kind) =
             (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
         // SAFETY: new memory, at an address of the kernel's choice.
         let mapped = unsafe { libc::mmap(ptr::null_mut(), MAPPED_BYTES, access, kind, -1, 0) };
         let page = Self(NonNull::new(mapped.cast()).filter(|_| mapped != libc::MAP_FAILED)?);
-        page.advise(libc::MADV_HUGEPAGE);
+        page.advise(match pages {
+            PageSize::Small => libc::MADV_NOHUGEPAGE,
+            PageSize::Huge => libc::MADV_HUGEPAGE,
+        });
         Some(page)
     }
 

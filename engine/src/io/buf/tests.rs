@@ -85,3 +85,19 @@ fn blocks_of_one_huge_page_outlive_their_neighbours() {
     assert!(buffers.iter().any(|(_, buffer)| buffer.block().page.is_some()));
     assert!(buffers.iter().all(|(byte, buffer)| buffer.iter().all(|held| held == byte)));
 }
+
+#[test]
+fn only_sustained_fast_growth_takes_huge_pages() {
+    let (growth, mut now_ms) = (Growth::default(), 0);
+    let mut map = |count: usize, interval_ms: u64| -> Vec<PageSize> {
+        let next = |_| {
+            now_ms += interval_ms;
+            growth.next_page_size(now_ms * 1_000_000)
+        };
+        (0..count).map(next).collect()
+    };
+    assert_eq!(map(50, 100), [PageSize::Small; 50], "20 MiB/s");
+    assert_eq!(map(6, 0), [PageSize::Small; 6], "a burst");
+    assert_eq!(map(1000, 20)[10..], [PageSize::Huge; 990], "100 MiB/s");
+    assert_eq!(map(1, 1000), [PageSize::Small], "after a pause");
+}
