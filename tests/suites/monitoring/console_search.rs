@@ -126,6 +126,39 @@ fn a_browser_shows_html_as_text_and_other_values_as_json_or_hex() {
     assert_eq!(browser.complaints(), json!([]));
 }
 
+#[test]
+#[ignore = "long: needs chromium and chromedriver"]
+fn a_browser_shows_the_newest_records_first_even_if_one_partition_has_them_all() {
+    let (broker, listener) = start_broker(&[RECORDS, ("log.retention.ms", "-1")]);
+    Connection::open(broker.address()).and_then(|mut it| it.create_topic("t", 3)).expect("made");
+    let producer = producer(&broker.bootstrap(), &[]);
+    let values: Vec<_> = (0..191).map(|number| format!("v{number}")).collect();
+    for (number, value) in (0..).zip(&values) {
+        let partition: i32 = if number < 90 { number % 3 } else { 1 };
+        let timestamp_ms = Some(1_700_000_000_000 + i64::from(number));
+        let record = ProducerRecord { timestamp_ms, ..record("t", partition, value.as_bytes()) };
+        producer.send(&record, None).expect("queued");
+    }
+    producer.flush();
+    let newest: Vec<_> = values.iter().rev().map(String::as_str).collect();
+    let browser = open_records(&listener, "t");
+    browser.wait_for("#status", &["Showing 50 records. Continue reads more."]);
+    for search in ["", "v"] {
+        browser.query(&[("search", search)]);
+        for shown in [50, 100, 150] {
+            browser.wait_for(VALUES, &newest[..shown]);
+            browser.click("#more");
+        }
+        browser.wait_for_part("#status", "There are no more.");
+        assert_eq!(browser.texts(VALUES), newest);
+    }
+    browser.wait_for_part("#status", "A search matches the stored bytes");
+    browser.click("[name=uncommitted]");
+    browser.query(&[("search", ""), ("partition", "1"), ("from", "offset"), ("offset", "131")]);
+    let status = browser.wait_for_part("#status", "past the end. Choose from 0 to 130.");
+    assert!(status.contains("look like committed ones"), "{status}");
+}
+
 /// Fills a new topic with `size` bytes, and one last record that holds the needle.
 fn write_haystack(broker: &Broker, size: u64) {
     const VALUE_BYTES: u64 = 50_000;

@@ -26,6 +26,8 @@ struct Range {
     partition: i32,
     from: i64,
     to: i64,
+    /// The time of the first record read, a match or not. The page merges partitions by it.
+    first_time_ms: Option<i64>,
 }
 
 impl Range {
@@ -34,7 +36,7 @@ impl Range {
         let (partition, offsets) = text.split_once(':')?;
         let (from, to) = offsets.split_once(':')?;
         let (partition, from, to) = (partition.parse().ok()?, from.parse().ok()?, to.parse().ok()?);
-        (0..=to).contains(&from).then_some(Self { partition, from, to })
+        (0..=to).contains(&from).then_some(Self { partition, from, to, first_time_ms: None })
     }
 }
 
@@ -98,7 +100,8 @@ impl Scan {
                 break;
             }
             let problem = self.read(admin, &mut range, &mut found).err().map(|it| explain(&it));
-            reached.push(json!({ "from": range.from, "problem": problem }));
+            let Range { from, first_time_ms, .. } = range;
+            reached.push(json!({ "from": from, "firstTimeMs": first_time_ms, "problem": problem }));
         }
         let Findings { records, skipped, bytes, .. } = found;
         Ok(json!({ "records": records, "reached": reached, "skipped": skipped, "bytes": bytes }))
@@ -146,6 +149,7 @@ impl Scan {
             let is_read = header.size_bytes() <= CONSOLE_BATCH_BYTES
                 && batches
                     .next_batch(range.from, &mut |record| {
+                        range.first_time_ms.get_or_insert(record.timestamp_ms);
                         if record.offset >= next || !self.filter.matches(record) {
                             return;
                         }

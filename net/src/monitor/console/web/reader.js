@@ -6,7 +6,11 @@ import { Refusal, load, pause } from "./api.js";
  * @typedef {import("./contents.js").Field} Field
  * @typedef {{partition: number, offset: number, timeMs: number, key: Field | null,
  *   value: Field | null, headers: [Field, Field | null][], headerCount: number}} KafkaRecord
- * @typedef {{partition: number, from: number, to: number}} Range  `to` is not in the range.
+ * @typedef {{partition: number, from: number, to: number, firstTimeMs?: number | null}} Range
+ *   `to` is not in the range. `firstTimeMs` is that of the first record read, a match or not.
+ * @typedef {{range: Range, span: number, timeMs: number, waiting: KafkaRecord[]}} Cursor
+ *   A partition that is read backwards, `span` offsets at a time, and has been read back to
+ *   `timeMs`. The `waiting` records are not shown yet.
  * @typedef {{name: string, uncommitted: boolean, partition: string, key?: string, text?: string,
  *   from: string, offset: number, timeMs: number | ""}} Query
  */
@@ -53,14 +57,29 @@ function merged(records) {
   return keyed.sort((a, b) => a.time - b.time).map((it) => it.record);
 }
 
+/**
+ * The cursor with the newest waiting record, and those that may have a newer unread record.
+ * @type {(cursors: Cursor[]) => {newest?: Cursor, unread: Cursor[]}}
+ */
+function compare(cursors) {
+  const time = (cursor) => cursor?.waiting.at(-1)?.timeMs ?? -Infinity;
+  const newest = cursors.reduce((best, it) => (time(it) > time(best) ? it : best), undefined);
+  const open = cursors.filter((it) => it.waiting.length === 0 && it.range.from < it.range.to);
+  const unread = open.filter((it) => it.timeMs > time(newest));
+  return { newest, unread: unread.sort((a, b) => b.timeMs - a.timeMs) };
+}
+
 export class Reader {
   #query;
   #onChange;
   /** @type {Range[] | null} What is left to read. */
   #ranges = null;
   #total = 0;
-  /** The offsets of each partition that one step towards older records covers. */
-  #span = 0;
+  /** @type {{from: number, to: number} | null} All offsets, if the query starts after them. */
+  #valid = null;
+  /** @type {Cursor[] | null} */
+  #cursors = null;
+  #isPageComplete = false;
   /** @type {KafkaRecord[]} */
   #rows = [];
   /** @type {{records: KafkaRecord[], offsets: number}} The results of a step that may be redone. */
@@ -89,13 +108,19 @@ export class Reader {
   /** What there is to show. */
   get state() {
     const left = size(this.#ranges ?? []);
+    const waiting = this.#cursors?.flatMap((it) => it.waiting) ?? [];
+    // A search can take long, so it shows matches before their place in the list is certain.
+    const matches = this.#isSearch ? [...waiting, ...this.#step.records] : [];
+    const early = this.#isPageComplete ? [] : merged(matches).slice(-PAGE).reverse();
     return {
       isSearch: this.#isSearch,
       isLive: this.#query.from === "live",
       hasBegun: this.#hasBegun,
-      hasMore: this.#ranges === null || left > 0,
-      rows: [...this.#rows, ...merged(this.#step.records).reverse()],
-      found: this.#found + this.#step.records.length,
+      hasUncommitted: this.#query.uncommitted,
+      hasMore: this.#ranges === null || left > 0 || waiting.length > 0,
+      valid: this.#valid,
+      rows: [...this.#rows, ...early],
+      found: this.#found + matches.length,
       read: this.#total - left + this.#step.offsets,
       total: this.#total,
       bytes: this.#bytes,
@@ -119,8 +144,14 @@ export class Reader {
     if (this.#query.from === "live") return this.#follow(signal);
     if (this.#ranges === null) {
       const start = (it) => Math.min(Math.max(it.from, this.#query.offset), it.to);
-      this.#ranges = (await this.#lookUp(signal)).map((it) => ({ ...it, from: start(it) }));
+      const whole = await this.#lookUp(signal);
+      this.#ranges = whole.map((it) => ({ ...it, from: start(it) }));
       this.#total = size(this.#ranges);
+      const filled = whole.filter((it) => it.from < it.to);
+      if (this.#total === 0 && filled.length > 0) {
+        const join = (a, b) => ({ from: Math.min(a.from, b.from), to: Math.max(a.to, b.to) });
+        this.#valid = filled.reduce(join);
+      }
     }
     return this.#query.from === "newest" ? this.#readOlder(signal) : this.#readNewer(signal);
   }
@@ -169,8 +200,9 @@ export class Reader {
       const { records, reached, skipped, bytes } = answer;
       signal.throwIfAborted();
       queue.splice(0, reached.length).forEach((range, at) => {
-        const { from, problem } = reached[at];
+        const { from, problem, firstTimeMs } = reached[at];
         range.from = from;
+        range.firstTimeMs ??= firstTimeMs;
         failures.set(range, problem ? (failures.get(range) ?? 0) + 1 : 0);
         if (problem) this.#problems.set(range.partition, problem);
         else this.#problems.delete(range.partition);
@@ -201,41 +233,58 @@ export class Reader {
   }
 
   /**
-   * A log can only be read forwards, so this reads ever older windows of offsets. The window grows
-   * while it has few records, as in a search or a compacted topic, and shrinks if it has too many.
+   * Merges the partitions by time, newest first. A partition that fails is left out of this page.
    * @param {AbortSignal} signal
    */
   async #readOlder(signal) {
-    let open = this.#ranges.filter((it) => it.from < it.to);
-    this.#span ||= this.#isSearch ? 1024 : Math.ceil(PAGE / Math.max(open.length, 1));
+    const open = this.#ranges.filter((it) => it.from < it.to);
+    const span = this.#isSearch ? 1024 : Math.ceil(PAGE / open.length);
+    this.#cursors ??= open.map((range) => ({ range, span, timeMs: Number.MAX_VALUE, waiting: [] }));
     this.#rows = this.#rows.slice(-ROWS_MAX);
-    for (const goal = this.#found + PAGE / 2; this.#found < goal && open.length > 0; ) {
-      const turn = open.slice(0, PARTITIONS_PER_STEP);
-      const starts = turn.map((it) => Math.max(it.from, it.to - this.#span));
-      const windows = turn.map((it, at) => ({ ...it, from: starts[at] }));
-      const [offsets, most] = [size(windows), Math.max(4 * PAGE, 2 * turn.length)];
-      const step = (this.#step = { records: [], offsets: 0 });
-      await this.#scan(windows, most, signal, (records) => {
-        step.records.push(...records);
-        step.offsets = offsets - size(windows);
-      });
-      this.#step = { records: [], offsets: 0 };
-      if (step.records.length >= most) {
-        this.#span = Math.ceil(this.#span / 4);
-        continue;
-      }
-      const failed = new Set(windows.filter((it) => it.from < it.to).map((it) => it.partition));
-      turn.forEach((it, at) => (it.to = failed.has(it.partition) ? it.to : starts[at]));
-      // The other partitions come first in the next step, and on the next page.
-      const stepped = new Set(turn);
-      this.#ranges = [...this.#ranges.filter((it) => !stepped.has(it)), ...turn];
-      open = [...open.slice(turn.length), ...turn];
-      open = open.filter((it) => it.from < it.to && !failed.has(it.partition));
-      const records = step.records.filter((it) => !failed.has(it.partition));
-      this.#rows.push(...merged(records).reverse());
-      this.#found += records.length;
-      if (records.length < PAGE / 2) this.#span *= 2;
+    this.#isPageComplete = false;
+    let cursors = this.#cursors;
+    for (const goal = this.#found + PAGE; this.#found < goal; ) {
+      const { newest, unread } = compare(cursors);
+      if (unread.length > 0) {
+        const failed = await this.#stepBack(unread.slice(0, PARTITIONS_PER_STEP), signal);
+        cursors = cursors.filter((it) => !failed.has(it));
+      } else if (newest) {
+        this.#rows.push(newest.waiting.pop());
+        this.#found++;
+      } else break;
     }
+    this.#isPageComplete = true;
+  }
+
+  /**
+   * A log can only be read forwards, so this reads the window of offsets before each cursor. The
+   * windows grow while they have few records, as in a search or a compacted topic, and shrink if
+   * they have too many. Returns the cursors that have failed.
+   * @type {(cursors: Cursor[], signal: AbortSignal) => Promise<Set<Cursor>>}
+   */
+  async #stepBack(cursors, signal) {
+    const starts = cursors.map(({ range, span }) => Math.max(range.from, range.to - span));
+    const windows = cursors.map((it, at) => ({ ...it.range, from: starts[at] }));
+    const [offsets, most] = [size(windows), Math.max(4 * PAGE, 2 * cursors.length)];
+    const step = (this.#step = { records: [], offsets: 0 });
+    await this.#scan(windows, most, signal, (records) => {
+      step.records.push(...records);
+      step.offsets = offsets - size(windows);
+    });
+    this.#step = { records: [], offsets: 0 };
+    const failed = new Set();
+    cursors.forEach((cursor, at) => {
+      const { partition, from, to, firstTimeMs } = windows[at];
+      if (step.records.length >= most) cursor.span = Math.ceil(cursor.span / 4);
+      else if (from < to) failed.add(cursor);
+      else {
+        cursor.range.to = starts[at];
+        cursor.timeMs = firstTimeMs ?? cursor.timeMs;
+        cursor.waiting = step.records.filter((it) => it.partition === partition);
+        if (step.records.length < PAGE / 2) cursor.span *= 2;
+      }
+    });
+    return failed;
   }
 
   /**

@@ -25,15 +25,25 @@ let opened = null;
 function status({ hasBegun, isSearch, isLive, hasMore, rows, found, read, total, ...state }) {
   const isCancelled = failure?.name === "AbortError";
   if (!hasBegun) return running ? "Reading…" : isCancelled ? "Cancelled." : "";
-  const records = `${plural(found, "record")}${isSearch ? " found" : ""}`;
+  const some = rows.length < found ? `, of which ${count(rows.length)} are shown` : "";
+  let records = `${plural(found, "record")}${isSearch ? " found" : ""}${some}.`;
+  if (!isSearch && !isLive) {
+    records = running ? "Reading…" : `Showing ${plural(rows.length, "record")}.`;
+  }
+  const { valid } = state;
+  let rest = state.problems.length === 0 && "There are no more.";
+  if (hasMore) rest = "Continue reads more.";
+  if (valid) rest = `That offset is past the end. Choose from ${valid.from} to ${valid.to - 1}.`;
   const searched = `Searched ${count(read)} of ${plural(total, "offset")} (${bytes(state.bytes)}).`;
   return [
     isLive ? (running ? "Following." : "Stopped.") : isCancelled && "Cancelled.",
     isSearch && !isLive && searched,
-    `${records}${rows.length < found ? `, of which ${count(rows.length)} are shown` : ""}.`,
-    !isLive && !hasMore && !running && state.problems.length === 0 && "There are no more.",
+    records,
+    !isLive && !running && rest,
     state.missed > 0 && `Left out ${plural(state.missed, "offset")} to keep up.`,
     state.held > 0 && `Open transactions hold back ${plural(state.held, "offset")}.`,
+    state.hasUncommitted && "Records of aborted and open transactions look like committed ones.",
+    isSearch && "A search matches the stored bytes, not the formatted JSON or hex.",
   ].filter(Boolean).join(" ");
 }
 
