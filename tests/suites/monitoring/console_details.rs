@@ -13,7 +13,7 @@ use millrace_net::{
 use millrace_tests::cluster::eventually;
 use serde_json::{Value, json};
 
-use super::{commit, producer, record, start_cluster};
+use super::{browser::Browser, commit, producer, record, start_cluster};
 
 fn column(table: &Value, name: &str) -> Value {
     table["rows"].as_array().expect("rows").iter().map(|row| row[name].clone()).collect()
@@ -97,10 +97,38 @@ fn a_group_shows_the_lag_of_each_partition_and_member() {
     let group = listener.ask_until("group?name=billing", |it| {
         it["lag"] == 4 && column(&it["partitions"], "lag")[2].is_number()
     });
+    assert_eq!(group["uncommitted"], 0);
     let partitions = ["partition", "lag", "clientId"].map(|it| column(&group["partitions"], it));
     assert_eq!(partitions, [json!([2, 1, 0]), json!([3, 1, 0]), json!(["till", "till", "till"])]);
     assert_eq!(
         ["partitions", "lag"].map(|it| column(&group["members"], it)),
         [json!([3]), json!([4])]
     );
+}
+
+#[test]
+#[ignore = "long: needs chromium and chromedriver"]
+fn a_browser_says_what_the_lag_omits_and_which_settings_have_no_effect() {
+    let (mut cluster, [listener, ..]) = start_cluster(&[("group.initial.rebalance.delay.ms", "0")]);
+    let browser = Browser::open(&format!("http://{}/#topic=orders&view=settings", listener.0));
+    browser.wait_for_part("#settings", "compact keeps the latest record of each key");
+    let rows = browser.texts("#settings tr");
+    let row = |name: &str| rows.iter().find(|it| it.starts_with(name)).expect(name);
+    assert!(row("segment.jitter.ms").contains("No effect in Millrace."));
+    assert!(!row("segment.ms").contains("No effect"));
+    browser.click("[data-tab=acls]");
+    browser.wait_for_part("#acls-pages", "set authorizer.class.name");
+
+    producer(&cluster.bootstrap(), &[]).send_and_wait(&record("orders", 0, b"a")).expect("stored");
+    commit(&mut cluster.admin(), "billing", "orders", &[0]);
+    let mut config = ConsumerConfig::new(cluster.bootstrap());
+    for (name, value) in [("group.id", "billing"), ("enable.auto.commit", "false")] {
+        config.set(name, value).expect(name);
+    }
+    let mut consumer = Consumer::connect(config).expect("it listens");
+    consumer.subscribe(&["orders"]).expect("subscribed");
+    eventually("it has joined", || consumer.poll(Duration::from_millis(50)).expect("polled").pop());
+    browser.go_to(&format!("http://{}/#group=billing", listener.0));
+    let claim = "The lag is 1 record. No offset is committed for 2 assigned partitions";
+    browser.wait_for_part("#group-claim", claim);
 }

@@ -170,14 +170,20 @@ fn a_browser_is_refused_a_topic_that_its_user_may_not_read() {
         browser.click(&format!("#topics a[href='#topic={topic}']"));
         browser.click(&format!("a[href='#topic={topic}&view=records']"));
     };
+    let refusal = |operation: &str| {
+        format!(
+            "User:ops lacks the {operation} permission on Topic:secret. An administrator can \
+             change the ACLs with `millrace acls`."
+        )
+    };
     open_records("open");
     browser.wait_for("#records td:nth-child(5)", &["for all"]);
     open_records("secret");
-    browser.wait_for("#records-problem", &["User:ops is not allowed Read on Topic:secret."]);
+    browser.wait_for("#records-problem", &[&refusal("Read")]);
     assert_eq!(browser.texts("#records td"), [""; 0]);
     assert!(!browser.texts("body")[0].contains("classified"));
     browser.click("a[href='#topic=secret&view=settings']");
-    browser.wait_for("#refusal", &["User:ops is not allowed DescribeConfigs on Topic:secret."]);
+    browser.wait_for("#refusal", &[&refusal("DescribeConfigs")]);
     browser.click("[data-tab=acls]");
     browser.wait_for("#acls td:nth-child(5)", &["open", "secret", "kafka-cluster"]);
 }

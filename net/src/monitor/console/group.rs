@@ -72,11 +72,13 @@ pub(super) fn describe(
     };
     let mut rows: Vec<_> = partitions.iter().map(row).collect();
     rows.sort_by_key(|row| Reverse(row.lag()));
+    let uncommitted = rows.iter().filter(|it| it.member.is_some() && it.committed.is_none());
     Ok(json!({
         "state": group.state,
         "assignor": cut(&group.assignor),
         "coordinator": group.coordinator.node_id,
         "lag": rows.iter().filter_map(Row::lag).reduce(i64::saturating_add),
+        "uncommitted": uncommitted.count(),
         "members": members(&group.members, &rows, member_page),
         "partitions": paged(&rows, page, partition),
     }))

@@ -2,7 +2,7 @@
 
 use millrace_engine::{
     acl::{Acl, Filter, Operation, Resource},
-    config::{Entry, EntrySource, TopicConfig},
+    config::{Entry, EntrySource, TOPIC_DEFINITIONS, TopicConfig, Usage},
     meta::{Image, PartitionState, Topic},
     text::shown_value,
     types::NodeId,
@@ -29,11 +29,13 @@ pub(super) fn settings(viewer: &Viewer, name: &str) -> Result<Value> {
     };
     entries.sort_by_key(source);
     let row = |entry: &Entry| {
+        let definition = TOPIC_DEFINITIONS.iter().find(|it| it.name == entry.name);
         json!({
             "name": entry.name,
             "value": entry.value.as_ref().map(|value| shown_value(&entry.name, value)),
             "source": source(entry).1,
             "doc": entry.doc,
+            "hasEffect": definition.is_some_and(|it| it.usage == Usage::Honoured),
         })
     };
     Ok(json!({ "rows": entries.iter().map(row).collect::<Vec<_>>() }))

@@ -57,7 +57,10 @@ impl Viewer {
         }
         let (user, operation) = (self.user(), operation.name());
         audit::denied(user, self.address, format_args!("HTTP"), operation, &resource);
-        Err(Refusal::forbidden(format!("User:{user} is not allowed {operation} on {resource}.")))
+        Err(Refusal::forbidden(format!(
+            "User:{user} lacks the {operation} permission on {resource}. An administrator can \
+             change the ACLs with `millrace acls`."
+        )))
     }
 
     /// The topic `name`, if it exists and the user is allowed `operation` on it.

@@ -9,8 +9,10 @@ import { NONE, age, bytes, count, plural } from "./units.js";
 /** @type {(settings: {rows: any[]}) => void} */
 export function drawSettings({ rows }) {
   const marked = (row, text) => (row.source === "default" ? text : html("b", {}, text));
-  const meaning = ({ doc }) =>
-    html("span", { class: "soft", title: doc }, doc.split(/(?<=\.) /)[0].replaceAll("`", ""));
+  const meaning = ({ doc, hasEffect }) => {
+    const ignored = hasEffect ? null : [html("b", {}, "No effect in Millrace."), " In Kafka: "];
+    return span("soft", ignored, doc.replaceAll("`", ""));
+  };
   table("settings", [
     ["Setting", (it) => marked(it, it.name), "left"],
     ["Value", (it) => marked(it, it.value || NONE), "wrap"],
@@ -20,11 +22,14 @@ export function drawSettings({ rows }) {
 }
 
 /** @type {(group: {members: Page, partitions: Page} & Record<string, any>) => void} */
-export function drawGroup({ state, assignor, coordinator, lag, members, partitions }) {
+export function drawGroup({ state, assignor, coordinator, lag, uncommitted, members, partitions }) {
   const how = assignor ? `, assigned by ${assignor}` : "";
   const behind = lag === null ? null : [" The lag is ", html("b", {}, plural(lag, "record")), "."];
   const facts = `${state} with ${plural(members.total, "member")}${how}, on node ${coordinator}.`;
-  show("group-claim", facts, behind);
+  const unknown =
+    ` No offset is committed for ${plural(uncommitted, "assigned partition")},` +
+    ` whose lag is ${lag === null ? "unknown" : "not included"}.`;
+  show("group-claim", facts, behind, uncommitted > 0 ? unknown : null);
   const lagColumns = (rows) => {
     const most = Math.max(...rows.map((it) => it.lag ?? 0), 1);
     return [
@@ -102,5 +107,6 @@ export function drawAcls(acls) {
     ["Host", (it) => name(it.host), "left"],
   ], acls.rows);
   const text = acls.total === 0 ? "No ACLs." : "";
-  pager("acls", acls, acls.hasAuthorizer ? text : "This node has no authorizer.");
+  const off = "This node enforces no ACLs. To use them, set authorizer.class.name and restart it.";
+  pager("acls", acls, acls.hasAuthorizer ? text : off);
 }
