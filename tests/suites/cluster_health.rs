@@ -6,6 +6,13 @@ use std::{
     process::Stdio,
 };
 
+use millrace_net::{
+    client::{
+        error::{ClientError, Kind},
+        protocol::Versions,
+    },
+    wire::ApiKey,
+};
 use millrace_tests::{
     broker::{binary, millrace},
     cluster::{Cluster, eventually},
@@ -71,7 +78,13 @@ fn the_loss_of_nodes_is_explained_and_the_wait_ends_when_they_are_back() {
     // Without a quorum nobody fences node 2.
     eventually("the quorum is gone", || {
         let (_, printed) = health(&servers, &["--json", "--timeout-ms", "300"]);
-        ["no_controller", "broker_unresponsive"].iter().all(|it| printed.contains(it)).then_some(())
+        let parts = [
+            "no_controller",
+            "broker_unresponsive",
+            "does not respond, so reads and writes from this host fail: spare-1.",
+            "does not respond, so writes with acks=all fail: spare-0.",
+        ];
+        parts.iter().all(|it| printed.contains(it)).then_some(())
     });
     cluster.start_all();
     assert!(waiting.wait().expect("our own child").success());
@@ -96,6 +109,13 @@ fn a_silent_address_is_unhealthy_and_a_wrong_flag_is_not_waited_for() {
     wait_for_problems(&address, &json!([["unreachable", [], []]]));
     assert!(failed(&["cluster", "health", "-b", &address, "--wait", "60"], "").contains("a unit"));
     assert!(failed(&["cluster", "health", "-b", "host", "--wait"], "").contains("HOST:PORT"));
+}
+
+#[test]
+fn an_unsupported_api_is_told_from_a_malformed_response_without_its_text() {
+    let error = Versions::default().pick(ApiKey::DescribeQuorum, i16::MAX).expect_err("absent");
+    assert!(error.during("describing the quorum").is_unsupported_api());
+    assert!(!ClientError::new(Kind::Protocol, error.to_string()).is_unsupported_api());
 }
 
 #[test]

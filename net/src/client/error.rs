@@ -28,6 +28,7 @@ pub enum Kind {
 pub struct ClientError {
     kind: Kind,
     code: ErrorCode,
+    is_unsupported_api: bool,
     message: Arc<str>,
 }
 
@@ -37,11 +38,15 @@ pub type Result<T> = std::result::Result<T, ClientError>;
 impl ClientError {
     /// An error of `kind` with one line of text.
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
-        Self { kind, code: ErrorCode::None, message: message.into().into() }
+        Self::coded(kind, ErrorCode::None, message.into())
     }
 
     pub(super) fn coded(kind: Kind, code: ErrorCode, message: String) -> Self {
-        Self { kind, code, message: message.into() }
+        Self { kind, code, is_unsupported_api: false, message: message.into() }
+    }
+
+    pub(super) fn unsupported_api(message: String) -> Self {
+        Self { is_unsupported_api: true, ..Self::new(Kind::Protocol, message) }
     }
 
     /// A failed TLS handshake or SASL exchange, which is not retried. The peer's text is escaped.
@@ -81,7 +86,7 @@ impl ClientError {
     #[must_use]
     pub fn during(&self, context: &str) -> Self {
         let message = format!("{context}: {}", self.message).into();
-        Self { kind: self.kind, code: self.code, message }
+        Self { message, ..*self }
     }
 
     /// Returns the category of the error.
@@ -95,6 +100,12 @@ impl ClientError {
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         self.code
+    }
+
+    /// Whether the broker lacks the request's API, or has no version of it that this client has.
+    #[must_use]
+    pub fn is_unsupported_api(&self) -> bool {
+        self.is_unsupported_api
     }
 }
 

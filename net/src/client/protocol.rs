@@ -4,7 +4,7 @@
 
 use std::collections::HashMap;
 
-use super::error::{ClientError, Kind, Result};
+use super::error::{ClientError, Result};
 use crate::wire::{
     ApiKey,
     api_versions::{ApiVersionsRequest, ApiVersionsResponse},
@@ -35,22 +35,18 @@ impl Versions {
     pub fn pick(&self, key: ApiKey, cap: i16) -> Result<i16> {
         let api = key.api();
         let Some((min, max)) = self.ranges.get(&key.code()).copied() else {
-            return Err(ClientError::new(
-                Kind::Protocol,
-                format!("the broker does not support the {key:?} API; upgrade the broker"),
-            ));
+            return Err(ClientError::unsupported_api(format!(
+                "the broker does not support the {key:?} API; upgrade the broker"
+            )));
         };
         let version = max.min(api.max).min(cap);
         if version < min || !key.serves(version) {
-            return Err(ClientError::new(
-                Kind::Protocol,
-                format!(
-                    "no common version of {key:?}: the broker supports {min} to {max}, and this \
+            return Err(ClientError::unsupported_api(format!(
+                "no common version of {key:?}: the broker supports {min} to {max}, and this \
                      client supports {} to {}",
-                    api.min,
-                    api.max.min(cap),
-                ),
-            ));
+                api.min,
+                api.max.min(cap),
+            )));
         }
         Ok(version)
     }

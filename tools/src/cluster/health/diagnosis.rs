@@ -8,7 +8,7 @@ use millrace_net::client::{
     error::ClientError,
 };
 
-use super::survey::Survey;
+use super::survey::{Survey, has_controller};
 use crate::cluster::{
     layout::{Partition, counted, list, some_names},
     quorum::is_reachable,
@@ -103,7 +103,10 @@ impl Diagnosis {
             (silent.map(|it| it.node_id).collect(), quorum.voters.len());
         let voters = format!("{} of {all} voters are reachable", all - silent.len());
         if quorum.leader_id < 0 {
-            let message = format!("There is no controller, and {voters}. The rest may be stale.");
+            let message = format!(
+                "There is no controller, and {voters}. This report uses the last known leaders \
+                 and in-sync replicas, which can include nodes that are down."
+            );
             self.add("no_controller", silent, message, RESTORE_VOTERS);
         } else if !silent.is_empty() {
             let message = format!(
@@ -176,21 +179,27 @@ impl Diagnosis {
 
     /// Each partition counts under its worst problem. As in Kafka, new replicas may be behind.
     fn check_partitions(&mut self, survey: &Survey) {
-        let mut found: [(Vec<&Partition>, BTreeSet<i32>); 3] = Default::default();
+        let mut found: [(Vec<&Partition>, BTreeSet<i32>); 5] = Default::default();
+        let is_silent = |id: &i32| survey.brokers.get(id).is_some_and(Result::is_err);
+        // Only a controller can remove a silent follower from the ISR.
+        let is_isr_fixed = !has_controller(survey.quorum.as_ref());
         for (id, it) in &survey.layout.partitions {
             let adding = survey.layout.moving.get(id).map(|it| &it.adding[..]).unwrap_or_default();
             let old: Vec<_> = it.replicas.iter().filter(|it| !adding.contains(it)).collect();
             let min = survey.in_sync_min.get(&id.0).map_or(0, |min| old.len().min(*min));
             let lacking: Vec<_> =
                 old.into_iter().filter(|old| it.leader < 0 || !it.isr.contains(old)).collect();
-            let (partitions, brokers) = match it.isr.len() {
-                _ if it.leader < 0 => &mut found[0],
+            let silent: Vec<_> = it.isr.iter().filter(|id| is_silent(id)).collect();
+            let ((partitions, brokers), causes) = match it.isr.len() {
+                _ if it.leader < 0 => (&mut found[0], lacking),
+                _ if is_silent(&it.leader) => (&mut found[1], vec![&it.leader]),
+                in_sync if in_sync < min && !lacking.is_empty() => (&mut found[2], lacking),
+                _ if is_isr_fixed && !silent.is_empty() => (&mut found[3], silent),
                 _ if lacking.is_empty() => continue,
-                in_sync if in_sync < min => &mut found[1],
-                _ => &mut found[2],
+                _ => (&mut found[4], lacking),
             };
             partitions.push(id);
-            brokers.extend(lacking);
+            brokers.extend(causes);
         }
         for ((partitions, nodes), (kind, state, advice)) in found.into_iter().zip(OF_PARTITIONS) {
             if !partitions.is_empty() {
@@ -209,7 +218,7 @@ impl Diagnosis {
 }
 
 /// The kind, the state and the advice of the problems of partitions, the worst first.
-const OF_PARTITIONS: [(&str, &str, &str); 3] = [
+const OF_PARTITIONS: [(&str, &str, &str); 5] = [
     (
         "partitions_offline",
         "without a leader, so reads and writes fail",
@@ -218,10 +227,22 @@ const OF_PARTITIONS: [(&str, &str, &str); 3] = [
          records.",
     ),
     (
+        "partitions_leader_unresponsive",
+        "still led by a broker that does not respond, so reads and writes from this host fail",
+        "Bring back BROKERS. Another replica takes over only after a controller has fenced the \
+         leader.",
+    ),
+    (
         "partitions_under_min_isr",
         "below min.insync.replicas, so writes with acks=all fail",
         "Bring back the replicas on BROKERS. If they run, check their disks and network. They \
          catch up by themselves.",
+    ),
+    (
+        "partitions_follower_unresponsive",
+        "waiting for an in-sync replica that does not respond, so writes with acks=all fail",
+        "Bring back BROKERS, or enough voters for a controller. Only a controller can remove a \
+         replica from the ISR.",
     ),
     (
         "partitions_under_replicated",

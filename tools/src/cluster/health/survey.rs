@@ -59,7 +59,7 @@ impl Surveyor {
         let fenced = if_supported(admin.fenced_brokers()).transpose()?.unwrap_or_default();
         let settings = admin.describe_configs(&Resource::AllBrokers, None)?;
         let quorum = if_supported(admin.describe_quorum_without_leader());
-        let has_leader = quorum.iter().all(|it| it.as_ref().is_ok_and(|it| it.leader_id >= 0));
+        let has_leader = has_controller(quorum.as_ref());
         let quorum = quorum.map(unless_denied).transpose()?;
         // Kafka's brokers forward this request to the controller.
         let moving = has_leader.then(|| unless_denied(admin.reassignments())).transpose()?;
@@ -117,14 +117,15 @@ impl Surveyor {
     }
 }
 
+/// A cluster that does not describe its quorum is taken to have a controller.
+pub fn has_controller(quorum: Option<&Result<Quorum>>) -> bool {
+    quorum.is_none_or(|it| it.as_ref().is_ok_and(|it| it.leader_id >= 0))
+}
+
 /// `None` if the broker is too old for the request.
 fn if_supported<T>(response: Result<T>) -> Option<Result<T>> {
     // A field that the common version lacks makes a request invalid.
-    // A malformed response is of the kind `Protocol` too, but is a finding.
-    let is_unsupported = |error: &ClientError| {
-        let says = |words| error.to_string().contains(words);
-        error.kind() == Kind::Invalid || says("does not support the") || says("no common version")
-    };
+    let is_unsupported = |it: &ClientError| it.kind() == Kind::Invalid || it.is_unsupported_api();
     (!response.as_ref().is_err_and(is_unsupported)).then_some(response)
 }
 
