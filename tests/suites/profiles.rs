@@ -168,7 +168,9 @@ fn the_file_is_private_and_loses_nothing_to_parallel_or_failed_changes() {
     for (arguments, reason) in [
         ("../x -b h:1", "not a profile name"),
         ("x", "needs an address"),
-        ("x -b h", "expected HOST:PORT"),
+        ("x -b h", "expected HOST:PORT, such as h:9092"),
+        ("x -b localhost:abc", "such as localhost:9092"),
+        ("x -b [::1]", "such as [::1]:9092"),
         ("x -b h:1 --set group.id=g", "not a connection setting"),
         ("x -b h:1 --set sasl.password=hunter2", "no effect without security.protocol"),
         ("x -b h:1 --set sasl.password:hunter2", "expected name=value"),

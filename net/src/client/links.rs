@@ -376,8 +376,13 @@ pub fn bootstrap(servers: &str) -> Result<Vec<&str>> {
     for address in &addresses {
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         if port.is_none() {
+            let host = match address.find(']') {
+                Some(end) => &address[..=end],
+                None => address.split(':').next().unwrap_or_default(),
+            };
+            let host = if host.is_empty() { "localhost" } else { host };
             let message =
-                format!("bootstrap server {address}: expected HOST:PORT, such as {address}:9092");
+                format!("bootstrap server {address}: expected HOST:PORT, such as {host}:9092");
             return Err(ClientError::invalid(message));
         }
     }
