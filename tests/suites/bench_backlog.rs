@@ -50,6 +50,7 @@ fn every_subscription_reads_the_whole_backlog_and_each_output_has_the_figures() 
     let file = |name| fs::read_to_string(out.path().join(name)).expect(name);
     let page = file("report.html");
     assert!(page.contains("Consumers read the backlog at ") && page.contains(">repetition 2<"));
+    assert!(page.contains("Broker CPU is the sum") && !page.contains("Latency is measured"));
     let csv = file("result.csv");
     let [names, cells] = [0, 1].map(|at| csv.lines().nth(at).expect("two lines").rsplit(','));
     let cell = |name| -> f64 {
