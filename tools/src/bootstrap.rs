@@ -92,6 +92,11 @@ impl ClientSettings for ConsumerConfig {
 }
 
 impl Bootstrap {
+    /// The cluster that other flags name. The default profile does not apply.
+    pub fn explicit(servers: Option<String>, profile: Option<String>) -> Self {
+        Self { bootstrap_server: servers, zookeeper: None, profile: ProfileChoice::only(profile) }
+    }
+
     /// Fills in `config`, and returns its TLS and SASL part. The sources are, weakest first: the
     /// profile, the file of `--command-config`, the `name=value` arguments of `flag`, and `-b`.
     pub fn configure(

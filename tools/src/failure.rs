@@ -1,6 +1,6 @@
 //! How a command fails: one line for the operator and an exit code.
 
-use std::{io, process::ExitCode};
+use std::{fmt, io, process::ExitCode};
 
 use millrace_net::client::error::ClientError;
 
@@ -30,6 +30,15 @@ impl Failure {
             return Self::ReaderGone;
         }
         Self::Line(format!("cannot write to standard output: {error}"))
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Line(message) | Self::Coded(message, _) => out.write_str(message),
+            Self::ReaderGone => out.write_str("standard output is closed"),
+        }
     }
 }
 

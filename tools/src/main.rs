@@ -22,6 +22,7 @@ mod json;
 mod log;
 mod logging;
 mod manual;
+mod mirror;
 mod offsets;
 mod output;
 mod pattern;
@@ -99,6 +100,9 @@ enum Command {
     /// Describe the cluster, and drain, balance and decommission its brokers
     #[command(subcommand)]
     Cluster(cluster::Cluster),
+    /// Copy topics from a running cluster with their offsets, and cut over to the copy
+    #[command(subcommand)]
+    Mirror(Box<mirror::Mirror>),
     /// Save the addresses and credentials of clusters, and choose the one that commands use
     #[command(subcommand, visible_alias = "profile")]
     Profiles(profiles::Profiles),
@@ -138,6 +142,7 @@ impl Command {
             Self::Acls(command) => command.run(),
             Self::Users(command) => command.run(),
             Self::Cluster(command) => command.run(),
+            Self::Mirror(command) => command.run(),
             Self::Profiles(command) => command.run(),
             Self::Produce(command) => command.run(),
             Self::Consume(command) => command.run(),

@@ -30,6 +30,11 @@ pub struct ProfileChoice {
 }
 
 impl ProfileChoice {
+    /// The profile of this name, or none.
+    pub fn only(profile: Option<String>) -> Self {
+        Self { no_profile: profile.is_none(), profile, chosen: OnceCell::new() }
+    }
+
     /// The profile of `--profile`, or else the default one if the command `takes_default`. If
     /// neither applies, the file is not read.
     pub fn get(&self, takes_default: bool) -> Outcome<Option<&Profile>> {

@@ -1,0 +1,82 @@
+//! Which topics a mirror command works on.
+
+use clap::Args;
+
+use crate::{
+    failure::{Failure, Outcome},
+    pattern::Pattern,
+};
+
+/// Topics that hold the state of one cluster, and mean nothing in another.
+const INTERNAL: [&str; 6] = [
+    "__consumer_offsets",
+    "__transaction_state",
+    "__share_group_state",
+    "__cluster_metadata",
+    "__remote_log_metadata",
+    "__millrace_mirror",
+];
+
+/// The flags that select topics.
+#[derive(Clone, Debug, Args)]
+pub struct TopicFlags {
+    /// Topic to work on; repeat it for several [default: all except internal topics]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    topic: Vec<String>,
+    /// Work on the topics whose whole name matches this regular expression
+    #[arg(long, value_name = "REGEX")]
+    include: Option<Pattern>,
+    /// Leave out the topics whose whole name matches this regular expression
+    #[arg(long, value_name = "REGEX")]
+    exclude: Option<Pattern>,
+}
+
+impl TopicFlags {
+    /// Fails if `--topic` names a topic that cannot be selected.
+    pub fn selection(&self) -> Outcome<Selection> {
+        let selection = Selection {
+            takes_all: self.topic.is_empty() && self.include.is_none(),
+            named: self.topic.clone(),
+            include: self.include.clone(),
+            exclude: self.exclude.clone(),
+        };
+        let Some(name) = self.topic.iter().find(|name| !selection.contains(name)) else {
+            return Ok(selection);
+        };
+        Err(Failure::line(if INTERNAL.contains(&name.as_str()) {
+            format!("--topic {name}: an internal topic cannot be mirrored")
+        } else {
+            format!("--topic {name} also matches --exclude; remove one of the two")
+        }))
+    }
+}
+
+/// A set of topic names, including those of topics that do not exist yet.
+#[derive(Clone, Debug)]
+pub struct Selection {
+    takes_all: bool,
+    named: Vec<String>,
+    include: Option<Pattern>,
+    exclude: Option<Pattern>,
+}
+
+impl Selection {
+    /// Exactly these topics.
+    pub fn of(names: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        let named = names.into_iter().map(|name| name.as_ref().to_owned()).collect();
+        Self { takes_all: false, named, include: None, exclude: None }
+    }
+
+    /// Whether `topic` is selected. An internal topic never is.
+    pub fn contains(&self, topic: &str) -> bool {
+        let matches = |it: &Option<Pattern>| it.as_ref().is_some_and(|it| it.takes(topic));
+        (self.takes_all || matches(&self.include) || self.named.iter().any(|name| name == topic))
+            && !matches(&self.exclude)
+            && !INTERNAL.contains(&topic)
+    }
+
+    /// The topics that are selected by name, and so must exist.
+    pub fn named(&self) -> &[String] {
+        &self.named
+    }
+}

@@ -1,0 +1,134 @@
+//! The two clusters of a mirror, and the flags that name them.
+
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+};
+
+use clap::{ArgGroup, Args};
+use millrace_net::client::{admin::Admin, config::ClientConfig, security::ClientSecurity};
+
+use crate::{
+    bootstrap::{Bootstrap, report_retry},
+    failure::{Failure, Outcome},
+};
+
+/// The flags that name the source and the target. The current profile never applies.
+#[derive(Clone, Debug, Args)]
+#[command(group(ArgGroup::new("source").required(true).multiple(true)))]
+#[command(group(ArgGroup::new("target").required(true).multiple(true)))]
+pub struct SideFlags {
+    /// Comma-separated bootstrap brokers of the source cluster
+    #[arg(long, value_name = "HOST:PORT", group = "source")]
+    from: Option<String>,
+    /// Comma-separated bootstrap brokers of the target cluster, which runs Millrace
+    #[arg(long, value_name = "HOST:PORT", group = "target")]
+    to: Option<String>,
+    /// Client properties file for the source, with Kafka's setting names
+    #[arg(long, value_name = "FILE")]
+    from_config: Option<PathBuf>,
+    /// Client properties file for the target
+    #[arg(long, value_name = "FILE")]
+    to_config: Option<PathBuf>,
+    /// Connect to the source with this profile
+    #[arg(long, value_name = "NAME", group = "source")]
+    from_profile: Option<String>,
+    /// Connect to the target with this profile
+    #[arg(long, value_name = "NAME", group = "target")]
+    to_profile: Option<String>,
+}
+
+impl SideFlags {
+    /// The cluster of `--from`.
+    pub fn source(&self) -> Outcome<Side> {
+        let bootstrap = Bootstrap::explicit(self.from.clone(), self.from_profile.clone());
+        Side::new("--from", &bootstrap, self.from_config.as_deref())
+    }
+
+    /// The cluster of `--to`.
+    pub fn target(&self) -> Outcome<Side> {
+        let bootstrap = Bootstrap::explicit(self.to.clone(), self.to_profile.clone());
+        Side::new("--to", &bootstrap, self.to_config.as_deref())
+    }
+
+    /// Both clusters.
+    pub fn sides(&self) -> Outcome<Sides> {
+        Ok(Sides { source: self.source()?, target: self.target()? })
+    }
+}
+
+/// How to reach one cluster. It displays as its bootstrap servers.
+#[derive(Clone, Debug)]
+pub struct Side {
+    flag: &'static str,
+    config: ClientConfig,
+    security: ClientSecurity,
+}
+
+impl Side {
+    fn new(flag: &'static str, bootstrap: &Bootstrap, file: Option<&Path>) -> Outcome<Self> {
+        let mut config = ClientConfig::new("");
+        "millrace-mirror".clone_into(&mut config.client_id);
+        let security = bootstrap.configure(&mut config, file, ("", &[]));
+        let security = security.map_err(|failure| Failure::line(format!("{flag}: {failure}")))?;
+        Ok(Self { flag, config, security })
+    }
+
+    /// The client settings.
+    pub fn config(&self) -> &ClientConfig {
+        &self.config
+    }
+
+    /// The TLS and SASL settings.
+    pub fn security(&self) -> &ClientSecurity {
+        &self.security
+    }
+
+    /// The same cluster, with no timeout above `timeout_ms`.
+    pub fn with_timeout(&self, timeout_ms: u64) -> Self {
+        let mut side = self.clone();
+        for limit in [
+            &mut side.config.default_api_timeout_ms,
+            &mut side.config.request_timeout_ms,
+            &mut side.config.connection_setup_timeout_ms,
+        ] {
+            *limit = timeout_ms.min(*limit);
+        }
+        side
+    }
+
+    /// Connects an admin client that reports long retries on standard error.
+    pub fn admin(&self) -> Outcome<Admin> {
+        let mut admin = self.quiet_admin()?;
+        admin.on_long_retry(report_retry);
+        Ok(admin)
+    }
+
+    /// Connects an admin client that prints nothing.
+    pub fn quiet_admin(&self) -> Outcome<Admin> {
+        let admin = Admin::connect_secured(self.config.clone(), &self.security);
+        Ok(admin.map_err(|error| error.during(self.flag))?)
+    }
+}
+
+impl fmt::Display for Side {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&self.config.bootstrap_servers)
+    }
+}
+
+/// The two clusters.
+#[derive(Clone, Debug)]
+pub struct Sides {
+    /// The cluster that is read.
+    pub source: Side,
+    /// The cluster that gets the copy.
+    pub target: Side,
+}
+
+impl Sides {
+    /// The opposite direction.
+    pub fn swapped(&self) -> Self {
+        Self { source: self.target.clone(), target: self.source.clone() }
+    }
+}
