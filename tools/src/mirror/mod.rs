@@ -1,5 +1,7 @@
 //! `millrace mirror`: copies topics from another cluster with their offsets, and moves over to them.
 
+#![allow(dead_code, reason = "the commands are being added")]
+
 mod planted;
 mod selection;
 mod sides;
