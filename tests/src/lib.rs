@@ -20,6 +20,7 @@ pub mod kernel;
 pub mod line;
 pub mod logins;
 pub mod manifest;
+pub mod mirror;
 pub mod mount;
 pub mod network;
 pub mod pattern;
