@@ -178,6 +178,33 @@ groups:
           summary: "A transaction on {{ $labels.instance }} has been open for {{ $value | humanizeDuration }}"
           description: "It holds back read_committed consumers. `millrace transactions list` shows it. A partition without a leader keeps it from completing."
 
+      - alert: MillraceMirrorLag
+        expr: millrace_mirror_lag_seconds > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A mirrored partition on {{ $labels.instance }} last had all records {{ $value | humanizeDuration }} ago"
+          description: "That is normal during the first copy. `millrace mirror status` shows each topic."
+
+      - alert: MillraceMirrorDown
+        expr: millrace_mirror_report_age_seconds > 60
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No mirror has reported on a partition of {{ $labels.instance }} for {{ $value | humanizeDuration }}"
+          description: "Check that `millrace mirror run` is running and can reach both clusters."
+
+      - alert: MillraceMirrorStopped
+        expr: millrace_mirror_stopped_partitions > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The mirror has stopped copying {{ $value }} partitions of {{ $labels.instance }}"
+          description: "`millrace mirror status` gives the reason."
+
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 5m

@@ -5,12 +5,13 @@
 mod acl;
 mod cluster;
 mod log;
+mod mirror;
 mod renamed;
 mod transactions;
 
 use std::time::Duration;
 
-pub use self::{acl::*, cluster::*, log::*, renamed::*, transactions::*};
+pub use self::{acl::*, cluster::*, log::*, mirror::*, renamed::*, transactions::*};
 
 /// The largest properties, TOML or YAML file that is read, in bytes.
 pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;

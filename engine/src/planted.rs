@@ -77,6 +77,20 @@ pub enum AnyBug {
     IgnoreStuckShard,
     /// Let a follower join the ISR that has the committed records but stores no others.
     ReadmitStalledFollower,
+    /// Let producers write to a topic that is being copied (mirror rule 1).
+    ProduceToMirror,
+    /// Let the mirror append to a sealed topic (mirror rule 1).
+    CopyAfterSeal,
+    /// Append a mirrored batch at the log end, whatever its offset is (mirror rule 2).
+    CopyAtAnyOffset,
+    /// Acknowledge a mirrored batch before it is committed (mirror rule 2).
+    AcknowledgeUncommittedCopy,
+    /// Store a mirrored batch with the source's leader epoch (mirror rule 3).
+    KeepSourceEpoch,
+    /// Give out producer IDs from 0, as the source does (mirror rule 5).
+    ShareProducerIds,
+    /// Let producers write while a copied transaction is open (mirror rule 6).
+    OpenWithTransaction,
 }
 
 impl From<Bug> for AnyBug {

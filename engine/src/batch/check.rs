@@ -129,7 +129,7 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    fn invalid(message: impl Into<Cow<'static, str>>) -> Self {
+    pub(super) fn invalid(message: impl Into<Cow<'static, str>>) -> Self {
         Self::InvalidRecord { message: message.into(), record_errors: Vec::new() }
     }
 

@@ -21,6 +21,7 @@ mod lz4;
 mod marker;
 #[cfg(any(test, feature = "fake-io"))]
 mod mend;
+mod mirrored;
 mod recompress;
 mod records;
 mod snappy;
@@ -36,6 +37,7 @@ pub use header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, Timest
 pub use marker::{EndMarker, Marker};
 #[cfg(any(test, feature = "fake-io"))]
 pub use mend::mend;
+pub use mirrored::{MirroredBatches, check_mirrored};
 pub use recompress::recompress;
 pub use records::{
     Record, RecordError, RecordHeaders, Records, TimestampedOffset, first_at_or_after,

@@ -71,7 +71,7 @@ impl Commands {
                 submission.answer(Err(refusal));
                 continue;
             }
-            let answer = planner.plan(submission.command(), || Ok(self.random_topic_id()));
+            let answer = submission.plan(&mut planner, || Ok(self.random_topic_id()));
             planned.push((submission, answer));
         }
         let (_, records) = planner.finish();

@@ -1,4 +1,4 @@
-//! The part of [`Log`] that only replicated partitions use.
+//! The part of [`Log`] that only replicated and mirrored partitions use.
 
 use crate::{
     batch::Header,
@@ -33,6 +33,21 @@ impl<E: Env> Log<E> {
         payload: &Chain,
     ) -> std::result::Result<(), AppendError> {
         replicate::append(&self.shared, header, payload, self.shared.env.wall_ms())
+    }
+
+    /// Appends a batch of another cluster with its offsets, and the leader epoch in `header`.
+    pub(crate) fn append_mirrored(
+        &self,
+        header: &Header,
+        payload: &Chain,
+        now_ms: i64,
+    ) -> std::result::Result<(), AppendError> {
+        replicate::append_mirrored(&self.shared, header, payload, now_ms)
+    }
+
+    /// The first offset of the oldest open transaction.
+    pub(crate) fn first_open_transaction(&self) -> Option<Offset> {
+        self.shared.state.borrow().producers.transactions().first_open()
     }
 
     /// Compaction may have removed records below this offset, here or on an earlier leader.

@@ -63,7 +63,8 @@ fn a_cluster_survives_restarts() {
     handle.call(growth).expect("grown");
     handle.call(Command::DeleteTopic(TopicRef::Name("a".to_owned()))).expect("gone");
     let ids = handle.call(Command::ReserveProducerIds).expect("reserved");
-    assert_eq!(ids, Outcome::ProducerIds { first: ProducerId(0), count: 1000 });
+    let Outcome::ProducerIds { first, count: 1000 } = ids else { panic!("{ids:?}") };
+    assert!(first.0 % (1 << 32) == 0 && (1..1 << 52).contains(&first.0), "{first:?}");
     handle.stop();
     handle.stop();
     assert!(matches!(handle.call(create("c", 1)), Err(Refusal::Stopping(_))));
@@ -75,7 +76,7 @@ fn a_cluster_survives_restarts() {
     assert!(again.topic("a").is_none());
     assert_eq!((again.version(), again.partition_count()), (8, 4));
     let ids = handle.call(Command::ReserveProducerIds).expect("reserved");
-    assert_eq!(ids, Outcome::ProducerIds { first: ProducerId(1000), count: 1000 });
+    assert_eq!(ids, Outcome::ProducerIds { first: ProducerId(first.0 + 1000), count: 1000 });
     handle.stop();
 }
 

@@ -23,6 +23,7 @@ use super::{
     image::{Image, ignored_settings::IgnoredSettings, state::State},
     plans::{
         command::{Command, Outcome, Refusal},
+        mirror::MirrorChange,
         planner::Planner,
     },
     records::record::Directory,
@@ -110,9 +111,24 @@ enum Message {
     Stop,
 }
 
+/// What a [`Submission`] asks for. [`Command`] is released, so it cannot get more variants.
+enum Change {
+    Command(Command),
+    Mirrors(Vec<(String, MirrorChange)>),
+}
+
+impl Change {
+    fn held_bytes(&self) -> usize {
+        match self {
+            Self::Command(command) => command.held_bytes(),
+            Self::Mirrors(all) => all.iter().map(|(name, it)| name.len() + it.held_bytes()).sum(),
+        }
+    }
+}
+
 /// A command whose sender waits for the result. Dropping it sends [`Refusal::Stopping`].
 pub struct Submission {
-    command: Command,
+    change: Change,
     /// When the sender stops waiting, on the monotonic clock.
     deadline_ns: Option<u64>,
     done: Option<Done>,
@@ -124,11 +140,28 @@ impl Submission {
     /// A command for a quorum that runs on the calling thread.
     #[must_use]
     pub fn new(command: Command, deadline_ns: Option<u64>, done: Done) -> Self {
-        Self { command, deadline_ns, done: Some(done), held: None }
+        Self { change: Change::Command(command), deadline_ns, done: Some(done), held: None }
     }
 
-    pub(crate) fn command(&self) -> &Command {
-        &self.command
+    /// Changes of the named topics, all or none. Their outcome is [`Outcome::SettingsAltered`].
+    #[must_use]
+    pub fn of_mirrors(
+        changes: Vec<(String, MirrorChange)>,
+        deadline_ns: Option<u64>,
+        done: Done,
+    ) -> Self {
+        Self { change: Change::Mirrors(changes), deadline_ns, done: Some(done), held: None }
+    }
+
+    pub(crate) fn plan(
+        &self,
+        planner: &mut Planner,
+        random_id: impl FnMut() -> std::result::Result<TopicId, Refusal>,
+    ) -> std::result::Result<Outcome, Refusal> {
+        match &self.change {
+            Change::Command(command) => planner.plan(command, random_id),
+            Change::Mirrors(changes) => planner.plan_mirrors(changes, random_id),
+        }
     }
 
     /// Sets the deadline unless the command has one.
@@ -200,8 +233,12 @@ impl MetaHandle {
     /// clock has reached `deadline_ns` when the command is planned. As in Kafka's controller, such
     /// a command is not applied.
     pub fn submit(&self, command: Command, deadline_ns: Option<u64>, done: Done) {
-        let held = Held::take(&self.held_bytes, command.held_bytes());
-        let submission = Submission { command, deadline_ns, done: Some(done), held };
+        self.enqueue(Submission::new(command, deadline_ns, done));
+    }
+
+    /// As [`MetaHandle::submit`], for any submission.
+    pub fn enqueue(&self, mut submission: Submission) {
+        submission.held = Held::take(&self.held_bytes, submission.change.held_bytes());
         let writer = match &self.destination {
             _ if submission.held.is_none() => return submission.refuse_as_busy(),
             Destination::Quorum(forward) => return forward(submission),
@@ -354,7 +391,7 @@ impl<L: MetadataLog> Writer<L> {
             Some(failure) => Err(failure.clone()),
             None => submission
                 .check_deadline((self.now)())
-                .and_then(|()| group.planner.plan(&submission.command, random_topic_id)),
+                .and_then(|()| submission.plan(&mut group.planner, random_topic_id)),
         };
         group.answers.push((submission, answer));
     }

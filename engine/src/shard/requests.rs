@@ -45,13 +45,35 @@ impl<E: Env> Shard<E> {
         if to == self.id() {
             return Some(request.serve(self.clone()).await);
         }
+        self.send_to_other(to, request).await.wait().await.pop().flatten().map(Envelope::open)
+    }
+
+    /// As [`Shard::ask`], in two steps. This completes when the request has its place in the order
+    /// of that shard, and the returned future when there is a response.
+    pub(super) async fn begin_request<R: Request<E>>(
+        &self,
+        to: ShardId,
+        request: R,
+    ) -> impl Future<Output = Option<R::Response>> + use<E, R> {
+        let join = if to == self.id() {
+            let (join, serving) = (Join::new(1), request.serve(self.clone()));
+            let slot = join.slot(0);
+            self.env().spawn(async move { slot.fulfil(Envelope::new(serving.await)) });
+            join
+        } else {
+            self.send_to_other(to, request).await
+        };
+        async move { join.wait().await.pop().flatten().map(Envelope::open) }
+    }
+
+    async fn send_to_other(&self, to: ShardId, request: impl Request<E>) -> Join<Envelope> {
         let handler: Handler<E> =
             Box::new(|shard, from, token| shard.respond(from, token, request));
         let (join, from, request) = (Join::new(1), self.id(), Box::new(Envelope::new(handler)));
         let message =
             |token| Message::TransactionRequest { from, token, partition: NO_PARTITION, request };
         self.send_request(to, Waiter::Typed(join.slot(0)), message).await;
-        join.wait().await.pop().flatten().map(Envelope::open)
+        join
     }
 
     /// Sends a message that expects a response. It completes when the message is in the queue.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::call::{End, Partition, Refusal};
 use crate::{
     batch::Marker,
+    limits::PRODUCER_ID_RANGE,
     planted::{Bug, is_planted},
     types::{ProducerId, ProducerIdAndEpoch},
 };
@@ -124,7 +125,10 @@ impl Transaction {
         assert!(!self.state.is_open(), "an open transaction is aborted first");
         let is_bumped = caller.is_some() && caller == self.previous;
         let step = i16::from(!is_bumped && !is_planted(Bug::KeepProducerEpoch));
+        // A mirrored log may know a producer of the source with the same low ID.
+        let is_outdated = self.producer.id.0 < PRODUCER_ID_RANGE && fresh_id.0 >= PRODUCER_ID_RANGE;
         let producer = match self.producer.epoch.saturating_add(step) {
+            _ if is_outdated && caller.is_none() => ProducerIdAndEpoch { id: fresh_id, epoch: 0 },
             epoch if epoch <= LAST_EPOCH => ProducerIdAndEpoch { epoch, ..self.producer },
             _ => ProducerIdAndEpoch { id: fresh_id, epoch: 0 },
         };

@@ -200,7 +200,7 @@ impl Links {
     }
 
     /// One attempt on any broker. After a failed one the cluster is looked at anew.
-    fn on_any<T>(
+    pub(super) fn on_any<T>(
         &mut self,
         deadline: Instant,
         attempt: impl FnOnce(&mut Self, i32) -> Result<T>,

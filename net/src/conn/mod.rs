@@ -57,6 +57,8 @@ use crate::{
 enum Work {
     /// Appended or on its way to its owners; the answer follows when the acks rule holds.
     Produce(produce::Started),
+    /// The same for the batches of a mirror.
+    Mirror(produce::mirrored::Started),
     /// Still to be run; the frame is a copy outside the receive buffers.
     Run(Chain),
 }
@@ -353,6 +355,14 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
     }
     let frame_bytes = frame.len();
     let queued = match kind {
+        handler::Kind::Produce if api.is_mirror_request(header.version) => {
+            let keeps = |bytes| shared.takes(bytes);
+            let start = produce::mirrored::start(&shared.broker, &shared.peer, frame, keeps);
+            let Some(started) = pause_reading(shared, frames, Box::pin(start)).await else {
+                return false;
+            };
+            Queued { bytes: started.held_bytes(), work: Work::Mirror(started), api, received_ns }
+        }
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
         handler::Kind::Produce => {
             let (broker, peer) = (&shared.broker, &shared.peer);

@@ -53,6 +53,9 @@ async fn answer(shared: &Rc<Shared>, api: ApiKey, work: Work) -> Option<Option<C
         Work::Produce(started) => {
             started.finish(&shared.broker, &shared.peer, &shared.produce_timeout).await
         }
+        Work::Mirror(started) => {
+            Box::pin(started.finish(&shared.broker, &shared.produce_timeout)).await.map(Some)
+        }
         Work::Run(frame) => {
             let throttle = &shared.peer.throttle;
             race(throttle.until_answered(&shared.broker), shared.closed.wait()).await;

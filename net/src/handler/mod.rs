@@ -68,15 +68,13 @@ pub async fn run(
     let header = RequestHeader::read(&mut body).ok()?;
     let row = row(header.key)?;
     let quota = QuotaCharge::of(broker, peer, &header);
-    let mut run = (row.run)(Call {
-        broker,
-        peer,
-        header,
-        body,
-        permission: row.permission,
-        closed,
-        quota: &quota,
-    });
+    let call =
+        Call { broker, peer, header, body, permission: row.permission, closed, quota: &quota };
+    let mut run: table::ResponseFuture<'_> =
+        match row.api_key.is_mirror_request(call.header.version) {
+            true => Box::pin(api::mirror::serve(call)),
+            false => (row.run)(call),
+        };
     let mut run = pin!(quota.measure(broker.shard.env(), run.as_mut()));
     match row.effect {
         Effect::Changes => run.await,

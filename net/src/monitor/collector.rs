@@ -13,7 +13,7 @@ use millrace_engine::{
     io::Space,
     meta::Image,
     metrics::{DiskMetrics, Distribution},
-    shard::LogSample,
+    shard::{LogSample, MirrorSample},
     types::TopicId,
 };
 
@@ -29,6 +29,7 @@ pub(super) struct ShardState {
     pub(super) feed: ShardFeed,
     pub(super) load: Load,
     pub(super) logs: Vec<LogSample>,
+    pub(super) mirrors: Vec<MirrorSample>,
     /// The share of a core that its thread has used between the last two samples.
     pub(super) cpu_share: f64,
     heard: Instant,
@@ -119,6 +120,7 @@ impl Collector {
             has_stopped: false,
             recent: (Vec::new(), 1.0),
             sampled_cpu_seconds: None,
+            mirrors: Vec::new(),
         }));
         self.shards.sort_unstable_by_key(|shard| shard.feed.shard);
     }
@@ -137,7 +139,9 @@ impl Collector {
                         shard.recent = (traffic, shard.silence(time).as_secs_f64().max(1.0));
                         (shard.heard, shard.load) = (time, load);
                     }
-                    Ok(Report::Logs(logs)) => shard.logs = logs,
+                    Ok(Report::Logs(logs, mirrors)) => {
+                        (shard.logs, shard.mirrors) = (logs, mirrors)
+                    }
                     Ok(Report::Space(spaces)) => self.spaces = spaces,
                     Err(error) => break error == TryRecvError::Disconnected,
                 }

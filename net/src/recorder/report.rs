@@ -13,7 +13,7 @@ use std::{
 use millrace_engine::{
     io::{Clock, Space, Spawn, race, runtime::RealEnv},
     metrics::DiskMetrics,
-    shard::{Activity, LogSample, Shard},
+    shard::{Activity, LogSample, MirrorSample, Shard},
     types::TopicId,
 };
 
@@ -61,7 +61,7 @@ pub(crate) struct Load {
 pub(crate) enum Report {
     /// The shard is alive at this time, and has had this traffic since its last such report.
     Tick(Instant, Load, Vec<(TopicId, Traffic)>),
-    Logs(Vec<LogSample>),
+    Logs(Vec<LogSample>, Vec<MirrorSample>),
     /// The file system of each log directory, if it responds. Only shard 0 sends this.
     Space(Vec<Option<Space>>),
 }
@@ -124,7 +124,7 @@ async fn report_logs(shard: Shard<RealEnv>, sender: SyncSender<Report>) {
         let logs = shard.sample_logs().await;
         let intervals = logs.len().div_ceil(LOGS_SAMPLED_PER_INTERVAL);
         // The next report replaces a lost one.
-        drop(sender.try_send(Report::Logs(logs)));
+        drop(sender.try_send(Report::Logs(logs, shard.sample_mirrors().await)));
         if !pause(&shard, intervals).await {
             return;
         }

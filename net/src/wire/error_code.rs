@@ -13,6 +13,12 @@ macro_rules! error_codes {
             $(#[doc = concat!("`", $name, "`")] $variant = $code,)*
         }
 
+        impl Default for ErrorCode {
+            fn default() -> Self {
+                Self::None
+            }
+        }
+
         impl ErrorCode {
             /// Every code, ascending.
             pub const ALL: &[Self] = &[$(Self::$variant,)*];

@@ -32,7 +32,7 @@ impl<'a> RequestHeader<'a> {
         let version = cursor.i16()?;
         let correlation_id = cursor.i32()?;
         let key = ApiKey::from_i16(raw_key).ok_or(DecodeError::UnknownApi(raw_key))?;
-        if !key.serves(version) && key != ApiKey::ApiVersions {
+        if !key.serves(version) && key != ApiKey::ApiVersions && !key.is_mirror_request(version) {
             return Err(DecodeError::UnsupportedVersion(key, version));
         }
         cursor.set_flexible(false);

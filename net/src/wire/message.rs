@@ -25,6 +25,9 @@ pub trait Request: Message {
     /// What the broker answers with.
     type Response<'r>: Decode<'r>;
 
+    /// The fixed version of a request that only Millrace has. It is not negotiated.
+    const PRIVATE_VERSION: Option<i16> = None;
+
     /// Reads the answer to a request of this kind in `version` from a whole response frame without
     /// its length; returns it with its correlation id.
     fn read_response(

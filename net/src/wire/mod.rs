@@ -23,6 +23,7 @@ mod header;
 mod invalid;
 mod list;
 mod message;
+pub mod mirror;
 pub mod produce;
 #[doc(hidden)]
 pub mod testing;

@@ -123,7 +123,19 @@ api_table! {
 /// The lowest Produce version that is served; below it lie the record formats of before 0.11.
 pub const PRODUCE_SERVED_FROM: i16 = 3;
 
+/// The version that marks a request of [`super::mirror`]. It is not advertised.
+pub const MIRROR_VERSION: i16 = 10_000;
+
 impl ApiKey {
+    /// Whether this key and version are those of a request of [`super::mirror`].
+    pub(crate) const fn is_mirror_request(self, version: i16) -> bool {
+        version == MIRROR_VERSION
+            && matches!(
+                self,
+                Self::Produce | Self::ListOffsets | Self::DescribeConfigs | Self::AlterConfigs
+            )
+    }
+
     /// Its number on the wire.
     #[must_use]
     pub const fn code(self) -> i16 {

@@ -156,13 +156,19 @@ impl Producers {
             SequenceCheck::New if is_open && !header.is_transactional() => {
                 SequenceCheck::TransactionOpen
             }
-            SequenceCheck::New
-                if !is_open && header.is_transactional() && !self.transactions.has_capacity() =>
-            {
+            SequenceCheck::New if self.exceeds_transactions(header) => {
                 SequenceCheck::TooManyTransactions
             }
             check => check,
         }
+    }
+
+    /// Whether the batch would begin a transaction although the log has too many.
+    pub(crate) fn exceeds_transactions(&self, header: &Header) -> bool {
+        header.is_transactional()
+            && !header.is_control()
+            && !self.transactions.has_capacity()
+            && self.known.get(header.producer_id).is_none_or(|it| it.transaction_start.is_none())
     }
 
     fn check_known(producer: &Producer, header: &Header) -> SequenceCheck {

@@ -45,6 +45,25 @@ pub(crate) fn append<E: Env>(
     Ok(())
 }
 
+/// Appends a batch of another cluster on a leader. Unlike a follower, a leader refuses a batch if
+/// the disk is full or the log has too many transactions.
+pub(crate) fn append_mirrored<E: Env>(
+    shared: &Rc<Shared<E>>,
+    header: &Header,
+    payload: &Chain,
+    now_ms: i64,
+) -> std::result::Result<(), AppendError> {
+    let state = shared.state.borrow();
+    if let Some(error) = state.tasks.out_of_space.error() {
+        return Err(AppendError::Failed(error.clone()));
+    }
+    if state.producers.exceeds_transactions(header) {
+        return Err(AppendError::TooManyTransactions);
+    }
+    drop(state);
+    append(shared, header, payload, now_ms)
+}
+
 #[derive(PartialEq, Eq)]
 enum Admission {
     Now,

@@ -11,7 +11,8 @@ use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc};
 
 use super::records::{
     features::{Feature, Levels},
-    levels::CLUSTER_FORMAT_LEVEL,
+    levels::{CLUSTER_FORMAT_LEVEL, MIRROR_LEVEL},
+    mirror::{Mirror, MirrorState},
     name,
     partition::PartitionState,
     record::Directory,
@@ -21,6 +22,7 @@ use super::records::{
 use crate::{
     acl::{Access, Acls},
     config::{BrokerConfig, GroupSettings, Overrides, TopicConfig},
+    limits::PRODUCER_ID_RANGE,
     quota::{Entity, Quotas, Values},
     sorted::Sorted,
     types::{NodeId, PartitionIndex, TopicId},
@@ -64,6 +66,7 @@ pub struct Image {
     format_level: u16,
     protocol_level: u16,
     next_producer_id: i64,
+    low_producer_ids_end: i64,
     directories: Arc<[Directory]>,
     brokers: Arc<BTreeMap<NodeId, Registration>>,
     quotas: Arc<Quotas>,
@@ -77,6 +80,7 @@ pub struct Image {
     by_name: Sorted<Arc<str>, Arc<Topic>>,
     by_id: Sorted<TopicId, Arc<Topic>>,
     folded: Sorted<String, Arc<str>>,
+    mirrors: Sorted<TopicId, Arc<Mirror>>,
 }
 
 impl fmt::Debug for Image {
@@ -95,6 +99,7 @@ impl Image {
             format_level: 0,
             protocol_level: 1,
             next_producer_id: 0,
+            low_producer_ids_end: 0,
             directories: Arc::default(),
             brokers: Arc::default(),
             quotas: Arc::default(),
@@ -108,6 +113,7 @@ impl Image {
             by_name: Sorted::default(),
             by_id: Sorted::default(),
             folded: Sorted::default(),
+            mirrors: Sorted::default(),
         }
     }
 
@@ -194,6 +200,42 @@ impl Image {
     #[must_use]
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
+    }
+
+    /// The cluster has given out the IDs below this one before it had a range of its own. Another
+    /// cluster may have given them out too.
+    pub(crate) fn low_producer_ids_end(&self) -> i64 {
+        self.low_producer_ids_end
+    }
+
+    /// Whether every node understands mirrored topics.
+    #[must_use]
+    pub fn supports_mirrors(&self) -> bool {
+        !self.is_replicated() || self.protocol_level >= MIRROR_LEVEL
+    }
+
+    /// The mirror of a topic. `None` if the topic was never mirrored and is not fenced.
+    #[must_use]
+    pub fn mirror(&self, topic: TopicId) -> Option<&Mirror> {
+        self.mirrors.get(&topic).map(|mirror| &**mirror)
+    }
+
+    /// Who may write to a topic. An ordinary topic is open.
+    #[must_use]
+    pub fn mirror_state(&self, topic: TopicId) -> MirrorState {
+        self.mirror(topic).map_or(MirrorState::Open, |mirror| mirror.state)
+    }
+
+    /// All topics that have a mirror, by ID.
+    pub fn mirrors(&self) -> impl Iterator<Item = (&Arc<Topic>, &Mirror)> {
+        self.mirrors.iter().filter_map(|(id, mirror)| Some((self.by_id.get(id)?, &**mirror)))
+    }
+
+    pub(super) fn set_mirror(&mut self, topic: TopicId, mirror: Mirror) {
+        match mirror == Mirror::ORDINARY {
+            true => drop(self.mirrors.remove(&topic)),
+            false => self.mirrors.insert(topic, Arc::new(mirror)),
+        }
     }
 
     /// The data directories that the node has had and has not given up.
@@ -393,6 +435,9 @@ impl Image {
     pub(super) fn set_next_producer_id(&mut self, next: i64) {
         assert!(next >= self.next_producer_id, "a producer id is never handed out twice");
         self.next_producer_id = next;
+        if next < PRODUCER_ID_RANGE {
+            self.low_producer_ids_end = next;
+        }
     }
 
     /// Puts a topic in, in place of the one with its id if there is one.
@@ -418,6 +463,7 @@ impl Image {
         self.partitions -= topic.partitions.len();
         self.folded.remove(name::folded(&topic.name).as_str());
         self.by_id.remove(&id);
+        self.mirrors.remove(&id);
         self.by_name.remove(&*topic.name);
         assert_eq!(self.by_id.len(), self.by_name.len(), "both indexes hold the same topics");
         true

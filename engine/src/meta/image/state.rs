@@ -17,6 +17,7 @@ use crate::{
     meta::records::{
         features::Feature,
         levels::{CLUSTER_FORMAT_LEVEL, PROTOCOL_LEVEL_MAX},
+        mirror::Mirror,
         partition::PartitionState,
         record::Record,
         registration::Registration,
@@ -115,6 +116,9 @@ impl State {
             },
             Record::ProducerIdsReserved(image.next_producer_id()),
         ];
+        if (1..image.next_producer_id()).contains(&image.low_producer_ids_end()) {
+            records.insert(2, Record::ProducerIdsReserved(image.low_producer_ids_end()));
+        }
         if image.protocol_level() > 1 {
             records.insert(1, Record::ProtocolLevel(image.protocol_level()));
         }
@@ -148,6 +152,7 @@ impl State {
             partitions: topic.partitions.clone(),
             overrides: topic.overrides.clone(),
         }));
+        records.extend(image.mirrors().map(|(topic, it)| Record::mirror_changed(topic.id, it)));
         records
     }
 
@@ -171,12 +176,7 @@ impl State {
                 topic.partitions.extend_from_slice(partitions);
                 self.put(topic)
             }
-            Record::ConfigChanged { id, overrides } => {
-                let mut topic = self.topic(*id)?;
-                topic.config = self.config(&topic.name, overrides)?;
-                topic.overrides.clone_from(overrides);
-                self.put(topic)
-            }
+            Record::ConfigChanged { id, overrides } => self.change_topic(*id, overrides),
             Record::ProducerIdsReserved(next) => self.reserve_producer_ids(*next),
             Record::DirectoryAdded(directory) => {
                 self.image.put_directory(directory.clone());
@@ -204,6 +204,20 @@ impl State {
                 Ok(())
             }
         }
+    }
+
+    /// Replaces a topic's settings or its mirror. In both cases the image gets a new `Arc` of the
+    /// topic, which makes the shards reconfigure its logs.
+    fn change_topic(&mut self, id: TopicId, fields: &Overrides) -> Result<()> {
+        let mut topic = self.topic(id)?;
+        if Mirror::is_in(fields) {
+            let malformed = || corrupt(format!("the mirror record of {} is malformed", topic.name));
+            self.image.set_mirror(id, Mirror::of_fields(fields).ok_or_else(malformed)?);
+        } else {
+            topic.config = self.config(&topic.name, fields)?;
+            topic.overrides.clone_from(fields);
+        }
+        self.put(topic)
     }
 
     /// Sets what was changed of a broker or of all, and what follows for the topics.

@@ -11,6 +11,7 @@ use crate::{
         image::{Image, Topic, state::State},
         records::{name, partition::PartitionState, record::Record},
     },
+    planted::{AnyBug, is_planted},
     types::{NodeId, ProducerId, TopicId},
 };
 use std::sync::Arc;
@@ -111,7 +112,7 @@ impl State {
                 let records = self.plan_features(updates)?;
                 Ok(Plan { records, validate_only: *validate_only, answer: PlanOutcome::Features })
             }
-            Command::ReserveProducerIds => self.plan_producer_ids(),
+            Command::ReserveProducerIds => self.plan_producer_ids(new_id),
             Command::ChangePartitions(changes) => Ok(self.plan_partitions(changes)),
             Command::UnregisterBroker(node) => self.plan_unregister(*node),
             Command::CreateAcls(acls) => self.plan_create_acls(acls),
@@ -291,6 +292,7 @@ impl State {
                 )));
             }
         };
+        let partitions = self.adapt_to_mirror(topic, partitions)?;
         let record = Record::PartitionsAdded { id: topic.id, partitions };
         Ok(Plan::new(record, validate_only, PlanOutcome::Grown(topic.id)))
     }
@@ -315,12 +317,25 @@ impl State {
         TopicConfig::resolve(self.broker(), overrides).map(drop).map_err(invalid)
     }
 
-    fn plan_producer_ids(&self) -> Result<Plan, Refusal> {
-        let first = self.image().next_producer_id();
+    fn plan_producer_ids(&self, random: TopicId) -> Result<Plan, Refusal> {
+        let first = match self.image().next_producer_id() {
+            0 => self.start_of_own_producer_ids(random),
+            next => next,
+        };
         let next = first
             .checked_add(i64::from(limits::PRODUCER_ID_BLOCK))
             .ok_or_else(|| Refusal::Failed("All producer IDs have been allocated.".to_owned()))?;
         Ok(Plan::new(Record::ProducerIdsReserved(next), false, PlanOutcome::ProducerIds(first)))
+    }
+
+    /// The start of a random range of producer IDs, which no other cluster is likely to use.
+    pub(super) fn start_of_own_producer_ids(&self, random: TopicId) -> i64 {
+        if is_planted(AnyBug::ShareProducerIds) {
+            return self.image().next_producer_id();
+        }
+        let [.., a, b, c, d] = random.0;
+        let random = i64::from(u32::from_be_bytes([a, b, c, d]));
+        (1 + random % (limits::PRODUCER_ID_RANGES - 1)) * limits::PRODUCER_ID_RANGE
     }
 
     pub(super) fn known(&self, name: &str) -> Result<&Arc<Topic>, Refusal> {

@@ -1,7 +1,10 @@
 //! Plans a group of commands whose records are committed together, on a single node or in a
 //! cluster. The caller supplies random topic IDs, commits the records and sends the responses.
 
-use super::command::{Command, Outcome, Refusal};
+use super::{
+    command::{Command, Outcome, Refusal},
+    mirror::MirrorChange,
+};
 use crate::{
     limits::METADATA_GROUP_BYTES,
     meta::{
@@ -37,17 +40,29 @@ impl Planner {
         command: &Command,
         mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
     ) -> Result<Outcome, Refusal> {
-        let mut new_id = random_id()?;
-        while self.state.image().topic_by_id(new_id).is_some() {
-            new_id = random_id()?;
-        }
+        let new_id = unused_id(&self.state, &mut random_id)?;
         let (records, outcome) = self.state.execute(command, new_id)?;
+        self.add(records);
+        Ok(outcome)
+    }
+
+    /// As [`Planner::plan`], for changes of mirrored topics.
+    pub(crate) fn plan_mirrors(
+        &mut self,
+        changes: &[(String, MirrorChange)],
+        mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
+    ) -> Result<Outcome, Refusal> {
+        let records = self.state.change_mirrors(changes, |it| unused_id(it, &mut random_id))?;
+        self.add(records);
+        Ok(Outcome::SettingsAltered)
+    }
+
+    fn add(&mut self, records: Vec<Record>) {
         let mut bytes = Vec::new();
         records.iter().for_each(|record| record.encode(&mut bytes));
         self.record_bytes += bytes.len();
         self.records.extend(records);
         assert!(self.record_bytes >= self.records.len(), "no record is empty");
-        Ok(outcome)
     }
 
     /// The state after all planned commands.
@@ -61,5 +76,17 @@ impl Planner {
         let added = self.state.image().version() - self.base_version;
         assert_eq!(added, self.records.len() as u64, "the state holds exactly the planned records");
         (self.state, self.records)
+    }
+}
+
+fn unused_id(
+    state: &State,
+    mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
+) -> Result<TopicId, Refusal> {
+    loop {
+        let id = random_id()?;
+        if state.image().topic_by_id(id).is_none() {
+            return Ok(id);
+        }
     }
 }

@@ -4,6 +4,7 @@ mod acls;
 mod decoder;
 pub(super) mod features;
 pub(super) mod levels;
+pub(super) mod mirror;
 pub(super) mod name;
 pub(super) mod partition;
 mod quotas;

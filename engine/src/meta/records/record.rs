@@ -10,6 +10,7 @@ use super::{
     acls,
     decoder::{Decoder, put_count, put_text},
     features::{self, Feature},
+    mirror::Mirror,
     name,
     partition::PartitionState,
     quotas,
@@ -65,7 +66,8 @@ pub enum Record {
         /// The new partitions.
         partitions: Vec<PartitionState>,
     },
-    /// A topic's settings are now these.
+    /// A topic's settings are now these. If the names start with `@`, they are the fields of its
+    /// [`Mirror`] instead, and its settings stay.
     ConfigChanged {
         /// The topic.
         id: TopicId,
@@ -157,12 +159,18 @@ const PROTOCOL_LEVEL: u16 = 18;
 const ACL_CREATED: u16 = 19;
 const ACL_DELETED: u16 = 20;
 const CREDENTIAL_CHANGED: u16 = 21;
+const MIRROR_CHANGED: u16 = 22;
 
 /// Stands for all brokers; no node has a negative id.
 const ALL_BROKERS: i32 = -1;
 const QUOTAS_CHANGED: u16 = 12;
 
 impl Record {
+    /// The record that gives the topic `id` this mirror state.
+    pub(in crate::meta) fn mirror_changed(id: TopicId, mirror: &Mirror) -> Self {
+        Self::ConfigChanged { id, overrides: mirror.fields() }
+    }
+
     /// Appends the record's bytes.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.extend(self.kind().to_le_bytes());
@@ -227,6 +235,7 @@ impl Record {
             Self::TopicCreated { .. } => TOPIC_CREATED,
             Self::TopicRemoved(_) => TOPIC_REMOVED,
             Self::PartitionsAdded { .. } => PARTITIONS_ADDED,
+            Self::ConfigChanged { overrides, .. } if Mirror::is_in(overrides) => MIRROR_CHANGED,
             Self::ConfigChanged { .. } => CONFIG_CHANGED,
             Self::ProducerIdsReserved(_) => PRODUCER_IDS_RESERVED,
             Self::PartitionChanged { .. } => PARTITION_CHANGED,
@@ -273,7 +282,7 @@ impl Record {
             PARTITIONS_ADDED => {
                 Self::PartitionsAdded { id: rest.id()?, partitions: rest.partitions()? }
             }
-            CONFIG_CHANGED => Self::ConfigChanged { id: rest.id()?, overrides: rest.overrides()? },
+            CONFIG_CHANGED | MIRROR_CHANGED => take_topic_change(&mut rest, kind)?,
             PRODUCER_IDS_RESERVED => Self::ProducerIdsReserved(rest.i64()?),
             PARTITION_CHANGED => Self::PartitionChanged {
                 id: rest.id()?,
@@ -306,6 +315,12 @@ impl Record {
             extra => Err(format!("{extra} extra bytes after a record of type {kind}")),
         }
     }
+}
+
+fn take_topic_change(rest: &mut Decoder<'_>, kind: u16) -> Result<Record, String> {
+    let record = Record::ConfigChanged { id: rest.id()?, overrides: rest.overrides()? };
+    let mismatch = || format!("a record of type {kind} has the fields of another type");
+    (record.kind() == kind).then_some(record).ok_or_else(mismatch)
 }
 
 fn take_quotas(rest: &mut Decoder<'_>) -> Result<Record, String> {

@@ -105,6 +105,9 @@ fn is_good(overrides: &Overrides) -> bool {
     overrides.iter().all(|(name, text)| GOOD_TEXTS.contains(&(name.as_str(), text.as_str())))
 }
 
+/// The range of producer IDs follows from the last four bytes of the random ID, all 1 here.
+const FIRST_PRODUCER_ID: i64 = (1 + 0x0101_0101 % ((1 << 20) - 1)) << 32;
+
 impl Model {
     /// Does what the command asks, or says by `false` that it cannot be done.
     fn execute(&mut self, command: &Command, id: TopicId) -> bool {
@@ -153,7 +156,7 @@ impl Model {
                 unreachable!("not made here")
             }
             Command::ReserveProducerIds => {
-                self.next_producer_id += 1000;
+                self.next_producer_id = self.next_producer_id.max(FIRST_PRODUCER_ID) + 1000;
                 (true, true)
             }
         };
@@ -249,7 +252,7 @@ fn random_commands_do_what_the_model_does() {
             assert_eq!(Model::of(replayed.image()), model);
             assert_eq!(replayed.image().version(), state.image().version());
             if let Outcome::ProducerIds { first, count } = outcome {
-                assert_eq!(first, ProducerId(before.next_producer_id()));
+                assert_eq!(first, ProducerId(before.next_producer_id().max(FIRST_PRODUCER_ID)));
                 assert_eq!(i64::from(count), 1000);
             }
         }

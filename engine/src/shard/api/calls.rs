@@ -102,6 +102,9 @@ impl<E: Env> Partition<E> {
             Call::DeleteRecords => self.delete_records(argument).await,
             Call::EpochEnd => {
                 let asked = LeaderEpoch(i32::try_from(argument).unwrap_or(i32::MAX));
+                if self.is_epoch_end_pending(asked) {
+                    return Err(Failure::UnknownLeaderEpoch);
+                }
                 let end = self.epoch_end(asked);
                 Ok(end.map_or(CallResponse::NONE, |(epoch, end)| CallResponse {
                     offset: end.0,

@@ -290,6 +290,9 @@ impl<E: Env> Shard<E> {
                 continue;
             }
             if let Some(found) = self.find(partition) {
+                if let Some(state) = topic.partition(partition.partition) {
+                    found.raise_epoch_if_alone(state.leader_epoch);
+                }
                 if let Err(error) = found.log().set_settings(self.settings_of(topic)) {
                     crate::notice!(
                         "millrace: cannot apply the new settings to partition {}-{}, which keeps \
@@ -309,7 +312,9 @@ impl<E: Env> Shard<E> {
 
     fn settings_of(&self, topic: &Topic) -> Settings {
         let expiration_ms = self.image().config().producer_id_expiration_ms;
-        settings::of_topic(&topic.config, i64::try_from(expiration_ms).unwrap_or(i64::MAX))
+        let own =
+            settings::of_topic(&topic.config, i64::try_from(expiration_ms).unwrap_or(i64::MAX));
+        settings::in_state(own, self.image().mirror_state(topic.id))
     }
 
     /// The log directory of a partition that is not open; it is begun in one if it is nowhere.

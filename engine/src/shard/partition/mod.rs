@@ -7,6 +7,7 @@
 
 mod append_pause;
 pub(super) mod events;
+mod mirror;
 pub(super) mod offline;
 pub(super) mod reads;
 pub(super) mod reply;
@@ -28,6 +29,7 @@ use std::{
 use self::{
     append_pause::AppendPause,
     events::{Events, FaultKind},
+    mirror::Mirroring,
     reply::ProduceReply,
     role::Role,
     stalled::Reserved,
@@ -38,7 +40,7 @@ use crate::{
     batch::Accepted,
     error::Error,
     io::{Env, buf::Chain},
-    log::{Appended, Log, LogOffsets},
+    log::{AppendError, Appended, Log, LogOffsets},
     shard::{
         context::Context, failure::Failure, messaging::frame::Header, values::produce::Produced,
     },
@@ -58,7 +60,7 @@ struct Wanted {
     acks: i8,
     now_ms: i64,
     reply: ProduceReply,
-    /// Why a transactional batch or a marker is written.
+    /// Why a transactional batch, a marker or a mirrored batch is written.
     purpose: Option<Box<Purpose>>,
 }
 
@@ -80,6 +82,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     /// The batches that the log cannot take yet, in order, with the memory that they hold.
     stalled: RefCell<VecDeque<(Wanted, Reserved)>>,
     producers: RefCell<TransactionalProducers>,
+    mirroring: RefCell<Mirroring>,
     watchers: RefCell<Watchers>,
     notified: Cell<Offset>,
     table: Rc<Table<E>>,
@@ -114,6 +117,7 @@ impl<E: Env> Partition<E> {
             uncommitted: RefCell::default(),
             stalled: RefCell::default(),
             producers: RefCell::default(),
+            mirroring: RefCell::default(),
             watchers: RefCell::default(),
             notified: Cell::default(),
             table,
@@ -220,6 +224,15 @@ impl<E: Env> Partition<E> {
         if self.append_pause.is_on() {
             return Some(wanted);
         }
+        let refusal = match wanted.purpose.as_deref() {
+            Some(&Purpose::Mirrored(epoch)) => return self.append_mirrored(wanted, epoch),
+            Some(Purpose::Marker(..)) => None,
+            Some(Purpose::Records(_)) | None => self.mirror_refuses_producer(&wanted.batch.header),
+        };
+        if let Some(failure) = refusal {
+            self.answer(wanted.reply, Err(failure));
+            return None;
+        }
         if wanted.batch.header.is_transactional() {
             return self.append_transactional(wanted);
         }
@@ -228,7 +241,13 @@ impl<E: Env> Partition<E> {
 
     fn append_to_log(&self, wanted: Wanted) -> Option<Wanted> {
         self.context().pool().grow_for_batch(wanted.batch.header.size_bytes());
-        match self.append_in_sequence(&wanted.batch, wanted.now_ms) {
+        let result = self.append_in_sequence(&wanted.batch, wanted.now_ms);
+        self.conclude(wanted, result)
+    }
+
+    /// Acts on the log's result for a batch. Returns the batch if the log cannot take it yet.
+    fn conclude(&self, wanted: Wanted, result: Result<Appended, AppendError>) -> Option<Wanted> {
+        match result {
             Ok(appended) => self.appended(appended, wanted.acks, wanted.reply),
             Err(error) => match Failure::of_append(&error) {
                 Some(failure) => self.answer(wanted.reply, Err(failure)),

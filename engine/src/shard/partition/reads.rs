@@ -46,6 +46,7 @@ impl<E: Env> Partition<E> {
                 fetched.set_records(chain, &self.aborted_for(read));
             }
             Read::Empty => {}
+            Read::OutOfRange if self.is_yet_to_be_copied(from) => {}
             Read::OutOfRange => fetched = fetched.failed(Failure::OffsetOutOfRange),
             Read::Cold(cold) => return Reading::Cold(fetched, cold, self.aborted_for(read)),
         }
@@ -122,7 +123,10 @@ impl<E: Env> Partition<E> {
         if from > offsets.log_end() && self.log().may_have_lost_its_end() {
             return fetched.failed(Failure::Storage);
         }
-        if read.last_epoch >= 0 && from >= offsets.log_start() {
+        if read.last_epoch >= 0
+            && from >= offsets.log_start()
+            && !self.is_epoch_end_pending(LeaderEpoch(read.last_epoch))
+        {
             match self.divergence(from, LeaderEpoch(read.last_epoch)) {
                 Ok(None) => {}
                 Ok(diverging) => {
@@ -132,6 +136,9 @@ impl<E: Env> Partition<E> {
                 Err(failure) => return fetched.failed(failure),
             }
         }
+        if self.is_yet_to_be_copied(from) {
+            return fetched;
+        }
         if from < offsets.log_start() || from > offsets.log_end() {
             return fetched.failed(Failure::OffsetOutOfRange);
         }
@@ -139,6 +146,11 @@ impl<E: Env> Partition<E> {
         fetched.is_redirected =
             read.preferred_replica >= 0 && self.ask_leader(has_offset) == Some(true);
         fetched
+    }
+
+    /// Whether a reader has this position from the source of a mirror, so that it must wait.
+    fn is_yet_to_be_copied(&self, from: Offset) -> bool {
+        from > self.log().offsets().log_end() && self.mirror_state().awaits_cut_over()
     }
 
     /// The last common epoch and its end, if the reader's log diverges from this one. The reader's
@@ -154,7 +166,12 @@ impl<E: Env> Partition<E> {
     ///
     /// An epoch older than the log ends where the oldest known one starts, as in Kafka. Without an
     /// end, a consumer would apply `auto.offset.reset`, which can skip all unread records.
+    /// All epochs of a mirror's source end at the cut-over.
     pub(in crate::shard) fn epoch_end(&self, asked: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        if let Some(end) = self.cut_over_offset().filter(|_| self.is_source_epoch(asked)) {
+            let offsets = self.log().offsets();
+            return Some((asked, end.min(offsets.log_end()).max(offsets.log_start())));
+        }
         match asked.cmp(&self.epoch()) {
             Ordering::Less if asked.0 < 0 => None,
             Ordering::Less => {

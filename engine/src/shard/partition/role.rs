@@ -73,6 +73,7 @@ impl<E: Env> Partition<E> {
                 self.events.leadership_ended(self.id);
                 self.fail_behind(Offset(0), Failure::NotOwner);
                 self.producers.borrow_mut().end_leadership();
+                self.mirroring.take();
                 self.notify_watchers();
             }
             Role::Follower(_) if is_planted(Bug::FollowOldLeader) => {}

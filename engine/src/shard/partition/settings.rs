@@ -1,6 +1,6 @@
 //! Converts a topic's configuration into the settings of its logs.
 
-use crate::{config::TopicConfig, log::Settings};
+use crate::{config::TopicConfig, log::Settings, meta::MirrorState};
 
 /// The log settings of a topic; `None` of the configuration is Kafka's -1 or "never".
 pub(in crate::shard) fn of_topic(config: &TopicConfig, producer_id_expiration_ms: i64) -> Settings {
@@ -32,4 +32,13 @@ pub(in crate::shard) fn of_topic(config: &TopicConfig, producer_id_expiration_ms
         min_cleanable_dirty_ratio: config.min_cleanable_dirty_ratio,
         ..Settings::default()
     }
+}
+
+/// Turns off retention unless the topic is open, and compaction while it is sealed or fenced.
+pub(in crate::shard) fn in_state(settings: Settings, state: MirrorState) -> Settings {
+    if state == MirrorState::Open {
+        return settings;
+    }
+    let compact = settings.compact && !state.is_frozen();
+    Settings { retention_ms: -1, retention_bytes: -1, compact, ..settings }
 }

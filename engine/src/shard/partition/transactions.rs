@@ -16,14 +16,16 @@ use crate::{
         failure::Failure,
         values::produce::{Claim, Permit},
     },
-    types::{ProducerId, ProducerIdAndEpoch},
+    types::{LeaderEpoch, ProducerId, ProducerIdAndEpoch},
 };
 
-/// Why a batch with the transactional flag is written.
+/// Why a mirrored batch, or one with the transactional flag, is written.
 pub(super) enum Purpose {
     Records(Claim),
     /// It ends the transaction with this number. An operator's abort has no number.
     Marker(EndMarker, Option<i64>),
+    /// It is copied by the mirror with this first leader epoch.
+    Mirrored(LeaderEpoch),
 }
 
 /// What this leader knows of one transactional producer, beyond what the log knows.
@@ -184,7 +186,7 @@ impl<E: Env> Partition<E> {
                 return self.append_marker(wanted, marker, number);
             }
             Some(Purpose::Records(claim)) => Some(claim.clone()),
-            None => None,
+            Some(Purpose::Mirrored(_)) | None => None,
         };
         let waits =
             self.producers.borrow().all.get(&producer.id).is_some_and(|it| !it.waiting.is_empty());
@@ -282,6 +284,18 @@ impl<E: Env> Partition<E> {
         let is_open = known.is_some_and(|it| it.transaction_start.is_some());
         let min_number = self.with_producer(producer.id, |entry| entry.min_number);
         let is_late = number.is_some_and(|number| number < min_number);
+        let revoke_permit = || {
+            let Some(number) = number.filter(|_| !is_late) else { return };
+            self.with_producer(producer.id, |entry| {
+                (entry.min_number, entry.permit, entry.first_sequence) = (number + 1, None, None);
+            });
+        };
+        let is_taken = self.mirror_takes_marker(is_open, number.is_none());
+        if is_taken == Ok(false) {
+            revoke_permit();
+            self.acknowledge_end(wanted.reply);
+            return None;
+        }
         let refusal = match known {
             Some(it) if marker.coordinator_epoch < it.coordinator_epoch => {
                 Some(Failure::CoordinatorFenced)
@@ -292,7 +306,7 @@ impl<E: Env> Partition<E> {
             Some(it) if producer.epoch < it.epoch => Some(Failure::InvalidProducerEpoch),
             _ => None,
         };
-        if let Some(failure) = refusal {
+        if let Some(failure) = is_taken.err().or(refusal) {
             self.answer(wanted.reply, Err(failure));
             return None;
         }
@@ -302,11 +316,7 @@ impl<E: Env> Partition<E> {
         if self.log().offsets().log_end() == end {
             return left;
         }
-        if let Some(number) = number.filter(|_| !is_late) {
-            self.with_producer(producer.id, |entry| {
-                (entry.min_number, entry.permit, entry.first_sequence) = (number + 1, None, None);
-            });
-        }
+        revoke_permit();
         if is_open {
             self.events.transaction_ended(self.id, producer.id, marker.outcome);
         }

@@ -2,5 +2,6 @@
 
 pub(super) mod activity;
 pub(super) mod fetched;
+pub(super) mod mirror;
 pub(super) mod produce;
 pub(super) mod query;

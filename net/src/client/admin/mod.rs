@@ -12,6 +12,7 @@ mod features;
 mod groups;
 mod log_dirs;
 mod membership;
+mod mirror;
 mod quorum;
 mod quotas;
 mod reassignments;
@@ -46,6 +47,10 @@ pub use log_dirs::{LogDir, LogSize};
 pub use millrace_engine::acl::{
     Acl, Entry as AclEntry, Filter as AclFilter, Operation, PatternFilter, PatternType,
     PermissionType, ResourceType,
+};
+pub use mirror::{
+    Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState, MirrorSupport, MirroredTopic,
+    Mirrors,
 };
 pub use quorum::{Quorum, QuorumNode};
 pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};

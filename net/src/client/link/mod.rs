@@ -270,7 +270,10 @@ impl Writer {
     /// # Errors
     /// `Protocol` without a common version, else the socket's.
     pub fn send<R: Request>(&mut self, request: &R, cap: i16) -> Result<(i32, i16)> {
-        let (id, version) = self.next(R::KEY, cap)?;
+        let (id, version) = match R::PRIVATE_VERSION {
+            Some(version) => (self.next_id(), version),
+            None => self.next(R::KEY, cap)?,
+        };
         self.send_as(id, version, request)?;
         Ok((id, version))
     }

@@ -12,6 +12,7 @@ use crate::{
     wire::{
         ErrorCode, List,
         api_versions::{ApiVersionsResponse, Feature as SupportedFeature, FinalizedFeature, Query},
+        mirror,
     },
 };
 
@@ -67,10 +68,17 @@ pub(in crate::handler) fn response_to<'a>(
 pub(in crate::handler) async fn api_versions(call: Call<'_>) -> Option<Chain> {
     let header = &call.header;
     let image = call.broker.image();
-    let finalized = finalized(&image);
+    let (mut supported, mut finalized) = (Cow::Borrowed(SUPPORTED), finalized(&image));
     let query = call.decoded(Query::read(call.body, header.version))?;
+    if matches!(&query, Query::Valid(request) if request.client_software_name == mirror::FEATURE) {
+        let name = || Cow::Borrowed(mirror::FEATURE);
+        supported.to_mut().push(SupportedFeature { name: name(), min_version: 1, max_version: 1 });
+        let level = FinalizedFeature { name: name(), max_version_level: 1, min_version_level: 1 };
+        finalized.extend(image.supports_mirrors().then_some(level));
+    }
     let mut served = ApiVersionsResponse::served();
     add_features(&mut served, &image, &finalized);
+    served.supported_features = List::Values(&supported);
     let (version, mut response) = response_to(&query, header.version, served);
     call.broker.recorder.error(header.key, response.error_code);
     response.throttle_time_ms = call.quota.answered(call.broker, call.peer);

@@ -25,6 +25,7 @@ pub(super) mod init_producer_id;
 pub(super) mod list_config_resources;
 pub(super) mod list_offsets;
 pub(super) mod metadata;
+pub(super) mod mirror;
 pub(super) mod offset_for_leader_epoch;
 pub mod produce;
 pub(super) mod reassignments;

@@ -5,7 +5,10 @@ use std::{future::Future, sync::atomic::Ordering, time::Duration};
 use futures_util::{StreamExt, stream};
 use millrace_engine::{
     io::{Clock, oneshot, race},
-    meta::{Command, Outcome, Refusal},
+    meta::{
+        Command, MirrorChange, Outcome, Refusal,
+        writer::{Done, Submission},
+    },
 };
 
 use super::{Broker, quota_charge::QuotaCharge};
@@ -45,6 +48,19 @@ pub(in crate::handler) async fn submit_within(
     let applied = |version| broker.shard.applied_everywhere(version);
     let carried = carry_out(broker, command, Some(deadline.at_ns));
     in_time(carried, applied, broker.shard.env().sleep(left)).await
+}
+
+/// As [`submit_within`], for changes of mirrored topics. Without any, it only waits until this
+/// node has the latest metadata.
+pub(in crate::handler) async fn change_mirrors(
+    broker: &Broker,
+    changes: Vec<(String, MirrorChange)>,
+    deadline: Deadline,
+) -> Result<(), Refusal> {
+    let applied = |version| broker.shard.applied_everywhere(version);
+    let carried =
+        enqueue(broker, |done| Submission::of_mirrors(changes, Some(deadline.at_ns), done));
+    in_time(carried, applied, broker.shard.env().sleep(deadline.left(broker))).await.map(drop)
 }
 
 /// Runs `change` for each topic of a request, and returns the results in that order.
@@ -89,11 +105,15 @@ pub(super) async fn carry_out(
     command: Command,
     deadline_ns: Option<u64>,
 ) -> Carried {
+    enqueue(broker, |done| Submission::new(command, deadline_ns, done)).await
+}
+
+async fn enqueue(broker: &Broker, submission: impl FnOnce(Done) -> Submission) -> Carried {
     let (sender, receiver) = oneshot::channel();
     let published = broker.published.clone();
     // Images are published before their command is answered, so the version read here holds it.
     let done = move |outcome| sender.send((outcome, published.load(Ordering::Acquire)));
-    broker.meta.submit(command, deadline_ns, Box::new(done));
+    broker.meta.enqueue(submission(Box::new(done)));
     let stopping = |_| (Err(Refusal::Stopping("The broker is shutting down.".into())), 0);
     receiver.await.unwrap_or_else(stopping)
 }

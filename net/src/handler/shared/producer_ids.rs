@@ -11,6 +11,7 @@ use std::{
 
 use millrace_engine::{
     io::{Clock, oneshot},
+    limits::PRODUCER_ID_RANGE,
     meta::{Command, Outcome},
     types::ProducerId,
 };
@@ -48,8 +49,9 @@ impl ProducerIds {
         self.blocks.borrow().iter().map(|it| it.end - it.start).sum::<i64>() < PRODUCER_IDS_LOW
     }
 
-    fn take(&self) -> Option<i64> {
-        let id = self.blocks.borrow_mut().iter_mut().find_map(Iterator::next);
+    /// The next ID from `lowest` on. Lower ones are dropped.
+    fn take(&self, lowest: i64) -> Option<i64> {
+        let id = self.blocks.borrow_mut().iter_mut().flatten().find(|id| *id >= lowest);
         if self.is_low() {
             self.when_low.take();
         }
@@ -70,7 +72,10 @@ impl ProducerIds {
 /// An ID from this shard's blocks, or from a new block if they are used up.
 pub(in crate::handler) async fn next_id(broker: &Broker) -> Result<ProducerId, ErrorCode> {
     loop {
-        if let Some(id) = broker.producer_ids.take() {
+        // The first mirror moves a cluster away from the low IDs, which the source uses too.
+        let has_own_range = broker.image().next_producer_id() >= PRODUCER_ID_RANGE;
+        let lowest = if has_own_range { PRODUCER_ID_RANGE } else { 0 };
+        if let Some(id) = broker.producer_ids.take(lowest) {
             return Ok(ProducerId(id));
         }
         // Waiting for a quorum would block the client's other requests on this connection.

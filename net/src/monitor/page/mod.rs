@@ -23,6 +23,7 @@ pub(super) fn respond(view: &View<'_>) -> Response {
     node::cache(&mut page, view.collector);
     node::compaction(&mut page, view.collector);
     node::transactions(&mut page, view.collector);
+    node::mirrors(&mut page, view.collector);
     node::disks(&mut page, view.collector);
     traffic::topics(&mut page, &topics);
     traffic::requests(&mut page, view.collector);

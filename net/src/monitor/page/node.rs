@@ -4,6 +4,7 @@ use std::{path::Path, time::Instant};
 
 use millrace_engine::{
     limits::FLUSH_BUDGET,
+    meta::MirrorState,
     metrics::{DISK_METRICS, DiskMetrics, Distribution},
     notice,
     shard::{Activity, CacheStatistics},
@@ -166,6 +167,23 @@ pub(super) fn transactions(page: &mut Page, collector: &Collector) {
     let lag = collector.logs().map(|log| log.stable_lag).max().unwrap_or(0);
     let help = "Most records of a replica between its last stable offset and its high watermark.";
     page.one("millrace_last_stable_offset_lag_records", help, lag);
+}
+
+pub(super) fn mirrors(page: &mut Page, collector: &Collector) {
+    let each = || collector.shards().iter().flat_map(|shard| &shard.mirrors);
+    let count = |state: MirrorState| each().filter(|it| it.state == state).count();
+    let series = MirrorState::ALL.iter().map(|it| (label("state", it.name()), count(*it)));
+    page.each("millrace_mirror_partitions", "Led partitions of mirrored or fenced topics.", series);
+    let help = "Led partitions that the mirror has stopped copying.";
+    page.one("millrace_mirror_stopped_partitions", help, each().filter(|it| it.is_stopped).count());
+    let lag = each().map(|it| it.lag_records).fold(0, i64::saturating_add);
+    page.one("millrace_mirror_lag_records", "Offsets that led partitions have yet to copy.", lag);
+    let seconds = each().map(|it| it.lag_ns).max().unwrap_or(0) as f64 / 1e9;
+    let help = "Longest time since a led partition had all records of its source.";
+    page.one("millrace_mirror_lag_seconds", help, seconds);
+    let seconds = each().map(|it| it.silence_ns).max().unwrap_or(0) as f64 / 1e9;
+    let help = "Longest time since the mirror reported on a led partition.";
+    page.one("millrace_mirror_report_age_seconds", help, seconds);
 }
 
 pub(super) fn disks(page: &mut Page, collector: &Collector) {

@@ -75,8 +75,7 @@ impl Node {
         for command in commands {
             let sender = sender.clone();
             let done: Done = Box::new(move |answer| sender.send(answer.is_ok()).expect("room"));
-            let submission =
-                Submission { command, deadline_ns: None, done: Some(done), held: None };
+            let submission = Submission::new(command, None, done);
             writer.plan(&mut group, submission);
         }
         let after = Facts::of(group.planner.state().image());

@@ -7,6 +7,7 @@
 //! the disk holds no receive buffer.
 
 mod metrics;
+pub(crate) mod mirrored;
 mod refused;
 mod time_slice;
 mod topic;
@@ -31,7 +32,7 @@ use smallvec::SmallVec;
 use self::{
     refused::{Named, Refused},
     time_slice::TimeSlice,
-    topic::{StartedName, StartedTopic, find_topic},
+    topic::{StartedName, StartedTopic, explain_mirrors, find_topic},
 };
 use crate::{
     handler::shared::{
@@ -464,6 +465,7 @@ impl Started {
                 answer(partition, produced.as_ref(), errors, missing, version)
             })
             .collect();
+        explain_mirrors(broker, &topics, &mut answers);
         if version >= LEADER_HINTS_SINCE {
             tell_leaders(broker, peer, &topics, &mut answers);
         }

@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
-use millrace_engine::{meta::Topic, types::TopicId};
+use millrace_engine::{
+    meta::{MirrorState, Topic},
+    types::TopicId,
+};
 
 use crate::{
     handler::shared::{Broker, Guard, Operation::Write, Peer, ResourceType},
-    wire::{ApiKey, ErrorCode, Topic as WireTopic},
+    wire::{ApiKey, ErrorCode, Topic as WireTopic, produce::PartitionProduceResponse},
 };
 
 /// The topic as the request named it, independent of the request's frame.
@@ -56,4 +59,25 @@ pub(super) fn find_topic(
         None => StartedName::Unknown(topic.name.to_string(), topic.topic_id),
     };
     StartedTopic { name, partitions: topic.partitions, denial }
+}
+
+/// Adds the real reason to the retriable error of a topic that is mirrored or fenced.
+pub(super) fn explain_mirrors(
+    broker: &Broker,
+    topics: &[StartedTopic],
+    answers: &mut [PartitionProduceResponse<'_>],
+) {
+    let names = topics.iter().flat_map(|it| std::iter::repeat_n(&it.name, it.partitions));
+    for (name, answer) in names.zip(answers) {
+        let (StartedName::Known(topic), ErrorCode::NotEnoughReplicas) = (name, answer.error_code)
+        else {
+            continue;
+        };
+        let message = match broker.image().mirror_state(topic.id) {
+            MirrorState::Open => continue,
+            MirrorState::Fenced => "The topic is fenced, because it moves to another cluster.",
+            _ => "The topic is a mirror, and is read-only until `millrace mirror cut-over`.",
+        };
+        answer.error_message = Some(message.into());
+    }
 }

@@ -1,0 +1,88 @@
+//! What a mirror sends to a partition, and what the partition reports.
+
+use crate::{
+    batch::Accepted,
+    meta::MirrorState,
+    shard::failure::Failure,
+    types::{LeaderEpoch, Offset, TopicPartition},
+};
+
+/// Batches of another cluster for one partition.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct MirrorAppend {
+    /// Where they are appended.
+    pub partition: TopicPartition,
+    /// The topic's first leader epoch. It keeps out the mirror of an earlier source.
+    pub first_epoch: LeaderEpoch,
+    /// Checked batches. Without any, the request only waits until the log end is committed.
+    pub batches: Vec<Accepted>,
+    /// The source's log start, which this log's start follows.
+    pub source_start: Option<Offset>,
+    /// The source's end, for the metrics.
+    pub source_end: Option<Offset>,
+    /// Whether the mirror has stopped copying the partition, for the metrics.
+    pub is_stopped: bool,
+}
+
+/// Why a [`MirrorAppend`] failed. Some of its batches may have been appended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MirrorRefusal {
+    /// `OffsetOutOfRange` if a batch did not start at the log end, `FencedLeaderEpoch` if the topic
+    /// is not being copied by this mirror, and otherwise as for a producer.
+    pub failure: Failure,
+    /// The log end, if this replica leads.
+    pub log_end: Option<Offset>,
+}
+
+impl From<Failure> for MirrorRefusal {
+    fn from(failure: Failure) -> Self {
+        Self { failure, log_end: None }
+    }
+}
+
+/// What the cut-over must know about a partition, according to its leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MirrorEnd {
+    /// The state that the leader has applied. `None` for an ordinary topic.
+    pub state: Option<MirrorState>,
+    /// The log start offset.
+    pub log_start: i64,
+    /// The log end offset.
+    pub log_end: i64,
+    /// Whether every in-sync replica has confirmed to this leader that it ends at `log_end`.
+    pub is_committed: bool,
+    /// Whether a transaction has no marker yet.
+    pub has_open_transaction: bool,
+    /// Whether a compaction is running. One that began before a seal or a fence still finishes.
+    pub is_compacting: bool,
+    /// A producer ID that the log remembers, and that this cluster gave out before it had a range
+    /// of its own.
+    pub shared_producer_id: Option<i64>,
+}
+
+impl MirrorEnd {
+    /// Whether nothing can follow `log_end`, except the marker of an open transaction.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        self.is_committed && self.state.is_some_and(MirrorState::is_frozen)
+    }
+}
+
+/// The metrics of a led partition that has a mirror. The numbers are 0 unless it is being copied.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct MirrorSample {
+    /// Who may write.
+    pub state: MirrorState,
+    /// The offsets from the high watermark to the source's last reported end.
+    pub lag_records: i64,
+    /// The time since the partition last had all of the source's records.
+    pub lag_ns: u64,
+    /// The time since the mirror's last request.
+    pub silence_ns: u64,
+    /// Whether the mirror has stopped copying it.
+    pub is_stopped: bool,
+}
