@@ -46,6 +46,7 @@ mod larger_hosts;
 mod log_tools;
 mod logging;
 mod memory_and_idle;
+mod mirror_broker;
 mod monitoring;
 mod native_client;
 mod native_groups;
