@@ -1,5 +1,7 @@
 //! Describes and alters the settings of topics, brokers and groups.
 
+use std::collections::BTreeMap;
+
 use super::{Admin, missing, settled};
 use crate::{
     client::{error::Result, links::Links},
@@ -14,6 +16,15 @@ use crate::{
         },
     },
 };
+
+/// The resource type of a topic.
+const TOPIC: i8 = 2;
+
+/// The most topics that one request names.
+const TOPICS_PER_REQUEST: usize = 500;
+
+/// The settings of each topic, or the error for it.
+pub type TopicConfigs = BTreeMap<String, Result<Vec<ConfigEntry>>>;
 
 /// The resource that a setting belongs to, like Kafka's `ConfigResource`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +44,7 @@ pub enum Resource {
 impl Resource {
     fn kind(&self) -> i8 {
         match self {
-            Self::Topic(_) => 2,
+            Self::Topic(_) => TOPIC,
             Self::Broker(_) | Self::AllBrokers => 4,
             Self::BrokerLogger(_) => 8,
             Self::Group(_) => 32,
@@ -176,6 +187,73 @@ impl Admin {
             let settled = settled(result.error_code, result.error_message.as_deref())?;
             Ok(settled.map(|()| result.configs.into_iter().map(config_entry).collect()))
         })?
+    }
+
+    /// Describes all settings of many topics, or only those in `names`, as `broker` or any broker
+    /// knows them.
+    ///
+    /// # Errors
+    /// If the broker does not respond.
+    pub fn topic_configs(
+        &mut self,
+        topics: &[&str],
+        names: Option<&[&str]>,
+        broker: Option<i32>,
+    ) -> Result<TopicConfigs> {
+        let resource = |topic: &&str| {
+            let mut entry = DescribeConfigsResource::default();
+            (entry.resource_type, entry.resource_name) = (TOPIC, StrBytes::from(*topic));
+            entry.configuration_keys =
+                names.map(|names| names.iter().map(|name| StrBytes::from(*name)).collect());
+            entry
+        };
+        let absent = |topic: &&str| ((*topic).to_owned(), Err(missing("the settings")));
+        let mut found: TopicConfigs = topics.iter().map(absent).collect();
+        for chunk in topics.chunks(TOPICS_PER_REQUEST) {
+            let mut request = DescribeConfigsRequest::default();
+            request.resources = chunk.iter().map(resource).collect();
+            self.call(|links, deadline| {
+                let response = match broker {
+                    Some(node_id) => links.call_node(node_id, &request, deadline)?,
+                    None => links.call_any(&request, deadline)?,
+                };
+                for it in response.results {
+                    let settled = settled(it.error_code, it.error_message.as_deref())?;
+                    if let Some(entry) = found.get_mut(it.resource_name.as_str()) {
+                        *entry = settled.map(|()| it.configs.into_iter().map(config_entry).collect());
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        Ok(found)
+    }
+
+    /// Changes the settings of many topics.
+    ///
+    /// # Errors
+    /// That of the first topic that was rejected. Others may have been changed.
+    pub fn alter_topic_configs(&mut self, changes: &[(String, Vec<AlterOp>)]) -> Result<()> {
+        let resource = |(topic, changes): &(String, Vec<AlterOp>)| {
+            let mut entry = AlterConfigsResource::default();
+            (entry.resource_type, entry.resource_name) = (TOPIC, topic.as_str().into());
+            entry.configs = changes.iter().map(alterable).collect();
+            entry
+        };
+        changes.chunks(TOPICS_PER_REQUEST).try_for_each(|chunk| {
+            let mut request = IncrementalAlterConfigsRequest::default();
+            request.resources = chunk.iter().map(resource).collect();
+            self.call(|links, deadline| {
+                let results = links.call_any(&request, deadline)?.responses;
+                for it in &results {
+                    if let Err(error) = settled(it.error_code, it.error_message.as_deref())? {
+                        let topic = it.resource_name.as_str();
+                        return Ok(Err(error.during(&format!("settings of topic {topic}"))));
+                    }
+                }
+                Ok(if results.len() == chunk.len() { Ok(()) } else { Err(missing("a topic")) })
+            })?
+        })
     }
 
     /// Applies `changes` to the settings of `resource` atomically.

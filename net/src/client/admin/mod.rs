@@ -5,14 +5,17 @@
 //! so that one failure does not hide the other results.
 
 mod acls;
+mod batches;
 mod browse;
 mod configs;
 mod elections;
 mod features;
+mod group_survey;
 mod groups;
 mod log_dirs;
 mod membership;
 mod mirror;
+mod permissions;
 mod quorum;
 mod quotas;
 mod reassignments;
@@ -39,9 +42,10 @@ use crate::wire::{
 
 pub use crate::security::scram::ScramMechanism;
 pub(crate) use browse::Fetch;
-pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource};
+pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource, TopicConfigs};
 pub use elections::{Elected, Election};
 pub use features::{ApiRange, Feature, NodeFeatures};
+pub use group_survey::SurveyedGroup;
 pub use groups::{GroupDescription, GroupListing, GroupMember, PartitionErrors};
 pub use log_dirs::{LogDir, LogSize};
 pub use millrace_engine::acl::{
@@ -52,10 +56,11 @@ pub use mirror::{
     Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState, MirrorSupport, MirroredTopic,
     Mirrors,
 };
+pub use permissions::Permissions;
 pub use quorum::{Quorum, QuorumNode};
 pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};
 pub use reassignments::{Reassignment, Reassignments};
-pub use records::{ListedOffset, ListedOffsets, OffsetSpec};
+pub use records::{End, ListedOffset, ListedOffsets, OffsetSpec, PartitionOffsets};
 pub(super) use records::{list_offset, offsets_at_leaders};
 pub use topics::{NewTopic, TopicCreated};
 pub use transactions::{

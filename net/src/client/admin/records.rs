@@ -24,6 +24,10 @@ use crate::{
 /// How often partitions are asked for whose leaders are about to change.
 const ATTEMPTS: usize = 4;
 
+/// The replica IDs with which a client asks for offsets.
+const CONSUMER: i32 = -1;
+const DEBUGGER: i32 = -2;
+
 /// Which offset of a partition is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetSpec {
@@ -62,7 +66,46 @@ pub struct ListedOffset {
 /// The lookup result of each partition.
 pub type ListedOffsets = BTreeMap<(Arc<str>, i32), Result<ListedOffset>>;
 
+/// An offset of each partition.
+pub type PartitionOffsets = BTreeMap<(Arc<str>, i32), i64>;
+
+/// One of the offsets that bound a partition's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum End {
+    /// The log start offset.
+    Start,
+    /// The last stable offset.
+    Stable,
+    /// The high watermark.
+    HighWatermark,
+    /// Apache Kafka's log end, which includes records that only the leader has. Other brokers may
+    /// respond with the high watermark.
+    Log,
+}
+
 impl Admin {
+    /// Looks up `end` of all `partitions`, with one request per leader.
+    ///
+    /// # Errors
+    /// If any partition still has an error at the timeout.
+    pub fn partition_ends(&mut self, partitions: &Partitions, end: End) -> Result<PartitionOffsets> {
+        let spec = if end == End::Start { OffsetSpec::Earliest } else { OffsetSpec::Latest };
+        let reader = match end {
+            End::Stable => (CONSUMER, IsolationLevel::ReadCommitted),
+            End::Start | End::HighWatermark => (CONSUMER, IsolationLevel::ReadUncommitted),
+            End::Log => (DEBUGGER, IsolationLevel::ReadUncommitted),
+        };
+        self.call(|links, deadline| {
+            let (found, _) = offsets_as(links, partitions, spec, reader, || deadline)?;
+            let offsets = found.into_iter().map(|(key, result)| match result {
+                Ok(listed) => Ok((key, listed.offset)),
+                Err(error) => Err(error.during(&format!("{}-{}", key.0, key.1))),
+            });
+            offsets.collect()
+        })
+    }
+
     /// The offset `spec` of one partition.
     ///
     /// # Errors
@@ -185,6 +228,16 @@ pub fn offsets_at_leaders(
     isolation_level: IsolationLevel,
     deadline: impl Fn() -> Instant,
 ) -> Result<(ListedOffsets, Option<ClientError>)> {
+    offsets_as(links, partitions, spec, (CONSUMER, isolation_level), deadline)
+}
+
+fn offsets_as(
+    links: &mut Links,
+    partitions: &Partitions,
+    spec: OffsetSpec,
+    (replica_id, isolation_level): (i32, IsolationLevel),
+    deadline: impl Fn() -> Instant,
+) -> Result<(ListedOffsets, Option<ClientError>)> {
     let mut topics: Vec<&str> = partitions.iter().map(|(topic, _)| &**topic).collect();
     topics.dedup();
     links.refresh(Some(&topics), false, deadline())?;
@@ -211,7 +264,7 @@ pub fn offsets_at_leaders(
     let mut unreachable = None;
     for (leader, topics) in by_leader {
         let mut request = ListOffsetsRequest::default();
-        (request.replica_id, request.isolation_level) = (-1, isolation_level.code());
+        (request.replica_id, request.isolation_level) = (replica_id, isolation_level.code());
         request.topics = topics;
         let response = links.call_node(leader, &request, deadline());
         match &response {

@@ -1,0 +1,128 @@
+//! The offsets of all groups, with a few requests per broker.
+
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
+
+use super::{Admin, checked, missing};
+use crate::{
+    client::{
+        error::{ClientError, Result},
+        group::{Committed, Offsets, Partitions, fetch},
+        links::Links,
+    },
+    wire::{
+        ApiKey, ErrorCode,
+        typed::{
+            StrBytes,
+            list_groups::ListGroupsRequest,
+            offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup},
+        },
+    },
+};
+
+/// The versions of OffsetFetch that take several groups and name topics.
+const GROUPS_SINCE: i16 = 8;
+const NAMES_UNTIL: i16 = 9;
+
+const GROUPS_PER_REQUEST: usize = 200;
+
+/// What a survey found out about a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SurveyedGroup {
+    /// Whether the broker says that it has no members. A broker older than 2.6 does not say.
+    pub is_empty: bool,
+    /// Its committed offsets.
+    pub offsets: Offsets,
+    /// The partitions that are not in `offsets`, because a transaction is changing them.
+    pub pending: Partitions,
+    /// Why its offsets could not be read.
+    pub error: Option<ClientError>,
+}
+
+impl Admin {
+    /// Reads the offsets of all groups. With `is_stable`, those that a transaction is changing are
+    /// reported as pending, from Kafka 3.0 on.
+    ///
+    /// # Errors
+    /// If any broker does not respond, because the list would be incomplete.
+    pub fn survey_groups(&mut self, is_stable: bool) -> Result<BTreeMap<String, SurveyedGroup>> {
+        self.call(|links, deadline| {
+            links.refresh(Some(&[]), false, deadline)?;
+            let mut groups = BTreeMap::new();
+            for node_id in Vec::from_iter(links.cluster().brokers.keys().copied()) {
+                let mut listed = links.call_node(node_id, &ListGroupsRequest::default(), deadline)?;
+                checked(listed.error_code, None)?;
+                listed.groups.retain(|it| !it.group_type.eq_ignore_ascii_case("share"));
+                for chunk in listed.groups.chunks(GROUPS_PER_REQUEST) {
+                    let ids = Vec::from_iter(chunk.iter().map(|it| it.group_id.as_str()));
+                    let found = offsets_at(links, node_id, &ids, is_stable, deadline)?;
+                    for (listing, result) in chunk.iter().zip(found) {
+                        let mut group = match result {
+                            Err(error) if error.is_retriable() => return Err(error),
+                            Err(error) if error.is_unknown_group() => continue,
+                            Err(error) => SurveyedGroup { error: Some(error), ..Default::default() },
+                            Ok(group) => group,
+                        };
+                        group.is_empty = matches!(listing.group_state.as_str(), "Empty" | "Dead");
+                        groups.insert(listing.group_id.as_str().to_owned(), group);
+                    }
+                }
+            }
+            Ok(groups)
+        })
+    }
+}
+
+/// One result for each of `ids`, in order.
+fn offsets_at(
+    links: &mut Links,
+    node_id: i32,
+    ids: &[&str],
+    is_stable: bool,
+    deadline: Instant,
+) -> Result<Vec<Result<SurveyedGroup>>> {
+    let version =
+        links.with_link(node_id, |link| link.versions().pick(ApiKey::OffsetFetch, NAMES_UNTIL))?;
+    if version < GROUPS_SINCE {
+        let one = |id: &&str| {
+            let offsets = fetch(links, node_id, id, None, false, deadline)?;
+            Ok(SurveyedGroup { offsets, ..SurveyedGroup::default() })
+        };
+        return Ok(ids.iter().map(one).collect());
+    }
+    let mut request = OffsetFetchRequest::default();
+    request.require_stable = is_stable;
+    for id in ids {
+        let mut group = OffsetFetchRequestGroup::default();
+        (group.group_id, group.topics) = (StrBytes::from(*id), None);
+        request.groups.push(group);
+    }
+    let groups = links.call_node_as(node_id, version, |_| request, deadline)?.groups;
+    let one = |id: &&str| {
+        let group = groups.iter().find(|it| it.group_id.as_str() == *id);
+        surveyed(group.ok_or_else(|| missing("the group"))?)
+    };
+    Ok(ids.iter().map(one).collect())
+}
+
+fn surveyed(response: &OffsetFetchResponseGroup) -> Result<SurveyedGroup> {
+    checked(response.error_code, None)?;
+    let mut group = SurveyedGroup::default();
+    for topic in &response.topics {
+        let name: Arc<str> = topic.name.as_str().into();
+        for it in &topic.partitions {
+            let key = (name.clone(), it.partition_index);
+            if it.error_code == ErrorCode::UnstableOffsetCommit.code() {
+                group.pending.insert(key);
+                continue;
+            }
+            checked(it.error_code, None)?;
+            let (offset, leader_epoch) = (it.committed_offset, it.committed_leader_epoch);
+            let metadata = it.metadata.as_deref().unwrap_or_default().to_owned();
+            if offset >= 0 {
+                group.offsets.insert(key, Committed { offset, leader_epoch, metadata });
+            }
+        }
+    }
+    Ok(group)
+}
