@@ -1,0 +1,162 @@
+//! Copies ACLs without taking access away from the target's own users.
+//!
+//! Each copied ACL has a note. All others are the target's own, and are never removed.
+
+use std::collections::BTreeSet;
+
+use millrace_engine::acl::{
+    Acl, Filter, Operation, PatternFilter, PatternType, PermissionType, WILDCARD, check_host,
+};
+use millrace_net::{
+    client::{admin::Admin, error::Result},
+    wire::{ApiKey, ErrorCode},
+};
+
+use super::{Policy, notes::Notes};
+
+const ACLS_PER_REQUEST: usize = 500;
+
+/// What it takes to give the target the source's ACLs.
+#[derive(Debug, Default)]
+pub struct Changes {
+    added: Vec<Acl>,
+    removed: Vec<Acl>,
+}
+
+impl Changes {
+    /// Compares the two sides. Adds a line to `withheld` for each difference that will remain.
+    pub fn find(
+        (source, target): (&mut Admin, &mut Admin),
+        notes: &Notes,
+        policy: Policy,
+        withheld: &mut Vec<String>,
+    ) -> Result<Self> {
+        let Some(theirs) = list(source).map_err(|it| it.during("ACLs of the source"))? else {
+            return Ok(Self::default());
+        };
+        let Some(ours) = list(target).map_err(|it| it.during("ACLs of the target"))? else {
+            withheld.extend((!theirs.is_empty()).then(|| {
+                "the source's ACLs are not copied, because the target has no authorizer; set \
+                 authorizer.class.name there"
+                    .to_owned()
+            }));
+            return Ok(Self::default());
+        };
+        let (copied, own): (Vec<&Acl>, Vec<&Acl>) =
+            ours.iter().partition(|acl| notes.get(&key(acl)).is_some());
+        let mut missing = Vec::from_iter(theirs.difference(&ours));
+        // Denials come first, so that no user has more access than on the source in between.
+        missing.sort_by_key(|acl| acl.entry.permission);
+        let (mut changes, mut denials) = (Self::default(), Vec::new());
+        for acl in missing {
+            let Some(reason) = objection(acl, &own, &denials, policy) else {
+                changes.added.push(acl.clone());
+                continue;
+            };
+            withheld.push(format!("ACL '{}' is not copied: {reason}", shown(acl)));
+            denials.extend((acl.entry.permission == PermissionType::Deny).then_some(acl));
+        }
+        for acl in copied.into_iter().filter(|acl| !theirs.contains(acl)) {
+            if policy.removes {
+                changes.removed.push(acl.clone());
+            } else {
+                withheld.push(format!("ACL '{}' {}", shown(acl), super::KEPT));
+            }
+        }
+        changes.removed.sort_by_key(|acl| acl.entry.permission == PermissionType::Deny);
+        Ok(changes)
+    }
+
+    /// Changes the target. A copied ACL has its note for as long as it exists.
+    pub fn apply(&self, target: &mut Admin, notes: &mut Notes) -> Result<()> {
+        for acls in self.added.chunks(ACLS_PER_REQUEST) {
+            notes.write(target, acls.iter().map(|acl| (key(acl), Some(String::new()))))?;
+            target.create_acls(acls).map_err(|it| it.during("cannot copy ACLs"))?;
+        }
+        for acls in self.removed.chunks(ACLS_PER_REQUEST) {
+            let filters = Vec::from_iter(acls.iter().map(exactly));
+            target.delete_acls(&filters).map_err(|it| it.during("cannot remove ACLs"))?;
+            notes.write(target, acls.iter().map(|acl| (key(acl), None)))?;
+        }
+        Ok(())
+    }
+}
+
+/// All ACLs, or `None` without an authorizer.
+fn list(admin: &mut Admin) -> Result<Option<BTreeSet<Acl>>> {
+    if !admin.supports(ApiKey::DescribeAcls)? {
+        return Ok(None);
+    }
+    match admin.describe_acls(&Filter::default()) {
+        Err(error) if error.code() == ErrorCode::SecurityDisabled => Ok(None),
+        listed => Ok(Some(listed?.into_iter().collect())),
+    }
+}
+
+/// Why `acl` must not be copied. `denials` are the denying ACLs that are not copied.
+fn objection(acl: &Acl, own: &[&Acl], denials: &[&Acl], policy: Policy) -> Option<String> {
+    if let Err(reason) = acl.check().and_then(|()| check_host(&acl.entry.host)) {
+        return Some(reason);
+    }
+    if policy.allows_everyone && !own.iter().any(|it| covers(it, acl)) {
+        let reason = "the target has allow.everyone.if.no.acl.found=true, so the first ACL of a \
+                      resource locks out all other users; add that one yourself";
+        return Some(reason.to_owned());
+    }
+    if acl.entry.permission == PermissionType::Deny {
+        let mut grants = own.iter().filter(|it| it.entry.permission == PermissionType::Allow);
+        let grant = grants.find(|it| overrides(acl, it))?;
+        return Some(format!("it would override the target's own ACL '{}'", shown(grant)));
+    }
+    let denial = denials.iter().find(|it| overrides(it, acl))?;
+    Some(format!("it would allow too much without '{}'", shown(denial)))
+}
+
+/// Whether `outer` applies to every resource that `inner` applies to.
+fn covers(outer: &Acl, inner: &Acl) -> bool {
+    outer.kind == inner.kind
+        && match outer.pattern {
+            PatternType::Prefixed => inner.name.starts_with(&*outer.name),
+            PatternType::Literal if &*outer.name == WILDCARD => true,
+            PatternType::Literal => (inner.pattern, &inner.name) == (outer.pattern, &outer.name),
+        }
+}
+
+/// Whether `denial` can deny a request that `grant` allows. Any two hosts may overlap as subnets.
+fn overrides(denial: &Acl, grant: &Acl) -> bool {
+    use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
+    let users = [&*denial.entry.principal, &*grant.entry.principal];
+    let shares_operation = match (denial.entry.operation, grant.entry.operation) {
+        (All, _) | (_, All) => true,
+        (Describe, Read | Write | Delete | Alter) | (DescribeConfigs, AlterConfigs) => true,
+        (denied, granted) => denied == granted,
+    };
+    shares_operation
+        && (users[0] == users[1] || users.contains(&"User:*"))
+        && (covers(denial, grant) || covers(grant, denial))
+}
+
+fn exactly(acl: &Acl) -> Filter {
+    Filter {
+        kind: Some(acl.kind),
+        name: Some(acl.name.to_string()),
+        pattern: PatternFilter::Only(acl.pattern),
+        principal: Some(acl.entry.principal.to_string()),
+        host: Some(acl.entry.host.to_string()),
+        operation: Some(acl.entry.operation),
+        permission: Some(acl.entry.permission),
+    }
+}
+
+fn key(Acl { kind, pattern, name, entry }: &Acl) -> String {
+    let names = [kind.name(), pattern.name(), entry.permission.name(), entry.operation.name()];
+    let texts = [name, &entry.principal, &entry.host].map(|it| format!("{}:{it}", it.len()));
+    format!("acl {} {}", names.join(" "), texts.join(" "))
+}
+
+fn shown(Acl { kind, pattern, name, entry }: &Acl) -> String {
+    let (permission, operation) = (entry.permission.name(), entry.operation.name());
+    let prefix = if *pattern == PatternType::Prefixed { "prefix " } else { "" };
+    let (user, kind, host) = (&entry.principal, kind.name(), &entry.host);
+    format!("{permission} {user} {operation} on {kind} {prefix}{name} from {host}")
+}
