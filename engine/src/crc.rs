@@ -7,6 +7,11 @@ pub(crate) fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
+/// The CRC-32 (IEEE) of `bytes`, which Kafka's formats v0 and v1 use.
+pub(crate) fn crc32(bytes: &[u8]) -> u32 {
+    crc_fast::crc32_iso_hdlc(bytes)
+}
+
 /// The checksum of what had the checksum `crc`, with `bytes` behind it.
 pub(crate) fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
     // A finished checksum is the complement of the register.

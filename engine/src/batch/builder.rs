@@ -237,6 +237,22 @@ impl BatchBuilder {
     }
 }
 
+impl Header {
+    /// A whole batch without records that takes `count` offsets, at least 1 and at most `i32::MAX`.
+    #[must_use]
+    pub fn of_gap(base_offset: Offset, count: i64) -> Self {
+        let options = BatchOptions { base_offset, ..BatchOptions::default() };
+        let mut header = Self {
+            last_offset_delta: i32::try_from(count.max(1)).unwrap_or(i32::MAX).saturating_sub(1),
+            base_timestamp_ms: -1,
+            max_timestamp_ms: -1,
+            ..BatchBuilder::new().header(&options)
+        };
+        complete(&mut header, &[]).expect("a header alone is not too large");
+        header
+    }
+}
+
 /// Appends the batch of `header` and `records` to `out`: compresses by the header's codec and sets
 /// its length and CRC.
 pub(super) fn seal(

@@ -17,6 +17,7 @@ mod golden;
 mod header;
 #[cfg(test)]
 mod hostile;
+mod legacy;
 mod lz4;
 mod marker;
 #[cfg(any(test, feature = "fake-io"))]
@@ -34,6 +35,7 @@ pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
 pub use filter::{Filtered, Remains, filter, for_each_record, is_intact};
 pub use header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType};
+pub use legacy::{MAGIC_AT, upgrade_messages};
 pub use marker::{EndMarker, Marker};
 #[cfg(any(test, feature = "fake-io"))]
 pub use mend::mend;

@@ -116,6 +116,11 @@ impl Links {
         &self.cluster
     }
 
+    /// Drops the cached metadata of all topics.
+    pub(super) fn forget_topics(&mut self) {
+        self.cluster.topics.clear();
+    }
+
     /// Returns the deadline of a call that starts now, by `default.api.timeout.ms`.
     #[must_use]
     pub fn deadline(&self) -> Instant {

@@ -20,6 +20,7 @@ pub mod group;
 pub mod lag;
 pub mod link;
 pub mod links;
+pub mod mirror;
 pub mod murmur2;
 pub mod partitioner;
 pub mod producer;

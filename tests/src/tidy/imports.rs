@@ -25,7 +25,7 @@ const ENGINE: [(&str, &[&str]); 27] = [
     ("error", &["types"]),
     ("io", &["types", "limits", "error", "notice", "planted"]),
     ("fuzz", &["io", "notice"]),
-    ("batch", &["crc", "io", "types", "limits", "error", "fuzz"]),
+    ("batch", &["crc", "fields", "io", "types", "limits", "error", "fuzz"]),
     ("text", &["limits"]),
     ("config", &["text", "types", "limits", "error"]),
     (

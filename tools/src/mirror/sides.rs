@@ -6,7 +6,10 @@ use std::{
 };
 
 use clap::{ArgGroup, Args};
-use millrace_net::client::{admin::Admin, config::ClientConfig, security::ClientSecurity};
+use millrace_net::client::{
+    admin::Admin, config::ClientConfig, error::ClientError, mirror::Connection,
+    security::ClientSecurity,
+};
 
 use crate::{
     bootstrap::{Bootstrap, report_retry},
@@ -95,6 +98,18 @@ impl Side {
             *limit = timeout_ms.min(*limit);
         }
         side
+    }
+
+    /// The same cluster, with timeouts that leave a call time to try another broker.
+    pub fn impatient(&self) -> Self {
+        let mut side = self.with_timeout(10_000);
+        side.config.default_api_timeout_ms = self.config.default_api_timeout_ms.min(30_000);
+        side
+    }
+
+    /// Connects to one of its brokers.
+    pub fn connect(&self, address: &str) -> Result<Connection, ClientError> {
+        Connection::open(address, &self.config, &self.security)
     }
 
     /// Connects an admin client that reports long retries on standard error.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Admin, missing, settled};
+use super::{Admin, missing, old_configs, settled};
 use crate::{
     client::{error::Result, links::Links},
     wire::typed::{
@@ -213,9 +213,12 @@ impl Admin {
             let mut request = DescribeConfigsRequest::default();
             request.resources = chunk.iter().map(resource).collect();
             self.call(|links, deadline| {
+                let describe = |links: &mut Links, node_id| {
+                    links.with_link(node_id, |link| old_configs::describe(link, &request, deadline))
+                };
                 let response = match broker {
-                    Some(node_id) => links.call_node(node_id, &request, deadline)?,
-                    None => links.call_any(&request, deadline)?,
+                    Some(node_id) => describe(links, node_id)?,
+                    None => links.on_any(deadline, describe)?,
                 };
                 for it in response.results {
                     let settled = settled(it.error_code, it.error_message.as_deref())?;

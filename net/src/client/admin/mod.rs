@@ -15,6 +15,7 @@ mod groups;
 mod log_dirs;
 mod membership;
 mod mirror;
+mod old_configs;
 mod permissions;
 mod quorum;
 mod quotas;
@@ -130,6 +131,15 @@ impl Admin {
             cluster.topics.retain(|name, _| names.contains(&name.as_str()));
         }
         Ok(cluster)
+    }
+
+    /// As [`Admin::metadata`], but nothing is kept from earlier calls, such as a deleted topic.
+    ///
+    /// # Errors
+    /// If no broker responds.
+    pub fn fresh_metadata(&mut self, topics: Option<&[&str]>) -> Result<Cluster> {
+        self.links.forget_topics();
+        self.metadata(topics)
     }
 
     /// Describes the cluster and its brokers.

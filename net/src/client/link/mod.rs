@@ -242,6 +242,24 @@ impl Link {
         self.reader.response_to(id, deadline)
     }
 
+    /// As [`Link::receive`], but calls `admit` with the response's length before it takes memory.
+    pub(super) fn receive_admitted(
+        &mut self,
+        id: i32,
+        deadline: Instant,
+        admit: impl FnOnce(usize),
+    ) -> Result<Chain> {
+        self.awaited.take_if(|awaited| *awaited == id);
+        let length = self.reader.receive_length(Some(deadline))?;
+        admit(length);
+        self.reader.receive_body(length).and_then(|frame| self.reader.check_id(id, frame))
+    }
+
+    /// Whether the SASL session is due for renewal, which needs all responses to be read.
+    pub(super) fn must_reauthenticate(&self) -> bool {
+        self.writer.must_reauthenticate()
+    }
+
     /// The versions this broker offers.
     #[must_use]
     pub fn versions(&self) -> &Versions {
@@ -366,6 +384,10 @@ impl Reader {
 
     fn response_to(&mut self, id: i32, deadline: Instant) -> Result<Chain> {
         let frame = self.receive(Some(deadline))?;
+        self.check_id(id, frame)
+    }
+
+    fn check_id(&self, id: i32, frame: Chain) -> Result<Chain> {
         if correlation_id(&frame) == id {
             return Ok(frame);
         }
@@ -382,6 +404,11 @@ impl Reader {
     /// `TimedOut` at the deadline (bytes may be half read: drop the link), `Unreachable` at the end
     /// of the stream, `Protocol` for an impossible length.
     pub fn receive(&mut self, deadline: Option<Instant>) -> Result<Chain> {
+        let length = self.receive_length(deadline)?;
+        self.receive_body(length)
+    }
+
+    fn receive_length(&mut self, deadline: Option<Instant>) -> Result<usize> {
         set_read_deadline(&self.stream, deadline)
             .map_err(|error| ClientError::from_io(&self.address, &error))?;
         let mut prefix = [0; 4];
@@ -389,8 +416,11 @@ impl Reader {
             Some(tls) => tls.take(&mut self.stream, prefix.len())?.copy_to(0, &mut prefix),
             None => self.fill(&mut prefix)?,
         }
-        let length = response_length(prefix, FRAME_CAP_BYTES)
-            .map_err(|error| invalid_length(&self.address, prefix, &error))?;
+        response_length(prefix, FRAME_CAP_BYTES)
+            .map_err(|error| invalid_length(&self.address, prefix, &error))
+    }
+
+    fn receive_body(&mut self, length: usize) -> Result<Chain> {
         if let Some(tls) = &mut self.tls {
             return tls.take(&mut self.stream, length);
         }

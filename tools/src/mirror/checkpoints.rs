@@ -1,0 +1,118 @@
+//! What a mirror remembers about each partition, stored as a group's offsets on the target.
+//!
+//! The offset's metadata is `1 COPY EPOCH SOURCE_END SEEN_MS COMPLETE_MS SAFE_MS SKIPPED REASON`.
+//! `COPY` names the target's topic ID and first leader epoch, so that a new copy ignores it.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use millrace_net::client::{
+    admin::{Admin, MirroredTopic, Mirrors},
+    group::Committed,
+};
+
+use crate::failure::Outcome;
+
+const GROUP: &str = "__millrace_mirror";
+
+/// These keep a commit below the limits on a request and on an offset's metadata.
+const PARTITIONS_PER_COMMIT: usize = 500;
+const REASON_CHARS_MAX: usize = 500;
+
+/// A topic and a partition.
+pub type Key = (Arc<str>, i32);
+
+/// The progress of one partition. Times are in ms since the Unix epoch, and 0 means never.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Checkpoint {
+    /// All offsets below this one are committed on the target, and came from one source log.
+    pub offset: i64,
+    /// The source's leader epoch of the batch that ends at `offset`.
+    pub epoch: Option<i32>,
+    /// The source's high watermark at `seen_ms`.
+    pub source_end: i64,
+    pub seen_ms: i64,
+    /// The copy has all that the source had at this time.
+    pub complete_ms: i64,
+    /// The source keeps each tombstone that the copy needs for `delete.retention.ms` from this time.
+    pub safe_ms: i64,
+    /// The number of offsets that the source deleted before they were copied.
+    pub skipped: i64,
+    /// Why the partition is stopped.
+    pub stop: Option<String>,
+}
+
+impl Checkpoint {
+    fn encode(&self, copy: &str) -> Committed {
+        let Self { source_end, seen_ms, complete_ms, safe_ms, skipped, .. } = self;
+        let epoch = self.epoch.unwrap_or(-1);
+        let mut metadata =
+            format!("1 {copy} {epoch} {source_end} {seen_ms} {complete_ms} {safe_ms} {skipped} ");
+        metadata.extend(self.stop.iter().flat_map(|it| it.chars()).take(REASON_CHARS_MAX));
+        Committed { metadata, ..Committed::at(self.offset) }
+    }
+
+    fn decode(committed: &Committed, copy: &str) -> Option<Self> {
+        let mut words = committed.metadata.splitn(9, ' ');
+        if words.next()? != "1" || words.next()? != copy || committed.offset < 0 {
+            return None;
+        }
+        let epoch: i32 = words.next()?.parse().ok()?;
+        let mut number = || words.next()?.parse().ok().filter(|it: &i64| *it >= 0);
+        Some(Self {
+            offset: committed.offset,
+            epoch: (epoch >= 0).then_some(epoch),
+            source_end: number()?,
+            seen_ms: number()?,
+            complete_ms: number()?,
+            safe_ms: number()?,
+            skipped: number()?,
+            stop: words.next().filter(|it| !it.is_empty()).map(str::to_owned),
+        })
+    }
+}
+
+/// A name that changes if the topic is copied anew, or from another source.
+pub fn copy_name(topic: &MirroredTopic) -> Arc<str> {
+    format!("{:x}/{}", u128::from_be_bytes(topic.id.0), topic.mirror.first_epoch.0).into()
+}
+
+/// The checkpoints of the topics in `mirrors`.
+pub fn read(target: &mut Admin, mirrors: &Mirrors) -> Outcome<BTreeMap<Key, Checkpoint>> {
+    if mirrors.topics.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let decoded = target.group_offsets(GROUP)?.into_iter().filter_map(|(key, committed)| {
+        let copy = copy_name(mirrors.topics.get(&*key.0)?);
+        Some((key, Checkpoint::decode(&committed, &copy)?))
+    });
+    Ok(decoded.collect())
+}
+
+/// Stores checkpoints, each with its [`copy_name`].
+pub fn write(target: &mut Admin, checkpoints: &[(Key, Arc<str>, Checkpoint)]) -> Outcome {
+    for some in checkpoints.chunks(PARTITIONS_PER_COMMIT) {
+        let offsets = some.iter().map(|(key, copy, it)| (key.clone(), it.encode(copy))).collect();
+        if let Some((_, error)) = target.alter_group_offsets(GROUP, &offsets)?.pop_first() {
+            return Err(error.during(&format!("group {GROUP}")).into());
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_is_read_back_only_for_its_own_copy() {
+        let stored = |text: &str| Committed { metadata: text.to_owned(), ..Committed::at(7) };
+        for text in ["1 a/1 3 9 40 20 30 2 it  differs", "1 a/1 -1 0 0 0 0 0 "] {
+            let checkpoint = Checkpoint::decode(&stored(text), "a/1").expect(text);
+            assert_eq!(checkpoint.encode("a/1"), stored(text));
+            assert_eq!(Checkpoint::decode(&stored(text), "a/2"), None);
+        }
+        for text in ["", "2 a/1 3 9 4 2 3 2 ", "1 a/1 3 9", "1 a/1 3 -9 4 2 3 2 "] {
+            assert_eq!(Checkpoint::decode(&stored(text), "a/1"), None, "{text}");
+        }
+    }
+}

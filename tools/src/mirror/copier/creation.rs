@@ -1,0 +1,75 @@
+//! Creates the topics and partitions that the target lacks.
+
+use std::collections::BTreeMap;
+
+use millrace_engine::types::LeaderEpoch;
+use millrace_net::client::{
+    admin::{Admin, MirrorChange, MirrorSource, MirrorState},
+    cluster::TopicInfo,
+    error::{ClientError, Result},
+};
+
+use crate::mirror::{
+    inventory::{Inventory, Standing},
+    selection::Selection,
+    sync::topic_settings,
+};
+
+const TOPICS_PER_REQUEST: usize = 100;
+
+pub struct Creation<'a> {
+    pub source: &'a mut Admin,
+    pub target: &'a mut Admin,
+    pub inventory: &'a Inventory,
+    pub replication_factor: Option<i16>,
+}
+
+impl Creation<'_> {
+    /// Returns the errors by topic, or `None` if nothing was missing.
+    pub fn run(mut self, selection: &Selection) -> Option<BTreeMap<String, ClientError>> {
+        let (mut absent, mut results) = (Vec::new(), Vec::new());
+        for (name, standing) in self.inventory.topics(selection) {
+            let count = self.inventory.source_partitions(name);
+            match standing {
+                Standing::Absent(topic) if count > 0 => absent.push(topic),
+                Standing::Mirrored(copy)
+                    if copy.mirror.state == MirrorState::Copying && copy.partitions < count =>
+                {
+                    results.push((name, self.target.create_partitions(name, count)));
+                }
+                _ => {}
+            }
+        }
+        for some in absent.chunks(TOPICS_PER_REQUEST) {
+            let result = self.create(some);
+            // One topic that is refused must not keep the others from being copied.
+            let is_refused = some.len() > 1 && result.as_ref().is_err_and(|it| !it.is_retriable());
+            for topic in some {
+                results.push((
+                    &topic.name,
+                    if is_refused { self.create(&[topic]) } else { result.clone() },
+                ));
+            }
+        }
+        let errors =
+            results.iter().filter_map(|(name, it)| Some(((*name).to_owned(), it.clone().err()?)));
+        (!results.is_empty()).then(|| errors.collect())
+    }
+
+    fn create(&mut self, topics: &[&TopicInfo]) -> Result<()> {
+        let names = Vec::from_iter(topics.iter().map(|it| it.name.as_str()));
+        let mut settings = topic_settings(self.source, &names).map_err(|it| it.during("source"))?;
+        let changes = Vec::from_iter(topics.iter().filter_map(|topic| {
+            let epochs = topic.partitions.iter().map(|it| it.leader_epoch);
+            let change = MirrorChange::Create {
+                source: MirrorSource::new(self.inventory.source_id()?, topic.topic_id),
+                source_epoch: LeaderEpoch(epochs.fold(-1, i32::max)),
+                partitions: self.inventory.source_partitions(&topic.name),
+                replication_factor: self.replication_factor.unwrap_or(-1),
+                configs: settings.remove(&topic.name)?,
+            };
+            Some((topic.name.clone(), change))
+        }));
+        self.target.change_mirrors(&changes)
+    }
+}
