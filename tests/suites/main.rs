@@ -47,6 +47,7 @@ mod log_tools;
 mod logging;
 mod memory_and_idle;
 mod mirror_broker;
+mod mirror_copy;
 mod monitoring;
 mod native_client;
 mod native_groups;
