@@ -17,10 +17,12 @@ mod golden;
 mod header;
 #[cfg(test)]
 mod hostile;
+mod legacy;
 mod lz4;
 mod marker;
 #[cfg(any(test, feature = "fake-io"))]
 mod mend;
+mod mirrored;
 mod recompress;
 mod records;
 mod snappy;
@@ -33,9 +35,11 @@ pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
 pub use filter::{Filtered, Remains, filter, for_each_record, is_intact};
 pub use header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType};
+pub use legacy::{MAGIC_AT, upgrade_messages};
 pub use marker::{EndMarker, Marker};
 #[cfg(any(test, feature = "fake-io"))]
 pub use mend::mend;
+pub use mirrored::{MirroredBatches, check_mirrored};
 pub use recompress::recompress;
 pub use records::{
     Record, RecordError, RecordHeaders, Records, TimestampedOffset, first_at_or_after,

@@ -116,6 +116,11 @@ impl Links {
         &self.cluster
     }
 
+    /// Drops the cached metadata of all topics.
+    pub(super) fn forget_topics(&mut self) {
+        self.cluster.topics.clear();
+    }
+
     /// Returns the deadline of a call that starts now, by `default.api.timeout.ms`.
     #[must_use]
     pub fn deadline(&self) -> Instant {
@@ -200,7 +205,7 @@ impl Links {
     }
 
     /// One attempt on any broker. After a failed one the cluster is looked at anew.
-    fn on_any<T>(
+    pub(super) fn on_any<T>(
         &mut self,
         deadline: Instant,
         attempt: impl FnOnce(&mut Self, i32) -> Result<T>,

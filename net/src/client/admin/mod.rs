@@ -5,13 +5,18 @@
 //! so that one failure does not hide the other results.
 
 mod acls;
+mod batches;
 mod browse;
 mod configs;
 mod elections;
 mod features;
+mod group_survey;
 mod groups;
 mod log_dirs;
 mod membership;
+mod mirror;
+mod old_configs;
+mod permissions;
 mod quorum;
 mod quotas;
 mod reassignments;
@@ -38,19 +43,25 @@ use crate::wire::{
 
 pub use crate::security::scram::ScramMechanism;
 pub(crate) use browse::Fetch;
-pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource};
+pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource, TopicConfigs};
 pub use elections::{Elected, Election};
 pub use features::{ApiRange, Feature, NodeFeatures};
+pub use group_survey::SurveyedGroup;
 pub use groups::{GroupDescription, GroupListing, GroupMember, PartitionErrors};
 pub use log_dirs::{LogDir, LogSize};
 pub use millrace_engine::acl::{
     Acl, Entry as AclEntry, Filter as AclFilter, Operation, PatternFilter, PatternType,
     PermissionType, ResourceType,
 };
+pub use mirror::{
+    Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState, MirrorSupport, MirroredTopic,
+    Mirrors,
+};
+pub use permissions::Permissions;
 pub use quorum::{Quorum, QuorumNode};
 pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};
 pub use reassignments::{Reassignment, Reassignments};
-pub use records::{ListedOffset, ListedOffsets, OffsetSpec};
+pub use records::{End, ListedOffset, ListedOffsets, OffsetSpec, PartitionOffsets};
 pub(super) use records::{list_offset, offsets_at_leaders};
 pub use topics::{NewTopic, TopicCreated};
 pub use transactions::{
@@ -120,6 +131,15 @@ impl Admin {
             cluster.topics.retain(|name, _| names.contains(&name.as_str()));
         }
         Ok(cluster)
+    }
+
+    /// As [`Admin::metadata`], but nothing is kept from earlier calls, such as a deleted topic.
+    ///
+    /// # Errors
+    /// If no broker responds.
+    pub fn fresh_metadata(&mut self, topics: Option<&[&str]>) -> Result<Cluster> {
+        self.links.forget_topics();
+        self.metadata(topics)
     }
 
     /// Describes the cluster and its brokers.
