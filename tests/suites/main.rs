@@ -48,6 +48,7 @@ mod logging;
 mod memory_and_idle;
 mod mirror_broker;
 mod mirror_copy;
+mod mirror_cut_over;
 mod monitoring;
 mod native_client;
 mod native_groups;

@@ -47,3 +47,20 @@ impl Output {
         self.inner.flush().map_err(|error| Failure::output(&error))
     }
 }
+
+/// Asks `question`, and fails unless the answer is yes.
+pub fn confirm(question: &str) -> Outcome {
+    let mut output = Output::new();
+    match output.bytes(format!("{question} [y/N] ").as_bytes()).and_then(|()| output.flush()) {
+        Err(Failure::ReaderGone) => {
+            return Err(Failure::line("standard output was closed; nothing was changed"));
+        }
+        asked => asked?,
+    }
+    let mut answer = String::new();
+    let is_read = io::stdin().read_line(&mut answer).is_ok();
+    if is_read && matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
+        return Ok(());
+    }
+    Err(Failure::line("not confirmed, so nothing was changed; answer y, or pass --yes"))
+}

@@ -16,11 +16,12 @@ use page::Page;
 
 use crate::cluster_shapes::sandbox::{self, Sandbox};
 
-const PAGES: [&str; 10] = [
+const PAGES: [&str; 11] = [
     "README.md",
     "docs/acls.md",
     "docs/cluster-changes.md",
     "docs/cluster.md",
+    "docs/migration.md",
     "docs/monitoring.md",
     "docs/operations.md",
     "docs/recovery.md",
@@ -133,6 +134,12 @@ fn changing_a_cluster() {
 #[ignore = "long: starts four clusters"]
 fn running_a_cluster() {
     run_page("docs/cluster.md");
+}
+
+#[test]
+#[ignore = "long: moves topics between two nodes"]
+fn migration() {
+    run_page("docs/migration.md");
 }
 
 #[test]

@@ -2,11 +2,15 @@
 
 #![allow(dead_code, reason = "the commands are being added")]
 
+mod back;
 mod batches;
 mod budget;
+mod check;
 mod checkpoints;
 mod compare;
 mod copier;
+mod cut_over;
+mod dialog;
 mod inventory;
 mod late_records;
 mod planted;
@@ -25,18 +29,24 @@ use crate::failure::Outcome;
 /// The subcommands of `millrace mirror`.
 #[derive(Debug, Subcommand)]
 pub enum Mirror {
+    Check(check::Check),
     Run(run::Run),
     Status(status::Status),
     Verify(verify::Verify),
+    CutOver(cut_over::CutOver),
+    Back(back::Back),
 }
 
 impl Mirror {
     /// Runs the subcommand.
     pub fn run(self) -> Outcome {
         match self {
+            Self::Check(command) => command.run(),
             Self::Run(command) => command.run(),
             Self::Status(command) => command.run(),
             Self::Verify(command) => command.run(),
+            Self::CutOver(command) => command.run(),
+            Self::Back(command) => command.run(),
         }
     }
 }

@@ -10,7 +10,7 @@ mod report;
 mod state;
 mod tunable;
 
-use std::{io, path::PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use millrace_engine::text::escape_controls;
@@ -25,7 +25,7 @@ use self::{
 };
 use crate::{
     failure::{Failure, Outcome},
-    output::Output,
+    output::confirm,
     serve::SettingsOrFile,
 };
 
@@ -138,7 +138,7 @@ impl Apply {
             return self.shared.finish_dry_run(plan);
         }
         if !self.yes {
-            confirm()?;
+            confirm("Apply these changes?")?;
         }
         let effects = changes::apply(&host, &state, plan)?;
         let summary = format!(
@@ -215,18 +215,4 @@ fn unfinished(failure: Failure) -> Failure {
         Failure::ReaderGone => Failure::line("standard output was closed; nothing was changed"),
         other => other,
     }
-}
-
-fn confirm() -> Outcome {
-    let mut output = Output::new();
-    output
-        .bytes(b"Apply these changes? [y/N] ")
-        .and_then(|()| output.flush())
-        .map_err(unfinished)?;
-    let mut answer = String::new();
-    let is_read = io::stdin().read_line(&mut answer).is_ok();
-    if is_read && matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
-        return Ok(());
-    }
-    Err(Failure::line("not confirmed, so nothing was changed; answer y, or pass --yes"))
 }

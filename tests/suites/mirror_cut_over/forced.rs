@@ -1,0 +1,68 @@
+//! Cut-overs from a source that is gone.
+
+use std::fs;
+
+use millrace_net::client::admin::{End, MirrorState};
+use millrace_tests::{broker::Broker, command::finish, suspend::Suspended};
+
+use super::sides::{Sides, assert_has};
+
+/// The flag that makes a command give up on a frozen source soon.
+pub fn impatient(broker: &Broker) -> String {
+    let file = broker.data_dir().with_file_name("impatient.properties");
+    let timeouts = ["request", "default.api", "socket.connection.setup"];
+    fs::write(&file, timeouts.map(|it| format!("{it}.timeout.ms=300\n")).concat())
+        .expect("our folder");
+    format!("--from-config {}", file.display())
+}
+
+#[test]
+fn force_aborts_open_transactions_and_there_is_no_way_back() {
+    let (sides, brokers) = Sides::start();
+    let _open = sides.old.begin("shop", "d e");
+    sides.done("run --exit-at-end");
+    sides.old.produce("lost");
+    let frozen = Suspended::new(brokers[0].pid()).expect("it runs");
+    let force = format!("cut-over --force --yes {}", impatient(&brokers[1]));
+    assert_has(
+        &sides.done(&force),
+        &["orders-0: aborted the transaction", "from offset 3", "lost"],
+    );
+    sides.done(&force);
+    sides.new.produce("f");
+    assert_eq!(sides.new.values(), "a b c f");
+    drop(frozen);
+    assert_has(&sides.exits(1, "back --yes"), &["orders-0", "ends at 6", "cut over at 5"]);
+    assert_has(&sides.exits(1, "cut-over --yes"), &["orders-0", "offsets 5 to 5"]);
+    assert_eq!(sides.new.state(), Some(MirrorState::Open));
+}
+
+/// Whether groups that were ahead of the copy will read the first record after a forced cut-over.
+fn no_group_skips_a_record(bug: &str) -> bool {
+    let (sides, mut brokers) = Sides::start();
+    let run = |line| {
+        let mut command = sides.command(line);
+        command.env("MILLRACE_PLANTED_BUG", bug);
+        let output = finish(command, "");
+        assert!(output.status.success(), "{output:?}");
+    };
+    sides.old.commit("copied", 10);
+    run("run --exit-at-end");
+    let while_copying = sides.new.committed("copied").offset;
+    sides.new.commit("early", 10);
+    brokers[0].kill();
+    run("cut-over --force --yes");
+    let [copied, early] = ["copied", "early"].map(|it| sides.new.committed(it).offset);
+    [while_copying, copied, early] == [sides.new.end(End::HighWatermark); 3]
+}
+
+#[test]
+fn a_topic_opens_with_no_group_offset_beyond_its_end() {
+    assert!(no_group_skips_a_record(""));
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn the_planted_bug_of_offsets_beyond_the_end_is_caught() {
+    assert!(!no_group_skips_a_record("offsets-beyond-end"), "only a debug binary has planted bugs");
+}

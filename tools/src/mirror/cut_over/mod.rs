@@ -1,0 +1,147 @@
+//! `millrace mirror cut-over`: moves the writes from the source to the target.
+//!
+//! All state is in the two clusters, so the command can be repeated after a kill at any point.
+
+pub mod fence;
+mod forced;
+pub mod handover;
+pub mod topics;
+
+use std::time::Duration;
+
+use clap::Args;
+use millrace_net::client::admin::{Admin, MirrorChange, MirrorState};
+
+use self::{
+    fence::Fence,
+    handover::{Handover, Pair},
+    topics::{Topics, is_copy},
+};
+use super::{
+    check,
+    dialog::{advised, list, say, some_of},
+    selection::{Selection, TopicFlags},
+    sides::SideFlags,
+    sync::is_from,
+};
+use crate::{
+    failure::{Failure, Outcome},
+    quantity,
+};
+
+/// The flags that `cut-over` and `back` share.
+#[derive(Debug, Args)]
+pub struct MoveFlags {
+    #[command(flatten)]
+    pub sides: SideFlags,
+    #[command(flatten)]
+    pub topics: TopicFlags,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+    /// Undo an unfinished attempt, so that producers can write where they did before
+    #[arg(long)]
+    pub cancel: bool,
+    /// How long to wait for the copy, for groups or for transactions, in ms or with a unit
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = quantity::milliseconds)]
+    timeout: u64,
+}
+
+impl MoveFlags {
+    /// The limit of each wait.
+    pub fn timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout)
+    }
+}
+
+/// Stop writes to the source, copy the rest, and make the target's topics writable
+#[derive(Debug, Args)]
+pub struct CutOver {
+    #[command(flatten)]
+    flags: MoveFlags,
+    /// Open the topics without the source. Records that were not copied are lost.
+    #[arg(long, conflicts_with = "cancel")]
+    force: bool,
+    /// Confirm that the target's own producers were restarted after its first mirror was created
+    #[arg(long)]
+    producers_restarted: bool,
+}
+
+impl CutOver {
+    /// Runs the command.
+    pub fn run(self) -> Outcome {
+        let (sides, selection) = (self.flags.sides.sides()?, self.flags.topics.selection()?);
+        let timeout = self.flags.timeout();
+        if self.force {
+            let mut target = check::connect_target(&sides.target)?;
+            let Some(topics) = forced::plan(&sides, &mut target, &selection)? else {
+                return Ok(());
+            };
+            if !self.producers_restarted {
+                handover::refuse_shared_ids(&target.mirror_ends(&topics.partitions())?)?;
+            }
+            forced::STEPS.confirm(self.flags.yes)?;
+            return forced::open(&mut target, &topics, timeout);
+        }
+        let mut pair = Pair::connect(&sides, "if the source is gone for good, use --force")?;
+        let id = pair.source_id.clone();
+        let mirrored = Topics::describe(&mut pair.target, |name, it| {
+            selection.contains(name) && is_from(it, &id)
+        })?;
+        let (copies, moved) =
+            (mirrored.only(|_, it| is_copy(it)), mirrored.only(|_, it| !is_copy(it)));
+        forced::refuse_unfinished(&mut pair.target, &copies)?;
+        if self.flags.cancel {
+            return cancel(&mut pair, &copies, &moved, timeout);
+        }
+        let names = to_move(&mut pair.source, &selection, &mirrored)?;
+        let returned = moved.only(|_, it| it.mirror.state != MirrorState::Open);
+        let moved = moved.only(|name, _| returned.get(name).is_none());
+        moved.show("Already cut over");
+        returned.show("Left out, because they have moved on from the target");
+        if names.is_empty() && moved.is_empty() {
+            return Err(Failure::line("there is no topic to cut over"));
+        } else if names.is_empty() {
+            return pair.refuse_late_records(&moved);
+        }
+        say(format!("Cut over from {} to {}: {}", sides.source, sides.target, some_of(&names)));
+        let report = check::examine(&mut pair.source, &mut pair.target, &names)?;
+        report.refuse_problems()?;
+        list(report.warnings());
+        let fence = Fence::choose(&mut pair.source)?;
+        say(format!("Fence: {}", fence.describe()));
+        handover::STEPS.confirm(self.flags.yes)?;
+        Handover::new(pair, fence, timeout, !self.producers_restarted).run(&sides, &names)
+    }
+}
+
+/// The selected topics of the source that have not been cut over.
+fn to_move(source: &mut Admin, selection: &Selection, mirrored: &Topics) -> Outcome<Vec<String>> {
+    let mut names = check::selected(source, selection)?;
+    let gone = mirrored.only(|name, it| is_copy(it) && !names.iter().any(|it| it == name));
+    gone.show("Left out, because the source no longer has them (--force opens them)");
+    names.retain(|name| mirrored.get(name).is_none_or(is_copy));
+    Ok(names)
+}
+
+/// Lifts the fence from the source of `copies`. The topics that have `moved` stay fenced.
+pub fn cancel(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duration) -> Outcome {
+    if copies.is_empty() {
+        let advice =
+            if moved.is_empty() { "" } else { "; the topics have moved, so use `mirror back`" };
+        return Err(Failure::line(format!("there is no unfinished cut-over to cancel{advice}")));
+    }
+    moved.show("Already cut over, and still fenced");
+    let (fence, notes) = (Fence::choose(&mut pair.source)?, pair.notes()?);
+    let lifted = fence.lift(&mut pair.source, &notes, copies, timeout)?;
+    // A running cut-over checks the fence after it seals, so it cannot open the topics after this.
+    if let Err(failure) = copies.change(&mut pair.target, &MirrorChange::Resume) {
+        let opened = Topics::describe(&mut pair.target, |name, it| {
+            lifted.get(name).is_some() && !is_copy(it)
+        })?;
+        fence.raise(&mut pair.source, &opened, timeout)?;
+        return Err(advised(failure, "topics that were opened meanwhile are fenced again"));
+    }
+    copies.show("Cancelled. The source takes writes for");
+    Ok(())
+}

@@ -1,0 +1,94 @@
+//! What a cut-over tells and asks the operator, and how it waits.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use crate::{
+    failure::{Failure, Outcome},
+    output::Output,
+};
+
+/// The most names in one line.
+const NAMES_SHOWN: usize = 10;
+
+/// Prints a line. A reader that has gone must not end the command while writes are paused.
+pub fn say(line: impl AsRef<str>) {
+    let mut output = Output::new();
+    let _unread = output.escaped_line(line.as_ref()).and_then(|()| output.flush());
+}
+
+/// Prints indented lines.
+pub fn list(lines: impl IntoIterator<Item = String>) {
+    lines.into_iter().for_each(|line| say(format!("  {line}")));
+}
+
+/// The first few of `names`, and the number of the others.
+pub fn some_of(names: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut names = names.into_iter();
+    let shown =
+        Vec::from_iter(names.by_ref().take(NAMES_SHOWN).map(|it| it.to_string())).join(", ");
+    match names.count() {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+/// The steps of a command.
+#[derive(Debug)]
+pub struct Steps(pub &'static [&'static str]);
+
+impl Steps {
+    /// Prints them all, and asks whether to go on unless `is_confirmed`.
+    pub fn confirm(&self, is_confirmed: bool) -> Outcome {
+        say("Plan:");
+        list((1..).zip(self.0).map(|(number, step)| format!("{number}. {step}")));
+        if is_confirmed {
+            return Ok(());
+        }
+        crate::output::confirm("Continue?")
+    }
+
+    /// Says that a step starts. The first has the number 1.
+    pub fn start(&self, number: usize) {
+        say(format!("step {number} of {}: {}", self.0.len(), self.0[number - 1]));
+    }
+}
+
+/// Calls `attempt` until it has a value. Until then it returns what it is waiting for.
+pub fn wait<T>(
+    timeout: Duration,
+    mut attempt: impl FnMut() -> Outcome<Result<T, String>>,
+) -> Outcome<T> {
+    let (start, mut next_report) = (Instant::now(), Duration::from_secs(1));
+    loop {
+        let awaited = match attempt()? {
+            Ok(value) => return Ok(value),
+            Err(awaited) => awaited,
+        };
+        let waited = start.elapsed();
+        if waited >= timeout {
+            return Err(Failure::line(format!("timed out waiting for {awaited}")));
+        }
+        if waited >= next_report {
+            say(format!("  waiting for {awaited}"));
+            next_report = waited + Duration::from_secs(5);
+        }
+        thread::sleep((waited / 10).clamp(Duration::from_millis(20), Duration::from_millis(250)));
+    }
+}
+
+/// For [`wait`]: done if there are no `names`, and otherwise waiting for `what` and them.
+pub fn none_of(what: &str, names: impl IntoIterator<Item = impl ToString>) -> Result<(), String> {
+    let mut names = names.into_iter().peekable();
+    if names.peek().is_none() { Ok(()) } else { Err(format!("{what}: {}", some_of(names))) }
+}
+
+/// Adds `advice` to a failure's line.
+pub fn advised(failure: Failure, advice: &str) -> Failure {
+    match failure {
+        Failure::Line(line) => Failure::Line(format!("{line}; {advice}")),
+        other => other,
+    }
+}
