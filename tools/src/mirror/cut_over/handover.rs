@@ -149,17 +149,19 @@ impl Handover {
     /// Waits until the lag is small. Returns ends of the source that the copy has reached.
     fn catch_up(&mut self, copier: &Copier, partitions: &Partitions) -> Outcome<PartitionOffsets> {
         let Pair { source, target, .. } = &mut self.pair;
-        let (mut goal, mut set_at) = (PartitionOffsets::new(), Instant::now());
+        let mut goal = source.partition_ends(partitions, End::HighWatermark)?;
+        let mut set_at = Instant::now();
         wait(self.timeout, || {
-            if goal.is_empty() || set_at.elapsed() > SMALL_LAG {
-                (goal, set_at) =
-                    (source.partition_ends(partitions, End::HighWatermark)?, Instant::now());
-            }
             let is_checked = copier.is_checked();
             refuse_stopped(copier)?;
             let ours = target.partition_ends(partitions, End::HighWatermark)?;
             let behind = partitions.iter().filter(|it| !is_checked || ours.get(it) < goal.get(it));
-            Ok(none_of("the copy to catch up", behind.map(shown)))
+            let reached = none_of("the copy to catch up", behind.map(shown));
+            if reached.is_err() && set_at.elapsed() > SMALL_LAG {
+                goal = source.partition_ends(partitions, End::HighWatermark)?;
+                set_at = Instant::now();
+            }
+            Ok(reached)
         })?;
         Ok(goal)
     }
