@@ -38,7 +38,9 @@ impl Admin {
             let mut batches = self.at_leader((topic, partition), |admin| {
                 match admin.fetch_once((topic, partition), next, FETCH_BYTES, level)? {
                     Fetch::Batches(batches) if batches.end() > Some(next) => Ok(batches),
-                    Fetch::StartsAt(_) => Err(ClientError::refused(ErrorCode::OffsetOutOfRange, None)),
+                    Fetch::StartsAt(_) => {
+                        Err(ClientError::refused(ErrorCode::OffsetOutOfRange, None))
+                    }
                     _ => Err(ClientError::refused(ErrorCode::OffsetNotAvailable, None)),
                 }
             })?;

@@ -223,7 +223,8 @@ impl Admin {
                 for it in response.results {
                     let settled = settled(it.error_code, it.error_message.as_deref())?;
                     if let Some(entry) = found.get_mut(it.resource_name.as_str()) {
-                        *entry = settled.map(|()| it.configs.into_iter().map(config_entry).collect());
+                        *entry =
+                            settled.map(|()| it.configs.into_iter().map(config_entry).collect());
                     }
                 }
                 Ok(())

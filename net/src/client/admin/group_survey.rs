@@ -50,7 +50,8 @@ impl Admin {
             links.refresh(Some(&[]), false, deadline)?;
             let mut groups = BTreeMap::new();
             for node_id in Vec::from_iter(links.cluster().brokers.keys().copied()) {
-                let mut listed = links.call_node(node_id, &ListGroupsRequest::default(), deadline)?;
+                let mut listed =
+                    links.call_node(node_id, &ListGroupsRequest::default(), deadline)?;
                 checked(listed.error_code, None)?;
                 listed.groups.retain(|it| !it.group_type.eq_ignore_ascii_case("share"));
                 for chunk in listed.groups.chunks(GROUPS_PER_REQUEST) {
@@ -60,7 +61,9 @@ impl Admin {
                         let mut group = match result {
                             Err(error) if error.is_retriable() => return Err(error),
                             Err(error) if error.is_unknown_group() => continue,
-                            Err(error) => SurveyedGroup { error: Some(error), ..Default::default() },
+                            Err(error) => {
+                                SurveyedGroup { error: Some(error), ..Default::default() }
+                            }
                             Ok(group) => group,
                         };
                         group.is_empty = matches!(listing.group_state.as_str(), "Empty" | "Dead");

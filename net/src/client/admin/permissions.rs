@@ -43,7 +43,8 @@ impl Admin {
             request.include_topic_authorized_operations = version >= TOLD_SINCE;
             request
         };
-        let response = self.call(|links, deadline| links.call_any_as(TOLD_UNTIL, make, deadline))?;
+        let response =
+            self.call(|links, deadline| links.call_any_as(TOLD_UNTIL, make, deadline))?;
         let of_topics = response.topics.iter().map(|it| {
             let permissions = match ErrorCode::from_i16(it.error_code) {
                 ErrorCode::TopicAuthorizationFailed => Permissions(0),
@@ -67,7 +68,8 @@ impl Admin {
         self.call(|links, deadline| {
             links.refresh(Some(&[]), false, deadline)?;
             for node_id in Vec::from_iter(links.cluster().brokers.keys().copied()) {
-                let response = links.call_node_as(node_id, DEAD_UNTIL, |_| request.clone(), deadline)?;
+                let response =
+                    links.call_node_as(node_id, DEAD_UNTIL, |_| request.clone(), deadline)?;
                 let group = response.groups.first().ok_or_else(|| missing("the group"))?;
                 match checked(group.error_code, None) {
                     Ok(()) => return Ok(Permissions(group.authorized_operations)),

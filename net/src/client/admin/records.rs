@@ -89,7 +89,11 @@ impl Admin {
     ///
     /// # Errors
     /// If any partition still has an error at the timeout.
-    pub fn partition_ends(&mut self, partitions: &Partitions, end: End) -> Result<PartitionOffsets> {
+    pub fn partition_ends(
+        &mut self,
+        partitions: &Partitions,
+        end: End,
+    ) -> Result<PartitionOffsets> {
         let spec = if end == End::Start { OffsetSpec::Earliest } else { OffsetSpec::Latest };
         let reader = match end {
             End::Stable => (CONSUMER, IsolationLevel::ReadCommitted),

@@ -26,9 +26,9 @@ use std::{
 use accumulator::Added;
 pub use batch::{Callback, RecordMetadata, Timings};
 pub(super) use control::new_producer_id;
-pub(super) use request::PRODUCE_VERSION_CAP;
 pub use direct::DirectProducer;
 use millrace_engine::batch::{NewRecord, NewRecordHeader};
+pub(super) use request::PRODUCE_VERSION_CAP;
 use state::{Shared, State, Transactional};
 
 use super::{

@@ -30,7 +30,8 @@ struct Policy {
 
 impl Policy {
     fn of(mirrors: &Mirrors, source_id: &str) -> Self {
-        let has_moved = |it: &MirroredTopic| it.mirror.state == MirrorState::Open && is_from(it, source_id);
+        let has_moved =
+            |it: &MirroredTopic| it.mirror.state == MirrorState::Open && is_from(it, source_id);
         let removes = !mirrors.topics.values().any(has_moved);
         Self { removes, allows_everyone: mirrors.allows_everyone_without_acl }
     }
@@ -47,13 +48,15 @@ impl Syncer {
     /// the others from running.
     pub fn pass(&mut self, source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<()> {
         let (source_id, mirrors) = (cluster_id(source)?, target.describe_mirrors()?);
-        let is_copying = |it: &MirroredTopic| it.mirror.state == MirrorState::Copying && is_from(it, &source_id);
+        let is_copying =
+            |it: &MirroredTopic| it.mirror.state == MirrorState::Copying && is_from(it, &source_id);
         let mut topics = topics.to_vec();
         topics.retain(|name| mirrors.topics.get(*name).is_some_and(is_copying));
         if topics.is_empty() {
             return Ok(());
         }
-        let partitions = partitions_of(topics.iter().map(|it| (*it, mirrors.topics[*it].partitions)));
+        let partitions =
+            partitions_of(topics.iter().map(|it| (*it, mirrors.topics[*it].partitions)));
         let (policy, mut withheld) = (Policy::of(&mirrors, &source_id), Vec::new());
         let results = [
             settings::copy(source, target, &topics),
@@ -75,7 +78,12 @@ impl Syncer {
     }
 }
 
-fn copy_offsets(source: &mut Admin, target: &mut Admin, partitions: &Partitions, withheld: &mut Vec<String>) -> Result<()> {
+fn copy_offsets(
+    source: &mut Admin,
+    target: &mut Admin,
+    partitions: &Partitions,
+    withheld: &mut Vec<String>,
+) -> Result<()> {
     let groups = offsets::survey(source, partitions, false)?;
     withheld.extend(offsets::unreadable(&groups));
     let read = groups.values().flat_map(|it| it.offsets.keys().cloned()).collect();

@@ -7,12 +7,12 @@ use std::{
 };
 
 use millrace_engine::batch::{BatchBuilder, BatchOptions, NewRecord};
-use millrace_net::wire::ErrorCode;
 use millrace_net::client::{
     admin::{Admin, NewTopic, OffsetSpec},
     config::IsolationLevel,
     error::{ClientError, Result},
 };
+use millrace_net::wire::ErrorCode;
 
 /// The topic of the notes. The names of the mirror's own groups start with it.
 pub const TOPIC: &str = "__millrace_mirror";
@@ -32,7 +32,8 @@ impl Notes {
     /// Reads the notes about the cluster `source_id`.
     pub fn read(target: &mut Admin, source_id: &str) -> Result<Self> {
         let (prefix, mut values) = (format!("{source_id} "), BTreeMap::new());
-        let failure = target.metadata(Some(&[TOPIC]))?.topics.get(TOPIC).and_then(|it| it.failure());
+        let failure =
+            target.metadata(Some(&[TOPIC]))?.topics.get(TOPIC).and_then(|it| it.failure());
         if failure.is_some_and(|error| error.is_unknown_topic()) {
             return Ok(Self { prefix, values, has_topic: false });
         }
@@ -103,7 +104,8 @@ fn create_topic(target: &mut Admin) -> Result<()> {
         ("message.timestamp.type", "LogAppendTime"),
     ];
     let configs = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
-    let mut topic = NewTopic { partitions: 1, replication_factor: 3, configs, ..NewTopic::new(TOPIC) };
+    let mut topic =
+        NewTopic { partitions: 1, replication_factor: 3, configs, ..NewTopic::new(TOPIC) };
     loop {
         match target.create_topic(&topic, false) {
             Err(error)

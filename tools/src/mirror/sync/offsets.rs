@@ -40,8 +40,10 @@ pub fn active(admin: &mut Admin, groups: &Groups, partitions: &Partitions) -> Re
         let is_active = match admin.describe_group(id) {
             Ok(it) if it.members.is_empty() => false,
             Ok(it) => {
-                let is_assigned = it.members.iter().any(|it| !it.partitions.is_disjoint(partitions));
-                is_assigned || has_offsets && (it.state != "Stable" || it.protocol_type != "consumer")
+                let is_assigned =
+                    it.members.iter().any(|it| !it.partitions.is_disjoint(partitions));
+                is_assigned
+                    || has_offsets && (it.state != "Stable" || it.protocol_type != "consumer")
             }
             Err(error) if error.is_retriable() => return Err(error),
             // It is of a type whose members this client cannot read.
@@ -103,7 +105,9 @@ pub fn cap(target: &mut Admin, ends: &PartitionOffsets) -> Result<Vec<String>> {
         for (key @ (topic, index), it) in &group.offsets {
             let (old, new) = (it.offset, capped(it.offset, ends[key]));
             if new < old {
-                lines.push(format!("group {id}, {topic}-{index}: moved from {old} to the end, {new}"));
+                lines.push(format!(
+                    "group {id}, {topic}-{index}: moved from {old} to the end, {new}"
+                ));
                 lowered.insert(key.clone(), moved(it, new));
             }
         }

@@ -37,7 +37,9 @@ impl Changes {
             match (wanted.remove(&key), notes.get(&key)) {
                 (Some(theirs), _) if theirs.value == ours.value => {}
                 (Some(theirs), Some(_)) => drop(wanted.insert(key, theirs)),
-                (Some(_), None) => withheld.push(format!("{key} is not copied: the target has its own")),
+                (Some(_), None) => {
+                    withheld.push(format!("{key} is not copied: the target has its own"))
+                }
                 (None, Some(_)) if policy.removes => {
                     wanted.insert(key, Quota { value: None, ..ours });
                 }
@@ -49,7 +51,12 @@ impl Changes {
     }
 
     /// Changes the target. Adds a line to `withheld` for each quota that it finds invalid.
-    pub fn apply(self, target: &mut Admin, notes: &mut Notes, withheld: &mut Vec<String>) -> Result<()> {
+    pub fn apply(
+        self,
+        target: &mut Admin,
+        notes: &mut Notes,
+        withheld: &mut Vec<String>,
+    ) -> Result<()> {
         notes.write(target, self.0.keys().map(|key| (key.clone(), Some(String::new()))))?;
         for (key, Quota { entity, name, value }) in self.0 {
             match target.alter_quotas(&entity, &[(name, value)]) {
@@ -71,7 +78,8 @@ fn list(admin: &mut Admin) -> Result<BTreeMap<String, Quota>> {
         return Ok(quotas);
     }
     for kinds in [&[User][..], &[ClientId], &[User, ClientId], &[Ip]] {
-        let found = match admin.describe_quotas(&Vec::from_iter(kinds.iter().map(|it| (*it, None)))) {
+        let found = match admin.describe_quotas(&Vec::from_iter(kinds.iter().map(|it| (*it, None))))
+        {
             // The broker has no quotas of this kind.
             Err(error) if error.code() == ErrorCode::UnsupportedVersion => continue,
             found => found?,

@@ -79,7 +79,8 @@ pub fn left_out(entries: &[ConfigEntry]) -> Vec<String> {
         let (name, value) = (entry.name.as_str(), entry.value.as_deref()?);
         if !COPIED.contains(&name) {
             let is_own = entry.source == ConfigSource::DynamicTopicConfig;
-            return (is_own && name != TIMESTAMP_DIFFERENCE).then(|| format!("{name} is not copied"));
+            return (is_own && name != TIMESTAMP_DIFFERENCE)
+                .then(|| format!("{name} is not copied"));
         }
         match accepted(name, value) {
             None => Some(format!("{name}={value} is not copied")),
