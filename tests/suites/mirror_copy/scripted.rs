@@ -28,7 +28,9 @@ use millrace_net::wire::{
 use millrace_tests::{broker::Broker, mirror::Mirror};
 
 /// The highest versions of Kafka 2.4, which has leader epochs but no topic IDs.
-const VERSIONS: [(ApiKey, i16); 7] = [
+const VERSIONS: [(ApiKey, i16); 8] = [
+    // Without it, librdkafka falls back to the oldest Fetch.
+    (ApiKey::Produce, 8),
     (ApiKey::ApiVersions, 3),
     (ApiKey::Metadata, 9),
     (ApiKey::Fetch, 11),

@@ -33,7 +33,7 @@ pub struct Checkpoint {
     pub seen_ms: i64,
     /// The copy has all that the source had at this time.
     pub complete_ms: i64,
-    /// The source keeps each tombstone that the copy needs for `delete.retention.ms` from this time.
+    /// Each tombstone that the copy needs is kept for `delete.retention.ms` from this time on.
     pub safe_ms: i64,
     /// The number of offsets that the source deleted before they were copied.
     pub skipped: i64,

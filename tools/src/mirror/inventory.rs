@@ -170,7 +170,8 @@ impl Inventory {
 /// Why a copy from the cluster `expected` does not continue.
 pub fn other_cluster(expected: &str, found: &str) -> String {
     format!(
-        "the copy is from cluster ID {expected}, but the source has cluster ID {found}; check --from"
+        "the copy is from cluster ID {expected}, but the source has cluster ID {found}; \
+         check --from"
     )
 }
 

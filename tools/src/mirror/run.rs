@@ -11,7 +11,7 @@ use clap::Args;
 use millrace_net::client::admin::{Admin, End};
 
 use super::{
-    checkpoints::Key,
+    checkpoints::{Checkpoint, Key},
     copier::{Copier, Options},
     inventory::Inventory,
     late_records,
@@ -168,14 +168,14 @@ impl Follower {
         let mut starts = self.source.partition_ends(&partitions, End::Start)?;
         let ends = self.source.partition_ends(&partitions, End::HighWatermark)?;
         let mut synced_at = Instant::now();
-        loop {
+        let running = loop {
             let running = self.copier.running();
             starts.retain(|key, start| *start > 0 && running.contains_key(key));
             if running.iter().all(|(key, it)| it.as_ref().map(|it| &it.offset) >= ends.get(key)) {
                 let ours =
                     self.target.partition_ends(&starts.keys().cloned().collect(), End::Start)?;
                 if starts.iter().all(|(key, start)| ours.get(key) >= Some(start)) {
-                    break;
+                    break running;
                 }
             }
             if synced_at.elapsed() >= SYNC_INTERVAL {
@@ -183,9 +183,9 @@ impl Follower {
                 synced_at = Instant::now();
             }
             thread::sleep(TICK);
-        }
+        };
         self.copier.finish(&mut self.target)?;
-        self.sync()?;
+        self.sync(&running)?;
         self.report_late_records()?;
         match self.copier.stopped().len() + self.late.len() {
             0 => Ok(format!("Copied {} to the end.", counted(ends.len(), "partition"))),
@@ -197,14 +197,14 @@ impl Follower {
     }
 
     fn sync_or_report(&mut self) {
-        if let Err(failure) = self.sync() {
+        if let Err(failure) = self.sync(&self.copier.running()) {
             self.retries.report("copy settings, ACLs, quotas or group offsets", &failure);
         }
     }
 
-    /// Leaves out topics with a stopped or unchecked partition, whose offsets may name other records.
-    fn sync(&mut self) -> Outcome {
-        let (running, stopped) = (self.copier.running(), self.copier.stopped());
+    /// Skips topics with a stopped or unchecked partition, whose offsets may name other records.
+    fn sync(&mut self, running: &BTreeMap<Key, Option<Checkpoint>>) -> Outcome {
+        let stopped = self.copier.stopped();
         let mut topics = BTreeSet::from_iter(running.keys().map(|it| &*it.0));
         for key in running.iter().filter(|it| it.1.is_none()).map(|it| it.0).chain(stopped.keys()) {
             topics.remove(&*key.0);

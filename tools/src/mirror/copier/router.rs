@@ -64,13 +64,15 @@ impl Router {
 
     /// Makes passes until the copier ends.
     pub fn run(mut self) {
-        let mut passed_at = Instant::now();
+        let (mut passed_at, mut pause) = (Instant::now(), INTERVAL_MIN);
         loop {
-            thread::sleep(INTERVAL_MIN);
+            thread::sleep(pause);
             if self.context.has_ended() {
                 return;
             }
-            if self.context.take_metadata_request() || passed_at.elapsed() >= INTERVAL {
+            let is_requested = self.context.take_metadata_request();
+            pause = if is_requested { (pause * 3 / 2).min(INTERVAL / 2) } else { INTERVAL_MIN };
+            if is_requested || passed_at.elapsed() >= INTERVAL {
                 let began = Instant::now();
                 if let Err(failure) = self.pass(false) {
                     self.context.retries.report("look for new topics and leaders", &failure);
