@@ -60,7 +60,7 @@ fn librdkafka_continues_its_sequence_in_a_recreated_topic() {
         assert_eq!(records, [(0, String::new(), value.into())]);
         link.delete_topic(TOPIC).and_then(|()| link.create_topic(TOPIC, 1)).expect("recreated");
     }
-    let later_producer = (1 << 40, 2);
+    let later_producer = (1 << 60, 2);
     assert_eq!(send(broker.address(), ACKS_ALL, later_producer), Err(OutOfOrderSequenceNumber));
 }
 

@@ -304,7 +304,9 @@ fn an_open_transaction_is_terminated(story: &Story) {
     let open = story.admin().describe_transaction(name).expect("known");
     let id = open.producer_id;
     let listed = shim(story, &["list", "--transactional-id-pattern", "oper.*"]);
-    assert!(listed.starts_with("TransactionalId\tCoordinator\tProducerId\tTransactionState\t\n"));
+    let padded = format!("{:1$}", "ProducerId", id.to_string().len());
+    let heading = format!("TransactionalId\tCoordinator\t{padded}\tTransactionState\t\n");
+    assert!(listed.starts_with(&heading), "{listed}");
     assert_eq!(rows(&listed), [format!("{name} 1 {id} Ongoing")]);
     assert_eq!(json(story, &["list", "--state", "Ongoing", "--duration-filter", "900000"]), "[]\n");
     assert!(refusal(story, &["list", "--state", "Open"]).contains("not a transaction state"));
