@@ -3,7 +3,11 @@
 //!
 //! Knows nothing: no I/O, no protocol, no other module.
 
+mod mirror;
+
 use std::fmt;
+
+pub use self::mirror::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
 
 /// Position of a record in a partition, from 0. `Offset(-1)` never occurs in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -438,8 +438,5 @@ pub(crate) const PRODUCER_IDS_LOW: i64 = 500;
 /// The pause before a shard repeats a failed reservation of producer IDs.
 pub(crate) const PRODUCER_IDS_RETRY: Duration = Duration::from_secs(1);
 
-/// Partitions in one request of a mirror.
-pub(crate) const MIRROR_PARTITIONS_PER_REQUEST: usize = 10_000;
-
 /// Mirrored batches that a shard appends before other tasks run.
 pub(crate) const MIRROR_BATCHES_AT_A_TIME: usize = 128;

@@ -38,13 +38,11 @@ pub use plans::{
         Command, ConfigResource, FeatureUpdate, NewTopic, Outcome, PartitionChange,
         PartitionRefusal, Refusal, TopicRef, UpgradeType,
     },
-    mirror::MirrorChange,
     plan::Plan,
 };
 pub(crate) use plans::{controller, planner::Planner};
 pub use records::{
     features::Feature,
-    mirror::{Mirror, MirrorSource, MirrorState},
     name::{CLUSTER_METADATA, check as check_topic_name},
     partition::{NO_LEADER, PartitionState, Replicas},
     record::{Directory, Record},

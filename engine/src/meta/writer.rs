@@ -23,7 +23,6 @@ use super::{
     image::{Image, ignored_settings::IgnoredSettings, state::State},
     plans::{
         command::{Command, Outcome, Refusal},
-        mirror::MirrorChange,
         planner::Planner,
     },
     records::record::Directory,
@@ -38,7 +37,7 @@ use crate::{
     error::{Error, Kind, Result},
     io::{self, health::DiskHealth},
     limits,
-    types::TopicId,
+    types::{MirrorChange, TopicId},
 };
 
 /// Receives the result of a command. It is called once and must not block. It runs on the writer's

@@ -60,7 +60,7 @@ pub use self::{
     sync::{join, signal},
     values::{
         activity::Activity,
-        mirror::{MirrorAppend, MirrorEnd, MirrorRefusal, MirrorSample},
+        mirror::{MirrorAppend, MirrorRefusal, MirrorSample},
         produce::{Claim, ClaimedBatch, Produced},
     },
 };

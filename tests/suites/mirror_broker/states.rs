@@ -1,10 +1,10 @@
-//! The states of a topic: who may write, what is cleaned up, who may change them, and the metrics.
+//! The states of a topic: who may write, what is cleaned up, and who may change them.
 
 use millrace_net::client::admin::{
     Acl, AclEntry, AlterOp, MirrorState, MirrorSupport, NewTopic, Operation, PatternType,
     PermissionType, Resource, ResourceType,
 };
-use millrace_tests::{cluster::eventually, port::free_port, wire::Connection};
+use millrace_tests::{cluster::eventually, wire::Connection};
 
 use super::*;
 
@@ -114,7 +114,13 @@ fn compaction_pauses_while_a_topic_is_sealed() {
     let dated = |batch, offset, time_ms| {
         stored(batch, offset, |it| (it.base_timestamp_ms, it.max_timestamp_ms) = (time_ms, time_ms))
     };
-    target.append(&[0, 1, 2].map(|offset| dated(plain(0, "v"), offset, offset * 10)));
+    target.append(&[
+        dated(plain(0, "old"), 0, 0),
+        dated(gap(0, i32::MAX), 1, -1),
+        dated(gap(0, i32::MAX), 1 << 31, -1),
+        dated(plain(0, "new"), (1 << 32) - 1, 10),
+        dated(plain(0, "last"), 1 << 32, 20),
+    ]);
     target.change(MirrorChange::Seal);
     let compact = AlterOp::Set("cleanup.policy".into(), "compact".into());
     target.admin().alter_configs(&Resource::Topic(TOPIC.into()), &[compact]).expect("changed");
@@ -164,33 +170,6 @@ fn every_request_needs_cluster_action_and_other_clients_see_nothing() {
     admin.create_acls(&[allow(Operation::ClusterAction)]).expect("an ACL");
     assert_eq!(target.send(&request), (ErrorCode::None, 1));
     target.open(target.end().log_end);
-}
-
-#[test]
-fn the_metrics_show_lag_a_stop_and_a_silent_mirror() {
-    let listener = format!("127.0.0.1:{}", free_port());
-    let (_broker, target) =
-        Target::start(options(&[("millrace.metrics.listener", &listener)]), &[]);
-    let wait_for = |name: &str, is_wanted: fn(f64) -> bool| {
-        eventually(name, || {
-            let page = minreq::get(format!("http://{listener}/metrics")).send().ok()?;
-            let prefix = format!("millrace_mirror_{name} ");
-            let value = page.as_str().ok()?.lines().find_map(|line| line.strip_prefix(&prefix))?;
-            is_wanted(value.parse().ok()?).then_some(())
-        });
-    };
-    let mut request = target.request(&[plain(0, "v")]);
-    (request.partitions[0].source_end, request.partitions[0].is_stopped) = (43, true);
-    assert_eq!(target.send(&request), (ErrorCode::None, 1));
-    wait_for("lag_records", |it| it == 42.0);
-    wait_for("stopped_partitions", |it| it == 1.0);
-    wait_for("lag_seconds", |it| it > 0.1);
-    wait_for("report_age_seconds", |it| it > 0.1);
-    wait_for("partitions{state=\"copying\"}", |it| it == 1.0);
-    target.open(1);
-    for name in ["lag_records", "stopped_partitions", "lag_seconds", "report_age_seconds"] {
-        wait_for(name, |it| it == 0.0);
-    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod console_details;
 mod console_records;
 mod console_search;
 mod console_users;
+mod mirror;
 mod prometheus;
 mod record_cache;
 mod single_node;

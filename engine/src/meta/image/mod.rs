@@ -12,7 +12,6 @@ use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc};
 use super::records::{
     features::{Feature, Levels},
     levels::{CLUSTER_FORMAT_LEVEL, MIRROR_LEVEL},
-    mirror::{Mirror, MirrorState},
     name,
     partition::PartitionState,
     record::Directory,
@@ -25,7 +24,7 @@ use crate::{
     limits::PRODUCER_ID_RANGE,
     quota::{Entity, Quotas, Values},
     sorted::Sorted,
-    types::{NodeId, PartitionIndex, TopicId},
+    types::{Mirror, MirrorState, NodeId, PartitionIndex, TopicId},
 };
 
 /// One topic.
@@ -232,6 +231,7 @@ impl Image {
     }
 
     pub(super) fn set_mirror(&mut self, topic: TopicId, mirror: Mirror) {
+        assert!(self.by_id.get(&topic).is_some(), "a mirror belongs to a topic");
         match mirror == Mirror::ORDINARY {
             true => drop(self.mirrors.remove(&topic)),
             false => self.mirrors.insert(topic, Arc::new(mirror)),

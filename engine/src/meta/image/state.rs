@@ -17,14 +17,13 @@ use crate::{
     meta::records::{
         features::Feature,
         levels::{CLUSTER_FORMAT_LEVEL, PROTOCOL_LEVEL_MAX},
-        mirror::Mirror,
         partition::PartitionState,
         record::Record,
         registration::Registration,
         scram::CredentialChange,
     },
     quota::{Entity, Values},
-    types::{NodeId, TopicId},
+    types::{Mirror, NodeId, TopicId},
 };
 
 /// The metadata at one point, and the settings that this broker was started with. A clone is cheap.

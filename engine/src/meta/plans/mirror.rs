@@ -9,57 +9,16 @@ use crate::{
     meta::{
         image::{Topic, state::State},
         records::{
-            levels::MIRROR_LEVEL,
-            mirror::{
-                Mirror, MirrorSource,
-                MirrorState::{self, Copying, Fenced, Open, Sealed},
-            },
-            partition::PartitionState,
-            record::Record,
+            levels::MIRROR_LEVEL, partition::PartitionState, record::Record,
             replicated::encode_records,
         },
     },
-    types::{LeaderEpoch, Offset, TopicId},
+    types::{
+        LeaderEpoch, Mirror, MirrorChange, MirrorSource,
+        MirrorState::{self, Copying, Fenced, Open, Sealed},
+        Offset, TopicId,
+    },
 };
-
-/// A change of who may write to a topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum MirrorChange {
-    /// Creates a topic in the state `Copying`, unless it exists with this source in any state.
-    Create {
-        /// The topic to copy.
-        source: MirrorSource,
-        /// The highest leader epoch of the source's partitions, or -1.
-        source_epoch: LeaderEpoch,
-        /// The number of partitions.
-        partitions: i32,
-        /// The replicas of each partition, or -1 for the default.
-        replication_factor: i16,
-        /// The topic's settings.
-        configs: Vec<(String, String)>,
-    },
-    /// From `Copying` to `Sealed`.
-    Seal,
-    /// From `Sealed` back to `Copying`.
-    Resume,
-    /// From `Sealed` to `Open`.
-    Open {
-        /// The end of the copied records in each partition.
-        ends: Vec<Offset>,
-    },
-    /// From an ordinary or `Open` topic to `Fenced`.
-    Fence,
-    /// From `Fenced` back to the state before.
-    Unfence,
-    /// From `Fenced` to `Copying`. Each log must be a prefix of the source's.
-    Attach {
-        /// The topic to copy.
-        source: MirrorSource,
-        /// The highest leader epoch of the source's partitions, or -1.
-        source_epoch: LeaderEpoch,
-    },
-}
 
 impl MirrorChange {
     /// The approximate memory that it takes, in bytes.
@@ -182,6 +141,8 @@ impl State {
         self.expect_state(topic, Fenced)?;
         let epochs = topic.partitions.iter().map(|state| state.leader_epoch);
         let mirror = begin_copy(source, epochs.fold(source_epoch, Ord::max))?;
+        let is_below = |state: &PartitionState| state.leader_epoch < mirror.first_epoch;
+        assert!(topic.partitions.iter().all(is_below), "every leader starts a new epoch");
         let raised = topic.partitions.iter().map(|state| PartitionState {
             leader_epoch: mirror.first_epoch,
             partition_epoch: state.partition_epoch + i32::from(self.image().is_replicated()),

@@ -4,7 +4,7 @@ pub(super) mod assignment;
 pub(super) mod command;
 pub(crate) mod controller;
 mod features;
-pub(super) mod mirror;
+mod mirror;
 mod partitions;
 pub(super) mod plan;
 pub(super) mod planner;

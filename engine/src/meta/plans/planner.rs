@@ -1,17 +1,14 @@
 //! Plans a group of commands whose records are committed together, on a single node or in a
 //! cluster. The caller supplies random topic IDs, commits the records and sends the responses.
 
-use super::{
-    command::{Command, Outcome, Refusal},
-    mirror::MirrorChange,
-};
+use super::command::{Command, Outcome, Refusal};
 use crate::{
     limits::METADATA_GROUP_BYTES,
     meta::{
         image::state::State,
         records::{record::Record, replicated::LENGTH_BYTES},
     },
-    types::TopicId,
+    types::{MirrorChange, TopicId},
 };
 
 /// The records of the commands planned so far, and the state that results from them.

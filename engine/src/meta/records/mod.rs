@@ -4,7 +4,7 @@ mod acls;
 mod decoder;
 pub(super) mod features;
 pub(super) mod levels;
-pub(super) mod mirror;
+mod mirror;
 pub(super) mod name;
 pub(super) mod partition;
 mod quotas;

@@ -10,7 +10,6 @@ use super::{
     acls,
     decoder::{Decoder, put_count, put_text},
     features::{self, Feature},
-    mirror::Mirror,
     name,
     partition::PartitionState,
     quotas,
@@ -22,7 +21,7 @@ use crate::{
     config::Overrides,
     limits,
     quota::{Entity, Values},
-    types::{NodeId, TopicId},
+    types::{Mirror, NodeId, TopicId},
 };
 
 /// A data directory and its permanent ID.

@@ -12,11 +12,11 @@ use crate::{
         requests::Request,
         sync::join::Join,
         values::{
-            mirror::{MirrorAppend, MirrorEnd, MirrorRefusal, MirrorSample},
+            mirror::{MirrorAppend, MirrorRefusal, MirrorSample},
             produce::Produced,
         },
     },
-    types::{Offset, TopicPartition},
+    types::{MirrorEnd, Offset, TopicPartition},
 };
 
 impl<E: Env> Shard<E> {

@@ -10,13 +10,12 @@ use crate::{
     io::Env,
     limits::REFUSED_PRODUCERS_KEPT,
     log::Appended,
-    meta::MirrorState,
     planted::{AnyBug, is_planted},
     shard::{
         failure::Failure,
-        values::mirror::{MirrorAppend, MirrorEnd, MirrorSample},
+        values::mirror::{MirrorAppend, MirrorSample},
     },
-    types::{LeaderEpoch, Offset, ProducerId},
+    types::{LeaderEpoch, MirrorEnd, MirrorState, Offset, ProducerId},
 };
 
 /// What one leader remembers about its mirror and about the producers that wait for the cut-over.

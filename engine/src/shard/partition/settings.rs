@@ -1,6 +1,6 @@
 //! Converts a topic's configuration into the settings of its logs.
 
-use crate::{config::TopicConfig, log::Settings, meta::MirrorState};
+use crate::{config::TopicConfig, log::Settings, types::MirrorState};
 
 /// The log settings of a topic; `None` of the configuration is Kafka's -1 or "never".
 pub(in crate::shard) fn of_topic(config: &TopicConfig, producer_id_expiration_ms: i64) -> Settings {

@@ -2,9 +2,8 @@
 
 use crate::{
     batch::Accepted,
-    meta::MirrorState,
     shard::failure::Failure,
-    types::{LeaderEpoch, Offset, TopicPartition},
+    types::{LeaderEpoch, MirrorState, Offset, TopicPartition},
 };
 
 /// Batches of another cluster for one partition.
@@ -39,35 +38,6 @@ pub struct MirrorRefusal {
 impl From<Failure> for MirrorRefusal {
     fn from(failure: Failure) -> Self {
         Self { failure, log_end: None }
-    }
-}
-
-/// What the cut-over must know about a partition, according to its leader.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct MirrorEnd {
-    /// The state that the leader has applied. `None` for an ordinary topic.
-    pub state: Option<MirrorState>,
-    /// The log start offset.
-    pub log_start: i64,
-    /// The log end offset.
-    pub log_end: i64,
-    /// Whether every in-sync replica has confirmed to this leader that it ends at `log_end`.
-    pub is_committed: bool,
-    /// Whether a transaction has no marker yet.
-    pub has_open_transaction: bool,
-    /// Whether a compaction is running. One that began before a seal or a fence still finishes.
-    pub is_compacting: bool,
-    /// A producer ID that the log remembers, and that this cluster gave out before it had a range
-    /// of its own.
-    pub shared_producer_id: Option<i64>,
-}
-
-impl MirrorEnd {
-    /// Whether nothing can follow `log_end`, except the marker of an open transaction.
-    #[must_use]
-    pub fn is_final(&self) -> bool {
-        self.is_committed && self.state.is_some_and(MirrorState::is_frozen)
     }
 }
 

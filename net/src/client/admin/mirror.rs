@@ -3,20 +3,16 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
+pub use millrace_engine::types::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
 use millrace_engine::types::{PartitionIndex, TopicPartition};
-pub use millrace_engine::{
-    meta::{Mirror, MirrorChange, MirrorSource, MirrorState},
-    shard::MirrorEnd,
-};
 
 use super::{Admin, checked, missing, records::known_leader, settled};
 pub use crate::wire::mirror::MirroredTopic;
 use crate::{
     client::{error::Result, group::Partitions, links::Links, protocol::api_versions_request},
-    limits::MIRROR_PARTITIONS_PER_REQUEST,
     wire::{
         api_versions::ApiVersionsRequest,
-        mirror::{ChangeRequest, DescribeRequest, EndsRequest, FEATURE},
+        mirror::{ChangeRequest, DescribeRequest, EndsRequest, FEATURE, PARTITIONS_PER_REQUEST},
     },
 };
 
@@ -122,7 +118,7 @@ fn ends_at_leaders(links: &mut Links, partitions: &Partitions, deadline: Instant
     }
     let mut ends = Ends::new();
     for (leader, led) in by_leader {
-        for some in led.chunks(MIRROR_PARTITIONS_PER_REQUEST) {
+        for some in led.chunks(PARTITIONS_PER_REQUEST) {
             let request = EndsRequest { partitions: some.iter().map(|(_, id)| *id).collect() };
             let response = links.call_node(leader, &request, deadline)?;
             checked(response.status.error_code.code(), response.status.error_message.as_deref())?;

@@ -5,8 +5,7 @@ use millrace_engine::{
     acl::Resource,
     io::{buf::Chain, race},
     meta::Refusal,
-    shard::MirrorEnd,
-    types::TopicPartition,
+    types::{MirrorEnd, TopicPartition},
 };
 
 use crate::{

@@ -68,6 +68,11 @@ where
     true
 }
 
+/// Waits for all of `waits` at once, so that a slow one holds back no other.
+pub(in crate::handler) async fn all(waits: impl Iterator<Item = impl Future<Output = ()>>) {
+    stream::iter(waits).for_each_concurrent(None, |wait| wait).await;
+}
+
 /// Lets other tasks have their turn: answers of the own shard are there at once.
 async fn pause() {
     let mut has_paused = false;

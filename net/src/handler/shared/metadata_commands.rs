@@ -6,9 +6,10 @@ use futures_util::{StreamExt, stream};
 use millrace_engine::{
     io::{Clock, oneshot, race},
     meta::{
-        Command, MirrorChange, Outcome, Refusal,
+        Command, Outcome, Refusal,
         writer::{Done, Submission},
     },
+    types::MirrorChange,
 };
 
 use super::{Broker, quota_charge::QuotaCharge};

@@ -4,10 +4,10 @@ use std::{path::Path, time::Instant};
 
 use millrace_engine::{
     limits::FLUSH_BUDGET,
-    meta::MirrorState,
     metrics::{DISK_METRICS, DiskMetrics, Distribution},
     notice,
     shard::{Activity, CacheStatistics},
+    types::MirrorState,
 };
 
 use super::writer::{Labels, Number, Page, label};

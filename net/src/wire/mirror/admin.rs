@@ -1,9 +1,7 @@
 //! The requests that describe and change mirrored topics, and read the ends of their partitions.
 
-use millrace_engine::{
-    meta::{Mirror, MirrorChange, MirrorSource, MirrorState},
-    shard::MirrorEnd,
-    types::{TopicId, TopicPartition},
+use millrace_engine::types::{
+    Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState, TopicId, TopicPartition,
 };
 
 use super::value::Value;

@@ -3,10 +3,10 @@
 use millrace_engine::{io::buf::Chain, types::TopicId};
 
 use super::value::{Value, get_list};
-use crate::{
-    limits::MIRROR_PARTITIONS_PER_REQUEST,
-    wire::{Cursor, DecodeError, ErrorCode, Sink},
-};
+use crate::wire::{Cursor, DecodeError, ErrorCode, Sink};
+
+/// The most partitions in one request.
+pub(crate) const PARTITIONS_PER_REQUEST: usize = 10_000;
 
 /// Batches for the leader of their partitions. The requests of a connection apply in order.
 #[derive(Clone, Debug, Default)]
@@ -67,7 +67,7 @@ impl Value for AppendRequest {
 
     fn get(cursor: &mut Cursor<'_>) -> Result<Self, DecodeError> {
         let timeout_ms = cursor.i32()?;
-        Ok(Self { timeout_ms, partitions: get_list(cursor, MIRROR_PARTITIONS_PER_REQUEST)? })
+        Ok(Self { timeout_ms, partitions: get_list(cursor, PARTITIONS_PER_REQUEST)? })
     }
 }
 

@@ -57,6 +57,7 @@ mod value;
 pub(crate) use self::admin::{
     ChangeRequest, DescribeRequest, DescribeResponse, EndsRequest, EndsResponse, Status,
 };
+pub(crate) use self::append::PARTITIONS_PER_REQUEST;
 pub use self::{
     admin::MirroredTopic,
     append::{AppendPartition, AppendRequest, AppendResponse, AppendResult},

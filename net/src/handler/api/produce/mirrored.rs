@@ -3,7 +3,8 @@
 //! It needs ClusterAction. Like replication, it is not charged to client quotas. As with Produce,
 //! the frame is released after the append, and later requests start before the commit.
 
-use futures_util::future::{LocalBoxFuture, join_all};
+use std::pin::Pin;
+
 use millrace_engine::{
     acl::Resource,
     batch::{Accepted, MirroredBatches, Rejection, check_mirrored},
@@ -16,7 +17,7 @@ use millrace_engine::{
 use super::{moved_out, time_slice::TimeSlice};
 use crate::{
     handler::shared::{
-        Broker, Guard, Operation::ClusterAction, Peer, errors::code_of_failure, filled,
+        Broker, Guard, Operation::ClusterAction, Peer, errors::code_of_failure, fan_out, filled,
         produce_timeout::ProduceTimeout,
     },
     limits::MIRROR_BATCHES_AT_A_TIME,
@@ -43,8 +44,11 @@ struct Entry {
     topic: TopicId,
     records: u64,
     bytes: u64,
-    commits: Vec<LocalBoxFuture<'static, Result<Offset, MirrorRefusal>>>,
+    commits: Vec<Commit>,
 }
+
+/// The end of some batches, once they are committed.
+type Commit = Pin<Box<dyn Future<Output = Result<Offset, MirrorRefusal>>>>;
 
 /// Whether the batches of an entry may be appended.
 type Verdict = Result<(), AppendResult>;
@@ -233,8 +237,7 @@ impl Started {
                 Err(result) => result,
             };
         });
-        let all = async { drop(join_all(waits).await) };
-        timeout.wait(all, self.deadline_ns).await;
+        timeout.wait(fan_out::all(waits), self.deadline_ns).await;
         partitions.iter().for_each(|it| broker.recorder.error(ApiKey::Produce, it.error_code));
         let response = AppendResponse { partitions };
         broker.encoder.borrow_mut().response(VERSION, self.correlation_id, &response).ok()

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use millrace_engine::{
-    meta::{MirrorState, Topic},
-    types::TopicId,
+    meta::Topic,
+    types::{MirrorState, TopicId},
 };
 
 use crate::{
