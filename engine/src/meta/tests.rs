@@ -4,6 +4,7 @@
 
 mod features;
 mod hostile;
+mod mirror;
 mod model;
 mod quotas;
 mod settings;

@@ -116,6 +116,16 @@ fn produce(
 
 /// Reads the last committed records and what follows them.
 pub fn consume(machine: &Machine, partition: TopicPartition, history: &Rc<RefCell<History>>) {
+    consume_with(machine, partition, history, |_, _| ());
+}
+
+/// As [`consume`], and shows the batches to `check` first.
+pub fn consume_with(
+    machine: &Machine,
+    partition: TopicPartition,
+    history: &Rc<RefCell<History>>,
+    check: fn(&mut History, &Chain),
+) {
     let Some(shard) = machine.shard() else { return };
     let (offset, history) = ((history.borrow().committed_end().0 - 5).max(0), history.clone());
     let read = ReadSpec {
@@ -130,6 +140,7 @@ pub fn consume(machine: &Machine, partition: TopicPartition, history: &Rc<RefCel
     let rules = FetchRules { max_wait_ms: 0, min_bytes: 1, max_bytes: 1 << 16 };
     machine.spawn(async move {
         let fetched = Box::pin(shard.fetch(&[FetchPartition { partition, read }], rules)).await;
+        check(&mut history.borrow_mut(), &fetched[0].records);
         for (offset, _, name) in batches_of(&fetched[0].records) {
             history.borrow_mut().commit(offset, name);
         }

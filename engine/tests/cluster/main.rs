@@ -3,7 +3,7 @@
 //! directions, lost control links, corrupt frames, controlled shutdowns, reassignments,
 //! DeleteRecords, removed voters, drained brokers, flipped bits, lost files, full, hung and slow
 //! disks, and stuck shards. Clients produce, consume and commit offsets, and a second kind of run
-//! adds transactional clients.
+//! adds transactional clients. A third adds two mirrors that copy one topic.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -243,4 +243,29 @@ fn a_late_write_that_is_not_verified_breaks_isolation() {
 #[test]
 fn a_new_instance_with_the_old_epoch_breaks_fencing() {
     assert_violates(Bug::KeepProducerEpoch, "fencing", &[Fault::Heal]);
+}
+
+fn run_mirrors(seed: u64, faults: &[Fault]) -> Result<u64, String> {
+    run_world(World::new(seed).with_mirrors(), faults)
+}
+
+#[test]
+fn racing_mirrors_give_each_offset_one_record() {
+    run_seeds("racing_mirrors", 4, |seed| run_mirrors(seed, &all_faults_and(&[])));
+}
+
+#[test]
+fn a_bug_against_each_mirror_rule_is_caught() {
+    let bugs = [
+        (AnyBug::ProduceToMirror, "mirror rule 1"),
+        (AnyBug::CopyAfterSeal, "mirror rule 1"),
+        (AnyBug::CopyAtAnyOffset, "mirror rule 2"),
+        (AnyBug::AcknowledgeUncommittedCopy, "is committed, but"),
+        (AnyBug::KeepSourceEpoch, "mirror rule 3"),
+        (AnyBug::ShareProducerIds, "mirror rule 5"),
+        (AnyBug::OpenWithTransaction, "mirror rule 6"),
+    ];
+    for (bug, violation) in bugs {
+        assert_found(bug, |seed| run_mirrors(seed, &[Fault::Heal]), |it| it.contains(violation));
+    }
 }

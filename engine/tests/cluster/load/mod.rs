@@ -1,7 +1,8 @@
 //! The partitions of every run with their clients: two plain ones, a compacted one, and the one
-//! that stores a group's committed offsets.
+//! that stores a group's committed offsets. Some runs add a mirrored one.
 
 mod compacted;
+pub mod mirrored;
 mod offsets;
 
 use std::{cell::RefCell, fmt, rc::Rc};
@@ -28,6 +29,9 @@ pub const PARTITIONS: usize = 2;
 
 /// The place of the committed offsets in [`Load::all`].
 pub const GROUP: usize = 3;
+
+/// The place of [`Load::mirrored`] in a run that has it.
+pub const MIRRORED: usize = 4;
 
 /// Segments roll by age, because a run writes much less than the smallest `segment.bytes`.
 pub fn topics(random: &mut Random) -> [NewTopic; 3] {
@@ -60,6 +64,7 @@ enum Client {
     Plain(Producer),
     Keyed(Producer),
     Group(Group),
+    Mirrored(mirrored::Mirrors),
 }
 
 /// One partition with its clients.
@@ -86,6 +91,11 @@ impl Load {
         ]
     }
 
+    pub fn mirrored() -> Self {
+        let (partition, client) = (PartitionIndex(0), Client::Mirrored(Default::default()));
+        Self { topic: mirrored::TOPIC, partition, history: Rc::default(), client }
+    }
+
     pub fn history(&self) -> &RefCell<History> {
         &self.history
     }
@@ -107,6 +117,7 @@ impl Load {
         match &self.client {
             Client::Plain(producer) | Client::Keyed(producer) => producer.acknowledged(),
             Client::Group(group) => group.commits(),
+            Client::Mirrored(mirrors) => mirrors.acknowledged(),
         }
     }
 
@@ -130,7 +141,13 @@ impl Load {
             (Client::Plain(_) | Client::Keyed(_), Request::Read) => {
                 clients::consume(machine, id, &self.history);
             }
-            (Client::Plain(_), Request::UnreplicatedWrite) => {
+            (Client::Mirrored(mirrors), Request::Write) => {
+                mirrors.send(machine, id, &self.history, now_ms);
+            }
+            (Client::Mirrored(_), Request::Read) => {
+                clients::consume_with(machine, id, &self.history, mirrored::check_batches);
+            }
+            (Client::Plain(_) | Client::Mirrored(_), Request::UnreplicatedWrite) => {
                 clients::produce_unreplicated(machine, id, now_ms);
             }
             (Client::Group(group), Request::Write) => group.commit(machine, id, now_ms),
@@ -154,6 +171,10 @@ impl Load {
         match &self.client {
             Client::Plain(_) => {
                 history.check_logs(&logs.iter().map(batches_of).collect::<Vec<_>>())
+            }
+            Client::Mirrored(_) => {
+                logs.iter().for_each(|log| mirrored::check_batches(history, log));
+                history.check_logs(&logs.iter().map(batches_of).collect::<Vec<_>>());
             }
             Client::Keyed(_) => compacted::check_logs(history, logs),
             Client::Group(_) => compacted::check_equal_tables(history, logs),

@@ -2,6 +2,7 @@
 
 pub mod damage;
 pub mod faults;
+mod mirror;
 pub mod sickness;
 
 use std::{cell::RefCell, fmt, rc::Rc, sync::Arc, time::Duration};
@@ -124,7 +125,8 @@ impl World {
         })?;
         self.check_transactions()?;
         self.check_committed_offsets()?;
-        self.check_logs()
+        let digest = self.check_logs()?;
+        self.cut_over().map(|()| digest)
     }
 
     /// The producers have stopped, so their open transactions time out.
@@ -156,6 +158,7 @@ impl World {
                 it.image.iter().any(|it| it.topic(&name).is_some())
             })?;
         }
+        self.create_mirror()?;
         self.is_loaded = true;
         self.await_acknowledgements()
     }
