@@ -7,7 +7,7 @@ use millrace_net::{
 };
 use millrace_tests::{cluster::eventually, cluster_admin::ask, exchange::filled};
 
-use super::start_broker;
+use super::{commit, start_broker};
 
 #[test]
 fn the_metrics_show_lag_a_stop_and_a_silent_mirror() {
@@ -40,4 +40,10 @@ fn the_metrics_show_lag_a_stop_and_a_silent_mirror() {
     }
     admin.change_mirrors(&[("copy".into(), MirrorChange::Seal)]).expect("sealed");
     names.iter().for_each(|name| listener.wait_for(name, Some(0.0)));
+
+    ["__millrace_mirror", "readers"]
+        .iter()
+        .for_each(|group| commit(&mut admin, group, "copy", &[0]));
+    listener.wait_for(r#"millrace_group_lag_records{group="readers",topic="copy"}"#, Some(0.0));
+    assert!(!listener.get("/metrics").contains("__millrace_mirror"), "checkpoints have no lag");
 }

@@ -30,6 +30,9 @@ use crate::{
 /// Partitions of one ListOffsets request, which stays below 1 MiB with the longest topic names.
 const PARTITIONS_PER_REQUEST: usize = 3_000;
 
+/// The checkpoints of `millrace mirror`, which stay behind for ever after a cut-over.
+const MIRROR_GROUP: &str = "__millrace_mirror";
+
 /// How long the records of one group and topic may take to arrive.
 const FETCH_TIMEOUT: Duration = Duration::from_millis(LAG_CALL_TIMEOUT_MS);
 
@@ -98,7 +101,7 @@ impl Measurer {
             .map_or_else(|| Admin::connect_secured(self.client.clone(), &self.security), Ok)?;
         let mut groups: Vec<(GroupLag, Offsets)> = Vec::new();
         for listing in admin.list_groups()? {
-            if goes_on() && is_wanted(&listing.group_id) {
+            if goes_on() && listing.group_id != MIRROR_GROUP && is_wanted(&listing.group_id) {
                 self.cost += LAG_PAUSE_PER_CALL;
                 groups.extend(describe(&mut admin, listing)?);
             }
