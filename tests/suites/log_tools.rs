@@ -11,7 +11,10 @@ use millrace_engine::{
     batch::{BatchBuilder, BatchOptions, NewRecord},
     types::{Offset, uuid_text},
 };
-use millrace_net::client::{admin::Admin, config::ClientConfig};
+use millrace_net::client::{
+    admin::{Admin, AlterOp, ConfigSource, Resource},
+    config::ClientConfig,
+};
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     cluster::eventually,
@@ -399,4 +402,126 @@ fn an_import_reads_the_metadata_and_the_replicas_that_apache_kafka_wrote() {
     fs::remove_dir_all(kafka.data_dir().join("t-2")).expect("our own folder");
     let (is_done, said) = import();
     assert!(!is_done && said.contains("partition t-2 is missing"), "{said}");
+}
+
+const KEEPS_ALL: &str = "cleanup.policy=delete retention.bytes=-1 retention.ms=-1";
+
+/// Imports a topic. Returns its own settings as the new node describes them, and standard error.
+fn imported_settings(sources: &[&Path], topic: &str, flags: &[&str]) -> (String, String) {
+    let data = fresh_folder("new");
+    let to = format!("--data-dir={}", data.path().display());
+    let from: Vec<_> = sources.iter().map(|it| it.to_str().expect("our name")).collect();
+    let output = run(&[&["log", "import", &to, "--topic", topic], &from[..], flags].concat(), "");
+    assert!(output.status.success(), "{output:?}");
+    let options = Options { data_dir: Some(data.path().into()), ..Options::default() };
+    let broker = Broker::start(options.with_shards(1));
+    let mut admin = Admin::connect(ClientConfig::new(broker.bootstrap())).expect("it answers");
+    let all = admin.describe_configs(&Resource::Topic(topic.into()), None).expect("its settings");
+    let own = all.into_iter().filter(|it| it.source == ConfigSource::DynamicTopicConfig);
+    let mut own: Vec<_> = own.map(|it| it.name + "=" + &it.value.unwrap_or_default()).collect();
+    own.sort();
+    (own.join(" "), String::from_utf8(output.stderr).expect("text"))
+}
+
+/// The metadata record of a setting of a topic (2) or a broker (4).
+fn setting(kind: u8, resource: &str, name: &str, value: &str) -> Vec<u8> {
+    let string = |it: &str| [&[u8::try_from(it.len() + 1).expect("short")], it.as_bytes()].concat();
+    [vec![1, 4, 0, kind], string(resource), string(name), string(value), vec![0]].concat()
+}
+
+#[test]
+fn an_import_keeps_settings_unless_they_may_delete_what_kafka_kept() {
+    let (kafka, other) = (KafkaDir::new("a1", 1), KafkaDir::new("a1", 1));
+    let mut records = created(b't', TOPIC_ID, 1);
+    records.extend([
+        setting(2, "t", "retention.ms", "5000"),
+        setting(2, "t", "segment.bytes", "14"),
+        setting(2, "t", "vendor\x1b.token", "hunter2"),
+        setting(4, "", "log.retention.bytes", "1"),
+        setting(4, "2", "log.retention.bytes", "-1"),
+    ]);
+    kafka.metadata(&records);
+    let import = || imported_settings(&[kafka.0.path(), other.0.path()], "t", &[]);
+    let (settings, said) = import();
+    assert!(settings.ends_with("bytes=-1 retention.ms=5000 segment.bytes=1048576"), "{settings}");
+    assert!(said.contains("=14 becomes 1048576") && said.contains(".token is not imported"));
+    assert!(!said.contains("hunter2") && !said.contains('\x1b'), "{said}");
+
+    let assert_keeps_all = |why: &str| {
+        let (settings, said) = import();
+        assert_eq!(settings, format!("{KEEPS_ALL} segment.bytes=1048576"));
+        assert!(said.contains(&format!("retention.ms=5000 is not imported, because {why}")));
+    };
+    other.write("cleaner-offset-checkpoint", "0\n1\nt 0 1\n");
+    assert_keeps_all("Kafka may have compacted");
+    // A name that claims to be 4 GiB long.
+    records.push(vec![1, 4, 0, 2, 0xff, 0xff, 0xff, 0xff, 0x0f]);
+    other.metadata(&records);
+    assert_keeps_all("an unreadable copy");
+}
+
+/// A stopped Kafka with settings in a snapshot, and later changes in the log only.
+fn kafka_with_settings() -> Kafka {
+    const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
+    let settings = vec![(SNAPSHOTS.into(), "1".into())];
+    let mut kafka = Kafka::start(kafka::Options { settings, ..Default::default() }).expect("Kafka");
+    let mut link = Connection::open(kafka.address()).expect("it answers");
+    let own = [("cleanup.policy", "compact"), ("segment.ms", "7000"), ("flush.messages", "9")];
+    ["again", "table"].iter().try_for_each(|it| link.create_topic_with(it, 1, &own)).expect("made");
+    eventually("a snapshot has the topics", || {
+        let snapshot = fs::read(newest_metadata(&kafka, "checkpoint")?).ok()?;
+        String::from_utf8_lossy(&snapshot).contains("\x06table").then_some(())
+    });
+    kafka.stop();
+    let file = kafka.data_dir().with_file_name("server.properties");
+    let properties = fs::read_to_string(&file).expect("its settings");
+    fs::write(file, properties.replace(SNAPSHOTS, "#")).expect("our own folder");
+    kafka.restart().expect("Apache Kafka starts again");
+
+    let mut admin = Admin::connect(ClientConfig::new(kafka.address().to_string())).expect("up");
+    let set = |name: &str, value: &str| AlterOp::Set(name.into(), value.into());
+    let changes = [AlterOp::Delete("segment.ms".into()), set("retention.ms", "8000")];
+    admin.alter_configs(&Resource::Topic("table".into()), &changes).expect("changed");
+    admin.alter_configs(&Resource::AllBrokers, &[set("log.retention.ms", "9000")]).expect("set");
+    let mut link = Connection::open(kafka.address()).expect("it answers");
+    link.delete_topic("again").and_then(|()| link.create_topic("again", 2)).expect("recreated");
+    eventually("the partition exists", || kafka.data_dir().join("again-1").exists().then_some(()));
+    kafka.stop();
+    kafka
+}
+
+fn newest_metadata(kafka: &Kafka, extension: &str) -> Option<PathBuf> {
+    let files = fs::read_dir(kafka.data_dir().join("__cluster_metadata-0")).ok()?.flatten();
+    files.map(|it| it.path()).filter(|it| it.extension().is_some_and(|it| it == extension)).max()
+}
+
+#[test]
+#[ignore = "needs Java and Maven"]
+fn an_import_keeps_the_settings_that_apache_kafka_wrote() {
+    let kafka = kafka_with_settings();
+    let import = |topic, flags| imported_settings(&[&kafka.data_dir()], topic, flags);
+    let (settings, said) = import("table", &[]);
+    assert_eq!(settings, "cleanup.policy=compact retention.bytes=-1 retention.ms=8000");
+    assert!(said.contains("flush.messages is not imported"), "{said}");
+    assert!(said.contains("keeps cleanup.policy=compact retention.ms=8000"), "{said}");
+    assert_eq!(
+        import("again", &[]).0,
+        "cleanup.policy=delete retention.bytes=-1 retention.ms=9000"
+    );
+    assert_eq!(import("again", &["--topic-config=retention.ms=-1"]).0, KEEPS_ALL);
+
+    for (extension, value) in [("checkpoint", b"\x057000"), ("log", b"\x058000")] {
+        let file = newest_metadata(&kafka, extension).expect("a file");
+        let whole = fs::read(&file).expect("our own folder");
+        let at = whole.windows(5).position(|it| it == value).expect("the value is stored") + 1;
+        let mut flipped = whole.clone();
+        flipped[at] ^= 1;
+        for corrupt in [&flipped[..], &whole[..at]] {
+            fs::write(&file, corrupt).expect("our own folder");
+            let (settings, said) = import("table", &[]);
+            assert_eq!(settings, KEEPS_ALL);
+            assert!(said.contains("is corrupt") && said.contains("settings are not"), "{said}");
+        }
+        fs::write(&file, whole).expect("our own folder");
+    }
 }

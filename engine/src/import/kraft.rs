@@ -1,4 +1,4 @@
-//! The topics in Kafka's KRaft metadata log, with the number of replicas of each partition.
+//! The topics in Kafka's KRaft metadata log, with their settings and numbers of replicas.
 //!
 //! Only this log tells that a topic's last partitions, or all of them, are in no given directory.
 //! Failure: a copy that cannot be read completely is not used.
@@ -11,10 +11,12 @@ use std::{
 use super::{
     batches::{Batches, base_offset, segments},
     invalid,
+    settings::cluster_defaults,
     source::list,
 };
 use crate::{
     batch::{for_each_record, is_intact},
+    config::Overrides,
     error::Result,
     fields::Fields,
     limits::DECOMPRESSED_BATCH_CAP_BYTES,
@@ -27,8 +29,13 @@ const FRAME_VERSION: usize = 1;
 // Kafka's record types.
 const TOPIC_RECORD: usize = 2;
 const PARTITION_RECORD: usize = 3;
+const CONFIG_RECORD: usize = 4;
 const PARTITION_CHANGE_RECORD: usize = 5;
 const REMOVE_TOPIC_RECORD: usize = 9;
+
+// The resource types of a `ConfigRecord`.
+const TOPIC_RESOURCE: u8 = 2;
+const BROKER_RESOURCE: u8 = 4;
 
 /// The tag of the new replicas in a `PartitionChangeRecord`.
 const REPLICAS_TAG: usize = 2;
@@ -40,6 +47,10 @@ pub(super) struct Topic {
     pub(super) name: String,
     /// The number of replicas, by partition.
     pub(super) replicas: BTreeMap<i32, usize>,
+    /// Its own settings, over the cluster's dynamic defaults.
+    pub(super) settings: Overrides,
+    /// Whether another copy of the log was unreadable, which may have been newer.
+    pub(super) may_be_stale: bool,
 }
 
 /// One node's copy of the metadata log.
@@ -47,13 +58,23 @@ pub(super) struct Topic {
 struct Metadata {
     end: Offset,
     topics: BTreeMap<TopicId, Topic>,
+    topic_settings: BTreeMap<String, Overrides>,
+    broker_settings: BTreeMap<String, Overrides>,
 }
 
 /// The topics in the newest of the copies in `dirs`.
 pub(super) fn topics(dirs: &[PathBuf]) -> Vec<Topic> {
     let warn = |error: &_| crate::notice!("millrace: {error}; ignoring this copy of the metadata");
     let copies = dirs.iter().filter_map(|dir| Metadata::read(dir).inspect_err(warn).ok());
-    copies.max_by_key(|it| it.end).unwrap_or_default().topics.into_values().collect()
+    let mut readable = 0;
+    let mut newest = copies.inspect(|_| readable += 1).max_by_key(|it| it.end).unwrap_or_default();
+    let defaults = cluster_defaults(&newest.broker_settings);
+    for topic in newest.topics.values_mut() {
+        topic.settings.clone_from(&defaults);
+        topic.settings.extend(newest.topic_settings.remove(&topic.name).unwrap_or_default());
+        topic.may_be_stale = readable < dirs.len();
+    }
+    newest.topics.into_values().collect()
 }
 
 impl Metadata {
@@ -100,12 +121,17 @@ impl Metadata {
         let (kind, _version) = (varint(&mut fields)?, varint(&mut fields)?);
         match kind {
             TOPIC_RECORD => {
-                let length = compact_length(&mut fields)?;
-                let name = fields.text(length)?.to_owned();
+                let name = nullable_string(&mut fields)??;
                 let id = TopicId(fields.array()?);
-                self.topics.insert(id, Topic { id, name, replicas: BTreeMap::new() });
+                let (replicas, settings) = Default::default();
+                self.topics.insert(id, Topic { id, name, replicas, settings, may_be_stale: false });
             }
-            REMOVE_TOPIC_RECORD => drop(self.topics.remove(&TopicId(fields.array()?))),
+            REMOVE_TOPIC_RECORD => {
+                if let Some(topic) = self.topics.remove(&TopicId(fields.array()?)) {
+                    self.topic_settings.remove(&topic.name);
+                }
+            }
+            CONFIG_RECORD => self.apply_setting(fields)?,
             PARTITION_RECORD | PARTITION_CHANGE_RECORD => {
                 let (index, id) = (fields.i32()?, TopicId(fields.array()?));
                 let replicas = match kind {
@@ -120,13 +146,34 @@ impl Metadata {
         }
         Some(())
     }
+
+    fn apply_setting(&mut self, mut fields: Fields<'_>) -> Option<()> {
+        let resources = match fields.array()? {
+            [TOPIC_RESOURCE] => &mut self.topic_settings,
+            [BROKER_RESOURCE] => &mut self.broker_settings,
+            _ => return Some(()),
+        };
+        let settings = resources.entry(nullable_string(&mut fields)??).or_default();
+        let name = nullable_string(&mut fields)??;
+        match nullable_string(&mut fields)? {
+            Some(value) => settings.insert(name, value),
+            None => settings.remove(&name),
+        };
+        Some(())
+    }
+}
+
+/// Reads a string in the flexible encoding. The outer `None` means malformed.
+fn nullable_string(fields: &mut Fields<'_>) -> Option<Option<String>> {
+    let Some(length) = varint(fields)?.checked_sub(1) else { return Some(None) };
+    Some(Some(fields.text(length)?.to_owned()))
 }
 
 fn varint(fields: &mut Fields<'_>) -> Option<usize> {
     usize::try_from(fields.unsigned_varint()?).ok()
 }
 
-/// Reads the length of a string or an array in the flexible encoding. Null gives `None`.
+/// Reads the length of an array in the flexible encoding. Null gives `None`.
 fn compact_length(fields: &mut Fields<'_>) -> Option<usize> {
     varint(fields)?.checked_sub(1)
 }

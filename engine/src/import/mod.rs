@@ -1,7 +1,7 @@
 //! Topics out of the data directories of Apache Kafka into those of a node, while neither runs.
 //!
-//! Batches are copied as they lie, so offsets, timestamps and leader epochs stay. A topic has the
-//! settings that are given. Kafka's metadata log is read only to detect missing partitions.
+//! Batches are copied as they lie, so offsets, timestamps and leader epochs stay. Kafka's metadata
+//! log gives the topic settings, and reveals missing partitions.
 //!
 //! Invariant: a topic is there whole or not at all. Its copies have names that a start removes
 //! until all are durable, then those of strays, which a start takes back once the record that makes
@@ -11,6 +11,7 @@
 mod batches;
 mod kraft;
 mod replicas;
+mod settings;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,9 @@ use std::{
     io,
     path::{Path, PathBuf},
 };
+
+use settings::KEEP_ALL;
+pub use settings::{PORTABLE_SETTINGS, portable_value};
 
 use crate::{
     cluster::OnlyMember,
@@ -35,10 +39,6 @@ use crate::{
     txn::TRANSACTION_STATE_TOPIC,
     types::{LeaderEpoch, TopicId},
 };
-
-/// What an imported topic has unless told otherwise: the node's defaults might delete all of it.
-const KEEP_ALL: [(&str, &str); 3] =
-    [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
 
 /// What is said of a topic whose record could not be written.
 const IN_DOUBT: &str = "is either imported completely or not at all; start the broker to see which";
@@ -102,7 +102,7 @@ impl Import {
         self.found.keys()
     }
 
-    /// Imports one, with `settings`. Returns the number of its partitions, and of its records.
+    /// Imports one, with `settings` over Kafka's. Returns the numbers of partitions and records.
     ///
     /// # Errors
     /// One line, and the topic is not there: it exists already, a partition is missing or damaged
@@ -115,7 +115,8 @@ impl Import {
         }
         let found = self.found.get(name).cloned().unwrap_or_default();
         let count = found.count(name)?;
-        let given = settings.iter().map(|(name, value)| (&**name, &**value));
+        let carried = found.settings(name, settings)?;
+        let given = carried.kept.iter().chain(settings).map(|(name, value)| (&**name, &**value));
         let configs = KEEP_ALL.into_iter().chain(given).map(|it| (it.0.into(), Some(it.1.into())));
         let topic = NewTopic {
             partitions: count,
@@ -149,6 +150,7 @@ impl Import {
             );
         }
         found.warn_if_incomplete(name);
+        carried.report(name);
         Ok((transfers.len(), transfers.iter().map(|it| it.seen.records).sum()))
     }
 

@@ -8,8 +8,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{at, invalid, kraft};
+use super::{at, invalid, kraft, settings::Carried};
 use crate::{
+    config::Overrides,
     error::{Error, Kind, Result},
     io::{Disk, file::ReadOnlyDisk, probe},
     log::inspect::{self, Verified},
@@ -25,6 +26,9 @@ const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 
 /// Where it notes how far each log was committed.
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+
+/// Where it notes how far each compacted log was cleaned.
+const CLEANED: &str = "cleaner-offset-checkpoint";
 
 /// Where a replica notes the start offset of each leader epoch.
 const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
@@ -50,6 +54,8 @@ pub(super) struct Topic {
     set_aside: Vec<(i32, PathBuf)>,
     /// The topic of this name in Kafka's metadata log.
     metadata: Option<kraft::Topic>,
+    /// Whether Kafka's cleaner lists one of its partitions, or that list is unreadable.
+    may_be_compacted: bool,
 }
 
 /// The topics in `dirs` and in their metadata log, by name; an error if a directory is in use.
@@ -80,6 +86,7 @@ fn add_directory(data_dir: &Path, topics: &mut BTreeMap<String, Topic>) -> Resul
     let names = list(data_dir)?;
     let read = |name: &str| offsets(&data_dir.join(name));
     let noted = [read(LOG_STARTS)?, read(HIGH_WATERMARKS)?, read(RECOVERY_POINTS)?];
+    let cleaned = read(CLEANED).ok();
     for name in names {
         let dir = data_dir.join(&name);
         let aside = SET_ASIDE.iter().find_map(|end| name.strip_suffix(end)?.rsplit_once('.'));
@@ -90,6 +97,7 @@ fn add_directory(data_dir: &Path, topics: &mut BTreeMap<String, Topic>) -> Resul
             topic.set_aside.push((index, dir));
             continue;
         }
+        topic.may_be_compacted |= cleaned.as_ref().is_none_or(|it| it.contains_key(&name));
         let [log_start, high_watermark, recovery_point] =
             noted.each_ref().map(|it| it.get(&name).copied());
         let [log_start, recovery_point] =
@@ -126,12 +134,27 @@ impl Topic {
         )))
     }
 
+    /// The settings that it takes along, except those that the user has `given`.
+    pub(super) fn settings(&self, name: &str, given: &Overrides) -> Result<Carried> {
+        let Some(known) = self.known(self.id(name)?) else { return Ok(Carried::default()) };
+        let has_policy =
+            [&known.settings, given].iter().any(|it| it.contains_key("cleanup.policy"));
+        let doubt = if known.may_be_stale {
+            Some("an unreadable copy of the metadata may have a newer value")
+        } else {
+            // With log.cleanup.policy=compact in its server.properties, Kafka ignored retention.
+            (self.may_be_compacted && !has_policy).then_some("Kafka may have compacted the topic")
+        };
+        Ok(Carried::new(&known.settings, given, doubt))
+    }
+
     /// Warns about the partitions and replicas that the directories may lack.
     pub(super) fn warn_if_incomplete(&self, name: &str) {
         let Some(known) = self.id(name).ok().and_then(|id| self.known(id)) else {
             return crate::notice!(
-                "millrace: found no KRaft metadata for topic {name}, so a missing last partition \
-                 cannot be detected; check that its partition count in Kafka was {}",
+                "millrace: found no KRaft metadata for topic {name}, so its settings are not \
+                 imported and a missing last partition cannot be detected; check that its \
+                 partition count in Kafka was {}",
                 self.partitions.len()
             );
         };

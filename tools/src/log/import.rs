@@ -13,8 +13,8 @@ use crate::{
 
 /// Import topics from Apache Kafka's log directories; both brokers must be stopped
 ///
-/// Offsets and timestamps are preserved. Topic settings and consumer group offsets are not
-/// imported. An imported topic has unlimited retention until you configure it.
+/// Offsets and timestamps are preserved, and so are the topic settings in Kafka's metadata log. A
+/// topic without a retention setting there keeps all records. Group offsets are not imported.
 #[derive(Debug, Args)]
 pub struct Import {
     /// The log.dirs of all Kafka brokers, and metadata.log.dir if it is separate
@@ -23,7 +23,7 @@ pub struct Import {
     /// Comma-separated topics to import [default: all whose names do not start with __]
     #[arg(long, value_delimiter = ',')]
     topic: Vec<String>,
-    /// A setting for the imported topics, such as cleanup.policy=compact; may be repeated
+    /// A topic setting that overrides Kafka's, such as retention.ms=-1; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     topic_config: Vec<String>,
     #[command(flatten)]
