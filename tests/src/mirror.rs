@@ -228,7 +228,7 @@ pub fn assert_same<T: PartialEq + std::fmt::Debug>(what: &str, found: &[T], expe
 /// Checks that both clusters serve the same records of a topic in both isolation levels. Returns
 /// the number of records with `read_committed` and with `read_uncommitted`.
 pub fn assert_equal(from: &str, to: &str, topic: &str) -> [usize; 2] {
-    [Isolation::Committed, Isolation::Uncommitted].map(|isolation| {
+    Isolation::BOTH.map(|isolation| {
         let [source, copy] = [from, to].map(|side| read_topic(side, topic, isolation));
         assert_same(&format!("{topic} with {}", isolation.name()), &copy, &source);
         source.len()

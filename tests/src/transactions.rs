@@ -31,6 +31,9 @@ pub enum Isolation {
 }
 
 impl Isolation {
+    /// Both levels.
+    pub const BOTH: [Self; 2] = [Self::Committed, Self::Uncommitted];
+
     /// The value of the setting.
     #[must_use]
     pub fn name(self) -> &'static str {

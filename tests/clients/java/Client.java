@@ -50,7 +50,7 @@ public final class Client {
 
     private record Place(long offset, int records) {}
 
-    private record Group(String id, String protocol, int sessionTimeoutMs) {}
+    private record Group(String id, String protocol, int sessionTimeoutMs, String isolation) {}
 
     private final Map<TopicPartition, Integer> lanes = new HashMap<>();
     private final Map<TopicPartition, Long> limits = new HashMap<>();
@@ -91,7 +91,7 @@ public final class Client {
                 case "run" -> runs.add(new Run(words[1], words[2], words[3],
                         Integer.parseInt(words[4]), Integer.parseInt(words[6])));
                 case "group" ->
-                        group = new Group(words[1], words[2], Integer.parseInt(words[3]));
+                        group = new Group(words[1], words[2], Integer.parseInt(words[3]), words[4]);
                 case "limit" -> limits.put(lane(words), Long.parseLong(words[3]));
                 default -> throw new IllegalArgumentException(line);
             }
@@ -292,6 +292,7 @@ public final class Client {
         Map<String, Object> settings = new HashMap<>(Map.of(
                 "bootstrap.servers", bootstrap,
                 "group.id", group.id(),
+                "isolation.level", group.isolation(),
                 "enable.auto.commit", "false",
                 "auto.offset.reset", "earliest"));
         if (group.protocol().equals("consumer")) {

@@ -45,7 +45,9 @@ function readJob(path) {
         count: Number(count),
       })
     }
-    if (word === 'group') job.group = { id: words[0], sessionTimeoutMs: Number(words[2]) }
+    if (word === 'group') {
+      job.group = { id: words[0], sessionTimeoutMs: Number(words[2]), isolation: words[3] }
+    }
     if (word === 'limit') job.limits.set(`${words[0]} ${words[1]}`, BigInt(words[2]))
   }
   return job
@@ -196,6 +198,7 @@ async function produce(kafka, job, dumpPath) {
 async function share(kafka, job, dumpPath) {
   const consumer = kafka.consumer({
     groupId: job.group.id,
+    readUncommitted: job.group.isolation === 'read_uncommitted',
     sessionTimeout: job.group.sessionTimeoutMs,
     heartbeatInterval: HEARTBEAT_INTERVAL_MS,
     // Heartbeats are sent between fetches only.

@@ -90,6 +90,7 @@ async def share(job, dump):
         *job.topics,
         bootstrap_servers=job.bootstrap,
         group_id=job.group.id,
+        isolation_level=job.group.isolation,
         enable_auto_commit=False,
         auto_offset_reset="earliest",
         session_timeout_ms=job.group.session_timeout_ms,

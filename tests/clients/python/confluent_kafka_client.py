@@ -93,6 +93,7 @@ def share(job, dump):
     settings = {
         "bootstrap.servers": job.bootstrap,
         "group.id": group.id,
+        "isolation.level": group.isolation,
         "enable.auto.commit": False,
         "auto.offset.reset": "earliest",
     }

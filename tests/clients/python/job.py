@@ -13,7 +13,7 @@ HEARTBEAT_INTERVAL_MS = 1000
 
 Run = namedtuple("Run", "codec acks idempotent topic first count")
 Record = namedtuple("Record", "partition timestamp_ms key value headers")
-Group = namedtuple("Group", "id protocol session_timeout_ms limits")
+Group = namedtuple("Group", "id protocol session_timeout_ms isolation limits")
 
 
 class Job:
@@ -43,8 +43,8 @@ class Job:
             codec, acks, idempotent, *numbers = words
             self.runs.append(Run(codec, acks, idempotent == "true", *map(int, numbers)))
         elif word == "group":
-            group_id, protocol, session_timeout_ms = words
-            self.group = Group(group_id, protocol, int(session_timeout_ms), {})
+            group_id, protocol, session_timeout_ms, isolation = words
+            self.group = Group(group_id, protocol, int(session_timeout_ms), isolation, {})
         elif word == "limit":
             topic, partition, offset = map(int, words)
             self.group.limits[topic, partition] = offset

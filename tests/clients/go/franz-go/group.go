@@ -52,11 +52,16 @@ func share(job *harness.Job, out *harness.Dump, end string) error {
 
 func (m *member) options() []kgo.Opt {
 	group := m.job.Group
+	isolation := kgo.ReadUncommitted()
+	if group.Isolation == "read_committed" {
+		isolation = kgo.ReadCommitted()
+	}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(m.job.Bootstrap),
 		kgo.ConsumerGroup(group.ID),
 		kgo.ConsumeTopics(m.job.Topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.FetchIsolationLevel(isolation),
 		kgo.DisableAutoCommit(),
 		// What was read is committed before partitions go to others.
 		kgo.BlockRebalanceOnPoll(),

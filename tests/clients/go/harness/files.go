@@ -31,6 +31,7 @@ type Job struct {
 type Group struct {
 	ID, Protocol     string
 	SessionTimeoutMs int
+	Isolation        string
 	// Limits holds the highest offset to commit, for partitions that have such a limit.
 	Limits map[Lane]int64
 }
@@ -112,7 +113,8 @@ func readJob(path string) (*Job, error) {
 			job.runs = append(job.runs, run)
 		case "group":
 			group := &job.Group
-			_, err = fmt.Sscan(words, &group.ID, &group.Protocol, &group.SessionTimeoutMs)
+			_, err = fmt.Sscan(words, &group.ID, &group.Protocol, &group.SessionTimeoutMs,
+				&group.Isolation)
 		case "limit":
 			var lane Lane
 			var offset int64

@@ -27,6 +27,9 @@ func share(job *harness.Job, out *harness.Dump, end string) error {
 	config.Consumer.Offsets.AutoCommit.Interval = 100 * time.Millisecond
 	config.Consumer.Group.Session.Timeout = time.Duration(job.Group.SessionTimeoutMs) * time.Millisecond
 	config.Consumer.Group.Heartbeat.Interval = time.Second
+	if job.Group.Isolation == "read_committed" {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
 	group, err := sarama.NewConsumerGroup([]string{job.Bootstrap}, job.Group.ID, config)
 	if err != nil {
 		return err

@@ -7,6 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use millrace_tests::transactions::Isolation;
+
 use crate::Outcome;
 use crate::corpus::Profile;
 use crate::install::Places;
@@ -124,6 +126,17 @@ impl Client {
                 &[Protocol::Classic, Protocol::Consumer]
             }
             _ => &[Protocol::Classic],
+        }
+    }
+
+    /// Its default `isolation.level`.
+    #[must_use]
+    pub fn default_isolation(self) -> Isolation {
+        match self {
+            Self::Rdkafka | Self::Kcat | Self::ConfluentKafka | Self::Kafkajs => {
+                Isolation::Committed
+            }
+            _ => Isolation::Uncommitted,
         }
     }
 

@@ -129,6 +129,7 @@ impl<'a> Group<'a> {
                 group: name.clone(),
                 protocol,
                 session_timeout_ms: trial.session_timeout_ms,
+                isolation: client.default_isolation(),
                 limits: limited.map(limit).collect::<Outcome<_>>()?,
             });
             let sheet = trial.folder.join(format!("job-{number}"));

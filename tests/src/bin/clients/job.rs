@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use millrace_tests::transactions::Isolation;
+
 use crate::Outcome;
 use crate::corpus::{self, Corpus, PARTITIONS, TOPICS};
 use crate::dump::Lane;
@@ -68,6 +70,8 @@ pub struct Membership {
     pub protocol: Protocol,
     /// `session.timeout.ms`, which members of the classic protocol say themselves.
     pub session_timeout_ms: u64,
+    /// `isolation.level`.
+    pub isolation: Isolation,
     /// The offset up to which a partition is committed, where not all that is read is.
     pub limits: BTreeMap<Lane, i64>,
 }
@@ -138,8 +142,10 @@ impl Job {
             let JobRun { codec, acks, idempotent, topic, first, count } = run;
             line(format_args!("run {codec} {acks} {idempotent} {topic} {first} {count}"));
         }
-        if let Some(Membership { group, protocol, session_timeout_ms, limits }) = &self.membership {
-            line(format_args!("group {group} {} {session_timeout_ms}", protocol.word()));
+        if let Some(membership) = &self.membership {
+            let Membership { group, protocol, session_timeout_ms, isolation, limits } = membership;
+            let (protocol, isolation) = (protocol.word(), isolation.name());
+            line(format_args!("group {group} {protocol} {session_timeout_ms} {isolation}"));
             for ((topic, partition), offset) in limits {
                 line(format_args!("limit {topic} {partition} {offset}"));
             }
@@ -177,11 +183,13 @@ impl Job {
                     first: first.parse()?,
                     count: count.parse()?,
                 }),
-                ["group", group, protocol, session_timeout_ms] => {
+                ["group", group, protocol, session_timeout_ms, isolation] => {
+                    let named = Isolation::BOTH.into_iter().find(|it| it.name() == *isolation);
                     job.membership = Some(Membership {
                         group: (*group).to_owned(),
                         protocol: Protocol::parse(protocol)?,
                         session_timeout_ms: session_timeout_ms.parse()?,
+                        isolation: named.ok_or("job sheet: unknown isolation level")?,
                         limits: BTreeMap::new(),
                     });
                 }
@@ -244,6 +252,7 @@ mod tests {
             group: "some-readers".to_owned(),
             protocol: Protocol::Consumer,
             session_timeout_ms: 6_000,
+            isolation: Isolation::Committed,
             limits: limits.clone(),
         });
         let read = Job::parse(&job.text()).expect("a sheet");

@@ -8,6 +8,7 @@
 mod broker;
 mod client;
 mod compare;
+mod copy;
 mod corpus;
 mod dump;
 mod frames;
@@ -37,6 +38,7 @@ use group::Trial;
 use install::Places;
 use job::{Job, Protocol};
 use millrace_tests::install::Outcome;
+use millrace_tests::transactions::Isolation;
 
 /// Records that a group reads.
 const GROUP_RECORDS: usize = 10_000;
@@ -62,6 +64,12 @@ struct Options {
     /// The broker to start [default: target/release/millrace]
     #[arg(long, value_name = "FILE", conflicts_with = "bootstrap_server")]
     broker_binary: Option<PathBuf>,
+    /// Only check that the running broker serves the same records as this one
+    #[arg(long, value_name = "HOST:PORT", requires_all = ["bootstrap_server", "topic"])]
+    copy_of: Option<String>,
+    /// The topics for --copy-of (repeat); each partition must end with a plain record
+    #[arg(long, requires = "copy_of")]
+    topic: Vec<String>,
     /// Only these clients (repeat)
     #[arg(long, value_name = "NAME")]
     client: Vec<Client>,
@@ -148,10 +156,14 @@ fn run_all(options: &Options, work: &Path) -> Outcome<bool> {
         (None, None) => return Err("no broker".into()),
     };
     let bench = Bench { options, places, work, bootstrap };
-    for client in &usable {
-        bench.run(*client, &mut table);
+    if let Some(source) = &options.copy_of {
+        bench.read_copy(source, &usable, &mut table)?;
+    } else {
+        for client in &usable {
+            bench.run(*client, &mut table);
+        }
+        bench.share(&usable, &mut table);
     }
-    bench.share(&usable, &mut table);
     if let Some(broker) = own {
         let begun = Instant::now();
         let stopped = broker.stop();
@@ -283,6 +295,25 @@ impl Bench<'_> {
                 }
             });
         }
+    }
+
+    /// Has each client read a copy, and compares that with what librdkafka reads from `source`.
+    fn read_copy(&self, source: &str, clients: &[Client], table: &mut Table) -> Outcome<()> {
+        for isolation in Isolation::BOTH {
+            let read = |client: Client, bootstrap: &str| {
+                let group = format!("{}-{}", client.name(), now_ms()?);
+                let job = copy::job(bootstrap, &self.options.topic, &group, isolation);
+                copy::read(&mut client.prepare(&self.places)?, &job, &self.work.join(group))
+            };
+            let expected = read(Client::Rdkafka, source)?;
+            for client in clients {
+                let begun = Instant::now();
+                let found = read(*client, &self.bootstrap);
+                let compared = found.and_then(|found| copy::compare(&found, &expected));
+                table.row(*client, isolation.name(), expected.len(), begun.elapsed(), compared);
+            }
+        }
+        Ok(())
     }
 
     fn trial(&self, client: Client, protocol: Protocol) -> Outcome<Trial> {

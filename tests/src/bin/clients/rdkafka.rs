@@ -131,6 +131,7 @@ pub fn share(job: &Job, dump: &Path) -> Outcome<()> {
     let mut settings = config(job);
     settings.set("group.id", &membership.group).set("enable.auto.commit", "false");
     settings.set("auto.offset.reset", "earliest");
+    settings.set("isolation.level", membership.isolation.name());
     if membership.protocol == Protocol::Consumer {
         // The times of this protocol are the broker's.
         settings.set("group.protocol", "consumer");

@@ -29,6 +29,7 @@ pub fn share(job: &Job, dump: &Path) -> Outcome<()> {
     command.args(["-u", "-f", &format!("%t {FORMAT}"), "-X", "auto.offset.reset=earliest"]);
     command.args(["-X", "heartbeat.interval.ms=1000"]);
     command.args(["-X", &format!("session.timeout.ms={}", membership.session_timeout_ms)]);
+    command.args(["-X", &format!("isolation.level={}", membership.isolation.name())]);
     if !membership.limits.is_empty() {
         // kcat takes `enable.auto.commit` for a setting of its topics, which says nothing in a
         // group.
