@@ -15,6 +15,7 @@ use crate::{
     broker::{binary, fresh_folder, millrace},
     kernel::{self, Signal},
     port::free_ports,
+    wire::Connection,
 };
 
 /// How long anything may take before a test calls it a hang.
@@ -41,6 +42,8 @@ pub struct Node {
     settings: BTreeMap<String, String>,
     /// A command that runs the broker, such as `ip netns exec NAME`.
     launcher: Vec<String>,
+    /// The arguments of `java` before the settings file, if the node is Apache Kafka.
+    kafka: Option<Vec<String>>,
     address: SocketAddr,
     folder: PathBuf,
     process: Option<Child>,
@@ -70,6 +73,11 @@ impl Node {
         self.launcher = launcher.iter().map(|word| (*word).to_owned()).collect();
     }
 
+    /// Makes it a node of Apache Kafka, which `java` runs with these arguments.
+    pub fn run_kafka(&mut self, arguments: Vec<String>) {
+        self.kafka = Some(arguments);
+    }
+
     /// Its client listener.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
@@ -91,7 +99,8 @@ impl Node {
     /// Whether it runs as a broker, unless it has ended by itself.
     #[must_use]
     pub fn serves_clients(&self) -> bool {
-        self.process.is_some() && self.setting("process.roles").contains("broker")
+        self.process.is_some()
+            && self.settings.get("process.roles").is_none_or(|it| it.contains("broker"))
     }
 
     /// What it has logged in all its runs.
@@ -127,7 +136,23 @@ impl Node {
         let file = self.write_settings();
         self.log_start = self.log().len();
         let log = File::options().create(true).append(true).open(self.folder.join("server.log"));
-        let mut command: Command = millrace(self.launcher.first().map_or(binary(), Path::new));
+        let (mut command, log) = (self.command(), log.expect("a log file"));
+        command.arg(file).stdin(Stdio::null()).stdout(Stdio::null());
+        if self.kafka.is_some() {
+            command.stdout(log.try_clone().expect("a descriptor"));
+        }
+        kernel::end_with_parent(command.stderr(log));
+        self.process = Some(command.spawn().expect("the binary starts"));
+    }
+
+    /// Its command, up to the settings file.
+    fn command(&self) -> Command {
+        if let Some(arguments) = &self.kafka {
+            let mut java = Command::new("java");
+            java.args(arguments);
+            return java;
+        }
+        let mut command = millrace(self.launcher.first().map_or(binary(), Path::new));
         if let [_, arguments @ ..] = &self.launcher[..] {
             command.args(arguments).arg(binary());
         }
@@ -135,9 +160,8 @@ impl Node {
             // The variable of `MILLRACE_TEST_EXECUTOR` would win over the file.
             command.env_remove("MILLRACE_EXECUTOR");
         }
-        command.args(["serve", "--config"]).arg(file).stdin(Stdio::null()).stdout(Stdio::null());
-        kernel::end_with_parent(command.stderr(log.expect("a log file")));
-        self.process = Some(command.spawn().expect("the binary starts"));
+        command.args(["serve", "--config"]);
+        command
     }
 
     /// Waits for the ready line of this run. Panics with the log if the process ends instead.
@@ -146,6 +170,9 @@ impl Node {
             let ended = self.process.as_mut()?.try_wait().expect("our own child");
             let log = self.log().split_off(self.log_start);
             assert!(ended.is_none(), "the node ended with {ended:?}:\n{log}");
+            if self.kafka.is_some() {
+                return Connection::open(self.address).ok()?.api_versions().ok().map(drop);
+            }
             log.contains(" ready on ").then_some(())
         });
     }
@@ -230,7 +257,15 @@ impl Cluster {
             let settings =
                 base.iter().chain(settings).map(|(name, it)| ((*name).into(), (*it).into()));
             let (settings, launcher) = (settings.collect(), Vec::new());
-            Node { settings, launcher, address, folder: own, process: None, log_start: 0 }
+            Node {
+                settings,
+                launcher,
+                kafka: None,
+                address,
+                folder: own,
+                process: None,
+                log_start: 0,
+            }
         };
         Self { nodes: (0..hosts.len()).map(node).collect(), _folder: folder }
     }

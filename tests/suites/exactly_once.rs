@@ -11,7 +11,7 @@ use std::{
     process::{Child, Command, Stdio},
     sync::{
         atomic::{AtomicBool, Ordering},
-        mpsc::{self, Receiver, RecvTimeoutError},
+        mpsc::{self, RecvTimeoutError},
     },
     thread,
     time::{Duration, Instant, SystemTime},
@@ -37,7 +37,7 @@ use rdkafka::{
     producer::{BaseProducer, BaseRecord, Producer},
 };
 
-const INPUT: &str = "numbers";
+pub const INPUT: &str = "numbers";
 const PARTITIONS: i32 = 2;
 
 /// A multiple of `PARTITIONS`, so that each key stays in one partition. Flink's job has it too.
@@ -57,8 +57,8 @@ const COMMIT_INTERVAL_MS: u64 = 300;
 const WORKER_VARIABLE: &str = "MILLRACE_TEST_WORKER_OF";
 
 /// A Java worker lives for seconds, so its startup is most of the cost.
-const QUICK_START: &str = "-XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xmn96m -Xlog:disable \
-                           -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote";
+pub const QUICK_START: &str = "-XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xmn96m -Xlog:disable \
+                               -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote";
 
 const SETTINGS: [(&str, &str); 8] = [
     ("default.replication.factor", "3"),
@@ -73,13 +73,13 @@ const SETTINGS: [(&str, &str); 8] = [
 ];
 
 /// The values of each topic and key, in order.
-type Output = BTreeMap<(String, String), Vec<String>>;
+pub type Output = BTreeMap<(String, String), Vec<String>>;
 
 fn add(output: &mut Output, topic: &str, key: &str, value: &str) {
     output.entry((topic.to_owned(), key.to_owned())).or_default().push(value.to_owned());
 }
 
-fn count(output: &Output) -> usize {
+pub fn count(output: &Output) -> usize {
     output.values().map(Vec::len).sum()
 }
 
@@ -89,31 +89,33 @@ fn key_of(number: i64) -> String {
 
 /// The numbers from 0 that were written to the input topic.
 #[derive(Clone, Copy)]
-struct Input {
+pub struct Input {
     count: i64,
     start_ms: i64,
 }
 
 impl Input {
-    /// Writes numbers until the sender of `stop` is dropped.
-    fn write(bootstrap: &str, stop: &Receiver<()>) -> Self {
+    pub fn empty() -> Self {
         let now = SystemTime::UNIX_EPOCH.elapsed().expect("a clock after 1970").as_millis();
-        let mut input = Self { count: 0, start_ms: i64::try_from(now).expect("a plausible time") };
+        Self { count: 0, start_ms: i64::try_from(now).expect("a plausible time") }
+    }
+
+    /// Writes the next numbers for as long as `goes_on` accepts them.
+    pub fn write(mut self, bootstrap: &str, goes_on: impl Fn(i64) -> bool) -> Self {
         let mut config = librdkafka(bootstrap);
         let producer: BaseProducer =
             config.set("enable.idempotence", "true").create().expect("a producer");
-        let step = Duration::from_millis(STEP_MS.into());
-        while stop.recv_timeout(step) == Err(RecvTimeoutError::Timeout) {
-            let (key, value) = (key_of(input.count), input.count.to_string());
-            let partition = i32::try_from(input.count).expect("few records") % PARTITIONS;
+        while goes_on(self.count) {
+            let (key, value) = (key_of(self.count), self.count.to_string());
+            let partition = i32::try_from(self.count).expect("few records") % PARTITIONS;
             let record = BaseRecord::to(INPUT).partition(partition).key(&key).payload(&value);
-            let record = record.timestamp(input.timestamp(input.count));
+            let record = record.timestamp(self.timestamp(self.count));
             producer.send(record).map_err(|it| it.0).expect("queued");
             (0..2).for_each(|_| producer.poll(Duration::ZERO));
-            input.count += 1;
+            self.count += 1;
         }
         producer.flush(TIMEOUT).expect("the input is delivered");
-        input
+        self
     }
 
     fn timestamp(self, number: i64) -> i64 {
@@ -312,22 +314,22 @@ impl Run {
             }
         }
     }
+}
 
-    fn read(&self, isolation: Isolation) -> Output {
-        let (mut output, bootstrap) = (Output::new(), self.cluster.bootstrap());
-        for topic in self.topics {
-            for partition in 0..PARTITIONS {
-                for (_, key, value) in read_partition(&bootstrap, (topic, partition), isolation) {
-                    add(&mut output, topic, &key, &value);
-                }
+pub fn read(cluster: &Cluster, topics: [&str; 2], isolation: Isolation) -> Output {
+    let (mut output, bootstrap) = (Output::new(), cluster.bootstrap());
+    for topic in topics {
+        for partition in 0..PARTITIONS {
+            for (_, key, value) in read_partition(&bootstrap, (topic, partition), isolation) {
+                add(&mut output, topic, &key, &value);
             }
         }
-        output
     }
+    output
 }
 
 /// Panics with the first difference.
-fn assert_same(reader: &str, found: &Output, expected: &Output) {
+pub fn assert_same(reader: &str, found: &Output, expected: &Output) {
     for key in expected.keys().chain(found.keys()) {
         let [found, expected] =
             [found, expected].map(|it| it.get(key).map_or(&[][..], Vec::as_slice));
@@ -336,7 +338,7 @@ fn assert_same(reader: &str, found: &Output, expected: &Output) {
     }
 }
 
-fn variable(name: &str, default: u64) -> u64 {
+pub fn variable(name: &str, default: u64) -> u64 {
     env::var(name).map_or(default, |it| it.parse().unwrap_or_else(|_| panic!("{name}: no number")))
 }
 
@@ -350,8 +352,10 @@ fn check(
     println!("MILLRACE_TEST_SEED={seed} MILLRACE_TEST_KILLS={kills}");
     let (folder, mut random) = (fresh_folder("exactly-once"), Random::new(seed));
     let mut run = Run::new(topics, folder.path(), |bootstrap| command(bootstrap, folder.path()));
-    let (bootstrap, (keep_writing, stop)) = (run.cluster.bootstrap(), mpsc::sync_channel(0));
-    let writer = thread::spawn(move || Input::write(&bootstrap, &stop));
+    let (bootstrap, (keep_writing, stop)) = (run.cluster.bootstrap(), mpsc::sync_channel::<()>(0));
+    let step = Duration::from_millis(STEP_MS.into());
+    let goes_on = move |_| stop.recv_timeout(step) == Err(RecvTimeoutError::Timeout);
+    let writer = thread::spawn(move || Input::empty().write(&bootstrap, goes_on));
     let started = Instant::now();
     run.worker.start();
     run.wait_for_commit();
@@ -373,8 +377,8 @@ fn check(
     });
     run.wait_until_no_transaction_is_open();
     assert_same("the consumer that followed", &run.followed, &wanted);
-    assert_same("a new consumer", &run.read(Isolation::Committed), &wanted);
-    let aborted = count(&run.read(Isolation::Uncommitted)) - count(&wanted);
+    assert_same("a new consumer", &read(&run.cluster, topics, Isolation::Committed), &wanted);
+    let aborted = count(&read(&run.cluster, topics, Isolation::Uncommitted)) - count(&wanted);
     println!(
         "{} numbers, {} committed and {aborted} aborted results; {} kills left a transaction open",
         input.count,
@@ -396,17 +400,23 @@ fn java_worker(name: &str, program: Java) -> impl Fn(&str, &Path) -> Command {
     }
 }
 
+pub fn streams_worker() -> impl Fn(&str, &Path) -> Command {
+    java_worker("streams", Java { class: "SumsAndPairs", heap_mib: 384, options: &[] })
+}
+
+/// Adds the results of the Streams worker.
+pub fn add_sums_and_pairs(input: Input, output: &mut Output) {
+    let window = |number| input.timestamp(number) / WINDOW_MS * WINDOW_MS;
+    input.add_sums(output, |number| format!("{}@{}", key_of(number), window(number)));
+    for low in 0..input.count - PAIR_DISTANCE {
+        add(output, "pairs", &low.to_string(), &format!("{low}+{}", low + PAIR_DISTANCE));
+    }
+}
+
 #[test]
 #[ignore = "long: minutes of kills; needs Java and Maven"]
 fn kafka_streams_aggregates_windows_and_joins() {
-    let program = Java { class: "SumsAndPairs", heap_mib: 384, options: &[] };
-    check(["sums", "pairs"], java_worker("streams", program), |input, output| {
-        let window = |number| input.timestamp(number) / WINDOW_MS * WINDOW_MS;
-        input.add_sums(output, |number| format!("{}@{}", key_of(number), window(number)));
-        for low in 0..input.count - PAIR_DISTANCE {
-            add(output, "pairs", &low.to_string(), &format!("{low}+{}", low + PAIR_DISTANCE));
-        }
-    });
+    check(["sums", "pairs"], streams_worker(), add_sums_and_pairs);
 }
 
 #[test]

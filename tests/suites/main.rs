@@ -49,6 +49,7 @@ mod memory_and_idle;
 mod mirror_broker;
 mod mirror_copy;
 mod mirror_cut_over;
+mod mirror_kafka;
 mod monitoring;
 mod native_client;
 mod native_groups;

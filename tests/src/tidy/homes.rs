@@ -126,6 +126,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/examples/",
             "tests/suites/",
             "tests/src/cluster_records.rs",
+            "tests/src/mirror.rs",
             "tests/src/bin/clients/",
             "tests/src/bin/churn/",
             "tests/src/bin/chaos/",

@@ -1,0 +1,92 @@
+//! Consumer groups that read a topic in several parts, each part with a new member.
+
+use std::time::Duration;
+
+use millrace_tests::{
+    cluster::eventually,
+    cluster_records::librdkafka,
+    mirror::{Process, Record, assert_same},
+};
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
+
+use super::clusters::tool;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Client {
+    Java,
+    Librdkafka,
+}
+
+/// A `read_committed` group, and all that its members have read.
+pub struct Group {
+    id: String,
+    client: Client,
+    protocol: &'static str,
+    topic: String,
+    /// The partition, timestamp and key of each record. Offsets change on the way back to Kafka.
+    read: Vec<(i32, i64, String)>,
+}
+
+impl Group {
+    /// One group for each group protocol.
+    pub fn both(client: Client, topic: &str) -> [Self; 2] {
+        ["classic", "consumer"].map(|protocol| {
+            let id = format!("{topic}-{client:?}-{protocol}");
+            Self { id, client, protocol, topic: topic.to_owned(), read: Vec::new() }
+        })
+    }
+
+    /// A member joins, reads `count` records, commits and leaves.
+    pub fn read(&mut self, bootstrap: &str, count: usize) {
+        let wanted = self.read.len() + count;
+        match self.client {
+            Client::Java => self.read_with_java(bootstrap, count),
+            Client::Librdkafka => self.read_with_librdkafka(bootstrap, count),
+        }
+        assert_eq!(self.read.len(), wanted, "{}", self.id);
+    }
+
+    /// Reads the rest. The group must then have read each of `all` once, in order.
+    pub fn finish(mut self, bootstrap: &str, all: &[Record]) {
+        self.read(bootstrap, all.len() - self.read.len());
+        self.read.sort_by_key(|it| it.0);
+        assert_same(&self.id, &self.read, &all.iter().map(identity).collect::<Vec<_>>());
+    }
+
+    fn read_with_librdkafka(&mut self, bootstrap: &str, count: usize) {
+        let mut config = librdkafka(bootstrap);
+        config.set("group.id", &self.id).set("group.protocol", self.protocol);
+        config.set("enable.auto.commit", "false").set("auto.offset.reset", "earliest");
+        let consumer: BaseConsumer = config.create().expect("a consumer");
+        consumer.subscribe(&[&self.topic]).expect("a subscription");
+        for _ in 0..count {
+            let poll = || consumer.poll(Duration::from_millis(100))?.ok();
+            let message = eventually(&format!("{} gets a record", self.id), poll);
+            self.read.push(identity(&Record::from(&message)));
+        }
+        consumer.commit_consumer_state(CommitMode::Sync).expect("committed");
+    }
+
+    fn read_with_java(&mut self, bootstrap: &str, count: usize) {
+        let mut java = tool("org.apache.kafka.tools.consumer.ConsoleConsumer");
+        java.args(["--bootstrap-server", bootstrap, "--topic", &self.topic, "--group", &self.id]);
+        java.args(["--from-beginning", "--isolation-level", "read_committed"]);
+        java.args(["--max-messages", &count.to_string()]);
+        java.args(["--command-property", &format!("group.protocol={}", self.protocol)]);
+        for field in ["timestamp=true", "partition=true", "key=true", "value=false"] {
+            java.args(["--formatter-property", &format!("print.{field}")]);
+        }
+        let mut process = Process::spawn(&mut java);
+        assert!(process.wait().success());
+        self.read.extend(process.log().lines().filter_map(|line| {
+            let (timestamp, rest) = line.strip_prefix("CreateTime:")?.split_once("\tPartition:")?;
+            let (partition, key) = rest.split_once('\t')?;
+            Some((partition.parse().ok()?, timestamp.parse().ok()?, key.to_owned()))
+        }));
+    }
+}
+
+fn identity(record: &Record) -> (i32, i64, String) {
+    let timestamp = record.timestamp.to_millis().expect("a timestamp");
+    (record.partition, timestamp, record.key.clone().expect("a key"))
+}

@@ -1,0 +1,8 @@
+//! `millrace mirror` with Apache Kafka as its source. All tests are ignored.
+
+mod clusters;
+mod groups;
+mod kills;
+mod load;
+mod moves;
+mod secured;
