@@ -68,22 +68,31 @@ impl Group {
     }
 
     fn read_with_java(&mut self, bootstrap: &str, count: usize) {
-        let mut java = tool("org.apache.kafka.tools.consumer.ConsoleConsumer");
-        java.args(["--bootstrap-server", bootstrap, "--topic", &self.topic, "--group", &self.id]);
-        java.args(["--from-beginning", "--isolation-level", "read_committed"]);
-        java.args(["--max-messages", &count.to_string()]);
-        java.args(["--command-property", &format!("group.protocol={}", self.protocol)]);
-        for field in ["timestamp=true", "partition=true", "key=true", "value=false"] {
-            java.args(["--formatter-property", &format!("print.{field}")]);
-        }
-        let mut process = Process::spawn(&mut java);
-        assert!(process.wait().success());
-        self.read.extend(process.log().lines().filter_map(|line| {
+        let protocol = format!("--command-property=group.protocol={}", self.protocol);
+        let flags = ["--group", &self.id, &protocol, "--formatter-property=print.value=false"];
+        let lines = console_consumer(bootstrap, &self.topic, count, &flags);
+        self.read.extend(lines.iter().filter_map(|line| {
             let (timestamp, rest) = line.strip_prefix("CreateTime:")?.split_once("\tPartition:")?;
             let (partition, key) = rest.split_once('\t')?;
             Some((partition.parse().ok()?, timestamp.parse().ok()?, key.to_owned()))
         }));
     }
+}
+
+/// The lines that Kafka's console consumer prints for `count` committed records.
+pub fn console_consumer(bootstrap: &str, topic: &str, count: usize, flags: &[&str]) -> Vec<String> {
+    let mut java = tool("org.apache.kafka.tools.consumer.ConsoleConsumer");
+    java.args(["--bootstrap-server", bootstrap, "--topic", topic, "--from-beginning"]);
+    java.args(["--isolation-level", "read_committed", "--max-messages", &count.to_string()]);
+    for field in ["timestamp", "partition", "key"] {
+        java.arg(format!("--formatter-property=print.{field}=true"));
+    }
+    let mut process = Process::spawn(java.args(flags));
+    assert!(process.wait().success());
+    let mut lines: Vec<_> = process.log().lines().map(str::to_owned).collect();
+    lines.retain(|line| line.contains("\tPartition:"));
+    assert_eq!(lines.len(), count);
+    lines
 }
 
 fn identity(record: &Record) -> (i32, i64, String) {

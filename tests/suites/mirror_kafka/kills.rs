@@ -12,13 +12,14 @@ use millrace_net::client::admin::{AlterOp, Election, OffsetSpec, Resource};
 use millrace_tests::{
     cluster::{Cluster, eventually},
     cluster_admin::partitions_at,
-    mirror::{Mirror, Process, assert_equal, assert_equal_last_values, read_topic},
+    mirror::{Mirror, Process, assert_equal, assert_equal_last_values, assert_same, read_topic},
     random::Random,
     transactions::{Isolation, end_offsets},
 };
 
 use super::{
     clusters::{SPREAD, kafka, millrace, old_kafka, started},
+    groups::console_consumer,
     load::{Load, PARTITIONS, Writer},
 };
 use crate::exactly_once::variable;
@@ -242,6 +243,18 @@ fn the_copy_of_kafka_4_4_is_equal_and_all_clients_read_it() {
     assert!(clients.status().expect("the program starts").success());
 }
 
+/// The sorted records of `formats` as Kafka's console consumer prints them. librdkafka 2.12 aborts
+/// if it gets the old formats in a new version of Fetch.
+fn read_formats(bootstrap: &str, count: usize) -> Vec<String> {
+    let escaped = "value.deserializer=org.apache.kafka.common.serialization.BytesDeserializer";
+    let flags = ["--formatter-property", "print.offset=true", "--formatter-property", escaped];
+    let lines = console_consumer(bootstrap, "formats", count, &flags).into_iter();
+    // Format v2 always has a timestamp type.
+    let mut lines: Vec<_> = lines.map(|it| it.replace("NO_TIMESTAMP", "CreateTime:-1")).collect();
+    lines.sort();
+    lines
+}
+
 /// The message formats in which node 1 stores `formats-0`.
 fn stored_formats(source: &mut Cluster) -> BTreeSet<u8> {
     let mut formats = BTreeSet::new();
@@ -278,7 +291,10 @@ fn the_copy_of_kafka_3_9_with_zookeeper_and_old_formats_is_equal() {
         }
     }
     drop(writers);
-    let run = Run::check(source);
-    let [records, _] = assert_equal(&from, &run.target.bootstrap(), "formats");
-    println!("formats: {records} records");
+    let count = offsets(&mut source, "formats", OffsetSpec::Latest).iter().sum::<i64>();
+    let (run, count) = (Run::check(source), usize::try_from(count).expect("a count"));
+    let to = run.target.bootstrap();
+    assert_same("formats", &read_formats(&to, count), &read_formats(&from, count));
+    assert_eq!(read_topic(&to, "formats", Isolation::Committed).len(), count);
+    println!("formats: {count} records");
 }
