@@ -81,6 +81,30 @@ fn pipelined_requests_apply_in_order_and_a_repeated_one_doubles_nothing() {
 }
 
 #[test]
+fn a_fetch_returns_only_empty_batches_only_at_the_log_end() {
+    // Each large batch exceeds the fetch size. With small segments, it also starts a new one.
+    for segment_bytes in ["2000000", "100000000"] {
+        let (mut broker, target) = Target::start(options(&[]), &[("segment.bytes", segment_bytes)]);
+        let large = |offset| plain(offset, &"v".repeat(1 << 20));
+        for batch in [large(0), gap(1, 4), gap(5, 5), large(10), gap(11, 9)] {
+            target.append(&[batch]);
+        }
+        for place in ["tail", "disk", "cache"] {
+            if place == "disk" {
+                broker.kill();
+                broker.restart();
+            }
+            let mut connection = Connection::open(target.0).expect("a connection");
+            for (from, base) in [(1, 10), (7, 10), (12, 11)] {
+                let batches = connection.fetch(TOPIC, 0, from).expect("batches");
+                let first = Header::from_prefix(&batches).expect("a batch");
+                assert_eq!(first.base_offset, Offset(base), "{place}, from offset {from}");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_log_can_start_at_a_high_offset() {
     let (mut broker, target) = Target::start(options(&[]), &[("cleanup.policy", "compact")]);
     let span = i64::from(i32::MAX);

@@ -4,8 +4,9 @@ use std::cmp::Ordering;
 
 use super::Partition;
 use crate::{
+    batch::Header,
     error::Kind,
-    io::Env,
+    io::{Env, buf::Chain},
     log::{AbortedIndex, ColdRead, Read},
     planted::{Bug, is_planted},
     replica::Leader,
@@ -43,7 +44,10 @@ impl<E: Env> Partition<E> {
         match self.log().read(from, read.max_bytes as usize, up_to) {
             Read::Ready(chain) => {
                 assert!(!chain.is_empty(), "a ready read holds a batch at least");
-                fetched.set_records(chain, &self.aborted_for(read));
+                let aborted = self.aborted_for(read);
+                if let Some(cold) = self.accept(read, &mut fetched, chain, &aborted) {
+                    return Reading::Cold(fetched, cold, aborted);
+                }
             }
             Read::Empty => {}
             Read::OutOfRange if self.is_yet_to_be_copied(from) => {}
@@ -53,35 +57,65 @@ impl<E: Env> Partition<E> {
         Reading::Done(fetched)
     }
 
+    /// Puts `batches` into `fetched`. If all are empty, the next ones replace them: kafkajs and
+    /// sarama never get past a response without records. Returns the disk read that this needs.
+    fn accept(
+        &self,
+        read: &ReadSpec,
+        fetched: &mut Fetched,
+        mut batches: Chain,
+        aborted: &AbortedIndex,
+    ) -> Option<ColdRead> {
+        // The log's offsets may have moved beyond what `aborted` covers.
+        let Fetched { last_stable_offset, high_watermark, .. } = *fetched;
+        let up_to = Offset(if read.read_committed { last_stable_offset } else { high_watermark });
+        let read_from = |from| self.log().read(from, read.max_bytes as usize, up_to);
+        let cold = loop {
+            match end_if_empty(&batches).map(read_from) {
+                Some(Read::Ready(next)) => batches = next,
+                Some(Read::Cold(cold)) => break Some(cold),
+                Some(Read::Empty | Read::OutOfRange) | None => break None,
+            }
+        };
+        fetched.set_records(batches, aborted);
+        cold
+    }
+
     /// Goes on with a read whose bytes are on disk.
     pub(in crate::shard) async fn read_disk(
         &self,
         read: &ReadSpec,
         mut begun: Fetched,
-        cold: ColdRead,
+        mut cold: ColdRead,
         aborted: AbortedIndex,
     ) -> Fetched {
-        match self.log().read_cold(cold).await {
-            Ok(chain) => begun.set_records(chain, &aborted),
-            // Retention may have taken the segment between the look-up and the read.
-            Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
-                let leads = self.leads();
-                return begun.failed(if leads {
-                    Failure::OffsetOutOfRange
-                } else {
-                    Failure::NotOwner
-                });
-            }
-            Err(error) => {
-                if error.kind() == Kind::Corrupt {
-                    self.report_corruption(&error);
+        loop {
+            match self.log().read_cold(cold).await {
+                Ok(chain) if chain.is_empty() => return begun,
+                Ok(chain) => match self.accept(read, &mut begun, chain, &aborted) {
+                    Some(next) => cold = next,
+                    None => return begun,
+                },
+                // Retention may have taken the segment between the look-up and the read.
+                Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
+                    let leads = self.leads();
+                    return begun.failed(if leads {
+                        Failure::OffsetOutOfRange
+                    } else {
+                        Failure::NotOwner
+                    });
                 }
-                // Clients retry at the new leader, whose copy is probably intact.
-                let failure = if self.leads() { error.kind().into() } else { Failure::NotOwner };
-                return begun.failed(failure);
+                Err(error) => {
+                    if error.kind() == Kind::Corrupt {
+                        self.report_corruption(&error);
+                    }
+                    // Clients retry at the new leader, whose copy is probably intact.
+                    let failure =
+                        if self.leads() { error.kind().into() } else { Failure::NotOwner };
+                    return begun.failed(failure);
+                }
             }
         }
-        begun
     }
 
     /// How much a read could bring, without reading.
@@ -193,4 +227,16 @@ impl<E: Env> Partition<E> {
             _ => Ok(()),
         }
     }
+}
+
+/// The offset after `batches`, if none of them has a record.
+fn end_if_empty(batches: &Chain) -> Option<Offset> {
+    let (mut at, mut end) = (0, None);
+    while let Some(header) = Header::from_chain(batches, at) {
+        if header.record_count != 0 {
+            return None;
+        }
+        (at, end) = (at + header.size_bytes(), Some(header.next_offset()));
+    }
+    end
 }
