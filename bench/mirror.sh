@@ -94,7 +94,7 @@ start_brokers() {
 start_copiers() {
   printf '%s\n' clusters=old,new "old.bootstrap.servers=$old" "new.bootstrap.servers=$new" \
     'old->new.'{enabled=true,topics=events,producer.override.{batch.size=262144,linger.ms=10}} \
-    'new->old.emit.heartbeats.enabled=false' "tasks.max=$(nproc)" new.plugin.discovery=service_load \
+    'new->old.emit.heartbeats.enabled=false' "tasks.max=$(nproc)" \
     new.{session,rebalance}.timeout.ms=600000 replication.factor=1 \
     {{checkpoints,heartbeats,offset-syncs}.topic,{offset,status,config}.storage}.replication.factor=1 \
     > "$work/mm2.properties"
@@ -102,7 +102,8 @@ start_copiers() {
     org.apache.kafka.connect.mirror.MirrorMaker "$work/mm2.properties"
   start millrace "$millrace" mirror run "${sides[@]}" --topic events
   wait_for mirrormaker target_has old.events 0
-  load --duration "$preheat" --rate $((records / 32))
+  # The load fails if it falls behind its rate, which does not matter for a warm-up.
+  load --duration "$preheat" --rate $((records / 32)) 2>> "$out/load.log" || true
   local copier
   for copier in millrace mirrormaker; do
     wait_for $copier target_has "${copy[$copier]}" "$(count "$old" events)"
