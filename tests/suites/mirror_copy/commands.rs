@@ -63,9 +63,10 @@ fn records_that_reach_the_source_after_the_cut_over_are_reported() {
     let (source, target, mirror) = pair(1);
     produce(&source, ("t", 0), 3, 10);
     mirror.succeeds(&TO_END);
-    for change in [MirrorChange::Seal, MirrorChange::Open { ends: vec![Offset(3)] }] {
-        admin(&target).change_mirrors(&[("t".to_owned(), change)]).expect("changed");
-    }
+    let change = |it| admin(&target).change_mirrors(&[("t".to_owned(), it)]).expect("changed");
+    change(MirrorChange::Seal);
+    assert_says(&mirror.fails(&TO_END), &["topic t is sealed"]);
+    change(MirrorChange::Open { ends: vec![Offset(3)] });
     produce(&target, ("t", 0), 1, 20);
     assert_says(&mirror.succeeds(&VERIFY_NOW), &["3 offsets"]);
     assert_says(&mirror.succeeds(&["status"]), &["open"]);
@@ -75,6 +76,11 @@ fn records_that_reach_the_source_after_the_cut_over_are_reported() {
     assert_says(&mirror.fails(&["status"]), &[text]);
     assert_says(&mirror.fails(&VERIFY_NOW), &[text]);
     wait_for_end(&target, ("t", 0), 4);
+
+    link(source.address()).delete_topic("t").expect("deleted");
+    Mirror::new(&target.bootstrap(), &source.bootstrap()).succeeds(&TO_END);
+    wait_for_end(&source, ("t", 0), 4);
+    mirror.succeeds(&["status"]);
 }
 
 #[test]
@@ -83,6 +89,7 @@ fn mistakes_are_explained_and_change_nothing() {
     assert_says(&mirror.fails(&["run", "--topic=nope"]), &["source: topic nope"]);
     assert_says(&mirror.fails(&["run", "--topic=__consumer_offsets"]), &["internal topic"]);
     assert_says(&mirror.fails(&["verify", "--include=x.*"]), &["no topic is selected"]);
+    assert_says(&mirror.fails(&["run", "--exit-at-end", "--include=x"]), &["no topic is selected"]);
     let refused = mirror.fails(&["run", "--exit-at-end", "--replication-factor=3"]);
     assert_says(&refused, &["t-0 stopped: cannot create it on the target"]);
     assert_says(

@@ -1,5 +1,6 @@
 //! A source that no longer has what was copied stops the partition, and nothing is deleted.
 
+use millrace_net::client::group::{Committed, Offsets};
 use millrace_tests::{
     broker::{Broker, binary, millrace},
     cluster::{Cluster, eventually},
@@ -7,7 +8,7 @@ use millrace_tests::{
 };
 
 use super::{
-    TO_END, VERIFY_NOW, assert_says, batch, end_of, link, options, pair, produce,
+    TO_END, VERIFY_NOW, admin, assert_says, batch, end_of, link, options, pair, produce,
     scripted::{self, Log},
     wait_for_end,
 };
@@ -134,4 +135,40 @@ fn an_unclean_election_stops_a_running_mirror() {
     source.nodes().iter_mut().for_each(|node| node.kill());
     eventually("the stop is stored", || mirror.fails(&["status"]).find("has diverged"));
     assert_eq!(end_of(&target, "t"), 2);
+}
+
+#[test]
+fn changing_the_settings_afterwards_does_not_hide_a_missed_tombstone() {
+    let log = Log::of([batch(0, 0, &[("a", "1")])]).compacted("1");
+    let (source, _target, mirror) = scripted::start([("raised", log.clone()), ("plain", log)]);
+    mirror.succeeds(&TO_END);
+    let cleaned = Log::of([batch(2, 0, &[("b", "1")])]);
+    source.change("raised", |log| *log = cleaned.clone().compacted("3600000"));
+    source.change("plain", |log| *log = cleaned);
+    for _ in 0..2 {
+        let output = mirror.fails(&["run", "--exit-at-end", "--retry-stopped"]);
+        assert_says(&output, &["raised-0 stopped: a tombstone", "plain-0 stopped: a tombstone"]);
+    }
+}
+
+#[test]
+fn a_stop_holds_back_only_its_own_group_offsets_and_any_mirror_can_lift_it() {
+    let (source, target, mirror) = pair(2);
+    (0..2).for_each(|partition| produce(&source, ("t", partition), 2, 10));
+    mirror.succeeds(&TO_END);
+    let (mut ours, group) = (admin(&target), "__millrace_mirror");
+    let mut checkpoints = ours.group_offsets(group).expect("read");
+    checkpoints.values_mut().next().expect("a checkpoint").metadata += "some reason";
+    ours.alter_group_offsets(group, &checkpoints).expect("stored");
+    let offsets = Offsets::from([0, 1].map(|it| (("t".into(), it), Committed::at(2))));
+    admin(&source).alter_group_offsets("g", &offsets).expect("stored");
+    mirror.fails(&TO_END);
+    assert!(ours.group_offsets("g").expect("read").keys().map(|it| it.1).eq([1]));
+
+    let mut run = mirror.spawn(&["run"]);
+    run.wait_for("t-0 stopped: some reason");
+    mirror.succeeds(&["run", "--exit-at-end", "--retry-stopped"]);
+    produce(&source, ("t", 0), 1, 10);
+    wait_for_end(&target, ("t", 0), 3);
+    mirror.succeeds(&["status"]);
 }

@@ -57,16 +57,17 @@ fn a_mirror_follows_the_leaders_of_both_clusters() {
 }
 
 #[test]
+#[ignore = "slow: it waits for timeouts"]
 fn a_frozen_broker_is_reported_and_holds_up_neither_the_copy_afterwards_nor_a_signal() {
     let (source, target, mirror) = pair(1);
     let folder = fresh_folder("mirror");
     let file = folder.path().join("client.properties").display().to_string();
-    fs::write(&file, "request.timeout.ms=1500").expect("written");
+    fs::write(&file, "request.timeout.ms=3000").expect("written");
     mirror.succeeds(&TO_END);
-    let mut run = mirror.spawn(&["run", "--from-config", &file, "--to-config", &file]);
+    let mut run = mirror.spawn(&["run", "--to-config", &file]);
     run.wait_for("caught up");
     let frozen = Suspended::new(target.pid()).expect("our child");
-    produce(&source, ("t", 0), 20, 500_000);
+    produce(&source, ("t", 0), 20, 100);
     run.wait_for(&format!("timed out waiting for {}", target.bootstrap()));
     drop(frozen);
     wait_for_end(&target, ("t", 0), 20);

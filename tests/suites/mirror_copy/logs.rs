@@ -6,7 +6,9 @@ use millrace_engine::{
     batch::{BatchBuilder, BatchOptions, NewRecord},
     types::{Offset, ProducerId, ProducerIdAndEpoch},
 };
-use millrace_tests::{mirror::assert_equal, random::Random, transactions::end_offsets};
+use millrace_tests::{
+    cluster_records, mirror::assert_equal, random::Random, transactions::end_offsets,
+};
 
 use super::{
     TO_END, VERIFY_NOW, assert_says, batch, end_of, link,
@@ -29,7 +31,11 @@ fn gaps_of_any_width_keep_the_offsets() {
     log.start = (1 << 33) + 1;
     let empty = Log { start: 1 << 32, ..Log::default() };
     let (source, target, mirror) = scripted::start([("t", log), ("empty", empty)]);
-    assert!(!mirror.succeeds(&TO_END).contains("skipped"));
+    let output = mirror.succeeds(&TO_END);
+    assert!(
+        output.contains("t-0 is not compacted, but") && !output.contains("skipped"),
+        "{output}"
+    );
     let starts = ["t", "empty"].map(|it| link(target.address()).start_offset(it, 0).expect(it));
     assert_eq!((starts, end_of(&target, "empty")), ([(1 << 33) + 1, 1 << 32], 1 << 32));
     mirror.succeeds(&VERIFY_NOW);
@@ -148,4 +154,24 @@ fn verify_compares_compacted_topics_by_the_last_value_of_each_key() {
         "4 of 6 partitions",
     ];
     assert_says(&mirror.fails(&VERIFY_NOW), &expected);
+}
+
+#[test]
+fn a_wrong_offset_in_the_last_batch_of_a_response_is_not_taken_for_a_gap() {
+    let mut log = numbered(12);
+    log.batches[2].1[7] = 9;
+    let (source, target, mirror) = scripted::start([("t", log.clone())]);
+    source.script().fetch_bytes = 3 * log.batches[0].1.len();
+    assert_says(&mirror.fails(&TO_END), &["the source's batch at offset 2 is corrupt"]);
+    assert_eq!(end_of(&target, "t"), 2);
+}
+
+#[test]
+fn a_batch_that_the_target_refuses_and_a_source_that_returns_nothing_are_named() {
+    let without_sequence = Log::of([cluster_records::batch((7, -1), &[("a", "1")])]);
+    let silent = Log { batches: vec![(5, Vec::new())], ..Log::default() };
+    let (_source, _target, mirror) = scripted::start([("a", without_sequence), ("b", silent)]);
+    let mut run = mirror.spawn(&["run"]);
+    run.wait_for("a-0 stopped: the target does not accept the batch at offset 0");
+    run.wait_for("b-0, trying again: the source returns no records at offset 0");
 }

@@ -8,6 +8,8 @@ use millrace_engine::{
     types::Offset,
 };
 
+use super::budget::lock_decompression;
+
 /// One of [`Batches`].
 #[derive(Clone, Debug)]
 pub struct Batch {
@@ -31,6 +33,7 @@ impl Batches {
         let is_upgraded = is_old_format(records, 0);
         let (mut bytes, mut result) = (records.clone(), Ok(()));
         if is_upgraded {
+            let _alone = lock_decompression();
             let mut upgraded = Vec::new();
             result = upgrade_messages(&records.to_vec(), Offset(from), &mut upgraded);
             bytes = Slice::copy_of(&upgraded).into();

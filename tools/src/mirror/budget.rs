@@ -20,6 +20,12 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Lets one thread at a time decompress a batch that may be large.
+pub fn lock_decompression() -> MutexGuard<'static, ()> {
+    static DECOMPRESSION: Mutex<()> = Mutex::new(());
+    lock(&DECOMPRESSION)
+}
+
 #[derive(Debug)]
 pub struct Budget {
     /// Held by the thread that waits for memory, so that small responses cannot starve a large one.

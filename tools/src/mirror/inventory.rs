@@ -15,9 +15,9 @@ use crate::failure::{Failure, Outcome};
 /// What the operator can do about a copy that cannot continue.
 pub const COPY_AGAIN: &str = "to copy the topic again, delete it on the target";
 
-/// How a selected topic stands on the target.
+/// The status of a selected topic on the target.
 #[derive(Clone, Debug)]
-pub enum Standing<'a> {
+pub enum TopicStatus<'a> {
     /// Only the source has it.
     Absent(&'a TopicInfo),
     /// It is or was copied from this source.
@@ -30,7 +30,7 @@ pub enum Standing<'a> {
     Blocked(String),
 }
 
-impl<'a> Standing<'a> {
+impl<'a> TopicStatus<'a> {
     /// The target's topic, if it came from this source.
     pub fn copy(&self) -> Option<&'a MirroredTopic> {
         match self {
@@ -110,7 +110,7 @@ impl Inventory {
 
     /// The selected topics of the source, and the copies that came from it. Without the source's
     /// part, these are all selected copies.
-    pub fn topics<'a>(&'a self, selection: &'a Selection) -> BTreeMap<&'a str, Standing<'a>> {
+    pub fn topics<'a>(&'a self, selection: &'a Selection) -> BTreeMap<&'a str, TopicStatus<'a>> {
         let originals = self.source.iter().flat_map(|it| it.topics.values());
         let originals = originals.filter(|it| !it.internal).map(|it| &it.name);
         let copies = self.mirrors.topics.iter().filter(|(_, copy)| {
@@ -118,7 +118,7 @@ impl Inventory {
             origin.is_some_and(|it| self.source_id().is_none_or(|id| id == it.cluster_id))
         });
         let names = originals.chain(copies.map(|it| it.0)).chain(selection.named());
-        names.filter(|it| selection.contains(it)).map(|it| (&**it, self.standing(it))).collect()
+        names.filter(|it| selection.contains(it)).map(|it| (&**it, self.status(it))).collect()
     }
 
     /// The number of partitions that `topic` has on the source.
@@ -137,7 +137,7 @@ impl Inventory {
         self.source.as_ref()?.topics.get(topic)
     }
 
-    fn standing(&self, name: &str) -> Standing<'_> {
+    fn status(&self, name: &str) -> TopicStatus<'_> {
         let copy = self.mirrors.topics.get(name);
         let Some((copy, origin)) = copy.and_then(|it| Some((it, it.mirror.source.as_ref()?)))
         else {
@@ -148,21 +148,21 @@ impl Inventory {
                     "the target has a topic of this name that is not a copy; delete it there, or \
                      leave it out with --exclude"
                 }
-                Some(original) => return Standing::Absent(original),
+                Some(original) => return TopicStatus::Absent(original),
             };
-            return Standing::Blocked(reason.to_owned());
+            return TopicStatus::Blocked(reason.to_owned());
         };
-        let Some(source_id) = self.source_id() else { return Standing::Mirrored(copy) };
+        let Some(source_id) = self.source_id() else { return TopicStatus::Mirrored(copy) };
         if source_id != origin.cluster_id {
-            return Standing::Blocked(other_cluster(&origin.cluster_id, source_id));
+            return TopicStatus::Blocked(other_cluster(&origin.cluster_id, source_id));
         }
         let is_other =
             |id| id != origin.topic_id && ![id, origin.topic_id].contains(&TopicId::NONE);
         match self.original(name) {
-            _ if copy.mirror.state != MirrorState::Copying => Standing::Mirrored(copy),
-            None => Standing::Deleted(copy),
-            Some(original) if is_other(original.topic_id) => Standing::Recreated(copy),
-            Some(_) => Standing::Mirrored(copy),
+            _ if copy.mirror.state != MirrorState::Copying => TopicStatus::Mirrored(copy),
+            None => TopicStatus::Deleted(copy),
+            Some(original) if is_other(original.topic_id) => TopicStatus::Recreated(copy),
+            Some(_) => TopicStatus::Mirrored(copy),
         }
     }
 }

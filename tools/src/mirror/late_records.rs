@@ -3,31 +3,30 @@
 use std::collections::BTreeMap;
 
 use millrace_net::client::{
-    admin::{Admin, MirrorState, OffsetSpec},
+    admin::{Admin, MirrorState, MirrorSupport, OffsetSpec},
     config::IsolationLevel,
     error::Result,
-    mirror::Leader,
 };
 
-use super::{checkpoints::Key, inventory::Inventory, selection::Selection};
+use super::{checkpoints::Key, inventory::Inventory, selection::Selection, sync::is_from};
 
 /// Up to this many offsets are read, to tell records from the markers that a fence lets through.
 const MARKERS_MAX: i64 = 1_000;
 
-/// A message for each selected partition that has such records.
+/// A message for each selected partition that has such records. Fails if one cannot be checked.
 pub fn find(
     source: &mut Admin,
     inventory: &Inventory,
     selection: &Selection,
 ) -> Result<BTreeMap<Key, String>> {
     let mut cut_at = BTreeMap::new();
-    for (name, standing) in inventory.topics(selection) {
-        if let Some(copy) = standing.copy().filter(|it| it.mirror.state == MirrorState::Open) {
+    for (name, status) in inventory.topics(selection) {
+        if let Some(copy) = status.copy().filter(|it| it.mirror.state == MirrorState::Open) {
             let ends = copy.mirror.ends.iter().map(|it| it.0).chain(std::iter::repeat(0));
             cut_at.extend(inventory.keys(name).zip(ends));
         }
     }
-    cut_at.retain(|key, _| inventory.source().and_then(|it| Leader::of(it, key)).is_some());
+    cut_at.retain(|key, _| key.1 < inventory.source_partitions(&key.0));
     let mut late = BTreeMap::new();
     for (key, end) in
         source.list_offsets_of(&cut_at.keys().cloned().collect(), OffsetSpec::Latest)?
@@ -41,6 +40,18 @@ pub fn find(
             );
             late.insert(key, text);
         }
+    }
+    // On the way back, the source copies the target's own records.
+    if !late.is_empty()
+        && source.mirror_support() == Ok(MirrorSupport::Ready)
+        && let Ok(mut copies) = source.describe_mirrors().map(|it| it.topics)
+    {
+        let target_id = inventory.target().cluster_id.as_deref().unwrap_or_default();
+        copies.retain(|_, it| {
+            is_from(it, target_id)
+                && matches!(it.mirror.state, MirrorState::Copying | MirrorState::Sealed)
+        });
+        late.retain(|key, _| !copies.contains_key(&*key.0));
     }
     Ok(late)
 }

@@ -1,4 +1,4 @@
-//! `millrace mirror`: copies topics from another cluster with their offsets, and moves over to them.
+//! `millrace mirror`: copies topics from another cluster with their offsets, and cuts over.
 
 #![allow(dead_code, reason = "the commands are being added")]
 

@@ -8,14 +8,14 @@ use std::{
 };
 
 use clap::Args;
-use millrace_net::client::admin::{Admin, End};
+use millrace_net::client::admin::{Admin, End, MirrorState};
 
 use super::{
     checkpoints::{Checkpoint, Key},
     copier::{Copier, Options},
     inventory::Inventory,
     late_records,
-    selection::{Selection, TopicFlags},
+    selection::{NO_TOPIC, Selection, TopicFlags},
     sides::{SideFlags, Sides},
     sync::Syncer,
     warnings::{Retries, counted, grouped, warn},
@@ -187,6 +187,7 @@ impl Follower {
         self.copier.finish(&mut self.target)?;
         self.sync(&running)?;
         self.report_late_records()?;
+        self.check_selection()?;
         match self.copier.stopped().len() + self.late.len() {
             0 => Ok(format!("Copied {} to the end.", counted(ends.len(), "partition"))),
             count => Err(Failure::line(format!(
@@ -202,14 +203,24 @@ impl Follower {
         }
     }
 
-    /// Skips topics with a stopped or unchecked partition, whose offsets may name other records.
+    /// Leaves out stopped and unchecked partitions, whose offsets may name other records.
     fn sync(&mut self, running: &BTreeMap<Key, Option<Checkpoint>>) -> Outcome {
-        let stopped = self.copier.stopped();
-        let mut topics = BTreeSet::from_iter(running.keys().map(|it| &*it.0));
-        for key in running.iter().filter(|it| it.1.is_none()).map(|it| it.0).chain(stopped.keys()) {
-            topics.remove(&*key.0);
+        let checked = running.iter().filter(|it| it.1.is_some()).map(|it| it.0.clone());
+        Ok(self.syncer.pass(&mut self.source, &mut self.target, &checked.collect())?)
+    }
+
+    /// Fails if no topic is selected, or one is sealed and so cannot reach its end.
+    fn check_selection(&mut self) -> Outcome {
+        let inventory = Inventory::of(&mut self.source, &mut self.target)?;
+        let topics = inventory.topics(&self.selection);
+        let mut copies = topics.iter().filter_map(|(name, it)| Some((name, it.copy()?)));
+        match copies.find(|it| it.1.mirror.state == MirrorState::Sealed) {
+            Some((name, _)) => Err(Failure::line(format!(
+                "topic {name} is sealed by an unfinished cut-over; repeat or cancel that"
+            ))),
+            None if topics.is_empty() => Err(Failure::line(NO_TOPIC)),
+            None => Ok(()),
         }
-        Ok(self.syncer.pass(&mut self.source, &mut self.target, &Vec::from_iter(topics))?)
     }
 
     fn report_late_records(&mut self) -> Outcome {

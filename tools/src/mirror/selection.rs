@@ -17,6 +17,9 @@ const INTERNAL: [&str; 6] = [
     "__millrace_mirror",
 ];
 
+/// The error for a selection that matches nothing.
+pub const NO_TOPIC: &str = "no topic is selected; check --from, --include and --exclude";
+
 /// The flags that select topics.
 #[derive(Clone, Debug, Args)]
 pub struct TopicFlags {

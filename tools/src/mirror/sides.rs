@@ -101,7 +101,7 @@ impl Side {
     }
 
     /// The same cluster, with timeouts that leave a call time to try another broker.
-    pub fn impatient(&self) -> Self {
+    pub fn with_short_timeouts(&self) -> Self {
         let mut side = self.with_timeout(10_000);
         side.config.default_api_timeout_ms = self.config.default_api_timeout_ms.min(30_000);
         side

@@ -58,7 +58,9 @@ pub enum Appended {
     Committed(i64),
     /// A batch did not start at the log end, or the topic is not being copied.
     Outdated,
-    /// A batch is corrupt or invalid, for this reason.
+    /// A batch is corrupt, for this reason.
+    Corrupt(String),
+    /// A batch is invalid or exceeds a limit of the broker, for this reason.
     Rejected(String),
 }
 
@@ -102,7 +104,10 @@ fn appended(result: AppendResult) -> Result<Appended> {
     match result.error_code {
         ErrorCode::None => Ok(Appended::Committed(result.log_end)),
         ErrorCode::OffsetOutOfRange | ErrorCode::PolicyViolation => Ok(Appended::Outdated),
-        ErrorCode::CorruptMessage | ErrorCode::InvalidRecord => {
+        ErrorCode::CorruptMessage => {
+            Ok(Appended::Corrupt(result.error_message.unwrap_or_default()))
+        }
+        ErrorCode::InvalidRecord => {
             Ok(Appended::Rejected(result.error_message.unwrap_or_default()))
         }
         code => Err(ClientError::refused(code, result.error_message.as_deref())),

@@ -57,7 +57,7 @@ impl Connection {
         self.throttled_until
     }
 
-    /// Waits out a throttle, and sends a fetch. `wanted` has each partition's offset and byte limit.
+    /// Waits out a throttle, and sends a fetch. `wanted` has offsets and byte limits.
     ///
     /// # Errors
     /// If the connection fails, or the broker is older than Kafka 0.11.

@@ -1,4 +1,4 @@
-//! Asks one broker for metadata, log start offsets, the ends of leader epochs and open transactions.
+//! Asks one broker for metadata, log starts, the ends of leader epochs and open transactions.
 
 use std::{collections::HashMap, time::Instant};
 

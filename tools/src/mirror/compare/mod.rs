@@ -36,7 +36,7 @@ pub enum Obstacle {
 
 impl Obstacle {
     /// A state that is expected to pass.
-    pub fn passing(text: impl Into<String>) -> Self {
+    pub fn retriable(text: impl Into<String>) -> Self {
         Self::Error(ClientError::new(Kind::Unreachable, text))
     }
 
@@ -128,7 +128,7 @@ impl Comparison {
         // Only the first partition of a fetch gets a batch that is above the limits.
         self.empty_fetches += u32::from(is_first);
         if offsets.end <= from || self.empty_fetches > EMPTY_FETCHES_MAX {
-            return Err(Obstacle::passing(format!(
+            return Err(Obstacle::retriable(format!(
                 "the {side} returns no records at offset {from}"
             )));
         }

@@ -13,7 +13,10 @@ use millrace_engine::{
     limits::DECOMPRESSED_BATCH_CAP_BYTES,
 };
 
-use crate::mirror::batches::{Batch, Batches};
+use crate::mirror::{
+    batches::{Batch, Batches},
+    budget::lock_decompression,
+};
 
 /// Has a random key, so that no producer can choose records that collide.
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
@@ -90,6 +93,7 @@ impl<'a> Reader<'a> {
     }
 
     fn decode(&mut self, header: &Header, payload: &Chain) -> Option<()> {
+        let _alone = lock_decompression();
         let bytes = record_bytes(header, payload, DECOMPRESSED_BATCH_CAP_BYTES).ok()?;
         for record in Records::new(header, &bytes) {
             let digest = Digest::of(header, &record.ok()?);

@@ -55,7 +55,7 @@ impl Context {
         self.table().save(target)
     }
 
-    /// Asks for an early look at the leaders.
+    /// Asks for an early metadata refresh.
     pub fn request_metadata(&self) {
         self.wants_metadata.store(true, Relaxed);
     }

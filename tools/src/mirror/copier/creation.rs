@@ -10,7 +10,7 @@ use millrace_net::client::{
 };
 
 use crate::mirror::{
-    inventory::{Inventory, Standing},
+    inventory::{Inventory, TopicStatus},
     selection::Selection,
     sync::topic_settings,
 };
@@ -28,11 +28,11 @@ impl Creation<'_> {
     /// Returns the errors by topic, or `None` if nothing was missing.
     pub fn run(mut self, selection: &Selection) -> Option<BTreeMap<String, ClientError>> {
         let (mut absent, mut results) = (Vec::new(), Vec::new());
-        for (name, standing) in self.inventory.topics(selection) {
+        for (name, status) in self.inventory.topics(selection) {
             let count = self.inventory.source_partitions(name);
-            match standing {
-                Standing::Absent(topic) if count > 0 => absent.push(topic),
-                Standing::Mirrored(copy)
+            match status {
+                TopicStatus::Absent(topic) if count > 0 => absent.push(topic),
+                TopicStatus::Mirrored(copy)
                     if copy.mirror.state == MirrorState::Copying && copy.partitions < count =>
                 {
                     results.push((name, self.target.create_partitions(name, count)));

@@ -44,11 +44,19 @@ pub struct Cursor {
     overtaken: Vec<ProducerIdAndEpoch>,
     /// A high watermark that the copy has yet to reach, and when the source had it.
     goal: Option<(i64, i64)>,
+    unexplained_gap: Option<i64>,
 }
 
 impl Cursor {
     pub fn new(sent: Checkpoint, source_start: i64, overtaken: Vec<ProducerIdAndEpoch>) -> Self {
-        Self { has_begun: sent.offset > 0, sent, source_start, overtaken, goal: None }
+        Self {
+            has_begun: sent.offset > 0,
+            sent,
+            source_start,
+            overtaken,
+            goal: None,
+            unexplained_gap: None,
+        }
     }
 
     pub fn checkpoint(&self) -> &Checkpoint {
@@ -57,6 +65,11 @@ impl Cursor {
 
     pub fn source_start(&self) -> i64 {
         self.source_start
+    }
+
+    /// The start of the first gap that was filled although the topic is not compacted.
+    pub fn unexplained_gap(&self) -> Option<i64> {
+        self.unexplained_gap
     }
 
     pub fn fetch_offset(&self) -> i64 {
@@ -79,7 +92,7 @@ impl Cursor {
             self.sent.safe_ms = fetched.time_ms.start;
         }
         let behind_ms = fetched.time_ms.end - self.sent.safe_ms;
-        let exceeded_ms = fetched.tombstone_ms.filter(|it| behind_ms > *it && !starts_anew);
+        let exceeded_ms = self.sent.tombstone_ms.filter(|it| behind_ms > *it && !starts_anew);
         let mut output = Output { batches: &batches, copied: Vec::new(), run: 0..0, wide: 0 };
         // The start of a log that has records can lie inside a batch, so only that batch tells.
         let first = batches.list().first().map(|it| it.header.base_offset.0.min(fetched_at));
@@ -89,10 +102,20 @@ impl Cursor {
         let mut count = 0;
         for batch in batches.list().iter().take(fetched.batches_max) {
             let header = &batch.header;
+            let follows_gap = header.base_offset.0 > self.sent.offset;
+            // No CRC covers the base offset, so it is trusted once the next batch agrees with it.
+            let is_last = batches.end().filter(|it| *it < fetched.offsets.end)
+                == Some(header.next_offset().0);
+            if follows_gap && is_last && (count > 0 || !fetched.is_first) {
+                break;
+            }
             match self.objection(header, fetched.offsets.end, exceeded_ms) {
                 Some(reason) if count == 0 => return Err(reason),
                 Some(_) => break,
                 None => count += 1,
+            }
+            if follows_gap && self.sent.offset >= fetched_at && self.sent.tombstone_ms.is_none() {
+                self.unexplained_gap.get_or_insert(self.sent.offset);
             }
             // Only an empty batch can start below the copy's end. Its remainder is a gap.
             let is_whole = header.base_offset.0 >= self.sent.offset;
@@ -106,7 +129,7 @@ impl Cursor {
                 self.sent.epoch = Some(header.partition_leader_epoch.0).filter(|it| *it >= 0);
             }
         }
-        self.note_source_end(fetched.offsets.end, fetched.time_ms.start);
+        self.note_source_end(fetched);
         Ok((output.finish(), count))
     }
 
@@ -176,13 +199,14 @@ impl Cursor {
         self.sent.offset >= end
     }
 
-    fn note_source_end(&mut self, end: i64, time_ms: i64) {
-        let sent = &mut self.sent;
+    fn note_source_end(&mut self, fetched: &Fetched<'_>) {
+        let (sent, end, time_ms) = (&mut self.sent, fetched.offsets.end, fetched.time_ms.start);
         (sent.source_end, sent.seen_ms) = (end.max(sent.offset), time_ms);
         let goals = [self.goal.take(), Some((end, time_ms))];
         for (end, time_ms) in goals.into_iter().flatten() {
             if sent.offset >= end {
                 (sent.complete_ms, sent.safe_ms) = (time_ms, sent.safe_ms.max(time_ms));
+                sent.tombstone_ms = fetched.tombstone_ms;
             } else {
                 self.goal.get_or_insert((end, time_ms));
             }
@@ -193,8 +217,9 @@ impl Cursor {
 /// The reason to stop at a batch that cannot be copied.
 pub fn corrupt(offset: i64, what: &str) -> String {
     format!(
-        "the source's batch at offset {offset} is corrupt or invalid ({what}); make another \
-         replica the leader or delete the records, and run the mirror with --retry-stopped"
+        "the source's batch at offset {offset} is corrupt ({what}); make an intact replica the \
+         leader, and run the mirror with --retry-stopped; without such a replica, delete the \
+         source's records up to that batch, which loses all earlier records on both sides"
     )
 }
 

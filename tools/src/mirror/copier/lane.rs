@@ -31,7 +31,7 @@ const APPENDS_IN_FLIGHT: usize = 4;
 const APPEND_TIMEOUT: Duration = Duration::from_secs(15);
 const FETCH_WAIT_MS: i32 = 250;
 
-/// The longest sleep between two looks at the assignment.
+/// The longest sleep between two checks for a new assignment.
 const TICK: Duration = Duration::from_millis(50);
 
 /// A lane that has caught up pauses between fetches, so that each request carries more records.

@@ -69,7 +69,8 @@ pub struct Copier(Arc<Context>);
 impl Copier {
     /// Creates the missing topics and partitions, and starts to copy.
     pub fn start(sides: &Sides, selection: Selection, options: Options) -> Outcome<Self> {
-        let (source, target) = (sides.source.impatient(), sides.target.impatient());
+        let (source, target) =
+            (sides.source.with_short_timeouts(), sides.target.with_short_timeouts());
         let (mut admins, saver) =
             ((source.quiet_admin()?, target.quiet_admin()?), target.quiet_admin()?);
         require_support(&mut admins.1)?;

@@ -23,6 +23,9 @@ const HEARTBEAT: Duration = Duration::from_secs(2);
 const BACKOFF: Duration = Duration::from_millis(100);
 const BACKOFF_DOUBLINGS: u32 = 4;
 
+/// A source that reads remote storage may return nothing a few times.
+const STALLS_MAX: u32 = 20;
+
 /// The pause after another mirror was faster. This one is then a standby that reads little.
 const STANDBY: Duration = Duration::from_millis(500);
 
@@ -34,6 +37,8 @@ pub struct Partition {
     /// When the next check is due or, with a cursor, the next heartbeat.
     due: Instant,
     failures: u32,
+    /// Fetches in a row that started with this partition and returned none of its records.
+    stalls: u32,
     /// After a rejected append: its end, and the number of batches per append up to there. Halving
     /// that number finds the bad batch, and copies all before it.
     bisection: Option<(i64, usize)>,
@@ -50,7 +55,7 @@ pub struct Receipt {
 
 impl Partition {
     pub fn new(route: Route) -> Self {
-        Self { route, cursor: None, due: Instant::now(), failures: 0, bisection: None }
+        Self { route, cursor: None, due: Instant::now(), failures: 0, stalls: 0, bisection: None }
     }
 
     pub fn route(&self) -> &Route {
@@ -120,6 +125,7 @@ impl Partition {
         }
         let (cursor, offsets) = self.cursor.as_mut().zip(chunk.offsets)?;
         let (before, start) = (cursor.checkpoint().clone(), cursor.source_start());
+        let known_gap = cursor.unexplained_gap();
         let advanced = cursor.advance(&Fetched {
             records: &chunk.records,
             offsets,
@@ -130,7 +136,17 @@ impl Partition {
         });
         let checkpoint = cursor.checkpoint().clone();
         let source = cursor.source_start()..checkpoint.source_end;
+        if let Some(at) = cursor.unexplained_gap().filter(|_| known_gap.is_none()) {
+            let name = self.route.name();
+            warn(&format!("{name} is not compacted, but has a gap at offset {at} on the source"));
+        }
         let (records, batches) = advanced.map_err(|reason| self.stop(reason)).ok()?;
+        let is_stalled = records.is_empty() && self.is_behind();
+        self.stalls = if is_stalled { self.stalls.saturating_add(is_first.into()) } else { 0 };
+        if self.stalls > STALLS_MAX {
+            let cause = format!("the source returns no records at offset {from}, below its end");
+            context.retries.report(&format!("copy {}", self.route.name()), &cause);
+        }
         let now = Instant::now();
         if records.is_empty() && source.start == start && now < self.due {
             return None;
@@ -163,8 +179,12 @@ impl Partition {
                 self.failures = 0;
                 self.route.progress.advance(checkpoint);
             }
-            Ok(Appended::Rejected(what)) if batches <= 1 => self.stop(corrupt(from, &what)),
-            Ok(Appended::Rejected(_)) => {
+            Ok(Appended::Corrupt(what)) if batches <= 1 => self.stop(corrupt(from, &what)),
+            Ok(Appended::Rejected(what)) if batches <= 1 => self.stop(format!(
+                "the target does not accept the batch at offset {from} ({what}); if that is one of \
+                 its limits, raise it, and run the mirror with --retry-stopped"
+            )),
+            Ok(Appended::Corrupt(_) | Appended::Rejected(_)) => {
                 self.bisection = Some((checkpoint.offset, batches / 2));
                 self.check_after(Duration::ZERO);
             }

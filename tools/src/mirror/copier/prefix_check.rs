@@ -70,7 +70,9 @@ pub fn check(
     step(all.iter_mut(), "source", probes, |it, chunk| {
         it.is_out_of_range = chunk.is_out_of_range;
         let is_answered = chunk.is_out_of_range || chunk.offsets.is_some();
-        is_answered.then_some(()).ok_or_else(|| Obstacle::passing("the source's quota is used up"))
+        is_answered
+            .then_some(())
+            .ok_or_else(|| Obstacle::retriable("the source's quota is used up"))
     })?;
     let starts = |it: &[&mut Candidate<'_>]| {
         source.log_starts(&Vec::from_iter(it.iter().map(|it| &it.route.source)))
@@ -132,7 +134,7 @@ fn check_identity(
         let expected = &candidate.route.source;
         let found = Leader::of(&cluster, &(expected.topic.clone(), expected.partition));
         if !is_same_cluster || found.as_ref() != Some(expected) {
-            candidate.verdict = Err(Obstacle::passing("the source's leader has changed"));
+            candidate.verdict = Err(Obstacle::retriable("the source's leader has changed"));
         }
     }
     Ok(())
@@ -163,9 +165,17 @@ impl<'a> Candidate<'a> {
         self.checkpoint.as_ref()?.epoch
     }
 
+    fn is_compacted(&self) -> bool {
+        self.checkpoint
+            .as_ref()
+            .and_then(|it| it.tombstone_ms)
+            .or(self.route.tombstone_ms)
+            .is_some()
+    }
+
     fn set_end(&mut self, appended: Appended) -> Verdict {
         let Appended::Committed(end @ 0..) = appended else {
-            return Err(Obstacle::passing("the target's topic is not in the state copying"));
+            return Err(Obstacle::retriable("the target's topic is not in the state copying"));
         };
         self.end = end;
         self.checkpoint.take_if(|it| it.offset > end);
@@ -184,7 +194,7 @@ impl<'a> Candidate<'a> {
 
     fn compare_from(&mut self, offset: i64) {
         let offsets = offset.max(self.source_start)..self.end;
-        self.comparison = Comparison::new(offsets, self.route.tombstone_ms.is_some());
+        self.comparison = Comparison::new(offsets, self.is_compacted());
     }
 
     fn check_epoch(&mut self, found: Option<(i32, i64)>) -> Verdict {
@@ -199,7 +209,7 @@ impl<'a> Candidate<'a> {
             )));
         }
         if known < *epoch && *offset > self.source_start {
-            if self.route.tombstone_ms.is_none() {
+            if !self.is_compacted() {
                 return Err(diverged(&format!("it lacks the records of leader epoch {epoch}")));
             }
             // A replica that was built from a compacted log can lack an epoch without any loss.
@@ -219,8 +229,11 @@ impl<'a> Candidate<'a> {
             Checkpoint { safe_ms: findings.newest_ms.min(now_ms()), ..Checkpoint::default() };
         let mut checkpoint = self.checkpoint.unwrap_or(guess);
         if self.end <= self.source_start {
-            checkpoint.safe_ms = now_ms();
+            (checkpoint.safe_ms, checkpoint.tombstone_ms) = (now_ms(), None);
         }
+        // Raising the setting brings no tombstone back. Each change of it leads to a check.
+        checkpoint.tombstone_ms =
+            checkpoint.tombstone_ms.into_iter().chain(self.route.tombstone_ms).min();
         let unchanged = checkpoint.epoch.filter(|_| checkpoint.offset == self.end);
         (checkpoint.offset, checkpoint.epoch) = (self.end, findings.last_epoch.or(unchanged));
         checkpoint.source_end = checkpoint.source_end.max(self.end);

@@ -9,6 +9,7 @@ use millrace_net::client::admin::{Admin, Mirrors};
 
 use crate::{
     failure::Outcome,
+    groups::now_ms,
     mirror::{
         budget::lock,
         checkpoints::{self, Checkpoint, Key, copy_name},
@@ -60,9 +61,10 @@ impl Progress {
     }
 
     /// Notes a passed check or a committed append. A stopped partition keeps its checkpoint.
-    pub fn advance(&self, checkpoint: Checkpoint) {
+    pub fn advance(&self, mut checkpoint: Checkpoint) {
         let mut state = lock(&self.state);
         if state.stop().is_none() {
+            state.current.iter().for_each(|known| checkpoint.absorb(known, now_ms()));
             (state.current, state.is_checked, state.denial) = (Some(checkpoint), true, None);
         }
     }
@@ -78,15 +80,20 @@ impl Progress {
         lock(&self.state).current.get_or_insert_default().stop.get_or_insert(reason);
     }
 
-    /// Takes over what another mirror has stored.
+    /// Takes over what another mirror has stored, including a stop or the lifting of one.
     fn merge(&self, stored: Option<Checkpoint>) {
         let mut state = lock(&self.state);
-        if let Some(new) = stored.as_ref().filter(|_| stored != state.stored)
-            && state.stop().is_none()
-            && (new.stop.is_some()
-                || state.current.as_ref().is_none_or(|it| it.offset < new.offset))
-        {
-            state.current = Some(new.clone());
+        if let Some(new) = stored.as_ref().filter(|_| stored != state.stored) {
+            let was_stopped = state.stored.as_ref().is_some_and(|it| it.stop.is_some());
+            let is_lifted = was_stopped && new.stop.is_none();
+            match &mut state.current {
+                Some(own) if own.stop.is_some() && !is_lifted => {}
+                Some(own) if own.stop == new.stop && own.offset >= new.offset => {
+                    own.absorb(new, now_ms())
+                }
+                own => *own = Some(new.clone()),
+            }
+            state.is_checked &= !is_lifted;
         }
         state.stored = stored;
     }
@@ -105,14 +112,15 @@ impl State {
     fn unsaved(&self) -> Option<Checkpoint> {
         let current = self.current.as_ref()?;
         let is_recent = self.stored.as_ref().is_some_and(|it| {
-            let facts = |it: &Checkpoint| (it.offset, it.source_end, it.complete_ms > 0);
+            let facts =
+                |it: &Checkpoint| (it.offset, it.source_end, it.tombstone_ms, it.complete_ms > 0);
             facts(it) == facts(current) && (current.seen_ms - it.seen_ms).abs() < REFRESH_MS
         });
         (!is_recent || self.is_urgent()).then(|| current.clone())
     }
 }
 
-/// The partitions that are being copied, as of one look at both clusters.
+/// The partitions that are being copied, as of one metadata refresh.
 #[derive(Debug, Default)]
 pub struct Table {
     partitions: BTreeMap<Key, Arc<Progress>>,
@@ -188,5 +196,25 @@ impl Table {
             lock(&self.partitions[&key].state).stored = Some(checkpoint);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_standby_keeps_the_newer_times_of_the_mirror_that_copies() {
+        let at = |offset, ms| {
+            let times =
+                Checkpoint { seen_ms: ms, complete_ms: ms, safe_ms: ms, ..Default::default() };
+            Checkpoint { offset, source_end: offset, skipped: ms, ..times }
+        };
+        let standby = Progress { copy: "".into(), state: Mutex::default() };
+        standby.advance(at(20, 1));
+        standby.merge(Some(at(10, 5)));
+        standby.advance(at(30, 1));
+        standby.merge(Some(at(11, i64::MAX)));
+        assert_eq!(standby.checkpoint(), Some(at(30, 5)));
     }
 }

@@ -22,7 +22,7 @@ use crate::{
     failure::{Failure, Outcome},
     mirror::{
         checkpoints::Key,
-        inventory::{Inventory, Standing, other_cluster, tombstone_retentions},
+        inventory::{Inventory, TopicStatus, other_cluster, tombstone_retentions},
         selection::Selection,
     },
 };
@@ -48,6 +48,8 @@ pub struct Router {
     replication_factor: Option<i16>,
     /// For each topic, its `delete.retention.ms` on the source if it is compacted.
     tombstones: BTreeMap<String, Result<Option<i64>>>,
+    /// False during an early pass for new leaders, which leaves out what can wait.
+    is_periodic: bool,
     lanes: BTreeMap<(Brokers, usize), Lane>,
 }
 
@@ -59,7 +61,16 @@ impl Router {
         replication_factor: Option<i16>,
     ) -> Self {
         let (tombstones, lanes) = Default::default();
-        Self { context, source, target, selection, replication_factor, tombstones, lanes }
+        Self {
+            context,
+            source,
+            target,
+            selection,
+            replication_factor,
+            tombstones,
+            is_periodic: true,
+            lanes,
+        }
     }
 
     /// Makes passes until the copier ends.
@@ -72,13 +83,16 @@ impl Router {
             }
             let is_requested = self.context.take_metadata_request();
             pause = if is_requested { (pause * 3 / 2).min(INTERVAL / 2) } else { INTERVAL_MIN };
-            if is_requested || passed_at.elapsed() >= INTERVAL {
+            self.is_periodic = passed_at.elapsed() >= INTERVAL;
+            if is_requested || self.is_periodic {
                 let began = Instant::now();
                 if let Err(failure) = self.pass(false) {
-                    self.context.retries.report("look for new topics and leaders", &failure);
+                    self.context.retries.report("refresh the metadata", &failure);
                 }
                 // A large cluster is asked less often.
                 thread::sleep(began.elapsed().min(INTERVAL));
+            }
+            if self.is_periodic {
                 passed_at = Instant::now();
             }
         }
@@ -96,9 +110,16 @@ impl Router {
         }
         let mut topics = inventory.topics(&self.selection);
         topics.retain(|_, it| it.copy().is_none_or(|it| it.mirror.state == MirrorState::Copying));
-        let copied = topics.iter().filter(|it| matches!(it.1, Standing::Mirrored(_)));
-        self.tombstones =
-            tombstone_retentions(&mut self.source, &Vec::from_iter(copied.map(|it| *it.0)))?;
+        let copied = topics.iter().filter(|it| matches!(it.1, TopicStatus::Mirrored(_)));
+        let copied = Vec::from_iter(copied.map(|it| *it.0));
+        let is_known = |name: &&str| self.tombstones.get(*name).is_some_and(Result::is_ok);
+        if self.is_periodic || errors.is_some() || !copied.iter().all(is_known) {
+            match tombstone_retentions(&mut self.source, &copied) {
+                Ok(tombstones) => self.tombstones = tombstones,
+                Err(error) if self.tombstones.is_empty() => return Err(error.into()),
+                Err(error) => self.context.retries.report("read the source's settings", &error),
+            }
+        }
         let partitions = self.classify(&inventory, &topics, &errors.unwrap_or_default());
         let table = self.context.table().next(
             &mut self.target,
@@ -107,8 +128,9 @@ impl Router {
             retries_stopped,
         )?;
         for (key, progress) in table.partitions() {
-            let recreated = topics.get(&*key.0).filter(|it| matches!(it, Standing::Recreated(_)));
-            if let Some(reason) = recreated.and_then(Standing::problem) {
+            let recreated =
+                topics.get(&*key.0).filter(|it| matches!(it, TopicStatus::Recreated(_)));
+            if let Some(reason) = recreated.and_then(TopicStatus::problem) {
                 progress.stop(reason);
             }
         }
@@ -116,7 +138,7 @@ impl Router {
         self.route(&inventory)
     }
 
-    /// Blocks all partitions and fails if another cluster answers at the source's address.
+    /// Blocks all partitions and fails if another cluster responds at the source's address.
     fn read_inventory(&mut self) -> Outcome<Inventory> {
         let inventory = Inventory::of(&mut self.source, &mut self.target)?;
         let Some(found) = inventory.source_id().filter(|it| *it != self.context.source_id) else {
@@ -140,18 +162,18 @@ impl Router {
     fn classify(
         &self,
         inventory: &Inventory,
-        topics: &BTreeMap<&str, Standing<'_>>,
+        topics: &BTreeMap<&str, TopicStatus<'_>>,
         errors: &BTreeMap<String, ClientError>,
     ) -> (Vec<Key>, BTreeMap<Key, String>) {
         let (mut keys, mut blocked) = (Vec::new(), BTreeMap::new());
-        for (&name, standing) in topics {
+        for (&name, status) in topics {
             let unreadable = self.tombstones.get(name).and_then(|it| it.as_ref().err());
             let unreadable = unreadable.filter(|it| !it.is_retriable());
-            let problem = standing
+            let problem = status
                 .problem()
                 .or(unreadable.map(|it| format!("cannot read its settings on the source: {it}")));
             for key in inventory.keys(name) {
-                let exists = standing.copy().is_some_and(|it| key.1 < it.partitions);
+                let exists = status.copy().is_some_and(|it| key.1 < it.partitions);
                 let problem = problem.clone().or_else(|| match exists {
                     true if key.1 < inventory.source_partitions(name) => None,
                     true => Some("the source has no such partition".to_owned()),
@@ -196,7 +218,7 @@ impl Router {
             }
         }
         self.assign(routes)?;
-        for (address, appends) in stopped {
+        for (address, appends) in stopped.into_iter().filter(|_| self.is_periodic) {
             if let Err(error) = self.report_stopped(&address, appends) {
                 self.context.retries.report("report stopped partitions to the target", &error);
             }
@@ -233,7 +255,7 @@ impl Router {
 
     /// Tells a target broker which partitions are stopped, for its metrics and the alert.
     fn report_stopped(&self, address: &str, mut appends: Vec<Append>) -> Result<()> {
-        let mut connection = self.context.sides.target.impatient().connect(address)?;
+        let mut connection = self.context.sides.target.with_timeout(2_000).connect(address)?;
         while !appends.is_empty() {
             let some = appends.split_off(appends.len().saturating_sub(PARTITIONS_PER_LANE));
             let sent = connection.send_append(some, INTERVAL)?;

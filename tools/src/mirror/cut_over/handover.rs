@@ -137,7 +137,7 @@ impl Handover {
         self.catch_up(copier, &partitions)?;
         let mut notes = self.pair.notes()?;
         let Pair { source, target, .. } = &mut self.pair;
-        Syncer::default().pass(source, target, &topics.names())?;
+        Syncer::default().pass(source, target, &topics.partitions())?;
         self.fence.prepare((source, target), &mut notes, &topics)?;
         if self.checks_producer_ids {
             refuse_shared_ids(&target.mirror_ends(&partitions)?)?;

@@ -46,10 +46,11 @@ impl Status {
     pub fn run(self) -> Outcome {
         let (sides, selection) = (self.sides.sides()?, self.topics.selection()?);
         let snapshot = Snapshot::take(&sides, &selection)?;
-        self.print(&snapshot)?;
+        let printed = self.print(&snapshot);
         if !self.watch {
-            return verdict(&snapshot);
+            return verdict(&snapshot).and(printed);
         }
+        printed?;
         loop {
             thread::sleep(WATCH_INTERVAL);
             match Snapshot::take(&sides, &selection) {

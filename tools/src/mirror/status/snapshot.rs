@@ -1,4 +1,4 @@
-//! Collects the state of each partition. Checkpoints stand in for a source that does not answer.
+//! Collects the state of each partition. Checkpoints stand in for a source that does not respond.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::{
     groups::now_ms,
     mirror::{
         checkpoints::{self, Checkpoint, Key},
-        inventory::{Inventory, Standing, require_support},
+        inventory::{Inventory, TopicStatus, require_support},
         late_records,
         selection::Selection,
         sides::Sides,
     },
 };
 
-/// How long the source may take to answer.
+/// How long the source may take to respond.
 const SOURCE_TIMEOUT_MS: u64 = 5_000;
 
 /// A running mirror stores checkpoints much more often than this.
@@ -63,9 +63,9 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Fails only if the target does not answer.
+    /// Fails only if the target does not respond.
     pub fn take(sides: &Sides, selection: &Selection) -> Outcome<Self> {
-        let mut target = sides.target.impatient().admin()?;
+        let mut target = sides.target.with_short_timeouts().admin()?;
         require_support(&mut target)?;
         let mut inventory = Inventory::of_target(&mut target)?;
         let source = sides.source.with_timeout(SOURCE_TIMEOUT_MS).quiet_admin();
@@ -91,14 +91,14 @@ impl Snapshot {
         self.rows.iter().filter_map(|(key, it)| Some((key.clone(), it.problem.clone()?))).collect()
     }
 
-    /// Whether the source does not answer although a topic still depends on it.
+    /// Whether the source does not respond although a topic still depends on it.
     pub fn misses_source(&self) -> bool {
         self.source_error.is_some()
             && self.rows.values().any(|it| it.state != MirrorState::Open.name())
     }
 }
 
-/// The offsets of the partitions whose leaders answered.
+/// The offsets of the partitions whose leaders responded.
 #[derive(Default)]
 struct Bounds {
     starts: BTreeMap<Key, i64>,
@@ -126,7 +126,7 @@ struct Facts {
 }
 
 impl Facts {
-    fn row(&self, key: &Key, standing: &Standing<'_>) -> Row {
+    fn row(&self, key: &Key, status: &TopicStatus<'_>) -> Row {
         let start = self.source.starts.get(key).or(self.target.starts.get(key)).copied();
         let (source_end, end) =
             (self.source.ends.get(key).copied(), self.target.ends.get(key).copied());
@@ -134,10 +134,10 @@ impl Facts {
             state: "stopped",
             start: start.unwrap_or(0),
             source_end,
-            problem: standing.problem(),
+            problem: status.problem(),
             ..Row::default()
         };
-        let Some(copy) = standing.copy().filter(|it| key.1 < it.partitions) else {
+        let Some(copy) = status.copy().filter(|it| key.1 < it.partitions) else {
             if row.problem.is_none() {
                 row.state = "missing";
                 row.problem =
@@ -169,9 +169,9 @@ impl Facts {
         let is_silent =
             copy.mirror.state == MirrorState::Copying && row.checkpoint_age_ms > Some(SILENCE_MS);
         let problem = match () {
-            () if end.is_none() => Some("its leader on the target does not answer"),
+            () if end.is_none() => Some("its leader on the target does not respond"),
             () if !self.has_source => None,
-            () if source_end.is_none() => Some("its leader on the source does not answer"),
+            () if source_end.is_none() => Some("its leader on the source does not respond"),
             () if source_end < end => Some("the source's log ends before the copy does"),
             () => is_silent.then_some("not copied for over a minute; check `millrace mirror run`"),
         };

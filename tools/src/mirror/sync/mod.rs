@@ -44,19 +44,24 @@ pub struct Syncer {
 }
 
 impl Syncer {
-    /// Makes one pass for those of `topics` that are being copied. A part that fails does not keep
-    /// the others from running.
-    pub fn pass(&mut self, source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<()> {
+    /// Makes one pass for those of `partitions` that are being copied. A part that fails does not
+    /// keep the others from running.
+    pub fn pass(
+        &mut self,
+        source: &mut Admin,
+        target: &mut Admin,
+        partitions: &Partitions,
+    ) -> Result<()> {
         let (source_id, mirrors) = (cluster_id(source)?, target.describe_mirrors()?);
         let is_copying =
             |it: &MirroredTopic| it.mirror.state == MirrorState::Copying && is_from(it, &source_id);
-        let mut topics = topics.to_vec();
-        topics.retain(|name| mirrors.topics.get(*name).is_some_and(is_copying));
-        if topics.is_empty() {
+        if !mirrors.topics.values().any(is_copying) {
             return Ok(());
         }
-        let partitions =
-            partitions_of(topics.iter().map(|it| (*it, mirrors.topics[*it].partitions)));
+        let mut partitions = partitions.clone();
+        partitions.retain(|key| mirrors.topics.get(&*key.0).is_some_and(is_copying));
+        let mut topics = Vec::from_iter(partitions.iter().map(|key| &*key.0));
+        topics.dedup();
         let (policy, mut withheld) = (Policy::of(&mirrors, &source_id), Vec::new());
         let results = [
             settings::copy(source, target, &topics),

@@ -21,7 +21,7 @@ use super::{
     checkpoints::{self, Key},
     inventory::{Inventory, require_support},
     late_records,
-    selection::{Selection, TopicFlags},
+    selection::{NO_TOPIC, Selection, TopicFlags},
     sides::SideFlags,
     warnings::{counted, grouped},
 };
@@ -71,35 +71,38 @@ impl Verify {
         let mut awaited = goals.clone();
         let checkpoints = checkpoints::read(&mut target, inventory.mirrors())?;
         awaited.retain(|key, _| checkpoints.get(key).is_none_or(|it| it.stop.is_none()));
-        self.wait_for(&mut target, awaited)?;
+        let advice = if self.wait_for(&mut target, awaited)? {
+            ""
+        } else {
+            "; it is behind, so check that `millrace mirror run` runs, or raise --wait"
+        };
         report.find_ranges((&mut source, &mut target), &cut_at, &goals)?;
         report.differences.extend(late_records::find(&mut source, &inventory, &selection)?);
         report.differences.extend(differences(&sides, &report.ranges)?);
         let all =
             Partitions::from_iter(report.ranges.keys().chain(report.differences.keys()).cloned());
         if all.is_empty() {
-            return Err(Failure::line(
-                "no topic is selected; check --from, --include and --exclude",
-            ));
+            return Err(Failure::line(NO_TOPIC));
         }
-        if self.json { report.json(&all).print() } else { report.print() }?;
+        let printed = if self.json { report.json(&all).print() } else { report.print() };
         match report.differences.len() {
-            0 => Ok(()),
+            0 => printed,
             count => Err(Failure::line(format!(
-                "the copy differs in {count} of {}",
+                "the copy differs in {count} of {}{advice}",
                 counted(all.len(), "partition")
             ))),
         }
     }
 
-    fn wait_for(&self, target: &mut Admin, mut goals: BTreeMap<Key, i64>) -> Outcome {
+    /// Returns whether the target has reached `goals` in time.
+    fn wait_for(&self, target: &mut Admin, mut goals: BTreeMap<Key, i64>) -> Outcome<bool> {
         let began = Instant::now();
         loop {
             let ends =
                 target.partition_ends(&goals.keys().cloned().collect(), End::HighWatermark)?;
             goals.retain(|key, goal| ends.get(key) < Some(&*goal));
             if goals.is_empty() || began.elapsed() >= Duration::from_millis(self.wait) {
-                return Ok(());
+                return Ok(goals.is_empty());
             }
             thread::sleep(POLL_INTERVAL);
         }
@@ -114,14 +117,14 @@ impl Report {
         selection: &Selection,
     ) -> BTreeMap<Key, Option<i64>> {
         let mut matched = BTreeMap::new();
-        for (name, standing) in inventory.topics(selection) {
-            let ends = standing.copy().map_or(&[][..], |it| &it.mirror.ends);
+        for (name, status) in inventory.topics(selection) {
+            let ends = status.copy().map_or(&[][..], |it| &it.mirror.ends);
             // Partitions that were added after the cut-over were never copied.
             let count = if ends.is_empty() { usize::MAX } else { ends.len() };
             for (at, key) in inventory.keys(name).take(count).enumerate() {
-                let text = if let Some(problem) = standing.problem() {
+                let text = if let Some(problem) = status.problem() {
                     problem
-                } else if standing.copy().is_none_or(|it| key.1 >= it.partitions) {
+                } else if status.copy().is_none_or(|it| key.1 >= it.partitions) {
                     "the target has no copy; start `millrace mirror run`".to_owned()
                 } else if key.1 >= inventory.source_partitions(name) {
                     "the source has no such partition".to_owned()
