@@ -88,7 +88,7 @@ impl<'a> Message<'a> {
     }
 }
 
-/// In format v0, Kafka computed the checksum of an LZ4 frame's header over the wrong bytes (KIP-57).
+/// In format v0, Kafka computed an LZ4 frame's header checksum over the wrong bytes (KIP-57).
 fn correct_lz4_checksum(frame: &mut [u8]) -> Option<()> {
     let has_content_size = frame.get(4)? & 0b1000 != 0;
     let at = if has_content_size { 14 } else { 6 };

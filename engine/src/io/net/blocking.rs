@@ -12,7 +12,15 @@ use crate::io::{
 /// # Errors
 /// As [`io::Read::read_exact`], including the socket's read timeout.
 pub fn receive_exact(socket: &TcpStream, length: usize) -> io::Result<Slice> {
-    let mut buffer = TailBuf::unpooled(length);
+    receive_into(socket, TailBuf::unpooled(length), length)
+}
+
+/// As [`receive_exact`], until `buffer` has `length` bytes or is full.
+///
+/// # Errors
+/// As [`receive_exact`].
+pub fn receive_into(socket: &TcpStream, mut buffer: TailBuf, length: usize) -> io::Result<Slice> {
+    let length = length.min(buffer.capacity());
     while buffer.len() < length {
         let left = length - buffer.len();
         match sys::receive_at_most(socket.as_fd(), &mut buffer, left, 0) {

@@ -14,7 +14,7 @@ mod stream;
 
 pub(super) use self::listener::Acceptors;
 pub use self::{
-    blocking::receive_exact,
+    blocking::{receive_exact, receive_into},
     disconnect::disconnect_clients,
     listener::{Accepted, Listener, remedy},
     peer::{Handshake, Incoming, TcpNetwork},

@@ -17,7 +17,7 @@ use std::{
 use millrace_engine::{
     io::{
         buf::{Chain, Pool},
-        net::receive_exact,
+        net::{receive_exact, receive_into},
     },
     limits::{FRAME_CAP_BYTES, READ_CHUNK_BYTES},
 };
@@ -247,12 +247,15 @@ impl Link {
         &mut self,
         id: i32,
         deadline: Instant,
+        pool: &Pool,
         admit: impl FnOnce(usize),
     ) -> Result<Chain> {
         self.awaited.take_if(|awaited| *awaited == id);
         let length = self.reader.receive_length(Some(deadline))?;
         admit(length);
-        self.reader.receive_body(length).and_then(|frame| self.reader.check_id(id, frame))
+        self.reader
+            .receive_body(length, Some(pool))
+            .and_then(|frame| self.reader.check_id(id, frame))
     }
 
     /// Whether the SASL session is due for renewal, which needs all responses to be read.
@@ -405,7 +408,7 @@ impl Reader {
     /// of the stream, `Protocol` for an impossible length.
     pub fn receive(&mut self, deadline: Option<Instant>) -> Result<Chain> {
         let length = self.receive_length(deadline)?;
-        self.receive_body(length)
+        self.receive_body(length, None)
     }
 
     fn receive_length(&mut self, deadline: Option<Instant>) -> Result<usize> {
@@ -420,7 +423,7 @@ impl Reader {
             .map_err(|error| invalid_length(&self.address, prefix, &error))
     }
 
-    fn receive_body(&mut self, length: usize) -> Result<Chain> {
+    fn receive_body(&mut self, length: usize, pool: Option<&Pool>) -> Result<Chain> {
         if let Some(tls) = &mut self.tls {
             return tls.take(&mut self.stream, length);
         }
@@ -428,7 +431,10 @@ impl Reader {
         while frame.len() < length {
             // Grows with bytes that arrived, whatever length the peer claims.
             let piece = (length - frame.len()).min(READ_CHUNK_BYTES);
-            let received = receive_exact(&self.stream, piece);
+            let received = match pool.and_then(|pool| pool.take(piece)) {
+                Some(buffer) => receive_into(&self.stream, buffer, piece),
+                None => receive_exact(&self.stream, piece),
+            };
             frame.push(received.map_err(|error| ClientError::from_io(&self.address, &error))?);
         }
         Ok(frame)
