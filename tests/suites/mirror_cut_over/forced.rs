@@ -5,7 +5,7 @@ use std::fs;
 use millrace_net::client::admin::{End, MirrorState};
 use millrace_tests::{broker::Broker, command::finish, suspend::Suspended};
 
-use super::sides::{Sides, assert_has};
+use super::sides::{Side, Sides, assert_has};
 
 /// The flag that makes a command give up on a frozen source soon.
 pub fn impatient(broker: &Broker) -> String {
@@ -24,10 +24,7 @@ fn force_aborts_open_transactions_and_there_is_no_way_back() {
     sides.old.produce("lost");
     let frozen = Suspended::new(brokers[0].pid()).expect("it runs");
     let force = format!("cut-over --force --yes {}", impatient(&brokers[1]));
-    assert_has(
-        &sides.done(&force),
-        &["orders-0: aborted the transaction", "from offset 3", "lost"],
-    );
+    assert_has(&sides.done(&force), &["orders-0: aborted the transaction", "from offset 3"]);
     sides.done(&force);
     sides.new.produce("f");
     assert_eq!(sides.new.values(), "a b c f");
@@ -65,4 +62,21 @@ fn a_topic_opens_with_no_group_offset_beyond_its_end() {
 #[cfg(debug_assertions)]
 fn the_planted_bug_of_offsets_beyond_the_end_is_caught() {
     assert!(!no_group_skips_a_record("offsets-beyond-end"), "only a debug binary has planted bugs");
+}
+
+#[test]
+fn force_names_the_lost_offsets_and_a_killed_one_can_only_be_finished() {
+    let (sides, _brokers) = Sides::start();
+    let _open = sides.old.begin("shop", "d");
+    sides.done("run --exit-at-end");
+    sides.old.produce("e f");
+    sides.old.create("other", 1, &[]);
+    let mistaken = Sides { old: Side(sides.new.0.clone()), new: Side(sides.new.0.clone()) };
+    assert_has(&mistaken.exits(1, "cut-over --force --yes"), &["check --from"]);
+    let plan = ["still responds", "Never copied: other", "orders-0: offsets 4 to 5 are lost"];
+    assert_has(&sides.exits(1, "cut-over --force"), &plan);
+    sides.kill_at("step-3", "cut-over --force --yes");
+    assert_has(&sides.exits(1, "cut-over --cancel"), &["finish it with --force"]);
+    assert_has(&sides.done("cut-over --force --yes"), &plan);
+    assert_has(&sides.exits(1, "back --yes"), &["cut over at 4"]);
 }

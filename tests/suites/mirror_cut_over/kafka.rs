@@ -1,6 +1,6 @@
 //! The fence, its cancellation and the way back with a real Apache Kafka.
 
-use millrace_net::client::admin::End;
+use millrace_net::client::admin::{End, MirrorState};
 use millrace_tests::{
     broker::Broker,
     cluster::eventually,
@@ -59,6 +59,11 @@ fn returns_despite_kills(sides: &Sides) {
     let ours = sides.new.records();
     sides.new.commit("middle", ours[20_000].0);
     sides.new.commit("done", sides.new.end(End::HighWatermark));
+    let mut open = sides.new.begin("shop", "z");
+    sides.spawn("back --yes").wait_for("open transaction");
+    sides.done("back --cancel");
+    assert_eq!(sides.new.state(), Some(MirrorState::Open));
+    open.abort().expect("aborted");
     for kill_at in [100, 10_000, 25_000] {
         let _back = sides.spawn("back --yes");
         eventually("records arrive", || (sides.old.end(End::Log) > kill_at).then_some(()));

@@ -3,7 +3,7 @@
 use std::{thread, time::Duration};
 
 use millrace_net::client::{
-    admin::MirrorState::{Copying, Fenced, Open},
+    admin::MirrorState::{Copying, Fenced, Open, Sealed},
     config::{ConsumerConfig, ProducerConfig},
     consumer::Consumer,
     group::Committed,
@@ -33,17 +33,11 @@ fn produce_until_fenced(side: &Side) -> Vec<(i64, String)> {
     (0..).map_while(send).collect()
 }
 
-fn survives_a_kill_at_each_step(sides: &Sides) {
+fn moves_under_load(sides: &Sides, interrupt: impl FnOnce()) {
     sides.old.commit("billing", 2);
     let old = Side(sides.old.0.clone());
     let load = thread::spawn(move || produce_until_fenced(&old));
-    for step in 1..=6 {
-        // A late kill lets the command finish.
-        if sides.new.state() != Some(Open) {
-            sides.spawn("cut-over --yes").wait_for(&format!("step {step} of 6"));
-        }
-        assert!(sides.new.state() != Some(Open) || sides.old.state() == Some(Fenced));
-    }
+    interrupt();
     sides.done("cut-over --yes");
     let records = sides.new.records();
     assert_eq!(records[3..], load.join().expect("no panic"));
@@ -57,7 +51,14 @@ fn survives_a_kill_at_each_step(sides: &Sides) {
 #[test]
 fn a_cut_over_that_is_killed_at_each_step_keeps_every_acknowledged_record() {
     let (sides, _brokers) = Sides::start();
-    survives_a_kill_at_each_step(&sides);
+    moves_under_load(&sides, || {
+        for step in 1..=6 {
+            sides.kill_at(&format!("step-{step}"), "cut-over --yes");
+            assert_eq!(sides.old.state(), (step > 2).then_some(Fenced));
+        }
+        sides.kill_at("seal", "cut-over --yes");
+        assert_eq!(sides.new.state(), Some(Sealed));
+    });
     assert_has(&sides.exits(1, "cut-over --cancel"), &["mirror back"]);
 }
 
@@ -68,7 +69,7 @@ fn two_clusters_change_places_beside_a_running_mirror() {
     let clusters = [(); 2].map(|()| Cluster::start(&settings));
     let sides = Sides::between(clusters[0].bootstrap(), clusters[1].bootstrap());
     let _mirror = sides.spawn("run");
-    survives_a_kill_at_each_step(&sides);
+    moves_under_load(&sides, || sides.spawn("cut-over --yes").wait_for("step 3 of 6"));
     sides.done("back --yes");
     assert_eq!(sides.old.records(), sides.new.records());
     sides.old.produce("again");
@@ -77,7 +78,7 @@ fn two_clusters_change_places_beside_a_running_mirror() {
 #[test]
 fn nothing_is_fenced_without_consent_or_while_a_group_reads() {
     let (sides, _brokers) = Sides::start();
-    assert_has(&sides.exits(1, "cut-over"), &["orders", "[y/N]", "not confirmed"]);
+    assert_has(&sides.exits(1, "cut-over"), &["Not copied yet", "[y/N]", "not confirmed"]);
     assert_eq!((sides.old.state(), sides.new.state()), (None, None));
     let mut config = ConsumerConfig::new(&sides.old.0);
     config.set("group.id", "billing").expect("a setting");
@@ -86,6 +87,10 @@ fn nothing_is_fenced_without_consent_or_while_a_group_reads() {
     consumer.subscribe(&[TOPIC]).expect("a group");
     eventually("it reads", || consumer.poll(Duration::from_millis(50)).expect("records").pop());
     assert_has(&sides.exits(1, "cut-over --yes --timeout 1s"), &["timed out", "billing"]);
+    let mut waiting = sides.spawn("cut-over --yes");
+    waiting.wait_for("billing");
+    sides.done("cut-over --cancel");
+    waiting.wait_for("was cancelled");
     assert_eq!(sides.old.state(), None);
 }
 
@@ -201,9 +206,22 @@ fn effective_settings_are_copied_and_offsets_are_never_lowered() {
     let changes = "flush.messages=9,max.message.bytes=78,segment.ms=5000000";
     sides.old.tool(&format!("configs alter --topic orders --add-config {changes}"), "");
     sides.old.commit("billing", 1);
-    assert_has(&sides.done("check"), &["flush.messages is not copied"]);
+    assert_has(&sides.done("check"), &["flush.messages is not copied", "1 on the source, 3 on"]);
     assert_has(&sides.done("cut-over --yes"), &["orders-0: 1 on the source, 3 on the target"]);
     let names = ["flush.messages", "max.message.bytes", "segment.ms"];
     assert_eq!(names.map(|it| sides.new.setting(TOPIC, it).0), ["1", "1048588", "5000000"]);
     assert_eq!(sides.new.committed("billing").offset, 3);
+}
+
+#[test]
+fn a_difference_in_offsets_that_the_plan_did_not_show_opens_nothing() {
+    let (sides, _brokers) = Sides::start();
+    sides.old.commit("billing", 1);
+    let mut open = sides.old.begin("shop", "d");
+    let mut cut_over = sides.spawn("cut-over --yes");
+    cut_over.wait_for("open transaction");
+    sides.new.commit("billing", 3);
+    open.commit().expect("committed");
+    cut_over.wait_for("the plan did not show: billing");
+    assert_eq!((cut_over.wait().code(), sides.new.state()), (Some(1), Some(Copying)));
 }

@@ -72,7 +72,7 @@ fn check_names_what_is_missing_and_changes_nothing() {
     let before = state();
     assert_has(&sides.exits(1, "check"), &["topic logins: the target has a topic"]);
     let json = sides.exits(0, "check --topic orders --json");
-    assert_has(&json, &[r#""problems":[]"#, r#""users_to_create":["bob"]"#]);
+    assert_has(&json, &["no ACL allows Write", r#""problems":[]"#, r#""users_to_create":["bob"]"#]);
     assert_eq!(state(), before);
 }
 
@@ -85,8 +85,12 @@ fn acls_and_quotas_follow_the_source_and_lock_nobody_out() {
     let bob = "--allow-principal User:bob --topic orders --operation Read";
     old.tool(&format!("acls add {bob}"), "");
     old.tool("acls add --deny-principal User:mallory --topic orders --operation Write", "");
-    old.tool("acls add --deny-principal User:* --cluster --operation Alter", "");
+    old.tool("acls add --allow-principal User:dan --topic orders --operation Write", "");
     old.tool("acls add --allow-principal User:eve --cluster --operation All", "");
+    sides.exits(0, "run --exit-at-end --topic orders");
+    assert_has(&new.tool("acls list", ""), &["User:eve"]);
+    old.tool("acls add --allow-principal User:eve --cluster --operation Alter", "");
+    old.tool("acls add --deny-principal User:* --cluster --operation Alter", "");
     new.tool("acls add --allow-principal User:carol --topic orders --operation Read", "");
     for (side, user, rate) in [(old, "bob", 111), (old, "carol", 222), (new, "carol", 333)] {
         side.tool(
@@ -111,7 +115,12 @@ fn acls_and_quotas_follow_the_source_and_lock_nobody_out() {
     // Cleaning up the source must not affect the clients that have moved.
     old.create("later", 1, &[]);
     old.tool("acls remove --force --topic orders", "");
-    assert_has(&sides.exits(0, "run --exit-at-end --topic later"), &["is kept"]);
+    old.tool("acls add --deny-principal User:* --topic orders --operation Write", "");
+    old.tool("configs alter --user dan --add-config producer_byte_rate=1", "");
+    assert_has(
+        &sides.exits(0, "run --exit-at-end --topic later"),
+        &["is kept", "could lock out", "is not added"],
+    );
     assert_eq!(listed(), after);
 }
 

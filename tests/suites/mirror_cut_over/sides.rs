@@ -153,6 +153,12 @@ impl Sides {
         Process::spawn(&mut self.command(line))
     }
 
+    /// Runs a command up to `place`, and kills it there. This needs a debug binary.
+    pub fn kill_at(&self, place: &str, line: &str) {
+        let hold = format!("hold-at-{place}");
+        Process::spawn(self.command(line).env("MILLRACE_PLANTED_BUG", hold)).wait_for("held");
+    }
+
     pub fn done(&self, line: &str) -> String {
         self.exits(0, line)
     }

@@ -20,8 +20,8 @@ use millrace_net::{
 };
 
 use super::{
-    dialog::some_of,
-    inventory::{Inventory, require_support},
+    dialog::{none_of, some_of},
+    inventory::{Inventory, require_support, tombstone_retentions},
     selection::{Selection, TopicFlags},
     sides::{Side, SideFlags},
     sync::{self, notes, settings},
@@ -31,6 +31,8 @@ use crate::{
     json::Json,
     output::Output,
 };
+
+const SHORT_RETENTION_MS: i64 = 3_600_000;
 
 /// Show what cannot be moved and which permissions are missing, without changing anything
 #[derive(Debug, Args)]
@@ -51,6 +53,14 @@ impl Check {
         let (mut source, mut target) = (sides.source.admin()?, connect_target(&sides.target)?);
         let names = selected(&mut source, &selection)?;
         let report = examine(&mut source, &mut target, &names)?;
+        let printed = self.print(names, &report);
+        match report.problems.len() {
+            0 => printed,
+            count => Err(Failure::line(format!("problems that prevent the move: {count}"))),
+        }
+    }
+
+    fn print(&self, names: Vec<String>, report: &Report) -> Outcome {
         if self.json {
             let list = |lines: &[String]| lines.iter().map(|it| Json::from(it.as_str())).collect();
             let fields = [
@@ -70,10 +80,7 @@ impl Check {
             }
             output.flush()?;
         }
-        match report.problems.len() {
-            0 => Ok(()),
-            count => Err(Failure::line(format!("problems that prevent the move: {count}"))),
-        }
+        Ok(())
     }
 }
 
@@ -126,11 +133,25 @@ pub fn examine(source: &mut Admin, target: &mut Admin, names: &[String]) -> Outc
         report.add_settings(source, &names),
         report.add_groups(source, target, &names),
         report.add_users(source, target),
-        sync::withheld(source, target).map(|lines| report.warnings.extend(lines)),
+        sync::withheld(source, target, &names).map(|lines| report.warnings.extend(lines)),
     ];
     let errors = results.into_iter().filter_map(Result::err);
     let unexplained = errors.filter(|it| !(lacks_permissions && it.is_authorization_failure()));
     report.problems.extend(unexplained.map(|it| it.to_string()));
+    Ok(report)
+}
+
+/// Examines a return to Millrace, whose `target` has the topics already.
+pub fn examine_return(source: &mut Admin, target: &mut Admin, names: &[&str]) -> Outcome<Report> {
+    let mut report = Report::default();
+    report.add_permissions(source, target, names)?;
+    report.refuse_problems()?;
+    report.add_groups(source, target, names)?;
+    report.add_users(source, target)?;
+    let retentions = tombstone_retentions(source, names)?;
+    let compacted = retentions.iter().filter(|it| matches!(it.1, Ok(Some(_)))).map(|it| it.0);
+    let what = "the return stops if the cut-over is older than delete.retention.ms";
+    report.warnings.extend(none_of(what, compacted).err());
     Ok(report)
 }
 
@@ -143,12 +164,19 @@ pub struct Report {
     warnings: Vec<String>,
     /// The SCRAM users that the target lacks.
     users: Vec<String>,
+    /// The groups whose offsets will differ.
+    conflicts: BTreeSet<String>,
 }
 
 impl Report {
     /// Fails if something prevents the move.
     pub fn refuse_problems(&self) -> Outcome {
         if self.problems.is_empty() { Ok(()) } else { Err(Failure::line(self.problems.join("; "))) }
+    }
+
+    /// Whether a warning says that the offsets of this group will differ.
+    pub fn warns_of_group(&self, id: &str) -> bool {
+        self.conflicts.contains(id)
     }
 
     /// A line for each thing that stays behind.
@@ -215,6 +243,10 @@ impl Report {
 
     fn add_settings(&mut self, source: &mut Admin, names: &[&str]) -> Result<()> {
         let mut topics_by_line = BTreeMap::<String, Vec<String>>::new();
+        let retentions = tombstone_retentions(source, names)?;
+        let short = retentions.iter().filter(|it| matches!(it.1, Ok(Some(..SHORT_RETENTION_MS))));
+        let what = "delete.retention.ms is under an hour, and a copy that lags by more stops";
+        self.warnings.extend(none_of(what, short.map(|it| it.0)).err());
         for (topic, entries) in source.topic_configs(names, None, None)? {
             for line in settings::left_out(&entries.unwrap_or_default()) {
                 topics_by_line.entry(line).or_default().push(topic.clone());
@@ -247,6 +279,10 @@ impl Report {
             denied.extend(target.group_permissions(id)?.lacks(Read).then_some(id));
         }
         self.add_missing("target", Read, "group", denied);
+        for (id, line) in sync::offsets::conflicts(source, target, names)? {
+            self.conflicts.insert(id);
+            self.warnings.push(line);
+        }
         Ok(())
     }
 

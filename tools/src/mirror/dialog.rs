@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::planted::is_planted;
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
@@ -53,6 +54,7 @@ impl Steps {
     /// Says that a step starts. The first has the number 1.
     pub fn start(&self, number: usize) {
         say(format!("step {number} of {}: {}", self.0.len(), self.0[number - 1]));
+        hold(&format!("step-{number}"));
     }
 }
 
@@ -90,5 +92,13 @@ pub fn advised(failure: Failure, advice: &str) -> Failure {
     match failure {
         Failure::Line(line) => Failure::Line(format!("{line}; {advice}")),
         other => other,
+    }
+}
+
+/// Lets a test hold a debug build at `place`, to kill it exactly there.
+pub fn hold(place: &str) {
+    if is_planted(&format!("hold-at-{place}")) {
+        say("held");
+        thread::sleep(Duration::from_secs(600));
     }
 }

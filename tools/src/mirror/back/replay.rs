@@ -134,8 +134,8 @@ impl Replay<'_> {
     fn mismatch(&self) -> ClientError {
         let (topic, index) = self.partition;
         ClientError::invalid(format!(
-            "{topic}-{index}: the records that an earlier attempt sent do not match this log; if its \
-             leader has changed, elect the earlier one"
+            "{topic}-{index}: the records that an earlier attempt sent do not match this log; if \
+             its leader has changed, elect the earlier one"
         ))
     }
 

@@ -37,6 +37,9 @@ const STEPS: Steps = Steps(&[
 /// A topic's note is the producer ID of its return, and this once that is complete.
 const DONE: &str = "done";
 
+/// The note while a return is being cancelled.
+const CANCELLING: &str = "cancelling";
+
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// How often a partition is started again after Kafka has rejected a sequence number.
@@ -61,7 +64,8 @@ pub fn run(mut pair: Pair, sides: &Sides, topics: &Topics, flags: &MoveFlags) ->
     back.topics.show(&format!("Return from {} to {}", sides.target, sides.source));
     back.plan()?;
     STEPS.confirm(flags.yes)?;
-    back.run().map_err(|it| advised(it, "repeat the command, or undo it with --cancel"))?;
+    let advice = "repeat the command; --cancel undoes it, but a later return then doubles records";
+    back.run().map_err(|it| advised(it, advice))?;
     say(format!("Done. Restart all clients with bootstrap.servers={}", sides.source));
     Ok(())
 }
@@ -78,14 +82,9 @@ struct Return {
 impl Return {
     /// Fails if the return cannot work, and shows how Kafka's topics will differ from ours.
     fn plan(&mut self) -> Outcome {
+        let ends = source_ends(&mut self.kafka, &self.topics)?;
+        self.check_permissions(&ends)?;
         let (topics, names) = (&self.topics, self.topics.names());
-        let permissions = self.kafka.permissions(&names)?.1;
-        for operation in [Operation::Read, Operation::Write, Operation::AlterConfigs] {
-            let denied = permissions.iter().filter(|it| it.1.lacks(operation)).map(|it| it.0);
-            none_of(&format!("source: missing {} on topics", operation.name()), denied)
-                .map_err(Failure::Line)?;
-        }
-        let ends = source_ends(&mut self.kafka, topics)?;
         let short = ends.iter().filter(|(key, end)| **end < topics.cut(key)).map(|it| shown(it.0));
         none_of("Kafka has lost records from before the cut-over", short).map_err(Failure::Line)?;
         for (partition, start) in self.millrace.partition_ends(&topics.partitions(), End::Start)? {
@@ -105,6 +104,9 @@ impl Return {
             let theirs = theirs.get(&topic).into_iter().flatten();
             list(theirs.filter_map(|setting @ (name, value)| {
                 let effect = match name.as_str() {
+                    "message.timestamp.before.max.ms" if value.parse() != Ok(i64::MAX) => {
+                        "rejects older records; raise it first"
+                    }
                     _ if !ours.contains(setting) => "differs from Millrace's value, and stays",
                     "message.timestamp.type" if value == "LogAppendTime" => {
                         "gives the records new timestamps"
@@ -120,14 +122,35 @@ impl Return {
         Ok(())
     }
 
+    fn check_permissions(&mut self, kafka_ends: &PartitionOffsets) -> Outcome {
+        use Operation::{Alter, AlterConfigs, Read, Write};
+        let grown = self
+            .topics
+            .only(|name, it| !kafka_ends.contains_key(&(name.into(), it.partitions - 1)));
+        let mut missing = Vec::new();
+        for (name, permissions) in self.kafka.permissions(&self.topics.names())?.1 {
+            let needed =
+                [Read, Write, AlterConfigs].into_iter().chain(grown.get(&name).map(|_| Alter));
+            let denied = needed.filter(|it| permissions.lacks(*it));
+            missing.extend(denied.map(|it| format!("{} on topic {name}", it.name())));
+        }
+        for (id, group) in offsets::survey(&mut self.millrace, &self.topics.partitions(), false)? {
+            if !group.offsets.is_empty() && self.kafka.group_permissions(&id)?.lacks(Read) {
+                missing.push(format!("Read on group {id}"));
+            }
+        }
+        none_of("permissions are missing on the source", missing).map_err(Failure::Line)
+    }
+
     fn producer_id(&self, topic: &str) -> Option<i64> {
         self.notes.get(&key(self.topics.get(topic)?))?.parse().ok()
     }
 
     fn run(&mut self) -> Outcome {
         STEPS.start(1);
-        for admin in [&mut self.millrace, &mut self.kafka] {
-            wait(self.timeout, || idle_groups(admin, &self.topics.partitions()))?;
+        let (partitions, mut known) = (self.topics.partitions(), offsets::Groups::new());
+        for admin in [&mut self.kafka, &mut self.millrace] {
+            known = wait(self.timeout, || idle_groups(admin, &partitions, &known))?;
         }
         let producer_id = self.kafka.new_producer_id()?;
         let fresh = self.topics.only(|name, _| self.producer_id(name).is_none());
@@ -147,7 +170,8 @@ impl Return {
                 logs.iter().filter(|it| it.1.is_compacting).map(|it| shown(it.0)),
             ))
         })?;
-        let mut groups = wait(self.timeout, || idle_groups(&mut self.millrace, &partitions))?;
+        let mut groups =
+            wait(self.timeout, || idle_groups(&mut self.millrace, &partitions, &known))?;
 
         STEPS.start(3);
         self.add_partitions()?;
@@ -160,7 +184,7 @@ impl Return {
 
         STEPS.start(5);
         Fence::State.check(&mut self.millrace, &self.topics)?;
-        list(offsets::unreadable(&groups));
+        list(offsets::unreadable(&groups).into_iter().map(|it| it.1));
         for (id, group) in &groups {
             offsets::commit(&mut self.kafka, id, &group.offsets)?;
         }
@@ -234,7 +258,7 @@ impl Return {
     }
 
     fn cancel(&mut self) -> Outcome {
-        let begun = self.topics.only(|name, _| self.producer_id(name).is_some());
+        let begun = self.topics.only(|_, it| self.notes.get(&key(it)).is_some());
         if begun.is_empty() {
             return Err(Failure::line("there is no unfinished return to cancel"));
         }
@@ -242,10 +266,11 @@ impl Return {
         let existing = begun.only(|name, _| ends.contains_key(&(name.into(), 0)));
         self.fence.prepare((&mut self.kafka, &mut self.millrace), &mut self.notes, &existing)?;
         self.fence.raise(&mut self.kafka, &existing, self.timeout)?;
-        begun.change(&mut self.millrace, &MirrorChange::Unfence)?;
         // Retention and compaction go on, so the positions of the records will change.
+        self.note(&begun, Some(CANCELLING))?;
+        begun.change(&mut self.millrace, &MirrorChange::Unfence)?;
         self.note(&begun, None)?;
-        begun.show("Cancelled. Millrace takes writes for");
+        begun.show("Cancelled. These topics are writable on Millrace");
         let sent = ends.iter().filter(|(key, end)| **end > begun.cut(key)).map(|it| shown(it.0));
         none_of("Kafka keeps what was sent, and a later return sends it again", sent)
             .unwrap_or_else(say);

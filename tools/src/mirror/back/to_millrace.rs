@@ -6,22 +6,26 @@ use millrace_net::client::admin::{Admin, MirrorChange, MirrorSource, PartitionOf
 use crate::{
     failure::{Failure, Outcome},
     mirror::{
+        check,
+        copier::Options,
         cut_over::{
             self, MoveFlags,
             fence::Fence,
-            handover::{self, Handover, Pair, source_ends},
+            handover::{Handover, Pair, source_ends},
             topics::{Topics, is_copy, shown},
         },
-        dialog::{none_of, wait},
+        dialog::{none_of, say, wait},
         sides::Sides,
         sync::is_from,
     },
 };
 
+const ADVICE: &str = "--to is the cluster to return from";
+
 /// Returns `topics`, which are those of `sides.target`.
 pub fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
     let sides = sides.swapped();
-    let mut pair = Pair::connect(&sides, "--to is the cluster to return from")?;
+    let mut pair = Pair::connect(&sides, ADVICE)?;
     let Pair { source: new, target: old, source_id: new_id } = &mut pair;
     let reversed =
         Topics::describe(old, |name, it| topics.get(name).is_some() && is_from(it, new_id))?;
@@ -44,7 +48,15 @@ pub fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
     let ends = source_ends(old, &detached)?;
     refuse_diverged(&ends, &detached)?;
     topics.show(&format!("Return from {} to {}", sides.source, sides.target));
-    handover::STEPS.confirm(flags.yes)?;
+    say("Topic settings, ACLs and quotas are copied back too.");
+    let report = check::examine_return(new, old, &topics.names())?;
+    // The producer IDs of the old cluster in these logs belong to its own producers.
+    let handover = Handover::confirm(
+        Pair::connect(&sides, ADVICE)?,
+        report,
+        (flags.yes, flags.timeout()),
+        false,
+    )?;
 
     // A forced cut-over has left the old topics writable.
     Fence::State.raise(old, &detached, flags.timeout())?;
@@ -52,8 +64,7 @@ pub fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
     refuse_diverged(&wait(flags.timeout(), || Fence::State.ends(old, &partitions))?, &detached)?;
     attach((old, new), new_id, &detached)?;
     let names = Vec::from_iter(topics.names().into_iter().map(str::to_owned));
-    // The IDs of the old cluster in these logs belong to its own producers.
-    Handover::new(pair, Fence::State, flags.timeout(), false).run(&sides, &names)
+    handover.run(&sides, &names, Options::default())
 }
 
 fn refuse_diverged(old_ends: &PartitionOffsets, topics: &Topics) -> Outcome {
@@ -64,7 +75,7 @@ fn refuse_diverged(old_ends: &PartitionOffsets, topics: &Topics) -> Outcome {
     none_of("the source's logs have diverged", diverged).map_err(|line| {
         Failure::line(format!(
             "{line}; export the extra records, delete these topics on the source, and copy them \
-             anew with --from and --to exchanged"
+             again with --from and --to exchanged"
         ))
     })
 }

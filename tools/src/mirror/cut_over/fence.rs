@@ -49,6 +49,11 @@ impl Fence {
         Ok(Self::SizeLimit(if has_none { 0 } else { MARKER_BYTES }))
     }
 
+    /// The same kind of fence, with the size limit that fits the source now.
+    pub fn renewed(self, source: &mut Admin) -> Outcome<Self> {
+        if self == Self::State { Ok(self) } else { Self::choose(source) }
+    }
+
     /// What it does, for the plan.
     pub fn describe(self) -> String {
         match self {
@@ -104,7 +109,7 @@ impl Fence {
         if lifted.is_empty() {
             return Ok(());
         }
-        Err(Failure::line(format!("the fence was lifted from {}", some_of(lifted.names()))))
+        Err(Failure::line(format!("these topics are not fenced: {}", some_of(lifted.names()))))
     }
 
     /// Restores the topics that are fenced, and returns them. A limit that someone else has set
@@ -124,8 +129,8 @@ impl Fence {
         let original = |name: &str| notes.get(&key(name)).unwrap_or(INHERITED).to_owned();
         set_limits(source, &noted, original, timeout)?;
         let unknown = fenced.only(|name, _| noted.get(name).is_none());
-        none_of(&format!("the target has no note of the original {SIZE_LIMIT}; set it on the source yourself for"), unknown.names())
-            .map_err(Failure::Line)?;
+        let what = format!("the original {SIZE_LIMIT} is unknown; set it on the source for");
+        none_of(&what, unknown.names()).map_err(Failure::Line)?;
         Ok(noted)
     }
 

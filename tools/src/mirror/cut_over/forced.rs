@@ -15,11 +15,12 @@ use super::{
 use crate::{
     failure::{Failure, Outcome},
     mirror::{
-        checkpoints,
+        check, checkpoints,
         dialog::{Steps, list, none_of, say, some_of, wait},
+        inventory::other_cluster,
         selection::Selection,
         sides::Sides,
-        sync::{notes::Notes, offsets},
+        sync::{cluster_id, notes::Notes, offsets},
     },
 };
 
@@ -50,16 +51,37 @@ pub fn plan(sides: &Sides, target: &mut Admin, selection: &Selection) -> Outcome
     if topics.is_empty() {
         return Ok(None);
     }
-    source_id(&topics)?;
+    let theirs = probe(sides, selection, &mirrored, source_id(&topics)?)?;
     topics.show(&format!("Open on {} without the source", sides.target));
-    let source = sides.source.with_timeout(PROBE_MS).quiet_admin();
-    let theirs = source.and_then(|mut it| source_ends(&mut it, &topics)).ok();
     if theirs.is_some() {
         say("The source still responds. Stop its producers first, or leave out --force.");
     }
-    let ends = target.partition_ends(&topics.partitions(), End::HighWatermark)?;
+    let mut ends = target.partition_ends(&topics.partitions(), End::HighWatermark)?;
+    for (key, _) in theirs.iter().flatten() {
+        ends.entry(key.clone()).or_insert(0);
+    }
+    restore_first_ends(&Notes::read(target, source_id(&topics)?)?, &topics, &mut ends);
     show_losses(target, &ends, theirs.as_ref())?;
     Ok(Some(topics))
+}
+
+/// If the source responds soon, checks its ID, names its topics without a copy, and returns its
+/// ends of those with one.
+fn probe(
+    sides: &Sides,
+    selection: &Selection,
+    mirrored: &Topics,
+    expected_id: &str,
+) -> Outcome<Option<PartitionOffsets>> {
+    let Ok(mut source) = sides.source.with_timeout(PROBE_MS).quiet_admin() else { return Ok(None) };
+    if let Some(found) = cluster_id(&mut source).ok().filter(|it| it != expected_id) {
+        let advice = "or stop that cluster if it has replaced the source";
+        return Err(Failure::line(format!("{}, {advice}", other_cluster(expected_id, &found))));
+    }
+    let names = check::selected(&mut source, selection).unwrap_or_default();
+    none_of("Never copied", names.iter().filter(|it| mirrored.get(it).is_none()))
+        .unwrap_or_else(say);
+    Ok(source_ends(&mut source, &mirrored.only(|_, it| is_copy(it))).ok())
 }
 
 fn show_losses(
@@ -73,6 +95,9 @@ fn show_losses(
     for (key, end) in ends {
         let (name, checkpoint) = (shown(key), checkpoints.get(key));
         list(checkpoint.and_then(|it| Some(format!("{name} had stopped: {}", it.stop.as_ref()?))));
+        let skipped = checkpoint.map(|it| it.skipped).filter(|it| *it > 0);
+        list(skipped.map(|it| format!("{name}: {it} offsets expired before they were copied")));
+        let checkpoint = checkpoint.filter(|it| it.seen_ms > 0);
         match theirs.and_then(|it| it.get(key).copied()).or(checkpoint.map(|it| it.source_end)) {
             Some(theirs) if theirs > *end => {
                 lost = lost.saturating_add(theirs - end);
@@ -92,7 +117,7 @@ fn show_losses(
         Some(age) => format!("received since it was last seen, {} s ago", age.as_secs()),
         None => "received since it was last seen".to_owned(),
     };
-    say(format!("Known to be lost: {lost} offsets. So is whatever the source {since}."));
+    say(format!("This loses {lost} known offsets, and any records that the source {since}."));
     Ok(())
 }
 
@@ -102,7 +127,9 @@ pub fn open(target: &mut Admin, topics: &Topics, timeout: Duration) -> Outcome {
     topics.change(target, &MirrorChange::Seal)?;
     let partitions = topics.partitions();
     let mut ends = wait(timeout, || Ok(final_ends(&target.mirror_ends(&partitions)?)))?;
-    keep_first_ends(target, topics, &mut ends)?;
+    let mut notes = Notes::read(target, source_id(topics)?)?;
+    let new = restore_first_ends(&notes, topics, &mut ends);
+    notes.write(target, new)?;
 
     STEPS.start(2);
     wait(timeout, || {
@@ -134,9 +161,14 @@ pub fn open(target: &mut Admin, topics: &Topics, timeout: Duration) -> Outcome {
     Ok(())
 }
 
-/// Notes `ends`, or replaces them with those of an earlier attempt, whose markers have moved them.
-fn keep_first_ends(target: &mut Admin, topics: &Topics, ends: &mut PartitionOffsets) -> Outcome {
-    let (mut notes, mut new) = (Notes::read(target, source_id(topics)?)?, Vec::new());
+/// Replaces `ends` with those of an earlier attempt, whose markers have moved them. Returns the
+/// notes for the topics that had no such attempt.
+fn restore_first_ends(
+    notes: &Notes,
+    topics: &Topics,
+    ends: &mut PartitionOffsets,
+) -> Vec<(String, Option<String>)> {
+    let mut new = Vec::new();
     for (name, topic) in topics.iter() {
         let key = note_key(FORCED, topic);
         let own = ends.range_mut((name.into(), 0)..=(name.into(), i32::MAX)).map(|(_, end)| end);
@@ -147,7 +179,7 @@ fn keep_first_ends(target: &mut Admin, topics: &Topics, ends: &mut PartitionOffs
             None => new.push((key, Some(Vec::from_iter(own.map(|it| it.to_string())).join(" ")))),
         }
     }
-    Ok(notes.write(target, new)?)
+    new
 }
 
 /// Fails if a forced cut-over of one of `copies` has begun. Its markers take offsets of the source.

@@ -16,14 +16,14 @@ use millrace_net::client::{
 
 use super::{
     fence::{Fence, final_ends},
-    topics::{Topics, shown},
+    topics::{Topics, note_key, shown},
 };
 use crate::{
     failure::{Failure, Outcome},
     mirror::{
-        check,
+        check::{self, Report},
         copier::{Copier, Options},
-        dialog::{Steps, advised, list, none_of, say, wait},
+        dialog::{Steps, advised, hold, list, none_of, say, wait},
         inventory::Inventory,
         late_records,
         selection::Selection,
@@ -33,7 +33,7 @@ use crate::{
     },
 };
 
-pub const STEPS: Steps = Steps(&[
+const STEPS: Steps = Steps(&[
     "catch up, and wait until no group reads the topics",
     "fence the topics, which pauses writes",
     "copy the last records",
@@ -44,6 +44,9 @@ pub const STEPS: Steps = Steps(&[
 
 /// The lag is small if the copy reaches the source's ends within this time.
 const SMALL_LAG: Duration = Duration::from_secs(1);
+
+/// The note with the time of a topic's last `--cancel`.
+pub const CANCELLED: &str = "cancelled";
 
 /// Connections to both clusters.
 #[derive(Debug)]
@@ -84,19 +87,37 @@ pub struct Handover {
     fence: Fence,
     timeout: Duration,
     checks_producer_ids: bool,
+    /// What the operator was warned of.
+    report: Report,
+    /// The notes at the start, which tell a new cancellation from an earlier one.
+    first_notes: Notes,
 }
 
 impl Handover {
-    pub fn new(pair: Pair, fence: Fence, timeout: Duration, checks_producer_ids: bool) -> Self {
-        Self { pair, fence, timeout, checks_producer_ids }
+    /// Shows the plan, and asks the operator.
+    pub fn confirm(
+        mut pair: Pair,
+        report: Report,
+        (is_confirmed, timeout): (bool, Duration),
+        checks_producer_ids: bool,
+    ) -> Outcome<Self> {
+        report.refuse_problems()?;
+        list(report.warnings());
+        let fence = Fence::choose(&mut pair.source)?;
+        say(format!("Fence: {}", fence.describe()));
+        STEPS.confirm(is_confirmed)?;
+        Ok(Self { first_notes: pair.notes()?, pair, fence, timeout, checks_producer_ids, report })
     }
 
     /// Moves the topics with these sorted names.
-    pub fn run(mut self, sides: &Sides, names: &[String]) -> Outcome {
+    pub fn run(mut self, sides: &Sides, names: &[String], options: Options) -> Outcome {
         STEPS.start(1);
         self.describe(names)?.change(&mut self.pair.target, &MirrorChange::Resume)?;
-        let copier = Copier::start(sides, Selection::of(names), Options::default())?;
+        let copier = Copier::start(sides, Selection::of(names), options)?;
         let (topics, copied) = self.prepare(&copier, names)?;
+        self.refuse_cancelled(&topics)?;
+        // The source may have got its first transactional ID since the plan.
+        self.fence = self.fence.renewed(&mut self.pair.source)?;
 
         let paused = Instant::now();
         let advice = "the topics may still be fenced: repeat the command, or undo it with --cancel";
@@ -119,6 +140,15 @@ impl Handover {
         })
     }
 
+    fn refuse_cancelled(&mut self, topics: &Topics) -> Outcome {
+        let notes = self.pair.notes()?;
+        let cancelled = topics.only(|_, it| {
+            let key = note_key(CANCELLED, it);
+            notes.get(&key) != self.first_notes.get(&key)
+        });
+        none_of("the cut-over was cancelled", cancelled.names()).map_err(Failure::Line)
+    }
+
     /// Step 1. Returns the topics, and how far they have been copied.
     fn prepare(
         &mut self,
@@ -132,7 +162,8 @@ impl Handover {
         let partitions = topics.partitions();
         wait(self.timeout, || {
             refuse_stopped(copier)?;
-            idle_groups(&mut self.pair.source, &partitions)
+            self.refuse_cancelled(&topics)?;
+            idle_groups(&mut self.pair.source, &partitions, &offsets::Groups::new())
         })?;
         self.catch_up(copier, &partitions)?;
         let mut notes = self.pair.notes()?;
@@ -190,9 +221,16 @@ impl Handover {
 
         STEPS.start(5);
         let (Pair { source, target, .. }, partitions) = (&mut self.pair, topics.partitions());
-        let groups = wait(self.timeout, || idle_groups(source, &partitions))?;
+        let known = offsets::survey(target, &partitions, false)?;
+        let groups = wait(self.timeout, || idle_groups(source, &partitions, &known))?;
         list(offsets::cap(target, &ends)?);
-        list(offsets::copy(&groups, target, &ends)?);
+        let (mut ids, lines): (Vec<_>, Vec<_>) =
+            offsets::copy(&groups, target, &ends)?.into_iter().unzip();
+        list(lines);
+        ids.dedup();
+        ids.retain(|id| !self.report.warns_of_group(id));
+        none_of("the offsets of these groups differ, which the plan did not show", ids)
+            .map_err(Failure::Line)?;
 
         STEPS.start(6);
         refuse_stopped(copier)?;
@@ -222,8 +260,10 @@ impl Handover {
 
     /// Seals the copies, checks both sides once more, and opens them.
     fn open(&mut self, topics: &Topics, ends: &PartitionOffsets) -> Outcome {
+        topics.change(&mut self.pair.target, &MirrorChange::Seal)?;
+        hold("seal");
+        self.refuse_cancelled(topics)?;
         let (Pair { source, target, .. }, partitions) = (&mut self.pair, topics.partitions());
-        topics.change(target, &MirrorChange::Seal)?;
         let (ours, logs) = wait(self.timeout, || {
             self.fence.check(source, topics)?;
             let logs = target.mirror_ends(&partitions)?;
@@ -242,12 +282,13 @@ impl Handover {
     }
 
     fn watch(&mut self, names: &[String], ends: &PartitionOffsets) -> Outcome {
-        thread::sleep(self.fence.settling_time() * 2);
+        thread::sleep(self.fence.settling_time() + offsets::FRESH * 2);
         let topics = self.describe(names)?;
         let Pair { source, target, .. } = &mut self.pair;
         // A `mirror run` that was in the middle of a pass may have committed older offsets.
         offsets::copy(&offsets::survey(source, &topics.partitions(), true)?, target, ends)?;
-        self.pair.refuse_late_records(&topics)
+        self.pair.refuse_late_records(&topics)?;
+        self.fence.check(&mut self.pair.source, &topics)
     }
 }
 
@@ -255,6 +296,7 @@ impl Handover {
 pub fn idle_groups(
     admin: &mut Admin,
     partitions: &Partitions,
+    known: &offsets::Groups,
 ) -> Outcome<Result<offsets::Groups, String>> {
     let mut groups = offsets::survey(admin, partitions, true)?;
     let active = offsets::active(admin, &groups, partitions)?;
@@ -264,6 +306,18 @@ pub fn idle_groups(
     // A member may have committed and left since the survey.
     if groups.values().any(|it| !it.is_empty) {
         groups = offsets::survey(admin, partitions, true)?;
+    }
+    // No broker lists a group while its coordinator moves.
+    for (id, _) in
+        known.iter().filter(|(id, it)| !it.offsets.is_empty() && !groups.contains_key(*id))
+    {
+        match admin.group_offsets(id) {
+            Ok(found) if found.keys().any(|it| partitions.contains(it)) => {
+                return Ok(Err(format!("the coordinator of group {id}")));
+            }
+            Err(error) if error.is_retriable() => return Err(error.into()),
+            _ => {}
+        }
     }
     let pending = groups.iter().filter(|(_, it)| !it.pending.is_empty()).map(|(id, _)| id);
     Ok(none_of("open transactions with offsets of these groups", pending).map(|()| groups))

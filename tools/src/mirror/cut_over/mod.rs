@@ -10,22 +10,24 @@ pub mod topics;
 use std::time::Duration;
 
 use clap::Args;
-use millrace_net::client::admin::{Admin, MirrorChange, MirrorState};
+use millrace_net::client::admin::{Admin, End, MirrorChange, MirrorState};
 
 use self::{
     fence::Fence,
     handover::{Handover, Pair},
-    topics::{Topics, is_copy},
+    topics::{Topics, is_copy, note_key},
 };
 use super::{
     check,
-    dialog::{advised, list, say, some_of},
+    copier::Options,
+    dialog::{none_of, say, some_of},
     selection::{Selection, TopicFlags},
     sides::SideFlags,
     sync::is_from,
 };
 use crate::{
     failure::{Failure, Outcome},
+    groups::now_ms,
     quantity,
 };
 
@@ -65,6 +67,8 @@ pub struct CutOver {
     /// Confirm that the target's own producers were restarted after its first mirror was created
     #[arg(long)]
     producers_restarted: bool,
+    #[command(flatten)]
+    options: Options,
 }
 
 impl CutOver {
@@ -98,21 +102,39 @@ impl CutOver {
         let returned = moved.only(|_, it| it.mirror.state != MirrorState::Open);
         let moved = moved.only(|name, _| returned.get(name).is_none());
         moved.show("Already cut over");
-        returned.show("Left out, because they have moved on from the target");
+        returned.show("Left out, because they are read-only on the target");
         if names.is_empty() && moved.is_empty() {
             return Err(Failure::line("there is no topic to cut over"));
         } else if names.is_empty() {
-            return pair.refuse_late_records(&moved);
+            pair.refuse_late_records(&moved)?;
+            let theirs = check::selected(&mut pair.source, &selection)?;
+            let remaining = moved.only(|name, _| theirs.iter().any(|it| it == name));
+            return Fence::choose(&mut pair.source)?.check(&mut pair.source, &remaining);
         }
         say(format!("Cut over from {} to {}: {}", sides.source, sides.target, some_of(&names)));
         let report = check::examine(&mut pair.source, &mut pair.target, &names)?;
         report.refuse_problems()?;
-        list(report.warnings());
-        let fence = Fence::choose(&mut pair.source)?;
-        say(format!("Fence: {}", fence.describe()));
-        handover::STEPS.confirm(self.flags.yes)?;
-        Handover::new(pair, fence, timeout, !self.producers_restarted).run(&sides, &names)
+        show_lag(&mut pair, &names, &copies)?;
+        Handover::confirm(pair, report, (self.flags.yes, timeout), !self.producers_restarted)?.run(
+            &sides,
+            &names,
+            self.options,
+        )
     }
+}
+
+/// Shows what step 1 has to copy.
+fn show_lag(pair: &mut Pair, names: &[String], copies: &Topics) -> Outcome {
+    let new = names.iter().filter(|it| copies.get(it).is_none());
+    none_of("Not copied yet, so step 1 copies all of", new).unwrap_or_else(say);
+    if !copies.is_empty() {
+        let ours = pair.target.partition_ends(&copies.partitions(), End::HighWatermark)?;
+        let theirs = handover::source_ends(&mut pair.source, copies)?;
+        let lags =
+            theirs.iter().map(|(key, end)| end.saturating_sub(*ours.get(key).unwrap_or(&0)).max(0));
+        say(format!("Lag of the copies, in offsets: {}", lags.fold(0, i64::saturating_add)));
+    }
+    Ok(())
 }
 
 /// The selected topics of the source that have not been cut over.
@@ -132,16 +154,15 @@ pub fn cancel(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duratio
         return Err(Failure::line(format!("there is no unfinished cut-over to cancel{advice}")));
     }
     moved.show("Already cut over, and still fenced");
-    let (fence, notes) = (Fence::choose(&mut pair.source)?, pair.notes()?);
-    let lifted = fence.lift(&mut pair.source, &notes, copies, timeout)?;
-    // A running cut-over checks the fence after it seals, so it cannot open the topics after this.
-    if let Err(failure) = copies.change(&mut pair.target, &MirrorChange::Resume) {
-        let opened = Topics::describe(&mut pair.target, |name, it| {
-            lifted.get(name).is_some() && !is_copy(it)
-        })?;
-        fence.raise(&mut pair.source, &opened, timeout)?;
-        return Err(advised(failure, "topics that were opened meanwhile are fenced again"));
-    }
-    copies.show("Cancelled. The source takes writes for");
+    let (fence, mut notes) = (Fence::choose(&mut pair.source)?, pair.notes()?);
+    // A running cut-over seals, reads these notes, and opens. So it either sees them, or cannot
+    // open after the resumption, or has opened, which makes the resumption fail.
+    let cancelled = copies
+        .iter()
+        .map(|(_, it)| (note_key(handover::CANCELLED, it), Some(now_ms().to_string())));
+    notes.write(&mut pair.target, cancelled)?;
+    copies.change(&mut pair.target, &MirrorChange::Resume)?;
+    fence.lift(&mut pair.source, &notes, copies, timeout)?;
+    copies.show("Cancelled. These topics are writable where they were before");
     Ok(())
 }

@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 
 use millrace_engine::acl::{
-    Acl, Filter, Operation, PatternFilter, PatternType, PermissionType, WILDCARD, check_host,
+    Acl, Filter, Operation, PatternFilter, PatternType, PermissionType, ResourceType, WILDCARD,
+    check_host,
 };
 use millrace_net::{
     client::{admin::Admin, error::Result},
@@ -13,6 +14,7 @@ use millrace_net::{
 };
 
 use super::{Policy, notes::Notes};
+use crate::mirror::dialog::none_of;
 
 const ACLS_PER_REQUEST: usize = 500;
 
@@ -28,13 +30,15 @@ impl Changes {
     pub fn find(
         (source, target): (&mut Admin, &mut Admin),
         notes: &Notes,
-        policy: Policy,
+        policy: &Policy,
         withheld: &mut Vec<String>,
     ) -> Result<Self> {
+        // In this order, an ACL that another mirror has just removed is not created again.
+        let ours = list(target).map_err(|it| it.during("ACLs of the target"))?;
         let Some(theirs) = list(source).map_err(|it| it.during("ACLs of the source"))? else {
             return Ok(Self::default());
         };
-        let Some(ours) = list(target).map_err(|it| it.during("ACLs of the target"))? else {
+        let Some(ours) = ours else {
             withheld.extend((!theirs.is_empty()).then(|| {
                 "the source's ACLs are not copied, because the target has no authorizer; set \
                  authorizer.class.name there"
@@ -49,18 +53,27 @@ impl Changes {
         missing.sort_by_key(|acl| acl.entry.permission);
         let (mut changes, mut denials) = (Self::default(), Vec::new());
         for acl in missing {
-            let Some(reason) = objection(acl, &own, &denials, policy) else {
+            let Some(reason) = objection(acl, (&own, &copied), &denials, policy) else {
                 changes.added.push(acl.clone());
                 continue;
             };
             withheld.push(format!("ACL '{}' is not copied: {reason}", shown(acl)));
-            denials.extend((acl.entry.permission == PermissionType::Deny).then_some(acl));
+            // An ACL with a host name matches no client on the source either.
+            let has_effect = check_host(&acl.entry.host).is_ok();
+            denials.extend(
+                (has_effect && acl.entry.permission == PermissionType::Deny).then_some(acl),
+            );
         }
-        for acl in copied.into_iter().filter(|acl| !theirs.contains(acl)) {
-            if policy.removes {
+        for acl in copied {
+            let why = match denials.iter().find(|it| overrides(it, acl)) {
+                _ if !theirs.contains(acl) => super::KEPT.to_owned(),
+                Some(denial) => format!("is kept, and allows what '{}' denies", shown(denial)),
+                None => continue,
+            };
+            if policy.may_restrict() {
                 changes.removed.push(acl.clone());
             } else {
-                withheld.push(format!("ACL '{}' {}", shown(acl), super::KEPT));
+                withheld.push(format!("ACL '{}' {why}", shown(acl)));
             }
         }
         changes.removed.sort_by_key(|acl| acl.entry.permission == PermissionType::Deny);
@@ -82,6 +95,29 @@ impl Changes {
     }
 }
 
+/// A line that names those `topics` which no ACL of either side lets a client write to.
+pub fn closed_topics(
+    (source, target): (&mut Admin, &mut Admin),
+    topics: &[&str],
+) -> Result<Option<String>> {
+    let Some(mut acls) = list(target)? else { return Ok(None) };
+    acls.extend(list(source)?.unwrap_or_default());
+    acls.retain(|Acl { entry, .. }| {
+        entry.permission == PermissionType::Allow
+            && matches!(entry.operation, Operation::Write | Operation::All)
+    });
+    let closed = topics.iter().filter(|topic| !acls.iter().any(|acl| applies_to(acl, topic)));
+    Ok(none_of("no ACL allows Write, so only the target's super.users can produce", closed).err())
+}
+
+fn applies_to(acl: &Acl, topic: &str) -> bool {
+    acl.kind == ResourceType::Topic
+        && match acl.pattern {
+            PatternType::Prefixed => topic.starts_with(&*acl.name),
+            PatternType::Literal => [WILDCARD, topic].contains(&&*acl.name),
+        }
+}
+
 /// All ACLs, or `None` without an authorizer.
 fn list(admin: &mut Admin) -> Result<Option<BTreeSet<Acl>>> {
     if !admin.supports(ApiKey::DescribeAcls)? {
@@ -94,7 +130,12 @@ fn list(admin: &mut Admin) -> Result<Option<BTreeSet<Acl>>> {
 }
 
 /// Why `acl` must not be copied. `denials` are the denying ACLs that are not copied.
-fn objection(acl: &Acl, own: &[&Acl], denials: &[&Acl], policy: Policy) -> Option<String> {
+fn objection(
+    acl: &Acl,
+    (own, copied): (&[&Acl], &[&Acl]),
+    denials: &[&Acl],
+    policy: &Policy,
+) -> Option<String> {
     if let Err(reason) = acl.check().and_then(|()| check_host(&acl.entry.host)) {
         return Some(reason);
     }
@@ -104,8 +145,12 @@ fn objection(acl: &Acl, own: &[&Acl], denials: &[&Acl], policy: Policy) -> Optio
         return Some(reason.to_owned());
     }
     if acl.entry.permission == PermissionType::Deny {
-        let mut grants = own.iter().filter(|it| it.entry.permission == PermissionType::Allow);
-        let grant = grants.find(|it| overrides(acl, it))?;
+        let may_hit_moved =
+            acl.kind != ResourceType::Topic || policy.moved.iter().any(|it| applies_to(acl, it));
+        if !policy.may_restrict() && may_hit_moved && copied.iter().any(|it| overrides(acl, it)) {
+            return Some("it could lock out clients that have moved here".to_owned());
+        }
+        let grant = own.iter().find(|it| overrides(acl, it))?;
         return Some(format!("it would override the target's own ACL '{}'", shown(grant)));
     }
     let denial = denials.iter().find(|it| overrides(it, acl))?;
@@ -132,6 +177,7 @@ fn overrides(denial: &Acl, grant: &Acl) -> bool {
         (denied, granted) => denied == granted,
     };
     shares_operation
+        && grant.entry.permission == PermissionType::Allow
         && (users[0] == users[1] || users.contains(&"User:*"))
         && (covers(denial, grant) || covers(grant, denial))
 }

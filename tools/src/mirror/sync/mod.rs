@@ -8,7 +8,6 @@ pub mod settings;
 
 use std::collections::BTreeSet;
 
-use millrace_engine::text::escape_controls;
 use millrace_net::client::{
     admin::{Admin, End, MirrorState, MirroredTopic, Mirrors},
     error::Result,
@@ -17,23 +16,32 @@ use millrace_net::client::{
 use notes::Notes;
 pub use settings::topic_settings;
 
+use super::warnings::warn;
+
 const KEPT: &str = "is kept although the source no longer has it, because clients have moved here";
 
 /// How far ACLs and quotas may follow the source.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Policy {
-    /// False after the first cut-over, so that cleaning up the source affects no client that moved.
-    removes: bool,
+    /// The topics that were cut over.
+    moved: Vec<String>,
     /// The target's `allow.everyone.if.no.acl.found`.
     allows_everyone: bool,
 }
 
 impl Policy {
     fn of(mirrors: &Mirrors, source_id: &str) -> Self {
-        let has_moved =
-            |it: &MirroredTopic| it.mirror.state == MirrorState::Open && is_from(it, source_id);
-        let removes = !mirrors.topics.values().any(has_moved);
-        Self { removes, allows_everyone: mirrors.allows_everyone_without_acl }
+        let moved = mirrors
+            .topics
+            .iter()
+            .filter(|(_, it)| it.mirror.state == MirrorState::Open && is_from(it, source_id));
+        let moved = moved.map(|(name, _)| name.clone()).collect();
+        Self { moved, allows_everyone: mirrors.allows_everyone_without_acl }
+    }
+
+    /// False after the first cut-over, so that closing the source affects no client that has moved.
+    fn may_restrict(&self) -> bool {
+        self.moved.is_empty()
     }
 }
 
@@ -67,17 +75,16 @@ impl Syncer {
             settings::copy(source, target, &topics),
             copy_offsets(source, target, &partitions, &mut withheld),
             Notes::read(target, &source_id).and_then(|mut notes| {
-                let acls = acls::Changes::find((source, target), &notes, policy, &mut withheld)
+                let acls = acls::Changes::find((source, target), &notes, &policy, &mut withheld)
                     .and_then(|it| it.apply(target, &mut notes));
-                let quotas = quotas::Changes::find((source, target), &notes, policy, &mut withheld)
-                    .and_then(|it| it.apply(target, &mut notes, &mut withheld));
+                let quotas =
+                    quotas::Changes::find((source, target), &notes, &policy, &mut withheld)
+                        .and_then(|it| it.apply(target, &mut notes, &mut withheld));
                 acls.and(quotas)
             }),
         ];
         let withheld = BTreeSet::from_iter(withheld);
-        for line in withheld.difference(&self.warned) {
-            millrace_engine::notice!("millrace: {}", escape_controls(line));
-        }
+        withheld.difference(&self.warned).for_each(|line| warn(line));
         self.warned = withheld;
         results.into_iter().collect()
     }
@@ -90,19 +97,23 @@ fn copy_offsets(
     withheld: &mut Vec<String>,
 ) -> Result<()> {
     let groups = offsets::survey(source, partitions, false)?;
-    withheld.extend(offsets::unreadable(&groups));
+    withheld.extend(offsets::unreadable(&groups).into_iter().map(|it| it.1));
     let read = groups.values().flat_map(|it| it.offsets.keys().cloned()).collect();
     let ends = target.partition_ends(&read, End::HighWatermark)?;
     offsets::copy(&groups, target, &ends).map(drop)
 }
 
-/// A line for each ACL and quota that a pass would not copy. It changes nothing.
-pub fn withheld(source: &mut Admin, target: &mut Admin) -> Result<Vec<String>> {
+/// A line for each ACL and quota that a pass would not copy, and one for the `topics` that no
+/// client may use after the move. It changes nothing.
+pub fn withheld(source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<Vec<String>> {
     let (source_id, mut lines) = (cluster_id(source)?, Vec::new());
     let policy = Policy::of(&target.describe_mirrors()?, &source_id);
     let notes = Notes::read(target, &source_id)?;
-    acls::Changes::find((source, target), &notes, policy, &mut lines)?;
-    quotas::Changes::find((source, target), &notes, policy, &mut lines)?;
+    acls::Changes::find((source, target), &notes, &policy, &mut lines)?;
+    if !policy.allows_everyone {
+        lines.extend(acls::closed_topics((source, target), topics)?);
+    }
+    quotas::Changes::find((source, target), &notes, &policy, &mut lines)?;
     Ok(lines)
 }
 

@@ -1,10 +1,6 @@
 //! What the mirror commands must remember, kept in a compacted topic of the target.
 
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use millrace_engine::batch::{BatchBuilder, BatchOptions, NewRecord};
 use millrace_net::client::{
@@ -13,6 +9,8 @@ use millrace_net::client::{
     error::{ClientError, Result},
 };
 use millrace_net::wire::ErrorCode;
+
+use crate::groups::now_ms;
 
 /// The topic of the notes. The names of the mirror's own groups start with it.
 pub const TOPIC: &str = "__millrace_mirror";
@@ -82,8 +80,7 @@ impl Notes {
     }
 
     fn encode(&self, notes: &[(String, Option<String>)]) -> Result<Vec<u8>> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let timestamp_ms = i64::try_from(now.as_millis()).unwrap_or(-1);
+        let timestamp_ms = now_ms();
         let (mut builder, mut batch) = (BatchBuilder::new(), Vec::new());
         let pushed = notes.iter().try_for_each(|(key, value)| {
             let key = format!("{}{key}", self.prefix);

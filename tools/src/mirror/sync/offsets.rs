@@ -1,6 +1,10 @@
 //! Copies the committed offsets of consumer groups.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use millrace_net::client::{
     admin::{Admin, PartitionOffsets, SurveyedGroup},
@@ -11,6 +15,12 @@ use millrace_net::wire::ErrorCode;
 
 use super::notes;
 use crate::mirror::planted;
+
+/// After this time a group is read again before a commit, so as not to undo another mirror's.
+pub const FRESH: Duration = Duration::from_millis(200);
+
+/// Lines about groups, each with the group's ID.
+pub type Differences = Vec<(String, String)>;
 
 /// Groups by ID.
 pub type Groups = BTreeMap<String, SurveyedGroup>;
@@ -27,9 +37,13 @@ pub fn survey(admin: &mut Admin, partitions: &Partitions, is_stable: bool) -> Re
 }
 
 /// A line for each group whose offsets could not be read.
-pub fn unreadable(groups: &Groups) -> Vec<String> {
+pub fn unreadable(groups: &Groups) -> Differences {
     let failed = groups.iter().filter_map(|(id, group)| Some((id, group.error.as_ref()?)));
-    failed.map(|(id, error)| format!("the offsets of group {id} are not copied: {error}")).collect()
+    failed
+        .map(|(id, error)| {
+            (id.clone(), format!("the offsets of group {id} are not copied: {error}"))
+        })
+        .collect()
 }
 
 /// The IDs of those `groups` that have members which read one of `partitions`.
@@ -56,11 +70,15 @@ pub fn active(admin: &mut Admin, groups: &Groups, partitions: &Partitions) -> Re
 
 /// Raises the target's offsets to those of `theirs`, at most to `ends`. Returns a line for each
 /// offset that still differs. A group that fails does not hold up the others.
-pub fn copy(theirs: &Groups, target: &mut Admin, ends: &PartitionOffsets) -> Result<Vec<String>> {
+pub fn copy(theirs: &Groups, target: &mut Admin, ends: &PartitionOffsets) -> Result<Differences> {
+    let surveyed_at = Instant::now();
     let ours = survey(target, &ends.keys().cloned().collect(), false)?;
     let (mut differences, mut failure) = (unreadable(theirs), None);
     for (id, group) in theirs {
         let mut current = ours.get(id).map(|it| it.offsets.clone()).unwrap_or_default();
+        if surveyed_at.elapsed() > FRESH && !raised(&group.offsets, &current, ends).is_empty() {
+            current = target.group_offsets(id).unwrap_or(current);
+        }
         let mut raised = raised(&group.offsets, &current, ends);
         let mut has_members = ours.get(id).is_some_and(|it| !it.is_empty);
         if !has_members {
@@ -71,18 +89,47 @@ pub fn copy(theirs: &Groups, target: &mut Admin, ends: &PartitionOffsets) -> Res
                 Err(error) => failure = Some(error),
             }
         }
-        for (key @ (topic, index), Committed { offset, .. }) in &group.offsets {
+        for (key, it) in &group.offsets {
             let here = current.get(key).map(|it| it.offset);
-            if here != Some(*offset) {
-                let here = here.map_or("no offset".to_owned(), |it| it.to_string());
-                let why = if has_members { ", where it has members" } else { "" };
-                differences.push(format!(
-                    "group {id}, {topic}-{index}: {offset} on the source, {here} on the target{why}"
-                ));
+            if here != ends.get(key).map(|end| capped(it.offset, *end)) {
+                differences.push(difference(id, key, (it.offset, here), has_members));
             }
         }
     }
     failure.map_or(Ok(differences), Err)
+}
+
+/// The offsets in `topics` that a copy will not make equal. `topics` is sorted.
+pub fn conflicts(source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<Differences> {
+    // In this order, a running mirror cannot make the target seem ahead.
+    let (ours, mut theirs) = (target.survey_groups(false)?, source.survey_groups(false)?);
+    theirs.retain(|id, _| !id.starts_with(notes::TOPIC));
+    let mut conflicts = unreadable(&theirs);
+    for (id, group) in &theirs {
+        let Some(ours) = ours.get(id) else { continue };
+        for (key, it) in
+            group.offsets.iter().filter(|(key, _)| topics.binary_search(&&*key.0).is_ok())
+        {
+            let here = ours.offsets.get(key).map(|it| it.offset);
+            if here > Some(it.offset) || !ours.is_empty {
+                conflicts.push(difference(id, key, (it.offset, here), !ours.is_empty));
+            }
+        }
+    }
+    Ok(conflicts)
+}
+
+fn difference(
+    id: &str,
+    (topic, index): &(Arc<str>, i32),
+    (theirs, ours): (i64, Option<i64>),
+    has_members: bool,
+) -> (String, String) {
+    let ours = ours.map_or("no offset".to_owned(), |it| it.to_string());
+    let why = if has_members { "it has members there" } else { "offsets are never lowered" };
+    let line =
+        format!("group {id}, {topic}-{index}: {theirs} on the source, {ours} on the target; {why}");
+    (id.to_owned(), line)
 }
 
 fn raised(theirs: &Offsets, ours: &Offsets, ends: &PartitionOffsets) -> Offsets {

@@ -1,6 +1,6 @@
 //! Copies client quotas. Each copied one has a note, and the target's own are never changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_net::{
     client::{
@@ -29,23 +29,34 @@ impl Changes {
     pub fn find(
         (source, target): (&mut Admin, &mut Admin),
         notes: &Notes,
-        policy: Policy,
+        policy: &Policy,
         withheld: &mut Vec<String>,
     ) -> Result<Self> {
+        let current = list(target).map_err(|it| it.during("quotas of the target"))?;
+        let known = BTreeSet::from_iter(current.keys().cloned());
         let mut wanted = list(source).map_err(|it| it.during("quotas of the source"))?;
-        for (key, ours) in list(target).map_err(|it| it.during("quotas of the target"))? {
+        for (key, ours) in current {
             match (wanted.remove(&key), notes.get(&key)) {
                 (Some(theirs), _) if theirs.value == ours.value => {}
+                (Some(theirs), Some(_)) if theirs.value < ours.value && !policy.may_restrict() => {
+                    withheld.push(format!("{key} is not lowered, because clients have moved here"));
+                }
                 (Some(theirs), Some(_)) => drop(wanted.insert(key, theirs)),
                 (Some(_), None) => {
                     withheld.push(format!("{key} is not copied: the target has its own"))
                 }
-                (None, Some(_)) if policy.removes => {
+                (None, Some(_)) if policy.may_restrict() => {
                     wanted.insert(key, Quota { value: None, ..ours });
                 }
                 (None, Some(_)) => withheld.push(format!("{key} {}", super::KEPT)),
                 (None, None) => {}
             }
+        }
+        if !policy.may_restrict() {
+            let new = wanted.extract_if(.., |key, _| !known.contains(key));
+            withheld.extend(
+                new.map(|(key, _)| format!("{key} is not added, because clients have moved here")),
+            );
         }
         Ok(Self(wanted))
     }
