@@ -80,3 +80,16 @@ fn force_names_the_lost_offsets_and_a_killed_one_can_only_be_finished() {
     assert_has(&sides.done("cut-over --force --yes"), &plan);
     assert_has(&sides.exits(1, "back --yes"), &["cut over at 4"]);
 }
+
+#[test]
+fn the_fence_can_be_lifted_after_the_target_has_died() {
+    let (sides, mut brokers) = Sides::start();
+    sides.kill_at("step-3", "cut-over --yes");
+    assert_has(&sides.exits(1, "cut-over --cancel --force --yes"), &["the target responds"]);
+    brokers[1].kill();
+    assert_has(&sides.exits(1, "cut-over --cancel --force"), &["not confirmed"]);
+    assert_eq!(sides.old.state(), Some(MirrorState::Fenced));
+    sides.done("cut-over --cancel --force --yes");
+    sides.old.produce("d");
+    assert_eq!(sides.old.values(), "a b c d");
+}

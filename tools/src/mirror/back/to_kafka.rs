@@ -18,7 +18,7 @@ use crate::{
             MoveFlags,
             fence::Fence,
             handover::{Pair, idle_groups, source_ends},
-            topics::{Topics, note_key, shown},
+            topics::{RETURN, Topics, note_key, shown},
         },
         dialog::{Steps, advised, list, none_of, say, wait},
         sides::Sides,
@@ -46,7 +46,7 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 const RESTARTS: usize = 3;
 
 fn key(topic: &MirroredTopic) -> String {
-    note_key("back", topic)
+    note_key(RETURN, topic)
 }
 
 /// Returns `topics`, which are those of the target.

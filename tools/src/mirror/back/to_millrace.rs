@@ -37,7 +37,7 @@ pub fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
         is_later && !is_copy(it)
     });
     if flags.cancel {
-        return cut_over::cancel(&mut pair, &copies, &returned, flags.timeout());
+        return cut_over::cancel::run(&mut pair, &copies, &returned, flags.timeout());
     }
     returned.show("Already returned");
     let topics = topics.only(|name, _| returned.get(name).is_none());

@@ -33,8 +33,8 @@ pub const STEPS: Steps = Steps(&[
 /// The note with a topic's ends from before its transactions were aborted.
 const FORCED: &str = "forced";
 
-/// How long the plan waits for the source.
-const PROBE_MS: u64 = 3_000;
+/// How long the plan waits for a cluster that is said to be gone.
+pub const PROBE_MS: u64 = 3_000;
 
 /// Shows what would be lost. Returns the topics to open, unless all are open.
 pub fn plan(sides: &Sides, target: &mut Admin, selection: &Selection) -> Outcome<Option<Topics>> {

@@ -146,6 +146,9 @@ impl Handover {
             let key = note_key(CANCELLED, it);
             notes.get(&key) != self.first_notes.get(&key)
         });
+        if !cancelled.is_empty() {
+            topics.change(&mut self.pair.target, &MirrorChange::Resume)?;
+        }
         none_of("the cut-over was cancelled", cancelled.names()).map_err(Failure::Line)
     }
 

@@ -2,6 +2,7 @@
 //!
 //! All state is in the two clusters, so the command can be repeated after a kill at any point.
 
+pub mod cancel;
 pub mod fence;
 mod forced;
 pub mod handover;
@@ -10,12 +11,12 @@ pub mod topics;
 use std::time::Duration;
 
 use clap::Args;
-use millrace_net::client::admin::{Admin, End, MirrorChange, MirrorState};
+use millrace_net::client::admin::{Admin, End, MirrorState};
 
 use self::{
     fence::Fence,
     handover::{Handover, Pair},
-    topics::{Topics, is_copy, note_key},
+    topics::{Topics, is_copy},
 };
 use super::{
     check,
@@ -27,7 +28,6 @@ use super::{
 };
 use crate::{
     failure::{Failure, Outcome},
-    groups::now_ms,
     quantity,
 };
 
@@ -61,8 +61,9 @@ impl MoveFlags {
 pub struct CutOver {
     #[command(flatten)]
     flags: MoveFlags,
-    /// Open the topics without the source. Records that were not copied are lost.
-    #[arg(long, conflicts_with = "cancel")]
+    /// Open the topics without the source. Records that were not copied are lost. With --cancel,
+    /// lift the fence without the target.
+    #[arg(long)]
     force: bool,
     /// Confirm that the target's own producers were restarted after its first mirror was created
     #[arg(long)]
@@ -76,7 +77,9 @@ impl CutOver {
     pub fn run(self) -> Outcome {
         let (sides, selection) = (self.flags.sides.sides()?, self.flags.topics.selection()?);
         let timeout = self.flags.timeout();
-        if self.force {
+        if self.force && self.flags.cancel {
+            return cancel::without_target(&sides, &selection, self.flags.yes);
+        } else if self.force {
             let mut target = check::connect_target(&sides.target)?;
             let Some(topics) = forced::plan(&sides, &mut target, &selection)? else {
                 return Ok(());
@@ -96,7 +99,7 @@ impl CutOver {
             (mirrored.only(|_, it| is_copy(it)), mirrored.only(|_, it| !is_copy(it)));
         forced::refuse_unfinished(&mut pair.target, &copies)?;
         if self.flags.cancel {
-            return cancel(&mut pair, &copies, &moved, timeout);
+            return cancel::run(&mut pair, &copies, &moved, timeout);
         }
         let names = to_move(&mut pair.source, &selection, &mirrored)?;
         let returned = moved.only(|_, it| it.mirror.state != MirrorState::Open);
@@ -144,25 +147,4 @@ fn to_move(source: &mut Admin, selection: &Selection, mirrored: &Topics) -> Outc
     gone.show("Left out, because the source no longer has them (--force opens them)");
     names.retain(|name| mirrored.get(name).is_none_or(is_copy));
     Ok(names)
-}
-
-/// Lifts the fence from the source of `copies`. The topics that have `moved` stay fenced.
-pub fn cancel(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duration) -> Outcome {
-    if copies.is_empty() {
-        let advice =
-            if moved.is_empty() { "" } else { "; the topics have moved, so use `mirror back`" };
-        return Err(Failure::line(format!("there is no unfinished cut-over to cancel{advice}")));
-    }
-    moved.show("Already cut over, and still fenced");
-    let (fence, mut notes) = (Fence::choose(&mut pair.source)?, pair.notes()?);
-    // A running cut-over seals, reads these notes, and opens. So it either sees them, or cannot
-    // open after the resumption, or has opened, which makes the resumption fail.
-    let cancelled = copies
-        .iter()
-        .map(|(_, it)| (note_key(handover::CANCELLED, it), Some(now_ms().to_string())));
-    notes.write(&mut pair.target, cancelled)?;
-    copies.change(&mut pair.target, &MirrorChange::Resume)?;
-    fence.lift(&mut pair.source, &notes, copies, timeout)?;
-    copies.show("Cancelled. These topics are writable where they were before");
-    Ok(())
 }

@@ -16,6 +16,9 @@ use crate::{
     },
 };
 
+/// The kind of note that says how far a return to Kafka has come.
+pub const RETURN: &str = "back";
+
 /// Topics by name, as their cluster has described them.
 #[derive(Clone, Debug)]
 pub struct Topics(BTreeMap<String, MirroredTopic>);
