@@ -426,6 +426,20 @@ pub fn binary() -> &'static Path {
     })
 }
 
+/// The binary of this build, even if `MILLRACE_BIN` names another. Only a debug build has planted
+/// bugs.
+#[must_use]
+pub fn own_binary() -> &'static Path {
+    static BINARY: OnceLock<PathBuf> = OnceLock::new();
+    BINARY.get_or_init(|| {
+        let path = profile_dir().join("millrace");
+        if binary() != path {
+            build().expect("cargo builds the binary");
+        }
+        path
+    })
+}
+
 /// Cargo makes the binary of another package only when told to.
 fn build() -> io::Result<()> {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

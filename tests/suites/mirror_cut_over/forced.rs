@@ -38,9 +38,7 @@ fn force_aborts_open_transactions_and_there_is_no_way_back() {
 fn no_group_skips_a_record(bug: &str) -> bool {
     let (sides, mut brokers) = Sides::start();
     let run = |line| {
-        let mut command = sides.command(line);
-        command.env("MILLRACE_PLANTED_BUG", bug);
-        let output = finish(command, "");
+        let output = finish(sides.command(line, bug), "");
         assert!(output.status.success(), "{output:?}");
     };
     sides.old.commit("copied", 10);
@@ -59,12 +57,13 @@ fn a_topic_opens_with_no_group_offset_beyond_its_end() {
 }
 
 #[test]
-#[cfg(debug_assertions)]
+#[cfg_attr(not(debug_assertions), ignore = "a release build has no planted bugs")]
 fn the_planted_bug_of_offsets_beyond_the_end_is_caught() {
     assert!(!no_group_skips_a_record("offsets-beyond-end"), "only a debug binary has planted bugs");
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "a release build has no planted bugs")]
 fn force_names_the_lost_offsets_and_a_killed_one_can_only_be_finished() {
     let (sides, _brokers) = Sides::start();
     let _open = sides.old.begin("shop", "d");
@@ -82,6 +81,7 @@ fn force_names_the_lost_offsets_and_a_killed_one_can_only_be_finished() {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "a release build has no planted bugs")]
 fn the_fence_can_be_lifted_after_the_target_has_died() {
     let (sides, mut brokers) = Sides::start();
     sides.kill_at("step-3", "cut-over --yes");

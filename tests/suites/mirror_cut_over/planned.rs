@@ -49,6 +49,7 @@ fn moves_under_load(sides: &Sides, interrupt: impl FnOnce()) {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "a release build has no planted bugs")]
 fn a_cut_over_that_is_killed_at_each_step_keeps_every_acknowledged_record() {
     let (sides, _brokers) = Sides::start();
     moves_under_load(&sides, || {

@@ -10,7 +10,7 @@ use millrace_net::client::{
     transaction::{TransactionConfig, TransactionalProducer},
 };
 use millrace_tests::{
-    broker::{Broker, Options, binary, millrace},
+    broker::{Broker, Options, binary, millrace, own_binary},
     cluster::eventually,
     command::run,
     mirror::Process,
@@ -142,21 +142,23 @@ impl Sides {
         sides
     }
 
-    pub fn command(&self, line: &str) -> Command {
-        let mut command = millrace(binary());
+    /// A command with this planted bug, or with none if it is empty.
+    pub fn command(&self, line: &str, bug: &str) -> Command {
+        let mut command = millrace(if bug.is_empty() { binary() } else { own_binary() });
+        command.env("MILLRACE_PLANTED_BUG", bug);
         command.arg("mirror").args(line.split_whitespace());
         command.args(["--from", &self.old.0, "--to", &self.new.0]);
         command
     }
 
     pub fn spawn(&self, line: &str) -> Process {
-        Process::spawn(&mut self.command(line))
+        Process::spawn(&mut self.command(line, ""))
     }
 
     /// Runs a command up to `place`, and kills it there. This needs a debug binary.
     pub fn kill_at(&self, place: &str, line: &str) {
         let hold = format!("hold-at-{place}");
-        Process::spawn(self.command(line).env("MILLRACE_PLANTED_BUG", hold)).wait_for("held");
+        Process::spawn(&mut self.command(line, &hold)).wait_for("held");
     }
 
     pub fn done(&self, line: &str) -> String {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_engine::config::{Rule, TOPIC_DEFINITIONS};
+use millrace_engine::import::{PORTABLE_SETTINGS, portable_value};
 use millrace_net::client::{
     admin::{Admin, AlterOp, ConfigEntry, ConfigSource},
     error::Result,
@@ -14,26 +14,6 @@ pub const SIZE_LIMIT: &str = "max.message.bytes";
 /// The size of a transaction marker's batch. A limit up to this is a fence, and is never copied.
 pub const MARKER_BYTES: i64 = 78;
 
-const COPIED: [&str; 17] = [
-    "cleanup.policy",
-    "compression.gzip.level",
-    "compression.type",
-    "compression.zstd.level",
-    "delete.retention.ms",
-    "max.compaction.lag.ms",
-    "max.decompressed.message.bytes",
-    SIZE_LIMIT,
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.type",
-    "min.cleanable.dirty.ratio",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-    "segment.bytes",
-    "segment.ms",
-];
-
 /// Before Kafka 3.6, this one setting limits timestamps in both directions.
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
@@ -42,7 +22,7 @@ pub type TopicSettings = BTreeMap<String, Vec<(String, String)>>;
 
 /// The settings to create each topic with. A topic that does not exist has no entry.
 pub fn topic_settings(source: &mut Admin, topics: &[&str]) -> Result<TopicSettings> {
-    let names = [&COPIED[..], &[TIMESTAMP_DIFFERENCE]].concat();
+    let names = [&PORTABLE_SETTINGS[..], &[TIMESTAMP_DIFFERENCE]].concat();
     let mut settings = TopicSettings::new();
     for (topic, entries) in source.topic_configs(topics, Some(&names), None)? {
         match entries {
@@ -77,7 +57,7 @@ pub fn is_fence(value: &str) -> bool {
 pub fn left_out(entries: &[ConfigEntry]) -> Vec<String> {
     let describe = |entry: &ConfigEntry| {
         let (name, value) = (entry.name.as_str(), entry.value.as_deref()?);
-        if !COPIED.contains(&name) {
+        if !PORTABLE_SETTINGS.contains(&name) {
             let is_own = entry.source == ConfigSource::DynamicTopicConfig;
             return (is_own && name != TIMESTAMP_DIFFERENCE)
                 .then(|| format!("{name} is not copied"));
@@ -100,17 +80,10 @@ fn copied(entries: &[ConfigEntry]) -> Vec<(String, String)> {
         }
         Some((name.to_owned(), accepted(name, value?)?))
     };
-    COPIED.into_iter().filter_map(setting).collect()
+    PORTABLE_SETTINGS.iter().copied().filter_map(setting).collect()
 }
 
-/// The nearest value that Millrace accepts. Older brokers allow smaller segments, for example.
+/// The value for the copy, which never gets a fence.
 fn accepted(name: &str, value: &str) -> Option<String> {
-    if name == SIZE_LIMIT && is_fence(value) {
-        return None;
-    }
-    let rule = &TOPIC_DEFINITIONS.iter().find(|it| it.name == name)?.rule;
-    match (rule, value.parse::<i64>()) {
-        (Rule::Integer(_, min, max), Ok(number)) => Some(number.clamp(*min, *max).to_string()),
-        _ => rule.check(value).is_ok().then(|| value.to_owned()),
-    }
+    portable_value(name, value).filter(|_| name != SIZE_LIMIT || !is_fence(value))
 }
