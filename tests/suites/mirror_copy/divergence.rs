@@ -2,7 +2,7 @@
 
 use millrace_net::client::group::{Committed, Offsets};
 use millrace_tests::{
-    broker::{Broker, binary, millrace},
+    broker::{Broker, millrace, own_binary},
     cluster::{Cluster, eventually},
     mirror::{Mirror, Process},
 };
@@ -39,7 +39,7 @@ fn continued_after_divergence(bug: &str) -> (Vec<&'static str>, String) {
             _ => {}
         }
     }
-    let mut command = millrace(binary());
+    let mut command = millrace(own_binary());
     command.env("MILLRACE_PLANTED_BUG", bug).arg("mirror").args(TO_END);
     command.args(["--from", &source.bootstrap(), "--to", &target.bootstrap()]);
     assert_eq!(Process::spawn(&mut command).wait().code(), Some(1));

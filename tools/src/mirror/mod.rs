@@ -1,7 +1,5 @@
 //! `millrace mirror`: copies topics from another cluster with their offsets, and cuts over.
 
-#![allow(dead_code, reason = "the commands are being added")]
-
 mod back;
 mod batches;
 mod budget;

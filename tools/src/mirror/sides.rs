@@ -82,11 +82,6 @@ impl Side {
         &self.config
     }
 
-    /// The TLS and SASL settings.
-    pub fn security(&self) -> &ClientSecurity {
-        &self.security
-    }
-
     /// The same cluster, with no timeout above `timeout_ms`.
     pub fn with_timeout(&self, timeout_ms: u64) -> Self {
         let mut side = self.clone();
