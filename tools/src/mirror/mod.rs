@@ -1,6 +1,4 @@
-//! `millrace mirror`: copies topics from another cluster with their offsets, and moves over to them.
-
-#![allow(dead_code, reason = "the commands are being added")]
+//! `millrace mirror`: copies topics from another cluster with their offsets, and cuts over.
 
 mod back;
 mod batches;

@@ -82,11 +82,6 @@ impl Side {
         &self.config
     }
 
-    /// The TLS and SASL settings.
-    pub fn security(&self) -> &ClientSecurity {
-        &self.security
-    }
-
     /// The same cluster, with no timeout above `timeout_ms`.
     pub fn with_timeout(&self, timeout_ms: u64) -> Self {
         let mut side = self.clone();
@@ -101,7 +96,7 @@ impl Side {
     }
 
     /// The same cluster, with timeouts that leave a call time to try another broker.
-    pub fn impatient(&self) -> Self {
+    pub fn with_short_timeouts(&self) -> Self {
         let mut side = self.with_timeout(10_000);
         side.config.default_api_timeout_ms = self.config.default_api_timeout_ms.min(30_000);
         side

@@ -2,6 +2,7 @@
 //!
 //! All state is in the two clusters, so the command can be repeated after a kill at any point.
 
+pub mod cancel;
 pub mod fence;
 mod forced;
 pub mod handover;
@@ -10,7 +11,7 @@ pub mod topics;
 use std::time::Duration;
 
 use clap::Args;
-use millrace_net::client::admin::{Admin, MirrorChange, MirrorState};
+use millrace_net::client::admin::{Admin, End, MirrorState};
 
 use self::{
     fence::Fence,
@@ -19,7 +20,8 @@ use self::{
 };
 use super::{
     check,
-    dialog::{advised, list, say, some_of},
+    copier::Options,
+    dialog::{none_of, say, some_of},
     selection::{Selection, TopicFlags},
     sides::SideFlags,
     sync::is_from,
@@ -59,12 +61,15 @@ impl MoveFlags {
 pub struct CutOver {
     #[command(flatten)]
     flags: MoveFlags,
-    /// Open the topics without the source. Records that were not copied are lost.
-    #[arg(long, conflicts_with = "cancel")]
+    /// Open the topics without the source. Records that were not copied are lost. With --cancel,
+    /// lift the fence without the target.
+    #[arg(long)]
     force: bool,
     /// Confirm that the target's own producers were restarted after its first mirror was created
     #[arg(long)]
     producers_restarted: bool,
+    #[command(flatten)]
+    options: Options,
 }
 
 impl CutOver {
@@ -72,7 +77,9 @@ impl CutOver {
     pub fn run(self) -> Outcome {
         let (sides, selection) = (self.flags.sides.sides()?, self.flags.topics.selection()?);
         let timeout = self.flags.timeout();
-        if self.force {
+        if self.force && self.flags.cancel {
+            return cancel::without_target(&sides, &selection, self.flags.yes);
+        } else if self.force {
             let mut target = check::connect_target(&sides.target)?;
             let Some(topics) = forced::plan(&sides, &mut target, &selection)? else {
                 return Ok(());
@@ -92,27 +99,45 @@ impl CutOver {
             (mirrored.only(|_, it| is_copy(it)), mirrored.only(|_, it| !is_copy(it)));
         forced::refuse_unfinished(&mut pair.target, &copies)?;
         if self.flags.cancel {
-            return cancel(&mut pair, &copies, &moved, timeout);
+            return cancel::run(&mut pair, &copies, &moved, timeout);
         }
         let names = to_move(&mut pair.source, &selection, &mirrored)?;
         let returned = moved.only(|_, it| it.mirror.state != MirrorState::Open);
         let moved = moved.only(|name, _| returned.get(name).is_none());
         moved.show("Already cut over");
-        returned.show("Left out, because they have moved on from the target");
+        returned.show("Left out, because they are read-only on the target");
         if names.is_empty() && moved.is_empty() {
             return Err(Failure::line("there is no topic to cut over"));
         } else if names.is_empty() {
-            return pair.refuse_late_records(&moved);
+            pair.refuse_late_records(&moved)?;
+            let theirs = check::selected(&mut pair.source, &selection)?;
+            let remaining = moved.only(|name, _| theirs.iter().any(|it| it == name));
+            return Fence::choose(&mut pair.source)?.check(&mut pair.source, &remaining);
         }
         say(format!("Cut over from {} to {}: {}", sides.source, sides.target, some_of(&names)));
         let report = check::examine(&mut pair.source, &mut pair.target, &names)?;
         report.refuse_problems()?;
-        list(report.warnings());
-        let fence = Fence::choose(&mut pair.source)?;
-        say(format!("Fence: {}", fence.describe()));
-        handover::STEPS.confirm(self.flags.yes)?;
-        Handover::new(pair, fence, timeout, !self.producers_restarted).run(&sides, &names)
+        show_lag(&mut pair, &names, &copies)?;
+        Handover::confirm(pair, report, (self.flags.yes, timeout), !self.producers_restarted)?.run(
+            &sides,
+            &names,
+            self.options,
+        )
     }
+}
+
+/// Shows what step 1 has to copy.
+fn show_lag(pair: &mut Pair, names: &[String], copies: &Topics) -> Outcome {
+    let new = names.iter().filter(|it| copies.get(it).is_none());
+    none_of("Not copied yet, so step 1 copies all of", new).unwrap_or_else(say);
+    if !copies.is_empty() {
+        let ours = pair.target.partition_ends(&copies.partitions(), End::HighWatermark)?;
+        let theirs = handover::source_ends(&mut pair.source, copies)?;
+        let lags =
+            theirs.iter().map(|(key, end)| end.saturating_sub(*ours.get(key).unwrap_or(&0)).max(0));
+        say(format!("Lag of the copies, in offsets: {}", lags.fold(0, i64::saturating_add)));
+    }
+    Ok(())
 }
 
 /// The selected topics of the source that have not been cut over.
@@ -122,26 +147,4 @@ fn to_move(source: &mut Admin, selection: &Selection, mirrored: &Topics) -> Outc
     gone.show("Left out, because the source no longer has them (--force opens them)");
     names.retain(|name| mirrored.get(name).is_none_or(is_copy));
     Ok(names)
-}
-
-/// Lifts the fence from the source of `copies`. The topics that have `moved` stay fenced.
-pub fn cancel(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duration) -> Outcome {
-    if copies.is_empty() {
-        let advice =
-            if moved.is_empty() { "" } else { "; the topics have moved, so use `mirror back`" };
-        return Err(Failure::line(format!("there is no unfinished cut-over to cancel{advice}")));
-    }
-    moved.show("Already cut over, and still fenced");
-    let (fence, notes) = (Fence::choose(&mut pair.source)?, pair.notes()?);
-    let lifted = fence.lift(&mut pair.source, &notes, copies, timeout)?;
-    // A running cut-over checks the fence after it seals, so it cannot open the topics after this.
-    if let Err(failure) = copies.change(&mut pair.target, &MirrorChange::Resume) {
-        let opened = Topics::describe(&mut pair.target, |name, it| {
-            lifted.get(name).is_some() && !is_copy(it)
-        })?;
-        fence.raise(&mut pair.source, &opened, timeout)?;
-        return Err(advised(failure, "topics that were opened meanwhile are fenced again"));
-    }
-    copies.show("Cancelled. The source takes writes for");
-    Ok(())
 }
