@@ -7,6 +7,7 @@ use crate::{
     log::{
         handle::Log,
         maintenance::delete,
+        producers::SequenceCheck,
         write::{append::AppendError, replicate},
     },
     types::Offset,
@@ -43,6 +44,12 @@ impl<E: Env> Log<E> {
         now_ms: i64,
     ) -> std::result::Result<(), AppendError> {
         replicate::append_mirrored(&self.shared, header, payload, now_ms)
+    }
+
+    /// Whether this is a retry of one of its producer's last batches.
+    pub(crate) fn is_duplicate(&self, header: &Header) -> bool {
+        let check = self.shared.state.borrow().producers.check_sequence(header);
+        matches!(check, SequenceCheck::Duplicate(_))
     }
 
     /// The first offset of the oldest open transaction.

@@ -140,6 +140,10 @@ impl<E: Env> Partition<E> {
             return Err(Failure::OffsetOutOfRange);
         }
         let change = self.append_pause.change().await;
+        // The handler's image was older. It refuses the client's retry with the real reason.
+        if self.mirror_state().is_frozen() {
+            return Err(Failure::NotOwner);
+        }
         let start = self.log().delete_records(to).await.map_err(|e| Failure::from(e.kind()))?;
         drop(change);
         self.deleted_everywhere(start).await?;

@@ -32,7 +32,10 @@ struct Progress {
     source_end: Offset,
     is_stopped: bool,
     heard_ns: u64,
+    /// The copy has all records that the source had at this time.
     complete_ns: u64,
+    /// An end of the source that the copy has yet to reach, and when it was reported.
+    pending: Option<(Offset, u64)>,
 }
 
 impl Mirroring {
@@ -42,26 +45,25 @@ impl Mirroring {
             is_stopped: false,
             heard_ns: now_ns,
             complete_ns: now_ns,
+            pending: None,
         })
     }
 
     fn note_refused(&mut self, header: &Header) {
-        if header.is_idempotent()
-            && !self.overtakes_refused(header)
-            && self.refused.len() < REFUSED_PRODUCERS_KEPT
-        {
+        if header.is_idempotent() && !self.overtakes_refused(header) {
             self.refused.insert(header.producer_id, (header.producer_epoch, header.base_sequence));
+            if self.refused.len() > REFUSED_PRODUCERS_KEPT {
+                // The lowest ID was given out first.
+                self.refused.pop_first();
+            }
         }
     }
 
-    /// Whether an earlier batch of the producer was refused. If not, the producer is forgotten.
-    fn overtakes_refused(&mut self, header: &Header) -> bool {
-        let Some(&(epoch, first)) = self.refused.get(&header.producer_id) else { return false };
-        let overtakes = header.producer_epoch == epoch && header.base_sequence > first;
-        if !overtakes {
-            self.refused.remove(&header.producer_id);
-        }
-        overtakes
+    /// Whether an earlier batch of the producer was refused.
+    fn overtakes_refused(&self, header: &Header) -> bool {
+        self.refused.get(&header.producer_id).is_some_and(|&(epoch, first)| {
+            header.producer_epoch == epoch && header.base_sequence > first
+        })
     }
 }
 
@@ -96,15 +98,31 @@ impl<E: Env> Partition<E> {
 
     /// Why a producer must not append this batch now (rules 1 and 6).
     pub(super) fn mirror_refuses_producer(&self, header: &Header) -> Option<Failure> {
-        let is_open = self.mirror_state() == MirrorState::Open;
+        let state = self.context().image().mirror(self.id.topic).map(|mirror| mirror.state);
+        let is_closed = match state {
+            None => false,
+            Some(MirrorState::Open) => self.has_open_copied_transaction(),
+            // The application would otherwise send a stored record to the new cluster again.
+            Some(MirrorState::Fenced) => {
+                header.is_transactional() || !self.log().is_duplicate(header)
+            }
+            Some(MirrorState::Copying | MirrorState::Sealed) => {
+                !is_planted(AnyBug::ProduceToMirror) || self.has_open_copied_transaction()
+            }
+        };
         let mut mirroring = self.mirroring.borrow_mut();
-        if !is_open && !is_planted(AnyBug::ProduceToMirror) || self.has_open_copied_transaction() {
+        if is_closed {
             mirroring.note_refused(header);
             // All clients retry this error, and know that the batch was not stored.
             return Some(Failure::NotEnoughReplicas);
         }
         (mirroring.overtakes_refused(header) && self.log().producer(header.producer_id).is_none())
             .then_some(Failure::OutOfOrderSequence)
+    }
+
+    /// Called after the append of a producer's batch. From now on, the log checks its order.
+    pub(super) fn forget_refused(&self, producer: ProducerId) {
+        self.mirroring.borrow_mut().refused.remove(&producer);
     }
 
     fn has_open_copied_transaction(&self) -> bool {
@@ -129,7 +147,7 @@ impl<E: Env> Partition<E> {
         }
     }
 
-    /// Replies when all that the log has now is committed.
+    /// Replies when the current log end is committed.
     pub(in crate::shard) fn acknowledge_end(&self, reply: ProduceReply) {
         let last = self.log().offsets().log_end().plus(-1);
         match self.refusal(-1).or_else(|| Some(self.log().failure()?.kind().into())) {
@@ -209,8 +227,12 @@ impl<E: Env> Partition<E> {
         (progress.heard_ns, progress.is_stopped) = (now_ns, request.is_stopped);
         if let Some(source_end) = request.source_end {
             progress.source_end = source_end;
-            if !request.is_stopped && self.log().offsets().high_watermark() >= source_end {
-                progress.complete_ns = now_ns;
+            let high_watermark = self.log().offsets().high_watermark();
+            let earlier = *progress.pending.get_or_insert((source_end, now_ns));
+            for (end, reported_ns) in [earlier, (source_end, now_ns)] {
+                if !request.is_stopped && high_watermark >= end {
+                    (progress.complete_ns, progress.pending) = (reported_ns, None);
+                }
             }
         }
     }

@@ -242,6 +242,9 @@ impl<E: Env> Partition<E> {
     fn append_to_log(&self, wanted: Wanted) -> Option<Wanted> {
         self.context().pool().grow_for_batch(wanted.batch.header.size_bytes());
         let result = self.append_in_sequence(&wanted.batch, wanted.now_ms);
+        if result.is_ok() {
+            self.forget_refused(wanted.batch.header.producer_id);
+        }
         self.conclude(wanted, result)
     }
 
