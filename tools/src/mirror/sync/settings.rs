@@ -22,7 +22,7 @@ pub type TopicSettings = BTreeMap<String, Vec<(String, String)>>;
 
 /// The settings to create each topic with. A topic that does not exist has no entry.
 pub fn topic_settings(source: &mut Admin, topics: &[&str]) -> Result<TopicSettings> {
-    let names = [&PORTABLE_SETTINGS[..], &[TIMESTAMP_DIFFERENCE]].concat();
+    let names = [PORTABLE_SETTINGS, &[TIMESTAMP_DIFFERENCE]].concat();
     let mut settings = TopicSettings::new();
     for (topic, entries) in source.topic_configs(topics, Some(&names), None)? {
         match entries {
