@@ -92,7 +92,7 @@ impl Checkpoint {
     }
 }
 
-/// A name that changes if the topic is copied anew, or from another source.
+/// A name that changes if the topic is copied again, or from another source.
 pub fn copy_name(topic: &MirroredTopic) -> Arc<str> {
     format!("{:x}/{}", u128::from_be_bytes(topic.id.0), topic.mirror.first_epoch.0).into()
 }
