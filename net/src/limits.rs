@@ -193,7 +193,7 @@ pub const LONG_FRAMES_BYTES_PER_SHARD: usize = 128 << 20;
 const _: () = assert!(LONG_FRAMES_BYTES_PER_SHARD > millrace_engine::limits::FRAME_CAP_BYTES);
 
 /// Memory of the large decoded requests of one shard, in bytes, or one alone of any size; others
-/// wait for their turn as they came, see `handler::HANDLERS` for what each may take.
+/// wait for their turn as they came, see `handler::ROWS` for what each may take.
 pub const DECODED_LARGE_BYTES_PER_SHARD: usize = 96 << 20;
 
 /// The same for small ones, which wait for no large one.

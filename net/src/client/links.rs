@@ -165,7 +165,7 @@ impl Links {
         R: for<'r> Request<Response<'r> = A>,
     {
         self.with_link(node_id, |link| {
-            let version = link.versions().pick(R::KEY, cap)?;
+            let version = link.versions().pick_for(R::API, cap)?;
             let request = make(version);
             let (frame, version) = link.exchange(&request, version, deadline)?;
             link.read::<R>(&frame, version)
@@ -249,7 +249,7 @@ impl Links {
     /// When no broker is reached, or there is no common version.
     pub fn version_at_any<R: Request>(&mut self, deadline: Instant) -> Result<i16> {
         let node_id = self.any_node(deadline)?;
-        self.link(node_id)?.versions().pick(R::KEY, i16::MAX)
+        self.link(node_id)?.versions().pick_for(R::API, i16::MAX)
     }
 
     /// Runs `attempt` until it succeeds, fails for good, or `deadline` passes.

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use super::error::{ClientError, Result};
 use crate::wire::{
-    ApiKey,
+    ApiId, ApiKey,
     api_versions::{ApiVersionsRequest, ApiVersionsResponse},
 };
 
@@ -33,6 +33,11 @@ impl Versions {
     /// # Errors
     /// `Protocol` when there is none.
     pub fn pick(&self, key: ApiKey, cap: i16) -> Result<i16> {
+        self.pick_for(key.id(), cap)
+    }
+
+    /// As [`Self::pick`], for any API.
+    pub(crate) fn pick_for(&self, key: ApiId, cap: i16) -> Result<i16> {
         let api = key.api();
         let Some((min, max)) = self.ranges.get(&key.code()).copied() else {
             return Err(ClientError::unsupported_api(format!(

@@ -10,7 +10,7 @@ use millrace_engine::io::buf::{Chain, Slice, TailBuf};
 use crate::{
     handler::{self, Kind},
     limits,
-    wire::{ApiKey, DecodeError, InvalidRequest, frame::request_length},
+    wire::{ApiId, DecodeError, InvalidRequest, frame::request_length},
 };
 
 /// Bytes of the length in front of every frame.
@@ -126,7 +126,7 @@ impl Frames {
     fn kind(&self) -> Kind {
         let [.., high, low] = self.front::<{ LENGTH_PREFIX_BYTES + KEY_BYTES }>();
         // A request that nobody knows ends its connection, however short.
-        ApiKey::from_i16(i16::from_be_bytes([high, low])).map_or(Kind::Plain, handler::kind)
+        ApiId::from_i16(i16::from_be_bytes([high, low])).map_or(Kind::Plain, handler::kind_of)
     }
 
     fn skip(&mut self, count: usize) {
@@ -284,7 +284,7 @@ mod tests {
     /// A complete frame of any API was held, up to 100 MiB, before it was found too long for it.
     #[test]
     fn a_length_over_what_the_api_needs_is_refused_by_its_key() {
-        let begun = |key: ApiKey, length: usize| {
+        let begun = |key: ApiId, length: usize| {
             let mut frames = Frames::new(100 << 20);
             let length = u32::try_from(length).expect("short").to_be_bytes();
             frames.push(Slice::copy_of(&length));
@@ -292,9 +292,9 @@ mod tests {
             frames.push(Slice::copy_of(&key.code().to_be_bytes()));
             frames.next().map(|frame| assert!(frame.is_none(), "most of it is missing"))
         };
-        for api in crate::wire::API_TABLE {
-            let longest = handler::kind(api.key).frame_cap_bytes();
-            if api.key == ApiKey::Produce {
+        for api in crate::wire::SERVED_APIS {
+            let longest = handler::kind_of(api.key).frame_cap_bytes();
+            if api.key == ApiId::Produce {
                 assert_eq!(begun(api.key, 100 << 20), Ok(()));
                 continue;
             }

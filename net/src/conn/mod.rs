@@ -50,7 +50,7 @@ use crate::{
     limits,
     recorder::Refusal,
     security::{Admission, Ticket, tls::Transport},
-    wire::{ApiKey, Cursor, DecodeError, InvalidRequest, RequestHeader, frame::cap_bytes},
+    wire::{ApiHeader, ApiId, Cursor, DecodeError, InvalidRequest, frame::cap_bytes},
 };
 
 /// A request whose answer is due after those before it.
@@ -68,7 +68,7 @@ struct Queued {
     work: Work,
     /// Memory that it takes until it is answered, in bytes.
     bytes: usize,
-    api: ApiKey,
+    api: ApiId,
     /// When its last bytes were read, on the monotonic clock.
     received_ns: u64,
 }
@@ -366,7 +366,7 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
         // What was sent before it is answered, or waits as it may: a Produce or a Fetch.
         handler::Kind::Produce => {
             let (broker, peer) = (&shared.broker, &shared.peer);
-            let quota = QuotaCharge::of(broker, peer, &header);
+            let quota = QuotaCharge::of_header(broker, peer, &header);
             let start = pin!(produce::start(broker, peer, frame, |bytes| shared.takes(bytes)));
             let start = quota.measure(broker.shard.env(), start);
             match pause_reading(shared, frames, start).await {
@@ -408,9 +408,9 @@ async fn take(shared: &Rc<Shared>, frames: &mut Frames, frame: Chain) -> bool {
 fn header_of<'a>(
     shared: &Shared,
     frame: &'a Chain,
-) -> Option<(&'static handler::Row, RequestHeader<'a>)> {
-    let found = RequestHeader::read(&mut Cursor::new(frame)).and_then(|header| {
-        let row = handler::row(header.key).ok_or(DecodeError::UnknownApi(header.key.code()))?;
+) -> Option<(&'static handler::Row<ApiId>, ApiHeader<'a>)> {
+    let found = ApiHeader::parse(&mut Cursor::new(frame)).and_then(|header| {
+        let row = handler::row_of(header.key).ok_or(DecodeError::UnknownApi(header.key.code()))?;
         Ok((row, header))
     });
     let invalid = |error| InvalidRequest::of_frame(frame, error);

@@ -638,6 +638,6 @@ fn a_deletion_of_records_is_not_waited_for_beyond_its_time() {
 }
 
 fn queued(bytes: usize) -> Queued {
-    let api = crate::wire::ApiKey::Fetch;
+    let api = crate::wire::ApiId::Fetch;
     Queued { work: Work::Run(Chain::new()), bytes, api, received_ns: 0 }
 }

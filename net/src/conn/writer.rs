@@ -9,7 +9,7 @@ use millrace_engine::io::{
 };
 
 use super::{Queued, Shared, Work};
-use crate::{handler, limits, wire::ApiKey};
+use crate::{handler, limits, wire::ApiId};
 
 /// Takes the connection's work in order, waits for each answer and sends it.
 pub(super) async fn run(shared: Rc<Shared>) {
@@ -48,7 +48,7 @@ async fn next(shared: &Rc<Shared>) -> Option<Queued> {
 }
 
 /// The answer of one request: `None` closes the connection, `Some(None)` sends nothing.
-async fn answer(shared: &Rc<Shared>, api: ApiKey, work: Work) -> Option<Option<Chain>> {
+async fn answer(shared: &Rc<Shared>, api: ApiId, work: Work) -> Option<Option<Chain>> {
     match work {
         Work::Produce(started) => {
             started.finish(&shared.broker, &shared.peer, &shared.produce_timeout).await

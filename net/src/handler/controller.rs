@@ -32,7 +32,7 @@ use super::{
 use crate::{
     security::{ListenerSecurity, PeerSecurity, audit},
     wire::{
-        ApiKey, Cursor, Decode, DecodeError, Encoder, ErrorCode, List, Message, RequestHeader,
+        ApiHeader, ApiId, Cursor, Decode, DecodeError, Encoder, ErrorCode, List, Message,
         api_versions::{ApiVersion, ApiVersionsResponse, Query},
         typed::{
             describe_cluster::{
@@ -46,11 +46,11 @@ use crate::{
 };
 
 const SERVED: &[ApiVersion] = &[
-    ApiVersion::of(ApiKey::SaslHandshake.api()),
-    ApiVersion::of(ApiKey::ApiVersions.api()),
-    ApiVersion::of(ApiKey::SaslAuthenticate.api()),
-    ApiVersion::of(ApiKey::DescribeQuorum.api()),
-    ApiVersion::of(ApiKey::DescribeCluster.api()),
+    ApiVersion::of(ApiId::SaslHandshake.api()),
+    ApiVersion::of(ApiId::ApiVersions.api()),
+    ApiVersion::of(ApiId::SaslAuthenticate.api()),
+    ApiVersion::of(ApiId::DescribeQuorum.api()),
+    ApiVersion::of(ApiId::DescribeCluster.api()),
 ];
 
 const DENIED: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
@@ -112,7 +112,7 @@ impl ControllerState {
     }
 
     /// Checks an operation on the cluster. The error is the message of the response.
-    fn authorize(&self, peer: &Peer, key: ApiKey, operation: Operation) -> Result<(), String> {
+    fn authorize(&self, peer: &Peer, key: ApiId, operation: Operation) -> Result<(), String> {
         let (user, name) = (format!("User:{}", peer.user()), operation.name());
         if let Some(image) = self.current() {
             let decision = Guard::new(&image, peer, key).require(operation, Resource::CLUSTER);
@@ -152,32 +152,32 @@ impl Controller {
         frame: &Chain,
     ) -> Result<Option<Chain>, DecodeError> {
         let mut body = Cursor::new(frame);
-        let header = RequestHeader::read(&mut body)?;
+        let header = ApiHeader::parse(&mut body)?;
         let (key, version, cap_bytes) = (header.key, header.version, CONTROLLER_REQUEST_BYTES_MAX);
         if !peer.admits(key, &self.env) {
             return Ok(None);
         }
         // A request decodes to many times its size. Only one with a token needs to be long.
-        if frame.len() > cap_bytes && key != ApiKey::SaslAuthenticate {
+        if frame.len() > cap_bytes && key != ApiId::SaslAuthenticate {
             let claimed = i32::try_from(frame.len()).unwrap_or(i32::MAX);
             return Err(DecodeError::FrameLength { claimed, cap_bytes });
         }
         Ok(match key {
-            ApiKey::ApiVersions => self.api_versions(&header, &Query::read(body, version)?),
-            ApiKey::SaslHandshake => {
+            ApiId::ApiVersions => self.api_versions(&header, &Query::read(body, version)?),
+            ApiId::SaslHandshake => {
                 let request = SaslHandshakeRequest::read(body, version)?;
                 self.encode(&header, &sasl::handshake(peer, version, &request))
             }
-            ApiKey::SaslAuthenticate => {
+            ApiId::SaslAuthenticate => {
                 let message = SaslAuthenticateRequest::read(body, version)?.auth_bytes.to_vec();
                 let step = self.sasl_step(peer, message).await;
                 self.encode(&header, &sasl::response_to(step))
             }
-            ApiKey::DescribeCluster => {
+            ApiId::DescribeCluster => {
                 let request = DescribeClusterRequest::read(body, version)?;
                 self.encode(&header, &self.describe_cluster(peer, version, &request))
             }
-            ApiKey::DescribeQuorum => {
+            ApiId::DescribeQuorum => {
                 let request = DescribeQuorumRequest::read(body, version)?;
                 self.encode(&header, &self.describe_quorum(peer, version, request))
             }
@@ -195,11 +195,11 @@ impl Controller {
         sasl::step_with(&self.env, &self.logins, peer, message, users).await
     }
 
-    fn encode(&self, header: &RequestHeader<'_>, response: &impl Message) -> Option<Chain> {
+    fn encode(&self, header: &ApiHeader<'_>, response: &impl Message) -> Option<Chain> {
         self.encoder.borrow_mut().response(header.version, header.correlation_id, response).ok()
     }
 
-    fn api_versions(&self, header: &RequestHeader<'_>, query: &Query<'_>) -> Option<Chain> {
+    fn api_versions(&self, header: &ApiHeader<'_>, query: &Query<'_>) -> Option<Chain> {
         let image = self.state.current();
         let finalized = image.as_deref().map(api_versions::finalized).unwrap_or_default();
         let mut served = ApiVersionsResponse::served();
@@ -218,7 +218,7 @@ impl Controller {
         request: &DescribeClusterRequest,
     ) -> DescribeClusterResponse {
         let (state, key, own) =
-            (&self.state, ApiKey::DescribeCluster, describe_cluster::CONTROLLERS);
+            (&self.state, ApiId::DescribeCluster, describe_cluster::CONTROLLERS);
         // Kafka asks for this much on a controller, and for nothing on a broker.
         if let Err(message) = state.authorize(peer, key, Operation::Alter) {
             return describe_cluster::refused(DENIED, message);
@@ -253,8 +253,7 @@ impl Controller {
         request: DescribeQuorumRequest,
     ) -> DescribeQuorumResponse {
         let ControllerState { config, node, status, .. } = &*self.state;
-        if let Err(message) =
-            self.state.authorize(peer, ApiKey::DescribeQuorum, Operation::Describe)
+        if let Err(message) = self.state.authorize(peer, ApiId::DescribeQuorum, Operation::Describe)
         {
             let message = Some(message.into());
             return filled!(DescribeQuorumResponse {

@@ -7,7 +7,9 @@
 
 mod api;
 mod authorize;
+mod by_api_key;
 mod controller;
+mod row;
 mod shared;
 mod table;
 
@@ -23,6 +25,8 @@ use self::shared::call::Call;
 pub(crate) use self::shared::filled;
 pub use self::{
     api::produce,
+    by_api_key::{HANDLERS, kind, row},
+    row::{Effect, Kind, Row},
     shared::{
         context::{Broker, Peer, Settings},
         decode_budget::DecodedRequests,
@@ -34,25 +38,23 @@ pub use self::{
         quota_charge::{QuotaCharge, Throttle},
         semaphore::Semaphore,
     },
-    table::{Effect, HANDLERS, Kind, Row},
+    table::ROWS,
 };
 pub(crate) use self::{
     api::sasl::step as sasl_step,
     controller::{Controller, ControllerState},
     shared::login_turns::LoginTurns,
 };
-use crate::wire::{ApiKey, Cursor, RequestHeader};
+use crate::wire::{ApiHeader, ApiId, Cursor};
 
 /// The row of an API; `None` for one that is not served.
-#[must_use]
-pub fn row(key: ApiKey) -> Option<&'static Row> {
-    HANDLERS.iter().find(|row| row.api_key == key)
+pub(crate) fn row_of(key: ApiId) -> Option<&'static Row<ApiId>> {
+    ROWS.iter().find(|row| row.api_key == key)
 }
 
 /// How requests of an API are run in the order of their connection.
-#[must_use]
-pub fn kind(key: ApiKey) -> Kind {
-    row(key).map_or(Kind::Plain, |row| row.kind)
+pub(crate) fn kind_of(key: ApiId) -> Kind {
+    row_of(key).map_or(Kind::Plain, |row| row.kind)
 }
 
 /// Runs a request other than Produce from its whole frame; `None` closes the connection. Once
@@ -65,16 +67,16 @@ pub async fn run(
     closed: &Signal,
 ) -> Option<Chain> {
     let mut body = Cursor::new(frame);
-    let header = RequestHeader::read(&mut body).ok()?;
-    let row = row(header.key)?;
-    let quota = QuotaCharge::of(broker, peer, &header);
+    let header = ApiHeader::parse(&mut body).ok()?;
+    let row = row_of(header.key)?;
+    let quota = QuotaCharge::of_header(broker, peer, &header);
     let call =
         Call { broker, peer, header, body, permission: row.permission, closed, quota: &quota };
-    let mut run: table::ResponseFuture<'_> =
-        match row.api_key.is_mirror_request(call.header.version) {
-            true => Box::pin(api::mirror::serve(call)),
-            false => (row.run)(call),
-        };
+    let mut run: row::ResponseFuture<'_> = match row.api_key.is_mirror_request(call.header.version)
+    {
+        true => Box::pin(api::mirror::serve(call)),
+        false => (row.run)(call),
+    };
     let mut run = pin!(quota.measure(broker.shard.env(), run.as_mut()));
     match row.effect {
         Effect::Changes => run.await,

@@ -1,172 +1,26 @@
 //! The table of APIs: how each is ordered in its connection, what it may cost, who may call it, and
-//! its handler. A row without a permission, or a typed request without a [`Rule`], does not
+//! its handler. A row without a permission, or a typed request without an ACL rule, does not
 //! compile.
 
-use std::{future::Future, pin::Pin};
-
-use millrace_engine::io::{buf::Chain, race};
-
 use super::{
-    Broker,
     Operation::{
         Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
         Write,
     },
-    Peer, Permission,
     Permission::{Anyone, Authenticated, To},
     Resource::{Cluster, Group, Topic, TransactionalId},
     api,
-    authorize::{self, Rule},
-    shared::{call::Call, semaphore::Permit},
+    row::{Effect, Kind, Row, typed_call, waiting_call},
 };
-use crate::limits;
-use crate::wire::{
-    ApiKey, Decode, ErrorCodes, Message,
-    typed::{Decoded, REQUEST_BODY_CAP_BYTES, Throttled},
+use crate::{
+    limits,
+    wire::{ApiId, typed::REQUEST_BODY_CAP_BYTES},
 };
-
-/// How a request takes its turn in its connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// Appended as it arrives; may wait for the disk while later requests start.
-    Produce,
-    /// May wait for records while later requests start.
-    Fetch,
-    /// May wait for the other members of a group, and for longer than its client is there: what
-    /// comes behind is read meanwhile, so that the end of the connection is seen.
-    Member,
-    /// Answered before the next request starts.
-    Plain,
-}
-
-impl Kind {
-    /// The longest request of this kind, in bytes behind its length. A Produce is bounded only by
-    /// what any frame of its connection is.
-    #[must_use]
-    pub fn frame_cap_bytes(self) -> usize {
-        match self {
-            Self::Produce => usize::MAX,
-            Self::Fetch => limits::FETCH_REQUEST_CAP_BYTES,
-            Self::Member | Self::Plain => limits::PLAIN_REQUEST_CAP_BYTES,
-        }
-    }
-}
-
-/// What a request does to the broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// Nothing that anybody misses when its connection ends.
-    Reads,
-    /// It may change something. Once begun, it goes on whether its client is there or not.
-    Changes,
-}
-
-// Whatever of such a request could be read fits.
-const _: () = assert!(
-    limits::PLAIN_REQUEST_CAP_BYTES == REQUEST_BODY_CAP_BYTES + limits::REQUEST_HEADER_BYTES_MAX
-);
-
-/// The answer, or `None` to close the connection.
-pub(super) type ResponseFuture<'a> = Pin<Box<dyn Future<Output = Option<Chain>> + 'a>>;
-
-/// One API.
-pub struct Row {
-    /// Which API.
-    pub api_key: ApiKey,
-    /// How it takes its turn.
-    pub kind: Kind,
-    /// What it needs.
-    pub permission: Permission,
-    /// What it does.
-    pub effect: Effect,
-    /// Memory that a request takes while it waits for its turn, its records or its answer, in units
-    /// of its own length, about. It counts in what the connections of a shard may hold together. A
-    /// Produce says itself what it keeps; what a typed request decodes to counts by itself, see
-    /// `decoded_factor`.
-    pub memory_factor: usize,
-    /// The most memory that the decoded form of a typed request takes, its body included, in units
-    /// of that body's length; 0 where nothing is decoded that lasts.
-    pub decoded_factor: usize,
-    /// The function; unused for Produce, which starts in the reader.
-    pub run: for<'a> fn(Call<'a>) -> ResponseFuture<'a>,
-}
-
-/// Decodes a request, runs its handler, encodes the answer.
-async fn typed_call<'a, Q, R, F>(
-    call: Call<'a>,
-    factor: usize,
-    handler: impl FnOnce(&'a Broker, &'a Peer, i16, Q) -> F,
-) -> Option<Chain>
-where
-    Q: Decode<'a> + Decoded + Rule<R>,
-    R: Message + Throttled + ErrorCodes,
-    F: Future<Output = R>,
-{
-    let (mut request, _permit) = decode(&call, factor).await?;
-    let admitted = match authorize::screen(&call, &mut request) {
-        Ok(admitted) => admitted,
-        Err(denial) => return encode(&call, *denial),
-    };
-    let response = handler(call.broker, call.peer, call.header.version, request).await;
-    encode(&call, admitted.complete(&call, response))
-}
-
-/// As [`typed_call`], for a request that may wait for other clients as long as these like. `ask`
-/// makes of it what `handler` needs, and none of the memory that others wait for is held any more.
-async fn waiting_call<'a, Q, A, R, F>(
-    call: Call<'a>,
-    factor: usize,
-    ask: impl FnOnce(&Call<'a>, Q) -> A,
-    handler: impl FnOnce(&'a Broker, A) -> F,
-) -> Option<Chain>
-where
-    Q: Decode<'a> + Decoded + Rule<R>,
-    R: Message + Throttled + ErrorCodes,
-    F: Future<Output = R>,
-{
-    let (admitted, asked) = {
-        let (mut request, _permit) = decode(&call, factor).await?;
-        match authorize::screen(&call, &mut request) {
-            Ok(admitted) => (admitted, ask(&call, request)),
-            Err(denial) => return encode(&call, *denial),
-        }
-    };
-    let response = handler(call.broker, asked).await;
-    encode(&call, admitted.complete(&call, response))
-}
-
-/// The decoded request with its memory. The body, which decodes to at most `factor` times its
-/// length, waits for that memory first unless it is short.
-async fn decode<'a, Q: Decode<'a> + Decoded>(
-    call: &Call<'a>,
-    factor: usize,
-) -> Option<(Q, Option<Permit>)> {
-    let body_bytes = call.body.remaining();
-    let mut permit = if body_bytes > limits::DECODED_AT_ONCE_BYTES {
-        let reserve = call.broker.decoded.reserve(factor * body_bytes);
-        // Who has left keeps no place in the line, nor the request in it.
-        Some(race(reserve, call.closed.wait()).await?)
-    } else {
-        None
-    };
-    let request = call.decoded(Q::read(call.body, call.header.version))?;
-    if let Some(permit) = &mut permit {
-        permit.shrink_to(body_bytes + request.held_bytes());
-    }
-    Some((request, permit))
-}
-
-fn encode(call: &Call<'_>, mut response: impl Message + Throttled + ErrorCodes) -> Option<Chain> {
-    response.each_error_code(&mut |code| call.broker.recorder.error(call.header.key, code));
-    response.set_throttle_time_ms(call.quota.answered(call.broker, call.peer));
-    let (version, correlation_id) = (call.header.version, call.header.correlation_id);
-    call.broker.encoder.borrow_mut().response(version, correlation_id, &response).ok()
-}
 
 macro_rules! typed_row {
     ($key:ident, $permission:expr, $effect:ident, $factor:literal, $handler:path) => {
         Row {
-            api_key: ApiKey::$key,
+            api_key: ApiId::$key,
             kind: Kind::Plain,
             permission: $permission,
             effect: Effect::$effect,
@@ -182,7 +36,7 @@ macro_rules! typed_row {
 macro_rules! mutating_row {
     ($key:ident, $permission:expr, $factor:literal, $handler:path) => {
         Row {
-            api_key: ApiKey::$key,
+            api_key: ApiId::$key,
             kind: Kind::Plain,
             permission: $permission,
             effect: Effect::Changes,
@@ -201,7 +55,7 @@ macro_rules! mutating_row {
 macro_rules! waiting_row {
     ($key:ident, $permission:expr, $factor:literal, $ask:path, $handler:path) => {
         Row {
-            api_key: ApiKey::$key,
+            api_key: ApiId::$key,
             kind: Kind::Member,
             permission: $permission,
             // A member whose connection has ended asks again, or its session does.
@@ -218,9 +72,9 @@ macro_rules! waiting_row {
 const HEARTBEAT_FACTOR: usize = 65;
 
 /// Every API that is served.
-pub const HANDLERS: &[Row] = &[
+pub const ROWS: &[Row<ApiId>] = &[
     Row {
-        api_key: ApiKey::Produce,
+        api_key: ApiId::Produce,
         kind: Kind::Produce,
         permission: To(Write, Topic),
         effect: Effect::Changes,
@@ -229,7 +83,7 @@ pub const HANDLERS: &[Row] = &[
         run: |_| Box::pin(async { None }),
     },
     Row {
-        api_key: ApiKey::Fetch,
+        api_key: ApiId::Fetch,
         kind: Kind::Fetch,
         permission: To(Read, Topic),
         effect: Effect::Reads,
@@ -238,7 +92,7 @@ pub const HANDLERS: &[Row] = &[
         run: |call| Box::pin(api::fetch::fetch(call)),
     },
     Row {
-        api_key: ApiKey::ApiVersions,
+        api_key: ApiId::ApiVersions,
         kind: Kind::Plain,
         permission: Anyone,
         effect: Effect::Reads,
@@ -445,7 +299,7 @@ pub const HANDLERS: &[Row] = &[
         api::transactions::list_transactions
     ),
     Row {
-        api_key: ApiKey::ConsumerGroupHeartbeat,
+        api_key: ApiId::ConsumerGroupHeartbeat,
         kind: Kind::Plain,
         permission: To(Read, Group),
         effect: Effect::Changes,
@@ -485,8 +339,8 @@ pub const HANDLERS: &[Row] = &[
 // Every decoded request fits beside others.
 const _: () = {
     let mut at = 0;
-    while at < HANDLERS.len() {
-        let worst_bytes = HANDLERS[at].decoded_factor * REQUEST_BODY_CAP_BYTES;
+    while at < ROWS.len() {
+        let worst_bytes = ROWS[at].decoded_factor * REQUEST_BODY_CAP_BYTES;
         assert!(worst_bytes < limits::DECODED_LARGE_BYTES_PER_SHARD);
         at += 1;
     }
@@ -505,13 +359,13 @@ mod tests {
         };
         // Asking for a topic may make it, and a member needs no more to commit and to leave.
         let others = [
-            ApiKey::Metadata,
-            ApiKey::OffsetCommit,
-            ApiKey::FindCoordinator,
-            ApiKey::LeaveGroup,
-            ApiKey::ConsumerGroupHeartbeat,
+            ApiId::Metadata,
+            ApiId::OffsetCommit,
+            ApiId::FindCoordinator,
+            ApiId::LeaveGroup,
+            ApiId::ConsumerGroupHeartbeat,
         ];
-        for row in HANDLERS {
+        for row in ROWS {
             let expected = if looks(row.permission) { Effect::Reads } else { Effect::Changes };
             let is_other = others.contains(&row.api_key);
             assert_eq!(row.effect == expected, !is_other, "{:?}", row.api_key);

@@ -21,7 +21,7 @@ use super::process;
 use crate::{
     limits::{CONSOLE_POINTS, QUANTILE_WINDOW, RATES_STALE_AFTER, SHARD_STUCK_AFTER},
     recorder::{Load, Report, ShardFeed, Traffic},
-    wire::{API_TABLE, ApiKey},
+    wire::{ApiId, SERVED_APIS},
 };
 
 /// What is known of one shard.
@@ -89,7 +89,7 @@ pub(super) struct Collector {
     /// The time of the last sample, with the Produce and fsync durations until then.
     sampled: (Instant, Distribution, Distribution),
     /// The durations of each API at the starts of the last two quantile windows, the older first.
-    windows: [HashMap<ApiKey, Distribution>; 2],
+    windows: [HashMap<ApiId, Distribution>; 2],
     window_began: Instant,
 }
 
@@ -165,7 +165,7 @@ impl Collector {
     /// Adds a point to the charts, and measures the shards' CPU use.
     pub(super) fn sample(&mut self, time_ms: i64) {
         let fsyncs = Distribution::of(self.disks().map(DiskMetrics::flush_durations));
-        let now = (Instant::now(), self.durations(ApiKey::Produce), fsyncs);
+        let now = (Instant::now(), self.durations(ApiId::Produce), fsyncs);
         let before = std::mem::replace(&mut self.sampled, now);
         let seconds = self.sampled.0.duration_since(before.0).as_secs_f64();
         for shard in &mut self.shards {
@@ -186,7 +186,8 @@ impl Collector {
         });
         if self.window_began.elapsed() >= QUANTILE_WINDOW {
             self.window_began = Instant::now();
-            self.windows[0] = API_TABLE.iter().map(|it| (it.key, self.durations(it.key))).collect();
+            self.windows[0] =
+                SERVED_APIS.iter().map(|it| (it.key, self.durations(it.key))).collect();
             self.windows.swap(0, 1);
         }
     }
@@ -259,12 +260,12 @@ impl Collector {
     }
 
     /// The durations of all requests of `api`.
-    pub(super) fn durations(&self, api: ApiKey) -> Distribution {
+    pub(super) fn durations(&self, api: ApiId) -> Distribution {
         Distribution::of(self.shards.iter().map(|shard| shard.feed.counters.durations(api)))
     }
 
     /// The same for the last one to two quantile windows.
-    pub(super) fn recent_durations(&self, api: ApiKey) -> Distribution {
+    pub(super) fn recent_durations(&self, api: ApiId) -> Distribution {
         let all = self.durations(api);
         self.windows[0].get(&api).map(|earlier| all.since(earlier)).unwrap_or(all)
     }

@@ -2,7 +2,7 @@
 
 use millrace_engine::metrics::{Counter, Histogram};
 
-use crate::wire::{API_TABLE, ApiKey, ErrorCode};
+use crate::wire::{ApiId, ErrorCode, SERVED_APIS};
 
 /// Why a connection was turned away.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +49,7 @@ impl Throttled {
 /// Written by one shard, in cache lines that no other shard writes to.
 #[repr(align(128))]
 pub(crate) struct ShardCounters {
-    /// In the order of [`API_TABLE`].
+    /// In the order of [`SERVED_APIS`].
     durations: Vec<Histogram>,
     /// By API, then by error code.
     errors: Vec<Counter>,
@@ -66,25 +66,25 @@ impl ShardCounters {
             std::iter::repeat_with(T::default).take(count).collect()
         }
         Self {
-            durations: zeros(API_TABLE.len()),
-            errors: zeros(API_TABLE.len() * ErrorCode::ALL.len()),
+            durations: zeros(SERVED_APIS.len()),
+            errors: zeros(SERVED_APIS.len() * ErrorCode::ALL.len()),
             connections: zeros(listeners),
             refusals: Default::default(),
             throttles: Default::default(),
         }
     }
 
-    pub(crate) fn durations(&self, api: ApiKey) -> &Histogram {
+    pub(crate) fn durations(&self, api: ApiId) -> &Histogram {
         &self.durations[index_of(api)]
     }
 
-    pub(crate) fn errors(&self, api: ApiKey, code: ErrorCode) -> &Counter {
+    pub(crate) fn errors(&self, api: ApiId, code: ErrorCode) -> &Counter {
         // The codes ascend from -1 without a gap.
         &self.errors_of(api)[usize::from((code.code() + 1).unsigned_abs())]
     }
 
     /// The error counts of `api`, in the order of [`ErrorCode::ALL`].
-    pub(crate) fn errors_of(&self, api: ApiKey) -> &[Counter] {
+    pub(crate) fn errors_of(&self, api: ApiId) -> &[Counter] {
         &self.errors[index_of(api) * ErrorCode::ALL.len()..][..ErrorCode::ALL.len()]
     }
 
@@ -120,6 +120,6 @@ impl ShardCounters {
     }
 }
 
-fn index_of(api: ApiKey) -> usize {
-    API_TABLE.partition_point(|row| row.key < api)
+fn index_of(api: ApiId) -> usize {
+    SERVED_APIS.partition_point(|row| row.key < api)
 }

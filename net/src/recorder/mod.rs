@@ -23,7 +23,7 @@ pub(crate) use self::{
 };
 use crate::{
     limits::REFUSAL_LINES_MAX,
-    wire::{ApiKey, ErrorCode},
+    wire::{ApiId, ErrorCode},
 };
 
 /// One shard's recorder. The default one only logs refused connections.
@@ -62,12 +62,12 @@ impl Recorder {
     }
 
     /// The response to a request that arrived at `received_ns` has been sent.
-    pub(crate) fn answered(&self, api: ApiKey, received_ns: u64, clock: &impl Clock) {
+    pub(crate) fn answered(&self, api: ApiId, received_ns: u64, clock: &impl Clock) {
         self.count(|it| it.durations(api).record(clock.monotonic_ns().saturating_sub(received_ns)));
     }
 
     /// A response has this code. NONE is not counted.
-    pub(crate) fn error(&self, api: ApiKey, code: ErrorCode) {
+    pub(crate) fn error(&self, api: ApiId, code: ErrorCode) {
         if !code.is_none() {
             self.count(|it| it.errors(api, code).add(1));
         }

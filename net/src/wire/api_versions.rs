@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 
 use super::{
-    API_TABLE, Api, ApiKey, Cursor, Decode, DecodeError, Element, ErrorCode, Field, List, Message,
-    Request, Sink,
+    Api, ApiId, ApiKey, Cursor, Decode, DecodeError, Element, ErrorCode, Field, List, Message,
+    Request, SERVED_APIS, Sink,
 };
 
 const THROTTLE_SINCE: i16 = 1;
@@ -129,7 +129,7 @@ impl<'a> ApiVersionsResponse<'a> {
         }
     }
 
-    /// All of [`API_TABLE`]; features are the caller's to add.
+    /// All of [`SERVED_APIS`]; features are the caller's to add.
     #[must_use]
     pub fn served() -> Self {
         Self { api_keys: List::Values(&SERVED), ..Self::refused(ErrorCode::None) }
@@ -138,7 +138,7 @@ impl<'a> ApiVersionsResponse<'a> {
     /// The answer to a version above ours, to be written in version 0.
     #[must_use]
     pub fn unsupported() -> Self {
-        let api_keys = List::Values(const { &[ApiVersion::of(ApiKey::ApiVersions.api())] });
+        let api_keys = List::Values(const { &[ApiVersion::of(ApiId::ApiVersions.api())] });
         Self { api_keys, ..Self::refused(ErrorCode::UnsupportedVersion) }
     }
 
@@ -216,12 +216,12 @@ impl Message for ApiVersionsResponse<'_> {
     }
 }
 
-/// [`API_TABLE`] as it goes out.
-static SERVED: [ApiVersion; API_TABLE.len()] = {
-    let mut served = [ApiVersion { api_key: 0, min_version: 0, max_version: 0 }; API_TABLE.len()];
+/// [`SERVED_APIS`] as it goes out.
+static SERVED: [ApiVersion; SERVED_APIS.len()] = {
+    let mut served = [ApiVersion { api_key: 0, min_version: 0, max_version: 0 }; SERVED_APIS.len()];
     let mut row = 0;
-    while row < API_TABLE.len() {
-        served[row] = ApiVersion::of(API_TABLE[row]);
+    while row < SERVED_APIS.len() {
+        served[row] = ApiVersion::of(SERVED_APIS[row]);
         row += 1;
     }
     served
@@ -239,7 +239,7 @@ pub struct ApiVersion {
 }
 
 impl ApiVersion {
-    pub(crate) const fn of(api: Api) -> Self {
+    pub(crate) const fn of(api: Api<ApiId>) -> Self {
         Self { api_key: api.key.code(), min_version: api.min, max_version: api.max }
     }
 }

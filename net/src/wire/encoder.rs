@@ -14,7 +14,7 @@ use millrace_engine::{
     types::TopicId,
 };
 
-use super::{EncodeError, Field, Message, Request, RequestHeader};
+use super::{ApiHeader, EncodeError, Field, Message, Request, RequestHeader};
 
 /// Bytes of the length in front of every frame.
 const LENGTH_BYTES: usize = 4;
@@ -225,7 +225,16 @@ impl Encoder {
         header: &RequestHeader<'_>,
         body: &R,
     ) -> Result<Chain, EncodeError> {
-        assert_eq!(header.key, R::KEY, "the header names the body's API");
+        self.request_with(&header.with_api_id(), body)
+    }
+
+    /// As [`Self::request`], for any API that is served.
+    pub fn request_with<R: Request>(
+        &mut self,
+        header: &ApiHeader<'_>,
+        body: &R,
+    ) -> Result<Chain, EncodeError> {
+        assert_eq!(header.key, R::API, "the header names the body's API");
         self.frame(&RequestFrame { header, body })
     }
 
@@ -325,14 +334,14 @@ trait Frame {
 }
 
 struct RequestFrame<'a, R> {
-    header: &'a RequestHeader<'a>,
+    header: &'a ApiHeader<'a>,
     body: &'a R,
 }
 
 impl<R: Request> Frame for RequestFrame<'_, R> {
     fn write<S: Sink>(&self, out: &mut S) {
         self.header.write(out);
-        out.set_flexible(R::KEY.is_flexible(self.header.version));
+        out.set_flexible(R::API.is_flexible(self.header.version));
         self.body.write(out, self.header.version);
     }
 }
@@ -345,10 +354,10 @@ struct ResponseFrame<'a, M> {
 
 impl<M: Message> Frame for ResponseFrame<'_, M> {
     fn write<S: Sink>(&self, out: &mut S) {
-        out.set_flexible(M::KEY.has_flexible_response_header(self.version));
+        out.set_flexible(M::API.has_flexible_response_header(self.version));
         out.i32(self.correlation_id);
         out.tag_count(0);
-        out.set_flexible(M::KEY.is_flexible(self.version));
+        out.set_flexible(M::API.is_flexible(self.version));
         self.body.write(out, self.version);
     }
 }

@@ -99,4 +99,18 @@ error_fields! {
     list_config_resources::ListConfigResourcesResponse: error_code;
     describe_topic_partitions::DescribeTopicPartitionsResponse: topics.error_code,
         topics.partitions.error_code;
+    get_telemetry_subscriptions::GetTelemetrySubscriptionsResponse: error_code;
+    push_telemetry::PushTelemetryResponse: error_code;
+    share_group_heartbeat::ShareGroupHeartbeatResponse: error_code;
+    share_group_describe::ShareGroupDescribeResponse: groups.error_code;
+    share_fetch::ShareFetchResponse: error_code, responses.partitions.error_code,
+        responses.partitions.acknowledge_error_code;
+    share_acknowledge::ShareAcknowledgeResponse: error_code, responses.partitions.error_code;
+    streams_group_heartbeat::StreamsGroupHeartbeatResponse: error_code;
+    streams_group_describe::StreamsGroupDescribeResponse: groups.error_code;
+    describe_share_group_offsets::DescribeShareGroupOffsetsResponse: groups.error_code,
+        groups.topics.partitions.error_code;
+    alter_share_group_offsets::AlterShareGroupOffsetsResponse: error_code,
+        responses.partitions.error_code;
+    delete_share_group_offsets::DeleteShareGroupOffsetsResponse: error_code, responses.error_code;
 }

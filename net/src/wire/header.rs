@@ -7,13 +7,13 @@
 
 use std::borrow::Cow;
 
-use super::{ApiKey, Cursor, DecodeError, Sink};
+use super::{ApiId, ApiKey, Cursor, DecodeError, Sink};
 
 /// The header of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RequestHeader<'a> {
+pub struct RequestHeader<'a, K = ApiKey> {
     /// The API.
-    pub key: ApiKey,
+    pub key: K,
     /// The version of request and response.
     pub version: i16,
     /// Comes back in the response.
@@ -22,17 +22,36 @@ pub struct RequestHeader<'a> {
     pub client_id: Option<Cow<'a, str>>,
 }
 
+/// The header of a request of any API that is served.
+pub type ApiHeader<'a> = RequestHeader<'a, ApiId>;
+
 impl<'a> RequestHeader<'a> {
+    /// As [`RequestHeader::parse`], but it also refuses the APIs that are newer than [`ApiKey`].
+    pub fn read(cursor: &mut Cursor<'a>) -> Result<Self, DecodeError> {
+        let ApiHeader { key, version, correlation_id, client_id } = ApiHeader::parse(cursor)?;
+        let key = key.key().ok_or(DecodeError::UnknownApi(key.code()))?;
+        Ok(Self { key, version, correlation_id, client_id })
+    }
+
+    pub(crate) fn with_api_id(&self) -> ApiHeader<'_> {
+        let Self { key, version, correlation_id, .. } = *self;
+        let client_id = self.client_id.as_deref().map(Cow::Borrowed);
+        ApiHeader { key: key.id(), version, correlation_id, client_id }
+    }
+}
+
+impl<'a> ApiHeader<'a> {
     /// Reads a header and leaves the cursor at the body, set to the encoding of its version.
     ///
     /// Refuses APIs and versions that are not served. ApiVersions passes with any version: see
     /// [`super::api_versions::Query`].
-    pub fn read(cursor: &mut Cursor<'a>) -> Result<Self, DecodeError> {
+    pub fn parse(cursor: &mut Cursor<'a>) -> Result<Self, DecodeError> {
         let raw_key = cursor.i16()?;
         let version = cursor.i16()?;
         let correlation_id = cursor.i32()?;
-        let key = ApiKey::from_i16(raw_key).ok_or(DecodeError::UnknownApi(raw_key))?;
-        if !key.serves(version) && key != ApiKey::ApiVersions && !key.is_mirror_request(version) {
+        let key = ApiId::from_i16(raw_key).ok_or(DecodeError::UnknownApi(raw_key))?;
+        if !key.serves(version) && key != ApiId::ApiVersions && !key.is_mirror_request(version) {
+            let key = key.key().ok_or(DecodeError::UnknownApi(raw_key))?;
             return Err(DecodeError::UnsupportedVersion(key, version));
         }
         cursor.set_flexible(false);
@@ -58,6 +77,14 @@ impl<'a> RequestHeader<'a> {
 pub fn response_correlation_id(
     cursor: &mut Cursor<'_>,
     key: ApiKey,
+    version: i16,
+) -> Result<i32, DecodeError> {
+    read_response_header(cursor, key.id(), version)
+}
+
+pub(super) fn read_response_header(
+    cursor: &mut Cursor<'_>,
+    key: ApiId,
     version: i16,
 ) -> Result<i32, DecodeError> {
     let correlation_id = cursor.i32()?;

@@ -37,11 +37,12 @@ pub use error::{DecodeError, EncodeError};
 pub use error_code::ErrorCode;
 pub use error_fields::ErrorCodes;
 pub use grouped::{Grouped, Item, Items, Topic};
-pub use header::{RequestHeader, response_correlation_id};
+pub use header::{ApiHeader, RequestHeader, response_correlation_id};
 pub(crate) use invalid::InvalidRequest;
 pub use list::{Element, Field, List};
+pub(crate) use message::message_api;
 pub use message::{Decode, Message, Request};
-pub use versions::{API_TABLE, Api, ApiKey};
+pub use versions::{API_TABLE, Api, ApiId, ApiKey, SERVED_APIS};
 
 /// The old name of `testing`.
 #[deprecated(note = "renamed to `testing`")]

@@ -14,7 +14,7 @@
 //!
 //! A body is gathered into one piece before it is read, within [`REQUEST_BODY_CAP_BYTES`] or
 //! [`RESPONSE_BODY_CAP_BYTES`]. Vectors grow as elements arrive, never by a claimed count. The
-//! smallest elements still decode to many times their length: `handler::HANDLERS` states how many
+//! smallest elements still decode to many times their length: `handler::ROWS` states how many
 //! for each API, and [`Decoded`] tells what a request did take.
 
 use kafka_wire::RetainedSize;
@@ -23,7 +23,7 @@ pub use kafka_wire_core::{Bytes, StrBytes, Uuid};
 use millrace_engine::types::TopicId;
 
 use super::{
-    ApiKey, Cursor, Decode, DecodeError, EncodeError, Message, Request, Sink, cursor::TAGS_CAP,
+    Cursor, Decode, DecodeError, EncodeError, Message, Request, Sink, cursor::TAGS_CAP, message_api,
 };
 
 /// Longest request body off the hot path, in bytes: some 10,000 topics with long names.
@@ -180,7 +180,7 @@ macro_rules! typed_apis {
             }
 
             impl Message for $module::$request {
-                const KEY: ApiKey = ApiKey::$key;
+                message_api!($key);
 
                 fn write<S: Sink>(&self, out: &mut S, version: i16) {
                     write(self, out, version);
@@ -206,7 +206,7 @@ macro_rules! typed_apis {
             throttled!($module, $response);
 
             impl Message for $module::$response {
-                const KEY: ApiKey = ApiKey::$key;
+                message_api!($key);
 
                 fn write<S: Sink>(&self, out: &mut S, version: i16) {
                     write(self, out, version);
@@ -369,4 +369,37 @@ typed_apis! {
         AddRaftVoterResponse in add_raft_voter_response;
     remove_raft_voter: RemoveRaftVoter, RemoveRaftVoterRequest in remove_raft_voter_request,
         RemoveRaftVoterResponse in remove_raft_voter_response;
+    get_telemetry_subscriptions: GetTelemetrySubscriptions,
+        GetTelemetrySubscriptionsRequest in get_telemetry_subscriptions_request,
+        GetTelemetrySubscriptionsResponse in get_telemetry_subscriptions_response;
+    push_telemetry: PushTelemetry,
+        PushTelemetryRequest in push_telemetry_request,
+        PushTelemetryResponse in push_telemetry_response;
+    share_group_heartbeat: ShareGroupHeartbeat,
+        ShareGroupHeartbeatRequest in share_group_heartbeat_request,
+        ShareGroupHeartbeatResponse in share_group_heartbeat_response;
+    share_group_describe: ShareGroupDescribe,
+        ShareGroupDescribeRequest in share_group_describe_request,
+        ShareGroupDescribeResponse in share_group_describe_response;
+    share_fetch: ShareFetch,
+        ShareFetchRequest in share_fetch_request,
+        ShareFetchResponse in share_fetch_response;
+    share_acknowledge: ShareAcknowledge,
+        ShareAcknowledgeRequest in share_acknowledge_request,
+        ShareAcknowledgeResponse in share_acknowledge_response;
+    streams_group_heartbeat: StreamsGroupHeartbeat,
+        StreamsGroupHeartbeatRequest in streams_group_heartbeat_request,
+        StreamsGroupHeartbeatResponse in streams_group_heartbeat_response;
+    streams_group_describe: StreamsGroupDescribe,
+        StreamsGroupDescribeRequest in streams_group_describe_request,
+        StreamsGroupDescribeResponse in streams_group_describe_response;
+    describe_share_group_offsets: DescribeShareGroupOffsets,
+        DescribeShareGroupOffsetsRequest in describe_share_group_offsets_request,
+        DescribeShareGroupOffsetsResponse in describe_share_group_offsets_response;
+    alter_share_group_offsets: AlterShareGroupOffsets,
+        AlterShareGroupOffsetsRequest in alter_share_group_offsets_request,
+        AlterShareGroupOffsetsResponse in alter_share_group_offsets_response;
+    delete_share_group_offsets: DeleteShareGroupOffsets,
+        DeleteShareGroupOffsetsRequest in delete_share_group_offsets_request,
+        DeleteShareGroupOffsetsResponse in delete_share_group_offsets_response;
 }

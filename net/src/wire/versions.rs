@@ -7,9 +7,9 @@
 
 /// One API of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Api {
+pub struct Api<K = ApiKey> {
     /// The API.
-    pub key: ApiKey,
+    pub key: K,
     /// Lowest version advertised.
     pub min: i16,
     /// Highest version advertised and served.
@@ -19,44 +19,101 @@ pub struct Api {
     pub flexible_from: i16,
 }
 
-macro_rules! api_table {
-    ($($name:ident = $code:literal: $min:literal - $max:literal, flexible $flexible:literal;)*) => {
-        /// An API that is served.
+/// Defines an enum of APIs and the table of their versions.
+macro_rules! api_enum {
+    ($(#[$attribute:meta])* $kind:ident, $table:ident;
+     $($name:ident = $code:literal: $min:literal - $max:literal, flexible $flexible:literal;)*) => {
+        $(#[$attribute])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
-        pub enum ApiKey {
+        pub enum $kind {
             $(#[doc = concat!("Kafka's `", stringify!($name), "`.")] $name = $code,)*
         }
 
-        /// Every API that is served, by ascending key.
-        pub const API_TABLE: &[Api] = &[
-            $(Api { key: ApiKey::$name, min: $min, max: $max, flexible_from: $flexible },)*
-        ];
+        #[doc = concat!("The versions of every [`", stringify!($kind), "`], by ascending key.")]
+        pub const $table: &[Api<$kind>] = &{
+            let mut rows = [$($kind::$name.api(),)*];
+            let (mut row, mut code) = (0, 0);
+            while row < rows.len() {
+                if let Some(key) = $kind::from_i16(code) {
+                    rows[row] = key.api();
+                    row += 1;
+                }
+                code += 1;
+            }
+            rows
+        };
 
-        impl ApiKey {
-            /// The API with this number on the wire, if it is served.
+        impl $kind {
+            /// The API with this number on the wire.
             #[must_use]
-            pub fn from_i16(code: i16) -> Option<Self> {
+            pub const fn from_i16(code: i16) -> Option<Self> {
                 match code {
                     $($code => Some(Self::$name),)*
                     _ => None,
                 }
             }
 
-            /// Its row of [`API_TABLE`].
+            /// Its versions.
             #[must_use]
-            pub const fn api(self) -> Api {
+            pub const fn api(self) -> Api<Self> {
                 match self {
                     $(Self::$name => {
                         Api { key: self, min: $min, max: $max, flexible_from: $flexible }
                     })*
                 }
             }
+
+            /// Its number on the wire.
+            #[must_use]
+            pub const fn code(self) -> i16 {
+                self as i16
+            }
+
+            /// Whether requests of this version are answered.
+            #[must_use]
+            pub const fn serves(self, version: i16) -> bool {
+                let api = self.api();
+                let min = match self {
+                    Self::Produce => PRODUCE_SERVED_FROM,
+                    _ => api.min,
+                };
+                version >= min && version <= api.max
+            }
+
+            /// Whether bodies of this version use compact strings and tagged fields.
+            #[must_use]
+            pub const fn is_flexible(self, version: i16) -> bool {
+                version >= self.api().flexible_from
+            }
+
+            /// Whether responses of this version have tagged fields in their header.
+            #[must_use]
+            pub const fn has_flexible_response_header(self, version: i16) -> bool {
+                self.is_flexible(version) && !matches!(self, Self::ApiVersions)
+            }
         }
     };
 }
 
+macro_rules! api_table {
+    ([$($released:tt)*] $($later:tt)*) => {
+        api_enum! {
+            /// An API that release 0.2.0 serves. Callers may match on it exhaustively, so later
+            /// APIs are only in [`ApiId`].
+            ApiKey, API_TABLE; $($released)*
+        }
+        api_enum! {
+            /// An API that is served.
+            #[non_exhaustive]
+            ApiId, SERVED_APIS; $($released)* $($later)*
+        }
+    };
+}
+
+// The rows in brackets are those of `ApiKey`. Add new APIs after them.
 api_table! {
+    [
     Produce = 0: 0 - 13, flexible 9;
     Fetch = 1: 4 - 18, flexible 12;
     ListOffsets = 2: 1 - 11, flexible 6;
@@ -118,6 +175,18 @@ api_table! {
     DescribeTopicPartitions = 75: 0 - 0, flexible 0;
     AddRaftVoter = 80: 0 - 1, flexible 0;
     RemoveRaftVoter = 81: 0 - 0, flexible 0;
+    ]
+    GetTelemetrySubscriptions = 71: 0 - 0, flexible 0;
+    PushTelemetry = 72: 0 - 0, flexible 0;
+    ShareGroupHeartbeat = 76: 1 - 1, flexible 0;
+    ShareGroupDescribe = 77: 1 - 1, flexible 0;
+    ShareFetch = 78: 1 - 2, flexible 0;
+    ShareAcknowledge = 79: 1 - 2, flexible 0;
+    StreamsGroupHeartbeat = 88: 0 - 0, flexible 0;
+    StreamsGroupDescribe = 89: 0 - 0, flexible 0;
+    DescribeShareGroupOffsets = 90: 0 - 1, flexible 0;
+    AlterShareGroupOffsets = 91: 0 - 0, flexible 0;
+    DeleteShareGroupOffsets = 92: 0 - 0, flexible 0;
 }
 
 /// The lowest Produce version that is served; below it lie the record formats of before 0.11.
@@ -127,6 +196,19 @@ pub const PRODUCE_SERVED_FROM: i16 = 3;
 pub const MIRROR_VERSION: i16 = 10_000;
 
 impl ApiKey {
+    /// The same API as an [`ApiId`].
+    #[must_use]
+    pub const fn id(self) -> ApiId {
+        ApiId::from_i16(self.code()).expect("ApiId has every ApiKey")
+    }
+}
+
+impl ApiId {
+    /// The same API as an [`ApiKey`], unless it is newer than that type.
+    pub(crate) const fn key(self) -> Option<ApiKey> {
+        ApiKey::from_i16(self.code())
+    }
+
     /// Whether this key and version are those of a request of [`super::mirror`].
     pub(crate) const fn is_mirror_request(self, version: i16) -> bool {
         version == MIRROR_VERSION
@@ -134,35 +216,6 @@ impl ApiKey {
                 self,
                 Self::Produce | Self::ListOffsets | Self::DescribeConfigs | Self::AlterConfigs
             )
-    }
-
-    /// Its number on the wire.
-    #[must_use]
-    pub const fn code(self) -> i16 {
-        self as i16
-    }
-
-    /// Whether requests of this version are answered.
-    #[must_use]
-    pub const fn serves(self, version: i16) -> bool {
-        let api = self.api();
-        let min = match self {
-            Self::Produce => PRODUCE_SERVED_FROM,
-            _ => api.min,
-        };
-        version >= min && version <= api.max
-    }
-
-    /// Whether bodies of this version use compact strings and tagged fields.
-    #[must_use]
-    pub const fn is_flexible(self, version: i16) -> bool {
-        version >= self.api().flexible_from
-    }
-
-    /// Whether responses of this version have tagged fields in their header.
-    #[must_use]
-    pub const fn has_flexible_response_header(self, version: i16) -> bool {
-        self.is_flexible(version) && !matches!(self, Self::ApiVersions)
     }
 }
 
@@ -172,6 +225,7 @@ mod tests {
 
     #[test]
     fn rows_ascend_and_look_up() {
+        assert!(SERVED_APIS.is_sorted_by(|left, right| left.key < right.key));
         assert!(API_TABLE.is_sorted_by(|left, right| left.key < right.key));
         for api in API_TABLE {
             assert_eq!(ApiKey::from_i16(api.key.code()), Some(api.key));

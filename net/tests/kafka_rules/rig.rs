@@ -18,7 +18,7 @@ use millrace_net::{
         config::ClientConfig,
     },
     wire::{
-        Encoder, ErrorCode, Grouped, Item, Request, RequestHeader, Topic,
+        ApiHeader, Encoder, ErrorCode, Grouped, Item, Request, Topic,
         produce::{PartitionProduceData, ProduceRequest},
     },
 };
@@ -152,8 +152,9 @@ impl Connection {
         let correlation_id = self.last_id.get() + 1;
         self.last_id.set(correlation_id);
         let client_id = Some(Cow::Borrowed(self.client_id));
-        let header = RequestHeader { key: R::KEY, version, correlation_id, client_id };
-        let frame = Encoder::new(Pool::new(128 << 20)).request(&header, request).expect("fits");
+        let header = ApiHeader { key: R::API, version, correlation_id, client_id };
+        let frame =
+            Encoder::new(Pool::new(128 << 20)).request_with(&header, request).expect("fits");
         self.socket.send(&frame.to_vec()).is_ok()
     }
 

@@ -1,7 +1,7 @@
 //! Groups of both protocols, their members and offsets.
 
 use millrace_net::wire::{
-    ApiKey, ErrorCode,
+    ApiId, ErrorCode,
     typed::{
         Bytes,
         consumer_group_describe::ConsumerGroupDescribeRequest,
@@ -56,7 +56,7 @@ const MANY_LEAVE_SINCE: i16 = 3;
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiKey::FindCoordinator,
+        key: ApiId::FindCoordinator,
         request: find_coordinator,
         codes: |answer, version| {
             read::<FindCoordinatorRequest>(answer, version, |answer| {
@@ -69,7 +69,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::JoinGroup,
+        key: ApiId::JoinGroup,
         request: join_group,
         codes: |answer, version| {
             read::<JoinGroupRequest>(answer, version, |answer| vec![answer.error_code])
@@ -77,7 +77,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::SyncGroup,
+        key: ApiId::SyncGroup,
         request: |stage, version| {
             let request = syncing(&stage.member);
             stage.frame(version, &request)
@@ -88,7 +88,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::Heartbeat,
+        key: ApiId::Heartbeat,
         request: heartbeat,
         codes: |answer, version| {
             read::<HeartbeatRequest>(answer, version, |answer| vec![answer.error_code])
@@ -96,7 +96,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::LeaveGroup,
+        key: ApiId::LeaveGroup,
         request: leave_group,
         codes: |answer, version| {
             read::<LeaveGroupRequest>(answer, version, |answer| {
@@ -110,7 +110,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::OffsetCommit,
+        key: ApiId::OffsetCommit,
         request: offset_commit,
         codes: |answer, version| {
             read::<OffsetCommitRequest>(answer, version, |answer| {
@@ -121,7 +121,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::OffsetFetch,
+        key: ApiId::OffsetFetch,
         request: offset_fetch,
         codes: |answer, version| {
             read::<OffsetFetchRequest>(answer, version, |answer| {
@@ -137,7 +137,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::OffsetDelete,
+        key: ApiId::OffsetDelete,
         request: offset_delete,
         codes: |answer, version| {
             read::<OffsetDeleteRequest>(answer, version, |answer| {
@@ -148,7 +148,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::DescribeGroups,
+        key: ApiId::DescribeGroups,
         request: |stage, version| {
             stage.frame(version, &filled!(DescribeGroupsRequest { groups: vec![MEMBERS.into()] }))
         },
@@ -160,7 +160,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::ListGroups,
+        key: ApiId::ListGroups,
         request: |stage, version| stage.frame(version, &ListGroupsRequest::default()),
         codes: |answer, version| {
             read::<ListGroupsRequest>(answer, version, |answer| {
@@ -171,7 +171,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::DeleteGroups,
+        key: ApiId::DeleteGroups,
         request: |stage, version| {
             commit_for_nobody(stage, EMPTY);
             let request = filled!(DeleteGroupsRequest { groups_names: vec![EMPTY.into()] });
@@ -185,7 +185,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::ConsumerGroupHeartbeat,
+        key: ApiId::ConsumerGroupHeartbeat,
         request: |stage, version| stage.frame(version, &consuming()),
         codes: |answer, version| {
             read::<ConsumerGroupHeartbeatRequest>(answer, version, |answer| vec![answer.error_code])
@@ -193,7 +193,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::ConsumerGroupDescribe,
+        key: ApiId::ConsumerGroupDescribe,
         request: |stage, version| {
             let request =
                 filled!(ConsumerGroupDescribeRequest { group_ids: vec![CONSUMERS.into()] });

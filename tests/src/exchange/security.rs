@@ -1,7 +1,7 @@
 //! Logins, ACLs, credentials and tokens, on a PLAINTEXT listener without an authorizer.
 
 use millrace_net::wire::{
-    ApiKey, ErrorCode,
+    ApiId, ErrorCode,
     typed::{
         alter_user_scram_credentials::{
             AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
@@ -22,7 +22,7 @@ use super::{Exchange, Stage, filled, read};
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiKey::SaslHandshake,
+        key: ApiId::SaslHandshake,
         request: |stage, version| {
             stage.frame(version, &filled!(SaslHandshakeRequest { mechanism: "PLAIN".into() }))
         },
@@ -32,7 +32,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::IllegalSaslState,
     },
     Exchange {
-        key: ApiKey::SaslAuthenticate,
+        key: ApiId::SaslAuthenticate,
         request: |stage, version| stage.frame(version, &SaslAuthenticateRequest::default()),
         codes: |answer, version| {
             read::<SaslAuthenticateRequest>(answer, version, |answer| vec![answer.error_code])
@@ -40,7 +40,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::IllegalSaslState,
     },
     Exchange {
-        key: ApiKey::CreateAcls,
+        key: ApiId::CreateAcls,
         request: create_acls,
         codes: |answer, version| {
             read::<CreateAclsRequest>(answer, version, |answer| {
@@ -50,7 +50,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::SecurityDisabled,
     },
     Exchange {
-        key: ApiKey::DeleteAcls,
+        key: ApiId::DeleteAcls,
         request: delete_acls,
         codes: |answer, version| {
             read::<DeleteAclsRequest>(answer, version, |answer| {
@@ -60,7 +60,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::SecurityDisabled,
     },
     Exchange {
-        key: ApiKey::DescribeUserScramCredentials,
+        key: ApiId::DescribeUserScramCredentials,
         request: |stage, version| {
             stage.frame(version, &DescribeUserScramCredentialsRequest::default())
         },
@@ -72,7 +72,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::AlterUserScramCredentials,
+        key: ApiId::AlterUserScramCredentials,
         request: alter_credentials,
         codes: |answer, version| {
             read::<AlterUserScramCredentialsRequest>(answer, version, |answer| {
@@ -82,7 +82,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::CreateDelegationToken,
+        key: ApiId::CreateDelegationToken,
         request: |stage, version| stage.frame(version, &CreateDelegationTokenRequest::default()),
         codes: |answer, version| {
             read::<CreateDelegationTokenRequest>(answer, version, |answer| vec![answer.error_code])
@@ -90,7 +90,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::DelegationTokenRequestNotAllowed,
     },
     Exchange {
-        key: ApiKey::RenewDelegationToken,
+        key: ApiId::RenewDelegationToken,
         request: |stage, version| stage.frame(version, &RenewDelegationTokenRequest::default()),
         codes: |answer, version| {
             read::<RenewDelegationTokenRequest>(answer, version, |answer| vec![answer.error_code])
@@ -98,7 +98,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::DelegationTokenRequestNotAllowed,
     },
     Exchange {
-        key: ApiKey::ExpireDelegationToken,
+        key: ApiId::ExpireDelegationToken,
         request: |stage, version| stage.frame(version, &ExpireDelegationTokenRequest::default()),
         codes: |answer, version| {
             read::<ExpireDelegationTokenRequest>(answer, version, |answer| vec![answer.error_code])
@@ -106,7 +106,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::DelegationTokenRequestNotAllowed,
     },
     Exchange {
-        key: ApiKey::DescribeDelegationToken,
+        key: ApiId::DescribeDelegationToken,
         request: |stage, version| stage.frame(version, &DescribeDelegationTokenRequest::default()),
         codes: |answer, version| {
             read::<DescribeDelegationTokenRequest>(answer, version, |answer| {

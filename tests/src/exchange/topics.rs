@@ -1,7 +1,7 @@
 //! Topics and their partitions, as they are made, described and moved.
 
 use millrace_net::wire::{
-    ApiKey, ErrorCode,
+    ApiId, ErrorCode,
     typed::{
         alter_partition_reassignments::{
             AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -43,7 +43,7 @@ const ONLY_DESCRIBES_SINCE: i16 = 4;
 
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
-        key: ApiKey::Metadata,
+        key: ApiId::Metadata,
         request: metadata,
         codes: |answer, version| {
             read::<MetadataRequest>(answer, version, |answer| {
@@ -57,7 +57,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::DescribeTopicPartitions,
+        key: ApiId::DescribeTopicPartitions,
         request: describe_topic_partitions,
         codes: |answer, version| {
             read::<DescribeTopicPartitionsRequest>(answer, version, |answer| {
@@ -71,7 +71,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::CreateTopics,
+        key: ApiId::CreateTopics,
         request: create_topics,
         codes: |answer, version| {
             read::<CreateTopicsRequest>(answer, version, |answer| {
@@ -81,7 +81,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::DeleteTopics,
+        key: ApiId::DeleteTopics,
         request: delete_topics,
         codes: |answer, version| {
             read::<DeleteTopicsRequest>(answer, version, |answer| {
@@ -91,7 +91,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::CreatePartitions,
+        key: ApiId::CreatePartitions,
         request: create_partitions,
         codes: |answer, version| {
             read::<CreatePartitionsRequest>(answer, version, |answer| {
@@ -101,7 +101,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::ElectLeaders,
+        key: ApiId::ElectLeaders,
         request: elect_leaders,
         codes: |answer, version| {
             read::<ElectLeadersRequest>(answer, version, |answer| {
@@ -114,7 +114,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::ElectionNotNeeded,
     },
     Exchange {
-        key: ApiKey::AlterPartitionReassignments,
+        key: ApiId::AlterPartitionReassignments,
         request: alter_partition_reassignments,
         codes: |answer, version| {
             read::<AlterPartitionReassignmentsRequest>(answer, version, |answer| {
@@ -125,7 +125,7 @@ pub(super) const EXCHANGES: &[Exchange] = &[
         expected: ErrorCode::None,
     },
     Exchange {
-        key: ApiKey::ListPartitionReassignments,
+        key: ApiId::ListPartitionReassignments,
         request: list_partition_reassignments,
         codes: |answer, version| {
             read::<ListPartitionReassignmentsRequest>(answer, version, |answer| {

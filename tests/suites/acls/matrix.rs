@@ -20,9 +20,9 @@ use millrace_engine::acl::{
     ResourceType::{self, Cluster, Group, Topic, TransactionalId},
 };
 use millrace_net::{
-    handler::{HANDLERS, Permission, Row},
+    handler::{Permission, ROWS, Row},
     wire::{
-        API_TABLE, ApiKey,
+        ApiId, SERVED_APIS,
         typed::{create_acls::AclCreation, find_coordinator::FindCoordinatorRequest},
     },
 };
@@ -55,16 +55,16 @@ pub(super) type Grant = (Operation, ResourceType);
 type Users = BTreeMap<String, Vec<AclCreation>>;
 
 /// The permission of a row, and those for the further resources that its request names.
-fn needs(row: &Row) -> Vec<Grant> {
+fn needs(row: &Row<ApiId>) -> Vec<Grant> {
     let Permission::To(operation, kind) = row.permission else { return Vec::new() };
     let further: &[Grant] = match row.api_key {
-        ApiKey::OffsetCommit | ApiKey::OffsetDelete => &[(Read, Topic)],
-        ApiKey::OffsetFetch | ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe => {
+        ApiId::OffsetCommit | ApiId::OffsetDelete => &[(Read, Topic)],
+        ApiId::OffsetFetch | ApiId::ConsumerGroupHeartbeat | ApiId::ConsumerGroupDescribe => {
             &[(Describe, Topic)]
         }
-        ApiKey::AddPartitionsToTxn => &[(Write, Topic)],
-        ApiKey::AddOffsetsToTxn => &[(Read, Group)],
-        ApiKey::TxnOffsetCommit => &[(Read, Group), (Read, Topic)],
+        ApiId::AddPartitionsToTxn => &[(Write, Topic)],
+        ApiId::AddOffsetsToTxn => &[(Read, Group)],
+        ApiId::TxnOffsetCommit => &[(Read, Group), (Read, Topic)],
         _ => &[],
     };
     [&[(operation, kind)], further].concat()
@@ -107,7 +107,7 @@ fn users(needs: &[Grant], is_thorough: bool) -> Users {
 }
 
 fn all_users() -> Users {
-    let needs = HANDLERS.iter().map(needs).chain(PROBES.iter().map(|probe| probe.needs.to_vec()));
+    let needs = ROWS.iter().map(needs).chain(PROBES.iter().map(|probe| probe.needs.to_vec()));
     needs.flat_map(|needs| users(&needs, true)).collect()
 }
 
@@ -148,7 +148,7 @@ impl Run {
         }
     }
 
-    fn row(&mut self, stage: &mut Stage, row: &Row) {
+    fn row(&mut self, stage: &mut Stage, row: &Row<ApiId>) {
         let key = row.api_key;
         let exchange = Exchange::of(key).unwrap_or_else(|| panic!("{key:?} has no exchange"));
         let versions: Vec<_> = (0..=key.api().max).filter(|it| key.serves(*it)).collect();
@@ -156,7 +156,7 @@ impl Run {
             let request = (exchange.request)(stage, version);
             let response = match key {
                 // On a user's connection, these would begin a new login.
-                ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {
+                ApiId::SaslHandshake | ApiId::SaslAuthenticate => {
                     stage.send(&request).expect("a response")
                 }
                 _ => client.send(&request),
@@ -182,7 +182,7 @@ fn results(plain: SocketAddr, sasl: SocketAddr, pause: Duration) -> Vec<String> 
             (probe.call)(&mut scene, client, version)
         });
     }
-    HANDLERS.iter().for_each(|row| run.row(&mut stage, row));
+    ROWS.iter().for_each(|row| run.row(&mut stage, row));
     for (name, step) in admin::STEPS {
         thread::sleep(pause * 10);
         run.lines.push(format!("{name}\t\tANONYMOUS\t{}", step(&mut root)));
@@ -206,7 +206,7 @@ fn assert_recorded(lines: &[String]) {
 
 #[test]
 fn every_api_allows_and_denies_what_kafka_does() {
-    assert_eq!(HANDLERS.len(), API_TABLE.len(), "every API has a row");
+    assert_eq!(ROWS.len(), SERVED_APIS.len(), "every API has a row");
     // Like the recorded Kafka's, the voters of a single node cannot change.
     let single = [("millrace.cluster.enable", "false")];
     let mut nodes = cluster::Cluster::configure(&["127.0.0.1"], 1, &single);

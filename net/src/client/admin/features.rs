@@ -3,7 +3,7 @@
 use super::{Admin, checked};
 use crate::{
     client::{error::Result, protocol},
-    wire::{ApiKey, api_versions::ApiVersionsRequest},
+    wire::{ApiId, api_versions::ApiVersionsRequest},
 };
 
 /// The APIs and features that one broker supports (KIP-35, KIP-584).
@@ -61,13 +61,14 @@ impl Admin {
                     .api_keys
                     .iter()
                     .map(|it| {
-                        let known = ApiKey::from_i16(it.api_key);
+                        let known = ApiId::from_i16(it.api_key);
                         ApiRange {
                             key: it.api_key,
                             name: known.map(|key| format!("{key:?}")),
                             min: it.min_version,
                             max: it.max_version,
-                            usable: known.and_then(|key| link.versions().pick(key, i16::MAX).ok()),
+                            usable: known
+                                .and_then(|key| link.versions().pick_for(key, i16::MAX).ok()),
                         }
                     })
                     .collect();

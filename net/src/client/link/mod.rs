@@ -31,8 +31,8 @@ use super::{
     security::ClientSecurity,
 };
 use crate::wire::{
-    ApiKey, DecodeError, Encoder, ErrorCode, Request, RequestHeader,
-    api_versions::ApiVersionsRequest, frame::response_length,
+    ApiHeader, ApiKey, DecodeError, Encoder, ErrorCode, Request, api_versions::ApiVersionsRequest,
+    frame::response_length,
 };
 
 /// Memory for the headers of requests that are being sent, in bytes; payload is not copied there.
@@ -293,7 +293,7 @@ impl Writer {
     pub fn send<R: Request>(&mut self, request: &R, cap: i16) -> Result<(i32, i16)> {
         let (id, version) = match R::PRIVATE_VERSION {
             Some(version) => (self.next_id(), version),
-            None => self.next(R::KEY, cap)?,
+            None => self.versions.pick_for(R::API, cap).map(|version| (self.next_id(), version))?,
         };
         self.send_as(id, version, request)?;
         Ok((id, version))
@@ -338,16 +338,16 @@ impl Writer {
         version: i16,
         request: &R,
     ) -> Result<Chain> {
-        let header = RequestHeader {
-            key: R::KEY,
+        let header = ApiHeader {
+            key: R::API,
             version,
             correlation_id: id,
             client_id: Some(Cow::Borrowed(&self.client_id)),
         };
         let frame = self
             .encoder
-            .request(&header, request)
-            .map_err(|error| ClientError::invalid(format!("{:?}: {error}", R::KEY)))?;
+            .request_with(&header, request)
+            .map_err(|error| ClientError::invalid(format!("{:?}: {error}", R::API)))?;
         match &self.tls {
             Some(tls) => tls.encrypt(&frame),
             None => Ok(frame),

@@ -9,7 +9,7 @@ use millrace_engine::{
 use crate::{
     conn::frames::{BadLength, Frames},
     counting::counted,
-    wire::API_TABLE,
+    wire::SERVED_APIS,
 };
 
 /// Memory that some hundreds of bytes may take, each piece of them a page, in bytes: a frame may
@@ -20,7 +20,7 @@ const MEMORY_BYTES: i64 = 4 << 20;
 fn requests(random: &mut Random) -> Vec<u8> {
     let mut bytes = Vec::new();
     for _ in 0..1 + random.below(4) {
-        let (key, behind) = (random.pick(API_TABLE).key, random.bytes(100));
+        let (key, behind) = (random.pick(SERVED_APIS).key, random.bytes(100));
         let length = u32::try_from(8 + behind.len()).expect("short");
         bytes.extend(length.to_be_bytes());
         bytes.extend(key.code().to_be_bytes());

@@ -13,7 +13,7 @@ use crate::{
         Broker, Guard, Operation, Peer, ResourceType, filled, internal_topics::is_internal,
     },
     wire::{
-        ApiKey, ErrorCode,
+        ApiId, ErrorCode,
         typed::{
             describe_topic_partitions::{
                 DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
@@ -35,7 +35,7 @@ pub(in crate::handler) async fn describe_topic_partitions(
     let most = broker.config.max_request_partition_size_limit;
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, most);
     let image = broker.image();
-    let guard = Guard::new(&image, peer, ApiKey::DescribeTopicPartitions);
+    let guard = Guard::new(&image, peer, ApiId::DescribeTopicPartitions);
     if request.topics.is_empty() {
         let names = image.topics().map(|topic| &*topic.name).filter(|name| *name >= start.topic);
         let visible = names.filter(|name| guard.sees_topic(name));
@@ -118,7 +118,7 @@ fn page<'a>(
             break;
         }
     }
-    let guard = Guard::new(image, peer, ApiKey::DescribeTopicPartitions);
+    let guard = Guard::new(image, peer, ApiId::DescribeTopicPartitions);
     for topic in &mut response.topics {
         let resource = ResourceType::Topic.named(topic.name.as_deref().unwrap_or_default());
         topic.topic_authorized_operations = guard.operations(resource, true);

@@ -22,7 +22,7 @@ use crate::{
         quota_charge::QuotaCharge,
     },
     wire::{
-        ApiKey, ErrorCode,
+        ApiId, ErrorCode,
         typed::{
             metadata::{
                 MetadataRequest, MetadataResponse, MetadataResponseBroker,
@@ -54,7 +54,7 @@ pub(in crate::handler) async fn metadata(
     let mut image = broker.image();
     let topics = match wanted(version, &request) {
         None => {
-            let guard = Guard::new(&image, peer, ApiKey::Metadata);
+            let guard = Guard::new(&image, peer, ApiId::Metadata);
             let visible = image.topics().filter(|topic| guard.sees_topic(&topic.name));
             visible.map(|topic| describe(broker, peer, version, topic)).collect::<Vec<_>>()
         }
@@ -74,7 +74,7 @@ pub(in crate::handler) async fn metadata(
                 .collect()
         }
     };
-    let guard = Guard::new(&image, peer, ApiKey::Metadata);
+    let guard = Guard::new(&image, peer, ApiId::Metadata);
     let with_operations = |mut topic: MetadataResponseTopic| {
         let is_told = request.include_topic_authorized_operations
             && topic.error_code != ErrorCode::TopicAuthorizationFailed.code();
@@ -160,7 +160,7 @@ fn authorize(
     wanted: &Wanted,
     may_create: bool,
 ) -> Result<(), ErrorCode> {
-    let guard = Guard::new(image, peer, ApiKey::Metadata);
+    let guard = Guard::new(image, peer, ApiId::Metadata);
     let topic = ResourceType::Topic.named(match wanted {
         Wanted::Name(name) => name,
         Wanted::Id(id) => &image.topic_by_id(*id).ok_or(ErrorCode::UnknownTopicId)?.name,

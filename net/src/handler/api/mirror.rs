@@ -19,7 +19,7 @@ use crate::{
         metadata_commands::{Deadline, change_mirrors},
     },
     wire::{
-        ApiKey, Decode, ErrorCode, Message,
+        ApiId, Decode, ErrorCode, Message,
         mirror::{
             ChangeRequest, DescribeRequest, DescribeResponse, EndsRequest, EndsResponse,
             MirroredTopic, Status,
@@ -35,11 +35,11 @@ const MESSAGE_CHARS_MAX: usize = 1_000;
 
 pub(in crate::handler) async fn serve(call: Call<'_>) -> Option<Chain> {
     match call.header.key {
-        ApiKey::DescribeConfigs => {
+        ApiId::DescribeConfigs => {
             respond(&call, describe, |status| filled!(DescribeResponse { status: status })).await
         }
-        ApiKey::AlterConfigs => respond(&call, change, |status| status).await,
-        ApiKey::ListOffsets => {
+        ApiId::AlterConfigs => respond(&call, change, |status| status).await,
+        ApiId::ListOffsets => {
             respond(&call, ends, |status| filled!(EndsResponse { status: status })).await
         }
         _ => None,

@@ -5,13 +5,13 @@ use std::rc::Rc;
 use millrace_engine::shard::signal::Signal;
 
 use super::{Broker, Peer, permission::Permission, quota_charge::QuotaCharge};
-use crate::wire::{Cursor, DecodeError, InvalidRequest, RequestHeader};
+use crate::wire::{ApiHeader, Cursor, DecodeError, InvalidRequest};
 
 /// A request whose header is parsed and whose body is not.
 pub struct Call<'a> {
     pub(in crate::handler) broker: &'a Rc<Broker>,
     pub(in crate::handler) peer: &'a Peer,
-    pub(in crate::handler) header: RequestHeader<'a>,
+    pub(in crate::handler) header: ApiHeader<'a>,
     pub(in crate::handler) body: Cursor<'a>,
     /// What its row of the table asks for.
     pub(in crate::handler) permission: Permission,

@@ -24,7 +24,7 @@ use crate::{
     recorder::{Recorder, Refusal},
     security::{ListenerSecurity, Login, audit},
     session::Sessions,
-    wire::{ApiKey, Encoder, InvalidRequest},
+    wire::{ApiId, Encoder, InvalidRequest},
 };
 
 /// What every handler of a shard works with.
@@ -133,7 +133,7 @@ impl Peer {
     }
 
     /// Whether its SASL session allows the request. If not, the connection must be closed.
-    pub(crate) fn admits(&self, api: ApiKey, clock: &impl Clock) -> bool {
+    pub(crate) fn admits(&self, api: ApiId, clock: &impl Clock) -> bool {
         let admitted = self.login.admit(api, clock);
         admitted.map_err(|reason| self.audit_failure(Some(self.user()), reason)).is_ok()
     }

@@ -18,7 +18,7 @@ use crate::{
         view::{Census, View},
     },
     security::audit::{self, Event},
-    wire::API_TABLE,
+    wire::SERVED_APIS,
 };
 
 pub(super) fn process(page: &mut Page, view: &View<'_>) {
@@ -110,7 +110,7 @@ pub(super) fn shards(page: &mut Page, collector: &Collector) {
     let series = by_shard(collector, ShardState::cpu_seconds);
     page.each("millrace_shard_cpu_seconds_total", "CPU time of the shard's thread.", series);
     let series = by_shard(collector, |shard| {
-        let durations = API_TABLE.iter().map(|api| shard.feed.counters.durations(api.key));
+        let durations = SERVED_APIS.iter().map(|api| shard.feed.counters.durations(api.key));
         Distribution::of(durations).count()
     });
     page.each("millrace_shard_requests_total", "Requests on the shard's connections.", series);

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     monitor::{collector::Collector, view::View},
     recorder::{Refusal, Throttled, Traffic},
-    wire::{API_TABLE, ApiKey, ErrorCode},
+    wire::{ApiId, ErrorCode, SERVED_APIS},
 };
 
 /// A topic with its own series, or the sum of all others.
@@ -48,15 +48,15 @@ pub(super) fn topics(page: &mut Page, rows: &[TopicRow<'_>]) {
 }
 
 /// The request durations of Produce, Fetch and each other API that has been used.
-pub(super) fn used_apis(collector: &Collector) -> impl Iterator<Item = (ApiKey, Distribution)> {
-    let all = API_TABLE.iter().map(|api| (api.key, collector.durations(api.key)));
-    all.filter(|(api, it)| matches!(api, ApiKey::Produce | ApiKey::Fetch) || it.count() > 0)
+pub(super) fn used_apis(collector: &Collector) -> impl Iterator<Item = (ApiId, Distribution)> {
+    let all = SERVED_APIS.iter().map(|api| (api.key, collector.durations(api.key)));
+    all.filter(|(api, it)| matches!(api, ApiId::Produce | ApiId::Fetch) || it.count() > 0)
 }
 
 /// The count of each error that has occurred, with the API under the label `api_label`.
 pub(super) fn errors(collector: &Collector, api_label: &'static str) -> Vec<(Labels, u64)> {
     let mut series = Vec::new();
-    for api in API_TABLE {
+    for api in SERVED_APIS {
         let mut counts = vec![0; ErrorCode::ALL.len()];
         for shard in collector.shards() {
             let own = shard.feed.counters.errors_of(api.key);

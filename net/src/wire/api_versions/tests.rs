@@ -75,7 +75,7 @@ fn features_from_level_0_are_hidden_before_version_4() {
         let (_, read) = ApiVersionsRequest::read_response(&frame, version).expect("well formed");
         assert_eq!(read.supported_features.len(), shown, "version {version}");
         assert_eq!(read.finalized_features_epoch, 0);
-        assert_eq!(read.api_keys.len(), API_TABLE.len());
+        assert_eq!(read.api_keys.len(), SERVED_APIS.len());
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use clap::ValueEnum;
-use millrace_net::wire::{API_TABLE, Api};
+use millrace_net::wire::{Api, ApiId, SERVED_APIS};
 use millrace_tests::{install::Outcome, kafka};
 
 use crate::{
@@ -122,7 +122,7 @@ fn text(scores: &[Score]) -> String {
     let more = more.map(|it| [it.suite.to_owned(), format!("`{}`", it.test)]);
     [
         APIS,
-        &table(["Key", "API", "Versions"], API_TABLE.iter().map(api_row)),
+        &table(["Key", "API", "Versions"], SERVED_APIS.iter().map(api_row)),
         SCORES,
         &table(["Suite", "Tests", &kafka, "Millrace passes"], totals),
         RESPONSES,
@@ -156,7 +156,7 @@ fn three_nodes(scores: &[Score]) -> String {
     .concat()
 }
 
-fn api_row(api: &Api) -> [String; 3] {
+fn api_row(api: &Api<ApiId>) -> [String; 3] {
     let first = (api.min..api.max).find(|version| api.key.serves(*version));
     let versions = first.map_or(api.max.to_string(), |first| format!("{first}-{}", api.max));
     [api.key.code().to_string(), format!("{:?}", api.key), versions]

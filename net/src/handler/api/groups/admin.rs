@@ -15,7 +15,7 @@ use super::{Broker, ask, bytes, code_of_group_refusal, gather::gather};
 use crate::{
     handler::shared::{Guard, Peer, ResourceType, fan_out, filled},
     wire::{
-        ApiKey, ErrorCode,
+        ApiId, ErrorCode,
         typed::{
             StrBytes,
             delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
@@ -49,7 +49,7 @@ pub(in crate::handler) async fn describe_groups(
     let described = groups.iter().zip(outcomes);
     let described = described.map(|(group, outcome)| describe(version, group, outcome));
     let image = broker.image();
-    let guard = Guard::new(&image, peer, ApiKey::DescribeGroups);
+    let guard = Guard::new(&image, peer, ApiId::DescribeGroups);
     let with_operations = described.map(|mut group| {
         let is_asked = request.include_authorized_operations && group.error_code == 0;
         group.authorized_operations =

@@ -16,7 +16,7 @@ use super::{Broker, admin::once, ask, code_of_group_refusal, gather::gather, tex
 use crate::{
     handler::shared::{Guard, Peer, ResourceType, call, filled},
     wire::{
-        ApiKey, ErrorCode,
+        ApiId, ErrorCode,
         typed::{
             consumer_group_describe::{
                 self as describe, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
@@ -191,7 +191,7 @@ pub(in crate::handler) async fn consumer_group_describe(
     let image = broker.image();
     let described = groups.iter().zip(outcomes);
     let described = described.map(|(group, outcome)| describe_one(&image, group, outcome));
-    let guard = Guard::new(&image, peer, ApiKey::ConsumerGroupDescribe);
+    let guard = Guard::new(&image, peer, ApiId::ConsumerGroupDescribe);
     let with_operations = described.map(|mut group| {
         let is_asked = request.include_authorized_operations && group.error_code == 0;
         group.authorized_operations =

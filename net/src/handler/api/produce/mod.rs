@@ -44,7 +44,7 @@ use crate::{
     },
     limits::MOVED_AT_A_TIME_BYTES,
     wire::{
-        Cursor, Decode, DecodeError, ErrorCode, Grouped, InvalidRequest, Item, List, RequestHeader,
+        ApiHeader, Cursor, Decode, DecodeError, ErrorCode, Grouped, InvalidRequest, Item, List,
         Topic as WireTopic,
         produce::{
             PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
@@ -132,9 +132,9 @@ pub async fn start(
     Some(started)
 }
 
-fn request_of(frame: &Chain) -> Result<(RequestHeader<'_>, ProduceRequest<'_>), DecodeError> {
+fn request_of(frame: &Chain) -> Result<(ApiHeader<'_>, ProduceRequest<'_>), DecodeError> {
     let mut body = Cursor::new(frame);
-    let header = RequestHeader::read(&mut body)?;
+    let header = ApiHeader::parse(&mut body)?;
     let request = ProduceRequest::read(body, header.version)?;
     Ok((header, request))
 }
@@ -159,7 +159,7 @@ enum Taken {
 }
 
 impl Started {
-    fn new(broker: &Broker, header: &RequestHeader<'_>, request: &ProduceRequest<'_>) -> Self {
+    fn new(broker: &Broker, header: &ApiHeader<'_>, request: &ProduceRequest<'_>) -> Self {
         let count = request.topics.partitions();
         let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
         Self {

@@ -9,7 +9,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{Broker, Guard, Operation::Write, Peer, ResourceType},
-    wire::{ApiKey, ErrorCode, Topic as WireTopic, produce::PartitionProduceResponse},
+    wire::{ApiId, ErrorCode, Topic as WireTopic, produce::PartitionProduceResponse},
 };
 
 /// The topic as the request named it, independent of the request's frame.
@@ -46,7 +46,7 @@ pub(super) fn find_topic(
     let image = broker.image();
     let is_named = topic.topic_id == TopicId::NONE;
     let known = if is_named { image.topic(&topic.name) } else { image.topic_by_id(topic.topic_id) };
-    let guard = Guard::new(&image, peer, ApiKey::Produce);
+    let guard = Guard::new(&image, peer, ApiId::Produce);
     let denial = guard.is_restricted().then(|| {
         let name = if is_named { Some(&*topic.name) } else { known.map(|known| &*known.name) };
         let id = transactional_id.map(|id| ResourceType::TransactionalId.named(id));
