@@ -7,11 +7,14 @@ mod cluster;
 mod log;
 mod mirror;
 mod renamed;
+mod share_groups;
 mod transactions;
 
 use std::time::Duration;
 
-pub use self::{acl::*, cluster::*, log::*, mirror::*, renamed::*, transactions::*};
+pub use self::{
+    acl::*, cluster::*, log::*, mirror::*, renamed::*, share_groups::*, transactions::*,
+};
 
 /// The largest properties, TOML or YAML file that is read, in bytes.
 pub const SETTINGS_FILE_BYTES_MAX: u64 = 4 << 20;

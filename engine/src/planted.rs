@@ -91,6 +91,10 @@ pub enum AnyBug {
     ShareProducerIds,
     /// Let producers write while a copied transaction is open (mirror rule 6).
     OpenWithTransaction,
+    /// Confirm a share consumer's acknowledgement before its snapshot is saved.
+    AcknowledgeBeforeSave,
+    /// Save a share-partition for a leader whose token is void.
+    IgnoreShareToken,
 }
 
 impl From<Bug> for AnyBug {

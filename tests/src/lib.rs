@@ -33,6 +33,7 @@ pub mod reaction;
 pub mod ready;
 pub mod results;
 pub mod server;
+pub mod share_groups;
 pub mod speed;
 pub use millrace_bench::spread;
 pub mod suspend;

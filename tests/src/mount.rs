@@ -190,3 +190,22 @@ impl Drop for Mount {
         let _ = Command::new("umount").arg("-l").arg(&self.point).status();
     }
 }
+
+/// A file system on which every write hangs, until this is dropped.
+pub struct Frozen(PathBuf);
+
+impl Frozen {
+    /// Freezes it with `fsfreeze`.
+    #[must_use]
+    pub fn new(disk: &Mount) -> Self {
+        let status = Command::new("fsfreeze").arg("--freeze").arg(disk.path()).status();
+        assert!(status.expect("it is installed").success());
+        Self(disk.path().to_owned())
+    }
+}
+
+impl Drop for Frozen {
+    fn drop(&mut self) {
+        let _ = Command::new("fsfreeze").arg("--unfreeze").arg(&self.0).status();
+    }
+}

@@ -250,6 +250,13 @@ impl BrokerConfig {
         u64::try_from(Reader(&self.settings).integer("millrace.cache.bytes")).unwrap_or(u64::MAX)
     }
 
+    /// Whether `group.coordinator.rebalance.protocols` names the streams protocol.
+    #[must_use]
+    pub fn serves_streams_protocol(&self) -> bool {
+        let protocols = Reader(&self.settings).list("group.coordinator.rebalance.protocols");
+        protocols.iter().any(|protocol| protocol == "streams")
+    }
+
     /// `millrace.io.backend`: `auto`, `io_uring` or `epoll`.
     #[must_use]
     pub fn io_backend(&self) -> String {

@@ -26,15 +26,7 @@ impl GroupSettings {
     /// longer allow counts as the nearest that they do.
     #[must_use]
     pub fn resolve(broker: &BrokerConfig, overrides: &Overrides) -> Self {
-        let number = |name: &str| {
-            let definition = definition_of(name).expect("a setting that is read is in the table");
-            let value = value_of(broker, overrides, definition).ok().and_then(integer);
-            let value = value.unwrap_or_default();
-            let (least, most) = bounds(broker, definition);
-            let least = least.map_or(value, |(_, least)| value.max(least));
-            let within = most.map_or(least, |(_, most)| least.min(most));
-            i32::try_from(within).unwrap_or(i32::MAX)
-        };
+        let number = |name| GroupValues::new(broker, overrides).number(name);
         Self {
             session_timeout_ms: number("consumer.session.timeout.ms"),
             heartbeat_interval_ms: number("consumer.heartbeat.interval.ms"),
@@ -69,6 +61,49 @@ impl GroupSettings {
     #[must_use]
     pub fn describe(broker: &BrokerConfig, overrides: &Overrides) -> Vec<Entry> {
         GROUP_DEFINITIONS.iter().map(|it| entry(broker, overrides, it)).collect()
+    }
+}
+
+/// Reads the settings that hold for one group by name: its own, and the broker's.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupValues<'a> {
+    broker: &'a BrokerConfig,
+    overrides: &'a Overrides,
+}
+
+impl<'a> GroupValues<'a> {
+    pub(crate) fn new(broker: &'a BrokerConfig, overrides: &'a Overrides) -> Self {
+        Self { broker, overrides }
+    }
+
+    /// A group's own value is kept within the broker's bounds, which may have changed since.
+    pub(crate) fn number(self, name: &str) -> i32 {
+        let mut value = self.value(name).and_then(integer).unwrap_or_default();
+        if let Some(definition) = definition_of(name).filter(|_| self.overrides.contains_key(name))
+        {
+            let (least, most) = bounds(self.broker, definition);
+            value = least.map_or(value, |(_, least)| value.max(least));
+            value = most.map_or(value, |(_, most)| value.min(most));
+        }
+        i32::try_from(value).unwrap_or(i32::MAX)
+    }
+
+    pub(super) fn text(self, name: &str) -> String {
+        self.value(name).map(|value| value.to_string()).unwrap_or_default()
+    }
+
+    pub(crate) fn default_number(name: &str) -> i32 {
+        let definition = definition_of(name).or_else(|| broker_definition(name));
+        definition.and_then(|it| it.default?.parse().ok()).expect("a numeric setting is read")
+    }
+
+    fn value(self, name: &str) -> Option<Value> {
+        if let Some(definition) = definition_of(name) {
+            return value_of(self.broker, self.overrides, definition).ok();
+        }
+        let definition = broker_definition(name).expect("a setting that is read is in a table");
+        let given = self.broker.given_texts().get(name).map(String::as_str);
+        definition.rule.check(given.or(definition.default)?).ok()
     }
 }
 

@@ -45,6 +45,7 @@ mod providers;
 mod quotas;
 mod reader;
 mod security;
+mod share;
 mod source;
 mod startup;
 mod topic;
@@ -65,6 +66,7 @@ pub use environment::environment_name;
 pub use error::ConfigError;
 pub use founding::{Founding, Mode};
 pub use group::GroupSettings;
+pub(crate) use group::GroupValues;
 pub use group_table::GROUP_DEFINITIONS;
 pub use groups::{Assignor, ConsumerGroupConfig, CoordinatorConfig, GroupConfig, Migration};
 pub use ignored::check_setting_name;
@@ -77,6 +79,7 @@ pub use node_states::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOV
 pub use properties::{Property, parse as parse_properties};
 pub use quotas::QuotaConfig;
 pub use security::{AuthorizerConfig, LAG_USER, METRICS_LISTENER, SecurityConfig};
+pub use share::{OffsetReset, ShareSettings};
 pub use source::{Flag, Origin, Sources};
 pub use topic::{
     CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,

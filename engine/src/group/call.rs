@@ -43,7 +43,7 @@ pub enum Call {
     DescribeConsumers(String),
     /// DeleteGroups, one group.
     Delete(String),
-    /// ListGroups: all groups of this coordinator.
+    /// The classic and consumer groups of this coordinator. [`super::ListGroups`] has all types.
     List,
 }
 
@@ -311,6 +311,20 @@ pub struct Listed {
     pub group_type: GroupType,
     /// Its state.
     pub state: State,
+}
+
+/// A group of any type in a list, with Kafka's names for its type and state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The group's ID.
+    pub group: String,
+    /// Its protocol type, which is empty if it has only offsets.
+    pub protocol_type: String,
+    /// `classic`, `consumer`, `share` or `streams`.
+    pub group_type: &'static str,
+    /// Its state.
+    pub state: &'static str,
 }
 
 /// The protocols by which members join a group.

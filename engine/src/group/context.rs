@@ -1,4 +1,4 @@
-//! The context of one call into a group, shared by both group protocols.
+//! The context of one call into a group, shared by all types of group.
 
 use super::{
     Memory, Now, Settings, Ticket,
@@ -6,6 +6,7 @@ use super::{
     coordinator::Actions,
     topics::{GroupTimes, View},
 };
+use crate::config::GroupValues;
 
 /// The inputs that a group reads during a call, and the actions that it produces.
 pub(super) struct Context<'a> {
@@ -24,6 +25,12 @@ impl Context<'_> {
             heartbeat_interval_ms: self.settings.consumer.heartbeat_interval_ms,
         };
         self.view.times_of(group).unwrap_or_else(of_all)
+    }
+
+    /// The value for `group` of a numeric group or broker setting.
+    pub(super) fn setting(&self, group: &str, name: &str) -> i32 {
+        let value = self.view.topics().and_then(|topics| topics.setting(group, name));
+        value.unwrap_or_else(|| GroupValues::default_number(name))
     }
 
     pub(super) fn answer(&mut self, ticket: Ticket, answer: GroupResponse) {

@@ -9,19 +9,20 @@ use super::{
     Done, Memory, Settings, Topics, Work,
     call::{
         Call, CommitOffsets, Committed, DeleteOffsets, FetchOffsets, GroupResponse, Join, Leave,
-        Outcome, Refusal,
+        Listing, Outcome, Refusal,
         consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
     },
     context::Context,
     entry::{Entry, Group},
     record::{self, Record, RecordError, Stored},
+    share,
     topics::View,
 };
 use crate::{
     batch::Marker,
     coordination::{Now, Ticket},
     limits::GROUP_EXPIRED_PER_CHECK,
-    types::{ProducerId, uuid_text},
+    types::{ProducerId, TopicId, uuid_text},
 };
 
 /// What is to be done.
@@ -90,14 +91,26 @@ impl Coordinator {
             Stored::Offset { group, .. }
             | Stored::Group { group, .. }
             | Stored::Consumer { group, .. } => group.clone(),
-            Stored::Other => return Ok(()),
+            Stored::Other => return self.replay_other(key, value),
         };
-        let entry = self.groups.entry(id.clone()).or_insert_with(|| Entry::new(&id));
-        entry.replay(stored);
-        if entry.is_unborn() {
-            self.groups.remove(&id);
+        self.replay_into(&id, |entry| entry.replay(stored));
+        Ok(())
+    }
+
+    /// Replays a record that [`Stored`] has no variant for. It skips unknown types.
+    fn replay_other(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), RecordError> {
+        if let Some((id, part)) = share::record::parse(key, value)? {
+            self.replay_into(&id, |entry| entry.replay_share(part, value.is_none()));
         }
         Ok(())
+    }
+
+    fn replay_into(&mut self, id: &str, replay: impl FnOnce(&mut Entry)) {
+        let entry = self.groups.entry(id.to_owned()).or_insert_with(|| Entry::new(id));
+        replay(entry);
+        if entry.is_unborn() {
+            self.groups.remove(id);
+        }
     }
 
     /// As [`Coordinator::replay`], for a record in the transaction of `producer`.
@@ -214,17 +227,23 @@ impl Coordinator {
                 GroupResponse::ConsumersDescribed(Box::new(described))
             }
             Call::Delete(id) => self.delete(&id, out)?,
-            Call::List => GroupResponse::Listed(self.groups.values().map(Entry::listed).collect()),
+            Call::List => {
+                GroupResponse::Listed(self.groups.values().filter_map(Entry::listed).collect())
+            }
         };
         Ok(Some(answer))
     }
 
-    fn group(&self, id: &str) -> Option<&Group> {
+    pub(super) fn listings(&self) -> Vec<Listing> {
+        self.groups.values().map(Entry::listing).collect()
+    }
+
+    pub(super) fn group(&self, id: &str) -> Option<&Group> {
         self.groups.get(id).map(|entry| &entry.group)
     }
 
     /// Has a group do something, then makes the next generation if it can be made.
-    fn with<T>(
+    pub(super) fn with<T>(
         &mut self,
         id: &str,
         now: Now,
@@ -243,6 +262,20 @@ impl Coordinator {
         }
         self.settle(id);
         Some(result)
+    }
+
+    /// As [`Coordinator::with`], but creates a missing entry. It stays only if `work` uses it.
+    pub(super) fn with_new<T>(
+        &mut self,
+        id: &str,
+        now: Now,
+        out: &mut Actions,
+        work: impl FnOnce(&mut Entry, &mut Context<'_>) -> T,
+    ) -> T {
+        if !self.groups.contains_key(id) {
+            self.groups.insert(id.to_owned(), Entry::new(id));
+        }
+        self.with(id, now, out, work).expect("the entry exists")
     }
 
     /// Notes when a group is to be woken, unless that is noted for an earlier time, and forgets one
@@ -329,10 +362,10 @@ impl Coordinator {
     /// Takes what came of some [`Work`], whatever has happened since it was asked for.
     pub fn done(&mut self, now: Now, done: Done) -> Actions {
         let (mut out, id) = (Actions::default(), done.group().to_owned());
-        self.with(&id, now, &mut out, |entry, context| {
-            if let Group::Consumer(consumer) = &mut entry.group {
-                consumer.take(done, context);
-            }
+        self.with(&id, now, &mut out, |entry, context| match &mut entry.group {
+            Group::Classic(_) => {}
+            Group::Consumer(consumer) => consumer.take(done, context),
+            Group::Share(share) => share.take(done, context),
         });
         out
     }
@@ -412,6 +445,18 @@ impl Coordinator {
         out
     }
 
+    /// Deletes the share-partitions of the topics that `is_gone` names.
+    pub(crate) fn forget_share_topics(&mut self, is_gone: impl Fn(TopicId) -> bool) -> Actions {
+        let mut out = Actions::default();
+        for entry in self.groups.values_mut() {
+            if let Group::Share(share) = &mut entry.group {
+                share.states.remove_topics(&is_gone, &mut out.records);
+                entry.count_offsets(&self.memory);
+            }
+        }
+        out
+    }
+
     /// When [`Coordinator::wake`] has something to do, in monotonic ms; `None` for never.
     #[must_use]
     pub fn wake_at_ms(&self) -> Option<u64> {
@@ -459,6 +504,6 @@ impl Coordinator {
 }
 
 /// The id of a group. Only to commit and fetch offsets does one without it exist.
-fn named(group: &str) -> Result<&str, Refusal> {
+pub(super) fn named(group: &str) -> Result<&str, Refusal> {
     if group.is_empty() { Err(Refusal::InvalidGroupId) } else { Ok(group) }
 }

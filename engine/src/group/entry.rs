@@ -9,12 +9,13 @@ use std::sync::Arc;
 
 use super::{
     State,
-    call::{CommitOffsets, DeleteOffsets, FetchOffsets, GroupType, Listed, Refusal},
+    call::{CommitOffsets, DeleteOffsets, FetchOffsets, GroupType, Listed, Listing, Refusal},
     classic, consumer,
     context::Context,
     memory::{Held, Memory},
     offsets::{Offsets, Use, offset_bytes},
     record::{self, Record, Stored, StoredGroup, StoredOffset, consumer::Part},
+    share,
 };
 use crate::types::ProducerId;
 
@@ -37,6 +38,7 @@ pub(super) struct Entry {
 pub(super) enum Group {
     Classic(classic::Group),
     Consumer(consumer::Group),
+    Share(share::Group),
 }
 
 impl Entry {
@@ -67,7 +69,7 @@ impl Entry {
     }
 
     fn replay_classic(&mut self, value: Option<StoredGroup>) {
-        if value.is_none() && matches!(self.group, Group::Consumer(_)) {
+        if value.is_none() && !matches!(self.group, Group::Classic(_)) {
             // Of a protocol that the group has left behind.
             return;
         }
@@ -79,7 +81,7 @@ impl Entry {
     }
 
     fn replay_consumer(&mut self, part: Part) {
-        if matches!(self.group, Group::Classic(_)) {
+        if !matches!(self.group, Group::Consumer(_)) {
             if !part.is_said() {
                 return;
             }
@@ -92,11 +94,21 @@ impl Entry {
         }
     }
 
+    pub(super) fn replay_share(&mut self, part: share::record::Part, is_tombstone: bool) {
+        if !is_tombstone && !matches!(self.group, Group::Share(_)) {
+            self.group = Group::Share(share::Group::new(&self.id));
+        }
+        if let Group::Share(share) = &mut self.group {
+            share.replay(part);
+        }
+    }
+
     /// Whether nobody would miss it.
     pub(super) fn is_unborn(&self) -> bool {
         let never_had_members = match &self.group {
             Group::Classic(classic) => classic.is_unborn(),
             Group::Consumer(consumer) => consumer.is_unborn(),
+            Group::Share(share) => share.is_unborn(),
         };
         never_had_members && self.offsets.is_empty()
     }
@@ -105,41 +117,48 @@ impl Entry {
     pub(super) fn is_empty(&self) -> bool {
         match &self.group {
             Group::Classic(classic) => classic.is_empty(),
-            Group::Consumer(consumer) => consumer.is_empty(),
+            Group::Consumer(consumer) => consumer.members().is_empty(),
+            Group::Share(share) => share.members().is_empty(),
         }
     }
 
     /// Whether nothing is left that is worth a record.
     pub(super) fn is_over(&self) -> bool {
-        self.is_empty() && self.offsets.is_empty()
+        self.is_empty() && self.offsets_bytes() == 0
     }
 
     /// Its generation or assignment epoch, and the number of its members.
     pub(super) fn generation_and_size(&self) -> (i32, usize) {
         match &self.group {
             Group::Classic(classic) => classic.generation_and_size(),
-            Group::Consumer(consumer) => consumer.generation_and_size(),
+            Group::Consumer(consumer) => consumer.members().generation_and_size(),
+            Group::Share(share) => share.members().generation_and_size(),
         }
     }
 
     pub(super) fn state(&self) -> State {
         match &self.group {
             Group::Classic(classic) => classic.state(),
-            Group::Consumer(consumer) => consumer.state(),
+            Group::Consumer(consumer) => consumer.members().state(),
+            Group::Share(share) => share.state(),
         }
     }
 
-    pub(super) fn listed(&self) -> Listed {
+    pub(super) fn listing(&self) -> Listing {
         let (group_type, protocol_type) = match &self.group {
-            Group::Classic(classic) => (GroupType::Classic, classic.protocol_type()),
-            Group::Consumer(_) => (GroupType::Consumer, CONSUMER),
+            Group::Classic(classic) => (GroupType::Classic.name(), classic.protocol_type()),
+            Group::Consumer(_) => (GroupType::Consumer.name(), CONSUMER),
+            Group::Share(_) => ("share", "share"),
         };
-        Listed {
-            group: self.id.clone(),
-            protocol_type: protocol_type.to_owned(),
-            group_type,
-            state: self.state(),
-        }
+        let (group, protocol_type) = (self.id.clone(), protocol_type.to_owned());
+        Listing { group, protocol_type, group_type, state: self.state().name() }
+    }
+
+    /// `None` unless it is a classic or a consumer group.
+    pub(super) fn listed(&self) -> Option<Listed> {
+        let Listing { group, protocol_type, group_type, .. } = self.listing();
+        let group_type = GroupType::ALL.into_iter().find(|it| it.name() == group_type)?;
+        Some(Listed { group, protocol_type, group_type, state: self.state() })
     }
 
     /// Takes back all that the log holds of its members.
@@ -147,6 +166,7 @@ impl Entry {
         match &self.group {
             Group::Classic(_) => records.push(record::group_deleted(&self.id)),
             Group::Consumer(consumer) => consumer.erase(records),
+            Group::Share(share) => share.erase(records),
         }
     }
 
@@ -156,6 +176,9 @@ impl Entry {
             return Err(Refusal::NotEmpty);
         }
         self.offsets.remove_topics(&self.id, |_| true, records);
+        if let Group::Share(share) = &mut self.group {
+            share.states.remove_topics(|_| true, records);
+        }
         self.erase_members(records);
         Ok(())
     }
@@ -170,6 +193,7 @@ impl Entry {
                 classic.begin_sessions(context.now.monotonic_ms, context.memory)
             }
             Group::Consumer(consumer) => consumer.begin(context),
+            Group::Share(share) => share.begin(context),
         }
     }
 
@@ -181,6 +205,7 @@ impl Entry {
                 let overdue = consumer.overdue(context.now.monotonic_ms);
                 self.fence(&overdue, context);
             }
+            Group::Share(share) => share.expire(context),
         }
     }
 
@@ -195,7 +220,8 @@ impl Entry {
     pub(super) fn wake_at_ms(&self) -> Option<u64> {
         match &self.group {
             Group::Classic(classic) => classic.wake_at_ms(),
-            Group::Consumer(consumer) => consumer.wake_at_ms(),
+            Group::Consumer(consumer) => consumer.members().wake_at_ms(),
+            Group::Share(share) => share.members().wake_at_ms(),
         }
     }
 }
@@ -214,6 +240,7 @@ impl Entry {
         let is_anonymous =
             caller.generation < 0 && caller.member_id.is_empty() && caller.instance_id.is_none();
         match &mut self.group {
+            Group::Share(_) => return Err(Refusal::NoSuchGroup),
             // Producers from before KIP-447 do not name their consumer.
             _ if producer.is_some() && is_anonymous => {}
             Group::Classic(classic) if producer.is_some() => {
@@ -273,8 +300,16 @@ impl Entry {
 
     /// Has `memory` know what its offsets take now.
     pub(super) fn count_offsets(&mut self, memory: &Memory) {
-        let held = || Held::new(&memory.of_offsets(), &self.id, self.offsets.bytes());
-        self.offsets_held = (!self.offsets.is_empty()).then(held);
+        let bytes = self.offsets_bytes();
+        self.offsets_held = (bytes > 0).then(|| Held::new(&memory.of_offsets(), &self.id, bytes));
+    }
+
+    /// The memory of its offsets and share-partitions, which is 0 only if it has none.
+    fn offsets_bytes(&self) -> usize {
+        match &self.group {
+            Group::Share(share) => self.offsets.bytes() + share.states.bytes(),
+            _ => self.offsets.bytes(),
+        }
     }
 
     /// Whether this one may ask for offsets. Who does not ask as a member may.
@@ -294,6 +329,7 @@ impl Entry {
                 let topics = consumer.names().into_iter().map(str::to_owned).collect();
                 Use { topics: Some(topics), is_settled: true, unused_since_ms: None }
             }
+            Group::Share(_) => Use { topics: None, is_settled: true, unused_since_ms: None },
         }
     }
 
@@ -303,8 +339,10 @@ impl Entry {
         delete: &DeleteOffsets,
         records: &mut Vec<Record>,
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
-        if let Group::Classic(classic) = &self.group {
-            classic.check_delete_offsets()?;
+        match &self.group {
+            Group::Classic(classic) => classic.check_delete_offsets()?,
+            Group::Consumer(_) => {}
+            Group::Share(_) => return Err(Refusal::NoSuchGroup),
         }
         let in_use = self.use_of_offsets();
         let outcomes = delete.partitions.iter().map(|(topic, partition): &(Arc<str>, i32)| {

@@ -16,6 +16,9 @@ const OWN_BYTES: usize = 1 << 10;
 /// Of each protocol beside its name and metadata, in bytes, about.
 const PROTOCOL_BYTES: usize = 96;
 
+/// The approximate memory of a subscribed topic, without its name.
+const NAME_BYTES: usize = 64;
+
 /// The count and its bound; clones share them.
 #[derive(Clone, Debug)]
 pub struct Memory {
@@ -87,4 +90,9 @@ impl Drop for Held {
 /// Memory of the protocols that a member speaks, in bytes, about.
 pub(super) fn protocols_bytes(protocols: &[(String, Opaque)]) -> usize {
     protocols.iter().map(|(name, metadata)| PROTOCOL_BYTES + name.len() + metadata.len()).sum()
+}
+
+/// The approximate memory of these topic names.
+pub(super) fn names_bytes<'a>(names: impl IntoIterator<Item = &'a String>) -> usize {
+    names.into_iter().map(|name| NAME_BYTES + name.len()).sum()
 }

@@ -14,9 +14,13 @@ mod context;
 mod coordinator;
 mod entry;
 mod member;
+mod members;
 mod memory;
 mod offsets;
 pub mod record;
+mod request;
+pub mod share;
+mod share_requests;
 mod state;
 mod subscription;
 #[cfg(test)]
@@ -27,6 +31,7 @@ pub use self::{
     consumer::{Done, Work, check_expression, matcher},
     coordinator::{Actions, Coordinator, Rebalance},
     memory::Memory,
+    request::{GroupRequest, ListGroups},
     state::State,
     topics::{GroupTimes, KnownTopic, Topics},
 };

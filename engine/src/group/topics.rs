@@ -51,6 +51,11 @@ pub trait Topics: Debug + Send + Sync {
 
     /// The times of a group that has some of its own; `None` where those of all groups hold.
     fn times_of(&self, group: &str) -> Option<GroupTimes>;
+
+    /// The value for `group` of a numeric group or broker setting. `None` stands for the default.
+    fn setting(&self, _group: &str, _name: &str) -> Option<i32> {
+        None
+    }
 }
 
 /// The topics as the groups of one coordinator are shown them; none where it was told of none.

@@ -38,6 +38,7 @@ mod quotas;
 mod replication;
 mod requests;
 mod run;
+mod share_state;
 mod sync;
 #[cfg(test)]
 mod tests;

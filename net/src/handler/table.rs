@@ -332,8 +332,49 @@ pub const ROWS: &[Row<ApiId>] = &[
         69,
         api::describe_topic_partitions::describe_topic_partitions
     ),
+    Row {
+        api_key: ApiId::ShareGroupHeartbeat,
+        kind: Kind::Plain,
+        permission: To(Read, Group),
+        effect: Effect::Changes,
+        memory_factor: 2,
+        decoded_factor: HEARTBEAT_FACTOR,
+        run: |call| {
+            let (ask, handler) =
+                (api::groups::share_heartbeat_of, api::groups::share_group_heartbeat);
+            Box::pin(waiting_call(call, HEARTBEAT_FACTOR, ask, handler))
+        },
+    },
+    typed_row!(
+        ShareGroupDescribe,
+        To(Describe, Group),
+        Reads,
+        65,
+        api::groups::share_group_describe
+    ),
     typed_row!(AddRaftVoter, To(Alter, Cluster), Changes, 52, api::voters::add_raft_voter),
     typed_row!(RemoveRaftVoter, To(Alter, Cluster), Changes, 2, api::voters::remove_raft_voter),
+    typed_row!(
+        DescribeShareGroupOffsets,
+        To(Describe, Group),
+        Reads,
+        81,
+        api::groups::describe_share_group_offsets
+    ),
+    typed_row!(
+        AlterShareGroupOffsets,
+        To(Read, Group),
+        Changes,
+        81,
+        api::groups::alter_share_group_offsets
+    ),
+    typed_row!(
+        DeleteShareGroupOffsets,
+        To(Delete, Group),
+        Changes,
+        81,
+        api::groups::delete_share_group_offsets
+    ),
 ];
 
 // Every decoded request fits beside others.
@@ -364,6 +405,8 @@ mod tests {
             ApiId::FindCoordinator,
             ApiId::LeaveGroup,
             ApiId::ConsumerGroupHeartbeat,
+            ApiId::ShareGroupHeartbeat,
+            ApiId::AlterShareGroupOffsets,
         ];
         for row in ROWS {
             let expected = if looks(row.permission) { Effect::Reads } else { Effect::Changes };

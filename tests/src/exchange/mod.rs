@@ -10,6 +10,7 @@ mod groups;
 mod records;
 mod security;
 mod settings;
+mod share_groups;
 mod stage;
 mod topics;
 mod transactions;
@@ -53,6 +54,7 @@ impl Exchange {
             records::EXCHANGES,
             security::EXCHANGES,
             settings::EXCHANGES,
+            share_groups::EXCHANGES,
             topics::EXCHANGES,
             transactions::EXCHANGES,
         ];

@@ -57,7 +57,18 @@ const ENGINE: [(&str, &[&str]); 27] = [
     ("coordination", &["fields", "types"]),
     (
         "group",
-        &["coordination", "fields", "acl", "log", "batch", "config", "types", "limits", "error"],
+        &[
+            "coordination",
+            "fields",
+            "acl",
+            "log",
+            "batch",
+            "config",
+            "types",
+            "limits",
+            "error",
+            "planted",
+        ],
     ),
     ("txn", &["coordination", "log", "batch", "config", "types", "limits", "error", "planted"]),
     (

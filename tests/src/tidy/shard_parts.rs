@@ -13,7 +13,7 @@ use super::{
 const SHARD: &str = "engine/src/shard/";
 
 /// Each part may depend only on the parts before it. `Shard` stands for the root module's types.
-const PARTS: [&str; 19] = [
+const PARTS: [&str; 20] = [
     "failure",
     "sync",
     "values",
@@ -26,6 +26,7 @@ const PARTS: [&str; 19] = [
     "coordinator",
     "groups",
     "transactions",
+    "share_state",
     "coordinators",
     "replication",
     "directories",

@@ -62,6 +62,10 @@ fn needs(row: &Row<ApiId>) -> Vec<Grant> {
         ApiId::OffsetFetch | ApiId::ConsumerGroupHeartbeat | ApiId::ConsumerGroupDescribe => {
             &[(Describe, Topic)]
         }
+        ApiId::ShareGroupHeartbeat
+        | ApiId::ShareGroupDescribe
+        | ApiId::DescribeShareGroupOffsets => &[(Describe, Topic)],
+        ApiId::AlterShareGroupOffsets | ApiId::DeleteShareGroupOffsets => &[(Read, Topic)],
         ApiId::AddPartitionsToTxn => &[(Write, Topic)],
         ApiId::AddOffsetsToTxn => &[(Read, Group)],
         ApiId::TxnOffsetCommit => &[(Read, Group), (Read, Topic)],

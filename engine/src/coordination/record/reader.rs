@@ -1,7 +1,10 @@
 //! Reads what [`super::writer`] writes, and the compact lengths and tags of newer versions.
 
 use super::RecordError;
-use crate::{fields::Fields, types::TopicId};
+use crate::{
+    fields::Fields,
+    types::{PartitionIndex, TopicId, TopicPartition},
+};
 
 /// The first version of an offset's or a classic group's value that has compact lengths and tags.
 const FLEXIBLE_FROM: i16 = 4;
@@ -50,6 +53,10 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn id(&mut self) -> Result<TopicId, RecordError> {
         self.fields.array().map(TopicId).ok_or(RecordError)
+    }
+
+    pub(crate) fn partition(&mut self) -> Result<TopicPartition, RecordError> {
+        Ok(TopicPartition { topic: self.id()?, partition: PartitionIndex(self.i32()?) })
     }
 
     /// As in Kafka, the bits beyond the first 32 are dropped.

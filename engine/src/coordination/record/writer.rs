@@ -1,7 +1,7 @@
 //! Writes Kafka's primitive types into a key or value. Lengths have two or four bytes. A flexible
 //! version has compact lengths and tagged fields instead.
 
-use crate::types::TopicId;
+use crate::types::{TopicId, TopicPartition};
 
 /// A key or value that begins with its kind or version.
 pub(crate) struct Writer {
@@ -42,6 +42,11 @@ impl Writer {
 
     pub(crate) fn id(&mut self, id: TopicId) {
         self.bytes.extend(id.0);
+    }
+
+    pub(crate) fn partition(&mut self, id: TopicPartition) {
+        self.id(id.topic);
+        self.i32(id.partition.0);
     }
 
     fn unsigned_varint(&mut self, mut value: u32) {

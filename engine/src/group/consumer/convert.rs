@@ -9,7 +9,6 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{
     super::{
         Settings,
-        assignor::Assignment,
         call::Refusal,
         classic,
         context::Context,
@@ -21,7 +20,7 @@ use super::{
         subscription::{self, Subscription},
         topics::View,
     },
-    Group, Member, Record,
+    Group, Record,
     older::{known_partitions, named_partitions},
 };
 
@@ -36,36 +35,25 @@ impl Group {
         context: &Context<'_>,
     ) -> Result<Self, Refusal> {
         let (generation, protocol) = (classic.generation(), classic.protocol_in_use());
-        let (mut group, now_ms) = (Self::new(id), context.now.monotonic_ms);
+        let mut group = Self::new(id);
         for older in classic.members() {
             let member = member_of(older, generation, &protocol, context.view);
-            let member = member.ok_or(Refusal::NoSuchGroup)?;
-            let id: Arc<str> = older.id.as_str().into();
-            group.targets.insert(id.clone(), Arc::new(member.standing.assigned.clone()));
-            for partition in super::partitions(&member.standing) {
-                group.owners.insert(partition, id.clone());
-            }
-            group.tally.add(&id, &member.profile);
-            group.members.insert(id.clone(), member);
-            group.time(&id, |member| member.heard_of(now_ms, older.session_timeout_ms));
+            let (profile, standing) = member.ok_or(Refusal::NoSuchGroup)?;
+            group.replay(Part::Member(older.id.clone(), Some(profile)));
+            group.replay(Part::Target(older.id.clone(), Some(standing.assigned.clone())));
+            group.replay(Part::Current(older.id.clone(), Some(standing)));
         }
+        group.begin_sessions(context);
         let metadata_hash = group.summarize(context.view).hash;
-        group.epoch = Epoch { epoch: generation, metadata_hash };
-        group.target_epoch = generation;
+        group.replay(Part::Epoch(Some(Epoch { epoch: generation, metadata_hash })));
+        group.replay(Part::TargetEpoch(Some(generation)));
         Ok(group)
     }
 
     /// Writes down all that there is of the group.
     pub(in super::super) fn write_all(&self, records: &mut Vec<Record>) {
-        self.write(records, &Part::Epoch(Some(self.epoch)));
-        for (id, member) in &self.members {
-            let target = self.targets.get(id).map_or_else(Assignment::new, |it| (**it).clone());
-            let id = || id.to_string();
-            self.write(records, &Part::Member(id(), Some((*member.profile).clone())));
-            self.write(records, &Part::Target(id(), Some(target)));
-            self.write(records, &Part::Current(id(), Some(member.standing.clone())));
-        }
-        self.write(records, &Part::TargetEpoch(Some(self.target_epoch)));
+        self.write_epoch(records);
+        self.members.write_all(records);
     }
 
     /// Whether the members that stay, if `gone` go, all speak the classic protocol and may have a
@@ -75,7 +63,7 @@ impl Group {
         let mut stay = self.members.iter().filter(|(id, _)| !gone.contains(id));
         settings.consumer.migration.can_downgrade
             && (1..=settings.max_size).contains(&self.members.len().saturating_sub(gone.len()))
-            && stay.all(|(_, member)| member.profile.classic.is_some())
+            && stay.all(|(_, member)| member.profile().classic.is_some())
     }
 
     /// The classic group of the members that stay if `gone` go, each with its target.
@@ -87,12 +75,12 @@ impl Group {
         let gone: BTreeSet<&Arc<str>> = gone.iter().collect();
         let stay = self.members.iter().filter(|(id, _)| !gone.contains(id));
         let members = stay.filter_map(|(id, member)| {
-            let classic = member.profile.classic.as_ref()?;
+            let classic = member.profile().classic.as_ref()?;
             let (_, metadata) = classic.protocols.first()?;
             let version = Subscription::parse(metadata).map_or(0, |parsed| parsed.version);
-            let named = self.targets.get(id).map(|target| named_partitions(target, context.view));
-            let assignment = subscription::write_assignment(version, &named.unwrap_or_default());
-            let profile = &member.profile;
+            let named = named_partitions(&self.members.target(id), context.view);
+            let assignment = subscription::write_assignment(version, &named);
+            let profile = member.profile();
             let stored = StoredMember {
                 member_id: id.to_string(),
                 instance_id: profile.instance_id.clone(),
@@ -108,7 +96,7 @@ impl Group {
             Some(older)
         });
         let members = members.collect();
-        classic::Group::taken_over(&self.id, self.epoch.epoch, members, context)
+        classic::Group::taken_over(self.members.group(), self.members.epoch(), members, context)
     }
 }
 
@@ -118,7 +106,7 @@ fn member_of(
     generation: i32,
     protocol: &str,
     view: &View,
-) -> Option<Member> {
+) -> Option<(Profile, Standing)> {
     let subscription = Subscription::parse(&older.metadata(protocol))?;
     let assigned = subscription::parse_assignment(&older.assignment)?;
     let profile = Profile {
@@ -140,7 +128,5 @@ fn member_of(
         assigned: known_partitions(assigned, view),
         ..Standing::default()
     };
-    let mut member = Member { profile: Arc::new(profile), ..Member::new() };
-    member.move_to(standing);
-    Some(member)
+    Some((profile, standing))
 }

@@ -1,6 +1,6 @@
 //! ConsumerGroupHeartbeat (KIP-848): a member joins, stays or leaves, and receives its assignment.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use super::{
     super::{
@@ -10,9 +10,11 @@ use super::{
             consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
         },
         context::Context,
-        record::consumer::{Part, Profile, Standing},
+        members::{Progress, Report},
+        record::consumer::Profile,
     },
     Group, Member,
+    protocol::ClassicDeadlines,
 };
 use crate::types::TopicId;
 
@@ -41,19 +43,19 @@ impl Group {
             && (request.topics.is_some() || request.expression.is_some())
             && request.owned.is_some();
         let (asks, owned) = (request.epoch == epoch::JOIN || is_whole, request.owned.take());
-        let first = || Member::new().profile;
+        let first = || Arc::new(Profile { rebalance_timeout_ms: -1, ..Profile::default() });
         let profile = profile_of(request, before.clone().unwrap_or_else(first));
-        self.check_profile(id, before.as_ref(), &profile, context)?;
+        self.members.check_profile(id, before.as_ref(), &profile, context)?;
         // Nothing fails from here on.
         self.apply_membership(id, &membership, context);
         let has_others = self.settle(id, profile, owned.as_ref(), context);
         self.search(identity, context);
-        let (now_ms, times) = (context.now.monotonic_ms, context.times_of(&self.id));
-        self.time(id, |member| {
+        let (now_ms, times) = (context.now.monotonic_ms, context.times_of(self.members.group()));
+        self.members.update(id, |member| {
             member.heard_of(now_ms, times.session_timeout_ms);
-            (member.join_by_ms, member.sync_by_ms) = (None, None);
+            member.local = ClassicDeadlines::default();
         });
-        let Standing { epoch, assigned, .. } = &self.member(id).standing;
+        let Progress { epoch, assigned, .. } = self.members.member(id).progress();
         let (epoch, assignment) = (*epoch, (asks || has_others).then(|| assigned.clone()));
         let heartbeat_interval_ms = times.heartbeat_interval_ms;
         Ok(HeartbeatResponse { member_id, epoch, heartbeat_interval_ms, assignment })
@@ -68,10 +70,17 @@ impl Group {
         owned: Option<&Assignment>,
         context: &mut Context<'_>,
     ) -> bool {
-        let change = self.set_profile(id, profile, context);
-        self.follow_topics(change.is_news || self.epoch.epoch == 0, context);
+        let change = self.set_profile(id, &profile, context);
+        self.follow_topics(change.is_news || self.members.epoch() == 0, context);
         self.assign(context);
-        self.reconcile(id, owned, change.has_resubscribed, context)
+        let (view, matched) = (context.view, self.matches.get(&profile.expression));
+        let subscribes = &|topic: &TopicId| {
+            let Some(topic) = view.by_id(*topic) else { return false };
+            profile.topics.contains(&*topic.name)
+                || matched.is_some_and(|matched| matched.matches.topics.contains(&*topic.name))
+        };
+        let report = Report { owned, subscribes, has_resubscribed: change.has_resubscribed };
+        self.members.reconcile(id, &report, context)
     }
 
     /// The current profile of the sender, or of the member that it replaces.
@@ -81,7 +90,7 @@ impl Group {
             Membership::New => None,
             Membership::Replaces(old_id) => self.members.get(old_id),
         };
-        member.map(|member| &member.profile)
+        member.map(Member::profile)
     }
 
     fn membership_of(
@@ -97,75 +106,52 @@ impl Group {
                 return Err(Refusal::UnsupportedAssignor);
             }
         }
-        self.check_capacity(id, settings.max_size)?;
+        self.members.check_capacity(id, settings.max_size)?;
         let joins = request.epoch == epoch::JOIN;
         let found = match &request.instance_id {
-            None => self.members.get_key_value(id),
+            None => self.members.find(id),
             Some(instance_id) => self.find_instance(instance_id),
         };
         match (found, &request.instance_id) {
-            (None, _) if joins && self.members.contains_key(id) => Ok(Membership::Existing),
+            (None, _) if joins && self.members.contains(id) => Ok(Membership::Existing),
             (None, _) if joins => Ok(Membership::New),
             (None, _) => Err(Refusal::UnknownMember),
             (Some((old_id, member)), Some(_)) if joins => {
-                let is_free = member.is_away() || member.profile.classic.is_some();
+                let is_free = member.is_away() || member.profile().classic.is_some();
                 is_free
                     .then(|| Membership::Replaces(old_id.clone()))
                     .ok_or(Refusal::UnreleasedInstance)
             }
             (Some((old_id, _)), Some(_)) if &**old_id != id => Err(Refusal::FencedInstance),
             (Some((_, member)), _) => {
-                check_epoch(&member.standing, request)?;
+                member.progress().check_epoch(request.epoch, request.owned.as_ref())?;
                 Ok(Membership::Existing)
             }
         }
     }
 
-    pub(super) fn check_capacity(&self, id: &str, max_size: usize) -> Result<(), Refusal> {
-        let is_full = self.members.len() >= max_size && !self.members.contains_key(id);
-        if is_full { Err(Refusal::GroupIsFull) } else { Ok(()) }
-    }
-
-    /// Makes `id` a member, if it is none yet.
+    /// If `id` is the next process of a static member, it takes that member's place.
     pub(super) fn apply_membership(
         &mut self,
         id: &str,
         membership: &Membership,
         context: &mut Context<'_>,
     ) {
-        match membership {
-            Membership::Existing => {}
-            Membership::New => {
-                self.members.insert(id.into(), Member::new());
-            }
-            Membership::Replaces(old_id) => self.take_over(old_id, id, context),
-        }
-    }
-
-    /// The next process of a static member takes its place, with all that it had.
-    fn take_over(&mut self, old_id: &str, id: &str, context: &mut Context<'_>) {
-        if old_id != id && self.members.contains_key(id) {
+        let Membership::Replaces(old_id) = membership else { return };
+        if **old_id != *id && self.members.contains(id) {
             // One id is one member: what it had as another is shared out.
             self.fence(&[id.into()], context);
         }
-        let records = &mut context.out.records;
-        let target = self.targets.get(old_id).cloned().unwrap_or_default();
-        let mut member = self.remove(old_id, records).expect("was found");
-        let standing = Standing { epoch: 0, previous_epoch: 0, ..member.standing.clone() };
-        member.move_to(Standing::default());
-        self.write(records, &Part::Member(id.to_owned(), Some((*member.profile).clone())));
-        self.write(records, &Part::Target(id.to_owned(), Some((*target).clone())));
-        let id: Arc<str> = id.into();
-        self.tally.add(&id, &member.profile);
-        self.members.insert(id.clone(), member);
-        self.targets.insert(id.clone(), target);
-        self.set_standing(&id, standing, context.now, records);
+        self.members.replace(old_id, id, context);
+        let profile = self.members.member(id).profile();
+        self.tally.remove(old_id, profile);
+        self.tally.add(&id.into(), profile);
     }
 
     /// The member that is to leave by itself or by a tool's wish, as the classic protocol has it.
     pub(in super::super) fn find(&self, leaver: &Leaver) -> Result<Arc<str>, Refusal> {
         let found = match &leaver.instance_id {
-            None => self.members.get_key_value(&*leaver.member_id),
+            None => self.members.find(&leaver.member_id),
             Some(instance_id) => self.find_instance(instance_id),
         };
         let (id, _) = found.ok_or(Refusal::UnknownMember)?;
@@ -180,7 +166,7 @@ impl Group {
         context: &mut Context<'_>,
     ) -> Result<Option<Arc<str>>, Refusal> {
         let found = match &request.instance_id {
-            None => self.members.get_key_value(&*request.member_id),
+            None => self.members.find(&request.member_id),
             Some(instance_id) => self.find_instance(instance_id),
         };
         let (id, member) = found.ok_or(Refusal::UnknownMember)?;
@@ -191,32 +177,15 @@ impl Group {
             return Ok(Some(id.clone()));
         }
         // It keeps what it has, but not what it was to give up: it has nothing in its hands.
-        let standing = Standing {
+        let progress = Progress {
             epoch: epoch::LEAVE_FOR_NOW,
             revoking: Assignment::new(),
-            ..member.standing.clone()
+            ..member.progress().clone()
         };
         let id = id.clone();
-        self.set_standing(&id, standing, context.now, &mut context.out.records);
-        self.time(&id, |member| member.revoke_by_ms = None);
+        self.members.set_progress(&id, progress, context);
         Ok(None)
     }
-}
-
-/// Whether a member may have the epoch that it names. It may be one behind, where it missed the
-/// answer that told of the next, unless it holds partitions that it cannot have from there.
-fn check_epoch(standing: &Standing, request: &HeartbeatRequest) -> Result<(), Refusal> {
-    let has_missed_one = || {
-        let is_mine = |(topic, partitions): (&TopicId, &BTreeSet<i32>)| {
-            let assigned = standing.assigned.get(topic);
-            assigned.is_some_and(|assigned| partitions.is_subset(assigned))
-        };
-        request.epoch < standing.epoch
-            && request.epoch == standing.previous_epoch
-            && request.owned.as_ref().is_some_and(|owned| owned.iter().all(is_mine))
-    };
-    let is_right = [epoch::JOIN, standing.epoch].contains(&request.epoch) || has_missed_one();
-    if is_right { Ok(()) } else { Err(Refusal::FencedEpoch) }
 }
 
 /// Whether a heartbeat says nothing of its member but what is known: nearly all of them.

@@ -8,17 +8,15 @@
 //! that a restart goes on where the group was.
 
 mod assign;
-mod assignment_epochs;
 mod convert;
 mod heartbeat;
 mod older;
-mod reconcile;
+mod protocol;
 mod search;
 mod size;
 mod subscribe;
 mod tally;
 mod target;
-mod time;
 mod view;
 mod work;
 
@@ -27,40 +25,27 @@ use std::{
     sync::Arc,
 };
 
-use self::{assignment_epochs::AssignmentEpochs, tally::Tally};
+use self::{
+    protocol::{Consumer, progress_of},
+    tally::Tally,
+};
 pub use self::{
     search::{check_expression, matcher},
     work::{Done, Work},
 };
 use super::{
-    Now,
-    assignor::Assignment,
-    call::{CommitOffsets, Committed, Refusal, consumer::epoch},
+    call::{CommitOffsets, Committed, Refusal},
     context::Context,
+    members::{self, Members, Replayed},
     memory::Held,
     record::{
         Record,
-        consumer::{Epoch, Matches, Part, Phase, Profile, Standing, record},
+        consumer::{Epoch, Matches, Part, record},
     },
     topics::{TopicSummary, View},
 };
-use crate::types::TopicId;
 
-/// One member.
-#[derive(Debug)]
-struct Member {
-    profile: Arc<Profile>,
-    standing: Standing,
-    assignment_epochs: AssignmentEpochs,
-    /// When it counts as gone, unless it is heard of before.
-    expires_at_ms: u64,
-    /// When it must have given up what it is to.
-    revoke_by_ms: Option<u64>,
-    /// When one that speaks the classic protocol must have joined again, and asked for its part.
-    join_by_ms: Option<u64>,
-    sync_by_ms: Option<u64>,
-    held: Held,
-}
+type Member = members::Member<Consumer>;
 
 /// The topics that a regular expression stands for, as far as that is known.
 #[derive(Debug)]
@@ -70,23 +55,12 @@ struct Matched {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Group {
-    id: String,
-    epoch: Epoch,
-    /// By member id.
-    members: BTreeMap<Arc<str>, Member>,
+    members: Members<Consumer>,
+    /// The hash of the subscribed topics at the start of the group epoch.
+    metadata_hash: i64,
     tally: Tally,
-    /// No member is due before this time, in monotonic ms.
-    next_due_ms: u64,
-    /// The epoch that the targets are of.
-    target_epoch: i32,
-    /// What each member is to have; those who are to have nothing may be missing.
-    targets: BTreeMap<Arc<str>, Arc<Assignment>>,
-    /// Identifies the target assignment that the thread pool is computing, if any.
-    awaited: Option<Arc<()>>,
-    /// The owner of each partition, including partitions that the owner must revoke.
-    owners: BTreeMap<(TopicId, i32), Arc<str>>,
     /// What the members' regular expressions stand for, as far as that is known.
     matches: BTreeMap<String, Matched>,
     /// When expressions were last looked up, in monotonic ms.
@@ -104,52 +78,52 @@ pub(super) struct Group {
 
 impl Group {
     pub(super) fn new(id: &str) -> Self {
-        Self { id: id.to_owned(), next_due_ms: u64::MAX, ..Self::default() }
+        Self {
+            members: Members::new(id),
+            metadata_hash: 0,
+            tally: Tally::default(),
+            matches: BTreeMap::new(),
+            searched_at_ms: None,
+            is_searching: false,
+            sought: None,
+            seen_version: None,
+            cached_summary: None,
+            has_old_partitions: false,
+        }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.members.is_empty()
+    pub(super) fn members(&self) -> &Members<Consumer> {
+        &self.members
     }
 
-    /// Whether nothing was ever said of it, or all was taken back. In a log that was compacted the
-    /// target of a member may come before the member.
+    /// Whether no record of it is left.
     pub(super) fn is_unborn(&self) -> bool {
-        let has_nobody = self.members.is_empty() && self.targets.is_empty();
-        has_nobody && self.matches.is_empty() && self.epoch.epoch == 0 && self.target_epoch == 0
-    }
-
-    pub(super) fn epoch(&self) -> i32 {
-        self.epoch.epoch
+        self.members.is_unborn() && self.matches.is_empty()
     }
 
     fn write(&self, records: &mut Vec<Record>, part: &Part) {
-        records.push(record(&self.id, part));
+        records.push(record(self.members.group(), part));
+    }
+
+    fn write_epoch(&self, records: &mut Vec<Record>) {
+        let epoch = Epoch { epoch: self.members.epoch(), metadata_hash: self.metadata_hash };
+        self.write(records, &Part::Epoch(Some(epoch)));
     }
 
     /// Takes over what the log says.
     pub(super) fn replay(&mut self, part: Part) {
+        let members = &mut self.members;
         match part {
-            Part::Epoch(epoch) => self.epoch = epoch.unwrap_or_default(),
+            Part::Epoch(epoch) => {
+                let Epoch { epoch, metadata_hash } = epoch.unwrap_or_default();
+                self.metadata_hash = metadata_hash;
+                members.replay(Replayed::Epoch(epoch));
+            }
             Part::Partitions(topics) => self.has_old_partitions = topics.is_some(),
-            Part::Member(id, Some(profile)) => {
-                self.member_from_log(id).profile = Arc::new(profile);
-            }
-            Part::Member(id, None) => {
-                self.members.remove(&*id);
-            }
-            Part::TargetEpoch(epoch) => self.target_epoch = epoch.unwrap_or_default(),
-            Part::Target(id, Some(target)) => {
-                self.targets.insert(id.into(), Arc::new(target));
-            }
-            Part::Target(id, None) => {
-                self.targets.remove(&*id);
-            }
-            Part::Current(id, Some(standing)) => self.member_from_log(id).move_to(standing),
-            Part::Current(id, None) => {
-                if let Some(member) = self.members.get_mut(&*id) {
-                    member.move_to(Standing::default());
-                }
-            }
+            Part::Member(id, profile) => members.replay(Replayed::Profile(id, profile)),
+            Part::TargetEpoch(epoch) => members.replay(Replayed::TargetEpoch(epoch.unwrap_or(0))),
+            Part::Target(id, target) => members.replay(Replayed::Target(id, target)),
+            Part::Current(id, it) => members.replay(Replayed::Progress(id, it.map(progress_of))),
             Part::Expression(text, Some(matches)) => {
                 self.matches.insert(text, Matched::stored(matches));
             }
@@ -159,82 +133,35 @@ impl Group {
         }
     }
 
-    fn member_from_log(&mut self, id: String) -> &mut Member {
-        self.members.entry(id.into()).or_insert_with(Member::new)
-    }
-
     /// Begins to serve what the log holds: all members are there until their sessions end.
     pub(super) fn begin(&mut self, context: &Context<'_>) {
-        // Of a partition that two have in the log, which none that was written here says, the one
-        // who came later is believed.
-        let mut members: Vec<_> = self.members.iter().collect();
-        members.sort_by_key(|(_, member)| member.standing.epoch);
-        let owned = members.into_iter().flat_map(|(id, member)| {
-            partitions(&member.standing).map(move |partition| (partition, id.clone()))
-        });
-        self.owners = owned.collect();
-        self.tally = Tally::of(self.members.iter().map(|(id, member)| (id, &*member.profile)));
-        self.begin_times(context.now.monotonic_ms, context.times_of(&self.id).session_timeout_ms);
+        self.begin_sessions(context);
         self.count_all(context.memory);
     }
 
-    fn member(&self, id: &str) -> &Member {
-        self.members.get(id).expect("was checked to be a member")
-    }
-
-    fn member_mut(&mut self, id: &str) -> &mut Member {
-        self.members.get_mut(id).expect("was checked to be a member")
+    fn begin_sessions(&mut self, context: &Context<'_>) {
+        self.tally = Tally::of(self.members.iter().map(|(id, member)| (id, &**member.profile())));
+        let times = context.times_of(self.members.group());
+        self.members.begin(context.now.monotonic_ms, times.session_timeout_ms);
     }
 
     /// The static member of that instance id.
     fn find_instance(&self, instance_id: &str) -> Option<(&Arc<str>, &Member)> {
-        self.members.get_key_value(self.tally.instance(instance_id)?)
+        self.members.find(self.tally.instance(instance_id)?)
     }
 
-    /// Nobody owns the partitions of a member's standing any more.
-    fn disown(&mut self, id: &str, standing: &Standing) {
-        for partition in partitions(standing) {
-            if self.owners.get(&partition).is_some_and(|owner| **owner == *id) {
-                self.owners.remove(&partition);
-            }
-        }
-    }
-
-    /// Takes down how far a member is, who owns what then, and until when it must have given up
-    /// what it is to.
-    fn set_standing(&mut self, id: &str, standing: Standing, now: Now, records: &mut Vec<Record>) {
-        let (id, _) = self.members.get_key_value(id).expect("was checked to be a member");
-        let id = id.clone();
-        let before = self.member(&id).standing.clone();
-        self.disown(&id, &before);
-        for partition in partitions(&standing) {
-            self.owners.insert(partition, id.clone());
-        }
-        self.write(records, &Part::Current(id.to_string(), Some(standing.clone())));
-        self.time(&id, |member| {
-            member.move_to(standing);
-            member.watch_revocation(now.monotonic_ms);
-        });
-    }
-
-    /// Takes a member out, with all that was written of it.
-    fn remove(&mut self, id: &str, records: &mut Vec<Record>) -> Option<Member> {
-        let member = self.members.remove(id)?;
-        self.tally.remove(id, &member.profile);
-        self.targets.remove(id);
-        self.disown(id, &member.standing);
-        self.write(records, &Part::Current(id.to_owned(), None));
-        self.write(records, &Part::Target(id.to_owned(), None));
-        self.write(records, &Part::Member(id.to_owned(), None));
-        Some(member)
+    /// The members that have missed a deadline. The caller must fence them.
+    pub(super) fn overdue(&mut self, now_ms: u64) -> Vec<Arc<str>> {
+        self.members.overdue(now_ms)
     }
 
     /// Members go for good, and what they had is shared out anew.
     pub(super) fn fence(&mut self, ids: &[Arc<str>], context: &mut Context<'_>) {
         let mut gone = 0;
         for id in ids {
-            if let Some(member) = self.remove(id, &mut context.out.records) {
-                self.forget_expression(&member.profile.expression, &mut context.out.records);
+            if let Some(member) = self.members.remove(id, &mut context.out.records) {
+                self.tally.remove(id, member.profile());
+                self.forget_expression(&member.profile().expression, &mut context.out.records);
                 gone += 1;
             }
         }
@@ -245,15 +172,10 @@ impl Group {
 
     /// Takes back all that the log holds of the group but its offsets.
     pub(super) fn erase(&self, records: &mut Vec<Record>) {
-        for id in self.members.keys() {
-            self.write(records, &Part::Current(id.to_string(), None));
-            self.write(records, &Part::Target(id.to_string(), None));
-            self.write(records, &Part::Member(id.to_string(), None));
-        }
+        self.members.erase(records);
         for text in self.matches.keys() {
             self.write(records, &Part::Expression(text.clone(), None));
         }
-        self.write(records, &Part::TargetEpoch(None));
         self.write(records, &Part::Partitions(None));
         self.write(records, &Part::Epoch(None));
     }
@@ -266,16 +188,17 @@ impl Group {
         if caller.generation < 0 && self.members.is_empty() {
             return Ok(());
         }
-        let member = self.members.get(&*caller.member_id).ok_or(Refusal::UnknownMember)?;
-        if member.profile.classic.is_none() && !commit.can_tell_epochs {
+        let member = self.members.get(&caller.member_id).ok_or(Refusal::UnknownMember)?;
+        if member.profile().classic.is_none() && !commit.can_tell_epochs {
             return Err(Refusal::UnsupportedVersion);
         }
         let is_still_owned = |offset: &Committed| {
             let topic = view.by_name(&offset.topic);
-            let since = topic.and_then(|it| member.assignment_epochs.of((it.id, offset.partition)));
+            let since = topic.and_then(|it| member.assignment_epoch(it.id, offset.partition));
             since.is_some_and(|epoch| epoch <= caller.generation)
         };
-        if caller.generation < member.standing.epoch && commit.offsets.iter().all(is_still_owned) {
+        if caller.generation < member.progress().epoch && commit.offsets.iter().all(is_still_owned)
+        {
             return Ok(());
         }
         self.check_epoch(&caller.member_id, caller.generation)
@@ -284,68 +207,12 @@ impl Group {
     /// Whether somebody may ask for offsets as a member with that epoch.
     pub(super) fn check_epoch(&self, member_id: &str, epoch: i32) -> Result<(), Refusal> {
         let member = self.members.get(member_id).ok_or(Refusal::UnknownMember)?;
-        match &member.profile.classic {
-            _ if member.standing.epoch == epoch => Ok(()),
+        match &member.profile().classic {
+            _ if member.progress().epoch == epoch => Ok(()),
             Some(_) => Err(Refusal::IllegalGeneration),
             None => Err(Refusal::StaleEpoch),
         }
     }
-}
-
-impl Member {
-    fn new() -> Self {
-        Self {
-            profile: Arc::new(Profile { rebalance_timeout_ms: -1, ..Profile::default() }),
-            standing: Standing::default(),
-            assignment_epochs: AssignmentEpochs::default(),
-            expires_at_ms: u64::MAX,
-            revoke_by_ms: None,
-            join_by_ms: None,
-            sync_by_ms: None,
-            held: Held::default(),
-        }
-    }
-
-    /// Replaces its standing, and notes the epoch at which it gets new partitions.
-    fn move_to(&mut self, standing: Standing) {
-        self.assignment_epochs = self.assignment_epochs.next(&self.standing, &standing);
-        self.standing = standing;
-    }
-
-    /// Its session begins anew.
-    fn heard_of(&mut self, now_ms: u64, session_timeout_ms: i32) {
-        let classic = self.profile.classic.as_ref();
-        let timeout_ms = classic.map_or(session_timeout_ms, |classic| classic.session_timeout_ms);
-        self.expires_at_ms = now_ms + u64::from(timeout_ms.max(0).unsigned_abs());
-    }
-
-    /// Its time to give up partitions begins with each change of what it is to.
-    fn watch_revocation(&mut self, now_ms: u64) {
-        let is_due = self.standing.phase == Phase::Unrevoked && self.profile.classic.is_none();
-        self.revoke_by_ms = is_due.then_some(now_ms + self.rebalance_timeout_ms());
-    }
-
-    fn rebalance_timeout_ms(&self) -> u64 {
-        u64::from(self.profile.rebalance_timeout_ms.max(0).unsigned_abs())
-    }
-
-    /// A member of the classic protocol is told to join again, and has its time from the first call
-    /// on.
-    fn call_to_join(&mut self, now_ms: u64) {
-        let by_ms = now_ms + self.rebalance_timeout_ms();
-        self.join_by_ms.get_or_insert(by_ms);
-    }
-
-    /// Whether it is a static member that said it would be back.
-    fn is_away(&self) -> bool {
-        self.standing.epoch == epoch::LEAVE_FOR_NOW
-    }
-}
-
-/// All partitions that a member owns.
-fn partitions(standing: &Standing) -> impl Iterator<Item = (TopicId, i32)> + '_ {
-    let all = standing.assigned.iter().chain(&standing.revoking);
-    all.flat_map(|(topic, partitions)| partitions.iter().map(move |partition| (*topic, *partition)))
 }
 
 /// The names of the topics that members read, each once.

@@ -12,12 +12,14 @@ use super::{
         assignor::Assignment,
         call::{Caller, Join, Joined, Leaver, Opaque, Refusal, Sync, Synced},
         context::Context,
+        members::Protocol,
         record::consumer::{Classic, Phase, Profile},
         subscription::{self, Named, Subscription},
         topics::View,
     },
     Group, Member,
     heartbeat::Membership,
+    protocol::Consumer,
 };
 
 /// Protocol type of those who can be members.
@@ -26,7 +28,17 @@ const CONSUMER: &str = "consumer";
 impl Member {
     /// The protocol that a classic member is told to be in use, with its metadata.
     fn first_protocol(&self) -> Option<&(String, Opaque)> {
-        self.profile.classic.as_ref()?.protocols.first()
+        self.profile().classic.as_ref()?.protocols.first()
+    }
+
+    fn rebalance_timeout_ms(&self) -> u64 {
+        u64::from(self.profile().rebalance_timeout_ms.max(0).unsigned_abs())
+    }
+
+    /// It is told to join again. Its time runs from the first such call.
+    fn call_to_join(&mut self, now_ms: u64) {
+        let by_ms = now_ms + self.rebalance_timeout_ms();
+        self.local.join_by_ms.get_or_insert(by_ms);
     }
 }
 
@@ -40,7 +52,7 @@ impl Group {
     ) -> Result<Joined, Refusal> {
         let is_unknown = join.member_id.is_empty();
         let id = if is_unknown { fresh_id } else { &join.member_id };
-        self.check_capacity(id, context.settings.consumer.max_size)?;
+        self.members.check_capacity(id, context.settings.consumer.max_size)?;
         if !self.speaks_with_all(join) {
             return Err(Refusal::InconsistentProtocol);
         }
@@ -66,19 +78,19 @@ impl Group {
                 protocols: join.protocols.clone(),
             }),
         });
-        self.check_profile(id, before, &profile, context)?;
+        self.members.check_profile(id, before, &profile, context)?;
         // Nothing fails from here on.
         self.apply_membership(id, &membership, context);
         self.settle(id, profile, Some(&owned), context);
         let now_ms = context.now.monotonic_ms;
-        self.time(id, |member| {
+        self.members.update(id, |member| {
             member.heard_of(now_ms, join.session_timeout_ms);
-            member.join_by_ms = None;
-            member.sync_by_ms = Some(now_ms + member.rebalance_timeout_ms());
+            member.local.join_by_ms = None;
+            member.local.sync_by_ms = Some(now_ms + member.rebalance_timeout_ms());
         });
-        let member = self.member(id);
+        let member = self.members.member(id);
         Ok(Joined {
-            generation: member.standing.epoch,
+            generation: member.progress().epoch,
             protocol_type: Some(CONSUMER.to_owned()),
             protocol: member.first_protocol().map(|(name, _)| name.clone()),
             member_id: id.to_owned(),
@@ -88,7 +100,7 @@ impl Group {
 
     /// Whether the joining one speaks something that all classic members do.
     fn speaks_with_all(&self, join: &Join) -> bool {
-        let classic = self.members.values().filter_map(|member| member.profile.classic.as_ref());
+        let classic = self.members.profiles().filter_map(|profile| profile.classic.as_ref());
         let others: Vec<&Classic> = classic.collect();
         let is_common = |name: &str| {
             let speaks = |other: &&Classic| other.protocols.iter().any(|(known, _)| known == name);
@@ -99,7 +111,7 @@ impl Group {
 
     fn classic_membership_of(&self, join: &Join, id: &str) -> Result<Membership, Refusal> {
         let Some(instance_id) = &join.instance_id else {
-            let is_known = self.members.contains_key(id);
+            let is_known = self.members.contains(id);
             return Ok(if is_known { Membership::Existing } else { Membership::New });
         };
         match self.find_instance(instance_id) {
@@ -119,11 +131,11 @@ impl Group {
     fn check_older(&self, caller: &Caller) -> Result<&Member, Refusal> {
         let (member_id, instance_id) = (caller.member_id.clone(), caller.instance_id.clone());
         let id = self.find(&Leaver { member_id, instance_id })?;
-        let member = self.member(&id);
-        if *id != *caller.member_id || member.profile.classic.is_none() {
+        let member = self.members.member(&id);
+        if *id != *caller.member_id || member.profile().classic.is_none() {
             return Err(Refusal::UnknownMember);
         }
-        let is_current = member.standing.epoch == caller.generation;
+        let is_current = member.progress().epoch == caller.generation;
         if is_current { Ok(member) } else { Err(Refusal::IllegalGeneration) }
     }
 
@@ -140,18 +152,19 @@ impl Group {
         if differs(&sync.protocol_type, CONSUMER) || differs(&sync.protocol, name) {
             return Err(Refusal::InconsistentProtocol);
         }
-        let standing = &member.standing;
+        let progress = member.progress();
         // Who is giving up partitions has joined already, and will be called again afterwards.
-        let is_behind = self.open_epoch() > standing.epoch && standing.phase != Phase::Unrevoked;
+        let is_behind =
+            self.members.open_epoch() > progress.epoch && progress.phase != Phase::Unrevoked;
         let version = Subscription::parse(metadata).map_or(0, |subscription| subscription.version);
-        let named = named_partitions(&standing.assigned, context.view);
+        let named = named_partitions(&progress.assigned, context.view);
         let now_ms = context.now.monotonic_ms;
         if is_behind {
-            self.time(&sync.caller.member_id, |member| member.call_to_join(now_ms));
+            self.members.update(&sync.caller.member_id, |member| member.call_to_join(now_ms));
             return Err(Refusal::RebalanceInProgress);
         }
-        self.time(&sync.caller.member_id, |member| {
-            member.sync_by_ms = None;
+        self.members.update(&sync.caller.member_id, |member| {
+            member.local.sync_by_ms = None;
             member.heard_of(now_ms, context.settings.consumer.session_timeout_ms);
         });
         Ok(Synced {
@@ -168,15 +181,15 @@ impl Group {
         caller: &Caller,
         context: &Context<'_>,
     ) -> Result<(), Refusal> {
-        let standing = &self.check_older(caller)?.standing;
-        let is_called = standing.epoch < self.open_epoch()
-            || match standing.phase {
+        let progress = self.check_older(caller)?.progress();
+        let is_called = progress.epoch < self.members.open_epoch()
+            || match progress.phase {
                 Phase::Stable => false,
                 Phase::Unrevoked => true,
                 Phase::Unreleased => !self.waits_for_others(&caller.member_id),
             };
         let now_ms = context.now.monotonic_ms;
-        self.time(&caller.member_id, |member| {
+        self.members.update(&caller.member_id, |member| {
             member.heard_of(now_ms, context.settings.consumer.session_timeout_ms);
             if is_called {
                 member.call_to_join(now_ms);
@@ -187,11 +200,9 @@ impl Group {
 
     /// Whether others own partitions that a member is to have.
     fn waits_for_others(&self, id: &str) -> bool {
-        let target = self.targets.get(id).into_iter().flat_map(|target| target.iter());
-        let mut all = target.flat_map(|(topic, partitions)| {
-            partitions.iter().map(move |partition| (*topic, *partition))
-        });
-        all.any(|partition| self.owners.get(&partition).is_some_and(|owner| &**owner != id))
+        self.members.target(id).iter().any(|(topic, indexes)| {
+            indexes.iter().any(|index| Consumer::is_taken(&self.members, id, topic, *index))
+        })
     }
 }
 

@@ -12,6 +12,7 @@ use super::{
     super::{
         call::Refusal,
         context::Context,
+        memory::names_bytes,
         record::{
             Record,
             consumer::{Matches, Part, record},
@@ -19,7 +20,6 @@ use super::{
         topics::Topics,
     },
     Group, Matched,
-    size::names_bytes,
     work::Work,
 };
 use crate::{
@@ -150,7 +150,7 @@ impl Group {
             self.sought = Some(versions);
             return;
         }
-        let (group, topics) = (self.id.clone(), topics.clone());
+        let (group, topics) = (self.members.group().to_owned(), topics.clone());
         let search =
             Search { group, expressions, topics, identity, timestamp_ms: context.now.wall_ms };
         context.out.work.push(Work::Search(search));
@@ -171,7 +171,7 @@ impl Group {
             let had = self.matches.get(&text).map(|matched| &matched.matches.topics);
             is_news |= had.map_or(!matches.topics.is_empty(), |had| *had != matches.topics);
             context.out.records.push(record);
-            let matched = Matched::new(context.memory, &self.id, &text, matches);
+            let matched = Matched::new(context.memory, self.members.group(), &text, matches);
             self.matches.insert(text, matched);
             self.cached_summary = None;
         }

@@ -10,7 +10,6 @@ use super::{
     },
     Group, Names,
 };
-use crate::types::TopicId;
 
 /// What a member's new profile changes for its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,14 +29,6 @@ impl Group {
         self.tally.topics().chain(matched.map(String::as_str)).collect()
     }
 
-    /// Whether a member reads the topic with that id.
-    pub(super) fn is_read(&self, profile: &Profile, topic: TopicId, view: &View) -> bool {
-        let Some(topic) = view.by_id(topic) else { return false };
-        let matched = self.matches.get(&profile.expression);
-        profile.topics.contains(&*topic.name)
-            || matched.is_some_and(|matched| matched.matches.topics.contains(&*topic.name))
-    }
-
     /// Forgets what a regular expression stands for once nobody has it any more.
     pub(super) fn forget_expression(&mut self, expression: &str, records: &mut Vec<super::Record>) {
         if !expression.is_empty() && !self.tally.has_expression(expression) {
@@ -50,19 +41,13 @@ impl Group {
     pub(super) fn set_profile(
         &mut self,
         id: &str,
-        profile: Arc<Profile>,
+        profile: &Arc<Profile>,
         context: &mut Context<'_>,
     ) -> Change {
-        let (id, member) = self.members.get_key_value(id).expect("was checked to be a member");
-        let (id, before) = (id.clone(), member.profile.clone());
-        if before == profile {
+        let Some(before) = self.members.set_profile(id, profile.clone(), context) else {
             return Change::default();
-        }
-        self.tally.replace(&id, &before, &profile);
-        let part = Part::Member(id.to_string(), Some((*profile).clone()));
-        self.write(&mut context.out.records, &part);
-        self.member_mut(&id).profile = profile.clone();
-        self.count(&id, context.memory);
+        };
+        self.tally.replace(&id.into(), &before, profile);
         let has_other_topics = profile.topics != before.topics;
         let new = &profile.expression;
         if *new == before.expression {
@@ -94,7 +79,7 @@ impl Group {
             return;
         }
         self.seen_version = version;
-        if is_news || self.summarize(context.view).hash != self.epoch.metadata_hash {
+        if is_news || self.summarize(context.view).hash != self.metadata_hash {
             self.next_epoch(context);
         }
         if std::mem::take(&mut self.has_old_partitions) {
@@ -103,8 +88,8 @@ impl Group {
     }
 
     pub(super) fn next_epoch(&mut self, context: &mut Context<'_>) {
-        self.epoch.epoch += 1;
-        self.epoch.metadata_hash = self.summarize(context.view).hash;
-        self.write(&mut context.out.records, &Part::Epoch(Some(self.epoch)));
+        self.members.raise_epoch();
+        self.metadata_hash = self.summarize(context.view).hash;
+        self.write_epoch(&mut context.out.records);
     }
 }

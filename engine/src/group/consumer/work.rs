@@ -5,9 +5,11 @@
 //! the group's to say.
 
 use super::{
-    super::context::Context,
+    super::{
+        context::Context,
+        members::{Assign, Assigned},
+    },
     Group,
-    assign::{Assign, Assigned},
     search::{Found, Search},
 };
 

@@ -1,6 +1,6 @@
 //! What members ask of a group, by the protocol that they speak and the one that the group has.
 //!
-//! A group without members takes the protocol of whoever comes first.
+//! A group without members takes the protocol of whoever comes first, unless it is a share group.
 
 use super::{
     super::{
@@ -26,7 +26,7 @@ impl Entry {
         context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         if let Group::Consumer(consumer) = &self.group
-            && consumer.is_empty()
+            && consumer.members().is_empty()
         {
             if !join.member_id.is_empty() {
                 return Err(Refusal::UnknownMember);
@@ -37,14 +37,16 @@ impl Entry {
         let consumer = match &mut self.group {
             Group::Classic(classic) => return classic.join(join, ticket, fresh_id, context),
             Group::Consumer(consumer) => consumer,
+            Group::Share(_) => return Err(Refusal::InconsistentProtocol),
         };
-        let before = consumer.epoch();
+        let before = consumer.members().epoch();
         let mut joined = consumer.join(join, &uuid_text(&fresh_id), context)?;
         if consumer.can_be_classic(&[], context.settings) {
             // It took the place of the last member that spoke the other protocol. Whoever still
             // waits for partitions would never hear of them without a rebalance.
-            joined.generation = consumer.epoch();
-            let rebalances = joined.generation != before || consumer.state() != State::Stable;
+            joined.generation = consumer.members().epoch();
+            let rebalances =
+                joined.generation != before || consumer.members().state() != State::Stable;
             self.downgrade(&[], rebalances, context);
         }
         context.answer(ticket, GroupResponse::Joined(Box::new(joined)));
@@ -65,6 +67,7 @@ impl Entry {
                 context.answer(ticket, GroupResponse::Synced(synced));
                 Ok(())
             }
+            Group::Share(_) => Err(Refusal::UnknownMember),
         }
     }
 
@@ -77,6 +80,7 @@ impl Entry {
         match &mut self.group {
             Group::Classic(classic) => classic.heartbeat(caller, context),
             Group::Consumer(consumer) => consumer.heartbeat(caller, context),
+            Group::Share(_) => Err(Refusal::UnknownMember),
         }
     }
 
@@ -96,6 +100,7 @@ impl Entry {
                 self.fence(&ids, context);
                 found.into_iter().map(|found| found.map(drop)).collect()
             }
+            Group::Share(_) => vec![Err(Refusal::UnknownMember); leavers.len()],
         }
     }
 
@@ -110,7 +115,7 @@ impl Entry {
             Group::Classic(_) if request.epoch == epoch::JOIN => {
                 return self.upgrade(request, context);
             }
-            Group::Classic(_) => return Err(Refusal::NoSuchGroup),
+            Group::Classic(_) | Group::Share(_) => return Err(Refusal::NoSuchGroup),
         };
         if request.epoch >= epoch::JOIN {
             return consumer.consumer_heartbeat(request, context);

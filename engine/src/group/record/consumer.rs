@@ -175,7 +175,7 @@ fn no_partitions() -> Vec<u8> {
     value.finish()
 }
 
-fn target_epoch_value(epoch: i32) -> Vec<u8> {
+pub(in crate::group) fn target_epoch_value(epoch: i32) -> Vec<u8> {
     let mut value = Writer::flexible();
     value.i32(epoch);
     value.no_tags();
@@ -212,7 +212,7 @@ fn profile_value(profile: &Profile) -> Vec<u8> {
     value.finish()
 }
 
-fn target_value(target: &Assignment) -> Vec<u8> {
+pub(in crate::group) fn target_value(target: &Assignment) -> Vec<u8> {
     let mut value = Writer::flexible();
     write_assignment(&mut value, target);
     value.no_tags();
@@ -244,7 +244,7 @@ fn matches_value(matches: &Matches) -> Vec<u8> {
     value.finish()
 }
 
-fn write_assignment(value: &mut Writer, assignment: &Assignment) {
+pub(in crate::group) fn write_assignment(value: &mut Writer, assignment: &Assignment) {
     value.count(assignment.len());
     for (topic, partitions) in assignment {
         value.id(*topic);
@@ -282,7 +282,7 @@ pub(super) fn parse(
 }
 
 /// A value with the tagged fields at its end, of which none is known.
-fn whole<'a, T>(
+pub(in crate::group) fn whole<'a, T>(
     value: Option<Reader<'a>>,
     parse: impl FnOnce(&mut Reader<'a>) -> Result<T, RecordError>,
 ) -> Result<Option<T>, RecordError> {
@@ -326,7 +326,9 @@ fn parse_classic(mut field: Reader<'_>) -> Result<Option<Classic>, RecordError> 
     Ok(Some(Classic { session_timeout_ms, protocols }))
 }
 
-fn parse_names(value: &mut Reader<'_>) -> Result<BTreeSet<String>, RecordError> {
+pub(in crate::group) fn parse_names(
+    value: &mut Reader<'_>,
+) -> Result<BTreeSet<String>, RecordError> {
     (0..value.count()?).map(|_| value.string().map(str::to_owned)).collect()
 }
 
@@ -350,7 +352,9 @@ fn parse_matches(value: &mut Reader<'_>) -> Result<Matches, RecordError> {
     Ok(Matches { topics, version: value.i64()?, timestamp_ms: value.i64()? })
 }
 
-fn parse_assignment(value: &mut Reader<'_>) -> Result<Assignment, RecordError> {
+pub(in crate::group) fn parse_assignment(
+    value: &mut Reader<'_>,
+) -> Result<Assignment, RecordError> {
     let mut assignment: BTreeMap<TopicId, BTreeSet<i32>> = BTreeMap::new();
     for _ in 0..value.count()? {
         let topic = value.id()?;

@@ -50,7 +50,7 @@ pub enum Stored {
         /// What of it.
         part: consumer::Part,
     },
-    /// Something of a kind that is not served here.
+    /// A record of a share or streams group, or of an unknown type.
     Other,
 }
 

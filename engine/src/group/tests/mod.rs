@@ -6,6 +6,7 @@ mod migration;
 mod offload;
 mod offsets;
 mod rebalance;
+mod share;
 mod simulation;
 mod statics;
 

@@ -10,8 +10,8 @@ pub(super) mod state;
 use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc};
 
 use super::records::{
-    features::{Feature, Levels},
-    levels::{CLUSTER_FORMAT_LEVEL, MIRROR_LEVEL},
+    features::{Feature, Levels, SHARE_VERSION, STREAMS_VERSION},
+    levels::{CLUSTER_FORMAT_LEVEL, MIRROR_LEVEL, SHARE_LEVEL},
     name,
     partition::PartitionState,
     record::Directory,
@@ -20,7 +20,7 @@ use super::records::{
 };
 use crate::{
     acl::{Access, Acls},
-    config::{BrokerConfig, GroupSettings, Overrides, TopicConfig},
+    config::{BrokerConfig, GroupSettings, GroupValues, Overrides, ShareSettings, TopicConfig},
     limits::PRODUCER_ID_RANGE,
     quota::{Entity, Quotas, Values},
     sorted::Sorted,
@@ -263,6 +263,35 @@ impl Image {
         let none = Overrides::new();
         let overrides = self.group_overrides(group).map_or(&none, |overrides| overrides);
         GroupSettings::resolve(&self.config, overrides)
+    }
+
+    /// The delivery settings of a share group. It parses them, so keep the result.
+    #[must_use]
+    pub fn share_settings(&self, group: &str) -> ShareSettings {
+        ShareSettings::of(self.group_values(group))
+    }
+
+    pub(crate) fn group_values(&self, group: &str) -> GroupValues<'_> {
+        static NONE: Overrides = Overrides::new();
+        GroupValues::new(&self.config, self.group_overrides(group).map_or(&NONE, |it| it))
+    }
+
+    /// Whether every node has the features of [`Feature::FIXED`].
+    #[must_use]
+    pub fn has_fixed_features(&self) -> bool {
+        !self.is_replicated() || self.protocol_level >= SHARE_LEVEL
+    }
+
+    /// The level of `share.version`, which is 0 until every node has share groups.
+    #[must_use]
+    pub fn share_version(&self) -> i16 {
+        if self.has_fixed_features() { SHARE_VERSION.1 } else { 0 }
+    }
+
+    /// The level of `streams.version`, which is 0 until every node has streams groups.
+    #[must_use]
+    pub fn streams_version(&self) -> i16 {
+        if self.has_fixed_features() { STREAMS_VERSION.1 } else { 0 }
     }
 
     /// The client quotas.

@@ -21,6 +21,10 @@ impl State {
         }
         let mut records = Vec::new();
         for update in last.into_values() {
+            let is_fixed = Feature::FIXED.contains(&(&update.feature, update.level));
+            if is_fixed && self.image().has_fixed_features() {
+                continue;
+            }
             let feature = self.check_update(update).map_err(Refusal::InvalidUpdateVersion)?;
             if update.level != self.image().feature_level(feature) {
                 records.push(Record::FeatureLevelChanged { feature, level: update.level });
@@ -39,6 +43,9 @@ impl State {
         }
         if *level < 0 {
             return invalid("A feature version cannot be less than 0.");
+        }
+        if let Some((_, fixed)) = Feature::FIXED.iter().find(|(known, _)| known == name) {
+            return invalid(&format!("It is always at level {fixed} once every node supports it."));
         }
         let node = self.image().node_id().0;
         let Some(feature) = Feature::of_name(name) else {

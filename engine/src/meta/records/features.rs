@@ -21,6 +21,9 @@ impl Feature {
     pub const ALL: [Self; 3] =
         [Self::GroupVersion, Self::MetadataVersion, Self::TransactionVersion];
 
+    /// The names and levels of further features, which no command changes.
+    pub const FIXED: [(&'static str, i16); 2] = [SHARE_VERSION, STREAMS_VERSION];
+
     /// Kafka's name.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -59,6 +62,12 @@ impl Feature {
         (lowest..=highest).contains(&level)
     }
 }
+
+/// `share.version` with its level, which has dead-letter topics (KIP-1191).
+pub(in crate::meta) const SHARE_VERSION: (&str, i16) = ("share.version", 2);
+
+/// `streams.version` with its level.
+pub(in crate::meta) const STREAMS_VERSION: (&str, i16) = ("streams.version", 1);
 
 /// The level of every feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

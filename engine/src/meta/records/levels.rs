@@ -7,10 +7,13 @@ pub(in crate::meta) const FORMAT_LEVEL: u16 = 3;
 /// The highest protocol level that this release supports. A cluster starts at level 1. A release
 /// that adds a replicated record or a peer message raises this, and uses the addition only after
 /// every member supports the level, which `Image::protocol_level` then shows.
-pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 5;
+pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 6;
 
 /// The protocol level that added the mirror record.
 pub(in crate::meta) const MIRROR_LEVEL: u16 = 5;
+
+/// The protocol level that added share groups and streams groups.
+pub(in crate::meta) const SHARE_LEVEL: u16 = 6;
 
 /// The format level of a cluster member's metadata. A single node stays at level 3.
 pub(in crate::meta) const CLUSTER_FORMAT_LEVEL: u16 = 4;

@@ -64,8 +64,9 @@ fn levels_that_cannot_be_are_refused_in_kafkas_words() {
         (group, -1, SafeDowngrade, "A feature version cannot be less than 0."),
         (group, 2, Upgrade, "Local controller 1 only supports versions 0-1"),
         (metadata, 6, SafeDowngrade, "Local controller 1 only supports versions 7-29"),
-        ("share.version", 1, Upgrade, "Local controller 1 does not support this feature."),
-        ("share.version", 0, SafeDowngrade, "Feature share.version not found."),
+        ("other.version", 1, Upgrade, "Local controller 1 does not support this feature."),
+        ("other.version", 0, SafeDowngrade, "Feature other.version not found."),
+        ("share.version", 0, SafeDowngrade, "It is always at level 2 once every node supports it."),
         (
             group,
             0,

@@ -6,8 +6,8 @@ use super::load::Loaded;
 use crate::{
     batch::BatchOptions,
     group::{
-        Actions, Now, Ticket, Work,
-        call::{Call, GroupResponse, Refusal},
+        Actions, Coordinator, Now, Ticket, Work,
+        call::{Call, GroupResponse, Outcome, Refusal},
     },
     io::Env,
     meta::Image,
@@ -20,6 +20,15 @@ use crate::{
 
 /// The driver of a group coordinator.
 pub(super) type GroupDriver<E> = Rc<Driver<E, Groups>>;
+
+/// Serves a `GroupRequest` whose type is erased.
+type Serve = Box<dyn FnOnce(&mut Coordinator, Now, &mut Actions) -> Outcome>;
+
+/// What the driver passes to a group coordinator.
+pub(in crate::shard) enum Input {
+    Call(Call),
+    Request(Serve),
+}
 
 /// What outlives the reloads of a group coordinator.
 pub(in crate::shard) struct Groups {
@@ -47,7 +56,7 @@ impl From<Absence> for Refusal {
 
 impl<E: Env> Logic<E> for Groups {
     type State = Loaded;
-    type Call = Call;
+    type Call = Input;
     type Response = GroupResponse;
     type Refusal = Refusal;
 
@@ -77,8 +86,17 @@ impl<E: Env> Logic<E> for Groups {
         loaded: &mut Loaded,
         now: Now,
         ticket: Ticket,
-        call: Call,
+        input: Input,
     ) -> Decision<E, Self> {
+        let call = match input {
+            Input::Call(call) => call,
+            Input::Request(serve) => {
+                let mut actions = Actions::default();
+                let outcome = serve(&mut loaded.coordinator, now, &mut actions);
+                actions.answers.push((ticket, outcome));
+                return decision(driver, now, actions, None);
+            }
+        };
         let env = driver.shard().env();
         let fresh_id = u128::from(env.next_u64()) << 64 | u128::from(env.next_u64());
         let producer = match call {
@@ -112,14 +130,15 @@ impl<E: Env> Logic<E> for Groups {
     }
 }
 
-/// Deletes the offsets that were committed for deleted topics, all by one decision.
+/// Deletes the committed offsets and the share-partitions of deleted topics, all by one decision.
 pub(super) fn forget_topics<'a, E: Env>(
     driver: &GroupDriver<E>,
     loaded: &mut Loaded,
     now: Now,
     topics: impl IntoIterator<Item = &'a Arc<str>>,
 ) -> Decision<E, Groups> {
-    let mut all = Actions::default();
+    let image = driver.shard().image();
+    let mut all = loaded.coordinator.forget_share_topics(|id| image.topic_by_id(id).is_none());
     for topic in topics {
         all.records.extend(loaded.coordinator.forget_topic(topic).records);
     }

@@ -10,19 +10,20 @@ mod logic;
 mod topics;
 
 use std::{
-    cell::{OnceCell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     collections::BTreeMap,
+    rc::Rc,
     sync::Arc,
     time::Duration,
 };
 
-use self::logic::{GroupDriver, Groups};
+use self::logic::{GroupDriver, Groups, Input};
 use super::{Shard, coordinator::Driver, failure::Failure, requests::Request, sync::join::Join};
 use crate::{
     batch::Marker,
     group::{
-        Coordinator, Memory, OFFSETS_TOPIC, Rebalance, Settings,
-        call::{Call, Outcome, Refusal},
+        Actions, Coordinator, GroupRequest, Memory, OFFSETS_TOPIC, Rebalance, Settings,
+        call::{Call, GroupResponse, Outcome, Refusal},
         check_expression, partition_of,
     },
     io::Env,
@@ -133,22 +134,72 @@ impl<E: Env> Request<E> for GroupCall {
 
     /// The coordinator gets the call at once, so that calls keep their order.
     fn serve(self, shard: Shard<E>) -> impl Future<Output = Option<Outcome>> + 'static {
-        let (Self(partition, call), join) = (self, Join::new(1));
-        assert_eq!(shard.owner(partition), shard.id(), "a call comes to the coordinator's shard");
+        let join = shard.pass_to_groups(self.0, Input::Call(self.1));
+        async move { join.wait().await.pop().flatten() }
+    }
+}
+
+/// A request with its own type of response, to the group coordinator of a partition.
+struct Typed<R>(TopicPartition, R);
+
+impl<E: Env, R: GroupRequest> Request<E> for Typed<R> {
+    type Response = Option<Result<R::Response, Refusal>>;
+
+    /// The response waits here, while the driver holds a placeholder until the log has committed.
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static {
+        let (Self(partition, request), response) = (self, Rc::new(Cell::new(None)));
+        let place = response.clone();
+        let serve = move |coordinator: &mut Coordinator, now, out: &mut Actions| {
+            place.set(Some(request.serve(coordinator, now, out)?));
+            Ok(GroupResponse::Alive)
+        };
+        let join = shard.pass_to_groups(partition, Input::Request(Box::new(serve)));
+        async move { join.wait().await.pop().flatten()?.map(|_| response.take()).transpose() }
+    }
+}
+
+impl<E: Env> Shard<E> {
+    fn pass_to_groups(&self, partition: TopicPartition, input: Input) -> Join<Outcome> {
+        assert_eq!(self.owner(partition), self.id(), "a call comes to the coordinator's shard");
+        let join = Join::new(1);
         let slot = join.slot(0);
-        match shard.inner.groups.find(partition) {
-            Some(driver) => driver.call(call, Box::new(move |outcome| slot.fulfil(outcome))),
-            None => slot.fulfil(Err(match shard.absence(partition) {
+        match self.inner.groups.find(partition) {
+            Some(driver) => driver.call(input, Box::new(move |outcome| slot.fulfil(outcome))),
+            None => slot.fulfil(Err(match self.absence(partition) {
                 Failure::NotOwner => Refusal::NotCoordinator,
                 // The partition is on this shard, but its log could not be opened.
                 _ => Refusal::Unreadable,
             })),
         }
-        async move { join.wait().await.pop().flatten() }
+        join
     }
-}
 
-impl<E: Env> Shard<E> {
+    /// Sends a request to the coordinator of `group`, on whichever shard of this node it is.
+    ///
+    /// # Errors
+    /// As [`Shard::call_group`].
+    pub async fn ask_group<R: GroupRequest>(
+        &self,
+        group: &str,
+        request: R,
+    ) -> Result<R::Response, Refusal> {
+        let coordinator = self.coordinator_of(group).ok_or(Refusal::NotCoordinator)?;
+        self.ask_groups_of(coordinator, request).await
+    }
+
+    /// As [`Shard::ask_group`], to the coordinator of a partition of `__consumer_offsets`.
+    ///
+    /// # Errors
+    /// As [`Shard::call_group`].
+    pub async fn ask_groups_of<R: GroupRequest>(
+        &self,
+        coordinator: TopicPartition,
+        request: R,
+    ) -> Result<R::Response, Refusal> {
+        let outcome = self.ask(self.owner(coordinator), Typed(coordinator, request)).await;
+        outcome.flatten().unwrap_or(Err(Refusal::NotCoordinator))
+    }
+
     /// The partition of `__consumer_offsets` that coordinates `group`; `None` where the topic does
     /// not exist yet.
     #[must_use]
@@ -227,6 +278,9 @@ impl<E: Env> Shard<E> {
     /// The offsets that groups have committed for deleted topics go with them, as in Kafka: they
     /// mean nothing for the next topics of their names.
     pub(super) fn forget_committed(&self, gone: &[Arc<Topic>]) {
+        if gone.is_empty() {
+            return;
+        }
         for driver in self.inner.groups.all() {
             let topics = gone.iter().map(|topic| &topic.name);
             driver.decide(|loaded, now| logic::forget_topics(&driver, loaded, now, topics));

@@ -39,6 +39,10 @@ impl Topics for Image {
             .allows(Operation::Describe, ResourceType::Topic.named(name))
     }
 
+    fn setting(&self, group: &str, name: &str) -> Option<i32> {
+        Some(self.group_values(group).number(name))
+    }
+
     fn times_of(&self, group: &str) -> Option<GroupTimes> {
         self.group_overrides(group)?;
         let settings = self.group_settings(group);

@@ -11,14 +11,39 @@ use crate::{
         Shard,
         context::owner::owner_in_cluster,
         failure::Failure,
+        requests::Request,
+        share_state::peer::StateRequest,
         sync::join::{Join, Slot},
-        transactions::routing::RemoteLeaders,
+        transactions::{peer::PeerRequest, routing::RemoteLeaders},
+        values::produce::Permit,
     },
     types::{NodeId, TopicPartition},
 };
 
 /// The encoded response to a call, which only its caller interprets.
 pub(super) type Response = Result<Vec<u8>, Failure>;
+
+/// A call from another node. Its first two bytes tell the kinds apart.
+pub(super) enum Incoming {
+    Transaction((TopicPartition, PeerRequest)),
+    ShareState(StateRequest),
+}
+
+impl Incoming {
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        PeerRequest::decode(bytes)
+            .map(Self::Transaction)
+            .or_else(|_| StateRequest::decode(bytes).map(Self::ShareState))
+            .ok()
+    }
+
+    pub(super) async fn serve<E: Env>(self, shard: &Shard<E>) -> Response {
+        match self {
+            Self::Transaction((to, it)) => shard.serve_peer(to, it).await.map(Permit::encode),
+            Self::ShareState(request) => Ok(request.serve(shard.clone()).await.encode()),
+        }
+    }
+}
 
 /// The calls of one link that have no reply yet.
 #[derive(Default)]

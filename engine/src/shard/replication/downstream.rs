@@ -12,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use super::{calls::Response, feed::Feed};
+use super::{
+    calls::{Incoming, Response},
+    feed::Feed,
+};
 use crate::{
     error::Kind,
     io::{
@@ -36,7 +39,6 @@ use crate::{
         failure::Failure,
         partition::{Partition, role::Outflow},
         sync::signal::Signal,
-        transactions::peer::PeerRequest,
         values::produce::Permit,
     },
     types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition},
@@ -186,20 +188,22 @@ impl<E: Env> Downstream<E> {
         if bytes > payload.len() || self.calls.get() >= TRANSACTION_REQUESTS_PER_LINK {
             return false;
         }
-        let Ok((target, request)) = PeerRequest::decode(&payload.sub(0..bytes).to_vec()) else {
+        let Some(request) = Incoming::decode(&payload.sub(0..bytes).to_vec()) else {
             return false;
         };
         *payload = payload.sub(bytes..payload.len());
         self.calls.update(|calls| calls + 1);
         let link = self.clone();
         self.shard.env().spawn(async move {
-            let reply = link.shard.serve_peer(target, request).await;
+            let is_transaction = matches!(request, Incoming::Transaction(_));
+            let reply = request.serve(&link.shard).await;
             link.calls.update(|calls| calls - 1);
-            if link.shard.image().protocol_level() >= RESPONSE_LEVEL {
-                return link.respond(call, reply.map(Permit::encode));
+            if !is_transaction || link.shard.image().protocol_level() >= RESPONSE_LEVEL {
+                return link.respond(call, reply);
             }
             let failure = Failure::code_of(&reply);
-            let Permit { number, coordinator_epoch } = reply.unwrap_or_default();
+            let permit = reply.ok().and_then(|bytes| Permit::decode(&bytes));
+            let Permit { number, coordinator_epoch } = permit.unwrap_or_default();
             let message = ToFollower::Reply { call, number, coordinator_epoch, failure };
             link.push(message, &Chain::new());
         });

@@ -5,7 +5,7 @@ use crate::{
     batch::{EndMarker, Marker},
     coordination::record::{Reader, RecordError, Writer},
     shard::values::produce::Claim,
-    types::{LeaderEpoch, PartitionIndex, ProducerId, ProducerIdAndEpoch, TopicPartition},
+    types::{LeaderEpoch, ProducerId, ProducerIdAndEpoch, TopicPartition},
 };
 
 const VERIFY: i16 = 0;
@@ -34,12 +34,12 @@ impl PeerRequest {
             Self::Marker { producer, .. } => (MARKER, producer),
         };
         let mut out = Writer::new(kind);
-        put_partition(&mut out, target);
+        out.partition(target);
         out.i64(producer.id.0);
         out.i16(producer.epoch);
         match self {
             Self::Verify { partition, claim, .. } => {
-                put_partition(&mut out, *partition);
+                out.partition(*partition);
                 out.string(&claim.id);
                 out.i8(claim.adds_partition.into());
             }
@@ -56,12 +56,12 @@ impl PeerRequest {
     /// The target and the request in these bytes.
     pub(in crate::shard) fn decode(bytes: &[u8]) -> Result<(TopicPartition, Self), RecordError> {
         let mut from = Reader::new(bytes);
-        let (kind, target) = (from.i16()?, take_partition(&mut from)?);
+        let (kind, target) = (from.i16()?, from.partition()?);
         let producer = ProducerIdAndEpoch { id: ProducerId(from.i64()?), epoch: from.i16()? };
         let request = match kind {
             VERIFY => Self::Verify {
                 producer,
-                partition: take_partition(&mut from)?,
+                partition: from.partition()?,
                 claim: Claim { id: from.string()?.into(), adds_partition: from.i8()? != 0 },
             },
             MARKER => Self::Marker {
@@ -79,21 +79,12 @@ impl PeerRequest {
     }
 }
 
-fn put_partition(out: &mut Writer, partition: TopicPartition) {
-    out.id(partition.topic);
-    out.i32(partition.partition.0);
-}
-
-fn take_partition(from: &mut Reader<'_>) -> Result<TopicPartition, RecordError> {
-    Ok(TopicPartition { topic: from.id()?, partition: PartitionIndex(from.i32()?) })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
         fuzz::{damage, reaching_runs},
-        types::TopicId,
+        types::{PartitionIndex, TopicId},
     };
 
     #[test]

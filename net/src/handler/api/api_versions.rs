@@ -19,6 +19,8 @@ use crate::{
 const SUPPORTED: &[SupportedFeature<'static>] = &[
     supported(Feature::GroupVersion),
     supported(Feature::MetadataVersion),
+    fixed(Feature::FIXED[0]),
+    fixed(Feature::FIXED[1]),
     supported(Feature::TransactionVersion),
 ];
 
@@ -27,12 +29,17 @@ const fn supported(feature: Feature) -> SupportedFeature<'static> {
     SupportedFeature { name: Cow::Borrowed(feature.name()), min_version, max_version }
 }
 
+const fn fixed((name, level): (&'static str, i16)) -> SupportedFeature<'static> {
+    SupportedFeature { name: Cow::Borrowed(name), min_version: 0, max_version: level }
+}
+
 /// The features in force. As in Kafka, one at level 0 is none.
 pub(in crate::handler) fn finalized(image: &Image) -> Vec<FinalizedFeature<'static>> {
-    let levels = Feature::ALL.map(|feature| (feature, image.feature_level(feature)));
-    let in_force = levels.into_iter().filter(|(_, level)| *level > 0);
-    let finalized = in_force.map(|(feature, level)| FinalizedFeature {
-        name: Cow::Borrowed(feature.name()),
+    let levels = Feature::ALL.map(|feature| (feature.name(), image.feature_level(feature)));
+    let fixed = Feature::FIXED.into_iter().filter(|_| image.has_fixed_features());
+    let in_force = levels.into_iter().chain(fixed).filter(|(_, level)| *level > 0);
+    let finalized = in_force.map(|(name, level)| FinalizedFeature {
+        name: Cow::Borrowed(name),
         max_version_level: level,
         min_version_level: level,
     });

@@ -17,7 +17,8 @@ use crate::{
 /// From this version on a request names several keys.
 pub(in crate::handler) const MANY_KEYS_SINCE: i16 = 4;
 
-/// The types of keys (KIP-98); share groups, 2, are not known here.
+/// The types of keys (KIP-98). Share groups use `GROUP`. Only Kafka's brokers send type 2, to
+/// find a share coordinator, which Millrace does not have.
 const GROUP: i8 = 0;
 pub(in crate::handler) const TRANSACTION: i8 = 1;
 

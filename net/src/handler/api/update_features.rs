@@ -38,14 +38,14 @@ pub(in crate::handler) async fn update_features(
             error_message: Some(text_of(&refusal).into()),
         });
     }
-    let is_named = |feature: &Feature| {
-        request.feature_updates.iter().any(|update| &*update.feature == feature.name())
-    };
+    let is_named =
+        |name: &str| request.feature_updates.iter().any(|update| &*update.feature == name);
     let names_each = version <= EACH_UNTIL;
-    let named = Feature::ALL.into_iter().filter(|feature| names_each && is_named(feature));
+    let all = Feature::ALL.map(Feature::name).into_iter().chain(Feature::FIXED.map(|it| it.0));
+    let named = all.filter(|name| names_each && is_named(name));
     let results = named.map(|feature| {
         filled!(UpdatableFeatureResult {
-            feature: feature.name().into(),
+            feature: feature.into(),
             error_message: Some("NONE".into()),
         })
     });

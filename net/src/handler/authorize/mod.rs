@@ -10,6 +10,7 @@ mod cluster;
 mod configs;
 mod groups;
 mod offsets;
+mod share_groups;
 mod topics;
 mod transactions;
 

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use millrace_engine::{
     group::{
-        OFFSETS_TOPIC, State,
-        call::{Call, DescribedMember, GroupResponse, Listed, Outcome, Refusal},
+        ListGroups, OFFSETS_TOPIC, State,
+        call::{Call, DescribedMember, GroupResponse, Listing, Outcome, Refusal},
     },
     types::{PartitionIndex, TopicPartition},
 };
@@ -115,31 +115,22 @@ pub(in crate::handler) async fn list_groups(
     let image = broker.image();
     // No group was ever asked for.
     let Some(topic) = image.topic(OFFSETS_TOPIC) else { return ListGroupsResponse::default() };
-    let states = State::ALL.into_iter().filter(|state| names(&request.states_filter, state.name()));
-    let states: Vec<State> = states.collect();
+    let (states, types) = (Filter::of(&request.states_filter), Filter::of(&request.types_filter));
     let partitions = (0..).map(PartitionIndex).take(topic.partitions.len());
     let coordinators = partitions.map(|partition| TopicPartition { topic: topic.id, partition });
     let coordinators: Vec<_> = coordinators.filter(|it| broker.is_asked_about(*it)).collect();
     let list = async |coordinator: &TopicPartition| {
-        let mut outcome = broker.shard.call_group(*coordinator, Call::List).await;
-        if let Ok(GroupResponse::Listed(groups)) = &mut outcome {
-            groups.retain(|group| {
-                let has_type = names(&request.types_filter, group.group_type.name());
-                has_type && states.contains(&group.state)
-            });
-        }
-        outcome
+        let mut groups = broker.shard.ask_groups_of(*coordinator, ListGroups).await?;
+        groups.retain(|group| types.passes(group.group_type) && states.passes(group.state));
+        Ok(groups)
     };
     let mut groups = Vec::new();
     for outcome in gather(&broker.describing, &coordinators, list).await {
         match outcome {
-            Some(Ok(GroupResponse::Listed(listed))) => {
-                groups.extend(listed.into_iter().map(list_one))
-            }
+            Some(Ok(listed)) => groups.extend(listed.into_iter().map(list_one)),
             // Whoever coordinates those groups lists them; of a log that cannot be read nobody
             // does.
             Some(Err(Refusal::NotCoordinator | Refusal::Unreadable)) => {}
-            Some(Ok(_)) => return unlisted(ErrorCode::UnknownServerError),
             Some(Err(refusal)) => return unlisted(code_of_group_refusal(&refusal)),
             // There are too many for one answer; a filter may help.
             None => return unlisted(ErrorCode::InvalidRequest),
@@ -148,17 +139,25 @@ pub(in crate::handler) async fn list_groups(
     filled!(ListGroupsResponse { groups: groups })
 }
 
-/// Whether a filter lets `name` pass, as an empty one does every name; the case does not matter.
-fn names(filter: &[StrBytes], name: &str) -> bool {
-    filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
+/// The wanted states or types, in lower case. An empty filter passes every name.
+struct Filter(BTreeSet<String>);
+
+impl Filter {
+    fn of(names: &[StrBytes]) -> Self {
+        Self(names.iter().map(|name| name.trim().to_ascii_lowercase()).collect())
+    }
+
+    fn passes(&self, name: &str) -> bool {
+        self.0.is_empty() || self.0.contains(&name.to_ascii_lowercase())
+    }
 }
 
-fn list_one(group: Listed) -> ListedGroup {
+fn list_one(group: Listing) -> ListedGroup {
     filled!(ListedGroup {
         group_id: group.group.into(),
         protocol_type: group.protocol_type.into(),
-        group_state: group.state.name().into(),
-        group_type: group.group_type.name().into(),
+        group_state: group.state.into(),
+        group_type: group.group_type.into(),
     })
 }
 
@@ -192,6 +191,7 @@ mod tests {
     #[test]
     fn filters_pass_names_whatever_their_case() {
         let filter = |names: &[&str]| names.iter().map(|name| (*name).into()).collect::<Vec<_>>();
+        let names = |filter: &[StrBytes], name| Filter::of(filter).passes(name);
         assert!(names(&[], "Stable"));
         assert!(names(&filter(&["empty", " sTABLE"]), "Stable"));
         assert!(!names(&filter(&["Empty", ""]), "Stable"));

@@ -7,7 +7,7 @@
 use std::future::Future;
 
 use millrace_engine::group::call::{
-    Committed, Described, DescribedMember, GroupResponse, Listed, Outcome,
+    Committed, Described, DescribedMember, GroupResponse, Listing, Refusal,
     consumer::{DescribedConsumer, DescribedConsumers},
 };
 
@@ -21,18 +21,26 @@ use crate::{
 };
 
 /// Of a topic's name, in bytes: most are shorter.
-const TOPIC_NAME_BYTES: usize = 64;
+pub(super) const TOPIC_NAME_BYTES: usize = 64;
+
+/// A coordinator's response that counts towards the budget.
+pub(super) trait Weighed {
+    /// Its approximate memory: as the coordinator returns it or as it is sent, whichever is more.
+    fn bytes(&self) -> usize;
+}
+
+type Outcome<T = GroupResponse> = Result<T, Refusal>;
 
 /// What coordinators answer about each of `named`, in that order; `None` where there was no room
 /// any more. `turns` are those of the long answers. What is returned is to be encoded before
 /// anything else is waited for.
-pub(super) async fn gather<'a, N, F>(
+pub(super) async fn gather<'a, N, T: Weighed, F>(
     permits: &Semaphore,
     named: &'a [N],
     ask: impl Fn(&'a N) -> F,
-) -> Vec<Option<Outcome>>
+) -> Vec<Option<Outcome<T>>>
 where
-    F: Future<Output = Outcome>,
+    F: Future<Output = Outcome<T>>,
 {
     // Who waits for a turn holds nothing meanwhile, and asks anew.
     if let Ok(all) = gather_within(DESCRIBED_AT_ONCE_BYTES, named, &ask).await {
@@ -43,16 +51,16 @@ where
 }
 
 /// All answers, or as an error those that came until they took more than `room_bytes`.
-async fn gather_within<'a, N, F>(
+async fn gather_within<'a, N, T: Weighed, F>(
     mut room_bytes: usize,
     named: &'a [N],
     ask: &impl Fn(&'a N) -> F,
-) -> Result<Vec<Option<Outcome>>, Vec<Option<Outcome>>>
+) -> Result<Vec<Option<Outcome<T>>>, Vec<Option<Outcome<T>>>>
 where
-    F: Future<Output = Outcome>,
+    F: Future<Output = Outcome<T>>,
 {
-    let mut outcomes: Vec<Option<Outcome>> = named.iter().map(|_| None).collect();
-    let take = |place: usize, outcome: Outcome| {
+    let mut outcomes: Vec<Option<Outcome<T>>> = named.iter().map(|_| None).collect();
+    let take = |place: usize, outcome: Outcome<T>| {
         let Some(left) = room_bytes.checked_sub(held_bytes(&outcome)) else { return false };
         room_bytes = left;
         outcomes[place] = Some(outcome);
@@ -61,20 +69,26 @@ where
     if fan_out::while_taken(named, ask, take).await { Ok(outcomes) } else { Err(outcomes) }
 }
 
-/// Memory of what is answered about one group, in bytes, about: as the coordinator says it or as
-/// the response does, whichever is more.
-fn held_bytes(outcome: &Outcome) -> usize {
-    let told = match outcome {
-        Ok(GroupResponse::Offsets(offsets)) => offsets.iter().map(offset_bytes).sum(),
-        Ok(GroupResponse::StableOffsets(offsets)) => {
-            offsets.iter().map(|it| offset_bytes(&it.0)).sum()
+fn held_bytes<T: Weighed>(outcome: &Outcome<T>) -> usize {
+    size_of::<Option<Outcome<T>>>() + outcome.as_ref().map_or(0, T::bytes)
+}
+
+impl Weighed for GroupResponse {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Offsets(offsets) => offsets.iter().map(offset_bytes).sum(),
+            Self::StableOffsets(offsets) => offsets.iter().map(|it| offset_bytes(&it.0)).sum(),
+            Self::Described(group) => described_bytes(group),
+            Self::ConsumersDescribed(group) => consumers_bytes(group),
+            _ => 0,
         }
-        Ok(GroupResponse::Described(group)) => described_bytes(group),
-        Ok(GroupResponse::ConsumersDescribed(group)) => consumers_bytes(group),
-        Ok(GroupResponse::Listed(groups)) => groups.iter().map(listed_bytes).sum(),
-        _ => 0,
-    };
-    size_of::<Option<Outcome>>() + told
+    }
+}
+
+impl Weighed for Vec<Listing> {
+    fn bytes(&self) -> usize {
+        self.iter().map(listed_bytes).sum()
+    }
 }
 
 fn offset_bytes(offset: &Committed) -> usize {
@@ -106,7 +120,7 @@ fn consumers_bytes(group: &DescribedConsumers) -> usize {
     group.members.iter().map(member_bytes).sum()
 }
 
-fn listed_bytes(group: &Listed) -> usize {
+fn listed_bytes(group: &Listing) -> usize {
     size_of::<ListedGroup>() + group.group.len() + group.protocol_type.len()
 }
 

@@ -11,6 +11,8 @@ mod join;
 mod members;
 mod offset_commit;
 mod offset_fetch;
+mod share;
+mod share_offsets;
 mod sync;
 mod txn_offset_commit;
 
@@ -31,6 +33,10 @@ pub(in crate::handler) use self::{
     members::{heartbeat, leave_group},
     offset_commit::{offset_commit, offset_delete},
     offset_fetch::{GROUP_ERROR_SINCE, MANY_GROUPS_SINCE, offset_fetch},
+    share::{share_group_describe, share_group_heartbeat, share_heartbeat_of},
+    share_offsets::{
+        alter_share_group_offsets, delete_share_group_offsets, describe_share_group_offsets,
+    },
     sync::{sync_group, syncing},
     txn_offset_commit::txn_offset_commit,
 };

@@ -1,0 +1,41 @@
+//! Requests that have their own type of response. Unlike a [`Call`](super::call::Call), such a
+//! request never waits for other members.
+
+use super::{
+    Actions, Coordinator, Now,
+    call::{Listing, Refusal},
+};
+
+/// A request to a group coordinator.
+pub trait GroupRequest: Send + Sync + 'static {
+    /// The response. It may be sent once the request's records and all earlier ones are durable.
+    type Response: Send + Sync + 'static;
+
+    /// Applies the request, and adds its records and work to `out`.
+    ///
+    /// # Errors
+    /// The coordinator's refusal.
+    fn serve(
+        self,
+        coordinator: &mut Coordinator,
+        now: Now,
+        out: &mut Actions,
+    ) -> Result<Self::Response, Refusal>;
+}
+
+/// ListGroups: the groups of one coordinator, of all types.
+#[derive(Clone, Copy, Debug)]
+pub struct ListGroups;
+
+impl GroupRequest for ListGroups {
+    type Response = Vec<Listing>;
+
+    fn serve(
+        self,
+        coordinator: &mut Coordinator,
+        _: Now,
+        _: &mut Actions,
+    ) -> Result<Vec<Listing>, Refusal> {
+        Ok(coordinator.listings())
+    }
+}

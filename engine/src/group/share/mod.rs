@@ -1,0 +1,235 @@
+//! A share group (KIP-932) at its coordinator: the members, and the stored share-partitions.
+//!
+//! An assignment only tells a member where to fetch. Locks at the partition's leader keep members
+//! apart, so nothing is revoked, and a member reaches its target with one heartbeat.
+
+mod assignor;
+pub mod call;
+pub(super) mod record;
+mod snapshot;
+mod states;
+
+use std::{collections::BTreeSet, sync::Arc};
+
+pub(crate) use self::snapshot::*;
+use self::{
+    call::{Described, DescribedMember, Heartbeat, Profile},
+    record::{Part, Share, epoch_record},
+    states::States,
+};
+use super::{
+    Done, State,
+    assignor::Assignment,
+    call::{
+        Refusal,
+        consumer::{HeartbeatResponse, epoch},
+    },
+    context::Context,
+    members::{Member, Members, Replayed, Report},
+    record::{Record, consumer::Epoch},
+    topics::{TopicSummary, View},
+};
+use crate::types::{Offset, TopicId, TopicPartition};
+
+const SESSION_TIMEOUT: &str = "share.session.timeout.ms";
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Group {
+    members: Members<Share>,
+    /// The hash of the subscribed topics at the start of the group epoch.
+    metadata_hash: i64,
+    /// The version of the metadata that was last compared with that hash.
+    seen_version: Option<u64>,
+    pub(super) states: States,
+}
+
+impl Group {
+    pub(super) fn new(id: &str) -> Self {
+        let (members, states) = (Members::new(id), States::new(id));
+        Self { members, metadata_hash: 0, seen_version: None, states }
+    }
+
+    pub(super) fn members(&self) -> &Members<Share> {
+        &self.members
+    }
+
+    pub(super) fn is_unborn(&self) -> bool {
+        self.members.is_unborn() && self.states.bytes() == 0
+    }
+
+    /// Kafka's tools know no other states of a share group.
+    pub(super) fn state(&self) -> State {
+        if self.members.is_empty() { State::Empty } else { State::Stable }
+    }
+
+    pub(super) fn replay(&mut self, part: Part) {
+        match part {
+            Part::Epoch(epoch) => {
+                let Epoch { epoch, metadata_hash } = epoch.unwrap_or_default();
+                self.metadata_hash = metadata_hash;
+                self.members.replay(Replayed::Epoch(epoch));
+            }
+            Part::Members(record) => self.members.replay(record),
+            Part::State(partition, state) => self.states.set(partition, state),
+        }
+    }
+
+    /// Starts the sessions of the replayed members.
+    pub(super) fn begin(&mut self, context: &Context<'_>) {
+        let timeout_ms = context.setting(self.members.group(), SESSION_TIMEOUT);
+        self.members.begin(context.now.monotonic_ms, timeout_ms);
+        self.members.count_all(context.memory);
+    }
+
+    /// Adds the tombstones of all records except those of share-partitions.
+    pub(super) fn erase(&self, records: &mut Vec<Record>) {
+        self.members.erase(records);
+        records.push(epoch_record(self.members.group(), None));
+    }
+
+    /// A member joins, stays or leaves.
+    pub(super) fn heartbeat(
+        &mut self,
+        mut request: Heartbeat,
+        context: &mut Context<'_>,
+    ) -> Result<HeartbeatResponse, Refusal> {
+        let (member_id, sent) = (std::mem::take(&mut request.member_id), request.epoch);
+        let (id, group, nothing) = (&*member_id, self.members.group(), Assignment::new());
+        match self.members.get(id) {
+            None if sent != epoch::JOIN => return Err(Refusal::UnknownMember),
+            None => {
+                let max_size = context.setting(group, "group.share.max.size");
+                self.members.check_capacity(id, usize::try_from(max_size).unwrap_or(0))?;
+            }
+            Some(_) if sent == epoch::LEAVE => {
+                self.remove(&[id.into()], context);
+                return Ok(HeartbeatResponse { member_id, epoch: sent, ..Default::default() });
+            }
+            Some(member) => member.progress().check_epoch(sent, Some(&nothing))?,
+        }
+        let timeout_ms = context.setting(group, SESSION_TIMEOUT);
+        let heartbeat_interval_ms = context.setting(group, "share.heartbeat.interval.ms");
+        let (asks, before) = (request.topics.is_some(), self.members.get(id).map(Member::profile));
+        let profile = profile_of(request, before.cloned().unwrap_or_default());
+        self.members.check_profile(id, before, &profile, context)?;
+        // Nothing fails from here on.
+        let before = self.members.set_profile(id, profile.clone(), context);
+        let has_resubscribed = before.is_some_and(|before| before.topics != profile.topics);
+        if has_resubscribed || self.members.epoch() == 0 || self.has_new_topics(context.view) {
+            self.next_epoch(context);
+        }
+        self.assign(context);
+        let view = context.view;
+        let subscribes =
+            &|id: &TopicId| view.by_id(*id).is_some_and(|it| profile.topics.contains(&*it.name));
+        let report = Report { owned: Some(&nothing), subscribes, has_resubscribed };
+        let has_missed_response = sent != self.members.member(id).progress().epoch;
+        let has_changed = self.members.reconcile(id, &report, context);
+        self.members.update(id, |member| member.heard_of(context.now.monotonic_ms, timeout_ms));
+        let progress = self.members.member(id).progress();
+        let is_told = asks || has_changed || has_missed_response;
+        let (epoch, assignment) = (progress.epoch, is_told.then(|| progress.assigned.clone()));
+        Ok(HeartbeatResponse { member_id, epoch, heartbeat_interval_ms, assignment })
+    }
+
+    /// Removes the members whose sessions have ended.
+    pub(super) fn expire(&mut self, context: &mut Context<'_>) {
+        let overdue = self.members.overdue(context.now.monotonic_ms);
+        if !overdue.is_empty() {
+            self.remove(&overdue, context);
+        }
+    }
+
+    fn remove(&mut self, ids: &[Arc<str>], context: &mut Context<'_>) {
+        for id in ids {
+            self.members.remove(id, &mut context.out.records);
+        }
+        self.next_epoch(context);
+    }
+
+    fn summarize(&self, view: &View) -> TopicSummary {
+        let names = self.members.profiles().flat_map(|profile| &profile.topics);
+        view.summarize(names.map(String::as_str).collect::<BTreeSet<_>>())
+    }
+
+    /// Whether a subscribed topic has appeared, grown or vanished in this epoch.
+    fn has_new_topics(&mut self, view: &View) -> bool {
+        self.seen_version.replace(view.version()) != Some(view.version())
+            && self.summarize(view).hash != self.metadata_hash
+    }
+
+    fn next_epoch(&mut self, context: &mut Context<'_>) {
+        self.metadata_hash = self.summarize(context.view).hash;
+        let epoch = Epoch { epoch: self.members.raise_epoch(), metadata_hash: self.metadata_hash };
+        context.out.records.push(epoch_record(self.members.group(), Some(epoch)));
+    }
+
+    fn assign(&mut self, context: &mut Context<'_>) {
+        if !self.members.needs_targets() {
+            return;
+        }
+        let names: usize = self.members.profiles().map(|profile| profile.topics.len()).sum();
+        let steps = self.members.len() + names + self.summarize(context.view).partitions;
+        let is_quick = steps <= context.settings.assign_steps_max;
+        if !is_quick && self.members.start_with_empty_targets(&mut context.out.records) {
+            self.next_epoch(context);
+        }
+        let view = context.view.clone();
+        self.members.assign(is_quick, move |members| assignor::assign(members, &view), context);
+    }
+
+    /// Takes targets from the compute pool.
+    pub(super) fn take(&mut self, done: Done, context: &mut Context<'_>) {
+        if let Done::Assigned(assigned) = done
+            && self.members.take_assigned(assigned, |_| None, &mut context.out.records)
+        {
+            self.assign(context);
+        }
+    }
+
+    /// Refuses to change offsets under members, which may hold locks.
+    pub(super) fn check_empty(&self) -> Result<(), Refusal> {
+        if self.members.is_empty() { Ok(()) } else { Err(Refusal::NotEmpty) }
+    }
+
+    pub(super) fn reset(
+        &mut self,
+        starts: &[(TopicPartition, Offset)],
+        context: &mut Context<'_>,
+    ) -> Result<(), Refusal> {
+        self.check_empty()?;
+        self.states.reset(starts, context)?;
+        if !starts.is_empty() {
+            self.next_epoch(context);
+        }
+        Ok(())
+    }
+
+    pub(super) fn described(&self) -> Described {
+        let members = self.members.iter().map(|(id, member)| DescribedMember {
+            member_id: id.to_string(),
+            epoch: member.progress().epoch,
+            profile: (**member.profile()).clone(),
+            assigned: member.progress().assigned.clone(),
+        });
+        Described {
+            state: self.state(),
+            epoch: self.members.epoch(),
+            assignment_epoch: self.members.target_epoch(),
+            members: members.collect(),
+        }
+    }
+}
+
+/// `before` with the changes of a heartbeat. Most have none, and copy nothing.
+fn profile_of(request: Heartbeat, before: Arc<Profile>) -> Arc<Profile> {
+    let Heartbeat { rack_id, client_id, client_host, topics, .. } = request;
+    let rack_id = rack_id.or_else(|| before.rack_id.clone());
+    let is_same_client = client_id == before.client_id && client_host == before.client_host;
+    if topics.is_none() && is_same_client && rack_id == before.rack_id {
+        return before;
+    }
+    let topics = topics.unwrap_or_else(|| before.topics.clone());
+    Arc::new(Profile { rack_id, client_id, client_host, topics })
+}

@@ -1,0 +1,115 @@
+//! Takes each request about a share group to that group.
+
+use std::collections::BTreeSet;
+
+use super::{
+    Actions, Coordinator, GroupRequest, Now,
+    call::{
+        Refusal,
+        consumer::{HeartbeatResponse, epoch},
+    },
+    context::Context,
+    coordinator::named,
+    entry::Group,
+    share::{
+        self, Opened, StateError,
+        call::{
+            DeleteOffsets, Describe, DescribeOffsets, Described, Heartbeat, Open, Position,
+            ResetOffsets, Save,
+        },
+    },
+};
+use crate::types::TopicId;
+
+type Served<R> = Result<<R as GroupRequest>::Response, Refusal>;
+
+impl Coordinator {
+    /// Runs `work` on a share group. With `creates`, an unused ID becomes one. As in Kafka, a group
+    /// of another type never does, even if it is empty.
+    fn with_share<T>(
+        &mut self,
+        id: &str,
+        creates: bool,
+        now: Now,
+        out: &mut Actions,
+        work: impl FnOnce(&mut share::Group, &mut Context<'_>) -> T,
+    ) -> Result<T, Refusal> {
+        self.with_new(named(id)?, now, out, |entry, context| {
+            if creates && entry.is_unborn() {
+                entry.group = Group::Share(share::Group::new(id));
+            }
+            let Group::Share(share) = &mut entry.group else { return Err(Refusal::NoSuchGroup) };
+            Ok(work(share, context))
+        })
+    }
+}
+
+impl GroupRequest for Heartbeat {
+    type Response = HeartbeatResponse;
+
+    fn serve(self, coordinator: &mut Coordinator, now: Now, out: &mut Actions) -> Served<Self> {
+        let (id, joins) = (self.group.clone(), self.epoch == epoch::JOIN);
+        coordinator.with_share(&id, joins, now, out, |it, context| it.heartbeat(self, context))?
+    }
+}
+
+impl GroupRequest for Describe {
+    type Response = Described;
+
+    fn serve(self, coordinator: &mut Coordinator, now: Now, out: &mut Actions) -> Served<Self> {
+        coordinator.with_share(&self.group, false, now, out, |share, _| share.described())
+    }
+}
+
+impl GroupRequest for DescribeOffsets {
+    type Response = Vec<Position>;
+
+    fn serve(self, coordinator: &mut Coordinator, _: Now, _: &mut Actions) -> Served<Self> {
+        Ok(match coordinator.group(&self.group) {
+            Some(Group::Share(share)) => share.states.positions(self.partitions.as_ref()),
+            _ => Vec::new(),
+        })
+    }
+}
+
+impl GroupRequest for ResetOffsets {
+    type Response = ();
+
+    fn serve(self, coordinator: &mut Coordinator, now: Now, out: &mut Actions) -> Served<Self> {
+        let Self { group, starts } = self;
+        coordinator.with_share(&group, true, now, out, |it, context| it.reset(&starts, context))?
+    }
+}
+
+impl GroupRequest for DeleteOffsets {
+    type Response = BTreeSet<TopicId>;
+
+    fn serve(self, coordinator: &mut Coordinator, now: Now, out: &mut Actions) -> Served<Self> {
+        coordinator.with_share(&self.group, false, now, out, |share, context| {
+            share.check_empty()?;
+            Ok(share.states.remove_topics(|id| self.topics.contains(&id), &mut context.out.records))
+        })?
+    }
+}
+
+impl GroupRequest for Open {
+    type Response = Result<Opened, StateError>;
+
+    fn serve(self, coordinator: &mut Coordinator, now: Now, out: &mut Actions) -> Served<Self> {
+        let opened = coordinator.with_share(&self.group, false, now, out, |share, context| {
+            share.states.open(&self, context)
+        });
+        Ok(opened.unwrap_or(Err(StateError::NoGroup)))
+    }
+}
+
+impl GroupRequest for Save {
+    type Response = Result<(), StateError>;
+
+    fn serve(self, coordinator: &mut Coordinator, now: Now, out: &mut Actions) -> Served<Self> {
+        let id = self.group.clone();
+        let saved = coordinator
+            .with_share(&id, false, now, out, |share, context| share.states.save(self, context));
+        Ok(saved.unwrap_or(Err(StateError::Fenced)))
+    }
+}

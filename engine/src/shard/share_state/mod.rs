@@ -1,0 +1,123 @@
+//! Opens and saves share-partitions at their group's coordinator, on any shard or node.
+//!
+//! Each function makes one attempt. After `Unavailable`, its request may still take effect.
+#![allow(dead_code, reason = "until records are delivered")]
+
+pub(super) mod peer;
+
+use self::peer::{Body, StateRequest, StateResponse};
+use super::{Shard, requests::Request, transactions::routing::RemoteLeaders};
+use crate::{
+    group::share::{
+        Opened, Snapshot, StateError, Token,
+        call::{Open, Save},
+    },
+    io::{Env, race},
+    limits::SHARE_STATE_TIMEOUT,
+    types::{LeaderEpoch, Offset, TopicPartition},
+};
+
+impl<E: Env> Shard<E> {
+    /// Takes over a share-partition. The new token is durable, and all earlier ones are void.
+    pub(super) async fn open_share_state(
+        &self,
+        group: &str,
+        partition: TopicPartition,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<Opened, StateError> {
+        let target = self.coordinator_of(group).ok_or(StateError::NoGroup)?;
+        let body = Body::Open { group: group.to_owned(), partition, leader_epoch };
+        match self.send_state_request(target, body).await? {
+            StateResponse::Opened(opened) => Ok(opened),
+            _ => Err(StateError::Unavailable),
+        }
+    }
+
+    /// Completes when this snapshot, or one with a higher `number`, is durable.
+    pub(super) async fn save_share_state(
+        &self,
+        group: &str,
+        partition: TopicPartition,
+        token: Token,
+        number: u64,
+        snapshot: Snapshot,
+    ) -> Result<(), StateError> {
+        let (group, snapshot) = (group.to_owned(), Some(snapshot));
+        self.send_save(Save { group, partition, token, number, snapshot }).await
+    }
+
+    /// Checks that the token is not void. It writes nothing.
+    pub(super) async fn check_share_token(
+        &self,
+        group: &str,
+        partition: TopicPartition,
+        token: Token,
+    ) -> Result<(), StateError> {
+        let group = group.to_owned();
+        self.send_save(Save { group, partition, token, number: 0, snapshot: None }).await
+    }
+
+    /// The log start and the high watermark of a partition on any node, for a share group's lag.
+    /// `None` if its leader does not respond.
+    pub async fn log_bounds(&self, partition: TopicPartition) -> Option<(Offset, Offset)> {
+        match self.send_state_request(partition, Body::Bounds).await {
+            Ok(StateResponse::Bounds(start, end)) => Some((start, end)),
+            _ => None,
+        }
+    }
+
+    async fn send_save(&self, save: Save) -> Result<(), StateError> {
+        let target = self.coordinator_of(&save.group).ok_or(StateError::Fenced)?;
+        match self.send_state_request(target, Body::Save(save)).await? {
+            StateResponse::Saved => Ok(()),
+            _ => Err(StateError::Unavailable),
+        }
+    }
+
+    async fn send_state_request(
+        &self,
+        target: TopicPartition,
+        body: Body,
+    ) -> Result<StateResponse, StateError> {
+        // An older node would close the link.
+        if self.image().share_version() == 0 {
+            return Err(StateError::Unavailable);
+        }
+        let request = StateRequest { target, body };
+        let sending = async {
+            if self.leads_here(target) {
+                return self.ask(self.owner(target), request).await;
+            }
+            let response = self.call_remote_leader(target, request.encode()).await.ok()?;
+            StateResponse::decode(&response).ok()
+        };
+        match race(sending, self.env().sleep(SHARE_STATE_TIMEOUT)).await.flatten() {
+            Some(StateResponse::Failed(error)) => Err(error),
+            response => response.ok_or(StateError::Unavailable),
+        }
+    }
+}
+
+impl<E: Env> Request<E> for StateRequest {
+    type Response = StateResponse;
+
+    async fn serve(self, shard: Shard<E>) -> StateResponse {
+        let served = match self.body {
+            Body::Open { group, partition, leader_epoch } => {
+                let token = Token(shard.env().next_u64().max(1));
+                let open = Open { group, partition, leader_epoch, token };
+                let opened = shard.ask_groups_of(self.target, open).await;
+                opened.ok().map(|it| it.map(StateResponse::Opened))
+            }
+            Body::Save(save) => {
+                let saved = shard.ask_groups_of(self.target, save).await;
+                saved.ok().map(|it| it.map(|()| StateResponse::Saved))
+            }
+            Body::Bounds => shard.find(self.target).filter(|it| it.leads()).map(|partition| {
+                let offsets = partition.log().offsets();
+                Ok(StateResponse::Bounds(offsets.log_start(), offsets.high_watermark()))
+            }),
+        };
+        served.unwrap_or(Err(StateError::Unavailable)).unwrap_or_else(StateResponse::Failed)
+    }
+}

@@ -1,0 +1,165 @@
+//! The requests between a partition's leader and a share group's coordinator, which may be on
+//! different nodes. docs/format-peer.md has the bytes.
+
+use crate::{
+    coordination::record::{Reader, RecordError, Writer},
+    group::share::{Opened, Snapshot, StateError, Token, call::Save},
+    types::{LeaderEpoch, Offset, TopicPartition},
+};
+
+const OPEN: i16 = 2;
+const SAVE: i16 = 3;
+const BOUNDS: i16 = 4;
+
+/// The errors, with the codes that take the place of a response's kind.
+const ERRORS: [(i16, StateError); 4] = [
+    (-1, StateError::Unavailable),
+    (-2, StateError::Fenced),
+    (-3, StateError::NoGroup),
+    (-4, StateError::Full),
+];
+
+/// A request to the leader of `target`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::shard) struct StateRequest {
+    pub(super) target: TopicPartition,
+    pub(super) body: Body,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Body {
+    /// To a coordinator.
+    Open { group: String, partition: TopicPartition, leader_epoch: LeaderEpoch },
+    /// To a coordinator.
+    Save(Save),
+    /// To the leader of any partition: its log start and high watermark.
+    Bounds,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::shard) enum StateResponse {
+    Opened(Opened),
+    Saved,
+    Bounds(Offset, Offset),
+    Failed(StateError),
+}
+
+impl StateRequest {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::new(match self.body {
+            Body::Open { .. } => OPEN,
+            Body::Save(_) => SAVE,
+            Body::Bounds => BOUNDS,
+        });
+        out.partition(self.target);
+        match &self.body {
+            Body::Open { group, partition, leader_epoch } => {
+                out.string(group);
+                out.partition(*partition);
+                out.i32(leader_epoch.0);
+            }
+            Body::Save(save) => {
+                out.string(&save.group);
+                out.partition(save.partition);
+                out.i64(save.token.0.cast_signed());
+                out.i64(save.number.cast_signed());
+                Snapshot::write(save.snapshot.as_ref(), &mut out);
+            }
+            Body::Bounds => {}
+        }
+        out.finish()
+    }
+
+    pub(in crate::shard) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
+        let mut from = Reader::new(bytes);
+        let (kind, target) = (from.i16()?, from.partition()?);
+        let body = match kind {
+            OPEN => Body::Open {
+                group: from.string()?.to_owned(),
+                partition: from.partition()?,
+                leader_epoch: LeaderEpoch(from.i32()?),
+            },
+            SAVE => Body::Save(Save {
+                group: from.string()?.to_owned(),
+                partition: from.partition()?,
+                token: Token(from.i64()?.cast_unsigned()),
+                number: from.i64()?.cast_unsigned(),
+                snapshot: Snapshot::read(&mut from)?,
+            }),
+            BOUNDS => Body::Bounds,
+            _ => return Err(RecordError),
+        };
+        Ok(Self { target, body })
+    }
+}
+
+impl StateResponse {
+    pub(in crate::shard) fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::new(match self {
+            Self::Opened(_) => OPEN,
+            Self::Saved => SAVE,
+            Self::Bounds(..) => BOUNDS,
+            Self::Failed(error) => ERRORS.iter().find(|it| it.1 == *error).map_or(-1, |it| it.0),
+        });
+        match self {
+            Self::Opened(Opened { token, snapshot }) => {
+                out.i64(token.0.cast_signed());
+                Snapshot::write(snapshot.as_ref(), &mut out);
+            }
+            Self::Bounds(start, end) => {
+                out.i64(start.0);
+                out.i64(end.0);
+            }
+            Self::Saved | Self::Failed(_) => {}
+        }
+        out.finish()
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
+        let mut from = Reader::new(bytes);
+        Ok(match from.i16()? {
+            OPEN => Self::Opened(Opened {
+                token: Token(from.i64()?.cast_unsigned()),
+                snapshot: Snapshot::read(&mut from)?,
+            }),
+            SAVE => Self::Saved,
+            BOUNDS => Self::Bounds(Offset(from.i64()?), Offset(from.i64()?)),
+            code => Self::Failed(ERRORS.iter().find(|it| it.0 == code).ok_or(RecordError)?.1),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        fuzz::{damage, reaching_runs},
+        group::share::{RecordState, Run},
+    };
+
+    #[test]
+    fn messages_round_trip_and_corrupt_ones_do_not_panic() {
+        let (partition, token) = (TopicPartition::default(), Token(u64::MAX));
+        let runs = vec![Run { length: 3, state: RecordState::Rejected, deliveries: 2 }];
+        let snapshot = Some(Snapshot { start: Offset(7), runs });
+        let opened = StateResponse::Opened(Opened { token, snapshot: snapshot.clone() });
+        let save = Body::Save(Save { group: "g".into(), partition, token, number: 4, snapshot });
+        let open = Body::Open { group: "g".into(), partition, leader_epoch: LeaderEpoch(5) };
+        let mut all = Vec::new();
+        for body in [open, save, Body::Bounds] {
+            let request = StateRequest { target: partition, body };
+            all.push(request.encode());
+            assert_eq!(StateRequest::decode(&request.encode()), Ok(request));
+        }
+        let responses = [opened, StateResponse::Saved, StateResponse::Bounds(Offset(1), Offset(2))];
+        for response in responses.into_iter().chain(ERRORS.map(|it| StateResponse::Failed(it.1))) {
+            all.push(response.encode());
+            assert_eq!(StateResponse::decode(&response.encode()), Ok(response));
+        }
+        reaching_runs(|random| {
+            let (mut bytes, other) = (random.choose(&all).clone(), random.choose(&all).clone());
+            damage(random, &mut bytes, &other);
+            StateRequest::decode(&bytes).is_ok() | StateResponse::decode(&bytes).is_ok()
+        });
+    }
+}

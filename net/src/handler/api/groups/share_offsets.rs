@@ -1,0 +1,223 @@
+//! DescribeShareGroupOffsets (key 90), AlterShareGroupOffsets (key 91) and DeleteShareGroupOffsets
+//! (key 92).
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use millrace_engine::{
+    group::share::call::{DeleteOffsets, DescribeOffsets, Position, ResetOffsets},
+    io::{Clock, race},
+    limits::SHARE_STATE_TIMEOUT,
+    meta::Image,
+    types::{Offset, PartitionIndex, TopicId, TopicPartition},
+};
+
+use super::{
+    Broker,
+    gather::{Weighed, gather},
+    share::{Failed, ask_share, failed, gathered},
+};
+use crate::{
+    handler::shared::{Peer, fan_out, filled},
+    wire::{
+        ErrorCode,
+        typed::{
+            alter_share_group_offsets::{
+                AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
+                AlterShareGroupOffsetsResponsePartition as AlteredPartition,
+                AlterShareGroupOffsetsResponseTopic as AlteredTopic,
+            },
+            delete_share_group_offsets::{
+                DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
+                DeleteShareGroupOffsetsResponseTopic as DeletedTopic,
+            },
+            describe_share_group_offsets::{
+                DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as Wanted,
+                DescribeShareGroupOffsetsResponse,
+                DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
+                DescribeShareGroupOffsetsResponsePartition as DescribedPartition,
+                DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
+            },
+            uuid,
+        },
+    },
+};
+
+/// From this version on, the response has the lag (KIP-1226).
+const LAG_SINCE: i16 = 1;
+
+const NO_PARTITION: &str = "This server does not host this topic-partition.";
+
+/// The log start and the high watermark of each partition whose leader has responded.
+type Bounds = BTreeMap<TopicPartition, (Offset, Offset)>;
+
+impl Weighed for Vec<Position> {
+    fn bytes(&self) -> usize {
+        self.iter().map(|position| size_of::<DescribedPartition>() + position.bytes()).sum()
+    }
+}
+
+fn id_of(image: &Image, topic: &str) -> TopicId {
+    image.topic(topic).map_or(TopicId::NONE, |topic| topic.id)
+}
+
+fn partition_of(image: &Image, topic: &str, index: i32) -> Option<TopicPartition> {
+    let (topic, partition) = (image.topic(topic)?, PartitionIndex(index));
+    topic.partition(partition).map(|_| TopicPartition { topic: topic.id, partition })
+}
+
+fn unknown(text: &str) -> Failed {
+    (ErrorCode::UnknownTopicOrPartition.code(), Some(text.into()))
+}
+
+pub(in crate::handler) async fn describe_share_group_offsets(
+    broker: &Broker,
+    _peer: &Peer,
+    version: i16,
+    request: DescribeShareGroupOffsetsRequest,
+) -> DescribeShareGroupOffsetsResponse {
+    let image = &*broker.image();
+    let ask = async |wanted: &Wanted| {
+        let partitions = wanted.topics.as_ref().map(|topics| {
+            let named = topics.iter().flat_map(|topic| {
+                topic.partitions.iter().filter_map(|at| partition_of(image, &topic.topic_name, *at))
+            });
+            named.collect()
+        });
+        let group = wanted.group_id.to_string();
+        let request = filled!(DescribeOffsets { group: group, partitions: partitions });
+        ask_share(broker, &wanted.group_id, request).await
+    };
+    let mut bounds = Bounds::new();
+    if version >= LAG_SINCE {
+        // The snapshots are read twice, so that none is held while leaders are awaited.
+        let outcomes = gather(&broker.describing, &request.groups, &ask).await;
+        let positions = outcomes.into_iter().flatten().flatten().flatten();
+        bounds = bounds_of(broker, positions.map(|it| it.partition).collect()).await;
+    }
+    let outcomes = gather(&broker.describing, &request.groups, &ask).await;
+    let groups = request.groups.iter().zip(outcomes).map(|(wanted, outcome)| {
+        let mut group = filled!(DescribedGroup { group_id: wanted.group_id.clone() });
+        match gathered(outcome) {
+            Ok(positions) => group.topics = described(image, wanted, &positions, &bounds),
+            Err(failed) => (group.error_code, group.error_message) = failed,
+        }
+        group
+    });
+    filled!(DescribeShareGroupOffsetsResponse { groups: groups.collect() })
+}
+
+/// A silent leader costs one timeout, however many partitions it has.
+async fn bounds_of(broker: &Broker, partitions: BTreeSet<TopicPartition>) -> Bounds {
+    let bounds = RefCell::new(Bounds::new());
+    let ask = async |id| {
+        let found = broker.shard.log_bounds(id).await;
+        bounds.borrow_mut().extend(found.map(|found| (id, found)));
+    };
+    race(fan_out::answers(partitions, &ask), broker.shard.env().sleep(SHARE_STATE_TIMEOUT)).await;
+    bounds.into_inner()
+}
+
+/// `positions` are sorted. As in Kafka, a partition without one is no error, even if it is unknown.
+fn described(
+    image: &Image,
+    wanted: &Wanted,
+    positions: &[Position],
+    bounds: &Bounds,
+) -> Vec<DescribedTopic> {
+    let known = |it: &Position| {
+        filled!(DescribedPartition {
+            partition_index: it.partition.partition.0,
+            start_offset: it.start().0,
+            leader_epoch: it.leader_epoch.0,
+            lag: bounds.get(&it.partition).map_or(-1, |(start, end)| it.lag(*start, *end)),
+        })
+    };
+    let topic = |name: &str, partitions| {
+        let id = uuid(id_of(image, name));
+        filled!(DescribedTopic { topic_name: name.into(), topic_id: id, partitions: partitions })
+    };
+    let Some(topics) = &wanted.topics else {
+        let by_topic = positions.chunk_by(|one, next| one.partition.topic == next.partition.topic);
+        let topics = by_topic.filter_map(|positions| {
+            let name = &image.topic_by_id(positions[0].partition.topic)?.name;
+            Some(topic(name, positions.iter().map(known).collect()))
+        });
+        return topics.collect();
+    };
+    let named = |name: &str, index: i32| {
+        let id = partition_of(image, name, index);
+        match positions.binary_search_by_key(&id, |it| Some(it.partition)) {
+            Ok(at) => known(&positions[at]),
+            Err(_) => filled!(DescribedPartition { partition_index: index, start_offset: -1 }),
+        }
+    };
+    let topics = topics.iter().map(|it| {
+        topic(&it.topic_name, it.partitions.iter().map(|at| named(&it.topic_name, *at)).collect())
+    });
+    topics.collect()
+}
+
+pub(in crate::handler) async fn alter_share_group_offsets(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: AlterShareGroupOffsetsRequest,
+) -> AlterShareGroupOffsetsResponse {
+    let (image, unknown) = (broker.image(), unknown(NO_PARTITION));
+    let mut reset = filled!(ResetOffsets { group: request.group_id.to_string() });
+    let topics = request.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|it| {
+            let mut altered = filled!(AlteredPartition { partition_index: it.partition_index });
+            match partition_of(&image, &topic.topic_name, it.partition_index) {
+                Some(id) => reset.starts.push((id, Offset(it.start_offset))),
+                None => (altered.error_code, altered.error_message) = unknown.clone(),
+            }
+            altered
+        });
+        filled!(AlteredTopic {
+            topic_name: topic.topic_name.clone(),
+            topic_id: uuid(id_of(&image, &topic.topic_name)),
+            partitions: partitions.collect(),
+        })
+    });
+    let (topics, mut response) = (topics.collect(), AlterShareGroupOffsetsResponse::default());
+    match ask_share(broker, &request.group_id, reset).await {
+        Ok(()) => response.responses = topics,
+        Err(refusal) => (response.error_code, response.error_message) = failed(&refusal),
+    }
+    response
+}
+
+pub(in crate::handler) async fn delete_share_group_offsets(
+    broker: &Broker,
+    _peer: &Peer,
+    _version: i16,
+    request: DeleteShareGroupOffsetsRequest,
+) -> DeleteShareGroupOffsetsResponse {
+    let image = broker.image();
+    let topics = request.topics.iter().map(|it| id_of(&image, &it.topic_name)).collect();
+    let delete = filled!(DeleteOffsets { group: request.group_id.to_string(), topics: topics });
+    let mut response = DeleteShareGroupOffsetsResponse::default();
+    let deleted = match ask_share(broker, &request.group_id, delete).await {
+        Ok(deleted) => deleted,
+        Err(refusal) => {
+            (response.error_code, response.error_message) = failed(&refusal);
+            return response;
+        }
+    };
+    let (no_topic, no_state) =
+        (unknown(NO_PARTITION), unknown("There is no offset information to delete."));
+    response.responses.extend(request.topics.into_iter().map(|named| {
+        let mut topic = filled!(DeletedTopic { topic_name: named.topic_name });
+        match id_of(&image, &topic.topic_name) {
+            id if deleted.contains(&id) => topic.topic_id = uuid(id),
+            TopicId::NONE => (topic.error_code, topic.error_message) = no_topic.clone(),
+            _ => (topic.error_code, topic.error_message) = no_state.clone(),
+        }
+        topic
+    }));
+    response
+}
