@@ -35,6 +35,7 @@ pub mod planted;
 pub mod quota;
 mod replica;
 pub mod shard;
+pub mod share;
 mod sorted;
 #[cfg(test)]
 #[path = "../../tests/src/speed.rs"]

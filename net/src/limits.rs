@@ -153,6 +153,10 @@ const _: () = assert!(
 /// are 16 bytes or more, what to read and who waits for it.
 pub const FETCH_MEMORY_FACTOR: usize = 8;
 
+/// How many more partitions a share session may name than the cluster has. They may be deleted
+/// ones, or new ones that this node does not know yet.
+pub(crate) const SHARE_UNKNOWN_PARTITIONS_MAX: usize = 1_000;
+
 /// Memory of the fetch sessions of one shard, in bytes. Beyond it readers get none, and name all of
 /// their partitions in each request.
 pub const SESSIONS_BYTES_PER_SHARD: usize = 64 << 20;

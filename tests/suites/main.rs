@@ -64,6 +64,7 @@ mod security;
 mod security_tools;
 mod server_properties;
 mod several_log_dirs;
+mod share_delivery;
 mod share_groups;
 mod shims;
 mod sick_nodes;

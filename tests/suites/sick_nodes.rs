@@ -27,7 +27,7 @@ use millrace_tests::{
     cluster_records::{Traffic, batch, produce},
     command::{CONSUME_TIMEOUT, finish, run},
     kernel::{self, Signal},
-    mount::{Mount, may_mount_with},
+    mount::{Frozen, Mount, may_mount_with},
     port::free_ports,
     speed,
     wire::Connection,
@@ -95,23 +95,6 @@ impl Rig {
         let address = self.address(witness);
         let has_moved = || ![-1, sick].contains(&quorum_at(address).leader);
         eventually("another node is the controller", || has_moved().then_some(()));
-    }
-}
-
-/// A file system on which every write hangs, until this is dropped.
-struct Frozen(PathBuf);
-
-impl Frozen {
-    fn new(disk: &Mount) -> Self {
-        let status = Command::new("fsfreeze").arg("--freeze").arg(disk.path()).status();
-        assert!(status.expect("it is installed").success());
-        Self(disk.path().to_owned())
-    }
-}
-
-impl Drop for Frozen {
-    fn drop(&mut self) {
-        let _ = Command::new("fsfreeze").arg("--unfreeze").arg(&self.0).status();
     }
 }
 

@@ -103,7 +103,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::Boolean,
         "false",
         &[],
-        NO,
+        YES,
         "Whether share groups may use this topic as a dead-letter queue.",
     ),
     row(

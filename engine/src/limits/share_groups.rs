@@ -7,3 +7,31 @@ pub const SHARE_SNAPSHOT_RUNS_MAX: usize = 32_768;
 
 /// How long a request between a partition's leader and a share group's coordinator waits.
 pub const SHARE_STATE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// No record is locked this far after the start offset, even if its batch is longer. It is twice
+/// the largest `share.partition.max.record.locks`, and bounds the size of a snapshot.
+pub(crate) const SHARE_LOCKED_SPAN_MAX: i64 = 20_000;
+
+/// The saves of one share-partition that may be in flight.
+pub(crate) const SHARE_SAVES_AT_ONCE: usize = 4;
+
+/// How long an acknowledgement waits while saves fail. Clients give up after 30 s by default.
+pub(crate) const SHARE_ACKNOWLEDGE_TIMEOUT_MS: u64 = 15_000;
+
+/// The pause before a failed request to a coordinator or to a dead-letter topic is repeated.
+pub(crate) const SHARE_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The shortest `share.record.lock.duration.ms`.
+pub(crate) const SHARE_LOCK_MIN_MS: u64 = 1_000;
+
+/// The reads of one partition before a share fetch goes on to the next.
+pub(crate) const SHARE_READS_PER_VISIT: usize = 256;
+
+/// The dead letters that are written with one request.
+pub(crate) const DEAD_LETTERS_AT_ONCE: usize = 1_000;
+
+/// How long a write of dead letters may take before it is repeated.
+pub(crate) const DEAD_LETTER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The failed writes of dead letters before a warning. The pause between them grows until then.
+pub(crate) const DEAD_LETTER_FAILURES_UNLOGGED: u32 = 5;

@@ -10,6 +10,7 @@
 //! - `quotas`: the usage of clients.
 //! - `coordinator`: the loading, appending and fail-over that both kinds of coordinator share.
 //! - `groups`, `transactions`, `coordinators`: each kind, and the starting and ending of both.
+//! - `delivery`: share sessions, share-partitions and dead letters.
 //! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
 //! - `directories`: finding and placing partition directories.
 //! - `lifecycle`: opening, repairing, moving and deleting partitions.
@@ -28,6 +29,7 @@ mod background;
 mod context;
 mod coordinator;
 mod coordinators;
+mod delivery;
 mod directories;
 pub mod failure;
 mod groups;
@@ -54,6 +56,10 @@ use std::{
 pub use self::{
     api::{calls, query, reads, statistics::LogSample},
     context::{log_directory::LogDirectory, owner::owner_in_cluster},
+    delivery::{
+        session::ShareSession,
+        values::{Delivered, DeliveryError},
+    },
     lifecycle::recovered::Recovered,
     messaging::{frame, message},
     partition::offline::OfflinePartitions,
@@ -140,6 +146,7 @@ struct Inner<E: Env> {
     accounts: quotas::Accounts,
     groups: groups::Coordinators<E>,
     transactions: transactions::Coordinators<E>,
+    deliveries: delivery::Deliveries<E>,
     /// Only a cluster member has one.
     replicator: OnceCell<replication::Replicator<E>>,
     applied: lifecycle::images::Applied<E>,

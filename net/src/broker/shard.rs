@@ -186,6 +186,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(sessions),
         producer_ids: ProducerIds::default(),
+        dead_letter_topics: RefCell::default(),
         nodes: plan.nodes.clone(),
         recorder,
         listeners: plan.security.listeners().to_vec(),

@@ -125,6 +125,17 @@ where
     encode(&call, admitted.complete(&call, response))
 }
 
+/// For a handler that applies the ACLs and encodes its response itself. It gets the request in the
+/// form `A`, so that it waits without the memory of the decoded `Q`.
+pub(super) async fn converting_call<'a, Q: Decode<'a> + Decoded, A: From<Q>>(
+    call: Call<'a>,
+    factor: usize,
+    handler: impl AsyncFnOnce(Call<'a>, A) -> Option<Chain>,
+) -> Option<Chain> {
+    let request = A::from(decode::<Q>(&call, factor).await?.0);
+    handler(call, request).await
+}
+
 /// The decoded request with its memory. The body, which decodes to at most `factor` times its
 /// length, waits for that memory first unless it is short.
 async fn decode<'a, Q: Decode<'a> + Decoded>(

@@ -10,7 +10,10 @@ use super::{
     Permission::{Anyone, Authenticated, To},
     Resource::{Cluster, Group, Topic, TransactionalId},
     api,
-    row::{Effect, Kind, Row, typed_call, waiting_call},
+    row::{Effect, Kind, Row, converting_call, typed_call, waiting_call},
+};
+use crate::wire::typed::{
+    share_acknowledge::ShareAcknowledgeRequest, share_fetch::ShareFetchRequest,
 };
 use crate::{
     limits,
@@ -27,6 +30,23 @@ macro_rules! typed_row {
             memory_factor: 1,
             decoded_factor: $factor,
             run: |call| Box::pin(typed_call(call, $factor, $handler)),
+        }
+    };
+}
+
+/// A request in a share session.
+macro_rules! share_row {
+    ($key:ident, $factor:literal, $request:ty) => {
+        Row {
+            api_key: ApiId::$key,
+            kind: Kind::Member,
+            permission: To(Read, Group),
+            effect: Effect::Changes,
+            memory_factor: limits::FETCH_MEMORY_FACTOR,
+            decoded_factor: $factor,
+            run: |call| {
+                Box::pin(converting_call::<$request, _>(call, $factor, api::share_delivery::serve))
+            },
         }
     };
 }
@@ -91,6 +111,8 @@ pub const ROWS: &[Row<ApiId>] = &[
         decoded_factor: 0,
         run: |call| Box::pin(api::fetch::fetch(call)),
     },
+    share_row!(ShareFetch, 81, ShareFetchRequest),
+    share_row!(ShareAcknowledge, 81, ShareAcknowledgeRequest),
     Row {
         api_key: ApiId::ApiVersions,
         kind: Kind::Plain,
@@ -403,6 +425,8 @@ mod tests {
             ApiId::Metadata,
             ApiId::OffsetCommit,
             ApiId::FindCoordinator,
+            ApiId::ShareFetch,
+            ApiId::ShareAcknowledge,
             ApiId::LeaveGroup,
             ApiId::ConsumerGroupHeartbeat,
             ApiId::ShareGroupHeartbeat,

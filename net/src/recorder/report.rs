@@ -51,6 +51,7 @@ impl Traffic {
 pub(crate) struct Load {
     pub(crate) activity: Activity,
     pub(crate) transactions: millrace_engine::txn::Statistics,
+    pub(crate) deliveries: millrace_engine::share::Statistics,
     pub(crate) hops: u64,
     pub(crate) diverged_replicas: u64,
     pub(crate) buffer_bytes: u64,
@@ -102,6 +103,7 @@ async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: Syn
         let load = Load {
             activity: shard.activity(),
             transactions: shard.transaction_statistics(),
+            deliveries: shard.share_statistics(),
             diverged_replicas: shard.diverged_replicas() as u64,
             hops: shard.counters().hops,
             buffer_bytes: shard.pool().in_use_bytes() as u64,

@@ -8,6 +8,7 @@
 
 mod numbered;
 mod partitions;
+pub(crate) mod share;
 #[cfg(test)]
 mod tests;
 

@@ -25,6 +25,7 @@ mod list;
 mod message;
 pub mod mirror;
 pub mod produce;
+pub(crate) mod share;
 #[doc(hidden)]
 pub mod testing;
 pub mod typed;

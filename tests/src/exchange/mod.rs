@@ -10,6 +10,7 @@ mod groups;
 mod records;
 mod security;
 mod settings;
+mod share_delivery;
 mod share_groups;
 mod stage;
 mod topics;
@@ -55,6 +56,7 @@ impl Exchange {
             security::EXCHANGES,
             settings::EXCHANGES,
             share_groups::EXCHANGES,
+            share_delivery::EXCHANGES,
             topics::EXCHANGES,
             transactions::EXCHANGES,
         ];

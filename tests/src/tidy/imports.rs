@@ -15,7 +15,7 @@ const CRATES: [(&str, &[&str]); 5] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 27] = [
+const ENGINE: [(&str, &[&str]); 28] = [
     ("crc", &[]),
     ("fields", &[]),
     ("notice", &[]),
@@ -79,6 +79,7 @@ const ENGINE: [(&str, &[&str]); 27] = [
         ],
     ),
     ("metrics", &["io", "types", "limits", "notice"]),
+    ("share", &["group", "config", "types", "limits"]),
     ("shard", &["*"]),
     ("lib", &["*"]),
 ];

@@ -13,7 +13,7 @@ use super::{
 const SHARD: &str = "engine/src/shard/";
 
 /// Each part may depend only on the parts before it. `Shard` stands for the root module's types.
-const PARTS: [&str; 20] = [
+const PARTS: [&str; 21] = [
     "failure",
     "sync",
     "values",
@@ -28,6 +28,7 @@ const PARTS: [&str; 20] = [
     "transactions",
     "share_state",
     "coordinators",
+    "delivery",
     "replication",
     "directories",
     "lifecycle",

@@ -58,7 +58,7 @@ type Users = BTreeMap<String, Vec<AclCreation>>;
 fn needs(row: &Row<ApiId>) -> Vec<Grant> {
     let Permission::To(operation, kind) = row.permission else { return Vec::new() };
     let further: &[Grant] = match row.api_key {
-        ApiId::OffsetCommit | ApiId::OffsetDelete => &[(Read, Topic)],
+        ApiId::OffsetCommit | ApiId::OffsetDelete | ApiId::ShareFetch => &[(Read, Topic)],
         ApiId::OffsetFetch | ApiId::ConsumerGroupHeartbeat | ApiId::ConsumerGroupDescribe => {
             &[(Describe, Topic)]
         }

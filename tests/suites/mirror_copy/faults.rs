@@ -1,13 +1,13 @@
 //! Killed and frozen processes, and full and hung disks.
 
-use std::{fs, process::Command};
+use std::fs;
 
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     cluster::Cluster,
     cluster_records::Traffic,
     mirror::{Mirror, assert_equal},
-    mount::{Mount, may_mount_with},
+    mount::{Frozen, Mount, may_mount_with},
     random::Random,
     suspend::Suspended,
 };
@@ -74,23 +74,6 @@ fn a_frozen_broker_is_reported_and_holds_up_neither_the_copy_afterwards_nor_a_si
     mirror.succeeds(&VERIFY_NOW);
     let _frozen = Suspended::new(source.pid()).expect("our child");
     assert!(run.stop().success());
-}
-
-/// Runs `fsfreeze` when it is made and when it is dropped.
-struct Frozen<'a>(&'a Mount);
-
-impl<'a> Frozen<'a> {
-    fn new(disk: &'a Mount) -> Self {
-        let status = Command::new("fsfreeze").arg("--freeze").arg(disk.path()).status();
-        assert!(status.expect("it is installed").success());
-        Self(disk)
-    }
-}
-
-impl Drop for Frozen<'_> {
-    fn drop(&mut self) {
-        let _ = Command::new("fsfreeze").arg("--unfreeze").arg(self.0.path()).status();
-    }
 }
 
 #[test]

@@ -39,6 +39,15 @@ impl AbortedIndex {
         self.0.as_deref().map_or(&[], Vec::as_slice)
     }
 
+    /// Whether the batch with this header belongs to an aborted transaction.
+    pub(crate) fn contains(&self, header: &Header) -> bool {
+        let (entries, offset) = (self.entries(), header.base_offset);
+        let is_own = |it: &Aborted| it.producer == header.producer_id && it.first_offset <= offset;
+        let mut later = entries[entries.partition_point(|it| it.marker_offset < offset)..].iter();
+        header.is_transactional()
+            && later.find(|it| is_own(it) || it.stable_offset > offset).is_some_and(is_own)
+    }
+
     /// The producer and the first offset of each aborted transaction that has a batch in `batches`.
     ///
     /// A consumer skips a producer's records until it reads the abort marker. So a transaction

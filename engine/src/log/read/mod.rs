@@ -40,6 +40,13 @@ pub struct ColdRead {
     up_to: Offset,
 }
 
+impl ColdRead {
+    /// The offset before which the read ends.
+    pub(crate) fn end(self) -> Offset {
+        self.up_to
+    }
+}
+
 /// Reads whole batches from `from` on that end at or before `up_to`.
 pub(crate) fn read<E: Env>(
     shared: &Shared<E>,

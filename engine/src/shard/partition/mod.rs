@@ -7,6 +7,7 @@
 
 mod append_pause;
 pub(super) mod events;
+pub(super) mod listeners;
 mod mirror;
 pub(super) mod offline;
 pub(super) mod reads;
@@ -29,6 +30,7 @@ use std::{
 use self::{
     append_pause::AppendPause,
     events::{Events, FaultKind},
+    listeners::Listeners,
     mirror::Mirroring,
     reply::ProduceReply,
     role::Role,
@@ -84,6 +86,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     producers: RefCell<TransactionalProducers>,
     mirroring: RefCell<Mirroring>,
     watchers: RefCell<Watchers>,
+    pub(in crate::shard) listeners: Listeners,
     notified: Cell<Offset>,
     table: Rc<Table<E>>,
     events: Box<dyn Events<E>>,
@@ -119,6 +122,7 @@ impl<E: Env> Partition<E> {
             producers: RefCell::default(),
             mirroring: RefCell::default(),
             watchers: RefCell::default(),
+            listeners: Listeners::default(),
             notified: Cell::default(),
             table,
             has_follower_fetching: events.has_follower_fetching(),
@@ -308,6 +312,7 @@ impl<E: Env> Partition<E> {
         assert!(readable >= self.notified.get(), "the high watermark never goes back");
         if self.notified.replace(readable) != readable || self.log().failure().is_some() {
             self.notify_watchers();
+            self.listeners.log_moved();
             if self.has_follower_fetching {
                 self.wake_feeds();
             }
@@ -357,6 +362,7 @@ impl<E: Env> Partition<E> {
     /// Refuses all waiting requests, because this shard no longer serves the partition.
     pub(in crate::shard) fn retire(&self) {
         self.resign();
+        self.listeners.end_leadership();
         self.fail_behind(Offset(0), Failure::NotOwner);
         self.notify_watchers();
     }

@@ -74,6 +74,7 @@ impl<E: Env> Partition<E> {
                 self.fail_behind(Offset(0), Failure::NotOwner);
                 self.producers.borrow_mut().end_leadership();
                 self.mirroring.take();
+                self.listeners.end_leadership();
                 self.notify_watchers();
             }
             Role::Follower(_) if is_planted(Bug::FollowOldLeader) => {}

@@ -10,6 +10,7 @@ use crate::{
     shard::{
         Shard,
         context::owner::owner_in_cluster,
+        delivery::letter_write::WriteLetters,
         failure::Failure,
         requests::Request,
         share_state::peer::StateRequest,
@@ -27,6 +28,7 @@ pub(super) type Response = Result<Vec<u8>, Failure>;
 pub(super) enum Incoming {
     Transaction((TopicPartition, PeerRequest)),
     ShareState(StateRequest),
+    DeadLetters(WriteLetters),
 }
 
 impl Incoming {
@@ -34,6 +36,7 @@ impl Incoming {
         PeerRequest::decode(bytes)
             .map(Self::Transaction)
             .or_else(|_| StateRequest::decode(bytes).map(Self::ShareState))
+            .or_else(|_| WriteLetters::decode(bytes).map(Self::DeadLetters))
             .ok()
     }
 
@@ -41,6 +44,7 @@ impl Incoming {
         match self {
             Self::Transaction((to, it)) => shard.serve_peer(to, it).await.map(Permit::encode),
             Self::ShareState(request) => Ok(request.serve(shard.clone()).await.encode()),
+            Self::DeadLetters(request) => request.serve(shard.clone()).await.map(|()| Vec::new()),
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Opens and saves share-partitions at their group's coordinator, on any shard or node.
 //!
 //! Each function makes one attempt. After `Unavailable`, its request may still take effect.
-#![allow(dead_code, reason = "until records are delivered")]
 
 pub(super) mod peer;
 

@@ -129,6 +129,7 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(Sessions::new(ShardId(0), 1, 1)),
         producer_ids: ProducerIds::default(),
+        dead_letter_topics: RefCell::default(),
         recorder: Rc::default(),
         nodes: Arc::new(Nodes::new(NodeId(1), vec![vec![listener]]).expect("it is one")),
     }

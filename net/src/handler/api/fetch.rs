@@ -378,15 +378,8 @@ fn rules(call: &Call<'_>, request: &FetchRequest<'_>, plan: &Plan<'_>) -> FetchR
     // As in Kafka (`KafkaApis`), a partition that nobody knows ends no wait for the others: a
     // client that goes on asking for it would spin. What fails in a log is worth an answer now.
     let at_once = plan.reads.is_empty();
-    let has_acls = call.broker.config.security.authorizer.is_some();
-    let longest_ms = if has_acls { crate::limits::AUTHORIZED_FETCH_WAIT_MAX_MS } else { i32::MAX };
-    let session_ms = call.peer.login.expiry_ns().map(|expiry_ns| {
-        let end_ms = now_ms(call.broker) + crate::limits::SESSION_END_MARGIN_MS;
-        i32::try_from((expiry_ns / 1_000_000).saturating_sub(end_ms)).unwrap_or(i32::MAX)
-    });
-    let longest_ms = longest_ms.min(session_ms.unwrap_or(i32::MAX));
     FetchRules {
-        max_wait_ms: if at_once { 0 } else { request.max_wait_ms.min(longest_ms) },
+        max_wait_ms: if at_once { 0 } else { request.max_wait_ms.min(call.longest_wait_ms()) },
         min_bytes: size(request.min_bytes).min(max_bytes),
         max_bytes,
     }

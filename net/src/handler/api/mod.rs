@@ -31,6 +31,7 @@ pub mod produce;
 pub(super) mod reassignments;
 pub(super) mod sasl;
 pub(super) mod scram_credentials;
+pub(super) mod share_delivery;
 pub(super) mod transactions;
 pub(super) mod unregister_broker;
 pub(super) mod update_features;

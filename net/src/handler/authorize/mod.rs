@@ -3,8 +3,9 @@
 //! Each typed request has a [`Rule`]. It denies the whole request, or takes the denied resources
 //! out of it and adds their errors to the response. It runs only for a restricted client.
 //!
-//! Four handlers ask the [`Guard`] themselves. Produce and Fetch are never decoded as a whole,
+//! Some handlers ask the [`Guard`] themselves. Produce and Fetch are never decoded as a whole,
 //! Metadata may create a topic, and DescribeTopicPartitions must page over visible topics only.
+//! ShareFetch and ShareAcknowledge have one handler, which also checks the topics of its session.
 
 mod cluster;
 mod configs;

@@ -2,6 +2,7 @@
 
 use std::{
     cell::{Cell, RefCell},
+    collections::BTreeSet,
     net::IpAddr,
     rc::Rc,
     sync::{Arc, atomic::AtomicU64},
@@ -23,7 +24,7 @@ use super::{
 use crate::{
     recorder::{Recorder, Refusal},
     security::{ListenerSecurity, Login, audit},
-    session::Sessions,
+    session::{Sessions, share::ShareSessions},
     wire::{ApiId, Encoder, InvalidRequest},
 };
 
@@ -63,6 +64,8 @@ pub struct Broker {
     pub nodes: Arc<Nodes>,
     /// Counts requests, traffic and connections.
     pub recorder: Rc<Recorder>,
+    /// The dead-letter topics that this shard has lately tried to create.
+    pub(crate) dead_letter_topics: RefCell<BTreeSet<String>>,
     /// What each listener asks of its clients, in the order of `listeners`.
     pub(crate) listeners: Vec<Arc<ListenerSecurity>>,
     /// Runs the steps of TLS handshakes and SASL logins.
@@ -97,6 +100,8 @@ pub struct Peer {
     pub throttle: Throttle,
     /// Whether it has asked for topics to be deleted; clones share it.
     pub(in crate::handler) has_deleted_topics: Rc<Cell<bool>>,
+    /// Its share sessions, which end with the last clone.
+    pub(in crate::handler) share_sessions: Rc<ShareSessions>,
 }
 
 impl Peer {
@@ -110,6 +115,7 @@ impl Peer {
             address,
             throttle: Throttle::default(),
             has_deleted_topics: Rc::default(),
+            share_sessions: Rc::default(),
         }
     }
 

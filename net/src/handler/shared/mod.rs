@@ -3,6 +3,7 @@
 pub(super) mod call;
 pub(super) mod cluster;
 pub(super) mod context;
+mod dead_letter_topics;
 pub(super) mod decode_budget;
 pub(super) mod duplicates;
 pub mod errors;

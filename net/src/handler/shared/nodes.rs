@@ -14,7 +14,10 @@ use millrace_engine::{
 };
 
 use super::Broker;
-use crate::limits::{NODE_ID_STEP, NODES_PER_HOST_MAX};
+use crate::{
+    limits::{NODE_ID_STEP, NODES_PER_HOST_MAX},
+    session::share::SessionCount,
+};
 
 /// What clients are told of one listener of a node.
 #[derive(Clone, Debug)]
@@ -43,6 +46,8 @@ pub struct Nodes {
     count: u16,
     /// By node, then by listener.
     advertised: Vec<Vec<Advertised>>,
+    /// By node, because a consumer has a session with each.
+    share_sessions: Vec<SessionCount>,
 }
 
 impl Nodes {
@@ -77,7 +82,13 @@ impl Nodes {
         let count = u16::try_from(advertised.len()).expect("nodes are bounded");
         assert!(count > 0, "a host is a node");
         Self::check_id(host, count)?;
-        Ok(Self { host, count, advertised })
+        let share_sessions = (0..count).map(|_| SessionCount::default()).collect();
+        Ok(Self { host, count, advertised, share_sessions })
+    }
+
+    /// The share sessions of the node that serves `shard`.
+    pub(in crate::handler) fn share_sessions(&self, shard: ShardId) -> &SessionCount {
+        &self.share_sessions[usize::from(self.index_of(shard))]
     }
 
     /// The index of the node that serves `shard`. Shards are assigned to nodes round-robin.

@@ -194,6 +194,18 @@ impl QuotaCharge {
         ThrottleDecision { throttle_time_ms: told(delay_ms), is_held_back }
     }
 
+    /// Charges a ShareFetch response of `bytes`, and returns the throttle time in milliseconds. The
+    /// response is never held back, because its records are locked.
+    pub(in crate::handler) fn delivered(&self, broker: &Broker, peer: &Peer, bytes: usize) -> i32 {
+        let of_bytes = self.bytes.as_ref().map_or(0, |it| broker.shard.charge(it, number(bytes)));
+        let delay_ms = of_bytes.max(self.charge_time(broker));
+        if delay_ms > 0 {
+            peer.throttle.answer_nothing(broker, delay_ms);
+            broker.recorder.throttled(Throttled::Fetch, delay_ms);
+        }
+        told(delay_ms)
+    }
+
     /// The largest Fetch response that the quota can ever allow at once.
     pub fn most_bytes(&self, broker: &Broker) -> usize {
         let burst = self.bytes.as_ref().map(|account| broker.shard.burst(account));

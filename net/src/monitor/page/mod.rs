@@ -1,5 +1,6 @@
 //! The page at `/metrics`. `docs/monitoring.md` lists every family, and a test checks that.
 
+mod deliveries;
 mod groups;
 mod jmx;
 mod node;
@@ -23,6 +24,7 @@ pub(super) fn respond(view: &View<'_>) -> Response {
     node::cache(&mut page, view.collector);
     node::compaction(&mut page, view.collector);
     node::transactions(&mut page, view.collector);
+    deliveries::add(&mut page, view.collector);
     node::mirrors(&mut page, view.collector);
     node::disks(&mut page, view.collector);
     traffic::topics(&mut page, &topics);

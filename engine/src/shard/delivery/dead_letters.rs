@@ -1,0 +1,130 @@
+//! Writes the dead letters of one share-partition (KIP-1191).
+//!
+//! A letter that cannot be written is retried for as long as the group names a dead-letter topic.
+//! It may therefore repeat, but is never missing.
+
+use super::{
+    Key,
+    letter_batch::Template,
+    letter_write::{WriteLetters, max_batch_bytes, takes_dead_letters},
+    log_reads::{Found, headers, read},
+    requests::led,
+};
+use crate::{
+    config::ShareSettings,
+    io::{Env, buf::Chain},
+    limits::{DEAD_LETTER_FAILURES_UNLOGGED, EVENT_TEXT_CHARS, SHARE_RETRY_PAUSE},
+    shard::{Shard, failure::Failure},
+    share::DeadLetter,
+    types::{PartitionIndex, TopicPartition},
+};
+
+/// Why letters were not written, for the operator.
+type Reason = &'static str;
+
+const UNREADABLE: Reason = "the records cannot be read; repair their partition, or set \
+                            errors.deadletterqueue.copy.record.enable=false on the group";
+
+pub(super) fn check_topic_name(name: &str, settings: &ShareSettings) -> Result<(), Reason> {
+    let is_allowed = name.starts_with(&settings.dead_letter_prefix) && !name.starts_with("__");
+    is_allowed.then_some(()).ok_or(
+        "its name must start with errors.deadletterqueue.topic.name.prefix, and not with __; \
+         choose another topic",
+    )
+}
+
+pub(super) struct LetterWriter<E: Env> {
+    shard: Shard<E>,
+    key: Key,
+    /// The failures since the last success.
+    failures: u32,
+    logged: Option<Reason>,
+}
+
+impl<E: Env> LetterWriter<E> {
+    pub(super) fn new(shard: Shard<E>, key: Key) -> Self {
+        Self { shard, key, failures: 0, logged: None }
+    }
+
+    /// Returns how many of `due`, from the first on, may be finished. It pauses after a failure.
+    pub(super) async fn write(&mut self, due: &[DeadLetter], settings: &ShareSettings) -> usize {
+        let Some(topic) = &settings.dead_letter_topic else { return due.len() };
+        match self.write_batch(due, topic, settings).await {
+            Ok(written) => {
+                assert!((1..=due.len()).contains(&written), "each batch makes progress");
+                self.shard.inner.deliveries.statistics().dead_letters += written as u64;
+                (self.failures, self.logged) = (0, None);
+                written
+            }
+            Err(reason) => {
+                self.note_failure(topic, reason);
+                self.shard.env().sleep(SHARE_RETRY_PAUSE * self.failures).await;
+                0
+            }
+        }
+    }
+
+    fn note_failure(&mut self, topic: &str, reason: Reason) {
+        self.shard.inner.deliveries.statistics().failed_dead_letter_writes += 1;
+        if self.failures < DEAD_LETTER_FAILURES_UNLOGGED {
+            self.failures += 1;
+        } else if self.logged.replace(reason) != Some(reason) {
+            let (partition, group) = (self.shard.name_of(self.key.0), &self.key.1);
+            crate::notice!(
+                "millrace: share group {group:.EVENT_TEXT_CHARS$} cannot write dead letters \
+                 of {partition} to topic {topic:.EVENT_TEXT_CHARS$}, and keeps their records \
+                 unfinished: {reason}"
+            );
+        }
+    }
+
+    async fn write_batch(
+        &self,
+        due: &[DeadLetter],
+        name: &str,
+        settings: &ShareSettings,
+    ) -> Result<usize, Reason> {
+        check_topic_name(name, settings)?;
+        let ((source, group), image) = (self.key.clone(), self.shard.image());
+        let topic = image.topic(name).ok_or("the topic does not exist; create it")?;
+        if !takes_dead_letters(topic) {
+            return Err("set errors.deadletterqueue.group.enable=true on the topic");
+        }
+        let template = Template {
+            topic: image.topic_by_id(source.topic).ok_or(UNREADABLE)?.name.clone(),
+            partition: source.partition.0,
+            group,
+            timestamp_ms: self.shard.env().wall_ms(),
+            max_bytes: max_batch_bytes(&self.shard, topic),
+        };
+        let (records, end) = match settings.dead_letter_copies_record {
+            true => self.read_source(due[0].offset).await.ok_or(UNREADABLE)?,
+            false => (Chain::new(), i64::MAX),
+        };
+        let letters = due[..due.partition_point(|it| it.offset < end)].to_vec();
+        let build = move || template.build(&letters, &records);
+        let (batch, written) = self.shard.env().run_long(build).await;
+        let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+        let partition = PartitionIndex(source.partition.0 % partitions);
+        let request = WriteLetters { target: TopicPartition { topic: topic.id, partition }, batch };
+        request.send(&self.shard).await.map(|()| written).map_err(|failure| match failure {
+            Failure::Invalid => {
+                "the topic refuses them; check its cleanup.policy and max.message.bytes"
+            }
+            _ => "the topic takes no writes; check its leader, its in-sync replicas and its disk",
+        })
+    }
+
+    /// The batches from `offset` on, and the later offset up to which they are complete.
+    async fn read_source(&self, offset: i64) -> Option<(Chain, i64)> {
+        let partition = led(&self.shard, self.key.0).ok()?;
+        match read(&partition, offset, partition.log().offsets().high_watermark()).await.ok()? {
+            Found::Batches(batches) => {
+                let end = headers(&batches).last()?.1.next_offset();
+                Some((batches, end.0))
+            }
+            Found::GapUntil(end) => Some((Chain::new(), end)),
+            Found::Nothing => None,
+        }
+    }
+}

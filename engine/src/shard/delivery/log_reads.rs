@@ -1,0 +1,84 @@
+//! What a share-partition reads from its partition's log.
+
+use super::values::DeliveryError;
+use crate::{
+    batch::Header,
+    config::{OffsetReset, ShareSettings},
+    error::Kind,
+    io::{Env, buf::Chain},
+    limits::READ_CHUNK_BYTES,
+    log::Read,
+    shard::{failure::Failure, partition::Partition},
+    types::Offset,
+};
+
+/// What the log has at an offset.
+pub(super) enum Found {
+    /// Whole batches. The first starts after the offset if compaction has left a gap.
+    Batches(Chain),
+    /// Compaction or retention has removed all records from there up to this offset.
+    GapUntil(i64),
+    /// The offset is not readable yet.
+    Nothing,
+}
+
+/// The offset at which the group's reads end.
+pub(super) fn readable_end<E: Env>(partition: &Partition<E>, settings: &ShareSettings) -> Offset {
+    let offsets = partition.log().offsets();
+    if settings.is_read_committed { offsets.last_stable_offset() } else { offsets.high_watermark() }
+}
+
+/// The start offset of a group that has not read the partition before.
+pub(super) async fn first_offset<E: Env>(
+    partition: &Partition<E>,
+    settings: &ShareSettings,
+    wall_ms: i64,
+) -> Result<Offset, DeliveryError> {
+    let (log, end) = (partition.log(), readable_end(partition, settings));
+    match settings.offset_reset {
+        OffsetReset::Earliest => Ok(log.offsets().log_start()),
+        _ if !partition.knows_high_watermark() => Err(DeliveryError::Unavailable),
+        OffsetReset::Latest => Ok(end),
+        OffsetReset::ByDuration(ms) => {
+            let found = log.offset_for_timestamp(wall_ms.saturating_sub(ms).max(0), end).await;
+            Ok(found.map_err(|error| Failure::from(error.kind()))?.map_or(end, |it| it.offset))
+        }
+    }
+}
+
+/// Reads one chunk. A share fetch takes few records, so its `max_bytes` would read far too much.
+pub(super) async fn read<E: Env>(
+    partition: &Partition<E>,
+    from: i64,
+    up_to: Offset,
+) -> Result<Found, Failure> {
+    let log = partition.log();
+    let deleted =
+        || Some(log.offsets().log_start().0).filter(|start| from < *start).map(Found::GapUntil);
+    let cold = match log.read(Offset(from), READ_CHUNK_BYTES, up_to) {
+        Read::Ready(batches) => return Ok(Found::Batches(batches)),
+        Read::Empty | Read::OutOfRange => return Ok(deleted().unwrap_or(Found::Nothing)),
+        Read::Cold(cold) => cold,
+    };
+    let mut result = Box::pin(log.read_cold(cold)).await;
+    if result.as_ref().is_ok_and(Chain::is_empty) {
+        // Only this read tells a gap from a shortage of memory, but it fills no cache.
+        result = Box::pin(log.read_cold_or_retry(cold)).await;
+    }
+    match result {
+        Ok(batches) if batches.is_empty() => Ok(Found::GapUntil(cold.end().0)),
+        Ok(batches) => Ok(Found::Batches(batches)),
+        Err(error) => deleted().ok_or_else(|| {
+            if error.kind() == Kind::Corrupt {
+                partition.report_corruption(&error);
+            }
+            if partition.leads() { error.kind().into() } else { Failure::NotOwner }
+        }),
+    }
+}
+
+/// The header of each batch, with its position.
+pub(super) fn headers(batches: &Chain) -> impl Iterator<Item = (usize, Header)> {
+    let header_at = |at| Some((at, Header::from_chain(batches, at)?));
+    std::iter::successors(header_at(0), move |(at, header)| header_at(at + header.size_bytes()))
+}

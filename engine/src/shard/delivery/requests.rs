@@ -1,0 +1,150 @@
+//! The requests of a share session to the shards that own its partitions.
+
+use std::{future::ready, rc::Rc, sync::Arc};
+
+use super::{
+    Key,
+    share_partition::SharePartition,
+    values::{Delivered, DeliveryError},
+};
+use crate::{
+    io::Env,
+    shard::{Shard, failure::Failure, partition::Partition, requests::Request},
+    share::{Acknowledgement, Acquisition, SessionId},
+    types::TopicPartition,
+};
+
+/// The partition, if this shard leads it.
+pub(super) fn led<E: Env>(
+    shard: &Shard<E>,
+    id: TopicPartition,
+) -> Result<Rc<Partition<E>>, Failure> {
+    shard.find(id).filter(|it| it.leads()).ok_or_else(|| shard.absence(id))
+}
+
+/// The share-partition to which the session is attached. It is `Fenced` if that one has ended.
+fn attached<E: Env>(
+    shard: &Shard<E>,
+    key: &Key,
+    session: SessionId,
+) -> Result<Rc<SharePartition<E>>, DeliveryError> {
+    assert_eq!(shard.owner(key.0), shard.id(), "a request comes to the partition's shard");
+    let share = shard.inner.deliveries.get(key).filter(|it| it.serves(session));
+    share.ok_or_else(|| led(shard, key.0).map_or_else(Into::into, |_| DeliveryError::Fenced))
+}
+
+/// Adds a session to a share-partition, which is opened if necessary.
+pub(super) struct Attach(pub(super) Key, pub(super) SessionId);
+
+impl<E: Env> Request<E> for Attach {
+    type Response = Result<(), DeliveryError>;
+
+    /// The session is added at once, so that its [`Detach`] cannot come first.
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static {
+        let Self(key, session) = self;
+        let share = led(&shard, key.0).map(|partition| {
+            let share = shard.inner.deliveries.get(&key);
+            let share = share.unwrap_or_else(|| SharePartition::begin(&shard, &partition, key));
+            share.add_session(session);
+            share
+        });
+        async move { share?.confirmed().await }
+    }
+}
+
+/// Removes a session, and releases its locks.
+pub(super) struct Detach(pub(super) Key, pub(super) SessionId);
+
+impl<E: Env> Request<E> for Detach {
+    type Response = ();
+
+    async fn serve(self, shard: Shard<E>) {
+        if let Some(share) = shard.inner.deliveries.get(&self.0) {
+            share.remove_session(self.1);
+            // If this fails, the records come again with a lower delivery count.
+            let _ = share.saved().await;
+        }
+    }
+}
+
+pub(super) struct Acknowledge(
+    pub(super) Key,
+    pub(super) SessionId,
+    pub(super) Vec<Acknowledgement>,
+);
+
+impl<E: Env> Request<E> for Acknowledge {
+    type Response = Result<(), DeliveryError>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        let Self(key, session, acknowledgements) = self;
+        match attached(&shard, &key, session) {
+            Err(DeliveryError::Fenced) => Err(DeliveryError::NotLocked),
+            share => share?.acknowledge(session, acknowledgements).await,
+        }
+    }
+}
+
+/// The partitions of a fetch that one shard owns.
+#[derive(Clone)]
+pub(super) struct Visit {
+    pub(super) group: Arc<str>,
+    pub(super) session: SessionId,
+    pub(super) partitions: Vec<TopicPartition>,
+}
+
+impl Visit {
+    fn shares<E: Env>(
+        &self,
+        shard: &Shard<E>,
+    ) -> impl Iterator<Item = Result<Rc<SharePartition<E>>, DeliveryError>> {
+        self.partitions.iter().map(|id| attached(shard, &(*id, self.group.clone()), self.session))
+    }
+}
+
+/// Locks records in each partition in turn, until the fetch is full.
+pub(super) struct Acquire {
+    pub(super) visit: Visit,
+    pub(super) acquisition: Acquisition,
+    pub(super) waits: bool,
+}
+
+impl<E: Env> Request<E> for Acquire {
+    /// There is a result for each partition that was visited.
+    type Response = (Acquisition, Vec<Result<Option<Delivered>, DeliveryError>>);
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        let (mut acquisition, mut results) = (self.acquisition, Vec::new());
+        for share in self.visit.shares(&shard) {
+            results.push(async { share?.acquire(&mut acquisition, self.waits).await }.await);
+            if acquisition.is_full() {
+                break;
+            }
+        }
+        (acquisition, results)
+    }
+}
+
+/// Estimates the available bytes, for a fetch with a `min_bytes`.
+pub(super) struct Measure(pub(super) Visit);
+
+impl<E: Env> Request<E> for Measure {
+    type Response = Result<usize, DeliveryError>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        self.0.shares(&shard).map(|share| share?.measure(self.0.session)).sum()
+    }
+}
+
+/// Says that a fetch has ended.
+pub(super) struct StopWaiting(pub(super) Visit);
+
+impl<E: Env> Request<E> for StopWaiting {
+    type Response = ();
+
+    /// It takes effect at once, so that it cannot affect the session's next fetch.
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = ()> + 'static {
+        self.0.shares(&shard).flatten().for_each(|share| share.stop_waiting(self.0.session));
+        ready(())
+    }
+}

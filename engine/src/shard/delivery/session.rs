@@ -1,0 +1,257 @@
+//! A share session, on the shard of its connection: the holder of locks in any shard's partitions.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+
+use super::{
+    dead_letters::check_topic_name,
+    requests::{Acknowledge, Acquire, Attach, Detach, Measure, StopWaiting, Visit},
+    values::{CachedSettings, Delivered, DeliveryError},
+};
+use crate::{
+    config::ShareSettings,
+    io::{Env, race},
+    limits::SHARE_RETRY_PAUSE,
+    shard::{Shard, sync::signal::Signal},
+    share::{Acknowledgement, Acquisition, FetchLimits, SessionId},
+    types::{ShardId, TopicPartition},
+};
+
+/// The partitions of a fetch that have records or an error.
+type Results = Vec<(TopicPartition, Result<Delivered, DeliveryError>)>;
+
+/// One consumer's session with this node. Dropping it releases its locks.
+pub struct ShareSession<E: Env> {
+    shard: Shard<E>,
+    group: Arc<str>,
+    id: SessionId,
+    settings: CachedSettings,
+    woken: Rc<Signal>,
+    /// The partitions in which it may have locks, and whether it may fetch them without attaching.
+    attached: BTreeMap<TopicPartition, bool>,
+    /// The partitions in which the current fetch may be among the waiters.
+    awaited: BTreeSet<TopicPartition>,
+    fetches: usize,
+}
+
+impl<E: Env> Shard<E> {
+    /// Begins a session of a consumer of this share group.
+    #[must_use]
+    pub fn share_session(&self, group: Arc<str>) -> ShareSession<E> {
+        let woken = Rc::<Signal>::default();
+        let token = self.inner.partitions.watches().add(woken.clone());
+        self.inner.deliveries.statistics().sessions += 1;
+        ShareSession {
+            shard: self.clone(),
+            group,
+            id: SessionId { shard: self.id(), token },
+            settings: CachedSettings::default(),
+            woken,
+            attached: BTreeMap::new(),
+            awaited: BTreeSet::new(),
+            fetches: 0,
+        }
+    }
+}
+
+impl<E: Env> ShareSession<E> {
+    /// The current settings of its group.
+    #[must_use]
+    pub fn settings(&self) -> Rc<ShareSettings> {
+        self.settings.get(&self.shard.inner.context.image(), &self.group)
+    }
+
+    /// The group's dead-letter topic, if it is missing and the broker should create it.
+    #[must_use]
+    pub fn dead_letter_topic_to_create(&self) -> Option<String> {
+        let settings = self.settings();
+        let name = settings.dead_letter_topic.as_ref()?;
+        let is_wanted = settings.creates_dead_letter_topic
+            && check_topic_name(name, &settings).is_ok()
+            && self.shard.image().topic(name).is_none();
+        is_wanted.then(|| name.clone())
+    }
+
+    /// Notes that the consumer has given up a partition. Its locks stay, but the group's offsets
+    /// may be reset before it fetches the partition again.
+    pub fn forget(&mut self, partition: TopicPartition) {
+        if self.shard.image().topic_by_id(partition.topic).is_none() {
+            self.attached.remove(&partition);
+        }
+        self.attached.entry(partition).and_modify(|is_ready| *is_ready = false);
+    }
+
+    /// Applies all of the acknowledgements or none, and succeeds once they are durable.
+    pub async fn acknowledge(
+        &self,
+        partition: TopicPartition,
+        acknowledgements: Vec<Acknowledgement>,
+    ) -> Result<(), DeliveryError> {
+        let request = Acknowledge((partition, self.group.clone()), self.id, acknowledgements);
+        let response = self.shard.ask(self.shard.owner(partition), request).await;
+        response.unwrap_or(Err(DeliveryError::NOT_LEADER))
+    }
+
+    /// Locks records of the `wanted` partitions, and waits up to `wait` for the first. Returns the
+    /// partitions that have records or an error. A caller that cancels this must drop the session.
+    pub async fn fetch(
+        &mut self,
+        wanted: &[TopicPartition],
+        limits: FetchLimits,
+        wait: Duration,
+    ) -> Results {
+        // Each partition comes first in turn, so that a backlog in one does not starve the others.
+        let (last, first) = wanted.split_at(self.fetches % wanted.len().max(1));
+        self.fetches = self.fetches.wrapping_add(1);
+        let env = self.shard.env().clone();
+        let now = || Duration::from_nanos(env.monotonic_ns());
+        let until = now().saturating_add(wait);
+        let results = loop {
+            self.woken.rearm();
+            let mut results = self.attach(wanted).await;
+            let waits = now() < until && !results.iter().any(|it| ends_wait(&it.1));
+            let ready = first.iter().chain(last).copied().filter(|id| self.is_ready(*id));
+            let visits = self.visits(ready);
+            if !waits || self.has_bytes(&visits, limits.min_bytes).await {
+                self.acquire(visits, limits, waits, &mut results).await;
+            }
+            if !waits || results.iter().any(|it| ends_wait(&it.1)) {
+                break results;
+            }
+            let left = until.saturating_sub(now());
+            let pause = if results.is_empty() { left } else { left.min(SHARE_RETRY_PAUSE) };
+            race(self.woken.wait(), env.sleep(pause)).await;
+        };
+        let awaited = std::mem::take(&mut self.awaited);
+        for (owner, visit) in self.visits(awaited.into_iter()) {
+            drop(self.shard.begin_request(owner, StopWaiting(visit)).await);
+        }
+        results
+    }
+
+    fn is_ready(&self, partition: TopicPartition) -> bool {
+        self.attached.get(&partition) == Some(&true)
+    }
+
+    /// Attaches to all new partitions at once. Returns the failures.
+    async fn attach(&mut self, wanted: &[TopicPartition]) -> Results {
+        let new: Vec<_> = wanted.iter().copied().filter(|id| !self.is_ready(*id)).collect();
+        self.attached.extend(new.iter().map(|id| (*id, false)));
+        let outcomes = join_all(new.iter().map(|id| self.attach_one(*id))).await;
+        let mut failures = Results::new();
+        for (id, outcome) in new.into_iter().zip(outcomes) {
+            self.attached.insert(id, outcome.is_ok());
+            failures.extend(outcome.err().map(|error| (id, Err(error))));
+        }
+        failures
+    }
+
+    async fn attach_one(&self, id: TopicPartition) -> Result<(), DeliveryError> {
+        let ask =
+            || self.shard.ask(self.shard.owner(id), Attach((id, self.group.clone()), self.id));
+        let response = match ask().await {
+            // The leader has dropped a stale state, and can now load the current one.
+            Some(Err(DeliveryError::Fenced)) => ask().await,
+            other => other,
+        };
+        response.unwrap_or(Err(DeliveryError::NOT_LEADER))
+    }
+
+    /// Groups partitions by their shards. The shard of the first partition comes first.
+    fn visits(&self, partitions: impl Iterator<Item = TopicPartition>) -> Vec<(ShardId, Visit)> {
+        let mut visits: Vec<(ShardId, Visit)> = Vec::new();
+        for id in partitions {
+            let owner = self.shard.owner(id);
+            if let Some((_, visit)) = visits.iter_mut().find(|it| it.0 == owner) {
+                visit.partitions.push(id);
+            } else {
+                let (group, session) = (self.group.clone(), self.id);
+                visits.push((owner, Visit { group, session, partitions: vec![id] }));
+            }
+        }
+        visits
+    }
+
+    /// Whether `min_bytes` are available, or a partition has an error.
+    async fn has_bytes(&mut self, visits: &[(ShardId, Visit)], min_bytes: usize) -> bool {
+        let mut missing = if min_bytes > 1 { min_bytes } else { 0 };
+        for (owner, visit) in visits {
+            if missing > 0 {
+                self.awaited.extend(&visit.partitions);
+                let bytes = self.shard.ask(*owner, Measure(visit.clone())).await;
+                missing = missing.saturating_sub(bytes.and_then(Result::ok).unwrap_or(missing));
+            }
+        }
+        missing == 0
+    }
+
+    /// Visits the shards in turn. Asking all at once would lock more than the response can hold.
+    async fn acquire(
+        &mut self,
+        visits: Vec<(ShardId, Visit)>,
+        limits: FetchLimits,
+        waits: bool,
+        results: &mut Results,
+    ) {
+        let mut acquisition = Acquisition::new(self.id, limits);
+        for (owner, visit) in visits {
+            if acquisition.is_full() {
+                return;
+            }
+            let (partitions, mut is_waiting) = (visit.partitions.clone(), acquisition.is_empty());
+            let response = self.shard.ask(owner, Acquire { visit, acquisition, waits }).await;
+            let Some((continued, outcomes)) = response else { return };
+            assert!(outcomes.len() <= partitions.len(), "a partition is visited once");
+            acquisition = continued;
+            for (id, outcome) in partitions.into_iter().zip(outcomes) {
+                is_waiting &= waits && !matches!(outcome, Ok(Some(_)));
+                if is_waiting {
+                    self.awaited.insert(id);
+                } else {
+                    self.awaited.remove(&id);
+                }
+                if matches!(outcome, Err(DeliveryError::Fenced | DeliveryError::NOT_LEADER)) {
+                    self.attached.insert(id, false);
+                }
+                results.extend(outcome.transpose().map(|outcome| (id, outcome)));
+            }
+        }
+    }
+
+    /// Ends the session, and waits until its locks are released.
+    pub async fn close(mut self) {
+        self.detach().await;
+    }
+
+    fn detach(&mut self) -> impl Future<Output = ()> + use<E> {
+        let (shard, group, session) = (self.shard.clone(), self.group.clone(), self.id);
+        let partitions = std::mem::take(&mut self.attached).into_keys();
+        async move {
+            let ask = |id| shard.ask(shard.owner(id), Detach((id, group.clone()), session));
+            join_all(partitions.map(ask)).await;
+        }
+    }
+}
+
+/// A coordinator's error does not end the wait, or clients would repeat their fetch at once.
+fn ends_wait(result: &Result<Delivered, DeliveryError>) -> bool {
+    matches!(result, Ok(_) | Err(DeliveryError::Partition(_)))
+}
+
+impl<E: Env> Drop for ShareSession<E> {
+    fn drop(&mut self) {
+        self.shard.inner.partitions.watches().remove(self.id.token);
+        self.shard.inner.deliveries.statistics().sessions -= 1;
+        // A shutdown ends all locks, and must not count as a failed delivery.
+        if !self.attached.is_empty() && !self.shard.is_stopping() {
+            let detach = self.detach();
+            self.shard.env().spawn(detach);
+        }
+    }
+}

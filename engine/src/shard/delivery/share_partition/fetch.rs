@@ -1,0 +1,141 @@
+//! A fetch's visit of one share-partition. It reads first, and then locks without an await what
+//! is still available, so concurrent visits need no lock of their own.
+
+use std::{ops::Range, rc::Rc};
+
+use super::SharePartition;
+use crate::{
+    io::{Env, buf::Chain},
+    limits::SHARE_READS_PER_VISIT,
+    log::AbortedIndex,
+    shard::delivery::{
+        log_reads::{Found, headers, read, readable_end},
+        values::{Delivered, DeliveryError},
+        waiters::Intent,
+    },
+    share::{Acquisition, Context, Records, SessionId},
+    types::Offset,
+};
+
+impl<E: Env> SharePartition<E> {
+    /// Locks records. If the fetch has none afterwards and `waits`, it is woken when there are some.
+    pub(in crate::shard::delivery) async fn acquire(
+        self: &Rc<Self>,
+        acquisition: &mut Acquisition,
+        waits: bool,
+    ) -> Result<Option<Delivered>, DeliveryError> {
+        let (session, mut records) = (acquisition.session(), Chain::new());
+        let result = self.lock_records(acquisition, &mut records).await;
+        let acquired = acquisition.take_acquired();
+        assert_eq!(acquired.is_empty(), records.is_empty(), "a locked record is sent");
+        if waits && acquisition.is_empty() && result.is_ok() {
+            self.waiters.add(session, Intent::Lock);
+        } else {
+            self.waiters.remove(session);
+        }
+        self.wake_if_available();
+        if acquired.is_empty() {
+            return result.map(|()| None);
+        }
+        // If a later read has failed, the next fetch gets its error.
+        Ok(Some(Delivered { records, acquired, leader_epoch: self.partition()?.epoch() }))
+    }
+
+    async fn lock_records(
+        self: &Rc<Self>,
+        acquisition: &mut Acquisition,
+        sent: &mut Chain,
+    ) -> Result<(), DeliveryError> {
+        let (partition, settings) = (self.partition()?, self.settings());
+        let mut from = partition.log().offsets().log_start().0;
+        self.change(|records, _| records.follow_log_start(from));
+        for _ in 0..SHARE_READS_PER_VISIT {
+            let end = readable_end(&partition, &settings);
+            let next = self.records.borrow().next_available(from, &settings);
+            let Some(next) = next.filter(|it| *it < end.0 && !acquisition.is_full()) else { break };
+            let aborted = settings.is_read_committed.then(|| partition.log().aborted());
+            let found = read(&partition, next, end).await?;
+            self.check_session(acquisition.session())?;
+            let sent_bytes = sent.len();
+            from = match found {
+                Found::Nothing => end.0,
+                Found::GapUntil(until) => {
+                    self.change(|records, _| records.skip(next..until));
+                    until
+                }
+                Found::Batches(batches) => self.change(|records, context| {
+                    let chunk = Chunk { from: next, batches, aborted: aborted.unwrap_or_default() };
+                    chunk.offer(acquisition, records, context, sent)
+                }),
+            };
+            if sent.len() == sent_bytes {
+                // A long run of aborted batches must not keep the shard from other work.
+                self.shard.env().yield_now().await;
+            }
+        }
+        self.check_session(acquisition.session())
+    }
+
+    fn check_session(&self, session: SessionId) -> Result<(), DeliveryError> {
+        self.serves(session).then_some(()).ok_or(DeliveryError::Fenced)
+    }
+
+    /// Estimates the bytes that a fetch could get, and wakes it when that may have changed.
+    pub(in crate::shard::delivery) fn measure(
+        &self,
+        session: SessionId,
+    ) -> Result<usize, DeliveryError> {
+        let (partition, settings) = (self.partition()?, self.settings());
+        self.waiters.add(session, Intent::Measure);
+        let (log, end) = (partition.log(), readable_end(&partition, &settings));
+        let next = self.records.borrow().next_available(0, &settings);
+        Ok(next.map_or(0, |next| log.bytes_between(Offset(next), end)))
+    }
+
+    pub(in crate::shard::delivery) fn stop_waiting(&self, session: SessionId) {
+        self.waiters.remove(session);
+        self.wake_if_available();
+    }
+}
+
+/// The result of one read.
+struct Chunk {
+    from: i64,
+    batches: Chain,
+    aborted: AbortedIndex,
+}
+
+impl Chunk {
+    /// Offers each batch to the fetch, and adds those that it takes to `sent`. Gaps, markers and
+    /// aborted batches are finished. Returns the offset after the last batch that it has seen.
+    fn offer(
+        &self,
+        acquisition: &mut Acquisition,
+        records: &mut Records,
+        context: &mut Context<'_>,
+        sent: &mut Chain,
+    ) -> i64 {
+        let (mut from, mut parts) = (self.from, Vec::<Range<usize>>::new());
+        for (at, header) in headers(&self.batches) {
+            if acquisition.is_full() || records.next_available(from, context.settings).is_none() {
+                break;
+            }
+            let (offsets, bytes) =
+                (header.base_offset.0..header.next_offset().0, header.size_bytes());
+            records.skip(from..offsets.start);
+            from = offsets.end;
+            if header.is_control() || header.record_count == 0 || self.aborted.contains(&header) {
+                records.skip(offsets);
+            } else if acquisition.offer(records, offsets, bytes, context) {
+                match parts.last_mut().filter(|last| last.end == at) {
+                    Some(last) => last.end += bytes,
+                    None => parts.push(at..at + bytes),
+                }
+            }
+        }
+        for part in parts {
+            self.batches.sub(part).slices().iter().for_each(|slice| sent.push(slice.clone()));
+        }
+        from
+    }
+}

@@ -1,0 +1,230 @@
+//! One share-partition on its partition's leader: its records, its sessions and its tasks.
+//!
+//! It begins with its first session. It ends with the leader epoch, when the coordinator refuses
+//! its token, or when it has no session and nothing left to write. A change takes effect in memory
+//! at once and is never rolled back.
+
+mod fetch;
+mod saving;
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    rc::Rc,
+    time::Duration,
+};
+
+use self::saving::Saves;
+use super::{
+    Key,
+    dead_letters::LetterWriter,
+    log_reads::readable_end,
+    values::{CachedSettings, DeliveryError},
+    waiters::Waiters,
+};
+use crate::{
+    config::ShareSettings,
+    group::share::Token,
+    io::Env,
+    limits::{DEAD_LETTERS_AT_ONCE, SHARE_LOCK_MIN_MS},
+    log::Event,
+    planted::{AnyBug, is_planted},
+    shard::{
+        Shard,
+        partition::{Partition, listeners::Listener},
+    },
+    share::{Acknowledgement, Context, Records, SessionId},
+};
+
+#[derive(Clone, Copy)]
+enum Phase {
+    Opening,
+    Open(Token),
+    Ended(DeliveryError),
+}
+
+pub(super) struct SharePartition<E: Env> {
+    shard: Shard<E>,
+    key: Key,
+    settings: CachedSettings,
+    phase: Cell<Phase>,
+    records: RefCell<Records>,
+    sessions: RefCell<BTreeSet<SessionId>>,
+    waiters: Waiters,
+    saves: Saves,
+    /// Notified when the phase changes, and when a save succeeds or fails.
+    changed: Event,
+    has_timer: Cell<bool>,
+    has_letter_writer: Cell<bool>,
+}
+
+impl<E: Env> SharePartition<E> {
+    /// Creates one, and begins to load its state from the coordinator.
+    pub(super) fn begin(shard: &Shard<E>, partition: &Partition<E>, key: Key) -> Rc<Self> {
+        assert!(partition.leads(), "only a leader delivers");
+        let share = Rc::new(Self {
+            shard: shard.clone(),
+            key: key.clone(),
+            settings: CachedSettings::default(),
+            phase: Cell::new(Phase::Opening),
+            records: RefCell::new(Records::new(0)),
+            sessions: RefCell::default(),
+            waiters: Waiters::default(),
+            saves: Saves::default(),
+            changed: Event::default(),
+            has_timer: Cell::new(false),
+            has_letter_writer: Cell::new(false),
+        });
+        shard.inner.deliveries.insert(key, &share);
+        partition.listeners.add(share.clone());
+        shard.env().spawn(share.clone().run_open());
+        share
+    }
+
+    fn end(&self, error: DeliveryError) {
+        if matches!(self.phase.get(), Phase::Ended(_)) {
+            return;
+        }
+        self.phase.set(Phase::Ended(error));
+        self.shard.inner.deliveries.remove(&self.key);
+        if let Some(partition) = self.shard.find(self.key.0) {
+            partition.listeners.remove(self);
+        }
+        self.waiters.wake_all(&self.shard);
+        self.changed.notify();
+    }
+
+    fn is_open(&self) -> bool {
+        matches!(self.phase.get(), Phase::Open(_))
+    }
+
+    /// The partition, unless this has ended.
+    fn partition(&self) -> Result<Rc<Partition<E>>, DeliveryError> {
+        match self.phase.get() {
+            Phase::Ended(error) => Err(error),
+            _ => self.shard.find(self.key.0).ok_or(DeliveryError::NOT_LEADER),
+        }
+    }
+
+    fn settings(&self) -> Rc<ShareSettings> {
+        self.settings.get(&self.shard.inner.context.image(), &self.key.1)
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.shard.env().monotonic_ns() / 1_000_000
+    }
+
+    pub(super) fn serves(&self, session: SessionId) -> bool {
+        self.is_open() && self.sessions.borrow().contains(&session)
+    }
+
+    pub(super) fn add_session(&self, session: SessionId) {
+        self.sessions.borrow_mut().insert(session);
+    }
+
+    /// Releases the session's locks.
+    pub(super) fn remove_session(self: &Rc<Self>, session: SessionId) {
+        self.sessions.borrow_mut().remove(&session);
+        self.waiters.remove(session);
+        self.change(|records, context| records.release_all(session, context));
+        self.wake_if_available();
+    }
+
+    /// Completes when the acknowledgements are durable. A repeated acknowledgement changes nothing,
+    /// but waits too, because the first may not be durable yet.
+    pub(super) async fn acknowledge(
+        self: &Rc<Self>,
+        session: SessionId,
+        acknowledgements: Vec<Acknowledgement>,
+    ) -> Result<(), DeliveryError> {
+        assert!(self.serves(session), "only an attached session can hold locks");
+        self.change(move |records, context| {
+            records.acknowledge(session, &acknowledgements, context)
+        })?;
+        self.wake_if_available();
+        if is_planted(AnyBug::AcknowledgeBeforeSave) { Ok(()) } else { self.saved().await }
+    }
+
+    /// Changes the records, and starts the tasks that this makes necessary.
+    fn change<T>(self: &Rc<Self>, change: impl FnOnce(&mut Records, &mut Context<'_>) -> T) -> T {
+        let result = {
+            let (now_ms, settings) = (self.now_ms(), &*self.settings());
+            let statistics = &mut *self.shard.inner.deliveries.statistics();
+            change(&mut self.records.borrow_mut(), &mut Context { now_ms, settings, statistics })
+        };
+        self.start_tasks();
+        result
+    }
+
+    /// Also ends the share-partition if it has neither sessions nor work.
+    fn start_tasks(self: &Rc<Self>) {
+        if !self.is_open() {
+            return;
+        }
+        self.start_save();
+        if !self.has_timer.get() && self.records.borrow().next_expiry_ms().is_some() {
+            self.has_timer.set(true);
+            self.shard.env().spawn(self.clone().run_timer());
+        }
+        if !self.has_letter_writer.get() && self.records.borrow().dead_letters().next().is_some() {
+            self.has_letter_writer.set(true);
+            self.shard.env().spawn(self.clone().run_letter_writer());
+        }
+        if self.sessions.borrow().is_empty() && self.is_saved() && !self.has_letter_writer.get() {
+            assert!(self.records.borrow().next_expiry_ms().is_none(), "a lock has a session");
+            self.end(DeliveryError::Fenced);
+        }
+    }
+
+    fn wake_if_available(&self) {
+        if self.waiters.is_empty() {
+            return;
+        }
+        let (Ok(partition), settings) = (self.partition(), self.settings()) else { return };
+        let next = self.records.borrow().next_available(0, &settings);
+        if next.is_some_and(|next| next < readable_end(&partition, &settings).0) {
+            self.waiters.wake_next(&self.shard);
+        }
+    }
+
+    async fn run_timer(self: Rc<Self>) {
+        while self.is_open() {
+            let Some(expiry_ms) = self.records.borrow().next_expiry_ms() else { break };
+            // No lock that is taken during this sleep can expire before its end.
+            let sleep_ms = expiry_ms.saturating_sub(self.now_ms()).min(SHARE_LOCK_MIN_MS);
+            self.shard.env().sleep(Duration::from_millis(sleep_ms)).await;
+            self.change(Records::expire);
+            self.wake_if_available();
+        }
+        assert!(self.has_timer.replace(false), "a share-partition has one timer");
+    }
+
+    async fn run_letter_writer(self: Rc<Self>) {
+        let mut writer = LetterWriter::new(self.shard.clone(), self.key.clone());
+        while self.is_open() {
+            let due: Vec<_> =
+                self.records.borrow().dead_letters().take(DEAD_LETTERS_AT_ONCE).collect();
+            if due.is_empty() {
+                break;
+            }
+            // Otherwise the next leader could deliver a record that has a dead letter.
+            if self.saved().await.is_ok() {
+                let done = writer.write(&due, &self.settings()).await;
+                self.change(|records, _| records.finish_dead_letters(&due[..done]));
+                self.wake_if_available();
+            }
+        }
+        assert!(self.has_letter_writer.replace(false), "a share-partition has one writer");
+        self.start_tasks();
+    }
+}
+
+impl<E: Env> Listener for SharePartition<E> {
+    fn log_moved(&self) {
+        self.wake_if_available();
+    }
+
+    fn leadership_ended(&self) {
+        self.end(DeliveryError::NOT_LEADER);
+    }
+}

@@ -1,0 +1,139 @@
+//! Loads a share-partition from its group's coordinator, and saves its changes there.
+//!
+//! Every save is a whole snapshot with a rising number, so saves may overlap. An acknowledgement
+//! therefore waits for its own save only, and the coordinator's log commits several at once.
+
+use std::{cell::Cell, rc::Rc};
+
+use super::{Phase, SharePartition};
+use crate::{
+    group::share::{StateError, Token},
+    io::Env,
+    limits::{SHARE_ACKNOWLEDGE_TIMEOUT_MS, SHARE_RETRY_PAUSE, SHARE_SAVES_AT_ONCE},
+    shard::{
+        delivery::{log_reads::first_offset, values::DeliveryError},
+        failure::Failure,
+    },
+    share::Records,
+};
+
+/// The progress of the saves, by versions of the records.
+#[derive(Default)]
+pub(super) struct Saves {
+    sent: Cell<u64>,
+    durable: Cell<u64>,
+    tasks: Cell<usize>,
+}
+
+impl<E: Env> SharePartition<E> {
+    pub(super) async fn run_open(self: Rc<Self>) {
+        match self.load().await {
+            Ok(token) => {
+                assert!(matches!(self.phase.get(), Phase::Opening), "an end fails the load");
+                self.phase.set(Phase::Open(token));
+                self.changed.notify();
+                self.start_tasks();
+            }
+            Err(error) => {
+                self.shard.inner.deliveries.statistics().failed_saves += 1;
+                self.end(error);
+            }
+        }
+    }
+
+    async fn load(&self) -> Result<Token, DeliveryError> {
+        let partition = self.partition()?;
+        if partition.log().may_have_lost_its_end() {
+            return Err(Failure::Storage.into());
+        }
+        // Both are taken first, so that no record is skipped that arrives meanwhile.
+        let log_end = partition.log().offsets().log_end();
+        let first = first_offset(&partition, &self.settings(), self.shard.env().wall_ms()).await;
+        let (epoch, is_copy) = (partition.epoch(), partition.mirror_state().awaits_cut_over());
+        drop(partition);
+        let opened = self.shard.open_share_state(&self.key.1, self.key.0, epoch).await?;
+        if let Some(snapshot) = &opened.snapshot {
+            let mut records = Records::restore(snapshot);
+            if !is_copy {
+                records.truncate(log_end.0);
+            }
+            self.records.replace(records);
+        } else {
+            self.records.replace(Records::new(first?.0));
+            self.save(opened.token).await?;
+        }
+        self.partition().map(|_| opened.token)
+    }
+
+    /// Completes when a new session may use the state. A leader does not hear of a reset of the
+    /// group's offsets, so it asks whether a state that it had before is still valid.
+    pub(in crate::shard::delivery) async fn confirmed(&self) -> Result<(), DeliveryError> {
+        if let Phase::Open(token) = self.phase.get() {
+            match self.shard.check_share_token(&self.key.1, self.key.0, token).await {
+                Ok(()) => {}
+                Err(StateError::Unavailable) => return Err(DeliveryError::Unavailable),
+                Err(error) => self.end(error.into()),
+            }
+        }
+        let outcome = || match self.phase.get() {
+            Phase::Opening => None,
+            Phase::Open(_) => Some(Ok(())),
+            Phase::Ended(error) => Some(Err(error)),
+        };
+        self.changed.wait_for(outcome).await
+    }
+
+    fn version(&self) -> u64 {
+        self.records.borrow().version()
+    }
+
+    pub(super) fn is_saved(&self) -> bool {
+        self.saves.durable.get() == self.version()
+    }
+
+    /// Completes when all changes so far are durable. It needs no timer, because each save has one.
+    pub(in crate::shard::delivery) async fn saved(&self) -> Result<(), DeliveryError> {
+        let (version, until_ms) = (self.version(), self.now_ms() + SHARE_ACKNOWLEDGE_TIMEOUT_MS);
+        let outcome = || match self.phase.get() {
+            _ if self.saves.durable.get() >= version => Some(Ok(())),
+            Phase::Ended(error) => Some(Err(error)),
+            _ => (self.now_ms() >= until_ms).then_some(Err(DeliveryError::Unavailable)),
+        };
+        self.changed.wait_for(outcome).await
+    }
+
+    pub(super) fn start_save(self: &Rc<Self>) {
+        if self.saves.sent.get() < self.version() && self.saves.tasks.get() < SHARE_SAVES_AT_ONCE {
+            self.saves.tasks.update(|tasks| tasks + 1);
+            self.shard.env().spawn(self.clone().run_saves());
+        }
+    }
+
+    async fn run_saves(self: Rc<Self>) {
+        while let Phase::Open(token) = self.phase.get()
+            && self.saves.sent.get() < self.version()
+        {
+            let result = self.save(token).await;
+            self.changed.notify();
+            let Err(error) = result else { continue };
+            self.shard.inner.deliveries.statistics().failed_saves += 1;
+            if matches!(error, StateError::Unavailable) && !self.shard.is_stopping() {
+                self.shard.env().sleep(SHARE_RETRY_PAUSE).await;
+                self.saves.sent.set(self.saves.durable.get());
+            } else {
+                self.end(error.into());
+            }
+        }
+        assert!(self.saves.tasks.get() > 0, "this task was counted");
+        self.saves.tasks.update(|tasks| tasks - 1);
+        self.start_tasks();
+    }
+
+    async fn save(&self, token: Token) -> Result<(), StateError> {
+        let (version, snapshot) = (self.version(), self.records.borrow().snapshot());
+        assert!(self.saves.sent.replace(version) <= version, "versions only rise");
+        self.shard.save_share_state(&self.key.1, self.key.0, token, version + 1, snapshot).await?;
+        self.saves.durable.update(|durable| durable.max(version));
+        Ok(())
+    }
+}

@@ -1,0 +1,170 @@
+//! ShareFetch (key 78) and ShareAcknowledge (key 79). Both need Read on the group and the topics.
+//!
+//! A request first waits until its acknowledgements are durable, for all partitions at once. A
+//! fetch locks records only then, so that a slow disk uses up none of their lock time.
+
+mod request;
+mod response;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures_util::future::join_all;
+use millrace_engine::{
+    io::{Clock, buf::Chain, race},
+    types::TopicPartition,
+};
+
+use self::{
+    request::{Acknowledgements, Fetch, ShareRequest, invalid},
+    response::{acknowledge_status, encode, fetch_status},
+};
+use crate::{
+    handler::shared::{Guard, Operation, ResourceType, call::Call},
+    limits::SHARE_UNKNOWN_PARTITIONS_MAX,
+    session::share::{CLOSING_EPOCH, OPENING_EPOCH, Session},
+    wire::{
+        ErrorCode,
+        share::{PartitionResult, ShareResponse, Status},
+    },
+};
+
+type Results = BTreeMap<TopicPartition, PartitionResult>;
+
+pub(in crate::handler) async fn serve(call: Call<'_>, request: ShareRequest) -> Option<Chain> {
+    let wait_ms = request.fetch.as_ref().map_or(0, |it| it.max_wait_ms.min(call.longest_wait_ms()));
+    let wait = Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0));
+    let until = now(&call) + wait;
+    let mut session = match take_session(&call, &request) {
+        Ok(session) => session,
+        Err(status) => {
+            drop(request);
+            if status.0 == ErrorCode::ShareSessionLimitReached {
+                // As in Kafka, or the client would repeat its request at once.
+                race(call.broker.shard.env().sleep(wait), call.closed.wait()).await;
+            }
+            return encode(&call, ShareResponse { status, ..ShareResponse::default() });
+        }
+    };
+    if let Some(name) = session.holder.dead_letter_topic_to_create() {
+        call.broker.create_dead_letter_topic(&name);
+    }
+    let lock_duration_ms =
+        session.holder.settings().lock_duration_ms.try_into().unwrap_or(i32::MAX);
+    let mut partitions = acknowledge(&call, &session, request.acknowledgements).await;
+    if request.epoch == OPENING_EPOCH {
+        partitions.extend(session.partitions().iter().map(|id| (*id, PartitionResult::default())));
+    }
+    let is_closed = match &request.fetch {
+        _ if request.epoch == CLOSING_EPOCH => true,
+        Some(asked) if asked.limits.max_records > 0 => {
+            let fetching = fetch(&call, &mut session, asked, until, &mut partitions);
+            // The end of the connection comes first, so that nothing is locked for nobody.
+            race(call.closed.wait(), fetching).await.is_some()
+        }
+        _ => false,
+    };
+    if !is_closed {
+        call.peer.share_sessions.put(request.member, session);
+    } else if request.epoch == CLOSING_EPOCH {
+        session.holder.close().await;
+    }
+    encode(&call, ShareResponse { lock_duration_ms, partitions, ..ShareResponse::default() })
+}
+
+fn now(call: &Call<'_>) -> Duration {
+    Duration::from_nanos(call.broker.shard.env().monotonic_ns())
+}
+
+/// Checks the request as a whole, and returns its session with the request's partitions.
+fn take_session(call: &Call<'_>, request: &ShareRequest) -> Result<Session, Status> {
+    let (image, group) = (call.broker.image(), request.member.0.as_str());
+    if image.share_version() < 1 {
+        return Err(ErrorCode::UnsupportedVersion.into());
+    }
+    if group.is_empty() {
+        return Err(invalid("Invalid group id in the request."));
+    }
+    let guard = Guard::new(&image, call.peer, call.header.key);
+    guard.require(Operation::Read, ResourceType::Group.named(group))?;
+    request.check()?;
+    let mut session = match call.peer.share_sessions.take(&request.member, request.epoch) {
+        Err(_) if request.epoch == OPENING_EPOCH => {
+            let holder = call.broker.shard.share_session(group.into());
+            let count = call.broker.nodes.share_sessions(call.broker.shard.id());
+            let counted = count.add(holder.settings().max_sessions);
+            Session::new(holder, counted.ok_or(ErrorCode::ShareSessionLimitReached)?)
+        }
+        found => found?,
+    };
+    if let Some(fetch) = &request.fetch {
+        session.update(fetch.added.iter().copied(), &fetch.forgotten);
+    }
+    let named = session.partitions().len().max(request.acknowledgements.len());
+    if named > image.partition_count() + SHARE_UNKNOWN_PARTITIONS_MAX {
+        // Clients open a new session after this error, with their current partitions.
+        let message = "The share session was closed because it names too many unknown partitions.";
+        return Err(Status(ErrorCode::ShareSessionNotFound, Some(message)));
+    }
+    Ok(session)
+}
+
+/// Checks that the partition exists, and that the client may read it.
+fn admit(call: &Call<'_>, id: TopicPartition) -> Result<(), Status> {
+    let image = call.broker.image();
+    let topic = image.topic_by_id(id.topic).ok_or(ErrorCode::UnknownTopicId)?;
+    let guard = Guard::new(&image, call.peer, call.header.key);
+    guard.require(Operation::Read, ResourceType::Topic.named(&topic.name))?;
+    topic.partition(id.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    Ok(())
+}
+
+async fn acknowledge(call: &Call<'_>, session: &Session, all: Acknowledgements) -> Results {
+    let each = all.into_iter().map(|(id, list)| async move {
+        let outcome = async {
+            admit(call, id)?;
+            let list =
+                list.ok_or(invalid("An acknowledgement batch has invalid offsets or types."))?;
+            if list.is_empty() {
+                return Ok(());
+            }
+            session.holder.acknowledge(id, list).await.map_err(acknowledge_status)
+        };
+        let acknowledge = outcome.await.err().unwrap_or_default();
+        (id, PartitionResult { acknowledge, ..PartitionResult::default() })
+    });
+    join_all(each).await.into_iter().collect()
+}
+
+async fn fetch(
+    call: &Call<'_>,
+    session: &mut Session,
+    asked: &Fetch,
+    until: Duration,
+    results: &mut Results,
+) {
+    let mut wanted = Vec::new();
+    for id in session.partitions() {
+        match admit(call, *id) {
+            Ok(()) => wanted.push(*id),
+            Err(status) => results.entry(*id).or_default().fetch = status,
+        }
+    }
+    if wanted.is_empty() {
+        return;
+    }
+    let (broker, mut limits) = (call.broker, asked.limits);
+    let most_bytes = broker.settings.fetch_max_bytes.min(call.quota.most_bytes(broker));
+    limits.max_bytes = limits.max_bytes.min(most_bytes);
+    limits.min_bytes = limits.min_bytes.min(limits.max_bytes);
+    let wait = until.saturating_sub(now(call));
+    for (id, outcome) in session.holder.fetch(&wanted, limits, wait).await {
+        broker.recorder.fetched(id.topic, outcome.as_ref().ok().map(|it| it.records.len()));
+        let result = results.entry(id).or_default();
+        // An ACL may have changed during the wait, or the SASL session may have ended.
+        match admit(call, id).and(outcome.map_err(fetch_status)) {
+            Ok(_) if call.peer.login.has_expired(broker.shard.env()) => {}
+            Ok(found) => (result.records, result.acquired) = (found.records, found.acquired),
+            Err(status) => result.fetch = status,
+        }
+    }
+}

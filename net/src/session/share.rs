@@ -1,0 +1,112 @@
+//! Share sessions (KIP-932): the epoch and the partitions of each, and their number on a node.
+//!
+//! A session belongs to its connection and ends with it. None is ever evicted, because that would
+//! release the locks of a working consumer.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
+
+use millrace_engine::{io::runtime::RealEnv, shard::ShareSession, types::TopicPartition};
+
+use crate::wire::ErrorCode;
+
+/// The epoch of a request that opens a session.
+pub(crate) const OPENING_EPOCH: i32 = 0;
+
+/// The epoch of a request that closes its session.
+pub(crate) const CLOSING_EPOCH: i32 = -1;
+
+/// A group ID and a member ID.
+pub(crate) type Member = (String, String);
+
+/// The number of sessions on one node, across its shards.
+#[derive(Debug, Default)]
+pub(crate) struct SessionCount(Arc<AtomicUsize>);
+
+/// Counts as one session until it is dropped.
+pub(crate) struct Counted(Arc<AtomicUsize>);
+
+impl SessionCount {
+    pub(crate) fn add(&self, limit: usize) -> Option<Counted> {
+        let counted = Counted(self.0.clone());
+        (self.0.fetch_add(1, Relaxed) < limit).then_some(counted)
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+pub(crate) struct Session {
+    /// The engine's side, which holds the locks.
+    pub(crate) holder: ShareSession<RealEnv>,
+    next_epoch: i32,
+    partitions: BTreeSet<TopicPartition>,
+    _counted: Counted,
+}
+
+impl Session {
+    pub(crate) fn new(holder: ShareSession<RealEnv>, counted: Counted) -> Self {
+        Self { holder, next_epoch: 1, partitions: BTreeSet::new(), _counted: counted }
+    }
+
+    /// The partitions that its fetches read.
+    pub(crate) fn partitions(&self) -> &BTreeSet<TopicPartition> {
+        &self.partitions
+    }
+
+    pub(crate) fn update(
+        &mut self,
+        added: impl Iterator<Item = TopicPartition>,
+        forgotten: &[TopicPartition],
+    ) {
+        self.partitions.extend(added);
+        for id in forgotten {
+            self.partitions.remove(id);
+            self.holder.forget(*id);
+        }
+    }
+}
+
+/// The sessions of one connection. Its requests run in turn, and each takes its session out.
+#[derive(Default)]
+pub(crate) struct ShareSessions(RefCell<BTreeMap<Member, Session>>);
+
+impl ShareSessions {
+    /// Takes out the member's session for a request of this epoch. As in Kafka, a session that is
+    /// opened again keeps its locks.
+    pub(crate) fn take(&self, member: &Member, epoch: i32) -> Result<Session, ErrorCode> {
+        let mut sessions = self.0.borrow_mut();
+        let is_due = |it: &Session| [it.next_epoch, OPENING_EPOCH, CLOSING_EPOCH].contains(&epoch);
+        if !sessions.get(member).is_none_or(is_due) {
+            return Err(ErrorCode::InvalidShareSessionEpoch);
+        }
+        let mut session = sessions.remove(member).ok_or(ErrorCode::ShareSessionNotFound)?;
+        session.next_epoch = epoch.checked_add(1).unwrap_or(1);
+        if epoch == OPENING_EPOCH {
+            for id in std::mem::take(&mut session.partitions) {
+                session.holder.forget(id);
+            }
+        }
+        Ok(session)
+    }
+
+    pub(crate) fn put(&self, member: Member, session: Session) {
+        self.0.borrow_mut().insert(member, session);
+    }
+}
+
+impl fmt::Debug for ShareSessions {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_set().entries(self.0.borrow().keys()).finish()
+    }
+}
