@@ -17,7 +17,8 @@ impl<'a> Fields<'a> {
     }
 
     /// Returns the unread bytes without consuming them.
-    pub(crate) fn rest(&self) -> &'a [u8] {
+    #[must_use]
+    pub fn rest(&self) -> &'a [u8] {
         self.0
     }
 

@@ -464,6 +464,12 @@ pub const METADATA_GROUP_ID_BYTES_MAX: usize = i16::MAX as usize;
 /// Groups that have settings of their own.
 pub const GROUPS_WITH_SETTINGS_MAX: usize = 10_000;
 
+/// Client metrics subscriptions. Each push is matched against all of them.
+pub(crate) const METRICS_SUBSCRIPTIONS_MAX: usize = 100;
+
+/// The longest name of such a subscription.
+pub(crate) const METRICS_SUBSCRIPTION_NAME_BYTES_MAX: usize = 255;
+
 /// Bytes of the id of a cluster or of a data directory; Kafka's have 22.
 pub const METADATA_ID_BYTES_MAX: usize = 64;
 

@@ -22,4 +22,5 @@ pub mod sink;
 #[cfg(test)]
 #[path = "../../tests/src/speed.rs"]
 mod speed;
+mod telemetry;
 pub mod wire;

@@ -279,6 +279,18 @@ pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Reports of one shard that wait for the metrics thread. After that the shard keeps its counts.
 pub const REPORTS_QUEUED_MAX: usize = 8;
 
+/// The bytes of the name and attributes of a series that a client pushes.
+pub(crate) const CLIENT_SERIES_BYTES_MAX: usize = 1024;
+
+/// The attributes of such a series.
+pub(crate) const CLIENT_SERIES_ATTRIBUTES_MAX: usize = 32;
+
+/// A client's series stay for three push intervals, and at least this long.
+pub(crate) const CLIENT_SERIES_KEPT_MIN: Duration = Duration::from_secs(60);
+
+/// Client metrics use so many characters of a client's ID, software name and version.
+pub(crate) const CLIENT_LABEL_CHARS: usize = 255;
+
 /// A shard samples its logs once per [`REPORT_INTERVAL`] for each so many logs that it has.
 pub const LOGS_SAMPLED_PER_INTERVAL: usize = 2_000;
 

@@ -296,7 +296,6 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
     row("ssl.provider", Rule::Text, None, TLS),
     row("ssl.secure.random.implementation", Rule::Text, None, TLS),
     row("ssl.trustmanager.algorithm", Rule::Text, Some("PKIX"), TLS),
-    row("telemetry.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("1048576"), METRICS),
     row("transaction.partition.verification.enable", Rule::Boolean, Some("true"), TXN),
     row("transaction.state.log.load.buffer.size",
         Rule::Integer(Int, 1, INT_MAX), Some("5242880"), LOG),

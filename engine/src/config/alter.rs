@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    BrokerConfig, ConfigError, Overrides, broker_definition,
+    BrokerConfig, ConfigError, Overrides, broker_definition, client_metrics,
     definition::{Definition, Value, ValueType, split_list},
     group::group_definition,
     topic::{fallback, topic_definition},
@@ -54,6 +54,36 @@ pub fn apply(
     overrides: &Overrides,
     changes: &[Change],
 ) -> Result<Overrides, ConfigError> {
+    let check_name = |name: &str| match scope {
+        Scope::Broker => Ok(()),
+        _ => scope.definition(name).map(drop),
+    };
+    apply_with(overrides, changes, check_name, |all, name, operation| scope.list(broker, all, name, operation))
+}
+
+/// As [`apply`], for a client metrics subscription.
+pub(crate) fn apply_to_subscription(overrides: &Overrides, changes: &[Change]) -> Result<Overrides, ConfigError> {
+    let check_name = |name: &str| client_metrics::definition(name).map(drop);
+    apply_with(overrides, changes, check_name, |all, name, operation| {
+        check_is_list(client_metrics::definition(name)?, name, operation)?;
+        Ok(all.get(name).map_or(Vec::new(), |text| split_list(text)))
+    })
+}
+
+fn check_is_list(definition: &Definition, name: &str, operation: &str) -> Result<(), ConfigError> {
+        if definition.rule.value_type() != ValueType::List {
+            let message = format!("Can't {operation} to key {name} because its type is not LIST.");
+            return Err(ConfigError::new(name, message));
+        }
+    Ok(())
+}
+
+fn apply_with(
+    overrides: &Overrides,
+    changes: &[Change],
+    check_name: impl Fn(&str) -> Result<(), ConfigError>,
+    list: impl Fn(&Overrides, &str, &str) -> Result<Vec<String>, ConfigError>,
+) -> Result<Overrides, ConfigError> {
     let mut result = overrides.clone();
     let mut named = BTreeSet::new();
     for Change { name, operation } in changes {
@@ -63,23 +93,21 @@ pub fn apply(
         }
         match operation {
             Operation::Set(text) => {
-                if scope != Scope::Broker {
-                    scope.definition(name)?;
-                }
+check_name(name)?;
                 result.insert(name.clone(), text.clone());
             }
             Operation::Delete => {
                 result.remove(name);
             }
             Operation::Append(text) => {
-                let mut items = scope.list(broker, &result, name, "APPEND")?;
+                let mut items = list(&result, name, "APPEND")?;
                 let mut known: BTreeSet<_> = items.iter().cloned().collect();
                 items.extend(split_list(text).into_iter().filter(|it| known.insert(it.clone())));
                 result.insert(name.clone(), items.join(","));
             }
             Operation::Subtract(text) => {
                 let gone = BTreeSet::from_iter(split_list(text));
-                let mut items = scope.list(broker, &result, name, "SUBTRACT")?;
+                let mut items = list(&result, name, "SUBTRACT")?;
                 items.retain(|item| !gone.contains(item));
                 result.insert(name.clone(), items.join(","));
             }
@@ -108,10 +136,7 @@ impl Scope {
         operation: &str,
     ) -> Result<Vec<String>, ConfigError> {
         let definition = self.definition(name)?;
-        if definition.rule.value_type() != ValueType::List {
-            let message = format!("Can't {operation} to key {name} because its type is not LIST.");
-            return Err(ConfigError::new(name, message));
-        }
+        check_is_list(definition, name, operation)?;
         if let Some(text) = overrides.get(name) {
             return Ok(split_list(text));
         }

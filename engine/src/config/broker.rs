@@ -257,6 +257,18 @@ impl BrokerConfig {
         protocols.iter().any(|protocol| protocol == "streams")
     }
 
+    /// `telemetry.max.bytes`.
+    #[must_use]
+    pub fn telemetry_max_bytes(&self) -> usize {
+        Reader(&self.settings).number("telemetry.max.bytes")
+    }
+
+    /// `millrace.metrics.max.client.series`.
+    #[must_use]
+    pub fn client_series_max(&self) -> usize {
+        Reader(&self.settings).number("millrace.metrics.max.client.series")
+    }
+
     /// `millrace.io.backend`: `auto`, `io_uring` or `epoll`.
     #[must_use]
     pub fn io_backend(&self) -> String {

@@ -362,6 +362,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The `HOST:PORT` that serves Prometheus metrics at `/metrics`, the health checks `/livez` \
          and `/readyz`, and the web console, over HTTP. An empty host binds all interfaces. \
          By default none of them is served."),
+    row("millrace.metrics.max.client.series", Rule::Integer(Int, 0, 1_000_000), Some("10000"),
+        "The most series of clients' own metrics on this node. Further ones are dropped."),
     row("millrace.metrics.max.groups", Rule::Integer(Int, 0, 100_000), Some("1000"),
         "The most pairs of a group and a topic that have their own lag series on this node. Those \
          with the least lag are added up as `(other)`."),
@@ -541,6 +543,8 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The password of the trust store."),
     row("ssl.truststore.type", Rule::Text, Some("JKS"),
         "Any value is accepted, because the contents of the file decide."),
+    row("telemetry.max.bytes", Rule::Integer(Int, 1, INT_MAX), Some("1048576"),
+        "The largest push of a client's metrics, after decompression."),
     row("transaction.abort.timed.out.transaction.cleanup.interval.ms",
         Rule::Integer(Int, 1, INT_MAX), Some("10000"),
         "How often the coordinator aborts transactions that have exceeded their timeout."),

@@ -19,6 +19,7 @@ use std::{
 
 use crossbeam::channel::{self, Receiver, Sender, TrySendError};
 
+use super::plans::client_metrics::SubscriptionChange;
 use super::{
     image::{Image, ignored_settings::IgnoredSettings, state::State},
     plans::{
@@ -114,12 +115,14 @@ enum Message {
 enum Change {
     Command(Command),
     Mirrors(Vec<(String, MirrorChange)>),
+Subscription(SubscriptionChange),
 }
 
 impl Change {
     fn held_bytes(&self) -> usize {
         match self {
             Self::Command(command) => command.held_bytes(),
+Self::Subscription(change) => change.held_bytes(),
             Self::Mirrors(all) => all.iter().map(|(name, it)| name.len() + it.held_bytes()).sum(),
         }
     }
@@ -152,6 +155,13 @@ impl Submission {
         Self { change: Change::Mirrors(changes), deadline_ns, done: Some(done), held: None }
     }
 
+    /// Changes of a client metrics subscription. Their outcome is [`Outcome::SettingsAltered`].
+    #[must_use]
+    pub fn of_subscription(name: String, changes: Vec<crate::config::Change>, validate_only: bool, done: Done) -> Self {
+        let change = Change::Subscription(SubscriptionChange { name, changes, validate_only });
+        Self { change, deadline_ns: None, done: Some(done), held: None }
+    }
+
     pub(crate) fn plan(
         &self,
         planner: &mut Planner,
@@ -159,6 +169,7 @@ impl Submission {
     ) -> std::result::Result<Outcome, Refusal> {
         match &self.change {
             Change::Command(command) => planner.plan(command, random_id),
+Change::Subscription(change) => planner.plan_subscription(change),
             Change::Mirrors(changes) => planner.plan_mirrors(changes, random_id),
         }
     }

@@ -243,7 +243,7 @@ impl Shared {
         broker.recorder.connected(arrival.listener);
         let shared = Rc::new(Self {
             number,
-            peer: broker.new_peer(arrival.listener, arrival.accepted.peer().ip()),
+            peer: broker.new_peer(arrival.listener, arrival.accepted.peer()),
             broker,
             connections: connections.clone(),
             stream: Stream::attach(arrival.accepted),

@@ -72,6 +72,26 @@ macro_rules! mutating_row {
     };
 }
 
+/// As `typed_row`, for the handlers of client metrics, which need the client ID.
+macro_rules! telemetry_row {
+    ($key:ident, $handler:path) => {
+        Row {
+            api_key: ApiId::$key,
+            kind: Kind::Plain,
+            permission: Authenticated,
+            effect: Effect::Reads,
+            memory_factor: 1,
+            decoded_factor: 2,
+            run: |call| {
+                let client_id = call.header.client_id.clone().unwrap_or_default();
+                Box::pin(typed_call(call, 2, move |broker, peer, _, request| {
+                    $handler(broker, peer, client_id, request)
+                }))
+            },
+        }
+    };
+}
+
 macro_rules! waiting_row {
     ($key:ident, $permission:expr, $factor:literal, $ask:path, $handler:path) => {
         Row {
@@ -340,6 +360,8 @@ pub const ROWS: &[Row<ApiId>] = &[
         65,
         api::groups::consumer_group_describe
     ),
+    telemetry_row!(GetTelemetrySubscriptions, api::telemetry::get_subscriptions),
+    telemetry_row!(PushTelemetry, api::telemetry::push),
     typed_row!(
         ListConfigResources,
         To(DescribeConfigs, Cluster),

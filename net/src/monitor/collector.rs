@@ -21,6 +21,7 @@ use super::process;
 use crate::{
     limits::{CONSOLE_POINTS, QUANTILE_WINDOW, RATES_STALE_AFTER, SHARD_STUCK_AFTER},
     recorder::{Load, Report, ShardFeed, Traffic},
+telemetry::ClientSeries,
     wire::{ApiId, SERVED_APIS},
 };
 
@@ -91,6 +92,7 @@ pub(super) struct Collector {
     /// The durations of each API at the starts of the last two quantile windows, the older first.
     windows: [HashMap<ApiId, Distribution>; 2],
     window_began: Instant,
+pushed: ClientSeries,
 }
 
 impl Collector {
@@ -107,6 +109,7 @@ impl Collector {
             sampled: (Instant::now(), Distribution::default(), Distribution::default()),
             windows: Default::default(),
             window_began: Instant::now(),
+pushed: ClientSeries::default(),
         }
     }
 
@@ -142,6 +145,7 @@ impl Collector {
                     Ok(Report::Logs(logs, mirrors)) => {
                         (shard.logs, shard.mirrors) = (logs, mirrors)
                     }
+Ok(Report::Clients(pushed)) => self.pushed.merge(pushed, image.map_or(0, |it| it.config().client_series_max())),
                     Ok(Report::Space(spaces)) => self.spaces = spaces,
                     Err(error) => break error == TryRecvError::Disconnected,
                 }
@@ -164,6 +168,7 @@ impl Collector {
 
     /// Adds a point to the charts, and measures the shards' CPU use.
     pub(super) fn sample(&mut self, time_ms: i64) {
+self.pushed.expire(Instant::now());
         let fsyncs = Distribution::of(self.disks().map(DiskMetrics::flush_durations));
         let now = (Instant::now(), self.durations(ApiId::Produce), fsyncs);
         let before = std::mem::replace(&mut self.sampled, now);
@@ -253,6 +258,11 @@ impl Collector {
         fresh.flat_map(|ShardState { recent: (traffic, seconds), .. }| {
             traffic.iter().map(move |(topic, traffic)| (*topic, traffic, *seconds))
         })
+    }
+
+    /// The metrics that clients have pushed.
+    pub(super) fn pushed(&self) -> &ClientSeries {
+        &self.pushed
     }
 
     pub(super) fn points(&self) -> &VecDeque<Point> {

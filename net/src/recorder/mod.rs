@@ -23,6 +23,7 @@ pub(crate) use self::{
 };
 use crate::{
     limits::REFUSAL_LINES_MAX,
+telemetry::{ClientSeries, Push, Sender},
     wire::{ApiId, ErrorCode},
 };
 
@@ -31,13 +32,15 @@ pub struct Recorder {
     counters: Option<Arc<ShardCounters>>,
     /// The traffic since the last report. The map keeps its memory from one to the next.
     traffic: RefCell<HashMap<TopicId, Traffic>>,
+    /// What clients have pushed since the last report.
+    pushed: RefCell<ClientSeries>,
     refusal_lines: RefCell<RateLimit>,
 }
 
 impl Default for Recorder {
     fn default() -> Self {
         let lines = RateLimit::new("refused connections", REFUSAL_LINES_MAX, EVENT_LINES_PERIOD);
-        Self { counters: None, traffic: RefCell::default(), refusal_lines: lines.into() }
+        Self { counters: None, traffic: RefCell::default(), pushed: RefCell::default(), refusal_lines: lines.into() }
     }
 }
 
@@ -91,6 +94,11 @@ impl Recorder {
 
     fn add_traffic(&self, topic: TopicId, traffic: &Traffic) {
         self.count(|_| self.traffic.borrow_mut().entry(topic).or_default().add(traffic));
+    }
+
+    /// A client has pushed its metrics.
+    pub(crate) fn client_pushed(&self, sender: Sender, push: Push, series_max: usize) {
+        self.count(|_| self.pushed.borrow_mut().insert(sender, push, series_max));
     }
 
     /// A client is throttled for `delay_ms`.

@@ -18,6 +18,7 @@ use millrace_engine::{
 };
 
 use super::{Recorder, ShardCounters};
+use crate::telemetry::ClientSeries;
 use crate::limits::{LOGS_SAMPLED_PER_INTERVAL, REPORT_INTERVAL, REPORTS_QUEUED_MAX};
 
 /// What clients have written to a topic and read from it.
@@ -63,6 +64,7 @@ pub(crate) enum Report {
     /// The shard is alive at this time, and has had this traffic since its last such report.
     Tick(Instant, Load, Vec<(TopicId, Traffic)>),
     Logs(Vec<LogSample>, Vec<MirrorSample>),
+    Clients(ClientSeries),
     /// The file system of each log directory, if it responds. Only shard 0 sends this.
     Space(Vec<Option<Space>>),
 }
@@ -115,6 +117,10 @@ async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: Syn
         if let Err(TrySendError::Full(Report::Tick(_, _, traffic))) = sent {
             recorder.traffic.borrow_mut().extend(traffic);
         }
+let pushed = recorder.pushed.take();
+if !pushed.is_empty() && let Err(TrySendError::Full(Report::Clients(pushed))) = sender.try_send(Report::Clients(pushed)) {
+recorder.pushed.replace(pushed);
+}
         if !pause(&shard, 1).await {
             return;
         }

@@ -296,6 +296,8 @@ fn a_group_has_settings_of_its_own() {
     assert_eq!(alter(&connection, group, &[(timeout, None)]), ErrorCode::None);
     assert_eq!(told(&connection, group, timeout), ("45000".to_owned(), DEFAULT));
     assert_eq!(describe(&connection, (GROUP, "")).map(drop), Err(ErrorCode::InvalidRequest));
-    let none = describe(&connection, (CLIENT_METRICS, "readers")).map(drop);
+    let interval = told(&connection, (CLIENT_METRICS, "readers"), "interval.ms");
+    assert_eq!(interval, ("300000".to_owned(), DEFAULT));
+    let none = describe(&connection, (CLIENT_METRICS, "")).map(drop);
     assert_eq!(none, Err(ErrorCode::InvalidRequest));
 }

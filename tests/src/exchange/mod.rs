@@ -13,6 +13,7 @@ mod settings;
 mod share_delivery;
 mod share_groups;
 mod stage;
+mod telemetry;
 mod topics;
 mod transactions;
 
@@ -57,6 +58,7 @@ impl Exchange {
             settings::EXCHANGES,
             share_groups::EXCHANGES,
             share_delivery::EXCHANGES,
+            telemetry::EXCHANGES,
             topics::EXCHANGES,
             transactions::EXCHANGES,
         ];

@@ -1,6 +1,7 @@
 //! The metrics listener of real brokers: metrics, health checks, the console and log lines.
 
 mod browser;
+mod client_metrics;
 mod cluster;
 mod console;
 mod console_details;

@@ -20,7 +20,7 @@ use super::records::{
 };
 use crate::{
     acl::{Access, Acls},
-    config::{BrokerConfig, GroupSettings, GroupValues, Overrides, ShareSettings, TopicConfig},
+    config::{BrokerConfig, GroupSettings, GroupValues, MetricsSubscription, Overrides, ShareSettings, TopicConfig},
     limits::PRODUCER_ID_RANGE,
     quota::{Entity, Quotas, Values},
     sorted::Sorted,
@@ -80,6 +80,7 @@ pub struct Image {
     by_id: Sorted<TopicId, Arc<Topic>>,
     folded: Sorted<String, Arc<str>>,
     mirrors: Sorted<TopicId, Arc<Mirror>>,
+    subscriptions: Sorted<Arc<str>, Arc<MetricsSubscription>>,
 }
 
 impl fmt::Debug for Image {
@@ -113,6 +114,7 @@ impl Image {
             by_id: Sorted::default(),
             folded: Sorted::default(),
             mirrors: Sorted::default(),
+subscriptions: Sorted::default(),
         }
     }
 
@@ -430,6 +432,24 @@ impl Image {
         match overrides.is_empty() {
             true => drop(self.group_overrides.remove(group)),
             false => self.group_overrides.insert(Arc::from(group), Arc::new(overrides)),
+        }
+    }
+
+    /// All client metrics subscriptions, by name.
+    pub fn metrics_subscriptions(&self) -> impl Iterator<Item = (&str, &MetricsSubscription)> {
+        self.subscriptions.iter().map(|(name, subscription)| (&**name, &**subscription))
+    }
+
+    /// The client metrics subscription with this name.
+    #[must_use]
+    pub fn metrics_subscription(&self, name: &str) -> Option<&MetricsSubscription> {
+        self.subscriptions.get(name).map(|subscription| &**subscription)
+    }
+
+    pub(super) fn set_subscription(&mut self, name: &str, subscription: MetricsSubscription) {
+        match subscription.settings().is_empty() {
+            true => drop(self.subscriptions.remove(name)),
+            false => self.subscriptions.insert(Arc::from(name), Arc::new(subscription)),
         }
     }
 

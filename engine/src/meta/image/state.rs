@@ -11,14 +11,14 @@ use std::sync::Arc;
 use super::{BrokerOverrides, Image, Topic};
 use crate::{
     acl::{Acl, Acls, Filter},
-    config::{BrokerConfig, DynamicSettings, Overrides, TopicConfig},
+    config::{BrokerConfig, DynamicSettings, MetricsSubscription, Overrides, TopicConfig},
     error::{Error, Kind, Result},
     limits,
     meta::records::{
         features::Feature,
         levels::{CLUSTER_FORMAT_LEVEL, PROTOCOL_LEVEL_MAX},
         partition::PartitionState,
-        record::Record,
+        record::{Record, SUBSCRIPTION_FIELD},
         registration::Registration,
         scram::CredentialChange,
     },
@@ -151,6 +151,8 @@ impl State {
             partitions: topic.partitions.clone(),
             overrides: topic.overrides.clone(),
         }));
+let subscriptions = image.metrics_subscriptions();
+records.extend(subscriptions.map(|it| Record::subscription_changed(it.0, it.1.settings())));
         records.extend(image.mirrors().map(|(topic, it)| Record::mirror_changed(topic.id, it)));
         records
     }
@@ -198,11 +200,19 @@ impl State {
             }
             Record::PartitionsChanged { id, changes } => self.change_partitions(*id, changes),
             Record::BrokerConfigChanged { node, overrides } => self.change_broker(*node, overrides),
-            Record::GroupConfigChanged { group, overrides } => {
-                self.image.set_group(group, overrides.clone());
-                Ok(())
-            }
+Record::GroupConfigChanged { group, overrides } => self.change_named(group, overrides),
         }
+    }
+
+    /// Replaces the settings of a group or of a client metrics subscription.
+    fn change_named(&mut self, name: &str, fields: &Overrides) -> Result<()> {
+        let mut settings = fields.clone();
+        if settings.remove(SUBSCRIPTION_FIELD).is_none() {
+            self.image.set_group(name, settings);
+        } else {
+            self.image.set_subscription(name, MetricsSubscription::stored(settings));
+        }
+        Ok(())
     }
 
     /// Replaces a topic's settings or its mirror. In both cases the image gets a new `Arc` of the

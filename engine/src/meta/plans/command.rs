@@ -183,7 +183,7 @@ fn nodes_bytes(nodes: &[NodeId]) -> usize {
     size_of::<(i32, Vec<NodeId>)>() + ALLOCATED_BYTES + size_of_val(nodes)
 }
 
-fn change_bytes(change: &Change) -> usize {
+pub(super) fn change_bytes(change: &Change) -> usize {
     let value = match &change.operation {
         Operation::Set(value) | Operation::Append(value) | Operation::Subtract(value) => {
             ALLOCATED_BYTES + value.len()

@@ -4,6 +4,7 @@ pub(super) mod assignment;
 pub(super) mod command;
 pub(crate) mod controller;
 mod features;
+pub(super) mod client_metrics;
 mod mirror;
 mod partitions;
 pub(super) mod plan;

@@ -1,6 +1,7 @@
 //! Plans a group of commands whose records are committed together, on a single node or in a
 //! cluster. The caller supplies random topic IDs, commits the records and sends the responses.
 
+use super::client_metrics::SubscriptionChange;
 use super::command::{Command, Outcome, Refusal};
 use crate::{
     limits::METADATA_GROUP_BYTES,
@@ -50,6 +51,13 @@ impl Planner {
         mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
     ) -> Result<Outcome, Refusal> {
         let records = self.state.change_mirrors(changes, |it| unused_id(it, &mut random_id))?;
+        self.add(records);
+        Ok(Outcome::SettingsAltered)
+    }
+
+    /// As [`Planner::plan`], for a client metrics subscription.
+    pub(crate) fn plan_subscription(&mut self, change: &SubscriptionChange) -> Result<Outcome, Refusal> {
+        let records = self.state.change_subscription(change)?;
         self.add(records);
         Ok(Outcome::SettingsAltered)
     }

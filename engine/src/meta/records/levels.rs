@@ -17,3 +17,6 @@ pub(in crate::meta) const SHARE_LEVEL: u16 = 6;
 
 /// The format level of a cluster member's metadata. A single node stays at level 3.
 pub(in crate::meta) const CLUSTER_FORMAT_LEVEL: u16 = 4;
+
+/// The protocol level that added the record of a client metrics subscription.
+pub(in crate::meta) const CLIENT_METRICS_LEVEL: u16 = 6;

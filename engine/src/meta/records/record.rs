@@ -95,7 +95,8 @@ pub enum Record {
         /// All that were changed.
         overrides: Overrides,
     },
-    /// A consumer group's settings are now these.
+    /// A consumer group's settings are now these. With the field `@client-metrics`, which no group
+    /// can have, they are those of a client metrics subscription instead.
     GroupConfigChanged {
         /// The group's id.
         group: String,
@@ -159,12 +160,23 @@ const ACL_CREATED: u16 = 19;
 const ACL_DELETED: u16 = 20;
 const CREDENTIAL_CHANGED: u16 = 21;
 const MIRROR_CHANGED: u16 = 22;
+const SUBSCRIPTION_CHANGED: u16 = 23;
+
+/// The field that makes a `GroupConfigChanged` the record of a client metrics subscription.
+pub(in crate::meta) const SUBSCRIPTION_FIELD: &str = "@client-metrics";
 
 /// Stands for all brokers; no node has a negative id.
 const ALL_BROKERS: i32 = -1;
 const QUOTAS_CHANGED: u16 = 12;
 
 impl Record {
+    /// The record that gives a client metrics subscription these settings.
+    pub(in crate::meta) fn subscription_changed(name: &str, settings: &Overrides) -> Self {
+        let mut overrides = settings.clone();
+        overrides.insert(SUBSCRIPTION_FIELD.to_owned(), String::new());
+        Self::GroupConfigChanged { group: name.to_owned(), overrides }
+    }
+
     /// The record that gives the topic `id` this mirror state.
     pub(in crate::meta) fn mirror_changed(id: TopicId, mirror: &Mirror) -> Self {
         Self::ConfigChanged { id, overrides: mirror.fields() }
@@ -241,6 +253,7 @@ impl Record {
             Self::DirectoryAdded(_) => DIRECTORY_ADDED,
             Self::DirectoryRemoved(_) => DIRECTORY_REMOVED,
             Self::BrokerConfigChanged { .. } => BROKER_CONFIG_CHANGED,
+Self::GroupConfigChanged { overrides, .. } if overrides.contains_key(SUBSCRIPTION_FIELD) => SUBSCRIPTION_CHANGED,
             Self::GroupConfigChanged { .. } => GROUP_CONFIG_CHANGED,
             Self::QuotasChanged { .. } => QUOTAS_CHANGED,
             Self::FeatureLevelChanged { .. } => FEATURE_LEVEL_CHANGED,
@@ -294,10 +307,7 @@ impl Record {
                 node: Some(rest.node()?).filter(|node| node.0 != ALL_BROKERS),
                 overrides: rest.overrides()?,
             },
-            GROUP_CONFIG_CHANGED => Self::GroupConfigChanged {
-                group: rest.text(limits::METADATA_GROUP_ID_BYTES_MAX)?,
-                overrides: rest.overrides()?,
-            },
+GROUP_CONFIG_CHANGED | SUBSCRIPTION_CHANGED => take_named_change(&mut rest, kind)?,
             QUOTAS_CHANGED => take_quotas(&mut rest)?,
             FEATURE_LEVEL_CHANGED => take_feature_level(&mut rest)?,
             PARTITIONS_CHANGED => rest.changes()?,
@@ -317,7 +327,15 @@ impl Record {
 }
 
 fn take_topic_change(rest: &mut Decoder<'_>, kind: u16) -> Result<Record, String> {
-    let record = Record::ConfigChanged { id: rest.id()?, overrides: rest.overrides()? };
+    check_kind(Record::ConfigChanged { id: rest.id()?, overrides: rest.overrides()? }, kind)
+}
+
+fn take_named_change(rest: &mut Decoder<'_>, kind: u16) -> Result<Record, String> {
+    let group = rest.text(limits::METADATA_GROUP_ID_BYTES_MAX)?;
+    check_kind(Record::GroupConfigChanged { group, overrides: rest.overrides()? }, kind)
+}
+
+fn check_kind(record: Record, kind: u16) -> Result<Record, String> {
     let mismatch = || format!("a record of type {kind} has the fields of another type");
     (record.kind() == kind).then_some(record).ok_or_else(mismatch)
 }

@@ -3,13 +3,13 @@
 
 use millrace_engine::{
     acl::{self, Resource},
-    config::{Change, NodeStates, Operation, Overrides},
+    config::{Change, MetricsSubscription, NodeStates, Operation, Overrides},
     meta::{Command, ConfigResource},
 };
 
 use super::{
-    describe_configs::Refused,
-    incremental_alter_configs::{alter_each, answers, resource_of, submit_change},
+    describe_configs::{CLIENT_METRICS, Refused},
+    incremental_alter_configs::{alter_each, alter_subscription, check_entries, answers, resource_of, submit_change},
 };
 use crate::{
     handler::shared::{Broker, Peer, filled},
@@ -40,6 +40,11 @@ async fn replace(
     let (kind, name) = (resource.resource_type, &*resource.resource_name);
     let lacking = resource.configs.iter().map(|config| (&*config.name, config.value.is_none()));
     let overrides = overrides_of(resource);
+if kind == CLIENT_METRICS {
+check_entries(lacking)?;
+let names = MetricsSubscription::describe(None).into_iter().map(|it| it.name.to_string());
+return alter_subscription(broker, name, replacing(names, overrides), validate_only).await;
+}
     let resource = resource_of(broker, kind, name, lacking)?;
     let command = {
         let image = broker.image();
@@ -65,9 +70,15 @@ pub(in crate::handler) fn overrides_of(resource: &AlterConfigsResource) -> Overr
 /// The changes that lead from `before` to `after`, except for the lists of [`NodeStates`]. The
 /// authorizer has found those unchanged, but the controller may have newer ones than this node.
 fn sparing_node_states(before: &Overrides, after: Overrides) -> Vec<Change> {
-    let omitted = before.keys().filter(|name| !after.contains_key(*name));
-    let omitted: Vec<_> = omitted.map(|name| (name.clone(), Operation::Delete)).collect();
+    let mut changes = replacing(before.keys().cloned(), after);
+    changes.retain(|change| !NodeStates::is_setting(&change.name));
+    changes
+}
+
+/// The changes that set `after`, and delete the others of `names`.
+fn replacing(names: impl Iterator<Item = String>, after: Overrides) -> Vec<Change> {
+    let omitted = names.filter(|name| !after.contains_key(name));
+    let omitted: Vec<_> = omitted.map(|name| (name, Operation::Delete)).collect();
     let all = after.into_iter().map(|(name, value)| (name, Operation::Set(value))).chain(omitted);
-    let others = all.filter(|(name, _)| !NodeStates::is_setting(name));
-    others.map(|(name, operation)| Change { name, operation }).collect()
+    all.map(|(name, operation)| Change { name, operation }).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::describe_configs::{BROKER, BROKER_LOGGER, GROUP, TOPIC};
+use super::describe_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::{
     handler::shared::{Broker, Peer, filled},
     wire::{
@@ -13,11 +13,8 @@ use crate::{
     },
 };
 
-/// Versions before ask for subscriptions to clients' metrics alone, of which there are none.
+/// Earlier versions ask only for client metrics subscriptions.
 const TYPES_SINCE: i16 = 1;
-
-/// Subscriptions to clients' metrics, of which there are none.
-const CLIENT_METRICS: i8 = 16;
 
 /// What there may be, in the order of the answer; a request without types asks for all of it.
 const TYPES: [i8; 5] = [BROKER, BROKER_LOGGER, TOPIC, GROUP, CLIENT_METRICS];
@@ -28,11 +25,10 @@ pub(in crate::handler) async fn list_config_resources(
     version: i16,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
-    if version < TYPES_SINCE {
-        return ListConfigResourcesResponse::default();
-    }
     let mut types: BTreeSet<i8> = request.resource_types.into_iter().collect();
-    if types.is_empty() {
+    if version < TYPES_SINCE {
+types.insert(CLIENT_METRICS);
+} else if types.is_empty() {
         types.extend(TYPES);
     }
     if !types.iter().all(|it| TYPES.contains(it)) {
@@ -56,5 +52,8 @@ pub(in crate::handler) async fn list_config_resources(
     if types.contains(&GROUP) {
         resources.extend(image.groups().map(|(group, _)| resource(GROUP, group)));
     }
+if types.contains(&CLIENT_METRICS) {
+resources.extend(image.metrics_subscriptions().map(|(name, _)| resource(CLIENT_METRICS, name)));
+}
     filled!(ListConfigResourcesResponse { config_resources: resources })
 }

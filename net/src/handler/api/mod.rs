@@ -32,6 +32,7 @@ pub(super) mod reassignments;
 pub(super) mod sasl;
 pub(super) mod scram_credentials;
 pub(super) mod share_delivery;
+pub(super) mod telemetry;
 pub(super) mod transactions;
 pub(super) mod unregister_broker;
 pub(super) mod update_features;

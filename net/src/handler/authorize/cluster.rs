@@ -61,6 +61,9 @@ one_error! {
     renew_delegation_token: RenewDelegationTokenRequest, RenewDelegationTokenResponse;
     expire_delegation_token: ExpireDelegationTokenRequest, ExpireDelegationTokenResponse;
     describe_delegation_token: DescribeDelegationTokenRequest, DescribeDelegationTokenResponse;
+    get_telemetry_subscriptions: GetTelemetrySubscriptionsRequest,
+        GetTelemetrySubscriptionsResponse;
+    push_telemetry: PushTelemetryRequest, PushTelemetryResponse;
     describe_cluster: DescribeClusterRequest, DescribeClusterResponse;
     describe_log_dirs: DescribeLogDirsRequest, DescribeLogDirsResponse;
     list_config_resources: ListConfigResourcesRequest, ListConfigResourcesResponse;

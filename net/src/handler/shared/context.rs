@@ -3,7 +3,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
-    net::IpAddr,
+    net::{IpAddr, SocketAddr},
     rc::Rc,
     sync::{Arc, atomic::AtomicU64},
     time::Duration,
@@ -19,7 +19,7 @@ use millrace_engine::{
 
 use super::{
     decode_budget::DecodedRequests, login_turns::LoginTurns, nodes::Nodes,
-    producer_ids::ProducerIds, quota_charge::Throttle, semaphore::Semaphore,
+    producer_ids::ProducerIds, quota_charge::Throttle, semaphore::Semaphore, telemetry::ConnectionTelemetry,
 };
 use crate::{
     recorder::{Recorder, Refusal},
@@ -94,6 +94,7 @@ pub struct Peer {
     pub authenticated: bool,
     /// Its user and the state of its SASL session; clones share it.
     pub(crate) login: Rc<Login>,
+    pub(in crate::handler) telemetry: Rc<ConnectionTelemetry>,
     /// Where it is.
     pub address: IpAddr,
     /// Whether the client is throttled for exceeding a quota.
@@ -112,6 +113,7 @@ impl Peer {
             listener,
             authenticated: true,
             login: Rc::default(),
+telemetry: Rc::default(),
             address,
             throttle: Throttle::default(),
             has_deleted_topics: Rc::default(),
@@ -163,8 +165,9 @@ impl Peer {
 
 impl Broker {
     /// The peer of a new connection to the listener with this index.
-    pub(crate) fn new_peer(&self, listener: usize, address: IpAddr) -> Peer {
-        Peer::secured(listener, address, self.listeners[listener].clone())
+    pub(crate) fn new_peer(&self, listener: usize, address: SocketAddr) -> Peer {
+        let peer = Peer::secured(listener, address.ip(), self.listeners[listener].clone());
+        Peer { telemetry: Rc::new(ConnectionTelemetry::new(address.port())), ..peer }
     }
 
     /// Counts and logs a request that closes its connection.

@@ -25,7 +25,12 @@ pub(in crate::handler) async fn submit(
     broker: &Broker,
     command: Command,
 ) -> Result<Outcome, Refusal> {
-    let (outcome, version) = carry_out(broker, command, None).await;
+    submit_with(broker, |done| Submission::new(command, None, done)).await
+}
+
+/// As [`submit`], for any submission.
+pub(in crate::handler) async fn submit_with(broker: &Broker, submission: impl FnOnce(Done) -> Submission) -> Result<Outcome, Refusal> {
+    let (outcome, version) = enqueue(broker, submission).await;
     // A sick node leads nothing, and its shards may wait for their disks.
     if !broker.shard.is_sick() {
         broker.shard.applied_everywhere(version).await;

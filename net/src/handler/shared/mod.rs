@@ -20,6 +20,7 @@ pub(super) mod produce_timeout;
 pub(super) mod producer_ids;
 pub(super) mod quota_charge;
 pub(super) mod semaphore;
+pub(super) mod telemetry;
 
 pub(super) use self::{
     context::{Broker, Peer},

@@ -1,6 +1,7 @@
 //! The page at `/metrics`. `docs/monitoring.md` lists every family, and a test checks that.
 
 mod deliveries;
+mod clients;
 mod groups;
 mod jmx;
 mod node;
@@ -27,6 +28,7 @@ pub(super) fn respond(view: &View<'_>) -> Response {
     deliveries::add(&mut page, view.collector);
     node::mirrors(&mut page, view.collector);
     node::disks(&mut page, view.collector);
+    clients::add(&mut page, view.collector.pushed());
     traffic::topics(&mut page, &topics);
     traffic::requests(&mut page, view.collector);
     traffic::connections(&mut page, view);

@@ -1,0 +1,78 @@
+//! Plans changes of client metrics subscriptions.
+
+use super::{
+    command::{Refusal, change_bytes},
+    plan::{check_lengths, invalid},
+};
+use crate::{
+    config::{self, Change, ConfigError, MetricsSubscription, Overrides},
+    limits::{METRICS_SUBSCRIPTION_NAME_BYTES_MAX, METRICS_SUBSCRIPTIONS_MAX},
+    meta::{
+        image::state::State,
+        records::{levels::CLIENT_METRICS_LEVEL, record::Record},
+    },
+};
+
+/// Changes of one subscription. A subscription that is left without settings is deleted.
+pub(crate) struct SubscriptionChange {
+    pub(crate) name: String,
+    pub(crate) changes: Vec<Change>,
+    pub(crate) validate_only: bool,
+}
+
+impl SubscriptionChange {
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.name.len() + self.changes.iter().map(change_bytes).sum::<usize>()
+    }
+}
+
+impl State {
+    /// Applies `change`, and returns its records.
+    pub(super) fn change_subscription(
+        &mut self,
+        change: &SubscriptionChange,
+    ) -> Result<Vec<Record>, Refusal> {
+        let (image, none) = (self.image(), Overrides::new());
+        let has_level = image.protocol_level() >= CLIENT_METRICS_LEVEL;
+        if image.is_replicated() && !has_level {
+            let message = "Client metrics can be collected once every node of the cluster runs a \
+                           release that supports them.";
+            return Err(Refusal::Unsupported(message.to_owned()));
+        }
+        if !(1..=METRICS_SUBSCRIPTION_NAME_BYTES_MAX).contains(&change.name.len()) {
+            return Err(Refusal::InvalidRequest(format!(
+                "The name of a subscription must have 1 to {METRICS_SUBSCRIPTION_NAME_BYTES_MAX} bytes."
+            )));
+        }
+        let before = image.metrics_subscription(&change.name).map_or(&none, |it| it.settings());
+        let after = config::apply_to_subscription(before, &change.changes).map_err(refusal)?;
+        check_lengths(&after)?;
+        MetricsSubscription::parse(&after).map_err(refusal)?;
+        if after == *before {
+            return Ok(Vec::new());
+        }
+        if before.is_empty() && image.metrics_subscriptions().count() >= METRICS_SUBSCRIPTIONS_MAX {
+            return Err(Refusal::InvalidRequest(format!(
+                "At most {METRICS_SUBSCRIPTIONS_MAX} client metrics subscriptions can exist."
+            )));
+        }
+        if change.validate_only {
+            return Ok(Vec::new());
+        }
+        // A single node stays readable for older releases until its first subscription.
+        let mut records = Vec::from_iter((!has_level).then_some(Record::ProtocolLevel(CLIENT_METRICS_LEVEL)));
+        records.push(Record::subscription_changed(&change.name, &after));
+        for record in &records {
+            self.apply(record).expect("the subscription has been checked");
+        }
+        Ok(records)
+    }
+}
+
+/// Kafka calls a bad pattern an invalid setting, and the other faults an invalid request.
+fn refusal(error: ConfigError) -> Refusal {
+    match error.name() == "match" {
+        true => invalid(error),
+        false => Refusal::InvalidRequest(error.to_string()),
+    }
+}
