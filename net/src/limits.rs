@@ -282,7 +282,10 @@ pub const REPORTS_QUEUED_MAX: usize = 8;
 /// The bytes of the name and attributes of a series that a client pushes.
 pub(crate) const CLIENT_SERIES_BYTES_MAX: usize = 1024;
 
-/// The attributes of such a series.
+/// The series of one client. This also bounds the work for one push.
+pub(crate) const SERIES_PER_CLIENT_MAX: usize = 2_500;
+
+/// The attributes of a series that a client pushes.
 pub(crate) const CLIENT_SERIES_ATTRIBUTES_MAX: usize = 32;
 
 /// A client's series stay for three push intervals, and at least this long.

@@ -58,11 +58,16 @@ pub fn apply(
         Scope::Broker => Ok(()),
         _ => scope.definition(name).map(drop),
     };
-    apply_with(overrides, changes, check_name, |all, name, operation| scope.list(broker, all, name, operation))
+    apply_with(overrides, changes, check_name, |all, name, operation| {
+        scope.list(broker, all, name, operation)
+    })
 }
 
 /// As [`apply`], for a client metrics subscription.
-pub(crate) fn apply_to_subscription(overrides: &Overrides, changes: &[Change]) -> Result<Overrides, ConfigError> {
+pub(crate) fn apply_to_subscription(
+    overrides: &Overrides,
+    changes: &[Change],
+) -> Result<Overrides, ConfigError> {
     let check_name = |name: &str| client_metrics::definition(name).map(drop);
     apply_with(overrides, changes, check_name, |all, name, operation| {
         check_is_list(client_metrics::definition(name)?, name, operation)?;
@@ -71,10 +76,10 @@ pub(crate) fn apply_to_subscription(overrides: &Overrides, changes: &[Change]) -
 }
 
 fn check_is_list(definition: &Definition, name: &str, operation: &str) -> Result<(), ConfigError> {
-        if definition.rule.value_type() != ValueType::List {
-            let message = format!("Can't {operation} to key {name} because its type is not LIST.");
-            return Err(ConfigError::new(name, message));
-        }
+    if definition.rule.value_type() != ValueType::List {
+        let message = format!("Can't {operation} to key {name} because its type is not LIST.");
+        return Err(ConfigError::new(name, message));
+    }
     Ok(())
 }
 
@@ -93,7 +98,7 @@ fn apply_with(
         }
         match operation {
             Operation::Set(text) => {
-check_name(name)?;
+                check_name(name)?;
                 result.insert(name.clone(), text.clone());
             }
             Operation::Delete => {

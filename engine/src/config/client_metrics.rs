@@ -10,7 +10,12 @@ use super::{
 };
 use crate::limits::GROUP_EXPRESSION_PROGRAM_BYTES_MAX;
 
-const fn row(name: &'static str, rule: Rule, default: &'static str, doc: &'static str) -> Definition {
+const fn row(
+    name: &'static str,
+    rule: Rule,
+    default: &'static str,
+    doc: &'static str,
+) -> Definition {
     Definition { name, rule, default: Some(default), synonyms: &[], usage: Usage::Honoured, doc }
 }
 
@@ -27,7 +32,8 @@ static METRICS: Definition =
 static DEFINITIONS: [&Definition; 3] = [&INTERVAL, &MATCH, &METRICS];
 
 pub(super) fn definition(name: &str) -> Result<&'static Definition, ConfigError> {
-    let unknown = || ConfigError::new(name, format!("Unknown client metrics configuration: {name}"));
+    let unknown =
+        || ConfigError::new(name, format!("Unknown client metrics configuration: {name}"));
     DEFINITIONS.into_iter().find(|it| it.name == name).ok_or_else(unknown)
 }
 
@@ -71,7 +77,8 @@ impl MetricsSubscription {
             };
             let (selector, pattern) = pair.split_once('=').unwrap_or_default();
             let at = Self::SELECTORS.iter().position(|it| *it == selector.trim());
-            let usage = || format!("write SELECTOR=REGEX, with one of {}", Self::SELECTORS.join(", "));
+            let usage =
+                || format!("write SELECTOR=REGEX, with one of {}", Self::SELECTORS.join(", "));
             let slot = &mut patterns[at.ok_or_else(|| illegal(&usage()))?];
             // As in Kafka, the last pattern of a selector counts.
             *slot = Some(pattern.trim().to_owned());
@@ -88,7 +95,10 @@ impl MetricsSubscription {
     /// one cannot compile, which must not stop the node. Such a subscription asks for no metrics.
     pub(crate) fn stored(settings: Overrides) -> Self {
         Self::parse(&settings).unwrap_or_else(|error| {
-            crate::notice!("millrace: a client metrics subscription has no effect: {:?}", error.to_string());
+            crate::notice!(
+                "millrace: a client metrics subscription has no effect: {:?}",
+                error.to_string()
+            );
             let (interval_ms, patterns) = (Self::DEFAULT_INTERVAL_MS, Default::default());
             Self { settings, prefixes: Vec::new(), interval_ms, patterns }
         })
@@ -128,7 +138,8 @@ impl MetricsSubscription {
             let given = subscription.and_then(|it| it.settings.get(name)).map(String::as_str);
             let source = if given.is_some() { EntrySource::Group } else { EntrySource::Default };
             let value = given.or(definition.default).map(str::to_owned);
-            let own = given.map(|_| EntrySynonym { name: name.into(), value: value.clone(), source });
+            let own =
+                given.map(|_| EntrySynonym { name: name.into(), value: value.clone(), source });
             Entry {
                 name: name.into(),
                 value,

@@ -54,11 +54,11 @@ mod topic_table;
 mod transactions;
 
 pub use accepted_table::ACCEPTED_DEFINITIONS;
+pub(crate) use alter::apply_to_subscription;
 pub use alter::{Change, Operation, Scope, apply};
 pub use broker::{BrokerConfig, Explained, JournalConfig};
 pub use broker_table::BROKER_DEFINITIONS;
 pub use client_metrics::MetricsSubscription;
-pub(crate) use alter::apply_to_subscription;
 pub use cluster::{ClusterConfig, address_text};
 pub use cpu_list::CpuList;
 pub use definition::{Definition, Rule, Synonym, Usage, Value, ValueType};

@@ -115,14 +115,14 @@ enum Message {
 enum Change {
     Command(Command),
     Mirrors(Vec<(String, MirrorChange)>),
-Subscription(SubscriptionChange),
+    Subscription(SubscriptionChange),
 }
 
 impl Change {
     fn held_bytes(&self) -> usize {
         match self {
             Self::Command(command) => command.held_bytes(),
-Self::Subscription(change) => change.held_bytes(),
+            Self::Subscription(change) => change.held_bytes(),
             Self::Mirrors(all) => all.iter().map(|(name, it)| name.len() + it.held_bytes()).sum(),
         }
     }
@@ -157,7 +157,12 @@ impl Submission {
 
     /// Changes of a client metrics subscription. Their outcome is [`Outcome::SettingsAltered`].
     #[must_use]
-    pub fn of_subscription(name: String, changes: Vec<crate::config::Change>, validate_only: bool, done: Done) -> Self {
+    pub fn of_subscription(
+        name: String,
+        changes: Vec<crate::config::Change>,
+        validate_only: bool,
+        done: Done,
+    ) -> Self {
         let change = Change::Subscription(SubscriptionChange { name, changes, validate_only });
         Self { change, deadline_ns: None, done: Some(done), held: None }
     }
@@ -169,7 +174,7 @@ impl Submission {
     ) -> std::result::Result<Outcome, Refusal> {
         match &self.change {
             Change::Command(command) => planner.plan(command, random_id),
-Change::Subscription(change) => planner.plan_subscription(change),
+            Change::Subscription(change) => planner.plan_subscription(change),
             Change::Mirrors(changes) => planner.plan_mirrors(changes, random_id),
         }
     }

@@ -21,7 +21,7 @@ use super::process;
 use crate::{
     limits::{CONSOLE_POINTS, QUANTILE_WINDOW, RATES_STALE_AFTER, SHARD_STUCK_AFTER},
     recorder::{Load, Report, ShardFeed, Traffic},
-telemetry::ClientSeries,
+    telemetry::ClientSeries,
     wire::{ApiId, SERVED_APIS},
 };
 
@@ -92,7 +92,7 @@ pub(super) struct Collector {
     /// The durations of each API at the starts of the last two quantile windows, the older first.
     windows: [HashMap<ApiId, Distribution>; 2],
     window_began: Instant,
-pushed: ClientSeries,
+    pushed: ClientSeries,
 }
 
 impl Collector {
@@ -109,7 +109,7 @@ impl Collector {
             sampled: (Instant::now(), Distribution::default(), Distribution::default()),
             windows: Default::default(),
             window_began: Instant::now(),
-pushed: ClientSeries::default(),
+            pushed: ClientSeries::default(),
         }
     }
 
@@ -145,7 +145,9 @@ pushed: ClientSeries::default(),
                     Ok(Report::Logs(logs, mirrors)) => {
                         (shard.logs, shard.mirrors) = (logs, mirrors)
                     }
-Ok(Report::Clients(pushed)) => self.pushed.merge(pushed, image.map_or(0, |it| it.config().client_series_max())),
+                    Ok(Report::Clients(pushed)) => self
+                        .pushed
+                        .merge(pushed, image.map_or(0, |it| it.config().client_series_max())),
                     Ok(Report::Space(spaces)) => self.spaces = spaces,
                     Err(error) => break error == TryRecvError::Disconnected,
                 }
@@ -168,7 +170,7 @@ Ok(Report::Clients(pushed)) => self.pushed.merge(pushed, image.map_or(0, |it| it
 
     /// Adds a point to the charts, and measures the shards' CPU use.
     pub(super) fn sample(&mut self, time_ms: i64) {
-self.pushed.expire(Instant::now());
+        self.pushed.expire(Instant::now());
         let fsyncs = Distribution::of(self.disks().map(DiskMetrics::flush_durations));
         let now = (Instant::now(), self.durations(ApiId::Produce), fsyncs);
         let before = std::mem::replace(&mut self.sampled, now);

@@ -140,7 +140,7 @@ impl ChangeLog {
         self.compare_settings(format_args!("all brokers"), &old.all, &new.all);
         self.compare_settings(format_args!("broker {}", after.node_id().0), &old.own, &new.own);
         self.compare_groups(before, after);
-self.compare_subscriptions(before, after);
+        self.compare_subscriptions(before, after);
         if !Arc::ptr_eq(before.quotas(), after.quotas()) {
             self.compare_quotas(before.quotas(), after.quotas());
         }
@@ -213,9 +213,11 @@ self.compare_subscriptions(before, after);
 
     fn compare_subscriptions(&mut self, before: &Image, after: &Image) {
         let none = Overrides::new();
-        let removed = before.metrics_subscriptions().filter(|it| after.metrics_subscription(it.0).is_none());
+        let removed =
+            before.metrics_subscriptions().filter(|it| after.metrics_subscription(it.0).is_none());
         for (name, _) in after.metrics_subscriptions().chain(removed) {
-            let [old, new] = [before, after].map(|it| it.metrics_subscription(name).map_or(&none, |it| it.settings()));
+            let [old, new] = [before, after]
+                .map(|it| it.metrics_subscription(name).map_or(&none, |it| it.settings()));
             self.compare_settings(format_args!("client metrics subscription {name}"), old, new);
         }
     }

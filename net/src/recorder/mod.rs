@@ -23,7 +23,7 @@ pub(crate) use self::{
 };
 use crate::{
     limits::REFUSAL_LINES_MAX,
-telemetry::{ClientSeries, Push, Sender},
+    telemetry::{ClientSeries, Push, Sender},
     wire::{ApiId, ErrorCode},
 };
 
@@ -40,7 +40,12 @@ pub struct Recorder {
 impl Default for Recorder {
     fn default() -> Self {
         let lines = RateLimit::new("refused connections", REFUSAL_LINES_MAX, EVENT_LINES_PERIOD);
-        Self { counters: None, traffic: RefCell::default(), pushed: RefCell::default(), refusal_lines: lines.into() }
+        Self {
+            counters: None,
+            traffic: RefCell::default(),
+            pushed: RefCell::default(),
+            refusal_lines: lines.into(),
+        }
     }
 }
 

@@ -18,8 +18,8 @@ use millrace_engine::{
 };
 
 use super::{Recorder, ShardCounters};
-use crate::telemetry::ClientSeries;
 use crate::limits::{LOGS_SAMPLED_PER_INTERVAL, REPORT_INTERVAL, REPORTS_QUEUED_MAX};
+use crate::telemetry::ClientSeries;
 
 /// What clients have written to a topic and read from it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -117,10 +117,13 @@ async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: Syn
         if let Err(TrySendError::Full(Report::Tick(_, _, traffic))) = sent {
             recorder.traffic.borrow_mut().extend(traffic);
         }
-let pushed = recorder.pushed.take();
-if !pushed.is_empty() && let Err(TrySendError::Full(Report::Clients(pushed))) = sender.try_send(Report::Clients(pushed)) {
-recorder.pushed.replace(pushed);
-}
+        let pushed = recorder.pushed.take();
+        if !pushed.is_empty()
+            && let Err(TrySendError::Full(Report::Clients(pushed))) =
+                sender.try_send(Report::Clients(pushed))
+        {
+            recorder.pushed.replace(pushed);
+        }
         if !pause(&shard, 1).await {
             return;
         }

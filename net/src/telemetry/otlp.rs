@@ -37,7 +37,8 @@ struct Attributes {
 
 impl Attributes {
     fn fit(&self, name: &str) -> bool {
-        self.bytes + name.len() <= CLIENT_SERIES_BYTES_MAX && self.pairs.len() <= CLIENT_SERIES_ATTRIBUTES_MAX
+        self.bytes + name.len() <= CLIENT_SERIES_BYTES_MAX
+            && self.pairs.len() <= CLIENT_SERIES_ATTRIBUTES_MAX
     }
 
     fn add(&mut self, pair: &[u8]) -> Option<()> {
@@ -82,12 +83,20 @@ struct Decoder<F> {
 }
 
 /// The first `points_max` data points of the wanted metrics. `None` if the payload is malformed.
-pub(crate) fn decode(payload: &[u8], points_max: usize, is_wanted: impl Fn(&str) -> bool) -> Option<Values> {
+pub(crate) fn decode(
+    payload: &[u8],
+    points_max: usize,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Option<Values> {
     let mut decoder = Decoder { is_wanted, points_left: points_max, values: Values::default() };
     each_message(payload, RESOURCE_METRICS, |metrics| {
         let mut common = Attributes::default();
-        each_message(metrics, RESOURCE, |it| each_message(it, RESOURCE_ATTRIBUTES, |it| common.add(it)))?;
-        each_message(metrics, SCOPE_METRICS, |it| each_message(it, METRICS, |it| decoder.metric(it, &common)))
+        each_message(metrics, RESOURCE, |it| {
+            each_message(it, RESOURCE_ATTRIBUTES, |it| common.add(it))
+        })?;
+        each_message(metrics, SCOPE_METRICS, |it| {
+            each_message(it, METRICS, |it| decoder.metric(it, &common))
+        })
     })?;
     Some(decoder.values)
 }

@@ -4,7 +4,14 @@ use std::{collections::BTreeMap, time::Instant};
 
 /// These attributes become labels of their own. The others share the label `attributes`.
 const LABELS: [&str; 8] = [
-    "client_rack", "group_id", "node_id", "partition", "task_id", "thread_id", "topic", "transactional_id",
+    "client_rack",
+    "group_id",
+    "node_id",
+    "partition",
+    "task_id",
+    "thread_id",
+    "topic",
+    "transactional_id",
 ];
 
 type Labels = Vec<(&'static str, String)>;
@@ -17,10 +24,15 @@ pub(super) struct Series {
 }
 
 impl Series {
-    pub(super) fn new(name: &str, is_counter: bool, mut attributes: BTreeMap<String, String>) -> Self {
+    pub(super) fn new(
+        name: &str,
+        is_counter: bool,
+        mut attributes: BTreeMap<String, String>,
+    ) -> Self {
         let mut labels = vec![("metric", name.to_owned())];
         labels.extend(LABELS.into_iter().filter_map(|it| Some((it, attributes.remove(it)?))));
-        let others: Vec<_> = attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let others: Vec<_> =
+            attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
         labels.extend((!others.is_empty()).then(|| ("attributes", others.join(","))));
         Self { labels, is_counter }
     }
@@ -73,7 +85,8 @@ impl ClientSeries {
     pub(crate) fn insert(&mut self, sender: Sender, mut push: Push, series_max: usize) {
         self.count -= self.pushes.remove(&sender).map_or(0, |it| it.values.len());
         self.dropped += std::mem::take(&mut push.values.dropped);
-        while self.count + push.values.len() > series_max && push.values.series.pop_last().is_some() {
+        while self.count + push.values.len() > series_max && push.values.series.pop_last().is_some()
+        {
             self.dropped += 1;
         }
         if !push.values.series.is_empty() {

@@ -80,7 +80,15 @@ fn response_limits() -> DecodeLimits {
     limits
 }
 
-fn read<T: KafkaDecode>(
+/// librdkafka before 2.10.1 pushes a null payload if no metric matches, which the schema forbids.
+fn allow_null_metrics(push: &mut [u8]) {
+    const LENGTH_AT: usize = 22;
+    if let Some(length @ 0) = push.get_mut(LENGTH_AT) {
+        *length = 1;
+    }
+}
+
+fn read<T: KafkaDecode + Message>(
     mut cursor: Cursor<'_>,
     version: i16,
     limits: DecodeLimits,
@@ -88,8 +96,11 @@ fn read<T: KafkaDecode>(
     if cursor.remaining() > limits.max_frame_bytes {
         return Err(DecodeError::Length);
     }
-    let body = Bytes::from(cursor.gather()?);
-    let mut decoder = Decoder::new(body, limits).map_err(decode_error)?;
+    let mut body = cursor.gather()?;
+    if T::API == super::ApiId::PushTelemetry {
+        allow_null_metrics(&mut body);
+    }
+    let mut decoder = Decoder::new(Bytes::from(body), limits).map_err(decode_error)?;
     let message = T::decode(&mut decoder, ApiVersion::new(version)).map_err(decode_error)?;
     Ok((message, decoder.remaining()))
 }

@@ -2,7 +2,10 @@
 
 use millrace_net::wire::{
     ApiId, ErrorCode,
-    typed::{get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest, push_telemetry::PushTelemetryRequest},
+    typed::{
+        get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest,
+        push_telemetry::PushTelemetryRequest,
+    },
 };
 
 use super::{Exchange, filled, read};
@@ -10,18 +13,31 @@ use super::{Exchange, filled, read};
 pub(super) const EXCHANGES: &[Exchange] = &[
     Exchange {
         key: ApiId::GetTelemetrySubscriptions,
-        request: |stage, version| stage.frame(version, &GetTelemetrySubscriptionsRequest::default()),
-        codes: |response, version| read::<GetTelemetrySubscriptionsRequest>(response, version, |it| vec![it.error_code]),
+        request: |stage, version| {
+            stage.frame(version, &GetTelemetrySubscriptionsRequest::default())
+        },
+        codes: |response, version| {
+            read::<GetTelemetrySubscriptionsRequest>(response, version, |it| vec![it.error_code])
+        },
         expected: ErrorCode::None,
     },
     // A valid push would be throttled when it is repeated.
     Exchange {
         key: ApiId::PushTelemetry,
         request: |stage, version| {
-            let instance = stage.ask(0, &GetTelemetrySubscriptionsRequest::default(), |it| it.client_instance_id);
-            stage.frame(version, &filled!(PushTelemetryRequest { client_instance_id: instance, subscription_id: -1 }))
+            let instance = stage
+                .ask(0, &GetTelemetrySubscriptionsRequest::default(), |it| it.client_instance_id);
+            stage.frame(
+                version,
+                &filled!(PushTelemetryRequest {
+                    client_instance_id: instance,
+                    subscription_id: -1
+                }),
+            )
         },
-        codes: |response, version| read::<PushTelemetryRequest>(response, version, |it| vec![it.error_code]),
+        codes: |response, version| {
+            read::<PushTelemetryRequest>(response, version, |it| vec![it.error_code])
+        },
         expected: ErrorCode::UnknownSubscriptionId,
     },
 ];

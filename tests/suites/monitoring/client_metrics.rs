@@ -2,26 +2,50 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use millrace_engine::{batch::{Codec, compress}, io::buf::{Chain, Pool, Slice}};
+use millrace_engine::{
+    batch::{Codec, compress},
+    io::buf::{Chain, Pool, Slice},
+};
 use millrace_net::wire::{
     ApiHeader, ApiId, Encoder, ErrorCode, Request,
     typed::{
-        get_telemetry_subscriptions::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse},
-        incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest},
+        get_telemetry_subscriptions::{
+            GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
+        },
+        incremental_alter_configs::{
+            AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+        },
         push_telemetry::PushTelemetryRequest,
     },
 };
-use millrace_tests::{cluster::{Cluster, eventually}, cluster_admin::ask, filled, kafka::Installation, wire::Connection};
-use rdkafka::{ClientConfig, producer::{BaseProducer, BaseRecord}};
+use millrace_tests::{
+    cluster::{Cluster, eventually},
+    cluster_admin::ask,
+    filled,
+    kafka::Installation,
+    wire::Connection,
+};
+use rdkafka::{
+    ClientConfig,
+    producer::{BaseProducer, BaseRecord},
+};
 
 use super::{HOSTILE, Listener, start_broker};
 
 /// Sets these settings of a subscription, and deletes those with an empty value.
 fn subscribe(broker: SocketAddr, name: &str, settings: &[(&str, &str)]) -> ErrorCode {
     let configs = settings.iter().map(|&(name, value)| {
-        filled!(AlterableConfig { name: name.into(), config_operation: value.is_empty().into(), value: Some(value.into()) })
+        filled!(AlterableConfig {
+            name: name.into(),
+            config_operation: value.is_empty().into(),
+            value: Some(value.into())
+        })
     });
-    let resource = filled!(AlterConfigsResource { resource_type: 16, resource_name: name.into(), configs: configs.collect() });
+    let resource = filled!(AlterConfigsResource {
+        resource_type: 16,
+        resource_name: name.into(),
+        configs: configs.collect()
+    });
     let request = filled!(IncrementalAlterConfigsRequest { resources: vec![resource] });
     ask(broker, 1, &request, |it| ErrorCode::from_i16(it.responses[0].error_code))
 }
@@ -38,7 +62,11 @@ fn wanted(broker: SocketAddr) -> (String, i32) {
 
 fn push_of(broker: SocketAddr, payload: Vec<u8>) -> PushTelemetryRequest {
     let given = subscription(broker);
-    filled!(PushTelemetryRequest { client_instance_id: given.client_instance_id, subscription_id: given.subscription_id, metrics: payload.into() })
+    filled!(PushTelemetryRequest {
+        client_instance_id: given.client_instance_id,
+        subscription_id: given.subscription_id,
+        metrics: payload.into()
+    })
 }
 
 fn push(broker: SocketAddr, request: &PushTelemetryRequest) -> ErrorCode {
@@ -136,8 +164,10 @@ fn series_are_limited_and_bad_pushes_get_their_errors() {
         assert_eq!(push(at, &request), error);
     }
 
-    let (mut connection, mut request) = (Connection::open(at).expect("it listens"), push_of(at, vec![]));
-    let header = ApiHeader { key: ApiId::PushTelemetry, version: 0, correlation_id: 1, client_id: None };
+    let (mut connection, mut request) =
+        (Connection::open(at).expect("it listens"), push_of(at, vec![]));
+    let header =
+        ApiHeader { key: ApiId::PushTelemetry, version: 0, correlation_id: 1, client_id: None };
     for (is_last, error) in [
         (false, ErrorCode::None),
         (false, ErrorCode::ThrottlingQuotaExceeded),
@@ -146,7 +176,10 @@ fn series_are_limited_and_bad_pushes_get_their_errors() {
     ] {
         request.terminating = is_last;
         let frame = Encoder::new(Pool::new(1 << 20)).request_with(&header, &request);
-        connection.send_raw(&frame.expect("a request").to_vec()).expect("it is open");
+        let mut frame = frame.expect("a request").to_vec();
+        // Older releases of librdkafka send null for an empty payload.
+        *frame.iter_mut().nth_back(1).expect("the payload's length") = 0;
+        connection.send_raw(&frame).expect("it is open");
         let frame = connection.receive_frame().expect("it is open").expect("a response");
         let response = PushTelemetryRequest::read_response(&Chain::from(Slice::copy_of(&frame)), 0);
         assert_eq!(response.expect("it is valid").1.error_code, error.code());
@@ -156,13 +189,21 @@ fn series_are_limited_and_bad_pushes_get_their_errors() {
 #[test]
 fn the_metrics_of_librdkafka_reach_the_page() {
     let (broker, listener) = start_broker(&[]);
-    let settings = [("metrics", "org.apache.kafka.producer."), ("interval.ms", "100"), ("match", "client_id=shop,client_software_name=.*rdkafka")];
+    let settings = [
+        ("metrics", "org.apache.kafka.producer."),
+        ("interval.ms", "100"),
+        ("match", "client_id=shop,client_software_name=.*rdkafka"),
+    ];
     assert_eq!(subscribe(broker.address(), "shop", &settings), ErrorCode::None);
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", broker.bootstrap()).set("client.id", "shop");
     let producer: BaseProducer = config.create().expect("a producer");
     producer.send(BaseRecord::<str, str>::to("orders").payload("1")).expect("it is queued");
-    let connections = ["millrace_client_counter_total{", "producer.connection.creation.total", "client_id=\"shop\""];
+    let connections = [
+        "millrace_client_counter_total{",
+        "producer.connection.creation.total",
+        "client_id=\"shop\"",
+    ];
     eventually("the client has pushed", || {
         producer.poll(Duration::from_millis(50));
         values(&listener, &connections).into_iter().find(|count| *count >= 1.0)
@@ -182,7 +223,9 @@ fn the_metrics_of_a_java_producer_reach_the_page() {
     assert!(tool("ClientMetricsCommand", "--describe").contains("interval.ms=500"));
     tool("ProducerPerformance", "--topic orders --num-records 100 --record-size 9 --throughput 10");
     let sent = ["millrace_client_counter_total{", "record.send.total", "topic=\"orders\""];
-    eventually("the client has pushed", || values(&listener, &sent).into_iter().find(|it| (50.0..=100.0).contains(it)));
+    eventually("the client has pushed", || {
+        values(&listener, &sent).into_iter().find(|it| (50.0..=100.0).contains(it))
+    });
     tool("ClientMetricsCommand", "--delete --name all");
     assert_eq!(tool("ClientMetricsCommand", "--list").trim(), "");
 }

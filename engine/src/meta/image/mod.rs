@@ -114,7 +114,7 @@ impl Image {
             by_id: Sorted::default(),
             folded: Sorted::default(),
             mirrors: Sorted::default(),
-subscriptions: Sorted::default(),
+            subscriptions: Sorted::default(),
         }
     }
 

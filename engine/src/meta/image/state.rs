@@ -151,8 +151,8 @@ impl State {
             partitions: topic.partitions.clone(),
             overrides: topic.overrides.clone(),
         }));
-let subscriptions = image.metrics_subscriptions();
-records.extend(subscriptions.map(|it| Record::subscription_changed(it.0, it.1.settings())));
+        let subscriptions = image.metrics_subscriptions();
+        records.extend(subscriptions.map(|it| Record::subscription_changed(it.0, it.1.settings())));
         records.extend(image.mirrors().map(|(topic, it)| Record::mirror_changed(topic.id, it)));
         records
     }
@@ -200,7 +200,7 @@ records.extend(subscriptions.map(|it| Record::subscription_changed(it.0, it.1.se
             }
             Record::PartitionsChanged { id, changes } => self.change_partitions(*id, changes),
             Record::BrokerConfigChanged { node, overrides } => self.change_broker(*node, overrides),
-Record::GroupConfigChanged { group, overrides } => self.change_named(group, overrides),
+            Record::GroupConfigChanged { group, overrides } => self.change_named(group, overrides),
         }
     }
 

@@ -60,7 +60,8 @@ impl State {
             return Ok(Vec::new());
         }
         // A single node stays readable for older releases until its first subscription.
-        let mut records = Vec::from_iter((!has_level).then_some(Record::ProtocolLevel(CLIENT_METRICS_LEVEL)));
+        let mut records =
+            Vec::from_iter((!has_level).then_some(Record::ProtocolLevel(CLIENT_METRICS_LEVEL)));
         records.push(Record::subscription_changed(&change.name, &after));
         for record in &records {
             self.apply(record).expect("the subscription has been checked");

@@ -1,10 +1,10 @@
 //! Decides which records to write, for admin commands and for the controller. It does no I/O.
 
 pub(super) mod assignment;
+pub(super) mod client_metrics;
 pub(super) mod command;
 pub(crate) mod controller;
 mod features;
-pub(super) mod client_metrics;
 mod mirror;
 mod partitions;
 pub(super) mod plan;

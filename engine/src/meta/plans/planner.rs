@@ -56,7 +56,10 @@ impl Planner {
     }
 
     /// As [`Planner::plan`], for a client metrics subscription.
-    pub(crate) fn plan_subscription(&mut self, change: &SubscriptionChange) -> Result<Outcome, Refusal> {
+    pub(crate) fn plan_subscription(
+        &mut self,
+        change: &SubscriptionChange,
+    ) -> Result<Outcome, Refusal> {
         let records = self.state.change_subscription(change)?;
         self.add(records);
         Ok(Outcome::SettingsAltered)

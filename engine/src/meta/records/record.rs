@@ -253,7 +253,11 @@ impl Record {
             Self::DirectoryAdded(_) => DIRECTORY_ADDED,
             Self::DirectoryRemoved(_) => DIRECTORY_REMOVED,
             Self::BrokerConfigChanged { .. } => BROKER_CONFIG_CHANGED,
-Self::GroupConfigChanged { overrides, .. } if overrides.contains_key(SUBSCRIPTION_FIELD) => SUBSCRIPTION_CHANGED,
+            Self::GroupConfigChanged { overrides, .. }
+                if overrides.contains_key(SUBSCRIPTION_FIELD) =>
+            {
+                SUBSCRIPTION_CHANGED
+            }
             Self::GroupConfigChanged { .. } => GROUP_CONFIG_CHANGED,
             Self::QuotasChanged { .. } => QUOTAS_CHANGED,
             Self::FeatureLevelChanged { .. } => FEATURE_LEVEL_CHANGED,
@@ -307,7 +311,7 @@ Self::GroupConfigChanged { overrides, .. } if overrides.contains_key(SUBSCRIPTIO
                 node: Some(rest.node()?).filter(|node| node.0 != ALL_BROKERS),
                 overrides: rest.overrides()?,
             },
-GROUP_CONFIG_CHANGED | SUBSCRIPTION_CHANGED => take_named_change(&mut rest, kind)?,
+            GROUP_CONFIG_CHANGED | SUBSCRIPTION_CHANGED => take_named_change(&mut rest, kind)?,
             QUOTAS_CHANGED => take_quotas(&mut rest)?,
             FEATURE_LEVEL_CHANGED => take_feature_level(&mut rest)?,
             PARTITIONS_CHANGED => rest.changes()?,

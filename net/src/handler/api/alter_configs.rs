@@ -9,7 +9,9 @@ use millrace_engine::{
 
 use super::{
     describe_configs::{CLIENT_METRICS, Refused},
-    incremental_alter_configs::{alter_each, alter_subscription, check_entries, answers, resource_of, submit_change},
+    incremental_alter_configs::{
+        alter_each, alter_subscription, answers, check_entries, resource_of, submit_change,
+    },
 };
 use crate::{
     handler::shared::{Broker, Peer, filled},
@@ -40,11 +42,11 @@ async fn replace(
     let (kind, name) = (resource.resource_type, &*resource.resource_name);
     let lacking = resource.configs.iter().map(|config| (&*config.name, config.value.is_none()));
     let overrides = overrides_of(resource);
-if kind == CLIENT_METRICS {
-check_entries(lacking)?;
-let names = MetricsSubscription::describe(None).into_iter().map(|it| it.name.to_string());
-return alter_subscription(broker, name, replacing(names, overrides), validate_only).await;
-}
+    if kind == CLIENT_METRICS {
+        check_entries(lacking)?;
+        let names = MetricsSubscription::describe(None).into_iter().map(|it| it.name.to_string());
+        return alter_subscription(broker, name, replacing(names, overrides), validate_only).await;
+    }
     let resource = resource_of(broker, kind, name, lacking)?;
     let command = {
         let image = broker.image();

@@ -83,9 +83,11 @@ pub(in crate::handler) async fn api_versions(call: Call<'_>) -> Option<Chain> {
         let level = FinalizedFeature { name: name(), max_version_level: 1, min_version_level: 1 };
         finalized.extend(image.supports_mirrors().then_some(level));
     }
-if let Query::Valid(request) = &query {
-call.peer.telemetry.set_software(&request.client_software_name, &request.client_software_version);
-}
+    if let Query::Valid(request) = &query {
+        call.peer
+            .telemetry
+            .set_software(&request.client_software_name, &request.client_software_version);
+    }
     let mut served = ApiVersionsResponse::served();
     add_features(&mut served, &image, &finalized);
     served.supported_features = List::Values(&supported);

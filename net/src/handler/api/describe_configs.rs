@@ -4,7 +4,9 @@
 use std::collections::HashSet;
 
 use millrace_engine::{
-    config::{Entry, EntrySource, GroupSettings, MetricsSubscription, Overrides, TopicConfig, ValueType},
+    config::{
+        Entry, EntrySource, GroupSettings, MetricsSubscription, Overrides, TopicConfig, ValueType,
+    },
     io::Spawn,
     meta::check_topic_name,
     types::NodeId,
@@ -84,7 +86,8 @@ fn describe_resource(
     let is_wanted = |name: &str| names.is_empty() || names.contains(name);
     let described = entries_of(broker, resource, &is_wanted).and_then(|entries| {
         let wanted = entries.iter().filter(|entry| is_wanted(&entry.name));
-        let configs: Vec<_> = wanted.map(|entry| describe(request, resource.resource_type, entry)).collect();
+        let configs: Vec<_> =
+            wanted.map(|entry| describe(request, resource.resource_type, entry)).collect();
         let bytes = configs.iter().map(held_bytes).sum::<usize>();
         let too_much = "The response would be too large; request fewer resources at a time.";
         let left = room_bytes.checked_sub(bytes);
@@ -149,8 +152,10 @@ fn entries_of(
             let overrides = image.group_overrides(name).map_or(&none, |overrides| overrides);
             Ok(GroupSettings::describe(config, overrides))
         }
-CLIENT_METRICS if name.is_empty() => Err(invalid("Client metrics subscription name must not be empty")),
-CLIENT_METRICS => Ok(MetricsSubscription::describe(image.metrics_subscription(name))),
+        CLIENT_METRICS if name.is_empty() => {
+            Err(invalid("Client metrics subscription name must not be empty"))
+        }
+        CLIENT_METRICS => Ok(MetricsSubscription::describe(image.metrics_subscription(name))),
         other => Err(invalid(&format!("Resource type {other} has no settings."))),
     }
 }
@@ -175,7 +180,11 @@ pub(in crate::handler) fn invalid(text: &str) -> Refused {
     (ErrorCode::InvalidRequest, text.to_owned())
 }
 
-fn describe(request: &DescribeConfigsRequest, resource_type: i8, entry: &Entry) -> DescribeConfigsResourceResult {
+fn describe(
+    request: &DescribeConfigsRequest,
+    resource_type: i8,
+    entry: &Entry,
+) -> DescribeConfigsResourceResult {
     const CLIENT_METRICS_SOURCE: i8 = 7;
     let source_code = |source| match (resource_type, source) {
         (CLIENT_METRICS, EntrySource::Group) => CLIENT_METRICS_SOURCE,

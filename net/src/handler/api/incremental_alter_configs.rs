@@ -7,11 +7,16 @@ use millrace_engine::{
 
 use super::{
     broker_loggers,
-    describe_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, Refused, TOPIC, host_of, invalid, shortened},
+    describe_configs::{
+        BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, Refused, TOPIC, host_of, invalid, shortened,
+    },
 };
 use crate::{
     handler::shared::{
-        Broker, Peer, duplicates::repeated, errors::code_of_refusal, filled,
+        Broker, Peer,
+        duplicates::repeated,
+        errors::code_of_refusal,
+        filled,
         metadata_commands::{submit, submit_with},
     },
     wire::{
@@ -102,7 +107,7 @@ pub(in crate::handler) fn resource_of<'a>(
     name: &str,
     configs: impl Iterator<Item = (&'a str, bool)> + Clone,
 ) -> Result<ConfigResource, Refused> {
-check_entries(configs)?;
+    check_entries(configs)?;
     match resource_type {
         TOPIC if name.is_empty() => Err(invalid("Default topic resources are not allowed.")),
         TOPIC => Ok(ConfigResource::Topic(name.to_owned())),
@@ -114,7 +119,9 @@ check_entries(configs)?;
 }
 
 /// Refuses a setting that is named twice or lacks its value.
-pub(in crate::handler) fn check_entries<'a>(configs: impl Iterator<Item = (&'a str, bool)> + Clone) -> Result<(), Refused> {
+pub(in crate::handler) fn check_entries<'a>(
+    configs: impl Iterator<Item = (&'a str, bool)> + Clone,
+) -> Result<(), Refused> {
     if !repeated(configs.clone().map(|(setting, _)| setting)).is_empty() {
         return Err(invalid("Error due to duplicate config keys"));
     }
@@ -123,12 +130,18 @@ pub(in crate::handler) fn check_entries<'a>(configs: impl Iterator<Item = (&'a s
     if !without.is_empty() {
         return Err(invalid(&format!("Null value not supported for : {}", without.join(", "))));
     }
-Ok(())
+    Ok(())
 }
 
 /// Changes the client metrics subscription `name`.
-pub(in crate::handler) async fn alter_subscription(broker: &Broker, name: &str, changes: Vec<Change>, validate_only: bool) -> Result<(), Refused> {
-    let submission = |done| Submission::of_subscription(name.to_owned(), changes, validate_only, done);
+pub(in crate::handler) async fn alter_subscription(
+    broker: &Broker,
+    name: &str,
+    changes: Vec<Change>,
+    validate_only: bool,
+) -> Result<(), Refused> {
+    let submission =
+        |done| Submission::of_subscription(name.to_owned(), changes, validate_only, done);
     let made = submit_with(broker, submission).await;
     made.map(drop).map_err(|refusal| (code_of_refusal(&refusal), refusal.to_string()))
 }
@@ -143,10 +156,10 @@ async fn alter(
     let configs = resource.configs.iter();
     let configs =
         configs.map(|it| (&*it.name, it.value.is_none() && it.config_operation != DELETE));
-if resource.resource_type == CLIENT_METRICS {
-check_entries(configs)?;
-return alter_subscription(broker, name, changes()?, validate_only).await;
-}
+    if resource.resource_type == CLIENT_METRICS {
+        check_entries(configs)?;
+        return alter_subscription(broker, name, changes()?, validate_only).await;
+    }
     if resource.resource_type == BROKER_LOGGER {
         // Neither kept nor told to other nodes, as in Kafka.
         resource_of(broker, BROKER, name, configs)?;

@@ -27,8 +27,8 @@ pub(in crate::handler) async fn list_config_resources(
 ) -> ListConfigResourcesResponse {
     let mut types: BTreeSet<i8> = request.resource_types.into_iter().collect();
     if version < TYPES_SINCE {
-types.insert(CLIENT_METRICS);
-} else if types.is_empty() {
+        types.insert(CLIENT_METRICS);
+    } else if types.is_empty() {
         types.extend(TYPES);
     }
     if !types.iter().all(|it| TYPES.contains(it)) {
@@ -52,8 +52,9 @@ types.insert(CLIENT_METRICS);
     if types.contains(&GROUP) {
         resources.extend(image.groups().map(|(group, _)| resource(GROUP, group)));
     }
-if types.contains(&CLIENT_METRICS) {
-resources.extend(image.metrics_subscriptions().map(|(name, _)| resource(CLIENT_METRICS, name)));
-}
+    if types.contains(&CLIENT_METRICS) {
+        resources
+            .extend(image.metrics_subscriptions().map(|(name, _)| resource(CLIENT_METRICS, name)));
+    }
     filled!(ListConfigResourcesResponse { config_resources: resources })
 }

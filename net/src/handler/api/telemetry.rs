@@ -18,13 +18,15 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{Broker, Peer, filled, telemetry::cut_to_label},
-    limits::CLIENT_SERIES_KEPT_MIN,
+    limits::{CLIENT_SERIES_KEPT_MIN, SERIES_PER_CLIENT_MAX},
     telemetry::{self, Push, Sender},
     wire::{
         ErrorCode,
         typed::{
             REQUEST_BODY_CAP_BYTES, Uuid,
-            get_telemetry_subscriptions::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse},
+            get_telemetry_subscriptions::{
+                GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
+            },
             push_telemetry::{PushTelemetryRequest, PushTelemetryResponse},
         },
     },
@@ -33,8 +35,12 @@ use crate::{
 /// The prefix that stands for all metrics.
 const ALL: &str = "*";
 
-/// The IDs of zstd, lz4, gzip and snappy. A client takes the first one that it has.
-const CODECS: [i8; 4] = [4, 3, 1, 2];
+/// The IDs of gzip, zstd, lz4 and snappy. Older Java clients take the first one even if they lack
+/// its library, and only gzip needs none.
+const CODECS: [i8; 4] = [1, 4, 3, 2];
+
+/// librdkafka counts the interval and its jitter in 32 bits of microseconds, and spins on overflow.
+const INTERVAL_MS_MAX: u32 = 25 * 60_000;
 
 /// More than the fields of a push beside its payload.
 const PUSH_OVERHEAD_BYTES: usize = 64;
@@ -52,19 +58,29 @@ impl Wanted {
         let (image, instance_id) = (broker.image(), uuid_text(&instance.to_bytes()));
         let (host, port) = (peer.host(), peer.telemetry.port().to_string());
         let [software, version] = peer.telemetry.software();
-        let client = [client_id, &instance_id, software, version, host.trim_start_matches('/'), &port];
+        let client =
+            [client_id, &instance_id, software, version, host.trim_start_matches('/'), &port];
         let all = image.metrics_subscriptions().map(|(_, subscription)| subscription);
         let matching: Vec<_> = all.filter(|it| it.matches(client)).collect();
-        let mut prefixes: BTreeSet<_> = matching.iter().flat_map(|it| it.prefixes()).cloned().collect();
+        let mut prefixes: BTreeSet<_> =
+            matching.iter().flat_map(|it| it.prefixes()).cloned().collect();
         if prefixes.contains(ALL) {
             prefixes.retain(|it| it == ALL);
         }
-        let shortest = matching.iter().map(|it| it.interval_ms()).min();
-        Self { instance_id, prefixes, interval_ms: shortest.unwrap_or(MetricsSubscription::DEFAULT_INTERVAL_MS) }
+        let shortest = matching.iter().map(|it| it.interval_ms().min(INTERVAL_MS_MAX)).min();
+        Self {
+            instance_id,
+            prefixes,
+            interval_ms: shortest.unwrap_or(MetricsSubscription::DEFAULT_INTERVAL_MS),
+        }
     }
 
     /// Nodes of different releases may disagree on this. The client then asks for a new ID.
     fn id(&self) -> i32 {
+        if self.prefixes.is_empty() {
+            // For any other ID, librdkafka logs a line at startup.
+            return 0;
+        }
         let mut hasher = DefaultHasher::new();
         self.hash(&mut hasher);
         i32::try_from(hasher.finish() >> 33).expect("it has 31 bits")
@@ -88,7 +104,8 @@ pub(in crate::handler) async fn get_subscriptions(
         instance[0] &= 0x7f;
     }
     let wanted = Wanted::of(broker, peer, &cut_to_label(&client_id), Uuid::from_bytes(instance));
-    let max_bytes = broker.config.telemetry_max_bytes().min(REQUEST_BODY_CAP_BYTES - PUSH_OVERHEAD_BYTES);
+    let max_bytes =
+        broker.config.telemetry_max_bytes().min(REQUEST_BODY_CAP_BYTES - PUSH_OVERHEAD_BYTES);
     filled!(GetTelemetrySubscriptionsResponse {
         client_instance_id: Uuid::from_bytes(instance),
         subscription_id: wanted.id(),
@@ -110,7 +127,12 @@ pub(in crate::handler) async fn push(
     filled!(PushTelemetryResponse { error_code: error.unwrap_or(ErrorCode::None).code() })
 }
 
-async fn store(broker: &Broker, peer: &Peer, client_id: String, request: PushTelemetryRequest) -> Result<(), ErrorCode> {
+async fn store(
+    broker: &Broker,
+    peer: &Peer,
+    client_id: String,
+    request: PushTelemetryRequest,
+) -> Result<(), ErrorCode> {
     if request.client_instance_id.to_bytes() == [0; 16] {
         return Err(ErrorCode::InvalidRequest);
     }
@@ -130,7 +152,8 @@ async fn store(broker: &Broker, peer: &Peer, client_id: String, request: PushTel
     }
     let intervals = if request.terminating { 0 } else { 3 };
     let kept = Duration::from_millis(wanted.interval_ms.into()) * intervals;
-    let sender = Sender { user: peer.user().to_owned(), client_id, instance_id: wanted.instance_id.clone() };
+    let sender =
+        Sender { user: peer.user().to_owned(), client_id, instance_id: wanted.instance_id.clone() };
     let (compressed, series_max) = (request.metrics, broker.config.client_series_max());
     let decode = move || {
         let mut payload = Vec::new();
@@ -139,7 +162,10 @@ async fn store(broker: &Broker, peer: &Peer, client_id: String, request: PushTel
             CodecError::OverCap => ErrorCode::TelemetryTooLarge,
             _ => ErrorCode::InvalidRecord,
         })?;
-        telemetry::decode(&payload, series_max, |name| wanted.includes(name)).ok_or(ErrorCode::InvalidRecord)
+        telemetry::decode(&payload, series_max.min(SERIES_PER_CLIENT_MAX), |name| {
+            wanted.includes(name)
+        })
+        .ok_or(ErrorCode::InvalidRecord)
     };
     let values = env.run_long(decode).await?;
     let expires = Instant::now() + kept.max(CLIENT_SERIES_KEPT_MIN);

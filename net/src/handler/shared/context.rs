@@ -19,7 +19,8 @@ use millrace_engine::{
 
 use super::{
     decode_budget::DecodedRequests, login_turns::LoginTurns, nodes::Nodes,
-    producer_ids::ProducerIds, quota_charge::Throttle, semaphore::Semaphore, telemetry::ConnectionTelemetry,
+    producer_ids::ProducerIds, quota_charge::Throttle, semaphore::Semaphore,
+    telemetry::ConnectionTelemetry,
 };
 use crate::{
     recorder::{Recorder, Refusal},
@@ -113,7 +114,7 @@ impl Peer {
             listener,
             authenticated: true,
             login: Rc::default(),
-telemetry: Rc::default(),
+            telemetry: Rc::default(),
             address,
             throttle: Throttle::default(),
             has_deleted_topics: Rc::default(),

@@ -29,7 +29,10 @@ pub(in crate::handler) async fn submit(
 }
 
 /// As [`submit`], for any submission.
-pub(in crate::handler) async fn submit_with(broker: &Broker, submission: impl FnOnce(Done) -> Submission) -> Result<Outcome, Refusal> {
+pub(in crate::handler) async fn submit_with(
+    broker: &Broker,
+    submission: impl FnOnce(Done) -> Submission,
+) -> Result<Outcome, Refusal> {
     let (outcome, version) = enqueue(broker, submission).await;
     // A sick node leads nothing, and its shards may wait for their disks.
     if !broker.shard.is_sick() {

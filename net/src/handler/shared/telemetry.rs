@@ -34,7 +34,12 @@ impl ConnectionTelemetry {
 
     /// Checks that a push is due. Half the interval is enough, because clients add that much jitter
     /// to their first push. A client's last push may come at any time.
-    pub(crate) fn admit_push(&self, now_ns: u64, interval_ms: u32, is_last: bool) -> Result<(), ErrorCode> {
+    pub(crate) fn admit_push(
+        &self,
+        now_ns: u64,
+        interval_ms: u32,
+        is_last: bool,
+    ) -> Result<(), ErrorCode> {
         if self.has_terminated.get() {
             return Err(ErrorCode::InvalidRequest);
         }

@@ -10,7 +10,7 @@ import { NONE, age, bytes, count, plural } from "./units.js";
 export function drawSettings({ rows }) {
   const marked = (row, text) => (row.source === "default" ? text : html("b", {}, text));
   const meaning = ({ doc, hasEffect }) => {
-    const ignored = hasEffect ? null : [html("b", {}, "No effect in Millrace."), " In Kafka: "];
+    const ignored = hasEffect ? null : [html("b", {}, "No effect in Millrace."), " "];
     return span("soft", ignored, doc.replaceAll("`", ""));
   };
   table("settings", [
