@@ -46,10 +46,10 @@ impl<E: Env> Log<E> {
         replicate::append_mirrored(&self.shared, header, payload, now_ms)
     }
 
-    /// Whether this is a retry of one of its producer's last batches.
+    /// Whether this is a retry of a stored batch.
     pub(crate) fn is_duplicate(&self, header: &Header) -> bool {
         let check = self.shared.state.borrow().producers.check_sequence(header);
-        matches!(check, SequenceCheck::Duplicate(_))
+        matches!(check, SequenceCheck::Duplicate(_)) || self.stored_before(header).is_some()
     }
 
     /// The first offset of the oldest open transaction.

@@ -33,6 +33,7 @@ fn an_append_waits_for_the_followers_and_survives_an_epoch_jump_and_a_fail_over(
     request.timeout_ms = 50;
     assert_eq!(leader.send(&request).0, ErrorCode::RequestTimedOut);
     drop(suspended);
+    request.timeout_ms = 100_000;
     assert_eq!(leader.send(&request), (ErrorCode::OffsetOutOfRange, 2));
     assert_eq!(leader.try_append(&[]), (ErrorCode::None, 2));
 
@@ -44,6 +45,27 @@ fn an_append_waits_for_the_followers_and_survives_an_epoch_jump_and_a_fail_over(
     cluster.node(1).start();
     cluster.wait_for_equal_replicas("copy-0", &[1, 2, 3]);
     assert_eq!(cluster.values(TOPIC), ["own", "copied", "new"]);
+}
+
+#[test]
+fn a_batch_that_met_too_few_replicas_is_not_overtaken_at_the_cut_over() {
+    let mut cluster = Cluster::start_steady(&[]);
+    let support = |it| Target(it).admin().mirror_support().expect("a response");
+    cluster.agree("level 5", support, |it| *it == MirrorSupport::Ready);
+    cluster.create_topic(TOPIC, &[&[1, 2]], &[("min.insync.replicas", "2")]);
+    cluster.append(TOPIC, &[("key", "own")]);
+    let leader = Target(cluster.node(1).address());
+    leader.change(MirrorChange::Fence);
+    cluster.node(2).kill();
+    cluster.wait_for_isr(TOPIC, &[1]);
+    assert_eq!(leader.produce((8, 50)), Err(ErrorCode::NotEnoughReplicas));
+    cluster.node(2).start();
+    cluster.wait_for_isr(TOPIC, &[1, 2]);
+    leader.change(MirrorChange::Unfence);
+    let is_final = |it: &Result<i64, ErrorCode>| *it != Err(ErrorCode::NotEnoughReplicas);
+    let result = eventually("it opens", || Some(leader.produce((8, 51))).filter(is_final));
+    assert_eq!(result, Err(ErrorCode::OutOfOrderSequenceNumber));
+    assert_eq!([50, 51].map(|it| leader.produce((8, it))), [Ok(1), Ok(2)]);
 }
 
 #[test]

@@ -104,4 +104,13 @@ fn the_copy_continues_after_a_full_and_after_a_hung_disk() {
     wait_for_end(&target, ("t", 0), 70);
     mirror.succeeds(&VERIFY_NOW);
     mirror.succeeds(&["status"]);
+
+    let frozen = Frozen::new(&disk);
+    let mut cut_over = mirror.spawn(&["cut-over", "--yes"]);
+    std::thread::sleep(std::time::Duration::from_secs(5));
+    assert!(cut_over.is_running(), "it cannot finish on a hung disk: {}", cut_over.log());
+    drop((cut_over, frozen));
+    mirror.succeeds(&["cut-over", "--yes"]);
+    produce(&target, ("t", 0), 1, 10);
+    assert_eq!((end_of(&source, "t"), end_of(&target, "t")), (70, 71));
 }

@@ -222,6 +222,10 @@ impl<E: Env> Partition<E> {
     /// Appends or refuses a batch. Returns the batch if the log cannot take it yet.
     fn append(&self, wanted: Wanted) -> Option<Wanted> {
         if let Some(failure) = self.refusal(wanted.acks) {
+            if failure == Failure::NotEnoughReplicas && wanted.purpose.is_none() {
+                // A closed mirror notes the batch, so that no later one can overtake it.
+                self.mirror_refuses_producer(&wanted.batch.header);
+            }
             self.answer(wanted.reply, Err(failure));
             return None;
         }
