@@ -53,7 +53,7 @@ pub const JOURNAL_REPLAYS_AT_ONCE: usize = 64;
 pub const COMMIT_DELAY_FACTOR: u64 = 3;
 
 /// The commit delay ends at most this many nanoseconds after that write started.
-pub const COMMIT_DELAY_MAX_NS: u64 = 1_200_000;
+pub const COMMIT_DELAY_MAX_NS: u64 = 800_000;
 
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
 pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
