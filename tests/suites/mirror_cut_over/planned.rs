@@ -101,6 +101,7 @@ fn an_open_transaction_holds_up_the_cut_over_which_can_be_cancelled() {
     let mut open = sides.old.begin("shop", "d");
     sides.spawn("cut-over --yes").wait_for("open transaction");
     assert_eq!((sides.old.state(), sides.new.state()), (Some(Fenced), Some(Copying)));
+    assert_has(&sides.exits(1, "status"), &["fenced the source", "--cancel"]);
     sides.done("cut-over --cancel");
     assert_eq!((sides.old.state(), sides.new.state()), (None, Some(Copying)));
     sides.old.produce("e");
@@ -195,6 +196,14 @@ fn a_round_trip_keeps_offsets_settings_and_new_partitions() {
     assert_has(&sides.old.tool("offsets get --topic orders", ""), &["orders:1:0"]);
     sides.old.begin("shop", "g").commit().expect("committed");
     assert_eq!(sides.old.values(), "a b c d e f g");
+
+    for command in ["check", "status", "verify", "run --exit-at-end", "cut-over --yes"] {
+        assert_has(&sides.exits(1, command), &["orders", "delete it on the target"]);
+    }
+    assert_has(&sides.exits(1, "cut-over --force --yes"), &["Left out", "orders"]);
+    sides.new.tool("topics delete --topic orders", "");
+    sides.done("run --exit-at-end");
+    assert_eq!(sides.new.values(), "a b c d e f g");
 }
 
 #[test]

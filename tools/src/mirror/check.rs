@@ -114,17 +114,22 @@ pub fn is_recreated(theirs: &TopicInfo, ours: &MirroredTopic) -> bool {
 pub fn examine(source: &mut Admin, target: &mut Admin, names: &[String]) -> Outcome<Report> {
     let (names, mut report) = (Vec::from_iter(names.iter().map(String::as_str)), Report::default());
     if names.is_empty() {
-        report
-            .problems
-            .push("the source has no selected topic that this user may describe".to_owned());
+        report.problems.push(
+            "the source has no selected topic that this user may describe; a regular expression \
+             must match the whole name, as `orders.*` does"
+                .to_owned(),
+        );
     }
     report.add_permissions(source, target, &names)?;
     let lacks_permissions = !report.problems.is_empty();
     match Inventory::of(source, target) {
         Ok(inventory) => {
-            for (name, standing) in inventory.topics(&Selection::of(&names)) {
-                report.problems.extend(standing.problem().map(|it| format!("topic {name}: {it}")));
-            }
+            let selection = Selection::of(&names);
+            let topics = inventory.topics(&selection).into_iter();
+            let problems =
+                topics.filter_map(|(name, it)| Some(format!("topic {name}: {}", it.problem()?)));
+            // A misspelled name comes before the permissions that are missing for it.
+            report.problems.splice(..0, problems);
         }
         Err(_) if lacks_permissions => {}
         Err(failure) => return Err(failure),
@@ -222,7 +227,10 @@ impl Report {
     ) -> Result<()> {
         let (cluster, topics) = admin.permissions(names)?;
         for operation in on_cluster.iter().filter(|it| cluster.lacks(**it)) {
-            self.problems.push(format!("{side}: missing {} on the cluster", operation.name()));
+            let is_hidden = cluster.lacks(Describe) && *operation != Describe;
+            let doubt = if is_hidden { ", or it is hidden for lack of Describe" } else { "" };
+            self.problems
+                .push(format!("{side}: missing {} on the cluster{doubt}", operation.name()));
         }
         for operation in on_topics {
             let denied = topics.iter().filter(|it| it.1.lacks(*operation)).map(|it| it.0);
@@ -293,6 +301,10 @@ impl Report {
             );
             return Ok(());
         }
+        // Kafka 4.4 never responds to a denied request for all users.
+        if source.permissions(&[])?.0.lacks(Describe) {
+            return Ok(());
+        }
         let users = |admin: &mut Admin| -> Result<BTreeSet<_>> {
             Ok(admin
                 .describe_credentials(None)?
@@ -300,7 +312,17 @@ impl Report {
                 .map(|it| (it.user, it.mechanism))
                 .collect())
         };
-        self.users = users(source)?.difference(&users(target)?).map(|it| it.0.clone()).collect();
+        let ours = users(target)?;
+        for (user, mechanism) in users(source)?.difference(&ours) {
+            if ours.iter().any(|it| it.0 == *user) {
+                self.warnings.push(format!(
+                    "user {user} exists on the target, but not with {}",
+                    mechanism.name()
+                ));
+            } else {
+                self.users.push(user.clone());
+            }
+        }
         self.users.dedup();
         Ok(())
     }

@@ -15,6 +15,10 @@ use crate::failure::{Failure, Outcome};
 /// What the operator can do about a copy that cannot continue.
 pub const COPY_AGAIN: &str = "to copy the topic again, delete it on the target";
 
+/// Why a former copy does not follow its source, and what the operator can do.
+pub const MOVED_AWAY: &str = "the writes have moved back or on, so the target's topic is read-only \
+    and gets no new records; once that move is done, delete it on the target to copy it again";
+
 /// The status of a selected topic on the target.
 #[derive(Clone, Debug)]
 pub enum TopicStatus<'a> {
@@ -152,6 +156,9 @@ impl Inventory {
             };
             return TopicStatus::Blocked(reason.to_owned());
         };
+        if copy.mirror.state == MirrorState::Fenced {
+            return TopicStatus::Blocked(MOVED_AWAY.to_owned());
+        }
         let Some(source_id) = self.source_id() else { return TopicStatus::Mirrored(copy) };
         if source_id != origin.cluster_id {
             return TopicStatus::Blocked(other_cluster(&origin.cluster_id, source_id));

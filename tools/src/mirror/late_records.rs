@@ -35,7 +35,8 @@ pub fn find(
         if end > from && !has_only_markers(source, &key, from, end) {
             let text = format!(
                 "the source has records at offsets {from} to {} that the target lacks, because \
-                 they follow the cut-over; move their producer, and send them again",
+                 the cut-over did not include them; make sure that their producer has moved, and \
+                 send them again",
                 end - 1
             );
             late.insert(key, text);

@@ -20,7 +20,10 @@ use super::records::{
 };
 use crate::{
     acl::{Access, Acls},
-    config::{BrokerConfig, GroupSettings, GroupValues, MetricsSubscription, Overrides, ShareSettings, TopicConfig},
+    config::{
+        BrokerConfig, GroupSettings, GroupValues, MetricsSubscription, Overrides, ShareSettings,
+        TopicConfig,
+    },
     limits::PRODUCER_ID_RANGE,
     quota::{Entity, Quotas, Values},
     sorted::Sorted,

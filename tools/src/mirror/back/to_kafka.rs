@@ -112,7 +112,7 @@ impl Return {
                         "gives the records new timestamps"
                     }
                     "cleanup.policy" if value.contains("compact") => {
-                        "keeps keys whose tombstones have expired here"
+                        "keeps keys whose tombstones have expired on Millrace"
                     }
                     _ => return None,
                 };

@@ -175,7 +175,7 @@ impl<'a> Candidate<'a> {
 
     fn set_end(&mut self, appended: Appended) -> Verdict {
         let Appended::Committed(end @ 0..) = appended else {
-            return Err(Obstacle::retriable("the target's topic is not in the state copying"));
+            return Err(Obstacle::retriable("the target's topic is being cut over, or has been"));
         };
         self.end = end;
         self.checkpoint.take_if(|it| it.offset > end);

@@ -59,7 +59,9 @@ impl Fence {
         match self {
             Self::State => "the topics become read-only, and producers retry".to_owned(),
             Self::SizeLimit(bytes) => {
-                format!("{SIZE_LIMIT}={bytes}, so producers get MESSAGE_TOO_LARGE")
+                let gap =
+                    if bytes > 0 { ", except for a lone record of up to 10 bytes" } else { "" };
+                format!("{SIZE_LIMIT}={bytes}, so producers get MESSAGE_TOO_LARGE{gap}")
             }
         }
     }

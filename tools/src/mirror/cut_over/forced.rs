@@ -38,9 +38,12 @@ pub const PROBE_MS: u64 = 3_000;
 
 /// Shows what would be lost. Returns the topics to open, unless all are open.
 pub fn plan(sides: &Sides, target: &mut Admin, selection: &Selection) -> Outcome<Option<Topics>> {
-    let mirrored = Topics::describe(target, |name, it| {
-        selection.contains(name) && it.mirror.state != MirrorState::Fenced
-    })?;
+    let selected = Topics::describe(target, |name, _| selection.contains(name))?;
+    let mirrored = selected.only(|_, it| it.mirror.state != MirrorState::Fenced);
+    selected.only(|name, _| mirrored.get(name).is_none()).show(
+        "Left out, because they have not followed the source since their writes moved there \
+         (--cancel --force with --from and --to exchanged opens them as they are)",
+    );
     let unknown = selection.named().iter().filter(|it| mirrored.get(it).is_none());
     none_of("the target has no copy of", unknown).map_err(Failure::Line)?;
     if mirrored.is_empty() {
@@ -117,7 +120,7 @@ fn show_losses(
         Some(age) => format!("received since it was last seen, {} s ago", age.as_secs()),
         None => "received since it was last seen".to_owned(),
     };
-    say(format!("This loses {lost} known offsets, and any records that the source {since}."));
+    say(format!("This loses all records that the source {since}, and {lost} known offsets."));
     Ok(())
 }
 

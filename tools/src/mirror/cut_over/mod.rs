@@ -22,6 +22,7 @@ use super::{
     check,
     copier::Options,
     dialog::{none_of, say, some_of},
+    inventory::MOVED_AWAY,
     selection::{Selection, TopicFlags},
     sides::SideFlags,
     sync::is_from,
@@ -98,14 +99,14 @@ impl CutOver {
         let (copies, moved) =
             (mirrored.only(|_, it| is_copy(it)), mirrored.only(|_, it| !is_copy(it)));
         forced::refuse_unfinished(&mut pair.target, &copies)?;
+        let returned = moved.only(|_, it| it.mirror.state != MirrorState::Open);
+        let moved = moved.only(|name, _| returned.get(name).is_none());
         if self.flags.cancel {
             return cancel::run(&mut pair, &copies, &moved, timeout);
         }
         let names = to_move(&mut pair.source, &selection, &mirrored)?;
-        let returned = moved.only(|_, it| it.mirror.state != MirrorState::Open);
-        let moved = moved.only(|name, _| returned.get(name).is_none());
         moved.show("Already cut over");
-        returned.show("Left out, because they are read-only on the target");
+        returned.show(&format!("Left out ({MOVED_AWAY})"));
         if names.is_empty() && moved.is_empty() {
             return Err(Failure::line("there is no topic to cut over"));
         } else if names.is_empty() {

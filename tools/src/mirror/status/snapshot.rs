@@ -1,6 +1,6 @@
 //! Collects the state of each partition. Checkpoints stand in for a source that does not respond.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_net::client::{
     admin::{Admin, MirrorState, OffsetSpec},
@@ -13,6 +13,10 @@ use crate::{
     groups::now_ms,
     mirror::{
         checkpoints::{self, Checkpoint, Key},
+        cut_over::{
+            fence::Fence,
+            topics::{Topics, is_copy},
+        },
         inventory::{Inventory, TopicStatus, require_support},
         late_records,
         selection::Selection,
@@ -80,6 +84,14 @@ impl Snapshot {
         let read = source.and_then(|mut source| {
             facts.source = Bounds::read(&mut source, &all)?;
             facts.late = late_records::find(&mut source, &inventory, selection)?;
+            let copies =
+                Topics::describe(&mut target, |name, it| is_copy(it) && topics.contains_key(name))?;
+            // A user who may not read the fence still gets the lag.
+            if let Ok(fenced) =
+                Fence::choose(&mut source).and_then(|it| it.fenced(&mut source, &copies))
+            {
+                facts.fenced.extend(fenced.names().into_iter().map(str::to_owned));
+            }
             Ok(())
         });
         facts.has_source = read.is_ok();
@@ -123,6 +135,8 @@ struct Facts {
     source: Bounds,
     target: Bounds,
     late: BTreeMap<Key, String>,
+    /// The topics that neither side accepts writes for.
+    fenced: BTreeSet<String>,
 }
 
 impl Facts {
@@ -173,6 +187,10 @@ impl Facts {
             () if !self.has_source => None,
             () if source_end.is_none() => Some("its leader on the source does not respond"),
             () if source_end < end => Some("the source's log ends before the copy does"),
+            () if self.fenced.contains(&*key.0) => Some(
+                "an unfinished cut-over has fenced the source; unless it is still running, repeat \
+                 it or undo it with --cancel",
+            ),
             () => is_silent.then_some("not copied for over a minute; check `millrace mirror run`"),
         };
         Row { state, problem: problem.map(str::to_owned), ..row }

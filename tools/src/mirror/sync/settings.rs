@@ -63,6 +63,9 @@ pub fn left_out(entries: &[ConfigEntry]) -> Vec<String> {
                 .then(|| format!("{name} is not copied"));
         }
         match accepted(name, value) {
+            None if name == SIZE_LIMIT && is_fence(value) => Some(format!(
+                "a cut-over has fenced the source with {name}={value}, so its producers fail"
+            )),
             None => Some(format!("{name}={value} is not copied")),
             Some(ours) => (ours != value).then(|| format!("{name}={value} becomes {ours}")),
         }
