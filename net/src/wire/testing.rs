@@ -6,7 +6,7 @@
 use millrace_engine::io::buf::Chain;
 
 use super::{
-    ApiKey, Cursor, Decode, DecodeError, EncodeError, Encoder, Message, Request, RequestHeader,
+    ApiHeader, ApiId, ApiKey, Cursor, Decode, DecodeError, EncodeError, Encoder, Message, Request,
     api_versions::ApiVersionsRequest,
     fetch::FetchRequest,
     produce::ProduceRequest,
@@ -16,24 +16,29 @@ use super::{
         alter_client_quotas::AlterClientQuotasRequest, alter_configs::AlterConfigsRequest,
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         alter_replica_log_dirs::AlterReplicaLogDirsRequest,
+        alter_share_group_offsets::AlterShareGroupOffsetsRequest,
         alter_user_scram_credentials::AlterUserScramCredentialsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, create_acls::CreateAclsRequest,
         create_delegation_token::CreateDelegationTokenRequest,
         create_partitions::CreatePartitionsRequest, create_topics::CreateTopicsRequest,
         delete_acls::DeleteAclsRequest, delete_groups::DeleteGroupsRequest,
-        delete_records::DeleteRecordsRequest, delete_topics::DeleteTopicsRequest,
-        describe_acls::DescribeAclsRequest, describe_client_quotas::DescribeClientQuotasRequest,
+        delete_records::DeleteRecordsRequest,
+        delete_share_group_offsets::DeleteShareGroupOffsetsRequest,
+        delete_topics::DeleteTopicsRequest, describe_acls::DescribeAclsRequest,
+        describe_client_quotas::DescribeClientQuotasRequest,
         describe_cluster::DescribeClusterRequest, describe_configs::DescribeConfigsRequest,
         describe_delegation_token::DescribeDelegationTokenRequest,
         describe_groups::DescribeGroupsRequest, describe_log_dirs::DescribeLogDirsRequest,
         describe_producers::DescribeProducersRequest, describe_quorum::DescribeQuorumRequest,
+        describe_share_group_offsets::DescribeShareGroupOffsetsRequest,
         describe_topic_partitions::DescribeTopicPartitionsRequest,
         describe_transactions::DescribeTransactionsRequest,
         describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
         elect_leaders::ElectLeadersRequest, end_txn::EndTxnRequest,
         expire_delegation_token::ExpireDelegationTokenRequest,
-        find_coordinator::FindCoordinatorRequest, heartbeat::HeartbeatRequest,
+        find_coordinator::FindCoordinatorRequest,
+        get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest, heartbeat::HeartbeatRequest,
         incremental_alter_configs::IncrementalAlterConfigsRequest,
         init_producer_id::InitProducerIdRequest, join_group::JoinGroupRequest,
         leave_group::LeaveGroupRequest, list_config_resources::ListConfigResourcesRequest,
@@ -42,12 +47,16 @@ use super::{
         list_transactions::ListTransactionsRequest, metadata::MetadataRequest,
         offset_commit::OffsetCommitRequest, offset_delete::OffsetDeleteRequest,
         offset_fetch::OffsetFetchRequest, offset_for_leader_epoch::OffsetForLeaderEpochRequest,
-        remove_raft_voter::RemoveRaftVoterRequest,
+        push_telemetry::PushTelemetryRequest, remove_raft_voter::RemoveRaftVoterRequest,
         renew_delegation_token::RenewDelegationTokenRequest,
         sasl_authenticate::SaslAuthenticateRequest, sasl_handshake::SaslHandshakeRequest,
-        sync_group::SyncGroupRequest, txn_offset_commit::TxnOffsetCommitRequest,
-        unregister_broker::UnregisterBrokerRequest, update_features::UpdateFeaturesRequest,
-        write_txn_markers::WriteTxnMarkersRequest,
+        share_acknowledge::ShareAcknowledgeRequest, share_fetch::ShareFetchRequest,
+        share_group_describe::ShareGroupDescribeRequest,
+        share_group_heartbeat::ShareGroupHeartbeatRequest,
+        streams_group_describe::StreamsGroupDescribeRequest,
+        streams_group_heartbeat::StreamsGroupHeartbeatRequest, sync_group::SyncGroupRequest,
+        txn_offset_commit::TxnOffsetCommitRequest, unregister_broker::UnregisterBrokerRequest,
+        update_features::UpdateFeaturesRequest, write_txn_markers::WriteTxnMarkersRequest,
     },
 };
 
@@ -76,9 +85,9 @@ impl From<EncodeError> for Outcome {
 
 /// One kind of frame, and how to read and rewrite it.
 #[derive(Clone, Copy, Debug)]
-pub struct Entrance {
+pub struct Entrance<K = ApiKey> {
     /// The API.
-    pub key: ApiKey,
+    pub key: K,
     /// Whether it takes requests, as a broker does, or responses, as a client does.
     pub is_request: bool,
     /// Reads a frame and writes it again. Requests name their version in the frame; for responses
@@ -87,28 +96,34 @@ pub struct Entrance {
 }
 
 macro_rules! entrances {
-    ($($request:ident,)*) => {
-        /// All entrances.
-        pub const ENTRANCES: &[Entrance] = &[$(
-            Entrance { key: $request::KEY, is_request: true, pass: |encoder, frame, _| {
+    ([$($released:ident,)*] $($later:ident,)*) => {
+        /// The entrances of the APIs that have an [`ApiKey`].
+        pub const ENTRANCES: &[Entrance] = entrances!(KEY: $($released)*);
+        /// The entrances of all APIs.
+        pub const ALL_ENTRANCES: &[Entrance<ApiId>] = entrances!(API: $($released)* $($later)*);
+    };
+    ($key:ident: $($request:ident)*) => {
+        &[$(
+            Entrance { key: $request::$key, is_request: true, pass: |encoder, frame, _| {
                 outcome(|| {
                     let mut cursor = Cursor::new(frame);
-                    let header = served_header(&mut cursor, $request::KEY)?;
+                    let header = served_header(&mut cursor, $request::API)?;
                     let body = $request::read(cursor, header.version)?;
-                    Ok(encoder.request(&header, &body)?)
+                    Ok(encoder.request_with(&header, &body)?)
                 })
             } },
-            Entrance { key: $request::KEY, is_request: false, pass: |encoder, frame, version| {
+            Entrance { key: $request::$key, is_request: false, pass: |encoder, frame, version| {
                 outcome(|| {
                     let (id, body) = $request::read_response(frame, version)?;
                     Ok(encoder.response(version, id, &body)?)
                 })
             } },
-        )*];
+        )*]
     };
 }
 
 entrances! {
+    [
     ProduceRequest,
     FetchRequest,
     ListOffsetsRequest,
@@ -170,6 +185,18 @@ entrances! {
     DescribeTopicPartitionsRequest,
     AddRaftVoterRequest,
     RemoveRaftVoterRequest,
+    ]
+    GetTelemetrySubscriptionsRequest,
+    PushTelemetryRequest,
+    ShareGroupHeartbeatRequest,
+    ShareGroupDescribeRequest,
+    ShareFetchRequest,
+    ShareAcknowledgeRequest,
+    StreamsGroupHeartbeatRequest,
+    StreamsGroupDescribeRequest,
+    DescribeShareGroupOffsetsRequest,
+    AlterShareGroupOffsetsRequest,
+    DeleteShareGroupOffsetsRequest,
 }
 
 fn outcome(pass: impl FnOnce() -> Result<Chain, Outcome>) -> Outcome {
@@ -180,13 +207,11 @@ fn outcome(pass: impl FnOnce() -> Result<Chain, Outcome>) -> Outcome {
 }
 
 /// The header of a request to `key` that is served.
-fn served_header<'a>(
-    cursor: &mut Cursor<'a>,
-    key: ApiKey,
-) -> Result<RequestHeader<'a>, DecodeError> {
-    let header = RequestHeader::read(cursor)?;
+fn served_header<'a>(cursor: &mut Cursor<'a>, key: ApiId) -> Result<ApiHeader<'a>, DecodeError> {
+    let header = ApiHeader::parse(cursor)?;
     if header.key != key || !key.serves(header.version) {
-        return Err(DecodeError::UnsupportedVersion(header.key, header.version));
+        let key = header.key.key().ok_or(DecodeError::UnknownApi(header.key.code()))?;
+        return Err(DecodeError::UnsupportedVersion(key, header.version));
     }
     Ok(header)
 }
