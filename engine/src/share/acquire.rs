@@ -12,14 +12,15 @@ use crate::{config::ShareSettings, limits::SHARE_LOCKED_SPAN_MAX};
 impl Records {
     /// The first offset from `from` on that a fetch may lock, if the log has it.
     pub(crate) fn next_available(&self, from: i64, settings: &ShareSettings) -> Option<i64> {
-        let (offsets, count) = self.first_available(from..i64::MAX)?;
-        (count > 0 || offsets.start < self.window_end(settings)).then_some(offsets.start)
+        self.first_available(from..i64::MAX, self.window_end(settings)).map(|(run, _)| run.start)
     }
 
-    fn first_available(&self, offsets: Range<i64>) -> Option<(Range<i64>, i16)> {
+    /// The first available run with its count. A run of new records must begin within the window.
+    fn first_available(&self, offsets: Range<i64>, window_end: i64) -> Option<(Range<i64>, i16)> {
         let end = offsets.end.min(self.runs.start().saturating_add(SHARE_LOCKED_SPAN_MAX));
-        let mut runs = self.runs.within(offsets.start..end);
-        runs.find(|(_, it)| it.state == State::Available).map(|(run, it)| (run, it.count))
+        let runs = self.runs.within(offsets.start..end).filter(|it| it.1.state == State::Available);
+        runs.map(|(run, it)| (run, it.count))
+            .find(|(run, count)| *count > 0 || run.start < window_end)
     }
 
     fn window_end(&self, settings: &ShareSettings) -> i64 {
@@ -71,10 +72,9 @@ impl Acquisition {
     ) -> bool {
         let (mut from, mut is_sent) = (batch.start, false);
         let window_end = records.window_end(context.settings);
-        while let Some((mut offsets, count)) = records.first_available(from..batch.end) {
-            if self.is_full() || (count == 0 && offsets.start >= window_end) {
-                break;
-            }
+        while !self.is_full()
+            && let Some((mut offsets, count)) = records.first_available(from..batch.end, window_end)
+        {
             let poison_limit = poison_limit(count, batch.end - batch.start, context.settings);
             let is_too_large = !is_sent && bytes > self.limits.max_bytes;
             let must_be_first = is_last_attempt(count, context.settings)

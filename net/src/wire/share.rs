@@ -1,9 +1,9 @@
 //! Writes the responses to ShareFetch and ShareAcknowledge. Unlike the typed messages, with which
 //! clients read them, it links the log's buffers instead of copying them.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
-use millrace_engine::{io::buf::Chain, share::Acquired, types::TopicPartition};
+use millrace_engine::{io::buf::Chain, types::TopicPartition};
 
 use super::{
     ErrorCode, Field, LeaderIdAndEpoch, List, Message, NodeEndpoint, Sink, message::message_api,
@@ -42,7 +42,8 @@ pub(crate) struct PartitionResult {
     pub(crate) acknowledge: Status,
     pub(crate) current_leader: Option<LeaderIdAndEpoch>,
     pub(crate) records: Chain,
-    pub(crate) acquired: Vec<Acquired>,
+    /// The locked offsets with their delivery counts.
+    pub(crate) acquired: Vec<(Range<i64>, i16)>,
 }
 
 impl PartitionResult {
@@ -58,10 +59,10 @@ impl PartitionResult {
         self.write_acknowledged(out, version);
         out.records(&self.records);
         out.length(Some(self.acquired.len()));
-        for acquired in &self.acquired {
-            out.i64(acquired.offsets.start);
-            out.i64(acquired.offsets.end - 1);
-            out.i16(acquired.count);
+        for (offsets, count) in &self.acquired {
+            out.i64(offsets.start);
+            out.i64(offsets.end - 1);
+            out.i16(*count);
             out.tag_count(0);
         }
     }

@@ -36,6 +36,7 @@ const HOMES: &[(&str, &[&str])] = &[
     (
         "futures_util",
         &[
+            "engine/src/shard/delivery/session.rs",
             "engine/src/shard/transactions/markers.rs",
             "net/src/handler/shared/fan_out.rs",
             "net/src/handler/shared/metadata_commands.rs",
@@ -117,6 +118,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "bench/src/accounting/prometheus.rs",
             "tests/suites/monitoring/",
             "tests/suites/larger_hosts/counts.rs",
+            "tests/suites/share_delivery/rules.rs",
         ],
     ),
     (

@@ -18,7 +18,7 @@ use crate::{
 };
 
 impl<E: Env> SharePartition<E> {
-    /// Locks records. If the fetch has none afterwards and `waits`, it is woken when there are some.
+    /// Locks records. A fetch that still has none and `waits` is woken when there are some.
     pub(in crate::shard::delivery) async fn acquire(
         self: &Rc<Self>,
         acquisition: &mut Acquisition,

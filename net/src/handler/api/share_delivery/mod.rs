@@ -8,7 +8,6 @@ mod response;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use futures_util::future::join_all;
 use millrace_engine::{
     io::{Clock, buf::Chain, race},
     types::TopicPartition,
@@ -19,7 +18,7 @@ use self::{
     response::{acknowledge_status, encode, fetch_status},
 };
 use crate::{
-    handler::shared::{Guard, Operation, ResourceType, call::Call},
+    handler::shared::{Guard, Operation, ResourceType, call::Call, fan_out},
     limits::SHARE_UNKNOWN_PARTITIONS_MAX,
     session::share::{CLOSING_EPOCH, OPENING_EPOCH, Session},
     wire::{
@@ -119,7 +118,7 @@ fn admit(call: &Call<'_>, id: TopicPartition) -> Result<(), Status> {
 }
 
 async fn acknowledge(call: &Call<'_>, session: &Session, all: Acknowledgements) -> Results {
-    let each = all.into_iter().map(|(id, list)| async move {
+    let results = fan_out::answers(all, |(id, list)| async move {
         let outcome = async {
             admit(call, id)?;
             let list =
@@ -132,7 +131,7 @@ async fn acknowledge(call: &Call<'_>, session: &Session, all: Acknowledgements) 
         let acknowledge = outcome.await.err().unwrap_or_default();
         (id, PartitionResult { acknowledge, ..PartitionResult::default() })
     });
-    join_all(each).await.into_iter().collect()
+    results.await.into_iter().collect()
 }
 
 async fn fetch(
@@ -163,7 +162,10 @@ async fn fetch(
         // An ACL may have changed during the wait, or the SASL session may have ended.
         match admit(call, id).and(outcome.map_err(fetch_status)) {
             Ok(_) if call.peer.login.has_expired(broker.shard.env()) => {}
-            Ok(found) => (result.records, result.acquired) = (found.records, found.acquired),
+            Ok(found) => {
+                result.records = found.records;
+                result.acquired.extend(found.acquired.into_iter().map(|it| (it.offsets, it.count)));
+            }
             Err(status) => result.fetch = status,
         }
     }
