@@ -56,12 +56,9 @@ fn sequence_numbers_hold_across_the_cut_over() {
     assert_eq!([0, 1, 2].map(|it| target.produce((8, it))), [Ok(2), Ok(3), Ok(4)]);
     (3..8).for_each(|it| assert!(target.produce((8, it)).is_ok()));
     target.change(MirrorChange::Fence);
-    let after_fence = [0, 7, 8].map(|it| target.produce((8, it)));
-    assert_eq!(
-        after_fence,
-        [Ok(-1), Ok(9), Err(ErrorCode::NotEnoughReplicas)],
-        "a retry is acknowledged"
-    );
+    assert_eq!(target.produce((8, 0)), Err(ErrorCode::DuplicateSequenceNumber), "it is stored");
+    let after_fence = [7, 8].map(|it| target.produce((8, it)));
+    assert_eq!(after_fence, [Ok(9), Err(ErrorCode::NotEnoughReplicas)], "a retry is acknowledged");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The page at `/metrics`. `docs/monitoring.md` lists every family, and a test checks that.
 
-mod deliveries;
 mod clients;
+mod deliveries;
 mod groups;
 mod jmx;
 mod node;

@@ -315,6 +315,7 @@ fn find_partition(started: &Started, index: i32) -> Result<&Topic, ErrorCode> {
     if started.acks == Some(-1)
         && !state.isr.is_empty()
         && !are_enough_in_sync(state, topic.config.min_insync_replicas)
+        && !started.topics.last().is_some_and(|it| it.has_mirror)
     {
         return Err(ErrorCode::NotEnoughReplicas);
     }
