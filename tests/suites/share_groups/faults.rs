@@ -10,7 +10,7 @@ use millrace_tests::{
 
 use super::*;
 
-/// Node N leads partition N - 1 and is its only replica. Each has N records, and the start offset 1.
+/// Node N has the only replica of partition N - 1, with N records and the start offset 1.
 fn start_cluster() -> (Cluster, Coordinator, i32) {
     let mut cluster = Cluster::start_steady(&[]);
     cluster.create_topic(TOPIC, &[&[1], &[2], &[3]], &[]);

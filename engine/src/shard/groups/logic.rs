@@ -93,6 +93,7 @@ impl<E: Env> Logic<E> for Groups {
             Input::Request(serve) => {
                 let mut actions = Actions::default();
                 let outcome = serve(&mut loaded.coordinator, now, &mut actions);
+                assert!(actions.transactional_records.is_empty(), "a request has no producer");
                 actions.answers.push((ticket, outcome));
                 return decision(driver, now, actions, None);
             }

@@ -41,6 +41,7 @@ impl<E: Env> Shard<E> {
         number: u64,
         snapshot: Snapshot,
     ) -> Result<(), StateError> {
+        assert!(number > 0, "the coordinator would confirm the number 0 without a write");
         let (group, snapshot) = (group.to_owned(), Some(snapshot));
         self.send_save(Save { group, partition, token, number, snapshot }).await
     }
