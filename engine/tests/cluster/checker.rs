@@ -59,6 +59,10 @@ impl History {
         self.committed_end
     }
 
+    pub fn deletable(&self) -> Offset {
+        self.deletable
+    }
+
     pub fn allow_deletion(&mut self, below: Offset) {
         self.deletable = self.deletable.max(below);
     }

@@ -3,7 +3,8 @@
 //! directions, lost control links, corrupt frames, controlled shutdowns, reassignments,
 //! DeleteRecords, removed voters, drained brokers, flipped bits, lost files, full, hung and slow
 //! disks, and stuck shards. Clients produce, consume and commit offsets, and a second kind of run
-//! adds transactional clients. A third adds two mirrors that copy one topic.
+//! adds transactional clients. A third adds two mirrors that copy one topic, and a fourth a share
+//! group.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -16,6 +17,7 @@ mod load;
 mod machine;
 mod network;
 mod node;
+mod queue;
 mod transactions;
 mod world;
 
@@ -268,4 +270,26 @@ fn a_bug_against_each_mirror_rule_is_caught() {
     for (bug, violation) in bugs {
         assert_found(bug, |seed| run_mirrors(seed, &[Fault::Heal]), |it| it.contains(violation));
     }
+}
+
+fn run_queue(seed: u64, faults: &[Fault]) -> Result<u64, String> {
+    run_world(World::with_queue(seed), faults)
+}
+
+#[test]
+fn a_share_group_finishes_every_record_and_none_returns() {
+    let aimed = [Fault::InterruptedAcknowledgement, Fault::DeposedLeader].repeat(3);
+    run_seeds("a_share_group", 4, |seed| run_queue(seed, &all_faults_and(&aimed)));
+}
+
+#[test]
+fn a_share_response_before_the_save_brings_records_back() {
+    let run = |seed| run_queue(seed, &[Fault::InterruptedAcknowledgement]);
+    assert_found(AnyBug::AcknowledgeBeforeSave, run, |it| it.starts_with(queue::RETURNED));
+}
+
+#[test]
+fn a_share_token_that_is_ignored_brings_records_back() {
+    let run = |seed| run_queue(seed, &[Fault::DeposedLeader]);
+    assert_found(AnyBug::IgnoreShareToken, run, |it| it.starts_with(queue::RETURNED));
 }

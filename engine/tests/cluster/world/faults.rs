@@ -9,7 +9,7 @@ use millrace_engine::{
 };
 
 use super::{
-    PARTITIONS, World,
+    GROUP, PARTITIONS, World,
     damage::{Files, Outage},
     sickness::Target,
 };
@@ -47,6 +47,8 @@ pub enum Fault {
     LostTail,
     /// Aimed: all nodes lose power between the response to a commit and its markers.
     InterruptedCommit,
+    /// Aimed: a leader or the coordinator crashes just after a share consumer got a confirmation.
+    InterruptedAcknowledgement,
     /// A node gets a full, hung or slow disk, or a stuck shard, among whatever else is wrong.
     Sickness,
     /// Aimed: one node of a healthy cluster gets sick, and the others must go on in time.
@@ -139,6 +141,7 @@ impl World {
             Fault::CutOffLeader => self.cut_off_leader()?,
             Fault::LostTail => self.lose_tail()?,
             Fault::InterruptedCommit => self.interrupt_commit()?,
+            Fault::InterruptedAcknowledgement => self.interrupt_acknowledgement()?,
             Fault::Sickness => self.sicken_any(at),
             Fault::OneSickNode(sickness, target) => self.observe_sickness(sickness, target)?,
             Fault::Damage(files, outage) => self.damage(files, outage)?,
@@ -290,6 +293,16 @@ impl World {
         self.machines[leader].start(&mut self.random);
         self.run_at_most(AIM_MS, |it| it.log_end(leader, id) >= it.log_end(follower, id))?;
         self.heal();
+        Ok(())
+    }
+
+    fn interrupt_acknowledgement(&mut self) -> Result<(), String> {
+        let at = self.random.pick(&[0, 1, GROUP]);
+        let Some((_, leader, _)) = self.aim_at(at)? else { return Ok(()) };
+        let confirmations = |world: &Self| world.queue.as_ref().map(|it| it.confirmations());
+        let before = confirmations(self);
+        self.run_at_most(AIM_MS, |world| confirmations(world) != before)?;
+        self.crash(leader);
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 pub mod damage;
 pub mod faults;
 mod mirror;
+mod queue;
 pub mod sickness;
 
 use std::{cell::RefCell, fmt, rc::Rc, sync::Arc, time::Duration};
@@ -23,6 +24,7 @@ use crate::{
     load::{self, GROUP, Load, PARTITIONS, Request},
     machine::{Ending, Machine, VOTERS},
     network::Wires,
+    queue::Queue,
     transactions,
 };
 
@@ -52,6 +54,8 @@ pub struct World {
     /// Whether a bit may have flipped in an active segment, which the scrubber does not read.
     has_unread_damage: bool,
     transactions: Option<transactions::Clients>,
+    wants_queue: bool,
+    queue: Option<Queue>,
 }
 
 impl World {
@@ -91,6 +95,8 @@ impl World {
             has_changed_voters: false,
             has_unread_damage: false,
             transactions: None,
+            wants_queue: false,
+            queue: None,
         }
     }
 
@@ -107,6 +113,7 @@ impl World {
 
     pub fn run(mut self, faults: &[Fault]) -> Result<u64, String> {
         self.form()?;
+        self.create_queue()?;
         let end_ms = self.now_ms + FAULTY_MS;
         while self.now_ms < end_ms {
             let fault = self.random.pick(faults);
@@ -124,6 +131,7 @@ impl World {
             world.now_ms > until_ms && world.is_converged()
         })?;
         self.check_transactions()?;
+        self.check_queue()?;
         self.check_committed_offsets()?;
         let digest = self.check_logs()?;
         self.cut_over().map(|()| digest)
@@ -277,6 +285,10 @@ impl World {
             }
             clients.consume(&self.machines, &mut self.random);
             clients.verdict().map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
+        }
+        if let Some(queue) = &self.queue {
+            let verdict = queue.step(&self.machines, &mut self.random);
+            verdict.map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
         }
         for at in 0..self.machines.len() {
             let works = self.random.chance(self.disk_speed);
