@@ -12,7 +12,9 @@ use millrace_net::client::{
 use millrace_tests::{
     broker::{Broker, Options},
     cluster::{Cluster, eventually},
+    cluster_admin::ask,
     mount::{self, Mount},
+    share_groups::resetting,
     suspend::Suspended,
 };
 
@@ -234,4 +236,22 @@ fn a_difference_in_offsets_that_the_plan_did_not_show_opens_nothing() {
     open.commit().expect("committed");
     cut_over.wait_for("the plan did not show: billing");
     assert_eq!((cut_over.wait().code(), sides.new.state()), (Some(1), Some(Copying)));
+}
+
+#[test]
+fn the_check_names_a_share_group_that_stays_behind() {
+    let (sides, [old, _new]) = Sides::start();
+    sides.old.commit("billing", 2);
+    let reset = resetting("workers", TOPIC, &[1]);
+    eventually("a share group", || {
+        ask(old.address(), 0, &reset, |it| (it.error_code == 0).then_some(()))
+    });
+    assert_has(
+        &sides.done("check"),
+        &["group workers is a share group, whose state is not copied"],
+    );
+    sides.done("cut-over --yes");
+    assert_eq!(sides.new.committed("billing").offset, 2);
+    let groups = sides.new.admin().list_groups().expect("a list");
+    assert!(groups.iter().all(|it| it.group_id != "workers"));
 }
