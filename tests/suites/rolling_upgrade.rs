@@ -176,9 +176,16 @@ impl Secured {
         }
     }
 
+    /// Whether `share.version` is on.
+    fn has_share_groups(&self) -> bool {
+        let features = self.admin("cluster features");
+        features.lines().any(|it| it.contains("share.version") && it.contains("Level: 2"))
+    }
+
     /// Restarts one node after the other with the new binary, as `docs/cluster.md` describes it.
-    fn restart_each_node(&mut self) {
+    fn restart_each_node(&mut self, is_upgrade: bool) {
         for id in 1..=3 {
+            assert!(!is_upgrade || !self.has_share_groups(), "an old node would forget them");
             assert!(self.cluster.node(id).stop(Signal::Terminate).success());
             self.wait_for_progress();
             let node = self.cluster.node(id);
@@ -240,10 +247,11 @@ fn upgrade_under_load(peer_protocol: &str) {
     let consume = "consume --topic orders --group billing --from-beginning";
     secured.ask("app", &format!("{consume} --max-messages 100"), "").expect("records");
 
-    secured.restart_each_node();
+    secured.restart_each_node(true);
     secured.assert_all_nodes_run(binary());
+    eventually("share groups are on", || secured.has_share_groups().then_some(()));
     // The cluster has raised its protocol level by now, which each node must also start with.
-    secured.restart_each_node();
+    secured.restart_each_node(false);
 
     must_stop.store(true, Ordering::Release);
     let counts: Vec<_> =
