@@ -43,8 +43,8 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 /// A request as it is sent, with its length.
 fn frame_of<R: Request>(version: i16, request: &R) -> Vec<u8> {
-    let header = RequestHeader { key: R::KEY, version, correlation_id: 1, client_id: None };
-    let frame = Encoder::new(Pool::new(4 << 20)).request(&header, request).expect("fits");
+    let header = ApiHeader { key: R::API, version, correlation_id: 1, client_id: None };
+    let frame = Encoder::new(Pool::new(4 << 20)).request_with(&header, request).expect("fits");
     frame.to_vec()
 }
 
