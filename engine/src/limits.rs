@@ -8,12 +8,13 @@ mod log;
 mod mirror;
 mod renamed;
 mod share_groups;
+mod streams;
 mod transactions;
 
 use std::time::Duration;
 
 pub use self::{
-    acl::*, cluster::*, log::*, mirror::*, renamed::*, share_groups::*, transactions::*,
+    acl::*, cluster::*, log::*, mirror::*, renamed::*, share_groups::*, streams::*, transactions::*,
 };
 
 /// The largest properties, TOML or YAML file that is read, in bytes.

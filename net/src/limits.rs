@@ -24,6 +24,9 @@ pub const PARTITIONS_ASKED_AT_ONCE: usize = 64;
 /// Topics of one request that a node of a cluster creates, grows or deletes at a time.
 pub const TOPICS_CHANGED_AT_ONCE: usize = 32;
 
+/// How long the heartbeat of a streams group waits for its internal topics to be created.
+pub(crate) const STREAMS_TOPIC_CREATION_WAIT_MS: i32 = 3_000;
+
 /// Groups that one request asks their coordinators about at a time. The answer about one may tell
 /// of all partitions that there are, so few of them are under way.
 pub const GROUPS_ASKED_AT_ONCE: usize = 16;

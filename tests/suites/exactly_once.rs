@@ -60,13 +60,19 @@ const WORKER_VARIABLE: &str = "MILLRACE_TEST_WORKER_OF";
 pub const QUICK_START: &str = "-XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xmn96m -Xlog:disable \
                                -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote";
 
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 13] = [
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     ("offsets.topic.num.partitions", "3"),
     ("transaction.state.log.num.partitions", "3"),
     ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500"),
     ("group.initial.rebalance.delay.ms", "0"),
+    // In a streams group, the successor of a killed worker waits for the session timeout.
+    ("group.streams.session.timeout.ms", "6000"),
+    ("group.streams.min.session.timeout.ms", "6000"),
+    ("group.streams.heartbeat.interval.ms", "500"),
+    ("group.streams.min.heartbeat.interval.ms", "500"),
+    ("group.streams.initial.rebalance.delay.ms", "0"),
     ("auto.create.topics.enable", "false"),
     // Transactions span segments.
     ("log.roll.ms", "20000"),
@@ -417,6 +423,18 @@ pub fn add_sums_and_pairs(input: Input, output: &mut Output) {
 #[ignore = "long: minutes of kills; needs Java and Maven"]
 fn kafka_streams_aggregates_windows_and_joins() {
     check(["sums", "pairs"], streams_worker(), add_sums_and_pairs);
+}
+
+#[test]
+#[ignore = "long: minutes of kills; needs Java and Maven"]
+fn kafka_streams_does_the_same_in_a_streams_group() {
+    let worker = streams_worker();
+    let with_protocol = |bootstrap: &str, folder: &Path| {
+        let mut command = worker(bootstrap, folder);
+        command.arg("streams");
+        command
+    };
+    check(["sums", "pairs"], with_protocol, add_sums_and_pairs);
 }
 
 #[test]

@@ -70,6 +70,7 @@ mod shims;
 mod sick_nodes;
 mod start_and_stop;
 mod stopped_broker;
+mod streams_groups;
 mod systemd;
 mod text_files;
 mod tidy;

@@ -15,7 +15,7 @@ use super::{
     context::Context,
     entry::{Entry, Group},
     record::{self, Record, RecordError, Stored},
-    share,
+    share, streams,
     topics::View,
 };
 use crate::{
@@ -101,6 +101,8 @@ impl Coordinator {
     fn replay_other(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), RecordError> {
         if let Some((id, part)) = share::record::parse(key, value)? {
             self.replay_into(&id, |entry| entry.replay_share(part, value.is_none()));
+        } else if let Some((id, part)) = streams::record::parse(key, value)? {
+            self.replay_into(&id, |entry| entry.replay_streams(part, value.is_none()));
         }
         Ok(())
     }
@@ -366,6 +368,7 @@ impl Coordinator {
             Group::Classic(_) => {}
             Group::Consumer(consumer) => consumer.take(done, context),
             Group::Share(share) => share.take(done, context),
+            Group::Streams(streams) => streams.take(done, context),
         });
         out
     }

@@ -4,6 +4,7 @@
 
 mod members;
 mod migrate;
+mod to_streams;
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use super::{
     memory::{Held, Memory},
     offsets::{Offsets, Use, offset_bytes},
     record::{self, Record, Stored, StoredGroup, StoredOffset, consumer::Part},
-    share,
+    share, streams,
 };
 use crate::types::ProducerId;
 
@@ -39,6 +40,7 @@ pub(super) enum Group {
     Classic(classic::Group),
     Consumer(consumer::Group),
     Share(share::Group),
+    Streams(Box<streams::Group>),
 }
 
 impl Entry {
@@ -109,6 +111,7 @@ impl Entry {
             Group::Classic(classic) => classic.is_unborn(),
             Group::Consumer(consumer) => consumer.is_unborn(),
             Group::Share(share) => share.is_unborn(),
+            Group::Streams(streams) => streams.is_unborn(),
         };
         never_had_members && self.offsets.is_empty()
     }
@@ -119,6 +122,7 @@ impl Entry {
             Group::Classic(classic) => classic.is_empty(),
             Group::Consumer(consumer) => consumer.members().is_empty(),
             Group::Share(share) => share.members().is_empty(),
+            Group::Streams(streams) => streams.is_empty(),
         }
     }
 
@@ -133,6 +137,7 @@ impl Entry {
             Group::Classic(classic) => classic.generation_and_size(),
             Group::Consumer(consumer) => consumer.members().generation_and_size(),
             Group::Share(share) => share.members().generation_and_size(),
+            Group::Streams(streams) => streams.generation_and_size(),
         }
     }
 
@@ -141,6 +146,7 @@ impl Entry {
             Group::Classic(classic) => classic.state(),
             Group::Consumer(consumer) => consumer.members().state(),
             Group::Share(share) => share.state(),
+            Group::Streams(streams) => streams.state(),
         }
     }
 
@@ -149,9 +155,14 @@ impl Entry {
             Group::Classic(classic) => (GroupType::Classic.name(), classic.protocol_type()),
             Group::Consumer(_) => (GroupType::Consumer.name(), CONSUMER),
             Group::Share(_) => ("share", "share"),
+            Group::Streams(_) => ("streams", "streams"),
         };
         let (group, protocol_type) = (self.id.clone(), protocol_type.to_owned());
-        Listing { group, protocol_type, group_type, state: self.state().name() }
+        let state = match &self.group {
+            Group::Streams(streams) => streams.state_name(),
+            _ => self.state().name(),
+        };
+        Listing { group, protocol_type, group_type, state }
     }
 
     /// `None` unless it is a classic or a consumer group.
@@ -167,6 +178,7 @@ impl Entry {
             Group::Classic(_) => records.push(record::group_deleted(&self.id)),
             Group::Consumer(consumer) => consumer.erase(records),
             Group::Share(share) => share.erase(records),
+            Group::Streams(streams) => streams.erase(records),
         }
     }
 
@@ -194,6 +206,7 @@ impl Entry {
             }
             Group::Consumer(consumer) => consumer.begin(context),
             Group::Share(share) => share.begin(context),
+            Group::Streams(streams) => streams.begin(context),
         }
     }
 
@@ -206,6 +219,7 @@ impl Entry {
                 self.fence(&overdue, context);
             }
             Group::Share(share) => share.expire(context),
+            Group::Streams(streams) => streams.expire(context),
         }
     }
 
@@ -222,6 +236,7 @@ impl Entry {
             Group::Classic(classic) => classic.wake_at_ms(),
             Group::Consumer(consumer) => consumer.members().wake_at_ms(),
             Group::Share(share) => share.members().wake_at_ms(),
+            Group::Streams(streams) => streams.wake_at_ms(),
         }
     }
 }
@@ -248,6 +263,7 @@ impl Entry {
             }
             Group::Classic(classic) => classic.check_commit(&commit.caller, context)?,
             Group::Consumer(consumer) => consumer.check_commit(&commit, context.view)?,
+            Group::Streams(streams) => streams.check_commit(&commit)?,
         }
         self.check_capacity(&commit, context)?;
         let commit_timestamp_ms = context.now.wall_ms;
@@ -318,6 +334,9 @@ impl Entry {
             (Group::Consumer(consumer), Some((member_id, epoch))) => {
                 consumer.check_epoch(member_id, *epoch)
             }
+            (Group::Streams(streams), Some((member_id, epoch))) => {
+                streams.check_epoch(member_id, *epoch)
+            }
             _ => Ok(()),
         }
     }
@@ -330,6 +349,7 @@ impl Entry {
                 Use { topics: Some(topics), is_settled: true, unused_since_ms: None }
             }
             Group::Share(_) => Use { topics: None, is_settled: true, unused_since_ms: None },
+            Group::Streams(streams) => streams.use_of_offsets(),
         }
     }
 
@@ -341,7 +361,7 @@ impl Entry {
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
         match &self.group {
             Group::Classic(classic) => classic.check_delete_offsets()?,
-            Group::Consumer(_) => {}
+            Group::Consumer(_) | Group::Streams(_) => {}
             Group::Share(_) => return Err(Refusal::NoSuchGroup),
         }
         let in_use = self.use_of_offsets();

@@ -22,6 +22,8 @@ mod request;
 pub mod share;
 mod share_requests;
 mod state;
+pub mod streams;
+mod streams_requests;
 mod subscription;
 #[cfg(test)]
 mod tests;

@@ -110,6 +110,7 @@ macro_rules! waiting_row {
 
 /// See [`Row::decoded_factor`].
 const HEARTBEAT_FACTOR: usize = 65;
+const STREAMS_HEARTBEAT_FACTOR: usize = 81;
 
 /// Every API that is served.
 pub const ROWS: &[Row<ApiId>] = &[
@@ -398,6 +399,26 @@ pub const ROWS: &[Row<ApiId>] = &[
     ),
     typed_row!(AddRaftVoter, To(Alter, Cluster), Changes, 52, api::voters::add_raft_voter),
     typed_row!(RemoveRaftVoter, To(Alter, Cluster), Changes, 2, api::voters::remove_raft_voter),
+    Row {
+        api_key: ApiId::StreamsGroupHeartbeat,
+        kind: Kind::Plain,
+        permission: To(Read, Group),
+        effect: Effect::Changes,
+        // The coordinator gets a copy, with a string for each short name.
+        memory_factor: 16,
+        decoded_factor: STREAMS_HEARTBEAT_FACTOR,
+        run: |call| {
+            let (ask, handler) = (api::groups::streams::prepare, api::groups::streams::heartbeat);
+            Box::pin(waiting_call(call, STREAMS_HEARTBEAT_FACTOR, ask, handler))
+        },
+    },
+    typed_row!(
+        StreamsGroupDescribe,
+        To(Describe, Group),
+        Reads,
+        65,
+        api::groups::streams::describe
+    ),
     typed_row!(
         DescribeShareGroupOffsets,
         To(Describe, Group),
@@ -450,6 +471,7 @@ mod tests {
             ApiId::ShareFetch,
             ApiId::ShareAcknowledge,
             ApiId::LeaveGroup,
+            ApiId::StreamsGroupHeartbeat,
             ApiId::ConsumerGroupHeartbeat,
             ApiId::ShareGroupHeartbeat,
             ApiId::AlterShareGroupOffsets,

@@ -13,7 +13,7 @@ import org.apache.kafka.streams.kstream.TimeWindows;
 import org.apache.kafka.streams.state.BuiltInDslStoreSuppliers;
 
 /**
- * The Kafka Streams worker of the suite exactly_once: BOOTSTRAP STATE_DIR.
+ * The Kafka Streams worker of the suite exactly_once: BOOTSTRAP STATE_DIR [GROUP_PROTOCOL].
  *
  * <p>Reads "numbers". Writes each key's running sum in windows of five seconds to "sums", and joins
  * each number with the one that is 101 higher into "pairs". Exits if Streams gives up.
@@ -40,8 +40,12 @@ public final class SumsAndPairs {
         settings.put(ProducerConfig.TRANSACTION_TIMEOUT_CONFIG, 5000);
         // Without a cache, every input record gives one update.
         settings.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
-        // A static member takes over from its killed predecessor without a session timeout.
-        settings.put(ConsumerConfig.GROUP_INSTANCE_ID_CONFIG, "worker");
+        if (arguments.length > 2) {
+            settings.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, arguments[2]);
+        } else {
+            // In a classic group, a static member replaces its killed predecessor at once.
+            settings.put(ConsumerConfig.GROUP_INSTANCE_ID_CONFIG, "worker");
+        }
         settings.put(ConsumerConfig.FETCH_MAX_WAIT_MS_CONFIG, 100);
 
         StreamsBuilder builder = new StreamsBuilder();

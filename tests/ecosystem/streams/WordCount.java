@@ -12,7 +12,7 @@ import org.apache.kafka.streams.kstream.KTable;
 import org.apache.kafka.streams.kstream.TimeWindows;
 
 /**
- * Kafka Streams: BOOTSTRAP STATE_DIR GUARANTEE.
+ * Kafka Streams: BOOTSTRAP STATE_DIR GUARANTEE GROUP_PROTOCOL.
  *
  * <p>Counts the words of "lines" by minute into "counts", and joins each with its colour in the table
  * "colours" into "painted".
@@ -24,6 +24,7 @@ public final class WordCount {
         settings.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, words[0]);
         settings.put(StreamsConfig.STATE_DIR_CONFIG, words[1]);
         settings.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, words[2]);
+        settings.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, words[3]);
         settings.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         settings.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         settings.put(StreamsConfig.COMMIT_INTERVAL_MS_CONFIG, 500);

@@ -13,6 +13,7 @@ mod settings;
 mod share_delivery;
 mod share_groups;
 mod stage;
+mod streams_groups;
 mod telemetry;
 mod topics;
 mod transactions;
@@ -59,6 +60,7 @@ impl Exchange {
             share_groups::EXCHANGES,
             share_delivery::EXCHANGES,
             telemetry::EXCHANGES,
+            streams_groups::EXCHANGES,
             topics::EXCHANGES,
             transactions::EXCHANGES,
         ];

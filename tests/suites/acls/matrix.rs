@@ -67,6 +67,7 @@ fn needs(row: &Row<ApiId>) -> Vec<Grant> {
         | ApiId::DescribeShareGroupOffsets => &[(Describe, Topic)],
         ApiId::AlterShareGroupOffsets | ApiId::DeleteShareGroupOffsets => &[(Read, Topic)],
         ApiId::AddPartitionsToTxn => &[(Write, Topic)],
+        ApiId::StreamsGroupHeartbeat | ApiId::StreamsGroupDescribe => &[(Describe, Topic)],
         ApiId::AddOffsetsToTxn => &[(Read, Group)],
         ApiId::TxnOffsetCommit => &[(Read, Group), (Read, Topic)],
         _ => &[],

@@ -6,6 +6,7 @@ mod lifecycle;
 mod matrix;
 mod node_lists;
 mod probes;
+mod streams_topics;
 
 use std::net::SocketAddr;
 

@@ -25,6 +25,9 @@ impl Entry {
         fresh_id: [u8; 16],
         context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
+        if join.member_id.is_empty() {
+            self.end_empty_streams_group(&mut context.out.records);
+        }
         if let Group::Consumer(consumer) = &self.group
             && consumer.members().is_empty()
         {
@@ -37,7 +40,7 @@ impl Entry {
         let consumer = match &mut self.group {
             Group::Classic(classic) => return classic.join(join, ticket, fresh_id, context),
             Group::Consumer(consumer) => consumer,
-            Group::Share(_) => return Err(Refusal::InconsistentProtocol),
+            Group::Share(_) | Group::Streams(_) => return Err(Refusal::InconsistentProtocol),
         };
         let before = consumer.members().epoch();
         let mut joined = consumer.join(join, &uuid_text(&fresh_id), context)?;
@@ -67,7 +70,7 @@ impl Entry {
                 context.answer(ticket, GroupResponse::Synced(synced));
                 Ok(())
             }
-            Group::Share(_) => Err(Refusal::UnknownMember),
+            Group::Share(_) | Group::Streams(_) => Err(Refusal::UnknownMember),
         }
     }
 
@@ -80,7 +83,7 @@ impl Entry {
         match &mut self.group {
             Group::Classic(classic) => classic.heartbeat(caller, context),
             Group::Consumer(consumer) => consumer.heartbeat(caller, context),
-            Group::Share(_) => Err(Refusal::UnknownMember),
+            Group::Share(_) | Group::Streams(_) => Err(Refusal::UnknownMember),
         }
     }
 
@@ -101,6 +104,9 @@ impl Entry {
                 found.into_iter().map(|found| found.map(drop)).collect()
             }
             Group::Share(_) => vec![Err(Refusal::UnknownMember); leavers.len()],
+            Group::Streams(streams) => {
+                leavers.iter().map(|leaver| streams.expel(leaver, context)).collect()
+            }
         }
     }
 
@@ -110,12 +116,17 @@ impl Entry {
         request: HeartbeatRequest,
         context: &mut Context<'_>,
     ) -> Result<HeartbeatResponse, Refusal> {
+        if request.epoch == epoch::JOIN {
+            self.end_empty_streams_group(&mut context.out.records);
+        }
         let consumer = match &mut self.group {
             Group::Consumer(consumer) => consumer,
             Group::Classic(_) if request.epoch == epoch::JOIN => {
                 return self.upgrade(request, context);
             }
-            Group::Classic(_) | Group::Share(_) => return Err(Refusal::NoSuchGroup),
+            Group::Classic(_) | Group::Share(_) | Group::Streams(_) => {
+                return Err(Refusal::NoSuchGroup);
+            }
         };
         if request.epoch >= epoch::JOIN {
             return consumer.consumer_heartbeat(request, context);

@@ -3,8 +3,10 @@
 //! A commit can cross the heartbeat that raises its member's epoch. Such a commit is valid for a
 //! partition that the member has owned ever since the commit's epoch.
 //!
-//! The epochs are not stored. They follow from the member's assignment records, so a replay
-//! rebuilds them. If compaction has removed older records, an epoch comes out higher, never lower.
+//! Only streams groups store the epochs. For others, a replay rebuilds them from the assignment
+//! records. If compaction has removed older records, an epoch comes out higher, never lower.
+
+use std::collections::BTreeMap;
 
 use super::Progress;
 
@@ -31,6 +33,12 @@ impl<K: Clone + Ord> AssignmentEpochs<K> {
         let mut epochs: Box<[_]> = after.owned().map(with_epoch).collect();
         epochs.sort_unstable();
         Self(epochs)
+    }
+
+    pub(super) fn restore(&mut self, stored: &BTreeMap<(K, i32), i32>) {
+        for (unit, epoch) in &mut self.0 {
+            *epoch = stored.get(unit).copied().unwrap_or(*epoch);
+        }
     }
 
     /// The assignment epoch of a partition or task, if the member owns it.

@@ -1,6 +1,6 @@
 //! One member: its profile, how far it has followed its group, and its deadlines.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::{Protocol, Units, assignment_epochs::AssignmentEpochs};
 use crate::group::{
@@ -40,7 +40,7 @@ impl<K: Clone + Ord> Progress<K> {
         all.flat_map(|(key, indexes)| indexes.iter().map(move |index| (key.clone(), *index)))
     }
 
-    pub(super) fn has_reached(&self, target_epoch: i32) -> bool {
+    pub(in crate::group) fn has_reached(&self, target_epoch: i32) -> bool {
         self.phase == Phase::Stable && self.epoch == target_epoch
     }
 
@@ -97,6 +97,14 @@ impl<P: Protocol> Member<P> {
     /// The member epoch since which it owns a partition or task, if it does.
     pub(in crate::group) fn assignment_epoch(&self, key: P::Key, index: i32) -> Option<i32> {
         self.assignment_epochs.of(&(key, index))
+    }
+
+    /// Takes the assignment epochs from a record that has them.
+    pub(in crate::group) fn restore_assignment_epochs(
+        &mut self,
+        stored: &BTreeMap<(P::Key, i32), i32>,
+    ) {
+        self.assignment_epochs.restore(stored);
     }
 
     /// Whether it is a static member that has left and will be back.

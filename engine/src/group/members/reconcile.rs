@@ -101,6 +101,17 @@ fn put<K: Clone + Ord>(units: &mut Units<K>, key: &K, indexes: BTreeSet<i32>) {
 }
 
 impl<P: Protocol> Members<P> {
+    /// A member's progress after one step towards `target`.
+    pub(in crate::group) fn step(
+        &self,
+        id: &str,
+        target: &Units<P::Key>,
+        report: &Report<'_, P::Key>,
+    ) -> Progress<P::Key> {
+        let is_taken = &|key: &P::Key, index| P::is_taken(self, id, key, index);
+        Step { epoch: self.target_epoch, target, report, is_taken }.next(self.member(id).progress())
+    }
+
     /// Moves a member one step, if it can move. Returns whether its assignment has changed.
     pub(in crate::group) fn reconcile(
         &mut self,
@@ -112,9 +123,7 @@ impl<P: Protocol> Members<P> {
         if progress.has_reached(self.target_epoch) && !report.has_resubscribed {
             return false;
         }
-        let is_taken = &|key: &P::Key, index| P::is_taken(self, id, key, index);
-        let (epoch, target) = (self.target_epoch, &*self.target(id));
-        let next = Step { epoch, target, report, is_taken }.next(progress);
+        let next = self.step(id, &self.target(id), report);
         if next == *progress {
             return false;
         }

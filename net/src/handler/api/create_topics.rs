@@ -72,7 +72,7 @@ pub(in crate::handler) async fn create_topics(
     filled!(CreateTopicsResponse { topics: topics })
 }
 
-async fn create(
+pub(super) async fn create(
     broker: &Broker,
     quota: &QuotaCharge,
     topic: &CreatableTopic,

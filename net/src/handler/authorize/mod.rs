@@ -12,6 +12,7 @@ mod configs;
 mod groups;
 mod offsets;
 mod share_groups;
+mod streams_groups;
 mod topics;
 mod transactions;
 

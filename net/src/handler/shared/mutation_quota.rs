@@ -33,7 +33,7 @@ impl Mutations {
             ApiId::DeleteTopics => Some(5),
             ApiId::CreatePartitions => Some(3),
             // It asks for a topic, and makes one by the way: such a client asks again.
-            ApiId::Metadata => Some(0),
+            ApiId::Metadata | ApiId::StreamsGroupHeartbeat => Some(0),
             _ => None,
         };
         let account = strict_since.and_then(|_| {
@@ -43,7 +43,7 @@ impl Mutations {
         Self {
             account,
             is_strict: strict_since.is_some_and(|since| header.version >= since),
-            is_told: header.key != ApiId::Metadata,
+            is_told: !matches!(header.key, ApiId::Metadata | ApiId::StreamsGroupHeartbeat),
             until_ns: Cell::new(0),
         }
     }

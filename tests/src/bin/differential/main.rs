@@ -42,7 +42,7 @@ struct Options {
 }
 
 /// What both are started with, beside their address.
-const SETTINGS: [(&str, &str); 12] = [
+const SETTINGS: [(&str, &str); 18] = [
     ("process.roles", "broker,controller"),
     ("node.id", "1"),
     ("transaction.state.log.replication.factor", "1"),
@@ -57,6 +57,12 @@ const SETTINGS: [(&str, &str); 12] = [
     ("group.initial.rebalance.delay.ms", "0"),
     // Kafka assigns once a second since 4.3, and otherwise while it answers.
     ("group.consumer.assignment.interval.ms", "0"),
+    ("group.share.assignment.interval.ms", "0"),
+    ("group.streams.assignment.interval.ms", "0"),
+    ("group.streams.initial.rebalance.delay.ms", "0"),
+    ("share.coordinator.state.topic.num.partitions", "1"),
+    ("share.coordinator.state.topic.replication.factor", "1"),
+    ("share.coordinator.state.topic.min.isr", "1"),
 ];
 
 /// The same for what Kafka alone does in the background.

@@ -14,13 +14,15 @@ use crate::{batches, names::all_names, value::Value};
 type Field = (&'static str, &'static str, &'static str);
 
 /// Ids that a broker makes up.
-const IDS: [Field; 8] = [
+const IDS: [Field; 10] = [
+    ("", "client_instance_id", "0"),
     ("", "cluster_id", ""),
     ("", "log_dir", ""),
     ("", "member_id", ""),
     ("", "producer_id", "-1"),
     ("", "replica_directory_id", "0"),
     ("", "session_id", "0"),
+    ("", "subscription_id", "0"),
     ("", "topic_id", "0"),
     ("JoinGroupResponse", "leader", ""),
 ];

@@ -7,7 +7,7 @@ use crate::value::Value;
 
 /// Fields that name an element. The first that tells all elements of a list apart counts; where
 /// none does, all of them together.
-const NAMES: [&str; 23] = [
+const NAMES: [&str; 25] = [
     "name",
     "topic",
     "topic_name",
@@ -31,6 +31,8 @@ const NAMES: [&str; 23] = [
     "entity",
     "entity_type",
     "resource_type",
+    "subtopology_id",
+    "status_code",
 ];
 
 /// A label for each element of two lists that are to be compared, in their order. Those that

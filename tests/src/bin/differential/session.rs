@@ -233,7 +233,7 @@ impl Session {
     /// Kafka's controller answers once a change is written, and its brokers take it up afterwards,
     /// one image after the other. What was changed before a quota that is known is known as well,
     /// and in use once the next image is known.
-    fn settle(&mut self) {
+    pub fn settle(&mut self) {
         if self.address.is_none() {
             return;
         }

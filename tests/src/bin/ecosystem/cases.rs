@@ -37,12 +37,12 @@ const SPARK: Program = Program::Java(Java {
 });
 
 /// The cases.
-pub const ALL: [Case; 14] = [
+pub const ALL: [Case; 16] = [
     Case {
         name: "streams",
         folder: "streams",
         program: STREAMS,
-        arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "at_least_once"],
+        arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "at_least_once", "classic"],
         wanted: words::counts_by_minute_and_colours,
         ends: false,
     },
@@ -50,7 +50,23 @@ pub const ALL: [Case; 14] = [
         name: "streams-exactly-once",
         folder: "streams",
         program: STREAMS,
-        arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "exactly_once_v2"],
+        arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "exactly_once_v2", "classic"],
+        wanted: words::counts_by_minute_and_colours,
+        ends: false,
+    },
+    Case {
+        name: "streams-group",
+        folder: "streams",
+        program: STREAMS,
+        arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "at_least_once", "streams"],
+        wanted: words::counts_by_minute_and_colours,
+        ends: false,
+    },
+    Case {
+        name: "streams-group-exactly-once",
+        folder: "streams",
+        program: STREAMS,
+        arguments: &["@BOOTSTRAP@", "@FOLDER@/state", "exactly_once_v2", "streams"],
         wanted: words::counts_by_minute_and_colours,
         ends: false,
     },

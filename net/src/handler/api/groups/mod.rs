@@ -13,6 +13,7 @@ mod offset_commit;
 mod offset_fetch;
 mod share;
 mod share_offsets;
+pub(in crate::handler) mod streams;
 mod sync;
 mod txn_offset_commit;
 

@@ -13,8 +13,8 @@ use super::{
 use crate::{filled::filled, session::Session};
 
 /// What a change does, in Kafka's numbers.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
+pub(super) const SET: i8 = 0;
+pub(super) const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
@@ -53,7 +53,7 @@ pub(super) fn run(session: &mut Session) {
     replace(session, &look);
 }
 
-fn altering(kind: i8, name: &str, changes: &[Change]) -> IncrementalAlterConfigsRequest {
+pub(super) fn altering(kind: i8, name: &str, changes: &[Change]) -> IncrementalAlterConfigsRequest {
     let change = |&(setting, operation, value): &Change| {
         filled!(AlterableConfig {
             name: setting.into(),

@@ -34,7 +34,7 @@ pub(super) fn run(session: &mut Session) {
 
 /// A commit by nobody, as tools and consumers without a group do it. The offset of each partition
 /// is behind its number.
-fn committing(group: &str, topic: &Topic, partitions: &[i32]) -> OffsetCommitRequest {
+pub(super) fn committing(group: &str, topic: &Topic, partitions: &[i32]) -> OffsetCommitRequest {
     let partition = |&index: &i32| {
         filled!(OffsetCommitRequestPartition {
             partition_index: index,
@@ -150,7 +150,7 @@ fn be_member(session: &mut Session, topic: &Topic) {
     member.leave(session);
 }
 
-fn deleting(group: &str, topic: &str) -> OffsetDeleteRequest {
+pub(super) fn deleting(group: &str, topic: &str) -> OffsetDeleteRequest {
     let partition = |index| filled!(OffsetDeleteRequestPartition { partition_index: index });
     let topic = filled!(OffsetDeleteRequestTopic {
         name: topic.into(),

@@ -18,7 +18,7 @@ pub(super) fn run(session: &mut Session) {
     describe(session);
 }
 
-fn joining(group: &str, member_id: &str) -> ConsumerGroupHeartbeatRequest {
+pub(super) fn joining(group: &str, member_id: &str) -> ConsumerGroupHeartbeatRequest {
     filled!(ConsumerGroupHeartbeatRequest {
         group_id: group.into(),
         member_id: member_id.into(),

@@ -5,6 +5,7 @@
 //! any answer: both brokers are asked the same.
 
 mod alterations;
+mod client_metrics;
 mod cluster;
 mod commits;
 mod configs;
@@ -24,6 +25,9 @@ mod quotas;
 mod records;
 mod replicas;
 mod sessions;
+mod share_delivery;
+mod share_groups;
+mod streams_groups;
 mod topics;
 mod transactional_commits;
 mod transactional_producer;
@@ -48,7 +52,7 @@ type Area = (&'static str, fn(&mut Session));
 
 /// Every area. Coordinators make topics of their own, which lists of all topics then
 /// tell of: so the areas of groups and transactions come last.
-const AREAS: [Area; 24] = [
+const AREAS: [Area; 28] = [
     ("versions", versions::run),
     ("topics", topics::run),
     ("partitions", partitions::run),
@@ -73,6 +77,10 @@ const AREAS: [Area; 24] = [
     ("transactions", transactions::run),
     ("isolation", isolation::run),
     ("transactional-commits", transactional_commits::run),
+    ("streams-groups", streams_groups::run),
+    ("share-groups", share_groups::run),
+    ("share-delivery", share_delivery::run),
+    ("client-metrics", client_metrics::run),
 ];
 
 /// What the broker at that address answers to all calls whose names begin so, in order. Whole areas

@@ -1,0 +1,39 @@
+//! The APIs of streams groups.
+
+use kafka_wire::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest};
+use millrace_net::wire::{ApiId, ErrorCode};
+
+use super::{Exchange, read, stage::RECORDS};
+use crate::streams::{describe, join, reading};
+
+pub(super) const EXCHANGES: &[Exchange] = &[
+    Exchange {
+        key: ApiId::StreamsGroupHeartbeat,
+        request: |stage, version| {
+            let request = joining(&stage.new_name());
+            stage.frame(version, &request)
+        },
+        codes: |response, version| {
+            read::<StreamsGroupHeartbeatRequest>(response, version, |it| vec![it.error_code])
+        },
+        expected: ErrorCode::None,
+    },
+    Exchange {
+        key: ApiId::StreamsGroupDescribe,
+        request: |stage, version| {
+            let group = stage.new_name();
+            stage.ask(0, &joining(&group), drop);
+            stage.frame(version, &describe(&[&group]))
+        },
+        codes: |response, version| {
+            read::<StreamsGroupDescribeRequest>(response, version, |response| {
+                response.groups.iter().map(|group| group.error_code).collect()
+            })
+        },
+        expected: ErrorCode::None,
+    },
+];
+
+fn joining(group: &str) -> StreamsGroupHeartbeatRequest {
+    join(group, "only", vec![reading("0", &[RECORDS])])
+}
