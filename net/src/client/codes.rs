@@ -91,6 +91,15 @@ fn advice_on_groups(code: ErrorCode) -> &'static str {
         ErrorCode::UnstableOffsetCommit => {
             "an open transaction has a pending commit for this offset"
         }
+        ErrorCode::InvalidRecordState => {
+            "the record is no longer locked for this consumer; acknowledge or renew it sooner"
+        }
+        ErrorCode::ShareSessionNotFound | ErrorCode::InvalidShareSessionEpoch => {
+            "the share session has ended"
+        }
+        ErrorCode::ShareSessionLimitReached => {
+            "the broker has reached group.share.max.share.sessions"
+        }
         _ => advice_on_transactions(code),
     }
 }
@@ -120,6 +129,12 @@ fn advice_on_transactions(code: ErrorCode) -> &'static str {
         ErrorCode::TransactionAbortable => "the transaction has failed; abort it",
         _ => "the broker rejected the request; see the broker's log",
     }
+}
+
+/// `Ok` for code 0, else the broker's refusal.
+pub(super) fn checked(code: i16, message: Option<&str>) -> Result<(), ClientError> {
+    let code = ErrorCode::from_i16(code);
+    if code.is_none() { Ok(()) } else { Err(ClientError::refused(code, message)) }
 }
 
 impl ClientError {

@@ -356,7 +356,7 @@ impl ConsumerConfig {
     }
 }
 
-fn known(found: bool, name: &str) -> Result<()> {
+pub(super) fn known(found: bool, name: &str) -> Result<()> {
     if found {
         return Ok(());
     }

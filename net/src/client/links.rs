@@ -341,16 +341,20 @@ impl Links {
         Err(last.unwrap_or_else(|| ClientError::new(Kind::Unreachable, "no broker is known")))
     }
 
+    /// Opens a link to the broker `node_id`, which the caller owns.
+    pub(super) fn open_node(&self, node_id: i32) -> Result<Link> {
+        let Some(broker) = self.cluster.brokers.get(&node_id) else {
+            let message = format!("the cluster has no broker with node ID {node_id}");
+            return Err(ClientError::new(Kind::Unreachable, message));
+        };
+        self.open_link(&broker.address()).map_err(|error| {
+            error.during(&format!("cannot use the advertised address of broker {node_id}"))
+        })
+    }
+
     fn link(&mut self, node_id: i32) -> Result<&mut Link> {
         if !self.open.contains_key(&node_id) {
-            let Some(broker) = self.cluster.brokers.get(&node_id) else {
-                let message = format!("the cluster has no broker with node ID {node_id}");
-                return Err(ClientError::new(Kind::Unreachable, message));
-            };
-            let address = broker.address();
-            let link = self.open_link(&address).map_err(|error| {
-                error.during(&format!("cannot use the advertised address of broker {node_id}"))
-            })?;
+            let link = self.open_node(node_id)?;
             self.open.insert(node_id, link);
         }
         self.open

@@ -2,7 +2,8 @@
 //!
 //! It works with any Kafka-compatible broker. Start with [`producer::Producer`],
 //! [`consumer::Consumer`] or [`admin::Admin`]; their settings are in [`config`]. For transactions,
-//! use [`transaction::TransactionalProducer`]. For TLS and SASL, see [`security`].
+//! use [`transaction::TransactionalProducer`]. For queues, see [`share`], and for TLS and SASL,
+//! [`security`].
 //!
 //! The accumulator, the partitioner and the sequence numbers do no I/O and take the time as an
 //! argument. Like Kafka's Java client, the library retries until `delivery.timeout.ms` or
@@ -26,6 +27,7 @@ pub mod partitioner;
 pub mod producer;
 pub mod protocol;
 pub mod security;
+pub mod share;
 #[cfg(test)]
 mod tests;
 pub mod transaction;

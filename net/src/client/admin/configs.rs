@@ -84,6 +84,9 @@ pub enum ConfigSource {
 }
 
 impl ConfigSource {
+    /// Set on this subscription to client metrics.
+    pub const CLIENT_METRICS: Self = Self::Other(7);
+
     fn of(code: i8) -> Self {
         match code {
             0 => Self::Unknown,
@@ -110,6 +113,7 @@ impl ConfigSource {
             Self::DefaultConfig => "DEFAULT_CONFIG",
             Self::DynamicBrokerLoggerConfig => "DYNAMIC_BROKER_LOGGER_CONFIG",
             Self::DynamicGroupConfig => "DYNAMIC_GROUP_CONFIG",
+            Self::CLIENT_METRICS => "DYNAMIC_CLIENT_METRICS_CONFIG",
             Self::Other(_) => "OTHER",
         }
     }
@@ -168,15 +172,18 @@ impl Admin {
         resource: &Resource,
         names: Option<&[&str]>,
     ) -> Result<Vec<ConfigEntry>> {
+        self.describe_resource((resource.kind(), &resource.name()), node_of(resource), names)
+    }
+
+    pub(super) fn describe_resource(&mut self, (kind, name): (i8, &str), node: Option<i32>, names: Option<&[&str]>,
+    ) -> Result<Vec<ConfigEntry>> {
         let mut entry = DescribeConfigsResource::default();
-        entry.resource_type = resource.kind();
-        entry.resource_name = StrBytes::from(resource.name());
+        (entry.resource_type, entry.resource_name) = (kind, name.into());
         entry.configuration_keys =
             names.map(|names| names.iter().map(|name| StrBytes::from(*name)).collect());
         let mut request = DescribeConfigsRequest::default();
         request.include_synonyms = true;
         request.resources = vec![entry];
-        let node = node_of(resource);
         self.call(|links, deadline| {
             let response = match node {
                 Some(node_id) => links.call_node(node_id, &request, deadline)?,
@@ -265,13 +272,15 @@ impl Admin {
     /// # Errors
     /// The broker's error, for example for an unknown setting or a value out of range.
     pub fn alter_configs(&mut self, resource: &Resource, changes: &[AlterOp]) -> Result<()> {
+        self.alter_resource((resource.kind(), &resource.name()), node_of(resource), changes)
+    }
+
+    pub(super) fn alter_resource(&mut self, (kind, name): (i8, &str), node: Option<i32>, changes: &[AlterOp]) -> Result<()> {
         let mut entry = AlterConfigsResource::default();
-        entry.resource_type = resource.kind();
-        entry.resource_name = StrBytes::from(resource.name());
+        (entry.resource_type, entry.resource_name) = (kind, name.into());
         entry.configs = changes.iter().map(alterable).collect();
         let mut request = IncrementalAlterConfigsRequest::default();
         request.resources = vec![entry];
-        let node = node_of(resource);
         self.call(|links: &mut Links, deadline| {
             let response = match node {
                 Some(node_id) => links.call_node(node_id, &request, deadline)?,

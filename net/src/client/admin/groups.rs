@@ -44,7 +44,7 @@ pub struct GroupListing {
     pub protocol_type: String,
     /// Its state, under Kafka's names; empty from a broker older than 2.6.
     pub state: String,
-    /// `classic` or `consumer`, the protocol of its members; empty from a broker older than 3.8.
+    /// `classic`, `consumer`, `share` or `streams`; empty from a broker older than 3.8.
     pub group_type: String,
 }
 
@@ -249,7 +249,7 @@ impl Admin {
     }
 
     /// Runs `attempt` at the group's coordinator under the retry rule.
-    fn at_coordinator<T>(
+    pub(super) fn at_coordinator<T>(
         &mut self,
         group_id: &str,
         mut attempt: impl FnMut(&mut Links, i32, Instant) -> Result<T>,
@@ -263,7 +263,7 @@ impl Admin {
 }
 
 /// What passes by itself fails the attempt, so that it is made again; all else is told.
-fn retriable_first(refused: PartitionErrors) -> Result<PartitionErrors> {
+pub(super) fn retriable_first(refused: PartitionErrors) -> Result<PartitionErrors> {
     let passing =
         refused.values().find(|error| error.is_retriable() && !error.is_unknown_topic()).cloned();
     passing.map_or(Ok(refused), Err)

@@ -7,9 +7,12 @@
 mod acls;
 mod batches;
 mod browse;
+mod client_metrics;
 mod configs;
 mod elections;
 mod features;
+mod group_details;
+mod group_progress;
 mod group_survey;
 mod groups;
 mod log_dirs;
@@ -29,23 +32,21 @@ use std::time::Instant;
 
 use super::{
     cluster::{Broker, Cluster},
+    codes::checked,
     config::ClientConfig,
     error::{ClientError, Result},
     links::Links,
     security::ClientSecurity,
 };
-use crate::wire::{
-    ErrorCode,
-    typed::describe_cluster::{
-        DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
-    },
-};
+use crate::wire::typed::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
 
 pub use crate::security::scram::ScramMechanism;
 pub(crate) use browse::Fetch;
 pub use configs::{AlterOp, ConfigEntry, ConfigSource, ConfigSynonym, Resource, TopicConfigs};
 pub use elections::{Elected, Election};
 pub use features::{ApiRange, Feature, NodeFeatures};
+pub use group_details::{GroupDetails, GroupKind, MemberDetails, Tasks};
+pub use group_progress::GroupProgress;
 pub use group_survey::SurveyedGroup;
 pub use groups::{GroupDescription, GroupListing, GroupMember, PartitionErrors};
 pub use log_dirs::{LogDir, LogSize};
@@ -198,12 +199,6 @@ fn broker(described: &DescribeClusterBroker) -> Broker {
         port: described.port,
         rack: described.rack.as_ref().map(|rack| rack.as_str().to_owned()),
     }
-}
-
-/// `Ok` for code 0, else the broker's refusal.
-fn checked(code: i16, message: Option<&str>) -> Result<()> {
-    let code = ErrorCode::from_i16(code);
-    if code.is_none() { Ok(()) } else { Err(ClientError::refused(code, message)) }
 }
 
 /// The result for one topic, as an admin wants it: what passes by itself fails the call, so that it

@@ -306,7 +306,7 @@ impl Consumer {
 }
 
 impl Record {
-    fn of(view: &RecordView<'_>) -> Self {
+    pub(super) fn of(view: &RecordView<'_>) -> Self {
         Self {
             topic: view.topic.into(),
             partition: view.partition,
