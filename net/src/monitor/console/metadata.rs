@@ -1,4 +1,4 @@
-//! A topic's settings, the ACLs and the reassignments, all from this node's copy of the metadata.
+//! Topic settings, ACLs, subscriptions and reassignments, all from this node's copy of the metadata.
 
 use millrace_engine::{
     acl::{Acl, Filter, Operation, Resource},
@@ -60,6 +60,20 @@ pub(super) fn acls(viewer: &Viewer, filter: &str, page: usize) -> Result<Value> 
     });
     table["hasAuthorizer"] = image.config().security.authorizer.is_some().into();
     Ok(table)
+}
+
+/// The subscriptions to client metrics.
+pub(super) fn subscriptions(viewer: &Viewer, page: usize) -> Result<Value> {
+    viewer.require(Operation::DescribeConfigs, Resource::CLUSTER)?;
+    let rows: Vec<_> = viewer.image().metrics_subscriptions().collect();
+    Ok(paged(&rows, page, |(name, subscription)| {
+        json!({
+            "name": name,
+            "metrics": subscription.prefixes().join(", "),
+            "match": subscription.settings().get("match"),
+            "intervalMs": subscription.interval_ms(),
+        })
+    }))
 }
 
 /// The partitions that are being reassigned, with the bytes that their new replicas have copied.

@@ -44,6 +44,7 @@ use crate::{
 const ACLS: &str = "/console/acls";
 const GROUP: &str = "/console/group";
 const SETTINGS: &str = "/console/settings";
+const SUBSCRIPTIONS: &str = "/console/subscriptions";
 const TRANSACTIONS: &str = "/console/transactions";
 const OFFSETS: &str = "/console/offsets";
 const RECORDS: &str = "/console/records";
@@ -77,7 +78,7 @@ impl Console {
     /// Whether `path` reveals more than names, states and figures.
     pub(super) fn is_private(&self, path: &str) -> bool {
         match path {
-            ACLS | GROUP | SETTINGS | TRANSACTIONS => self.is_on(),
+            ACLS | GROUP | SETTINGS | SUBSCRIPTIONS | TRANSACTIONS => self.is_on(),
             OFFSETS | RECORDS => self.is_on() && self.shows_records,
             _ => false,
         }
@@ -142,6 +143,7 @@ impl Console {
         let (name, page) = name_and_page(request);
         let json = match request.path() {
             SETTINGS => metadata::settings(&admitted()?, &name),
+            SUBSCRIPTIONS => metadata::subscriptions(&admitted()?, page),
             ACLS => metadata::acls(&admitted()?, &name, page),
             "/console/reassignments" => {
                 let sample = self.traffic.latest();

@@ -130,6 +130,7 @@ pub(super) fn groups(view: &View<'_>, filter: &str, page: usize) -> Value {
         let topics = group.topics.iter().take(TOPICS_PER_GROUP).map(|it| &*it.topic);
         json!({
             "id": &group.id[..group.id.floor_char_boundary(GROUP_LABEL_BYTES_MAX)],
+            "type": group.kind.name(),
             "state": group.state,
             "members": group.members,
             "coordinator": view.image.and_then(|it| coordinator(it, &group.id)).map(|it| it.0),

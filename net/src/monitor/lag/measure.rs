@@ -17,10 +17,10 @@ use std::{
 use super::super::{own_client::OwnClient, wall_ms};
 use crate::{
     client::{
-        admin::{Admin, GroupListing, OffsetSpec},
+        admin::{Admin, GroupKind, GroupListing, GroupProgress, OffsetSpec},
         config::ClientConfig,
         error::Result,
-        group::{Offsets, Partitions},
+        group::Partitions,
         lag::{ByPartition, TimestampReader},
         security::ClientSecurity,
     },
@@ -38,6 +38,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(LAG_CALL_TIMEOUT_MS);
 
 pub(in crate::monitor) struct GroupLag {
     pub(in crate::monitor) id: String,
+    pub(in crate::monitor) kind: GroupKind,
     pub(in crate::monitor) state: String,
     /// `None` if the group could not be described.
     pub(in crate::monitor) members: Option<usize>,
@@ -99,31 +100,29 @@ impl Measurer {
             .admin
             .take()
             .map_or_else(|| Admin::connect_secured(self.client.clone(), &self.security), Ok)?;
-        let mut groups: Vec<(GroupLag, Offsets)> = Vec::new();
+        let mut groups: Vec<(GroupLag, GroupProgress)> = Vec::new();
         for listing in admin.list_groups()? {
             if goes_on() && listing.group_id != MIRROR_GROUP && is_wanted(&listing.group_id) {
                 self.cost += LAG_PAUSE_PER_CALL;
                 groups.extend(describe(&mut admin, listing)?);
             }
         }
-        let partitions = groups.iter().flat_map(|(_, offsets)| offsets.keys().cloned()).collect();
+        let partitions = groups.iter().flat_map(|(_, it)| it.offsets().keys().cloned()).collect();
         let ends = high_watermarks(&mut admin, partitions)?;
         self.admin = Some(admin);
-        for (group, offsets) in groups.iter_mut().take_while(|_| goes_on()) {
-            group.topics = self.topics(offsets, &ends);
+        for (group, progress) in groups.iter_mut().take_while(|_| goes_on()) {
+            group.topics = self.topics(progress, &ends);
         }
         self.earlier = std::mem::take(&mut self.current);
         Ok((groups.into_iter().map(|(group, _)| group).collect(), self.cost))
     }
 
-    fn topics(&mut self, offsets: &Offsets, ends: &ByPartition) -> Vec<TopicLag> {
+    fn topics(&mut self, progress: &GroupProgress, ends: &ByPartition) -> Vec<TopicLag> {
         let mut lags: Vec<(Position, u64)> = Vec::new();
-        for (key, committed) in offsets.iter().filter(|(_, committed)| committed.offset >= 0) {
+        for (key, committed) in progress.offsets() {
             self.cost += LAG_PAUSE_PER_OFFSET;
-            if let Some(end) = ends.get(key) {
-                // A group may commit an offset beyond the end.
-                let lag = u64::try_from(end - committed.offset).unwrap_or(0);
-                lags.push(((key.0.clone(), key.1, committed.offset), lag));
+            if let Some(lag) = progress.lag(key, ends.get(key).copied()) {
+                lags.push(((key.0.clone(), key.1, committed.offset), lag.unsigned_abs()));
             }
         }
         let by_topic = lags.chunk_by(|(one, _), (other, _)| one.0 == other.0);
@@ -175,18 +174,19 @@ impl Measurer {
 }
 
 /// A group without its lag, and its offsets. `None` if the broker refuses this group alone.
-fn describe(admin: &mut Admin, listing: GroupListing) -> Result<Option<(GroupLag, Offsets)>> {
-    let offsets = match admin.group_offsets(&listing.group_id) {
-        Ok(offsets) => offsets,
+fn describe(admin: &mut Admin, listing: GroupListing) -> Result<Option<(GroupLag, GroupProgress)>> {
+    let kind = listing.kind();
+let progress = match admin.group_progress(&listing.group_id, kind) {
+        Ok(progress) => progress,
         Err(error) if error.is_retriable() => return Err(error),
         Err(_) => return Ok(None),
     };
     let members = match listing.state.as_str() {
         "Empty" => Some(0),
-        _ => admin.describe_group(&listing.group_id).ok().map(|group| group.members.len()),
+        _ => admin.group_details(&listing.group_id, Some(kind)).ok().map(|it| it.group.members.len()),
     };
     let GroupListing { group_id: id, state, .. } = listing;
-    Ok(Some((GroupLag { id, state, members, topics: Vec::new() }, offsets)))
+    Ok(Some((GroupLag { id, kind, state, members, topics: Vec::new() }, progress)))
 }
 
 fn high_watermarks(admin: &mut Admin, partitions: Partitions) -> Result<ByPartition> {

@@ -1,4 +1,4 @@
-//! Metrics of the consumer groups that this node coordinates, so that each group has one source.
+//! Metrics of the groups that this node coordinates, so that each group has one source.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -38,7 +38,7 @@ pub(super) fn add(page: &mut Page, view: &View<'_>) {
         rows.push((labels(OTHER, OTHER), rest.iter().map(|(_, it)| it.records).sum(), seconds));
     }
     let series = rows.iter().map(|(labels, records, _)| (labels.clone(), *records));
-    let help = "Records between the committed offsets and the high watermarks.";
+    let help = "Records after the committed offsets, or that a share group has not finished.";
     page.each("millrace_group_lag_records", help, series);
     let series = rows.into_iter().map(|(labels, _, seconds)| (labels, seconds));
     page.each("millrace_group_lag_seconds", "Age of the oldest unread record.", series);

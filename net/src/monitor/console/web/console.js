@@ -3,7 +3,7 @@
 
 import { Refusal, load } from "./api.js";
 import { drawAcls, drawGroup, drawReassignments } from "./details.js";
-import { drawSettings, drawTransactions } from "./details.js";
+import { drawSettings, drawSubscriptions, drawTransactions } from "./details.js";
 import { byId, html, note, show, span } from "./dom.js";
 import { drawGroups, drawPartitions, drawTopics } from "./lists.js";
 import { drawOverview } from "./overview.js";
@@ -12,7 +12,7 @@ import { closeRecords, openRecords } from "./records.js";
 
 const POLL_MS = 1000;
 const TOPIC_VIEWS = { partitions: "Partitions", records: "Records", settings: "Settings" };
-const CLUSTER_VIEWS = ["transactions", "reassignments", "acls"];
+const CLUSTER_VIEWS = ["transactions", "reassignments", "acls", "subscriptions"];
 
 /** @type {(id: string, name?: string) => Promise<any>} */
 const loadPage = (id, name = "") => load(id, { name, page: pageOf(id) });
@@ -42,6 +42,7 @@ const VIEWS = {
   transactions: [() => loadPage("transactions"), drawTransactions],
   reassignments: [() => loadPage("reassignments"), drawReassignments],
   acls: [() => loadFiltered("acls"), drawAcls],
+  subscriptions: [() => loadPage("subscriptions"), drawSubscriptions],
 };
 
 /**

@@ -1,4 +1,5 @@
-// The views of a topic's settings, one group, open transactions, reassignments and ACLs.
+// The views of a topic's settings, one group, open transactions, reassignments, ACLs and
+// subscriptions to client metrics.
 
 import { html, show, span } from "./dom.js";
 import { bar, chip, colour, link, name, pager, some, table } from "./parts.js";
@@ -22,14 +23,18 @@ export function drawSettings({ rows }) {
 }
 
 /** @type {(group: {members: Page, partitions: Page} & Record<string, any>) => void} */
-export function drawGroup({ state, assignor, coordinator, lag, uncommitted, members, partitions }) {
+export function drawGroup(group) {
+  const { type, state, assignor, coordinator, lag, uncommitted, members, partitions } = group;
+  const isShare = type === "share";
+  const kind = type === "consumer" ? null : `A ${type} group. `;
+  const missing = isShare ? "There is no start offset" : "No offset is committed";
   const how = assignor ? `, assigned by ${assignor}` : "";
   const behind = lag === null ? null : [" The lag is ", html("b", {}, plural(lag, "record")), "."];
   const facts = `${state} with ${plural(members.total, "member")}${how}, on node ${coordinator}.`;
   const unknown =
-    ` No offset is committed for ${plural(uncommitted, "assigned partition")},` +
+    ` ${missing} for ${plural(uncommitted, "assigned partition")},` +
     ` whose lag is ${lag === null ? "unknown" : "not included"}.`;
-  show("group-claim", facts, behind, uncommitted > 0 ? unknown : null);
+  show("group-claim", kind, facts, behind, uncommitted > 0 ? unknown : null);
   const lagColumns = (rows) => {
     const most = Math.max(...rows.map((it) => it.lag ?? 0), 1);
     return [
@@ -37,19 +42,26 @@ export function drawGroup({ state, assignor, coordinator, lag, uncommitted, memb
       ["Lag, records", (it) => span("lag", count(it.lag))],
     ];
   };
+  const tasks = [
+    ["Active tasks", (it) => count(it.activeTasks)],
+    ["Standby tasks", (it) => count(it.standbyTasks)],
+  ];
   table("members", [
     ["Client ID", (it) => name(it.clientId), "left"],
     ["Member", (it) => name(it.instanceId ?? it.memberId), "left"],
     ["Host", (it) => name(it.host), "left"],
     ["Partitions", (it) => count(it.partitions)],
-    ...lagColumns(members.rows),
+    ...(type === "streams" ? tasks : []),
+    ...(isShare ? [] : lagColumns(members.rows)),
   ], members.rows);
   pager("members", members, members.total === 0 ? "The group has no members." : "");
   table("offsets", [
     ["Topic", (it) => link("topic", it.topic), "left"],
     ["Partition", (it) => String(it.partition), "left"],
-    ["Member", (it) => (it.memberId === null ? NONE : name(it.memberId)), "left"],
-    ["Committed offset", (it) => count(it.committed)],
+    isShare
+      ? ["Members", (it) => count(it.members)]
+      : ["Member", (it) => (it.memberId === null ? NONE : name(it.memberId)), "left"],
+    [isShare ? "Start offset" : "Committed offset", (it) => count(it.committed)],
     ["End offset", (it) => count(it.end)],
     ...lagColumns(partitions.rows),
   ], partitions.rows);
@@ -109,4 +121,17 @@ export function drawAcls(acls) {
   const text = acls.total === 0 ? "No ACLs." : "";
   const off = "This node enforces no ACLs. To use them, set authorizer.class.name and restart it.";
   pager("acls", acls, acls.hasAuthorizer ? text : off);
+}
+
+/** @type {(subscriptions: Page) => void} */
+export function drawSubscriptions(subscriptions) {
+  table("subscriptions", [
+    ["Name", (it) => name(it.name), "left"],
+    ["Metrics", (it) => it.metrics || NONE, "wrap"],
+    ["Clients", (it) => it.match || "All", "wrap"],
+    ["Interval, ms", (it) => count(it.intervalMs)],
+  ], subscriptions.rows);
+  const none = "No subscriptions. Create one with: millrace configs client-metrics alter";
+  const where = "A client's values are at /metrics of the node that it pushes them to.";
+  pager("subscriptions", subscriptions, subscriptions.total === 0 ? none : where);
 }

@@ -25,6 +25,7 @@ export function drawGroups(groups) {
   trends = new Map(groups.rows.map((group) => [group.id, history(group).slice(-TREND_POINTS)]));
   table("groups", [
     ["Group", (it) => link("group", it.id), "left"],
+    ["Type", (it) => it.type, "left"],
     ["State", (it) => it.state, "left"],
     ["Topics", (it) => some(it.topics, it.topicCount), "left"],
     ["Coordinator", (it) => ((it.coordinator ?? -1) < 0 ? NONE : chip(it.coordinator)), "left"],
