@@ -134,6 +134,8 @@ fn write_properties(folder: &Path, node: &Node<'_>) -> io::Result<()> {
          offsets.topic.replication.factor=1\n\
          transaction.state.log.replication.factor=1\n\
          transaction.state.log.min.isr=1\n\
+         share.coordinator.state.topic.replication.factor=1\n\
+         share.coordinator.state.topic.min.isr=1\n\
          group.initial.rebalance.delay.ms=0\n",
         folder.join("data").display()
     );

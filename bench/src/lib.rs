@@ -17,6 +17,7 @@ pub mod load;
 mod payload;
 mod product;
 pub mod quantity;
+mod queue;
 mod random;
 mod recording;
 pub mod report;

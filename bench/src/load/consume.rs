@@ -13,8 +13,9 @@ use std::{
 use millrace_net::client::{
     admin::OffsetSpec,
     config::ConsumerConfig,
-    consumer::Consumer,
+    consumer::{Consumer, RecordView},
     error::{ClientError, Kind, Result},
+    share::ShareConsumer,
 };
 
 use super::{
@@ -25,7 +26,7 @@ use super::{
     report::Report,
     schedule::Schedule,
 };
-use crate::{accounting::process::Usage, latency::Quantiles, payload::Stamp, topic::Topic};
+use crate::{accounting::process::Usage, latency::Quantiles, payload::Stamp, queue, topic::Topic};
 
 /// Longest wait for records before the end of the run is looked for.
 const POLL: Duration = Duration::from_millis(100);
@@ -173,10 +174,43 @@ fn positioned(load: &Load, topic: &Topic) -> Result<(Consumer, u64)> {
     Ok((consumer, held))
 }
 
+/// The consumer of a load that only reads.
+enum Reader {
+    Plain(Box<Consumer>),
+    Shared(Box<ShareConsumer>),
+}
+
+impl Reader {
+    /// Also returns how many records it can expect at most.
+    fn connect(load: &Load, topic: &Topic) -> Result<(Self, u64)> {
+        if !load.is_queue() {
+            return positioned(load, topic).map(|(it, held)| (Self::Plain(Box::new(it)), held));
+        }
+        let group = load.group.as_deref().unwrap_or("perf-share-consumer");
+        let config = queue::config(load.servers(), group, &load.consumer_property)?;
+        let consumer = ShareConsumer::connect_secured(config, &[&topic.name], &load.consumer_security()?)?;
+        Ok((Self::Shared(Box::new(consumer)), u64::MAX))
+    }
+
+    fn poll(&mut self, visit: &mut dyn FnMut(&RecordView<'_>)) -> Result<usize> {
+        match self {
+            Self::Plain(consumer) => consumer.poll_each(POLL, visit),
+            Self::Shared(consumer) => queue::accept_next(consumer, POLL, visit),
+        }
+    }
+
+    fn has_partitions(&self) -> bool {
+        match self {
+            Self::Plain(consumer) => !consumer.assignment().is_empty(),
+            Self::Shared(consumer) => !consumer.assignment().is_empty(),
+        }
+    }
+}
+
 /// Returns what was read, and the time at the end that does not count because nothing was left.
 fn read_alone(
     load: &Load,
-    consumer: &mut Consumer,
+    consumer: &mut Reader,
     wanted: u64,
     progress: Option<Progress>,
 ) -> Result<(Drained, Duration)> {
@@ -185,9 +219,9 @@ fn read_alone(
     let limit = load.duration.map(Duration::from_secs);
     let (mut read, mut idle_since) = (Drained::default(), start);
     let mut waited = Duration::ZERO;
-    let mut is_joining = load.group.is_some();
+    let mut is_joining = load.group.is_some() || load.is_queue();
     while read.records < wanted && limit.is_none_or(|limit| start.elapsed() < limit) {
-        let count = consumer.poll_each(POLL, &mut |record| {
+        let count = consumer.poll(&mut |record| {
             let length = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
             read.bytes += length as u64;
         })?;
@@ -195,7 +229,7 @@ fn read_alone(
         if let Some(window) = &mut window {
             window.update(start.elapsed(), read);
         }
-        if is_joining && consumer.assignment().is_empty() {
+        if is_joining && !consumer.has_partitions() {
             // The poll that brings partitions may fetch as well, and counts as fetching.
             read.joining = start.elapsed();
         } else if is_joining || count > 0 {
@@ -219,7 +253,7 @@ fn read_alone(
 /// Reads what the topic holds, up to its present end, or `--records` of it; with `--wait-ms` also
 /// what comes meanwhile.
 pub fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Report> {
-    let (mut consumer, held) = positioned(load, &topic)?;
+    let (mut consumer, held) = Reader::connect(load, &topic)?;
     let wanted = match load.wait_ms {
         Some(_) => load.records.unwrap_or(u64::MAX),
         None => load.records.unwrap_or(held).min(held),
@@ -230,8 +264,10 @@ pub fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Re
     let (Drained { records, bytes, joining }, waited) =
         read_alone(load, &mut consumer, wanted, progress)?;
     let elapsed = start.elapsed().saturating_sub(waited);
-    if load.group.is_some() {
-        consumer.close()?;
+    match consumer {
+        Reader::Plain(consumer) if load.group.is_some() => consumer.close()?,
+        Reader::Plain(_) => {}
+        Reader::Shared(consumer) => consumer.close()?,
     }
     Ok(Report {
         load: load.clone(),

@@ -16,6 +16,10 @@ const CONSUMER_FIELDS: &str = "start.time, end.time, data.consumed.in.MB, MB.sec
                                data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, \
                                fetch.MB.sec, fetch.nMsg.sec";
 
+/// Those of `kafka-share-consumer-perf-test.sh`.
+const SHARE_FIELDS: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, \
+                            data.consumed.in.nMsg, fetch.time.ms";
+
 impl Report {
     /// The lines that `kafka-producer-perf-test.sh` prints at its end, or where the run only read,
     /// `kafka-consumer-perf-test.sh`; the latter with the names of its fields first, if wanted.
@@ -23,7 +27,8 @@ impl Report {
     pub fn as_kafka(&self, with_names: bool) -> String {
         match (self.load.mode, self.ack) {
             (Mode::Consume, _) | (_, None) => {
-                let names = if with_names { format!("{CONSUMER_FIELDS}\n") } else { String::new() };
+let fields = if self.load.is_queue() { SHARE_FIELDS } else { CONSUMER_FIELDS };
+                let names = if with_names { format!("{fields}\n") } else { String::new() };
                 let end = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 let warning = self.timeout_warning().unwrap_or_default();
                 format!("{names}{warning}{}\n", self.consumed(end))
@@ -87,11 +92,14 @@ impl Report {
         let mib = count_as_f64(self.bytes) / MIB;
         let mib_per_second = per_second(self.bytes, self.elapsed) / MIB;
         let rate = per_second(self.records, self.elapsed);
+        let [start, end] = [end.saturating_sub(self.elapsed), end].map(calendar::java);
+        let first = format!("{start}, {end}, {mib:.4}, {mib_per_second:.4}");
+        if self.load.is_queue() {
+            return format!("{first}, {rate:.4}, {}, {}", self.records, self.elapsed.as_millis());
+        }
         let fetching = self.elapsed.saturating_sub(self.joining);
         format!(
-            "{}, {}, {mib:.4}, {mib_per_second:.4}, {}, {rate:.4}, {}, {}, {:.4}, {:.4}",
-            calendar::java(end.saturating_sub(self.elapsed)),
-            calendar::java(end),
+            "{first}, {}, {rate:.4}, {}, {}, {:.4}, {:.4}",
             self.records,
             self.joining.as_millis(),
             fetching.as_millis(),

@@ -143,7 +143,7 @@ impl ClientSet for Local {
             client = name;
         }
         for (subscription, parts) in job.consumers(place) {
-            let (thread, _) = load.spawn(move |shared, ready| shared.consume(&parts, &ready))?;
+            let (thread, _) = load.spawn(move |shared, ready| shared.consume(subscription, &parts, &ready))?;
             load.readers.push((subscription, thread));
         }
         self.load = Some(load);
@@ -258,8 +258,8 @@ impl Shared {
         Some(share.handed)
     }
 
-    fn consume(&self, parts: &[TopicPart], ready: &Ready) -> Option<Read> {
-        let consumer = driver::consumer(&self.job, self.process.as_deref(), parts);
+    fn consume(&self, subscription: usize, parts: &[TopicPart], ready: &Ready) -> Option<Read> {
+        let consumer = driver::consumer(&self.job, self.process.as_deref(), subscription, parts);
         ready.send(consumer.as_ref().map(|_| None).map_err(Clone::clone)).ok()?;
         let (mut consumer, clock) = (consumer.ok()?, (*self.clock.wait())?);
         self.may_read.wait();

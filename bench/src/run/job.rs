@@ -107,15 +107,17 @@ impl Job {
     }
 
     /// Subscription and partitions of each of a client set's consumers; there is none without a
-    /// partition.
+    /// partition, unless a share group assigns them.
     pub fn consumers(&self, place: SetPosition) -> impl Iterator<Item = (usize, Vec<TopicPart>)> {
         // A consumer of another client library reads only one topic.
         let least = if self.scenario.driver == Driver::Native { 1 } else { self.topics.len() };
-        let each = (self.scenario.consumers as usize).max(least).min(self.partitions());
+        let is_queue = self.scenario.is_queue();
+        let most = if is_queue { usize::MAX } else { self.partitions() };
+        let each = (self.scenario.consumers as usize).max(least).min(most);
         (0..self.subscriptions() * each)
             .filter(move |number| place.has(self.scenario.producers as usize + number))
             .map(move |number| (number / each, layout::parts_of(&self.topics, number % each, each)))
-            .filter(|(_, parts)| !parts.is_empty())
+            .filter(move |(_, parts)| is_queue || !parts.is_empty())
     }
 }
 

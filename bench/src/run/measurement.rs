@@ -19,6 +19,7 @@ use super::{
     backlog::{BacklogRead, Counters},
     client_set::{ClientSet, Status},
     consumers::Read,
+    driver::{create_groups, delete_groups},
     faults::{FaultLog, Injector},
     job::{Clock, Job, SetPosition},
     layout::TopicPart,
@@ -119,7 +120,10 @@ pub fn measure(
     let measured = prepared
         .and_then(|()| starts(&topics, &target.servers, &security))
         .and_then(|starts| Job::new(scenario, &target.servers, starts))
-        .and_then(|job| load(&job, client_sets, Some(target), told));
+        .and_then(|job| {
+create_groups(&mut admin, &job)?;
+load(&job, client_sets, Some(target), told).inspect(|_| delete_groups(&mut admin, &job))
+});
     if measured.is_err() {
         // A client that went on would have the topic made again.
         client_sets.iter_mut().for_each(|client_set| drop(client_set.finish()));

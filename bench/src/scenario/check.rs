@@ -11,7 +11,7 @@ use millrace_net::client::{
 
 use super::{Driver, Durability, Mode, Pattern, Scenario};
 use crate::{
-    payload,
+    payload, queue,
     settings::{first_broken, setting},
 };
 
@@ -84,8 +84,23 @@ impl Scenario {
             self.producer_security().check_protocol()?;
         }
         self.producer("")?;
-        self.consumer("")?;
+if self.is_queue() { self.validate_queue()?; } else { self.consumer("")?; }
         self.topic_configs().map(drop)
+    }
+
+    /// Whether each subscription is a share group.
+    pub(crate) fn is_queue(&self) -> bool {
+        queue::is_wanted(&self.consumer_property)
+    }
+
+    fn validate_queue(&self) -> Result<()> {
+        first_broken(&[
+            (self.driver == Driver::Native, "only the native driver joins share groups; use --driver native"),
+            (self.topics == 1, "a share group reads one topic here; use --topics 1"),
+            (!self.has_transactions(), "share groups are not measured with transactions"),
+            (!self.has_backlog(), "the read of a backlog would include the share group's joins; remove the backlog"),
+        ])?;
+        queue::config("", "", &self.consumer_property).map(drop)
     }
 
     fn validate_topics(&self) -> Result<()> {

@@ -26,7 +26,8 @@ impl fmt::Display for Scenario {
         if self.subscriptions > 1 && self.consumers > 0 {
             write!(out, "{} subscriptions of ", self.subscriptions)?;
         }
-        write!(out, "{}, {} driver", counted(self.consumers, "consumer"), self.driver)?;
+let consumer = if self.is_queue() { "share consumer" } else { "consumer" };
+        write!(out, "{}, {} driver", counted(self.consumers, consumer), self.driver)?;
         out.write_str(&self.describe_transactions())?;
         if self.pacer == super::Pacer::Spin {
             write!(out, ", spinning pacer")?;

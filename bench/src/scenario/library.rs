@@ -1,7 +1,7 @@
 //! The scenarios that have a name.
 
 /// Name and file of each, in the order in which they are listed.
-const SCENARIOS: [(&str, &str); 16] = [
+const SCENARIOS: [(&str, &str); 17] = [
     ("small-latency", include_str!("../../scenarios/small-latency.toml")),
     ("throughput-1k", include_str!("../../scenarios/throughput-1k.toml")),
     ("durable", include_str!("../../scenarios/durable.toml")),
@@ -14,6 +14,7 @@ const SCENARIOS: [(&str, &str); 16] = [
     ("acks-sweep", include_str!("../../scenarios/acks-sweep.toml")),
     ("failover", include_str!("../../scenarios/failover.toml")),
     ("transactions", include_str!("../../scenarios/transactions.toml")),
+    ("queue", include_str!("../../scenarios/queue.toml")),
     ("steady-1k", include_str!("../../scenarios/steady-1k.toml")),
     ("full-rate", include_str!("../../scenarios/full-rate.toml")),
     ("hop", include_str!("../../scenarios/hop.toml")),

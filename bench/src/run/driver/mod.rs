@@ -7,6 +7,7 @@ mod foreign;
 mod native;
 mod process;
 mod settings;
+mod shared;
 mod transactional;
 
 use std::time::Duration;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use millrace_net::client::error::Result;
 pub use process::{Process, Processes};
 pub use settings::producer_settings;
+pub use shared::{create_groups, delete_groups};
 
 use super::{
     job::{Clock, Job},
@@ -68,10 +70,12 @@ pub fn producer(job: &Job, process: Option<&Process>, number: u32) -> Result<Box
 pub fn consumer(
     job: &Job,
     process: Option<&Process>,
+subscription: usize,
     parts: &[TopicPart],
 ) -> Result<Box<dyn Consuming>> {
     Ok(match process {
         Some(process) => Box::new(foreign::Client::consumer(job, process, parts)?),
+None if job.scenario.is_queue() => Box::new(shared::Member::connect(job, subscription)?),
         None => Box::new(native::Reader::connect(job, parts)?),
     })
 }

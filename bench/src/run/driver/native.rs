@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Longest wait for records or answers before the end of the run is looked for.
-const POLL: Duration = Duration::from_millis(100);
+pub(super) const POLL: Duration = Duration::from_millis(100);
 
 /// Longest time for which records that are all due keep the thread from its sockets.
 const UNATTENDED_MAX: Duration = Duration::from_micros(100);
