@@ -8,6 +8,7 @@ use millrace_net::client::{
     config::{ClientConfig, ConsumerConfig, ProducerConfig},
     error::ClientError,
     security::ClientSecurity,
+    share::ShareConfig,
 };
 
 use crate::{
@@ -88,6 +89,16 @@ impl ClientSettings for ConsumerConfig {
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), ClientError> {
         Self::set(self, name, value)
+    }
+}
+
+impl ClientSettings for ShareConfig {
+    fn client(&mut self) -> &mut ClientConfig {
+        &mut self.client
+    }
+
+    fn set_if_known(&mut self, name: &str, value: &str) -> Result<bool, ClientError> {
+        Self::set_if_known(self, name, value)
     }
 }
 

@@ -8,7 +8,7 @@ use millrace_net::client::admin::{Admin, AlterOp, Resource};
 
 use super::{
     credentials,
-    entity::{Entity, Subject, is_own, shown},
+    entity::{Entity, Subject}, owner::Owner,
     quotas,
 };
 use crate::{
@@ -50,13 +50,12 @@ impl Alter {
         let changes = self.changes.read()?;
         let mut admin = self.administration.connect()?;
         let done = match subject {
-            Subject::One(resource) => {
-                refuse_unknown(&mut admin, &resource, &self.changes.delete_config)?;
-                let result = admin.alter_configs(&resource, &changes);
-                result.map_err(|error| error.during(&shown(&resource)))?;
-                match &resource {
-                    Resource::AllBrokers => "default config for brokers in the cluster".to_owned(),
-                    resource => format!("config for {}", shown(resource)),
+            Subject::One(owner) => {
+                refuse_unknown(&mut admin, &owner, &self.changes.delete_config)?;
+                owner.alter(&mut admin, &changes)?;
+                match owner {
+                    Owner::Resource(Resource::AllBrokers) => "default config for brokers in the cluster".to_owned(),
+                    owner => format!("config for {owner}"),
                 }
             }
             Subject::Quotas(wanted) if changes.iter().any(credentials::is_one) => {
@@ -91,19 +90,17 @@ impl Changes {
 
 /// Brokers take the deletion of any name; one that is not set is a slip of the pen, which Kafka's
 /// tool refuses too.
-fn refuse_unknown(admin: &mut Admin, resource: &Resource, names: &[String]) -> Outcome {
+fn refuse_unknown(admin: &mut Admin, owner: &Owner, names: &[String]) -> Outcome {
     if names.is_empty() {
         return Ok(());
     }
-    let entries = admin.describe_configs(resource, None);
-    let entries = entries.map_err(|error| error.during(&shown(resource)))?;
-    let is_set = |name: &String| entries.iter().any(|it| it.name == *name && is_own(resource, it));
+    let entries = owner.describe(admin)?;
+    let is_set = |name: &String| entries.iter().any(|it| it.name == *name && owner.has_set(it));
     match names.iter().find(|name| !is_set(name)) {
         None => Ok(()),
         Some(name) => Err(Failure::line(format!(
-            "--delete-config: `{name}` is not set on {}; run `millrace configs describe` to see \
-             what is set",
-            shown(resource)
+            "--delete-config: `{name}` is not set on {owner}; run `millrace configs describe` to \
+             see what is set"
         ))),
     }
 }

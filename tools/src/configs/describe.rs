@@ -5,7 +5,7 @@ use millrace_net::client::admin::{Admin, ConfigEntry, Resource};
 
 use super::{
     credentials,
-    entity::{Entity, Kind, Subject, is_own, shown},
+    entity::{Entity, Kind, Subject}, owner::Owner,
     quotas,
 };
 use crate::{bootstrap::Administration, failure::Outcome, json::Json, output::Output};
@@ -29,24 +29,24 @@ impl Describe {
     pub(super) fn run(self) -> Outcome {
         let subject = self.entity.subject()?;
         let mut admin = self.administration.connect()?;
-        let resources = match subject {
-            Subject::One(resource) => vec![resource],
-            Subject::All(kind) => resources(&mut admin, kind)?,
+        let owners = match subject {
+            Subject::One(owner) => vec![owner],
+Subject::All(Kind::ClientMetrics) => admin.list_client_metrics()?.into_iter().map(Owner::Subscription).collect(),
+            Subject::All(kind) => resources(&mut admin, kind)?.into_iter().map(Owner::Resource).collect(),
             Subject::Quotas(wanted) => {
                 quotas::describe(&mut admin, &wanted, self.json)?;
                 return if self.json { Ok(()) } else { credentials::describe(&mut admin, &wanted) };
             }
         };
         let (mut output, mut rows) = (Output::new(), Vec::new());
-        for resource in resources {
-            let entries = admin.describe_configs(&resource, None);
-            let mut entries = entries.map_err(|error| error.during(&shown(&resource)))?;
-            entries.retain(|entry| self.all || is_own(&resource, entry));
+        for owner in owners {
+            let mut entries = owner.describe(&mut admin)?;
+            entries.retain(|entry| self.all || owner.has_set(entry));
             if self.json {
-                rows.extend(entries.iter().map(|entry| object(&resource, entry)));
+                rows.extend(entries.iter().map(|entry| object(&owner, entry)));
                 continue;
             }
-            output.escaped_line(&self.heading(&resource))?;
+            output.escaped_line(&self.heading(&owner))?;
             entries.iter().try_for_each(|entry| output.escaped_line(&line(entry)))?;
         }
         if self.json {
@@ -55,11 +55,11 @@ impl Describe {
         output.flush()
     }
 
-    fn heading(&self, resource: &Resource) -> String {
+    fn heading(&self, owner: &Owner) -> String {
         let which = if self.all { "All" } else { "Dynamic" };
-        match resource {
-            Resource::AllBrokers => "Default configs for brokers in the cluster are:".to_owned(),
-            resource => format!("{which} configs for {} are:", shown(resource)),
+        match owner {
+            Owner::Resource(Resource::AllBrokers) => "Default configs for brokers in the cluster are:".to_owned(),
+            owner => format!("{which} configs for {owner} are:"),
         }
     }
 }
@@ -96,9 +96,9 @@ fn line(entry: &ConfigEntry) -> String {
     )
 }
 
-fn object(resource: &Resource, entry: &ConfigEntry) -> Json {
+fn object(owner: &Owner, entry: &ConfigEntry) -> Json {
     Json::Object(vec![
-        ("of", shown(resource).as_str().into()),
+        ("of", owner.to_string().as_str().into()),
         ("name", entry.name.as_str().into()),
         ("value", entry.value.as_deref().into()),
         ("source", entry.source.name().into()),

@@ -1,8 +1,9 @@
 //! Whose settings: by flags of their own, or by type and name, as `kafka-configs.sh` has both.
 
 use clap::{Args, ValueEnum};
-use millrace_net::client::admin::{ConfigEntry, ConfigSource, QuotaKind, QuotaName, Resource};
+use millrace_net::client::admin::{QuotaKind, QuotaName, Resource};
 
+use super::owner::Owner;
 use crate::failure::{Failure, Outcome};
 
 /// A kind of what has settings or quotas.
@@ -14,8 +15,10 @@ pub enum Kind {
     Brokers,
     /// Broker log levels
     BrokerLoggers,
-    /// Consumer group settings
+    /// Group settings
     Groups,
+    /// Subscriptions to client metrics
+    ClientMetrics,
     /// User quotas and SCRAM credentials
     Users,
     /// Client quotas, by client.id
@@ -39,7 +42,7 @@ pub struct Entity {
     /// Type of the entity; without --entity-name, selects all entities of this type
     #[arg(long, value_enum)]
     entity_type: Option<Kind>,
-    /// Topic name, user name, client ID, broker ID, group ID or IP address
+    /// Topic name, user name, client ID, broker ID, group ID, subscription name or IP address
     #[arg(long, value_name = "NAME", requires = "entity_type")]
     entity_name: Option<String>,
     /// Select the default for all entities of the type
@@ -57,9 +60,12 @@ pub struct Entity {
     /// Select the log levels of the broker with this node ID
     #[arg(long, value_name = "ID")]
     broker_logger: Option<String>,
-    /// Select this consumer group
+    /// Select this group
     #[arg(long, value_name = "ID")]
     group: Option<String>,
+    /// Select this subscription to client metrics
+    #[arg(long, value_name = "NAME")]
+    client_metrics: Option<String>,
     /// Select this user's quotas and SCRAM credentials; with --client, the quotas of that pair
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
@@ -84,7 +90,7 @@ pub struct Entity {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Subject {
     /// Settings of one resource.
-    One(Resource),
+    One(Owner),
     /// Settings of all resources of a kind.
     All(Kind),
     /// Quotas by these kinds, each of a name or of any.
@@ -97,7 +103,7 @@ impl Kind {
             Self::Users => Some(QuotaKind::User),
             Self::Clients => Some(QuotaKind::ClientId),
             Self::Ips => Some(QuotaKind::Ip),
-            Self::Topics | Self::Brokers | Self::BrokerLoggers | Self::Groups => None,
+            Self::Topics | Self::Brokers | Self::BrokerLoggers | Self::Groups | Self::ClientMetrics => None,
         }
     }
 }
@@ -118,12 +124,12 @@ impl Entity {
         match (&named[..], quotas) {
             ([], _) => Err(Failure::line(
                 "no entity selected; pass --topic, --broker, --broker-defaults, --broker-logger, \
-                 --group, --user, --client or --ip",
+                 --group, --client-metrics, --user, --client or --ip",
             )),
             (_, Some(quotas)) => Ok(Subject::Quotas(quotas)),
             ([(kind, Which::All)], None) => Ok(Subject::All(*kind)),
-            ([(kind, Which::Of(name))], None) => resource(*kind, name).map(Subject::One),
-            ([(Kind::Brokers, Which::Default)], None) => Ok(Subject::One(Resource::AllBrokers)),
+            ([(kind, Which::Of(name))], None) => owner(*kind, name).map(Subject::One),
+            ([(Kind::Brokers, Which::Default)], None) => Ok(Subject::One(Owner::Resource(Resource::AllBrokers))),
             ([(_, Which::Default)], None) => Err(Failure::line(
                 "--entity-default applies only to brokers, users, clients and ips",
             )),
@@ -139,6 +145,7 @@ impl Entity {
             (Kind::Brokers, &self.broker),
             (Kind::BrokerLoggers, &self.broker_logger),
             (Kind::Groups, &self.group),
+(Kind::ClientMetrics, &self.client_metrics),
             (Kind::Users, &self.user),
             (Kind::Clients, &self.client),
             (Kind::Ips, &self.ip),
@@ -168,41 +175,19 @@ impl Entity {
     }
 }
 
-fn resource(kind: Kind, name: &str) -> Outcome<Resource> {
+fn owner(kind: Kind, name: &str) -> Outcome<Owner> {
     let node_id = || {
         let wrong = |_| Failure::line(format!("broker {name}: expected a numeric node ID"));
         name.parse::<i32>().map_err(wrong)
     };
-    match kind {
-        Kind::Brokers => Ok(Resource::Broker(node_id()?)),
-        Kind::BrokerLoggers => Ok(Resource::BrokerLogger(node_id()?)),
-        Kind::Groups => Ok(Resource::Group(name.to_owned())),
+    Ok(Owner::Resource(match kind {
+        Kind::ClientMetrics => return Ok(Owner::Subscription(name.to_owned())),
+        Kind::Brokers => Resource::Broker(node_id()?),
+        Kind::BrokerLoggers => Resource::BrokerLogger(node_id()?),
+        Kind::Groups => Resource::Group(name.to_owned()),
         // The others are quotas.
-        _ => Ok(Resource::Topic(name.to_owned())),
-    }
-}
-
-/// As messages name it.
-pub fn shown(resource: &Resource) -> String {
-    match resource {
-        Resource::Topic(name) => format!("topic {name}"),
-        Resource::Broker(id) => format!("broker {id}"),
-        Resource::AllBrokers => "all brokers".to_owned(),
-        Resource::BrokerLogger(id) => format!("broker-logger {id}"),
-        Resource::Group(id) => format!("group {id}"),
-    }
-}
-
-/// Whether a setting was changed on this very resource, at run time.
-pub fn is_own(resource: &Resource, entry: &ConfigEntry) -> bool {
-    let own = match resource {
-        Resource::Topic(_) => ConfigSource::DynamicTopicConfig,
-        Resource::Broker(_) => ConfigSource::DynamicBrokerConfig,
-        Resource::AllBrokers => ConfigSource::DynamicDefaultBrokerConfig,
-        Resource::BrokerLogger(_) => ConfigSource::DynamicBrokerLoggerConfig,
-        Resource::Group(_) => ConfigSource::DynamicGroupConfig,
-    };
-    entry.source == own
+        _ => Resource::Topic(name.to_owned()),
+    }))
 }
 
 #[cfg(test)]
@@ -224,10 +209,10 @@ mod tests {
 
     #[test]
     fn both_ways_to_name_something_mean_the_same() {
-        let topic = Some(Subject::One(Resource::Topic("t".to_owned())));
+        let topic = Some(Subject::One(Owner::Resource(Resource::Topic("t".to_owned()))));
         assert_eq!(subject(&["--topic", "t"]), topic);
         assert_eq!(subject(&["--entity-type", "topics", "--entity-name", "t"]), topic);
-        let defaults = Some(Subject::One(Resource::AllBrokers));
+        let defaults = Some(Subject::One(Owner::Resource(Resource::AllBrokers)));
         assert_eq!(subject(&["--broker-defaults"]), defaults);
         assert_eq!(subject(&["--entity-type", "brokers", "--entity-default"]), defaults);
         assert_eq!(subject(&["--entity-type", "groups"]), Some(Subject::All(Kind::Groups)));

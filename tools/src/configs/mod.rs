@@ -1,10 +1,12 @@
 //! `millrace configs`: what `kafka-configs.sh` does: settings of topics, brokers and groups, levels
-//! of loggers, quotas of clients, and SCRAM credentials.
+//! of loggers, quotas of clients, SCRAM credentials, and subscriptions to client metrics.
 
 mod alter;
+mod client_metrics;
 mod credentials;
 mod describe;
 mod entity;
+mod owner;
 mod quotas;
 
 use clap::Subcommand;
@@ -20,6 +22,9 @@ pub enum Configs {
     /// Change settings or reset them to their defaults
     #[command(visible_alias = "--alter")]
     Alter(alter::Alter),
+    /// Choose the metrics that clients push to the brokers
+    #[command(subcommand)]
+    ClientMetrics(client_metrics::ClientMetrics),
 }
 
 impl Configs {
@@ -28,6 +33,7 @@ impl Configs {
         match self {
             Self::Describe(action) => action.run(),
             Self::Alter(action) => action.run(),
+Self::ClientMetrics(action) => action.run(),
         }
     }
 }

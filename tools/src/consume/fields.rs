@@ -18,8 +18,8 @@ use crate::{
 #[derive(Debug, Args)]
 pub struct Fields {
     /// Output format: %t topic, %p partition, %o offset, %k key, %v value, %T timestamp, %h
-    /// headers, %H headers in kafka-console-consumer style, %K key length, %S value length; escapes
-    /// are \n, \t and \xNN
+    /// headers, %H headers in kafka-console-consumer style, %K key length, %S value length, %d
+    /// delivery count; escapes are \n, \t and \xNN
     #[arg(long, short = 'f', value_name = "FORMAT")]
     format: Option<String>,
     /// Print each record's key before its value
@@ -42,7 +42,7 @@ pub struct Fields {
     null: String,
     /// A kafka-console-consumer formatter property: print.key, print.timestamp, print.partition,
     /// print.offset, print.headers, print.value, key.separator, line.separator, null.literal,
-    /// key.deserializer, value.deserializer or headers.deserializer
+    /// print.delivery, key.deserializer, value.deserializer or headers.deserializer
     #[arg(long, visible_alias = "formatter-property", value_name = "NAME=VALUE")]
     property: Vec<String>,
     /// File of formatter properties; --property overrides it
@@ -60,6 +60,7 @@ struct Line {
     timestamp: bool,
     partition: bool,
     offset: bool,
+    delivery: bool,
     headers: bool,
     key: bool,
     value: bool,
@@ -79,6 +80,7 @@ impl Fields {
             timestamp: self.print_timestamp,
             partition: self.print_offset,
             offset: self.print_offset,
+delivery: false,
             headers: self.print_headers,
             key: self.print_key,
             value: true,
@@ -110,6 +112,7 @@ impl Line {
             "print.timestamp" => self.timestamp = is_on,
             "print.partition" => self.partition = is_on,
             "print.offset" => self.offset = is_on,
+"print.delivery" => self.delivery = is_on,
             "print.headers" => self.headers = is_on,
             "print.key" => self.key = is_on,
             "print.value" => self.value = is_on,
@@ -136,6 +139,7 @@ impl Line {
             (self.timestamp, "CreateTime:%T"),
             (self.partition, "Partition:%p"),
             (self.offset, "Offset:%o"),
+(self.delivery, "Delivery:%d"),
             (self.headers, "%H"),
             (self.key, "%k"),
             (self.value, "%v"),

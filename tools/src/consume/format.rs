@@ -4,8 +4,8 @@
 //! `%h` headers as `name=value,...`, `%K` and `%S` the lengths of key and value in bytes (-1 for
 //! null), `%%` a percent sign; `\n`, `\t`, `\r`, `\\`, `\xNN`.
 //!
-//! One letter is our own: `%H`, the headers as `kafka-console-consumer.sh` prints them, that is
-//! `name:value,...` or `NO_HEADERS`.
+//! Two letters are our own: `%H`, the headers as `kafka-console-consumer.sh` prints them, that is
+//! `name:value,...` or `NO_HEADERS`, and `%d`, the delivery count in a share group.
 
 use millrace_net::client::consumer::RecordView;
 
@@ -18,6 +18,7 @@ enum Piece {
     Topic,
     Partition,
     Offset,
+    DeliveryCount,
     Key,
     Value,
     Timestamp,
@@ -85,22 +86,26 @@ impl Format {
     }
 
     /// Adds `record` to `out`, formatted. If a deserializer fails, adds nothing and says why.
-    pub fn print(&self, record: &RecordView<'_>, out: &mut Vec<u8>) -> Result<(), String> {
+    pub fn print(&self, record: &RecordView<'_>, delivery_count: Option<i16>, out: &mut Vec<u8>) -> Result<(), String> {
         let start = out.len();
-        self.print_pieces(record, out).map_err(|reason| {
+        self.print_pieces(record, delivery_count, out).map_err(|reason| {
             out.truncate(start);
             let RecordView { topic, partition, offset, .. } = record;
             format!("cannot print offset {offset} of {topic}-{partition}: {reason}")
         })
     }
 
-    fn print_pieces(&self, record: &RecordView<'_>, out: &mut Vec<u8>) -> Result<(), String> {
+    fn print_pieces(&self, record: &RecordView<'_>, delivery_count: Option<i16>, out: &mut Vec<u8>) -> Result<(), String> {
         for piece in &self.pieces {
             match piece {
                 Piece::Text(text) => out.extend_from_slice(text),
                 Piece::Topic => out.extend_from_slice(record.topic.as_bytes()),
                 Piece::Partition => number(record.partition, out),
                 Piece::Offset => number(record.offset, out),
+Piece::DeliveryCount => match delivery_count {
+Some(count) => number(count, out),
+None => out.extend_from_slice(b"NOT_PRESENT"),
+},
                 Piece::Timestamp => number(record.timestamp_ms, out),
                 Piece::Key => self.field(self.deserializers.key, record.key, out)?,
                 Piece::Value => self.field(self.deserializers.value, record.value, out)?,
@@ -152,6 +157,7 @@ fn placeholder(letter: Option<char>) -> Outcome<Piece> {
         Some('t') => Piece::Topic,
         Some('p') => Piece::Partition,
         Some('o') => Piece::Offset,
+        Some('d') => Piece::DeliveryCount,
         Some('k') => Piece::Key,
         Some('v' | 's') => Piece::Value,
         Some('T') => Piece::Timestamp,
@@ -162,7 +168,7 @@ fn placeholder(letter: Option<char>) -> Outcome<Piece> {
         Some('%') => Piece::Text(b"%".to_vec()),
         Some(other) => {
             return Err(Failure::line(format!(
-                "--format: unknown placeholder %{other}; use %t %p %o %k %v %T %h %H %K %S or %%"
+                "--format: unknown placeholder %{other}; use %t %p %o %k %v %T %h %H %K %S %d or %%"
             )));
         }
         None => {
@@ -236,7 +242,7 @@ mod tests {
             headers: record.headers,
         };
         let mut out = Vec::new();
-        Format::parse(format, "NULL").expect("a good format").print(&view, &mut out).expect("raw");
+        Format::parse(format, "NULL").expect("a good format").print(&view, None, &mut out).expect("raw");
         String::from_utf8(out).expect("text")
     }
 

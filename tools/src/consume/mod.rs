@@ -8,6 +8,7 @@ mod fields;
 mod format;
 mod included;
 mod progress;
+mod share;
 mod start;
 
 use std::{
@@ -58,6 +59,8 @@ pub struct Consume {
     /// Join this consumer group and resume from its committed offsets
     #[arg(long, value_name = "ID")]
     group: Option<String>,
+    #[command(flatten)]
+    sharing: share::Sharing,
     /// Start at the earliest offset; with a group, only in partitions without a committed offset
     #[arg(long, conflicts_with = "offset")]
     from_beginning: bool,
@@ -96,6 +99,9 @@ impl Consume {
     /// Runs the command.
     pub fn run(self) -> Outcome {
         let format = self.fields.format()?;
+if self.sharing.share {
+return share::run(&self, &format);
+}
         let (config, security) = self.config()?;
         let start = self.start(config.auto_offset_reset);
         let has_group = config.group.group_id.is_some();
@@ -230,7 +236,7 @@ impl Consume {
         record: &RecordView<'_>,
         text: &mut Vec<u8>,
     ) -> Result<(), ClientError> {
-        match format.print(record, text) {
+        match format.print(record, None, text) {
             Err(reason) if self.skip_message_on_error => {
                 millrace_engine::notice!("millrace: {reason}; skipping the record");
                 Ok(())

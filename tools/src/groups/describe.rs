@@ -2,7 +2,7 @@
 
 use clap::Args;
 use millrace_net::client::{
-    admin::{Admin, GroupDescription, GroupMember},
+    admin::{Admin, GroupDescription, GroupDetails, GroupKind, GroupMember, MemberDetails, Tasks},
     group::Partitions,
 };
 
@@ -10,6 +10,7 @@ use super::{
     lag::{Ages, ages},
     rows::{Row, rows},
     scope::Scope,
+tables, kind::KindChoice,
 };
 use crate::{
     bootstrap::Administration,
@@ -19,13 +20,15 @@ use crate::{
     table::{NOTHING, Table, cell},
 };
 
-/// Print the offsets, lag and members of consumer groups
+/// Print the offsets, lag and members of groups
 #[derive(Debug, Args)]
 pub struct Describe {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]
     scope: Scope,
+    #[command(flatten)]
+    kind: KindChoice,
     #[command(flatten)]
     view: View,
     /// Also print each member's assignment and the leader epochs of offsets
@@ -59,28 +62,29 @@ impl Describe {
         let mut admin = self.administration.connect()?;
         let mut output = Output::new();
         let mut objects = Vec::new();
-        let ids = self.scope.ids(&mut admin)?;
+        let ids = self.scope.ids(&mut admin, self.kind)?;
         if ids.is_empty() && !self.json {
             millrace_engine::notice!(
-                "millrace: there are no consumer groups that you may describe"
+                "millrace: there are no {} groups that you may describe", self.kind.or_consumer().name()
             );
         }
         for id in ids {
-            let group = admin.describe_group(&id)?;
+            let details = admin.group_details(&id, self.kind.named())?;
+let group = &details.group;
             if self.json {
-                objects.push(self.object(&mut admin, &group)?);
+                objects.push(self.object(&mut admin, &details)?);
                 continue;
             }
-            say_state(&group);
-            let table = if self.view.members {
-                members_table(&group, self.verbose)
-            } else if self.view.state {
-                state_table(&group)
-            } else {
-                self.offsets_table(&mut admin, &group)?
+            say_state(group);
+            let table = match details.kind {
+                GroupKind::Consumer if self.view.members => members_table(group, self.verbose),
+                GroupKind::Consumer if self.view.state => state_table(group),
+                _ if self.view.members => tables::members(&details, self.verbose),
+                _ if self.view.state => tables::state(&details, self.verbose),
+                _ => self.offsets_table(&mut admin, &details)?,
             };
             if table.is_empty() {
-                self.say_why_empty(&group);
+                self.say_why_empty(group);
             } else {
                 table.print(&mut output)?;
             }
@@ -106,9 +110,12 @@ impl Describe {
         if self.time_lag { ages(&self.administration, rows) } else { Ok(Ages::new()) }
     }
 
-    fn offsets_table(&self, admin: &mut Admin, group: &GroupDescription) -> Outcome<Table> {
-        let rows = rows(admin, group)?;
+    fn offsets_table(&self, admin: &mut Admin, details: &GroupDetails) -> Outcome<Table> {
+        let (group, rows) = (&details.group, rows(admin, details)?);
         let ages = self.ages(&rows)?;
+        if details.kind != GroupKind::Consumer {
+            return Ok(tables::offsets(details, &rows, self.time_lag.then_some(&ages), self.verbose));
+        }
         let mut columns = vec![("GROUP", 15), ("TOPIC", 15), ("PARTITION", 10)];
         columns.extend(self.verbose.then_some(("LEADER-EPOCH", 15)));
         columns.extend([("CURRENT-OFFSET", 15), ("LOG-END-OFFSET", 15), ("LAG", 15)]);
@@ -122,7 +129,7 @@ impl Describe {
             let mut cells =
                 vec![group.group_id.clone(), row.topic.to_string(), row.partition.to_string()];
             cells.extend(self.verbose.then(|| cell(row.leader_epoch)));
-            cells.extend([cell(row.offset), cell(row.end), cell(row.lag())]);
+            cells.extend([cell(row.offset), cell(row.end), cell(row.lag)]);
             cells.extend(self.time_lag.then(|| cell(ages.get(&place))));
             cells.push(of_member(|it| &it.member_id));
             cells.push(of_member(|it| &it.host));
@@ -132,8 +139,8 @@ impl Describe {
         Ok(table)
     }
 
-    fn object(&self, admin: &mut Admin, group: &GroupDescription) -> Outcome<Json> {
-        let rows = rows(admin, group)?;
+    fn object(&self, admin: &mut Admin, details: &GroupDetails) -> Outcome<Json> {
+        let (group, rows) = (&details.group, rows(admin, details)?);
         let ages = self.ages(&rows)?;
         let offset = |row: &Row| {
             let member = row.member.and_then(|at| group.members.get(at));
@@ -142,7 +149,7 @@ impl Describe {
                 ("partition", row.partition.into()),
                 ("offset", row.offset.into()),
                 ("log_end_offset", row.end.into()),
-                ("lag", row.lag().into()),
+                ("lag", row.lag.into()),
                 ("member", member.map(|it| it.member_id.as_str()).into()),
             ];
             if self.time_lag {
@@ -152,7 +159,9 @@ impl Describe {
             Json::Object(fields)
         };
         let coordinator = &group.coordinator;
-        Ok(Json::Object(vec![
+        let is_streams = details.kind == GroupKind::Streams;
+        let member = |it: &GroupMember| member_object(it, details.members.get(&it.member_id).filter(|_| is_streams));
+        let mut fields = vec![
             ("group", group.group_id.as_str().into()),
             ("state", group.state.as_str().into()),
             ("assignment_strategy", group.assignor.as_str().into()),
@@ -164,22 +173,39 @@ impl Describe {
                     ("port", coordinator.port.into()),
                 ]),
             ),
-            ("members", group.members.iter().map(member_object).collect()),
+            ("members", group.members.iter().map(member).collect()),
             ("offsets", rows.iter().map(offset).collect()),
-        ]))
+        ];
+        if details.kind != GroupKind::Consumer {
+            fields.push(("type", details.kind.name().into()));
+        }
+        Ok(Json::Object(fields))
     }
 }
 
-fn member_object(member: &GroupMember) -> Json {
+fn member_object(member: &GroupMember, streams: Option<&MemberDetails>) -> Json {
     let partition = |(topic, partition): &(std::sync::Arc<str>, i32)| {
         Json::Object(vec![("topic", (&**topic).into()), ("partition", (*partition).into())])
     };
-    Json::Object(vec![
+    let mut fields = vec![
         ("id", member.member_id.as_str().into()),
         ("instance_id", member.instance_id.as_deref().into()),
         ("client_id", member.client_id.as_str().into()),
         ("host", member.host.as_str().into()),
         ("partitions", member.partitions.iter().map(partition).collect()),
+    ];
+    if let Some(streams) = streams {
+        fields.push(("process_id", streams.process_id.as_str().into()));
+        fields.push(("tasks", streams.tasks.iter().map(tasks_object).collect()));
+    }
+    Json::Object(fields)
+}
+
+fn tasks_object(tasks: &Tasks) -> Json {
+    Json::Object(vec![
+        ("role", tasks.role.into()),
+        ("subtopology", tasks.subtopology.as_str().into()),
+        ("partitions", tasks.partitions.iter().copied().map(Json::from).collect()),
     ])
 }
 

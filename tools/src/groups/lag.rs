@@ -19,7 +19,7 @@ pub fn ages(administration: &Administration, rows: &[Row]) -> Outcome<Ages> {
     let mut behind = BTreeMap::new();
     for row in rows {
         let place = (row.topic.clone(), row.partition);
-        match (row.lag(), row.offset) {
+        match (row.lag, row.offset) {
             (Some(0), _) => {
                 ages.insert(place, 0);
             }

@@ -1,21 +1,25 @@
 //! `millrace groups list`.
 
 use clap::Args;
+use millrace_net::client::admin::{GroupKind, GroupListing};
 
-use super::scope::is_of_consumers;
+use super::kind::KindChoice;
 use crate::{
     bootstrap::Administration, failure::Outcome, json::Json, output::Output, table::Table,
 };
 
-/// List consumer groups
+/// List consumer, share or streams groups
 #[derive(Debug, Args)]
 pub struct List {
     #[command(flatten)]
     administration: Administration,
+    #[command(flatten)]
+    choice: KindChoice,
     /// Print each group's state; with a comma-separated list, only groups in those states
     #[arg(long, value_name = "STATE", num_args = 0..=1, default_missing_value = "")]
     state: Option<String>,
-    /// Print each group's type, classic or consumer; with a list, only groups of those types
+    /// Print each group's type; with a list of classic, consumer, share or streams, only groups of
+    /// those types
     #[arg(long = "type", value_name = "TYPE", num_args = 0..=1, default_missing_value = "")]
     kind: Option<String>,
     /// Include non-consumer groups and print the protocol type; with a list such as
@@ -28,17 +32,29 @@ pub struct List {
 }
 
 impl List {
+    /// Whether `group` is listed, unless a list of states, types or protocols excludes it.
+    fn includes(&self, group: &GroupListing) -> bool {
+        let has_types = self.kind.as_ref().is_some_and(|types| !types.is_empty());
+        let is_added = self.protocol.is_some() || has_types && group.kind() != GroupKind::Consumer;
+        self.choice.lists(group) || self.choice.named().is_none() && is_added
+    }
+
     pub(super) fn run(self) -> Outcome {
         let groups = self.administration.connect()?.list_groups()?;
+        let is_omitted = |it: &GroupListing| it.kind() != GroupKind::Consumer && !self.includes(it);
+        if self.choice.named().is_none() && groups.iter().any(is_omitted) && Output::new().is_watched() {
+            millrace_engine::notice!("millrace: there are also share or streams groups; `millrace groups list --protocol` \
+                 lists all");
+        }
         let groups: Vec<_> = groups
             .into_iter()
-            .filter(|group| self.protocol.is_some() || is_of_consumers(group))
+            .filter(|group| self.includes(group))
             .filter(|group| is_wanted(self.protocol.as_deref(), &group.protocol_type))
             .filter(|group| is_wanted(self.state.as_deref(), &group.state))
             .filter(|group| is_wanted(self.kind.as_deref(), &group.group_type))
             .collect();
         if self.json {
-            let object = |group: &millrace_net::client::admin::GroupListing| {
+            let object = |group: &GroupListing| {
                 Json::Object(vec![
                     ("group", group.group_id.as_str().into()),
                     ("state", group.state.as_str().into()),

@@ -1,9 +1,10 @@
-//! `millrace groups`: what `kafka-consumer-groups.sh` does.
+//! `millrace groups`: what Kafka's scripts for consumer, share and streams groups do.
 
 mod delete;
 mod delete_offsets;
 mod describe;
 mod iso8601;
+mod kind;
 mod lag;
 mod list;
 mod plan;
@@ -11,6 +12,8 @@ mod remove_members;
 mod reset;
 mod rows;
 mod scope;
+mod tables;
+mod topology;
 
 use clap::Subcommand;
 pub use iso8601::now_ms;
@@ -20,13 +23,13 @@ use crate::failure::Outcome;
 /// The actions on groups.
 #[derive(Debug, Subcommand)]
 pub enum Groups {
-    /// List consumer groups
+    /// List consumer, share or streams groups
     #[command(visible_alias = "--list")]
     List(list::List),
-    /// Print the offsets, lag and members of consumer groups
+    /// Print the offsets, lag and members of groups
     #[command(visible_alias = "--describe")]
     Describe(describe::Describe),
-    /// Delete empty consumer groups and their committed offsets
+    /// Delete empty groups and their committed offsets
     #[command(visible_alias = "--delete")]
     Delete(delete::Delete),
     /// Delete a group's committed offsets for some topics

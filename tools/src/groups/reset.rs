@@ -7,7 +7,7 @@ use std::{
 
 use clap::Args;
 use millrace_net::client::{
-    admin::{Admin, OffsetSpec},
+    admin::{Admin, GroupKind, OffsetSpec},
     group::{Committed, Offsets, Partitions},
 };
 
@@ -15,6 +15,7 @@ use super::{
     iso8601::{now_ms, parse_duration, parse_time},
     plan::{self, Plan, TargetOffsets},
     scope::Scope,
+kind::KindChoice, topology::{InternalTopics, delete_topics, input_partitions},
 };
 use crate::{
     bootstrap::Administration,
@@ -34,6 +35,10 @@ pub struct ResetOffsets {
     administration: Administration,
     #[command(flatten)]
     scope: Scope,
+    #[command(flatten)]
+    kind: KindChoice,
+    #[command(flatten)]
+    internal_topics: InternalTopics,
     #[command(flatten)]
     topics: Topics,
     #[command(flatten)]
@@ -58,11 +63,14 @@ pub struct ResetOffsets {
 struct Topics {
     /// A topic, optionally with partitions; may be repeated
     #[arg(long, value_name = "TOPIC[:0,1]")]
-    #[arg(required_unless_present_any = ["all_topics", "from_file"])]
+    #[arg(required_unless_present_any = ["all_topics", "all_input_topics", "from_file"])]
     topic: Vec<String>,
     /// All topics for which the group has committed offsets
     #[arg(long)]
     all_topics: bool,
+    /// All input topics of a streams group
+    #[arg(long, conflicts_with = "from_file")]
+    all_input_topics: bool,
 }
 
 /// To where.
@@ -99,13 +107,16 @@ struct Target {
 impl ResetOffsets {
     pub(super) fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
-        let groups = self.scope.ids(&mut admin)?;
+        let groups = self.scope.ids(&mut admin, self.kind)?;
         let plan = match &self.target.from_file {
             Some(path) => self.plan_of_file(&mut admin, &groups, path)?,
             None => self.plan_of_flags(&mut admin, groups)?,
         };
+        let internal = plan.keys().map(|group| self.internal_topics.of(&mut admin, group));
+        let internal = internal.collect::<Outcome<Vec<_>>>()?.concat();
         if self.execute {
-            plan.iter().try_for_each(|(group, places)| commit(&mut admin, group, places))?;
+            plan.iter().try_for_each(|(group, places)| commit(&mut admin, group, self.kind, places))?;
+delete_topics(&mut admin, &internal)?;
         } else if !self.dry_run {
             millrace_engine::notice!(
                 "millrace: this is a dry run; add --execute to commit these offsets"
@@ -153,14 +164,17 @@ impl ResetOffsets {
     fn plan_of_flags(&self, admin: &mut Admin, groups: Vec<String>) -> Outcome<Plan> {
         let mut plan = Plan::new();
         for group in groups {
-            refuse_members(admin, &group)?;
-            let committed = admin.group_offsets(&group)?;
+            let kind = inactive_kind(admin, &group, self.kind)?;
+            let progress = admin.group_progress(&group, kind)?;
+let committed = progress.offsets();
             let wanted = if self.topics.all_topics {
                 committed.keys().cloned().collect()
+} else if self.topics.all_input_topics {
+input_partitions(admin, &group)?
             } else {
                 partitions(admin, &self.topics.topic)?
             };
-            plan.insert(group, self.target.places(admin, &wanted, &committed)?);
+            plan.insert(group, self.target.places(admin, &wanted, committed)?);
         }
         Ok(plan)
     }
@@ -198,7 +212,7 @@ impl ResetOffsets {
             );
         }
         for (group, places) in &mut plan {
-            refuse_members(admin, group)?;
+            inactive_kind(admin, group, self.kind)?;
             let wanted = places.keys().cloned().collect();
             let first = listed(admin, &wanted, OffsetSpec::Earliest)?;
             let last = listed(admin, &wanted, OffsetSpec::Latest)?;
@@ -210,10 +224,14 @@ impl ResetOffsets {
     }
 }
 
-fn commit(admin: &mut Admin, group: &str, places: &TargetOffsets) -> Outcome {
+fn commit(admin: &mut Admin, group: &str, choice: KindChoice, places: &TargetOffsets) -> Outcome {
     let offsets: Offsets =
         places.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect();
-    match admin.alter_group_offsets(group, &offsets)?.into_iter().next() {
+    let refused = match inactive_kind(admin, group, choice)? {
+        GroupKind::Share => admin.alter_share_offsets(group, &offsets)?,
+        _ => admin.alter_group_offsets(group, &offsets)?,
+    };
+    match refused.into_iter().next() {
         None => Ok(()),
         Some(((topic, partition), error)) => {
             Err(error.during(&format!("group {group}: {topic}-{partition}")).into())
@@ -221,16 +239,15 @@ fn commit(admin: &mut Admin, group: &str, places: &TargetOffsets) -> Outcome {
     }
 }
 
-/// Fails if the group has active members, which would ignore the reset. An unknown group is
-/// allowed: the reset creates it.
-fn refuse_members(admin: &mut Admin, group: &str) -> Outcome {
-    match admin.describe_group(group) {
-        Err(error) if error.is_unknown_group() => Ok(()),
-        Err(error) => Err(error.into()),
-        Ok(described) if described.members.is_empty() => Ok(()),
-        Ok(described) => Err(Failure::line(format!(
+/// The kind of `group`. Fails if it has active members, which would ignore the reset. An unknown
+/// group is allowed: the reset creates it.
+fn inactive_kind(admin: &mut Admin, group: &str, choice: KindChoice) -> Outcome<GroupKind> {
+    match choice.find(admin, group)? {
+        None => Ok(choice.or_consumer()),
+        Some(found) if found.group.members.is_empty() => Ok(found.kind),
+        Some(found) => Err(Failure::line(format!(
             "group {group} has active members (state {}); stop them first",
-            described.state
+            found.group.state
         ))),
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_net::client::{
-    admin::{Admin, GroupDescription, GroupMember, OffsetSpec},
+    admin::{Admin, GroupDetails, GroupKind, GroupMember, OffsetSpec},
     group::Partitions,
 };
 
@@ -24,22 +24,18 @@ pub struct Row {
     pub offset: Option<i64>,
     /// Behind the last record; `None` where nobody leads the partition, or it is gone.
     pub end: Option<i64>,
+    /// Records that are not read yet.
+    pub lag: Option<i64>,
     /// Who reads it: the index of the member.
     pub member: Option<usize>,
 }
 
-impl Row {
-    /// Records that are not read yet.
-    pub fn lag(&self) -> Option<i64> {
-        // Deleted records, and a topic made anew, leave offsets beyond the end.
-        Some((self.end? - self.offset?).max(0))
-    }
-}
-
 /// The partitions that members read, those who have most first, and then those that the group has
 /// offsets of and nobody reads.
-pub fn rows(admin: &mut Admin, group: &GroupDescription) -> Outcome<Vec<Row>> {
-    let committed = admin.group_offsets(&group.group_id)?;
+pub fn rows(admin: &mut Admin, details: &GroupDetails) -> Outcome<Vec<Row>> {
+    let group = &details.group;
+    let progress = admin.group_progress(&group.group_id, details.kind)?;
+    let committed = progress.offsets();
     let mut members: Vec<(usize, &GroupMember)> = group.members.iter().enumerate().collect();
     members.sort_by_key(|(_, member)| std::cmp::Reverse(member.partitions.len()));
     let mut places: Vec<(PartitionKey, Option<usize>)> = Vec::new();
@@ -50,37 +46,23 @@ pub fn rows(admin: &mut Admin, group: &GroupDescription) -> Outcome<Vec<Row>> {
     let unread = committed.keys().filter(|place| !assigned.contains(*place));
     places.extend(unread.map(|place| (place.clone(), None)));
     let all: Partitions = places.iter().map(|(place, _)| place.clone()).collect();
+    if details.kind == GroupKind::Share {
+        // A partition may have several members.
+        places = all.iter().map(|place| (place.clone(), None)).collect();
+    }
     let ends = admin.list_offsets_of(&all, OffsetSpec::Latest)?;
     let row = |(place, member): (PartitionKey, Option<usize>)| {
         let of_group = committed.get(&place);
+let end = ends.get(&place).and_then(|it| it.as_ref().ok()).map(|it| it.offset);
         Row {
             leader_epoch: of_group.map(|it| it.leader_epoch).filter(|epoch| *epoch >= 0),
             offset: of_group.map(|it| it.offset),
-            end: ends.get(&place).and_then(|it| it.as_ref().ok()).map(|it| it.offset),
+            end,
+lag: progress.lag(&place, end),
             topic: place.0,
             partition: place.1,
             member,
         }
     };
     Ok(places.into_iter().map(row).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lag_is_what_is_left_to_read() {
-        let row = |offset, end| Row {
-            topic: "t".into(),
-            partition: 0,
-            leader_epoch: None,
-            offset,
-            end,
-            member: None,
-        };
-        assert_eq!(row(Some(3), Some(10)).lag(), Some(7));
-        assert_eq!(row(Some(12), Some(10)).lag(), Some(0));
-        assert_eq!((row(None, Some(10)).lag(), row(Some(3), None).lag()), (None, None));
-    }
 }

@@ -1,8 +1,9 @@
 //! Which groups.
 
 use clap::Args;
-use millrace_net::client::admin::{Admin, GroupListing};
+use millrace_net::client::admin::Admin;
 
+use super::kind::KindChoice;
 use crate::failure::Outcome;
 
 /// Which groups; one of the two has to be given.
@@ -12,7 +13,7 @@ pub struct Scope {
     /// Group ID; may be repeated
     #[arg(long, value_name = "ID")]
     group: Vec<String>,
-    /// All consumer groups
+    /// All consumer groups, or all of --share or --streams
     #[arg(long)]
     all_groups: bool,
 }
@@ -32,17 +33,11 @@ impl Scope {
     }
 
     /// Their ids.
-    pub fn ids(&self, admin: &mut Admin) -> Outcome<Vec<String>> {
+    pub fn ids(&self, admin: &mut Admin, kind: KindChoice) -> Outcome<Vec<String>> {
         if !self.all_groups {
             return Ok(self.group.clone());
         }
-        let groups = admin.list_groups()?.into_iter().filter(is_of_consumers);
+        let groups = admin.list_groups()?.into_iter().filter(|it| kind.lists(it));
         Ok(groups.map(|group| group.group_id).collect())
     }
-}
-
-/// Whether a group is one of consumers, or only has offsets, which tools and consumers without
-/// members make. Kafka Connect and others have groups of their own kinds.
-pub fn is_of_consumers(group: &GroupListing) -> bool {
-    matches!(group.protocol_type.as_str(), "consumer" | "")
 }

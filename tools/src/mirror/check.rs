@@ -7,7 +7,7 @@ use millrace_engine::types::TopicId;
 use millrace_net::{
     client::{
         admin::{
-            Admin, MirrorSupport, MirroredTopic,
+            Admin, GroupKind, MirrorSupport, MirroredTopic,
             Operation::{
                 self, Alter, AlterConfigs, ClusterAction, Create, Describe, DescribeConfigs, Read,
                 Write,
@@ -266,13 +266,12 @@ impl Report {
     }
 
     fn add_groups(&mut self, source: &mut Admin, target: &mut Admin, names: &[&str]) -> Result<()> {
-        for group in source.list_groups()? {
-            let effect = match group.group_type.to_ascii_lowercase().as_str() {
-                "share" => "is a share group, which Millrace does not support",
-                "streams" => "must use group.protocol=classic on Millrace",
-                _ => continue,
-            };
-            self.warnings.push(format!("group {} {effect}", group.group_id));
+        for group in source.list_groups()?.iter().filter(|it| it.kind() == GroupKind::Share) {
+            self.warnings.push(format!(
+                "group {} is a share group, whose state is not copied; set its start offsets with \
+                 `millrace groups reset-offsets --share`",
+                group.group_id
+            ));
         }
         let (groups, own) = (source.survey_groups(false)?, notes::TOPIC.to_owned());
         let hidden = groups

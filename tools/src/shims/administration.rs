@@ -19,7 +19,10 @@ pub const CLIENT: &[Flag] = &[
 pub const TOOLS: &[Tool] = &[
     TOPICS,
     CONFIGS,
+    CLIENT_METRICS,
     CONSUMER_GROUPS,
+    SHARE_GROUPS,
+    STREAMS_GROUPS,
     GROUPS,
     GET_OFFSETS,
     DELETE_RECORDS,
@@ -87,10 +90,7 @@ const CONFIGS: Tool = Tool {
             switch("client-defaults"),
             same("ip"),
             switch("ip-defaults"),
-            refused_value(
-                "client-metrics",
-                "omit it; Millrace does not collect client metrics yet",
-            ),
+            same("client-metrics"),
             same("add-config"),
             same("add-config-file"),
             same("delete-config"),
@@ -123,45 +123,38 @@ fn entities(flags: Vec<String>) -> Result<Vec<String>, String> {
     Ok(others.chain(flags_of).collect())
 }
 
+const CLIENT_METRICS: Tool = Tool {
+    name: "kafka-client-metrics",
+    command: &["configs", "client-metrics"],
+    flags: &[CLIENT, &[chooses("list", &["list"]), chooses("describe", &["describe"]), chooses("alter", &["alter"]), chooses("delete", &["delete"]), same("name"), switch("generate-name"), same("metrics"), same("interval"), same("match")]],
+    ..PLAIN
+};
+
+/// What the tools for all three kinds of group take.
+const ANY_GROUP: &[Flag] = &[chooses("list", &["list"]),chooses("describe", &["describe"]),chooses("delete", &["delete"]),chooses("delete-offsets", &["delete-offsets"]),chooses("reset-offsets", &["reset-offsets"]),same("group"), switch("all-groups"), perhaps("state", "state"),switch("members"),switch("offsets"),switch("verbose"),switch("dry-run"),switch("execute"),switch("to-earliest"),switch("to-latest"),switch("to-current"),same("to-offset"), same("to-datetime"), same("by-duration"), same("shift-by"), renamed("timeout", "timeout-ms"), switch("export"), same("from-file")];
+
 const CONSUMER_GROUPS: Tool = Tool {
     name: "kafka-consumer-groups",
     command: &["groups"],
-    flags: &[
-        CLIENT,
-        &[
-            chooses("list", &["list"]),
-            chooses("describe", &["describe"]),
-            chooses("delete", &["delete"]),
-            chooses("delete-offsets", &["delete-offsets"]),
-            chooses("reset-offsets", &["reset-offsets"]),
-            holds("new-consumer"),
-            same("group"),
-            switch("all-groups"),
-            same("topic"),
-            switch("all-topics"),
-            perhaps("state", "state"),
-            perhaps("type", "type"),
-            switch("members"),
-            switch("offsets"),
-            switch("verbose"),
-            switch("dry-run"),
-            switch("execute"),
-            switch("to-earliest"),
-            switch("to-latest"),
-            switch("to-current"),
-            same("to-offset"),
-            same("to-datetime"),
-            same("by-duration"),
-            same("shift-by"),
-            renamed("timeout", "timeout-ms"),
-            switch("export"),
-            same("from-file"),
-            refused_value(
-                "validate-regex",
-                "use `kafka-topics --list --topic REGEX` to see what a pattern matches",
-            ),
-        ],
-    ],
+    flags: &[CLIENT, ANY_GROUP, &[holds("new-consumer"), same("topic"), switch("all-topics"), perhaps("type", "type"),
+        refused_value("validate-regex", "use `kafka-topics --list --topic REGEX` to see what a pattern matches")]],
+    ..PLAIN
+};
+
+const SHARE_GROUPS: Tool = Tool {
+    name: "kafka-share-groups",
+    command: &["groups"],
+    flags: &[CLIENT, ANY_GROUP, &[same("topic"), switch("all-topics")]],
+    adds: &["--share"],
+    ..PLAIN
+};
+
+const STREAMS_GROUPS: Tool = Tool {
+    name: "kafka-streams-groups",
+    command: &["groups"],
+    flags: &[CLIENT, ANY_GROUP, &[renamed("input-topic", "topic"), switch("all-input-topics"), same("delete-internal-topic"), switch("delete-all-internal-topics"),
+        refused("topology", "print Topology.describe() in the application")]],
+    adds: &["--streams"],
     ..PLAIN
 };
 
@@ -180,7 +173,7 @@ const GROUPS: Tool = Tool {
                 takes: Takes::Nothing,
                 effect: Effect::Becomes(|_| Ok(vec!["--protocol=consumer,".to_owned()])),
             },
-            refused("share", "omit it; Millrace has no share groups yet"),
+            switch("share"), switch("streams"),
         ],
     ],
     adds: &["--type", "--protocol"],

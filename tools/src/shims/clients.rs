@@ -7,7 +7,7 @@ use super::tool::{
 
 /// All of them.
 pub const TOOLS: &[Tool] =
-    &[CONSOLE_PRODUCER, CONSOLE_CONSUMER, PRODUCER_PERF_TEST, CONSUMER_PERF_TEST];
+    &[CONSOLE_PRODUCER, CONSOLE_CONSUMER, CONSOLE_SHARE_CONSUMER, PRODUCER_PERF_TEST, CONSUMER_PERF_TEST, SHARE_CONSUMER_PERF_TEST];
 
 /// Which cluster, under names old and new.
 const SERVERS: &[Flag] = &[
@@ -20,6 +20,7 @@ const SERVERS: &[Flag] = &[
 ];
 
 const BUFFERS: &str = "the kernel sizes the socket buffers";
+const QUEUE: &str = "this script sums up one consumer; for more, use `millrace bench run queue`";
 const THREADS: &str = "one thread reads, as in Kafka since 2.0";
 
 const CONSOLE_PRODUCER: Tool = Tool {
@@ -54,36 +55,26 @@ const CONSOLE_PRODUCER: Tool = Tool {
     ..PLAIN
 };
 
+/// What both console consumers take.
+const PRINTING: &[Flag] = &[same("topic"), same("group"), same("max-messages"), same("timeout-ms"), same("consumer-property"),
+    renamed("command-property", "consumer-property"), same("property"), renamed("formatter-property", "property"), same("formatter-config"),
+    Flag { name: "formatter", takes: Takes::Value, effect: Effect::Becomes(formatter) },
+    sets("key-deserializer", "property", "key.deserializer"), sets("value-deserializer", "property", "value.deserializer"),
+    refused("enable-systest-events", "omit it; it exists only for Kafka's system tests")];
+
 const CONSOLE_CONSUMER: Tool = Tool {
     name: "kafka-console-consumer",
     command: &["consume"],
-    flags: &[
-        SERVERS,
-        &[
-            same("topic"),
-            same("include"),
-            renamed("whitelist", "include"),
-            same("partition"),
-            same("offset"),
-            same("group"),
-            switch("from-beginning"),
-            same("max-messages"),
-            same("timeout-ms"),
-            same("isolation-level"),
-            same("consumer-property"),
-            renamed("command-property", "consumer-property"),
-            same("property"),
-            renamed("formatter-property", "property"),
-            same("formatter-config"),
-            Flag { name: "formatter", takes: Takes::Value, effect: Effect::Becomes(formatter) },
-            sets("key-deserializer", "property", "key.deserializer"),
-            sets("value-deserializer", "property", "value.deserializer"),
-            switch("skip-message-on-error"),
-            holds("new-consumer"),
-            refused("enable-systest-events", "omit it; it exists only for Kafka's system tests"),
-        ],
-    ],
+    flags: &[SERVERS, PRINTING, &[same("include"), renamed("whitelist", "include"), same("partition"), same("offset"), switch("from-beginning"), same("isolation-level"), switch("skip-message-on-error"), holds("new-consumer")]],
     adds: &["--count"],
+    ..PLAIN
+};
+
+const CONSOLE_SHARE_CONSUMER: Tool = Tool {
+    name: "kafka-console-share-consumer",
+    command: &["consume"],
+    flags: &[SERVERS, PRINTING, &[renamed("consumer-config", "command-config"), switch("release"), switch("reject"), switch("reject-message-on-error")]],
+    adds: &["--share", "--count"],
     ..PLAIN
 };
 
@@ -115,38 +106,38 @@ const PRODUCER_PERF_TEST: Tool = Tool {
 
 const PROPERTY: Effect = Effect::Becomes(property);
 
+/// What the perf tests of both consumers take.
+const READING: &[Flag] = &[same("topic"), same("group"), renamed("num-records", "records"), renamed("messages", "records"), renamed("timeout", "wait-ms"),
+    renamed("command-property", "consumer-property"), switch("hide-header"), ignored("socket-buffer-size", BUFFERS),
+    refused_value("date-format", "omit it; times are printed in the default format, in UTC"), same("reporting-interval"), switch("print-metrics")];
+
 const CONSUMER_PERF_TEST: Tool = Tool {
     name: "kafka-consumer-perf-test",
     command: &["bench", "load"],
-    flags: &[
-        SERVERS,
-        &[
-            same("topic"),
-            refused_value("include", "use --topic; this tool reads one topic at a time"),
-            renamed("num-records", "records"),
-            renamed("messages", "records"),
-            renamed("timeout", "wait-ms"),
-            sets("fetch-size", "consumer-property", "max.partition.fetch.bytes"),
-            renamed("command-property", "consumer-property"),
-            switch("hide-header"),
-            same("group"),
-            switch("from-latest"),
-            ignored("socket-buffer-size", BUFFERS),
-            refused_value(
-                "date-format",
-                "omit it; times are printed in the default format, in UTC",
-            ),
-            same("reporting-interval"),
-            switch("show-detailed-stats"),
-            holds("new-consumer"),
-            ignored("threads", THREADS),
-            ignored("num-fetch-threads", THREADS),
-            switch("print-metrics"),
-        ],
-    ],
+    flags: &[SERVERS, READING, &[refused_value("include", "use --topic; this tool reads one topic at a time"),
+        sets("fetch-size", "consumer-property", "max.partition.fetch.bytes"), switch("from-latest"), switch("show-detailed-stats"), holds("new-consumer"),
+        ignored("threads", THREADS), ignored("num-fetch-threads", THREADS)]],
     adds: &["--mode=consume", "--as-kafka", "--partitions=-1", "--wait-ms=10000"],
     ..PLAIN
 };
+
+const SHARE_CONSUMER_PERF_TEST: Tool = Tool {
+    name: "kafka-share-consumer-perf-test",
+    command: &["bench", "load"],
+    flags: &[SERVERS, READING, &[sets("fetch-size", "consumer-property", "fetch.max.bytes"),
+        Flag { name: "threads", takes: Takes::Value, effect: Effect::Becomes(one_thread) },
+        refused("show-detailed-stats", QUEUE), refused("show-consumer-stats", QUEUE)]],
+    adds: CONSUMER_PERF_TEST.adds,
+    review: |mut flags| {
+        flags.push("--consumer-property=group.protocol=share".to_owned());
+        Ok(flags)
+    },
+    ..PLAIN
+};
+
+fn one_thread(count: &str) -> Result<Vec<String>, String> {
+    if count == "1" { Ok(Vec::new()) } else { Err(QUEUE.to_owned()) }
+}
 
 /// A reader of lines is a class of Java; the one that Kafka has is how we read them.
 fn reader(class: &str) -> Result<Vec<String>, String> {

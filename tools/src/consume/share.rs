@@ -1,0 +1,129 @@
+//! `millrace consume --share`. A record is acknowledged only after it has been written out.
+
+use std::{
+    sync::atomic::Ordering,
+    time::{Duration, Instant},
+};
+
+use clap::Args;
+use millrace_engine::notice;
+use millrace_net::client::{
+    admin::Admin,
+    share::{Acknowledgement, ShareConfig, ShareConsumer},
+};
+
+use super::{Consume, POLL_MS, format::Format};
+use crate::{
+    bootstrap::{DEFAULT_SERVERS, report_retry},
+    failure::{Failure, Outcome},
+    output::Output,
+    places::partitions,
+    signal,
+};
+
+/// That of Kafka's tool.
+const DEFAULT_GROUP: &str = "console-share-consumer";
+
+/// The flags for share groups.
+#[derive(Debug, Args)]
+pub struct Sharing {
+    /// Join --group as a share group, and accept each record after printing it [default group:
+    /// console-share-consumer]
+    #[arg(long, conflicts_with_all = ["include", "partition", "offset", "exit_at_end"])]
+    #[arg(conflicts_with = "skip_message_on_error")]
+    pub(super) share: bool,
+    /// With --share, release each record instead, so that it is delivered again
+    #[arg(long, requires = "share", conflicts_with = "reject")]
+    release: bool,
+    /// With --share, reject each record instead
+    #[arg(long, requires = "share")]
+    reject: bool,
+    /// With --share, reject a record that a deserializer cannot read, instead of stopping
+    #[arg(long, requires = "share")]
+    reject_message_on_error: bool,
+}
+
+/// Runs the command.
+pub fn run(command: &Consume, format: &Format) -> Outcome {
+    let (mut consumer, fetch_records) = connect(command)?;
+    let stop = signal::flag()
+        .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
+    let wanted = command.max_messages.flatten().unwrap_or(u64::MAX);
+    let idle_limit = command.timeout_ms.flatten().map_or(Duration::MAX, Duration::from_millis);
+    let (mut left, mut last_record, mut outcome) = (wanted, Instant::now(), Ok(()));
+    while left > 0 && outcome.is_ok() && !stop.load(Ordering::Relaxed) {
+        let before = left;
+        consumer.set_max_poll_records(fetch_records.min(left.try_into().unwrap_or(i32::MAX)));
+        outcome = command.sharing.print_next(&mut consumer, format, &mut left);
+        if left < before {
+            last_record = Instant::now();
+        } else if last_record.elapsed() >= idle_limit {
+            break;
+        }
+    }
+    if command.count {
+        notice!("Processed a total of {} messages", wanted - left);
+    }
+    consumer.close()?;
+    outcome
+}
+
+/// Returns the consumer and its `max.poll.records`.
+fn connect(command: &Consume) -> Outcome<(ShareConsumer, i32)> {
+    if command.from_beginning {
+        return Err(Failure::line(
+            "a share group has one start for all members; instead of --from-beginning, run \
+             `millrace groups reset-offsets GROUP TOPIC --share --to-earliest --execute`",
+        ));
+    }
+    let mut config = ShareConfig::new(DEFAULT_SERVERS, DEFAULT_GROUP);
+    // A record that is fetched and not printed would lose one of its delivery attempts.
+    config.limits_records = command.max_messages.flatten().is_some();
+    let properties = ("--consumer-property", &command.consumer_property[..]);
+    let file = command.command_config.as_deref();
+    let security = command.bootstrap.configure(&mut config, file, properties)?;
+    command.group.iter().try_for_each(|it| config.set("group.id", it))?;
+    command.isolation_level.iter().try_for_each(|it| config.set("isolation.level", it))?;
+    // A group would wait for a misspelled topic for ever.
+    let mut admin = Admin::connect_secured(config.client.clone(), &security)?;
+    partitions(&mut admin, command.topic.as_slice())?;
+    let (topic, fetch_records) = (command.topic.as_deref(), config.max_poll_records);
+    let mut consumer = ShareConsumer::connect_secured(config, topic.as_slice(), &security)?;
+    consumer.on_long_retry(report_retry);
+    Ok((consumer, fetch_records))
+}
+
+impl Sharing {
+    /// Prints and acknowledges the records of one poll, at most `left`.
+    fn print_next(&self, consumer: &mut ShareConsumer, format: &Format, left: &mut u64) -> Outcome {
+        let (mut text, mut handled, mut outcome) = (Vec::new(), Vec::new(), Ok(()));
+        consumer.poll_each(Duration::from_millis(POLL_MS), &mut |record, delivery| {
+            if *left == 0 || outcome.is_err() {
+                return;
+            }
+            let acknowledgement = match format.print(record, Some(delivery.count()), &mut text) {
+                Ok(()) if self.release => Acknowledgement::Release,
+                Ok(()) if self.reject => Acknowledgement::Reject,
+                Ok(()) => Acknowledgement::Accept,
+                Err(reason) if self.reject_message_on_error => {
+                    notice!("millrace: {reason}; rejecting the record");
+                    Acknowledgement::Reject
+                }
+                Err(reason) => {
+                    let advice = "choose another deserializer, or pass --reject-message-on-error";
+                    outcome = Err(Failure::line(format!("{reason}; {advice}")));
+                    return;
+                }
+            };
+            handled.push((delivery, acknowledgement));
+            *left -= 1;
+        })?;
+        let mut output = Output::new();
+        output.bytes(&text).and_then(|()| output.flush())?;
+        handled.iter().for_each(|(delivery, it)| consumer.acknowledge(delivery, *it));
+        for ((topic, partition), error) in consumer.commit() {
+            notice!("millrace: printed records of {topic}-{partition} may come again: {error}");
+        }
+        outcome
+    }
+}
