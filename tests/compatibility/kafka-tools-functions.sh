@@ -16,6 +16,10 @@ topics() { with_server TopicCommand "$@"; }
 configs() { with_server ConfigCommand "$@"; }
 consumer_groups() { with_server consumer.group.ConsumerGroupCommand "$@"; }
 groups() { with_server GroupsCommand "$@"; }
+share_groups() { with_server consumer.group.ShareGroupCommand "$@"; }
+share_consume() { with_server consumer.ConsoleShareConsumer --timeout-ms 60000 "$@"; }
+share_perf() { with_server ShareConsumerPerformance "$@"; }
+client_metrics() { with_server ClientMetricsCommand "$@"; }
 console_producer() { with_server ConsoleProducer "$@"; }
 consume() { with_server consumer.ConsoleConsumer --timeout-ms 30000 "$@" 2> "$D/errors"; }
 consume_meanwhile() { with_server consumer.ConsoleConsumer "$@" > /dev/null 2>&1 & }

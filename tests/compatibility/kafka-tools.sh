@@ -349,6 +349,22 @@ has "already the preferred|Valid replica already elected|successfully" leader_el
 ## reassign-list-is-empty
 has "No partition reassignments found" reassign --list
 
+## share-groups-consume-and-reset
+produce_lines 5 1
+configs --alter --group $G --add-config share.auto.offset.reset=earliest
+has "^line 2$" share_consume --topic $T --group $G --max-messages 2
+has "^$G +$T +0 +2 +3" share_groups --describe --group $G
+has "^$G +$T +0 +0" share_groups --reset-offsets --group $G --topic $T --to-earliest --execute
+has ", 5, [0-9]+$" share_perf --topic $T --group $G --num-records 5 --timeout 60000
+has "^$T +Successful" share_groups --delete-offsets --group $G --topic $T
+has "was successful" share_groups --delete --group $G
+
+## client-metrics-subscription
+client_metrics --alter --name $G --metrics org.apache.kafka.producer. --interval 60000 --match client_id=$G
+has "interval.ms=60000" client_metrics --describe --name $G
+client_metrics --delete --name $G
+lacks "^$G$" client_metrics --list
+
 ## streams-resetter
 produce_lines 5 1
 consume --topic $T --from-beginning --max-messages 5 --group $G

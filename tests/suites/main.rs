@@ -55,6 +55,8 @@ mod native_client;
 mod native_groups;
 mod producer_sequences;
 mod profiles;
+mod queue_kills;
+mod queue_tools;
 mod record_validation;
 mod restart_with_other_shards;
 mod retention_at_scale;

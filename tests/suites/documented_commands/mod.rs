@@ -16,7 +16,7 @@ use page::Page;
 
 use crate::cluster_shapes::sandbox::{self, Sandbox};
 
-const PAGES: [&str; 11] = [
+const PAGES: [&str; 12] = [
     "README.md",
     "docs/acls.md",
     "docs/cluster-changes.md",
@@ -24,6 +24,7 @@ const PAGES: [&str; 11] = [
     "docs/migration.md",
     "docs/monitoring.md",
     "docs/operations.md",
+    "docs/queues.md",
     "docs/recovery.md",
     "docs/security.md",
     "docs/tools.md",
@@ -152,6 +153,11 @@ fn monitoring() {
 #[ignore = "long: restarts a node often; needs a loop device and mkfs.ext4"]
 fn operations() {
     run_page("docs/operations.md");
+}
+
+#[test]
+fn queues() {
+    run_page("docs/queues.md");
 }
 
 #[test]

@@ -15,6 +15,8 @@ seq 3 | millrace produce --topic greetings
 run 'configs describe --entity-type clients'
 printed 'retention.ms=86400000'
 printed 'producer_byte_rate=1000000'
+run 'client-metrics describe'
+printed 'interval.ms=10000'
 millrace consume --topic greetings --group readers --from-beginning --exit-at-end
 run 'saved.csv'
 printed 'readers.*greetings'

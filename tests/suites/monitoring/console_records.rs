@@ -90,7 +90,7 @@ fn records_need_their_setting_a_local_name_and_the_consoles_own_script() {
         assert_eq!(status(&on, "GET", path, "Host: localhost"), "403");
         assert_eq!(status(&on, "OPTIONS", path, "Host: localhost"), "405");
     }
-    for path in ["settings?name=t", "group?name=g", "transactions", "acls"] {
+    for path in ["settings?name=t", "group?name=g", "transactions", "acls", "subscriptions"] {
         assert_eq!(status(&on, "GET", path, "Host: rebound.example\r\nX-Requested-With: a"), "403");
     }
     assert_eq!(status(&on, "GET", "topics", "Host: rebound.example"), "200");

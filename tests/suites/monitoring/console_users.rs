@@ -113,6 +113,7 @@ fn each_view_needs_the_acl_that_kafka_asks_for() {
         &read("__consumer_offsets"),
         "offsets?name=secret",
         "settings?name=open",
+        "subscriptions",
         "group?name=g",
     ] {
         assert_eq!(["admin", "ops"].map(|user| node.ask(user, path).0), [200, 403], "{path}");
@@ -153,6 +154,7 @@ fn private_views_need_a_login_if_kafka_clients_need_one() {
         "settings?name=secret",
         "transactions",
         "acls",
+        "subscriptions",
     ] {
         assert_eq!([node.listener.ask_with(&[], path).0, node.ask("ops", path).0], [401, 200]);
     }

@@ -10,6 +10,7 @@ mod console_search;
 mod console_users;
 mod mirror;
 mod prometheus;
+mod queues;
 mod record_cache;
 mod single_node;
 
