@@ -110,7 +110,8 @@ fn the_native_consumer_accepts_releases_rejects_and_renews() {
         consumer.acknowledge(delivery, acknowledgement);
     }
     assert_eq!(consumer.commit().pop_first(), None);
-    shell.wait_for("groups describe g", &["GROUP TOPIC PARTITION START-OFFSET LAG", "g jobs 0 0 2"]);
+    shell
+        .wait_for("groups describe g", &["GROUP TOPIC PARTITION START-OFFSET LAG", "g jobs 0 0 2"]);
     consumer.acknowledge(&held[1], Accept);
     let (_, error) = consumer.commit().pop_first().expect("it is finished already");
     assert!(error.to_string().contains("INVALID_RECORD_STATE"), "{error}");
@@ -154,7 +155,8 @@ fn consume_acknowledges_only_what_it_prints() {
     let consume = "consume jobs --share --group g --timeout-ms 120s -f %v%d\\n --max-messages";
     assert_eq!(shell.run(&format!("{consume} 1 --release")), ["a1"]);
     assert_eq!(shell.run(&format!("{consume} 2")), ["a2", "b1"]);
-    let long = "--property value.deserializer=org.apache.kafka.common.serialization.LongDeserializer";
+    let long =
+        "--property value.deserializer=org.apache.kafka.common.serialization.LongDeserializer";
     shell.fails(&format!("{consume} 1 {long}"), "--reject-message-on-error");
     assert_eq!(shell.run(&format!("{consume} 1 --reject")), ["c2"]);
     let script = "kafka-console-share-consumer --topic jobs --group g --max-messages 1 \
@@ -182,7 +184,8 @@ fn share_groups_are_listed_reset_and_deleted_apart_from_consumer_groups() {
     let lines = shell.run(&format!("{perf} --timeout 120000"));
     let column = Vec::from_iter(lines.iter().filter_map(|it| it.split(", ").nth(5)));
     assert_eq!(column, ["data.consumed.in.nMsg", "1"]);
-    shell.wait_for("groups describe g", &["GROUP TOPIC PARTITION START-OFFSET LAG", "g jobs 0 4 0"]);
+    shell
+        .wait_for("groups describe g", &["GROUP TOPIC PARTITION START-OFFSET LAG", "g jobs 0 4 0"]);
 
     shell.fails("groups delete-offsets g jobs:0", "whole topics");
     assert_eq!(shell.run("groups delete-offsets g jobs"), ["TOPIC STATUS", "jobs Successful"]);

@@ -99,7 +99,7 @@ fn has(command: &Command, id: &str) -> bool {
 }
 
 fn subcommand<'a>(root: &'a Command, arguments: &[OsString]) -> &'a Command {
-    let words = arguments.iter().skip(1).take(2);
+    let words = arguments.iter().skip(1).take(3);
     words.fold(root, |command, word| command.find_subcommand(word).unwrap_or(command))
 }
 

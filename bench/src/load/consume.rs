@@ -188,7 +188,8 @@ impl Reader {
         }
         let group = load.group.as_deref().unwrap_or("perf-share-consumer");
         let config = queue::config(load.servers(), group, &load.consumer_property)?;
-        let consumer = ShareConsumer::connect_secured(config, &[&topic.name], &load.consumer_security()?)?;
+        let consumer =
+            ShareConsumer::connect_secured(config, &[&topic.name], &load.consumer_security()?)?;
         Ok((Self::Shared(Box::new(consumer)), u64::MAX))
     }
 

@@ -27,7 +27,7 @@ impl Report {
     pub fn as_kafka(&self, with_names: bool) -> String {
         match (self.load.mode, self.ack) {
             (Mode::Consume, _) | (_, None) => {
-let fields = if self.load.is_queue() { SHARE_FIELDS } else { CONSUMER_FIELDS };
+                let fields = if self.load.is_queue() { SHARE_FIELDS } else { CONSUMER_FIELDS };
                 let names = if with_names { format!("{fields}\n") } else { String::new() };
                 let end = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 let warning = self.timeout_warning().unwrap_or_default();

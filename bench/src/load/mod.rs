@@ -168,7 +168,10 @@ impl Load {
             (i32::try_from(self.batch_size).is_ok(), "--batch-size must be below 2 GiB"),
             (u32::try_from(longest_s).is_ok(), "--duration and --warmup must be below 2^32 s"),
             (self.transaction_duration_ms != Some(0), "--transaction-duration-ms must be above 0"),
-(!self.is_queue() || self.mode == Mode::Consume && !self.from_latest, "a share group needs --mode consume, without --from-latest"),
+            (
+                !self.is_queue() || self.mode == Mode::Consume && !self.from_latest,
+                "a share group needs --mode consume, without --from-latest",
+            ),
             (self.transaction_records != Some(0), "--transaction-records must be above 0"),
             (
                 self.mode != Mode::Consume || !self.has_transaction_flag(),
@@ -199,8 +202,8 @@ impl Load {
     }
 
     fn is_queue(&self) -> bool {
-queue::is_wanted(&self.consumer_property)
-}
+        queue::is_wanted(&self.consumer_property)
+    }
 
     fn has_transaction_flag(&self) -> bool {
         self.transactional_id.is_some()

@@ -143,7 +143,8 @@ impl ClientSet for Local {
             client = name;
         }
         for (subscription, parts) in job.consumers(place) {
-            let (thread, _) = load.spawn(move |shared, ready| shared.consume(subscription, &parts, &ready))?;
+            let (thread, _) =
+                load.spawn(move |shared, ready| shared.consume(subscription, &parts, &ready))?;
             load.readers.push((subscription, thread));
         }
         self.load = Some(load);

@@ -121,9 +121,9 @@ pub fn measure(
         .and_then(|()| starts(&topics, &target.servers, &security))
         .and_then(|starts| Job::new(scenario, &target.servers, starts))
         .and_then(|job| {
-create_groups(&mut admin, &job)?;
-load(&job, client_sets, Some(target), told).inspect(|_| delete_groups(&mut admin, &job))
-});
+            create_groups(&mut admin, &job)?;
+            load(&job, client_sets, Some(target), told).inspect(|_| delete_groups(&mut admin, &job))
+        });
     if measured.is_err() {
         // A client that went on would have the topic made again.
         client_sets.iter_mut().for_each(|client_set| drop(client_set.finish()));

@@ -84,7 +84,11 @@ impl Scenario {
             self.producer_security().check_protocol()?;
         }
         self.producer("")?;
-if self.is_queue() { self.validate_queue()?; } else { self.consumer("")?; }
+        if self.is_queue() {
+            self.validate_queue()?;
+        } else {
+            self.consumer("")?;
+        }
         self.topic_configs().map(drop)
     }
 
@@ -95,10 +99,16 @@ if self.is_queue() { self.validate_queue()?; } else { self.consumer("")?; }
 
     fn validate_queue(&self) -> Result<()> {
         first_broken(&[
-            (self.driver == Driver::Native, "only the native driver joins share groups; use --driver native"),
+            (
+                self.driver == Driver::Native,
+                "only the native driver joins share groups; use --driver native",
+            ),
             (self.topics == 1, "a share group reads one topic here; use --topics 1"),
             (!self.has_transactions(), "share groups are not measured with transactions"),
-            (!self.has_backlog(), "the read of a backlog would include the share group's joins; remove the backlog"),
+            (
+                !self.has_backlog(),
+                "the read of a backlog would include the share group's joins; remove the backlog",
+            ),
         ])?;
         queue::config("", "", &self.consumer_property).map(drop)
     }

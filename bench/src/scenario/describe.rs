@@ -26,7 +26,7 @@ impl fmt::Display for Scenario {
         if self.subscriptions > 1 && self.consumers > 0 {
             write!(out, "{} subscriptions of ", self.subscriptions)?;
         }
-let consumer = if self.is_queue() { "share consumer" } else { "consumer" };
+        let consumer = if self.is_queue() { "share consumer" } else { "consumer" };
         write!(out, "{}, {} driver", counted(self.consumers, consumer), self.driver)?;
         out.write_str(&self.describe_transactions())?;
         if self.pacer == super::Pacer::Spin {

@@ -59,6 +59,8 @@ fn properties(id: usize, controller_ports: &[u16], folder: &Path) -> Vec<(&'stat
         ("log.dirs", folder.join("data").display().to_string()),
         ("default.replication.factor", NODES.to_string()),
         ("offsets.topic.replication.factor", NODES.to_string()),
+        ("share.coordinator.state.topic.replication.factor", NODES.to_string()),
+        ("share.coordinator.state.topic.min.isr", "2".to_owned()),
         ("min.insync.replicas", "2".to_owned()),
     ]
 }

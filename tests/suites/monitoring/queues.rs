@@ -51,5 +51,6 @@ fn a_browser_shows_both_kinds_of_group_and_the_subscriptions() {
     browser.wait_for_part("#group-claim", "The lag is 3 records.");
     browser.wait_for_part("#offsets", "Start offset");
     browser.click("[data-tab=subscriptions]");
-    browser.wait_for("#subscriptions td", &["<b>s", "org.apache.kafka.producer.", "All", "300,000"]);
+    browser
+        .wait_for("#subscriptions td", &["<b>s", "org.apache.kafka.producer.", "All", "300,000"]);
 }

@@ -8,7 +8,8 @@ use millrace_net::client::admin::{Admin, AlterOp, Resource};
 
 use super::{
     credentials,
-    entity::{Entity, Subject}, owner::Owner,
+    entity::{Entity, Subject},
+    owner::Owner,
     quotas,
 };
 use crate::{
@@ -54,7 +55,9 @@ impl Alter {
                 refuse_unknown(&mut admin, &owner, &self.changes.delete_config)?;
                 owner.alter(&mut admin, &changes)?;
                 match owner {
-                    Owner::Resource(Resource::AllBrokers) => "default config for brokers in the cluster".to_owned(),
+                    Owner::Resource(Resource::AllBrokers) => {
+                        "default config for brokers in the cluster".to_owned()
+                    }
                     owner => format!("config for {owner}"),
                 }
             }

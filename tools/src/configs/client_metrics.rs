@@ -70,7 +70,8 @@ impl ClientMetrics {
             Self::Alter(change) => vec![change.apply()?],
             Self::Delete { administration, name } => {
                 let changes = SETTINGS.map(|it| AlterOp::Delete(it.to_owned()));
-                Owner::Subscription(name.clone()).alter(&mut administration.connect()?, &changes)?;
+                Owner::Subscription(name.clone())
+                    .alter(&mut administration.connect()?, &changes)?;
                 vec![format!("Deleted client metrics config for {name}.")]
             }
         };

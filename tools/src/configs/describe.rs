@@ -5,7 +5,8 @@ use millrace_net::client::admin::{Admin, ConfigEntry, Resource};
 
 use super::{
     credentials,
-    entity::{Entity, Kind, Subject}, owner::Owner,
+    entity::{Entity, Kind, Subject},
+    owner::Owner,
     quotas,
 };
 use crate::{bootstrap::Administration, failure::Outcome, json::Json, output::Output};
@@ -31,8 +32,12 @@ impl Describe {
         let mut admin = self.administration.connect()?;
         let owners = match subject {
             Subject::One(owner) => vec![owner],
-Subject::All(Kind::ClientMetrics) => admin.list_client_metrics()?.into_iter().map(Owner::Subscription).collect(),
-            Subject::All(kind) => resources(&mut admin, kind)?.into_iter().map(Owner::Resource).collect(),
+            Subject::All(Kind::ClientMetrics) => {
+                admin.list_client_metrics()?.into_iter().map(Owner::Subscription).collect()
+            }
+            Subject::All(kind) => {
+                resources(&mut admin, kind)?.into_iter().map(Owner::Resource).collect()
+            }
             Subject::Quotas(wanted) => {
                 quotas::describe(&mut admin, &wanted, self.json)?;
                 return if self.json { Ok(()) } else { credentials::describe(&mut admin, &wanted) };
@@ -58,7 +63,9 @@ Subject::All(Kind::ClientMetrics) => admin.list_client_metrics()?.into_iter().ma
     fn heading(&self, owner: &Owner) -> String {
         let which = if self.all { "All" } else { "Dynamic" };
         match owner {
-            Owner::Resource(Resource::AllBrokers) => "Default configs for brokers in the cluster are:".to_owned(),
+            Owner::Resource(Resource::AllBrokers) => {
+                "Default configs for brokers in the cluster are:".to_owned()
+            }
             owner => format!("{which} configs for {owner} are:"),
         }
     }

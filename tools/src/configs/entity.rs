@@ -103,7 +103,11 @@ impl Kind {
             Self::Users => Some(QuotaKind::User),
             Self::Clients => Some(QuotaKind::ClientId),
             Self::Ips => Some(QuotaKind::Ip),
-            Self::Topics | Self::Brokers | Self::BrokerLoggers | Self::Groups | Self::ClientMetrics => None,
+            Self::Topics
+            | Self::Brokers
+            | Self::BrokerLoggers
+            | Self::Groups
+            | Self::ClientMetrics => None,
         }
     }
 }
@@ -129,7 +133,9 @@ impl Entity {
             (_, Some(quotas)) => Ok(Subject::Quotas(quotas)),
             ([(kind, Which::All)], None) => Ok(Subject::All(*kind)),
             ([(kind, Which::Of(name))], None) => owner(*kind, name).map(Subject::One),
-            ([(Kind::Brokers, Which::Default)], None) => Ok(Subject::One(Owner::Resource(Resource::AllBrokers))),
+            ([(Kind::Brokers, Which::Default)], None) => {
+                Ok(Subject::One(Owner::Resource(Resource::AllBrokers)))
+            }
             ([(_, Which::Default)], None) => Err(Failure::line(
                 "--entity-default applies only to brokers, users, clients and ips",
             )),
@@ -145,7 +151,7 @@ impl Entity {
             (Kind::Brokers, &self.broker),
             (Kind::BrokerLoggers, &self.broker_logger),
             (Kind::Groups, &self.group),
-(Kind::ClientMetrics, &self.client_metrics),
+            (Kind::ClientMetrics, &self.client_metrics),
             (Kind::Users, &self.user),
             (Kind::Clients, &self.client),
             (Kind::Ips, &self.ip),

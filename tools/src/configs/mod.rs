@@ -33,7 +33,7 @@ impl Configs {
         match self {
             Self::Describe(action) => action.run(),
             Self::Alter(action) => action.run(),
-Self::ClientMetrics(action) => action.run(),
+            Self::ClientMetrics(action) => action.run(),
         }
     }
 }

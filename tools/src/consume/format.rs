@@ -86,7 +86,12 @@ impl Format {
     }
 
     /// Adds `record` to `out`, formatted. If a deserializer fails, adds nothing and says why.
-    pub fn print(&self, record: &RecordView<'_>, delivery_count: Option<i16>, out: &mut Vec<u8>) -> Result<(), String> {
+    pub fn print(
+        &self,
+        record: &RecordView<'_>,
+        delivery_count: Option<i16>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         let start = out.len();
         self.print_pieces(record, delivery_count, out).map_err(|reason| {
             out.truncate(start);
@@ -95,17 +100,22 @@ impl Format {
         })
     }
 
-    fn print_pieces(&self, record: &RecordView<'_>, delivery_count: Option<i16>, out: &mut Vec<u8>) -> Result<(), String> {
+    fn print_pieces(
+        &self,
+        record: &RecordView<'_>,
+        delivery_count: Option<i16>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         for piece in &self.pieces {
             match piece {
                 Piece::Text(text) => out.extend_from_slice(text),
                 Piece::Topic => out.extend_from_slice(record.topic.as_bytes()),
                 Piece::Partition => number(record.partition, out),
                 Piece::Offset => number(record.offset, out),
-Piece::DeliveryCount => match delivery_count {
-Some(count) => number(count, out),
-None => out.extend_from_slice(b"NOT_PRESENT"),
-},
+                Piece::DeliveryCount => match delivery_count {
+                    Some(count) => number(count, out),
+                    None => out.extend_from_slice(b"NOT_PRESENT"),
+                },
                 Piece::Timestamp => number(record.timestamp_ms, out),
                 Piece::Key => self.field(self.deserializers.key, record.key, out)?,
                 Piece::Value => self.field(self.deserializers.value, record.value, out)?,
@@ -242,7 +252,10 @@ mod tests {
             headers: record.headers,
         };
         let mut out = Vec::new();
-        Format::parse(format, "NULL").expect("a good format").print(&view, None, &mut out).expect("raw");
+        Format::parse(format, "NULL")
+            .expect("a good format")
+            .print(&view, None, &mut out)
+            .expect("raw");
         String::from_utf8(out).expect("text")
     }
 

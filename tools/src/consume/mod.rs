@@ -99,9 +99,9 @@ impl Consume {
     /// Runs the command.
     pub fn run(self) -> Outcome {
         let format = self.fields.format()?;
-if self.sharing.share {
-return share::run(&self, &format);
-}
+        if self.sharing.share {
+            return share::run(&self, &format);
+        }
         let (config, security) = self.config()?;
         let start = self.start(config.auto_offset_reset);
         let has_group = config.group.group_id.is_some();

@@ -3,7 +3,11 @@
 use clap::Args;
 use millrace_net::client::admin::Admin;
 
-use super::{kind::KindChoice, scope::Scope, topology::{InternalTopics, delete_topics}};
+use super::{
+    kind::KindChoice,
+    scope::Scope,
+    topology::{InternalTopics, delete_topics},
+};
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},

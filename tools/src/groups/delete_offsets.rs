@@ -1,7 +1,10 @@
 //! `millrace groups delete-offsets`.
 
 use clap::Args;
-use millrace_net::client::{admin::{Admin, GroupKind}, error::ClientError};
+use millrace_net::client::{
+    admin::{Admin, GroupKind},
+    error::ClientError,
+};
 
 use super::{kind::KindChoice, topology::input_partitions};
 use crate::{
@@ -66,7 +69,9 @@ impl DeleteOffsets {
     fn delete_start_offsets(&self, admin: &mut Admin) -> Outcome {
         let topics = Vec::from_iter(self.topic.iter().map(String::as_str));
         if topics.iter().any(|it| it.contains(':')) {
-            return Err(Failure::line("a share group deletes the offsets of whole topics; omit the partitions"));
+            return Err(Failure::line(
+                "a share group deletes the offsets of whole topics; omit the partitions",
+            ));
         }
         let refused = admin.delete_share_offsets(&self.group, &topics)?;
         let mut table = Table::new(&[("TOPIC", 15), ("STATUS", 0)]);

@@ -7,10 +7,11 @@ use millrace_net::client::{
 };
 
 use super::{
+    kind::KindChoice,
     lag::{Ages, ages},
     rows::{Row, rows},
     scope::Scope,
-tables, kind::KindChoice,
+    tables,
 };
 use crate::{
     bootstrap::Administration,
@@ -65,12 +66,13 @@ impl Describe {
         let ids = self.scope.ids(&mut admin, self.kind)?;
         if ids.is_empty() && !self.json {
             millrace_engine::notice!(
-                "millrace: there are no {} groups that you may describe", self.kind.or_consumer().name()
+                "millrace: there are no {} groups that you may describe",
+                self.kind.or_consumer().name()
             );
         }
         for id in ids {
             let details = admin.group_details(&id, self.kind.named())?;
-let group = &details.group;
+            let group = &details.group;
             if self.json {
                 objects.push(self.object(&mut admin, &details)?);
                 continue;
@@ -114,7 +116,12 @@ let group = &details.group;
         let (group, rows) = (&details.group, rows(admin, details)?);
         let ages = self.ages(&rows)?;
         if details.kind != GroupKind::Consumer {
-            return Ok(tables::offsets(details, &rows, self.time_lag.then_some(&ages), self.verbose));
+            return Ok(tables::offsets(
+                details,
+                &rows,
+                self.time_lag.then_some(&ages),
+                self.verbose,
+            ));
         }
         let mut columns = vec![("GROUP", 15), ("TOPIC", 15), ("PARTITION", 10)];
         columns.extend(self.verbose.then_some(("LEADER-EPOCH", 15)));
@@ -160,7 +167,9 @@ let group = &details.group;
         };
         let coordinator = &group.coordinator;
         let is_streams = details.kind == GroupKind::Streams;
-        let member = |it: &GroupMember| member_object(it, details.members.get(&it.member_id).filter(|_| is_streams));
+        let member = |it: &GroupMember| {
+            member_object(it, details.members.get(&it.member_id).filter(|_| is_streams))
+        };
         let mut fields = vec![
             ("group", group.group_id.as_str().into()),
             ("state", group.state.as_str().into()),

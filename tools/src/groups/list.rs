@@ -42,9 +42,14 @@ impl List {
     pub(super) fn run(self) -> Outcome {
         let groups = self.administration.connect()?.list_groups()?;
         let is_omitted = |it: &GroupListing| it.kind() != GroupKind::Consumer && !self.includes(it);
-        if self.choice.named().is_none() && groups.iter().any(is_omitted) && Output::new().is_watched() {
-            millrace_engine::notice!("millrace: there are also share or streams groups; `millrace groups list --protocol` \
-                 lists all");
+        if self.choice.named().is_none()
+            && groups.iter().any(is_omitted)
+            && Output::new().is_watched()
+        {
+            millrace_engine::notice!(
+                "millrace: there are also share or streams groups; `millrace groups list --protocol` \
+                 lists all"
+            );
         }
         let groups: Vec<_> = groups
             .into_iter()

@@ -13,9 +13,10 @@ use millrace_net::client::{
 
 use super::{
     iso8601::{now_ms, parse_duration, parse_time},
+    kind::KindChoice,
     plan::{self, Plan, TargetOffsets},
     scope::Scope,
-kind::KindChoice, topology::{InternalTopics, delete_topics, input_partitions},
+    topology::{InternalTopics, delete_topics, input_partitions},
 };
 use crate::{
     bootstrap::Administration,
@@ -115,8 +116,9 @@ impl ResetOffsets {
         let internal = plan.keys().map(|group| self.internal_topics.of(&mut admin, group));
         let internal = internal.collect::<Outcome<Vec<_>>>()?.concat();
         if self.execute {
-            plan.iter().try_for_each(|(group, places)| commit(&mut admin, group, self.kind, places))?;
-delete_topics(&mut admin, &internal)?;
+            plan.iter()
+                .try_for_each(|(group, places)| commit(&mut admin, group, self.kind, places))?;
+            delete_topics(&mut admin, &internal)?;
         } else if !self.dry_run {
             millrace_engine::notice!(
                 "millrace: this is a dry run; add --execute to commit these offsets"
@@ -166,11 +168,11 @@ delete_topics(&mut admin, &internal)?;
         for group in groups {
             let kind = inactive_kind(admin, &group, self.kind)?;
             let progress = admin.group_progress(&group, kind)?;
-let committed = progress.offsets();
+            let committed = progress.offsets();
             let wanted = if self.topics.all_topics {
                 committed.keys().cloned().collect()
-} else if self.topics.all_input_topics {
-input_partitions(admin, &group)?
+            } else if self.topics.all_input_topics {
+                input_partitions(admin, &group)?
             } else {
                 partitions(admin, &self.topics.topic)?
             };

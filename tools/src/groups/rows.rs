@@ -53,12 +53,12 @@ pub fn rows(admin: &mut Admin, details: &GroupDetails) -> Outcome<Vec<Row>> {
     let ends = admin.list_offsets_of(&all, OffsetSpec::Latest)?;
     let row = |(place, member): (PartitionKey, Option<usize>)| {
         let of_group = committed.get(&place);
-let end = ends.get(&place).and_then(|it| it.as_ref().ok()).map(|it| it.offset);
+        let end = ends.get(&place).and_then(|it| it.as_ref().ok()).map(|it| it.offset);
         Row {
             leader_epoch: of_group.map(|it| it.leader_epoch).filter(|epoch| *epoch >= 0),
             offset: of_group.map(|it| it.offset),
             end,
-lag: progress.lag(&place, end),
+            lag: progress.lag(&place, end),
             topic: place.0,
             partition: place.1,
             member,

@@ -126,18 +126,67 @@ fn entities(flags: Vec<String>) -> Result<Vec<String>, String> {
 const CLIENT_METRICS: Tool = Tool {
     name: "kafka-client-metrics",
     command: &["configs", "client-metrics"],
-    flags: &[CLIENT, &[chooses("list", &["list"]), chooses("describe", &["describe"]), chooses("alter", &["alter"]), chooses("delete", &["delete"]), same("name"), switch("generate-name"), same("metrics"), same("interval"), same("match")]],
+    flags: &[
+        CLIENT,
+        &[
+            chooses("list", &["list"]),
+            chooses("describe", &["describe"]),
+            chooses("alter", &["alter"]),
+            chooses("delete", &["delete"]),
+            same("name"),
+            switch("generate-name"),
+            same("metrics"),
+            same("interval"),
+            same("match"),
+        ],
+    ],
     ..PLAIN
 };
 
 /// What the tools for all three kinds of group take.
-const ANY_GROUP: &[Flag] = &[chooses("list", &["list"]),chooses("describe", &["describe"]),chooses("delete", &["delete"]),chooses("delete-offsets", &["delete-offsets"]),chooses("reset-offsets", &["reset-offsets"]),same("group"), switch("all-groups"), perhaps("state", "state"),switch("members"),switch("offsets"),switch("verbose"),switch("dry-run"),switch("execute"),switch("to-earliest"),switch("to-latest"),switch("to-current"),same("to-offset"), same("to-datetime"), same("by-duration"), same("shift-by"), renamed("timeout", "timeout-ms"), switch("export"), same("from-file")];
+const ANY_GROUP: &[Flag] = &[
+    chooses("list", &["list"]),
+    chooses("describe", &["describe"]),
+    chooses("delete", &["delete"]),
+    chooses("delete-offsets", &["delete-offsets"]),
+    chooses("reset-offsets", &["reset-offsets"]),
+    same("group"),
+    switch("all-groups"),
+    perhaps("state", "state"),
+    switch("members"),
+    switch("offsets"),
+    switch("verbose"),
+    switch("dry-run"),
+    switch("execute"),
+    switch("to-earliest"),
+    switch("to-latest"),
+    switch("to-current"),
+    same("to-offset"),
+    same("to-datetime"),
+    same("by-duration"),
+    same("shift-by"),
+    renamed("timeout", "timeout-ms"),
+    switch("export"),
+    same("from-file"),
+];
 
 const CONSUMER_GROUPS: Tool = Tool {
     name: "kafka-consumer-groups",
     command: &["groups"],
-    flags: &[CLIENT, ANY_GROUP, &[holds("new-consumer"), same("topic"), switch("all-topics"), perhaps("type", "type"),
-        refused_value("validate-regex", "use `kafka-topics --list --topic REGEX` to see what a pattern matches")]],
+    flags: &[
+        CLIENT,
+        ANY_GROUP,
+        &[
+            holds("new-consumer"),
+            same("topic"),
+            switch("all-topics"),
+            perhaps("type", "type"),
+            refused_value(
+                "validate-regex",
+                "use `kafka-topics --list --topic REGEX` to see what a pattern matches",
+            ),
+        ],
+    ],
     ..PLAIN
 };
 
@@ -152,8 +201,17 @@ const SHARE_GROUPS: Tool = Tool {
 const STREAMS_GROUPS: Tool = Tool {
     name: "kafka-streams-groups",
     command: &["groups"],
-    flags: &[CLIENT, ANY_GROUP, &[renamed("input-topic", "topic"), switch("all-input-topics"), same("delete-internal-topic"), switch("delete-all-internal-topics"),
-        refused("topology", "print Topology.describe() in the application")]],
+    flags: &[
+        CLIENT,
+        ANY_GROUP,
+        &[
+            renamed("input-topic", "topic"),
+            switch("all-input-topics"),
+            same("delete-internal-topic"),
+            switch("delete-all-internal-topics"),
+            refused("topology", "print Topology.describe() in the application"),
+        ],
+    ],
     adds: &["--streams"],
     ..PLAIN
 };
@@ -173,7 +231,8 @@ const GROUPS: Tool = Tool {
                 takes: Takes::Nothing,
                 effect: Effect::Becomes(|_| Ok(vec!["--protocol=consumer,".to_owned()])),
             },
-            switch("share"), switch("streams"),
+            switch("share"),
+            switch("streams"),
         ],
     ],
     adds: &["--type", "--protocol"],

@@ -6,8 +6,14 @@ use super::tool::{
 };
 
 /// All of them.
-pub const TOOLS: &[Tool] =
-    &[CONSOLE_PRODUCER, CONSOLE_CONSUMER, CONSOLE_SHARE_CONSUMER, PRODUCER_PERF_TEST, CONSUMER_PERF_TEST, SHARE_CONSUMER_PERF_TEST];
+pub const TOOLS: &[Tool] = &[
+    CONSOLE_PRODUCER,
+    CONSOLE_CONSUMER,
+    CONSOLE_SHARE_CONSUMER,
+    PRODUCER_PERF_TEST,
+    CONSUMER_PERF_TEST,
+    SHARE_CONSUMER_PERF_TEST,
+];
 
 /// Which cluster, under names old and new.
 const SERVERS: &[Flag] = &[
@@ -56,16 +62,39 @@ const CONSOLE_PRODUCER: Tool = Tool {
 };
 
 /// What both console consumers take.
-const PRINTING: &[Flag] = &[same("topic"), same("group"), same("max-messages"), same("timeout-ms"), same("consumer-property"),
-    renamed("command-property", "consumer-property"), same("property"), renamed("formatter-property", "property"), same("formatter-config"),
+const PRINTING: &[Flag] = &[
+    same("topic"),
+    same("group"),
+    same("max-messages"),
+    same("timeout-ms"),
+    same("consumer-property"),
+    renamed("command-property", "consumer-property"),
+    same("property"),
+    renamed("formatter-property", "property"),
+    same("formatter-config"),
     Flag { name: "formatter", takes: Takes::Value, effect: Effect::Becomes(formatter) },
-    sets("key-deserializer", "property", "key.deserializer"), sets("value-deserializer", "property", "value.deserializer"),
-    refused("enable-systest-events", "omit it; it exists only for Kafka's system tests")];
+    sets("key-deserializer", "property", "key.deserializer"),
+    sets("value-deserializer", "property", "value.deserializer"),
+    refused("enable-systest-events", "omit it; it exists only for Kafka's system tests"),
+];
 
 const CONSOLE_CONSUMER: Tool = Tool {
     name: "kafka-console-consumer",
     command: &["consume"],
-    flags: &[SERVERS, PRINTING, &[same("include"), renamed("whitelist", "include"), same("partition"), same("offset"), switch("from-beginning"), same("isolation-level"), switch("skip-message-on-error"), holds("new-consumer")]],
+    flags: &[
+        SERVERS,
+        PRINTING,
+        &[
+            same("include"),
+            renamed("whitelist", "include"),
+            same("partition"),
+            same("offset"),
+            switch("from-beginning"),
+            same("isolation-level"),
+            switch("skip-message-on-error"),
+            holds("new-consumer"),
+        ],
+    ],
     adds: &["--count"],
     ..PLAIN
 };
@@ -73,7 +102,16 @@ const CONSOLE_CONSUMER: Tool = Tool {
 const CONSOLE_SHARE_CONSUMER: Tool = Tool {
     name: "kafka-console-share-consumer",
     command: &["consume"],
-    flags: &[SERVERS, PRINTING, &[renamed("consumer-config", "command-config"), switch("release"), switch("reject"), switch("reject-message-on-error")]],
+    flags: &[
+        SERVERS,
+        PRINTING,
+        &[
+            renamed("consumer-config", "command-config"),
+            switch("release"),
+            switch("reject"),
+            switch("reject-message-on-error"),
+        ],
+    ],
     adds: &["--share", "--count"],
     ..PLAIN
 };
@@ -107,16 +145,36 @@ const PRODUCER_PERF_TEST: Tool = Tool {
 const PROPERTY: Effect = Effect::Becomes(property);
 
 /// What the perf tests of both consumers take.
-const READING: &[Flag] = &[same("topic"), same("group"), renamed("num-records", "records"), renamed("messages", "records"), renamed("timeout", "wait-ms"),
-    renamed("command-property", "consumer-property"), switch("hide-header"), ignored("socket-buffer-size", BUFFERS),
-    refused_value("date-format", "omit it; times are printed in the default format, in UTC"), same("reporting-interval"), switch("print-metrics")];
+const READING: &[Flag] = &[
+    same("topic"),
+    same("group"),
+    renamed("num-records", "records"),
+    renamed("messages", "records"),
+    renamed("timeout", "wait-ms"),
+    renamed("command-property", "consumer-property"),
+    switch("hide-header"),
+    ignored("socket-buffer-size", BUFFERS),
+    refused_value("date-format", "omit it; times are printed in the default format, in UTC"),
+    same("reporting-interval"),
+    switch("print-metrics"),
+];
 
 const CONSUMER_PERF_TEST: Tool = Tool {
     name: "kafka-consumer-perf-test",
     command: &["bench", "load"],
-    flags: &[SERVERS, READING, &[refused_value("include", "use --topic; this tool reads one topic at a time"),
-        sets("fetch-size", "consumer-property", "max.partition.fetch.bytes"), switch("from-latest"), switch("show-detailed-stats"), holds("new-consumer"),
-        ignored("threads", THREADS), ignored("num-fetch-threads", THREADS)]],
+    flags: &[
+        SERVERS,
+        READING,
+        &[
+            refused_value("include", "use --topic; this tool reads one topic at a time"),
+            sets("fetch-size", "consumer-property", "max.partition.fetch.bytes"),
+            switch("from-latest"),
+            switch("show-detailed-stats"),
+            holds("new-consumer"),
+            ignored("threads", THREADS),
+            ignored("num-fetch-threads", THREADS),
+        ],
+    ],
     adds: &["--mode=consume", "--as-kafka", "--partitions=-1", "--wait-ms=10000"],
     ..PLAIN
 };
@@ -124,9 +182,16 @@ const CONSUMER_PERF_TEST: Tool = Tool {
 const SHARE_CONSUMER_PERF_TEST: Tool = Tool {
     name: "kafka-share-consumer-perf-test",
     command: &["bench", "load"],
-    flags: &[SERVERS, READING, &[sets("fetch-size", "consumer-property", "fetch.max.bytes"),
-        Flag { name: "threads", takes: Takes::Value, effect: Effect::Becomes(one_thread) },
-        refused("show-detailed-stats", QUEUE), refused("show-consumer-stats", QUEUE)]],
+    flags: &[
+        SERVERS,
+        READING,
+        &[
+            sets("fetch-size", "consumer-property", "fetch.max.bytes"),
+            Flag { name: "threads", takes: Takes::Value, effect: Effect::Becomes(one_thread) },
+            refused("show-detailed-stats", QUEUE),
+            refused("show-consumer-stats", QUEUE),
+        ],
+    ],
     adds: CONSUMER_PERF_TEST.adds,
     review: |mut flags| {
         flags.push("--consumer-property=group.protocol=share".to_owned());

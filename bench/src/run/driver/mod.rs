@@ -70,12 +70,12 @@ pub fn producer(job: &Job, process: Option<&Process>, number: u32) -> Result<Box
 pub fn consumer(
     job: &Job,
     process: Option<&Process>,
-subscription: usize,
+    subscription: usize,
     parts: &[TopicPart],
 ) -> Result<Box<dyn Consuming>> {
     Ok(match process {
         Some(process) => Box::new(foreign::Client::consumer(job, process, parts)?),
-None if job.scenario.is_queue() => Box::new(shared::Member::connect(job, subscription)?),
+        None if job.scenario.is_queue() => Box::new(shared::Member::connect(job, subscription)?),
         None => Box::new(native::Reader::connect(job, parts)?),
     })
 }

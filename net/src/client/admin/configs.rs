@@ -175,7 +175,11 @@ impl Admin {
         self.describe_resource((resource.kind(), &resource.name()), node_of(resource), names)
     }
 
-    pub(super) fn describe_resource(&mut self, (kind, name): (i8, &str), node: Option<i32>, names: Option<&[&str]>,
+    pub(super) fn describe_resource(
+        &mut self,
+        (kind, name): (i8, &str),
+        node: Option<i32>,
+        names: Option<&[&str]>,
     ) -> Result<Vec<ConfigEntry>> {
         let mut entry = DescribeConfigsResource::default();
         (entry.resource_type, entry.resource_name) = (kind, name.into());
@@ -275,7 +279,12 @@ impl Admin {
         self.alter_resource((resource.kind(), &resource.name()), node_of(resource), changes)
     }
 
-    pub(super) fn alter_resource(&mut self, (kind, name): (i8, &str), node: Option<i32>, changes: &[AlterOp]) -> Result<()> {
+    pub(super) fn alter_resource(
+        &mut self,
+        (kind, name): (i8, &str),
+        node: Option<i32>,
+        changes: &[AlterOp],
+    ) -> Result<()> {
         let mut entry = AlterConfigsResource::default();
         (entry.resource_type, entry.resource_name) = (kind, name.into());
         entry.configs = changes.iter().map(alterable).collect();

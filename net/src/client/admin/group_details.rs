@@ -149,7 +149,8 @@ impl Admin {
             let group = response.groups.into_iter().next().ok_or_else(|| missing("the group"))?;
             checked(group.error_code, group.error_message.as_deref())?;
             let node = links.cluster().brokers.get(&node_id);
-            let mut details = GroupDetails::empty(GroupKind::Streams, id, &group.group_state, node)?;
+            let mut details =
+                GroupDetails::empty(GroupKind::Streams, id, &group.group_state, node)?;
             (details.epoch, details.assignment_epoch) = (group.group_epoch, group.assignment_epoch);
             let topology = group.topology.and_then(|it| it.subtopologies).unwrap_or_default();
             details.add_topics(&topology);
@@ -197,7 +198,8 @@ impl GroupDetails {
     fn add_topics(&mut self, topology: &[streams::Subtopology]) {
         for part in topology {
             self.input_topics.extend(part.source_topics.iter().map(|it| it.as_str().to_owned()));
-            let internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
+            let internal =
+                part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
             self.internal_topics.extend(internal.map(|it| it.name.as_str().to_owned()));
         }
         self.internal_topics.retain(|name| !self.input_topics.contains(name));

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{Admin, GroupKind, PartitionErrors, checked, groups::retriable_first, missing, settled};
+use super::{
+    Admin, GroupKind, PartitionErrors, checked, groups::retriable_first, missing, settled,
+};
 use crate::{
     client::{
         error::{ClientError, Result},

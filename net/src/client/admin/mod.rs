@@ -38,7 +38,9 @@ use super::{
     links::Links,
     security::ClientSecurity,
 };
-use crate::wire::typed::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
+use crate::wire::typed::describe_cluster::{
+    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
+};
 
 pub use crate::security::scram::ScramMechanism;
 pub(crate) use browse::Fetch;

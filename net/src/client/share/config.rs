@@ -66,7 +66,9 @@ impl ShareConfig {
             ("check.crcs", _) => self.check_crcs = boolean(name, value)?,
             ("share.acquire.mode", "record_limit") => self.limits_records = true,
             ("share.acquire.mode", "batch_optimized") => self.limits_records = false,
-            ("share.acquire.mode", _) => return invalid("expected batch_optimized or record_limit"),
+            ("share.acquire.mode", _) => {
+                return invalid("expected batch_optimized or record_limit");
+            }
             ("share.acknowledgement.mode", "explicit") => {}
             ("share.acknowledgement.mode", _) => return invalid("this client needs explicit"),
             ("auto.offset.reset" | "isolation.level", _) => {

@@ -19,8 +19,8 @@ use super::{
 };
 use crate::{
     client::{
-        codes::checked,
         admin::PartitionErrors,
+        codes::checked,
         consumer::Fetched,
         error::{ClientError, Kind, Result},
         link::Link,
@@ -175,7 +175,12 @@ impl Session {
         self.start(config, &request, false)
     }
 
-    fn start(&mut self, config: &ShareConfig, request: &impl Request, is_fetch: bool) -> Result<()> {
+    fn start(
+        &mut self,
+        config: &ShareConfig,
+        request: &impl Request,
+        is_fetch: bool,
+    ) -> Result<()> {
         let (correlation_id, version) = self.link.send(request, i16::MAX)?;
         let wait = Duration::from_millis(config.fetch_max_wait_ms.unsigned_abs().into());
         let deadline =

@@ -67,7 +67,7 @@ pub(super) fn describe(
         committed: offsets.get(partition).map(|it| it.offset).filter(|offset| *offset >= 0),
         end: ends.get(partition).map(|(end, _)| *end),
         lag: progress.lag(partition, ends.get(partition).map(|(end, _)| *end)),
-members: owners.get(partition).map(Vec::as_slice).unwrap_or_default(),
+        members: owners.get(partition).map(Vec::as_slice).unwrap_or_default(),
     };
     let mut rows: Vec<_> = partitions.iter().map(row).collect();
     rows.sort_by_key(|row| Reverse(row.lag));

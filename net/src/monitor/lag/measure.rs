@@ -176,14 +176,16 @@ impl Measurer {
 /// A group without its lag, and its offsets. `None` if the broker refuses this group alone.
 fn describe(admin: &mut Admin, listing: GroupListing) -> Result<Option<(GroupLag, GroupProgress)>> {
     let kind = listing.kind();
-let progress = match admin.group_progress(&listing.group_id, kind) {
+    let progress = match admin.group_progress(&listing.group_id, kind) {
         Ok(progress) => progress,
         Err(error) if error.is_retriable() => return Err(error),
         Err(_) => return Ok(None),
     };
     let members = match listing.state.as_str() {
         "Empty" => Some(0),
-        _ => admin.group_details(&listing.group_id, Some(kind)).ok().map(|it| it.group.members.len()),
+        _ => {
+            admin.group_details(&listing.group_id, Some(kind)).ok().map(|it| it.group.members.len())
+        }
     };
     let GroupListing { group_id: id, state, .. } = listing;
     Ok(Some((GroupLag { id, kind, state, members, topics: Vec::new() }, progress)))
