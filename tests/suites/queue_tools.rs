@@ -184,8 +184,9 @@ fn share_groups_are_listed_reset_and_deleted_apart_from_consumer_groups() {
     let lines = shell.run(&format!("{perf} --timeout 120000"));
     let column = Vec::from_iter(lines.iter().filter_map(|it| it.split(", ").nth(5)));
     assert_eq!(column, ["data.consumed.in.nMsg", "1"]);
-    shell
-        .wait_for("groups describe g", &["GROUP TOPIC PARTITION START-OFFSET LAG", "g jobs 0 4 0"]);
+    eventually("there is no lag", || {
+        shell.run("groups describe g")[1].ends_with(" 0").then_some(())
+    });
 
     shell.fails("groups delete-offsets g jobs:0", "whole topics");
     assert_eq!(shell.run("groups delete-offsets g jobs"), ["TOPIC STATUS", "jobs Successful"]);

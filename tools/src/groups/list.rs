@@ -47,8 +47,7 @@ impl List {
             && Output::new().is_watched()
         {
             millrace_engine::notice!(
-                "millrace: there are also share or streams groups; `millrace groups list --protocol` \
-                 lists all"
+                "millrace: there are also share or streams groups; pass --share or --streams"
             );
         }
         let groups: Vec<_> = groups

@@ -18,6 +18,7 @@ use crate::{
         group::Coordinator,
         links::{Backoff, Links},
     },
+    security::scram::new_salt,
     wire::{
         ErrorCode,
         typed::{
@@ -54,13 +55,10 @@ pub(super) struct Member {
 }
 
 impl Member {
-    pub(super) fn new(group_id: &str, topics: &[&str], backoff_ms: u64) -> Result<Self> {
-        let mut id = [0; 16];
-        aws_lc_rs::rand::fill(&mut id)
-            .map_err(|_| ClientError::invalid("cannot get random bytes for a member ID"))?;
-        Ok(Self {
+    pub(super) fn new(group_id: &str, topics: &[&str], backoff_ms: u64) -> Self {
+        Self {
             coordinator: Coordinator::of(group_id),
-            id: uuid_text(&id),
+            id: uuid_text(new_salt().first_chunk().expect("a salt has 16 random bytes or more")),
             epoch: JOIN_EPOCH,
             topics: topics.iter().map(|it| (*it).to_owned()).collect(),
             assigned: BTreeSet::new(),
@@ -68,7 +66,7 @@ impl Member {
             heartbeat_at: Instant::now(),
             lookup_at: None,
             backoff: Backoff::new(backoff_ms),
-        })
+        }
     }
 
     pub(super) fn id(&self) -> &str {

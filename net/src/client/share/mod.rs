@@ -119,7 +119,7 @@ impl ShareConsumer {
         let mut links = Links::secured(config.client.clone(), security);
         links.refresh(Some(&[]), false, links.deadline())?;
         Ok(Self {
-            member: Member::new(&config.group_id, topics, config.client.retry_backoff_ms)?,
+            member: Member::new(&config.group_id, topics, config.client.retry_backoff_ms),
             config,
             links,
             sessions: BTreeMap::new(),
@@ -202,8 +202,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Sends the acknowledgements and waits for the brokers. Returns the partitions in which one has
-    /// failed since the last commit: those records may be delivered again. All others are confirmed.
+    /// Sends the acknowledgements and waits. Returns the partitions in which one has
+    /// failed since the last commit: those records may come again. All others are confirmed.
     #[must_use]
     pub fn commit(&mut self) -> PartitionErrors {
         self.send(false);

@@ -1,4 +1,4 @@
-//! Topic settings, ACLs, subscriptions and reassignments, all from this node's copy of the metadata.
+//! Topic settings, ACLs, subscriptions and reassignments, from this node's copy of the metadata.
 
 use millrace_engine::{
     acl::{Acl, Filter, Operation, Resource},
