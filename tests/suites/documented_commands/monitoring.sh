@@ -3,6 +3,8 @@ start 'millrace serve' node.log
 node=$!
 ready node
 eventually prints '^millrace_' curl --fail http://127.0.0.1:9404/metrics
+run 'kafka-client-metrics.sh'
+printed '^Altered client metrics config'
 kill "$node"
 wait "$node"
 
