@@ -156,6 +156,9 @@ const _: () = assert!(
 /// are 16 bytes or more, what to read and who waits for it.
 pub const FETCH_MEMORY_FACTOR: usize = 8;
 
+/// The share sessions of one connection. A consumer needs one.
+pub(crate) const SHARE_SESSIONS_PER_CONNECTION: usize = 16;
+
 /// How many more partitions a share session may name than the cluster has. They may be deleted
 /// ones, or new ones that this node does not know yet.
 pub(crate) const SHARE_UNKNOWN_PARTITIONS_MAX: usize = 1_000;

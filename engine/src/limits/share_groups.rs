@@ -35,3 +35,6 @@ pub(crate) const DEAD_LETTER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The failed writes of dead letters before a warning. The pause between them grows until then.
 pub(crate) const DEAD_LETTER_FAILURES_UNLOGGED: u32 = 5;
+
+/// How often a session asks whether its group's offsets have been reset.
+pub(crate) const SHARE_TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(10);

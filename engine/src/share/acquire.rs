@@ -52,6 +52,10 @@ impl Acquisition {
         self.is_empty
     }
 
+    pub(crate) fn has_min_bytes(&self) -> bool {
+        self.limits.min_bytes > 1
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.limits.max_records <= 0
     }

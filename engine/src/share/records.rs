@@ -129,19 +129,11 @@ impl Records {
         self.runs.known().filter_map(expiry).min()
     }
 
-    /// Finishes the available offsets of a gap, a marker or an aborted batch.
+    /// Finishes the available offsets of a gap, a marker, an aborted batch or deleted records.
     pub(crate) fn skip(&mut self, offsets: Range<i64>) {
         if !offsets.is_empty() {
             self.change(offsets, |it, _| (it.state == State::Available).then_some(Entry::FINISHED));
         }
-    }
-
-    /// Finishes the deleted records before `log_start`. Their dead letters are still written.
-    pub(crate) fn follow_log_start(&mut self, log_start: i64) {
-        self.change(0..log_start, |entry, _| {
-            let is_open = matches!(entry.state, State::Available | State::Locked { .. });
-            is_open.then_some(Entry::FINISHED)
-        });
     }
 
     /// Forgets the offsets from `log_end` on. A log that has lost its end gives them to new

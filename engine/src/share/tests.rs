@@ -85,17 +85,17 @@ impl World {
         };
     }
 
-    fn finish(&mut self, offsets: Range<i64>, is_finished: fn(State) -> bool) {
-        let entries = &mut self.model[index(offsets.start)..index(offsets.end)];
-        entries.iter_mut().filter(|it| is_finished(it.0)).for_each(|it| it.0 = State::Finished);
+    fn skip(&mut self, offsets: Range<i64>) {
+        let entries = self.model[index(offsets.start)..index(offsets.end)].iter_mut();
+        entries.filter(|it| it.0 == State::Available).for_each(|it| it.0 = State::Finished);
+        self.records.skip(offsets);
     }
 
     fn fetch(&mut self, by: SessionId, limits: FetchLimits) {
         let (mut acquisition, mut counts) = (Acquisition::new(by, limits), Vec::new());
         for (batch, has_records) in self.batches.clone() {
             if !has_records {
-                self.records.skip(batch.clone());
-                self.finish(batch, |state| state == State::Available);
+                self.skip(batch);
                 continue;
             }
             let window_end = index(self.start()) + self.settings.max_record_locks;
@@ -195,8 +195,7 @@ impl World {
             18 => self.fail_over(),
             _ => {
                 let log_start = LOG_END.min(below(random, self.start() + 10));
-                self.records.follow_log_start(log_start);
-                self.finish(0..log_start, |state| !matches!(state, State::DeadLetter(_)));
+                self.skip(0..log_start);
             }
         }
     }

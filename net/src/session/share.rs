@@ -15,7 +15,7 @@ use std::{
 
 use millrace_engine::{io::runtime::RealEnv, shard::ShareSession, types::TopicPartition};
 
-use crate::wire::ErrorCode;
+use crate::{limits::SHARE_SESSIONS_PER_CONNECTION, wire::ErrorCode};
 
 /// The epoch of a request that opens a session.
 pub(crate) const OPENING_EPOCH: i32 = 0;
@@ -98,6 +98,10 @@ impl ShareSessions {
             }
         }
         Ok(session)
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.borrow().len() >= SHARE_SESSIONS_PER_CONNECTION
     }
 
     pub(crate) fn put(&self, member: Member, session: Session) {

@@ -30,9 +30,9 @@ fn a_group_starts_by_duration_and_follows_the_log_start() {
     assert_eq!(consumer.poll(), [(1..5, 1)]);
     let mut admin = Admin::connect(ClientConfig::new(broker.bootstrap())).expect("it listens");
     admin.delete_records(TOPIC, 0, 4_000).expect("they are deleted");
-    assert_eq!(consumer.poll(), [(4_000..4_004, 1)]);
+    assert_eq!(consumer.poll(), [], "deleted records keep their locks, and may yet be rejected");
     consumer.acknowledge(1..5, &[RELEASE]);
-    assert_eq!(consumer.poll(), [(4_004..4_008, 1)]);
+    assert_eq!(consumer.poll(), [(4_000..4_004, 1)]);
 }
 
 #[test]

@@ -8,6 +8,13 @@ use millrace_net::wire::typed::{
 
 use super::*;
 
+fn recreate_group(at: SocketAddr) {
+    heartbeat(at, -1);
+    let request = filled!(DeleteGroupsRequest { groups_names: vec![GROUP.into()] });
+    assert_eq!(ask(at, 2, &request, |it| it.results[0].error_code), 0);
+    create_group(at);
+}
+
 #[test]
 fn requests_need_the_next_epoch_of_their_session() {
     let (_broker, at) = start(&[]);
@@ -66,19 +73,13 @@ fn unknown_groups_and_partitions_get_errors() {
 #[test]
 fn a_leader_drops_the_state_of_a_deleted_group() {
     let (_broker, at) = start(&[]);
-    let recreate = || {
-        heartbeat(at, -1);
-        let request = filled!(DeleteGroupsRequest { groups_names: vec![GROUP.into()] });
-        assert_eq!(ask(at, 2, &request, |it| it.results[0].error_code), 0);
-        create_group(at);
-    };
     append(at, &[3]);
     let (mut old, mut new) = (Consumer::new(at), Consumer::new(at));
     assert_eq!(old.poll(), [(0..3, 1)]);
     old.acknowledge(0..3, &[ACCEPT]);
-    recreate();
+    recreate_group(at);
     assert_eq!(new.poll(), [(0..3, 1)]);
-    recreate();
+    recreate_group(at);
     assert_eq!(new.try_acknowledge(&[(0..3, &[ACCEPT])]), ErrorCode::NotLeaderOrFollower);
     assert_eq!(old.poll(), [(0..3, 1)]);
 
@@ -87,7 +88,7 @@ fn a_leader_drops_the_state_of_a_deleted_group() {
     append(at, &[1]);
     assert_eq!(old.poll(), []);
     old.acknowledge(0..3, &[ACCEPT]);
-    recreate();
+    recreate_group(at);
     old.request.forgotten_topics_data.clear();
     assert_eq!(old.poll(), [(0..4, 1)]);
 }
@@ -107,4 +108,28 @@ fn a_consumer_over_its_quota_gets_its_locked_records_and_is_throttled() {
     let response = Consumer::new(at).fetch();
     assert_eq!(locks(&response), [(0..400, 1)]);
     assert!(response.throttle_time_ms > 0);
+}
+
+#[test]
+#[ignore = "long: the token is checked every 10 s"]
+fn a_session_at_the_log_end_notices_that_its_offsets_are_gone() {
+    let (_broker, at) = start(&[]);
+    append(at, &[3]);
+    let mut consumer = Consumer::new(at);
+    assert_eq!(consumer.poll(), [(0..3, 1)]);
+    consumer.acknowledge(0..3, &[ACCEPT]);
+    recreate_group(at);
+    assert_eq!(consumer.take(), [(0..3, 1)]);
+}
+
+#[test]
+fn one_connection_cannot_take_all_sessions() {
+    let (_broker, at) = start(&[]);
+    let mut greedy = Consumer::new(at);
+    let refused = (0..20).position(|member| {
+        greedy.request.member_id = Some(member.to_string().into());
+        greedy.request.share_session_epoch = 0;
+        error_of(&greedy.fetch()) == ErrorCode::ShareSessionLimitReached
+    });
+    assert_eq!((refused, Consumer::new(at).poll()), (Some(16), vec![]));
 }

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     config::ShareSettings,
     io::{Env, race},
-    limits::SHARE_RETRY_PAUSE,
+    limits::{SHARE_RETRY_PAUSE, SHARE_TOKEN_CHECK_INTERVAL},
     shard::{Shard, sync::signal::Signal},
     share::{Acknowledgement, Acquisition, FetchLimits, SessionId},
     types::{ShardId, TopicPartition},
@@ -38,6 +38,8 @@ pub struct ShareSession<E: Env> {
     /// The partitions in which the current fetch may be among the waiters.
     awaited: BTreeSet<TopicPartition>,
     fetches: usize,
+    /// When its partitions last had to attach again, on the monotonic clock.
+    checked_at: Duration,
 }
 
 impl<E: Env> Shard<E> {
@@ -56,6 +58,7 @@ impl<E: Env> Shard<E> {
             attached: BTreeMap::new(),
             awaited: BTreeSet::new(),
             fetches: 0,
+            checked_at: Duration::from_nanos(self.env().monotonic_ns()),
         }
     }
 }
@@ -112,6 +115,11 @@ impl<E: Env> ShareSession<E> {
         let env = self.shard.env().clone();
         let now = || Duration::from_nanos(env.monotonic_ns());
         let until = now().saturating_add(wait);
+        // A session can outlive a reset of the offsets. At the log's end, no save shows that.
+        if now() - self.checked_at >= SHARE_TOKEN_CHECK_INTERVAL {
+            self.checked_at = now();
+            self.attached.values_mut().for_each(|is_ready| *is_ready = false);
+        }
         let results = loop {
             self.woken.rearm();
             let mut results = self.attach(wanted).await;

@@ -29,7 +29,8 @@ impl<E: Env> SharePartition<E> {
         let acquired = acquisition.take_acquired();
         assert_eq!(acquired.is_empty(), records.is_empty(), "a locked record is sent");
         if waits && acquisition.is_empty() && result.is_ok() {
-            self.waiters.add(session, Intent::Lock);
+            let intent = if acquisition.has_min_bytes() { Intent::Measure } else { Intent::Lock };
+            self.waiters.add(session, intent);
         } else {
             self.waiters.remove(session);
         }
@@ -48,7 +49,7 @@ impl<E: Env> SharePartition<E> {
     ) -> Result<(), DeliveryError> {
         let (partition, settings) = (self.partition()?, self.settings());
         let mut from = partition.log().offsets().log_start().0;
-        self.change(|records, _| records.follow_log_start(from));
+        self.change(|records, _| records.skip(0..from));
         for _ in 0..SHARE_READS_PER_VISIT {
             let end = readable_end(&partition, &settings);
             let next = self.records.borrow().next_available(from, &settings);

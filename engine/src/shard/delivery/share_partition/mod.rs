@@ -130,8 +130,8 @@ impl<E: Env> SharePartition<E> {
         self.wake_if_available();
     }
 
-    /// Completes when the acknowledgements are durable. A repeated acknowledgement changes nothing,
-    /// but waits too, because the first may not be durable yet.
+    /// Completes when the acknowledgements are durable. Those before the start change nothing, but
+    /// wait too, because the start may not be durable yet. Other repeated ones are refused.
     pub(super) async fn acknowledge(
         self: &Rc<Self>,
         session: SessionId,
@@ -212,6 +212,10 @@ impl<E: Env> SharePartition<E> {
                 let done = writer.write(&due, &self.settings()).await;
                 self.change(|records, _| records.finish_dead_letters(&due[..done]));
                 self.wake_if_available();
+                if done == 0 {
+                    // This ends the retries if the group's offsets were reset or deleted.
+                    let _ = self.confirmed().await;
+                }
             }
         }
         assert!(self.has_letter_writer.replace(false), "a share-partition has one writer");

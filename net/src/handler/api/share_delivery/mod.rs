@@ -91,6 +91,7 @@ fn take_session(call: &Call<'_>, request: &ShareRequest) -> Result<Session, Stat
             let holder = call.broker.shard.share_session(group.into());
             let count = call.broker.nodes.share_sessions(call.broker.shard.id());
             let counted = count.add(holder.settings().max_sessions);
+            let counted = counted.filter(|_| !call.peer.share_sessions.is_full());
             Session::new(holder, counted.ok_or(ErrorCode::ShareSessionLimitReached)?)
         }
         found => found?,
