@@ -91,17 +91,10 @@ impl MetricsSubscription {
         Ok(Self { settings: settings.clone(), prefixes, interval_ms, patterns: compiled })
     }
 
-    /// A subscription from the metadata log. Another release may have accepted a pattern that this
-    /// one cannot compile, which must not stop the node. Such a subscription asks for no metrics.
-    pub(crate) fn stored(settings: Overrides) -> Self {
-        Self::parse(&settings).unwrap_or_else(|error| {
-            crate::notice!(
-                "millrace: a client metrics subscription has no effect: {:?}",
-                error.to_string()
-            );
-            let (interval_ms, patterns) = (Self::DEFAULT_INTERVAL_MS, Default::default());
-            Self { settings, prefixes: Vec::new(), interval_ms, patterns }
-        })
+    /// A subscription that keeps its settings, and asks for no metrics.
+    pub(crate) fn without_effect(settings: Overrides) -> Self {
+        let (interval_ms, patterns) = (Self::DEFAULT_INTERVAL_MS, Default::default());
+        Self { settings, prefixes: Vec::new(), interval_ms, patterns }
     }
 
     /// The settings as they were given.

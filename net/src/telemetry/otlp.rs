@@ -1,4 +1,4 @@
-//! Decodes the gauges and sums of OpenTelemetry's `MetricsData`. Kafka's clients send no other kind.
+//! Decodes the gauges and sums of OpenTelemetry's `MetricsData`. Clients send no other kind.
 //!
 //! The field numbers are those of `opentelemetry/proto/metrics/v1/metrics.proto`.
 

@@ -85,18 +85,19 @@ const ENGINE: [(&str, &[&str]); 28] = [
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 15] = [
+const NET: [(&str, &[&str]); 16] = [
     ("limits", &[]),
     ("wire", &[]),
     ("security", &["wire", "limits"]),
     ("conn", &["wire", "security", "handler", "route", "recorder", "limits"]),
     ("route", &["wire", "limits"]),
     ("session", &["wire", "limits"]),
-    ("handler", &["wire", "security", "route", "session", "recorder", "limits"]),
+    ("handler", &["wire", "security", "route", "session", "recorder", "telemetry", "limits"]),
     ("peer", &["handler", "security", "limits"]),
     ("admin", &["security", "limits"]),
-    ("recorder", &["wire", "limits"]),
-    ("monitor", &["admin", "client", "recorder", "security", "wire", "limits"]),
+    ("telemetry", &["limits"]),
+    ("recorder", &["telemetry", "wire", "limits"]),
+    ("monitor", &["admin", "client", "recorder", "security", "telemetry", "wire", "limits"]),
     ("client", &["security", "wire"]),
     ("sink", &["wire", "limits"]),
     ("broker", &["*"]),

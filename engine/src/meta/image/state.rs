@@ -210,7 +210,12 @@ impl State {
         if settings.remove(SUBSCRIPTION_FIELD).is_none() {
             self.image.set_group(name, settings);
         } else {
-            self.image.set_subscription(name, MetricsSubscription::stored(settings));
+            // Another release may have accepted a pattern that this one cannot compile.
+            let subscription = MetricsSubscription::parse(&settings).unwrap_or_else(|_| {
+                crate::notice!("millrace: the client metrics subscription {name:?} is invalid");
+                MetricsSubscription::without_effect(settings)
+            });
+            self.image.set_subscription(name, subscription);
         }
         Ok(())
     }

@@ -41,7 +41,7 @@ impl State {
         }
         if !(1..=METRICS_SUBSCRIPTION_NAME_BYTES_MAX).contains(&change.name.len()) {
             return Err(Refusal::InvalidRequest(format!(
-                "The name of a subscription must have 1 to {METRICS_SUBSCRIPTION_NAME_BYTES_MAX} bytes."
+                "A subscription's name must have 1 to {METRICS_SUBSCRIPTION_NAME_BYTES_MAX} bytes."
             )));
         }
         let before = image.metrics_subscription(&change.name).map_or(&none, |it| it.settings());

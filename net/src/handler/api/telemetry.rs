@@ -12,7 +12,7 @@ use std::{
 use millrace_engine::{
     batch::{Codec, CodecError, decompress},
     config::MetricsSubscription,
-    io::{Clock, Spawn},
+    io::{Clock, Entropy, Spawn},
     types::uuid_text,
 };
 
@@ -99,7 +99,8 @@ pub(in crate::handler) async fn get_subscriptions(
 ) -> GetTelemetrySubscriptionsResponse {
     let mut instance = request.client_instance_id.to_bytes();
     while instance == [0; 16] {
-        aws_lc_rs::rand::fill(&mut instance).expect("the kernel has random numbers");
+        let random = || u128::from(broker.shard.env().next_u64());
+        instance = (random() << 64 | random()).to_be_bytes();
         // The text of the ID then does not start with a dash, which tools would take for a flag.
         instance[0] &= 0x7f;
     }
