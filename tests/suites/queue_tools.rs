@@ -150,6 +150,22 @@ fn the_native_consumer_reports_lost_locks_and_follows_a_fail_over() {
 }
 
 #[test]
+fn consume_uses_no_delivery_attempt_of_the_records_that_it_leaves_on_other_leaders() {
+    let mut cluster = Cluster::start_steady(&SETTINGS[2..]);
+    cluster.create_topic("jobs", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], &[]);
+    let shell = Shell(cluster.bootstrap());
+    for partition in 0..3 {
+        shell.feed(&format!("produce jobs --partition {partition}"), "a\nb\n");
+    }
+    shell.run("groups reset-offsets g jobs --share --to-earliest --execute");
+    let consume = "consume jobs --share --group g --timeout-ms 120s -f %p%v%d\\n --max-messages";
+    let mut printed = [1, 1, 3, 1].map(|count| shell.run(&format!("{consume} {count}"))).concat();
+    printed.sort();
+    assert_eq!(printed, ["0a1", "0b1", "1a1", "1b1", "2a1", "2b1"]);
+    assert_eq!(shell.run("groups describe g")[1..], [0, 1, 2].map(|it| format!("g jobs {it} 2 0")));
+}
+
+#[test]
 fn consume_acknowledges_only_what_it_prints() {
     let (_server, shell) = start();
     let consume = "consume jobs --share --group g --timeout-ms 120s -f %v%d\\n --max-messages";

@@ -32,7 +32,8 @@ pub struct Sharing {
     #[arg(long, conflicts_with_all = ["include", "partition", "offset", "exit_at_end"])]
     #[arg(conflicts_with = "skip_message_on_error")]
     pub(super) share: bool,
-    /// With --share, release each record instead, so that it is delivered again
+    /// With --share, release each record instead; it comes again until the delivery limit, at which
+    /// the group discards it
     #[arg(long, requires = "share", conflicts_with = "reject")]
     release: bool,
     /// With --share, reject each record instead
@@ -46,6 +47,9 @@ pub struct Sharing {
 /// Runs the command.
 pub fn run(command: &Consume, format: &Format) -> Outcome {
     let (mut consumer, fetch_records) = connect(command)?;
+    if command.sharing.release {
+        notice!("millrace: each release uses a delivery attempt; the last one discards the record");
+    }
     let stop = signal::flag()
         .map_err(|error| Failure::line(format!("cannot install signal handlers: {error}")))?;
     let wanted = command.max_messages.flatten().unwrap_or(u64::MAX);
@@ -72,8 +76,9 @@ pub fn run(command: &Consume, format: &Format) -> Outcome {
 fn connect(command: &Consume) -> Outcome<(ShareConsumer, i32)> {
     if command.from_beginning {
         return Err(Failure::line(
-            "a share group has one start for all members; instead of --from-beginning, run \
-             `millrace groups reset-offsets GROUP TOPIC --share --to-earliest --execute`",
+            "a share group has one start for all members; instead of --from-beginning, set \
+             share.auto.offset.reset=earliest on a new group, or use `millrace groups \
+             reset-offsets --to-earliest`, which also delivers accepted records again",
         ));
     }
     let mut config = ShareConfig::new(DEFAULT_SERVERS, DEFAULT_GROUP);

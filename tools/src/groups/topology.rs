@@ -2,7 +2,7 @@
 
 use clap::Args;
 use millrace_net::client::{
-    admin::{Admin, GroupKind},
+    admin::{Admin, GroupDetails, GroupKind},
     group::Partitions,
 };
 
@@ -16,12 +16,18 @@ const SUFFIXES: [&str; 3] = ["-changelog", "-repartition", "-topic"];
 
 /// All partitions of the group's input topics.
 pub fn input_partitions(admin: &mut Admin, group: &str) -> Outcome<Partitions> {
-    let topics = admin.group_details(group, Some(GroupKind::Streams))?.input_topics;
-    if topics.is_empty() {
-        let text = format!("the broker knows no input topics of group {group}; name the topics");
-        return Err(Failure::line(text));
-    }
+    let topics = with_topology(admin, group)?.input_topics;
     partitions(admin, &Vec::from_iter(topics))
+}
+
+fn with_topology(admin: &mut Admin, group: &str) -> Outcome<GroupDetails> {
+    let details = admin.group_details(group, Some(GroupKind::Streams))?;
+    if details.input_topics.is_empty() {
+        return Err(Failure::line(format!(
+            "the broker reports no topics of group {group}; check that its input topics exist"
+        )));
+    }
+    Ok(details)
 }
 
 /// The internal topics to delete.
@@ -43,7 +49,7 @@ impl InternalTopics {
         if !self.delete_all_internal_topics && self.delete_internal_topic.is_empty() {
             return Ok(Vec::new());
         }
-        let mut own = admin.group_details(group, Some(GroupKind::Streams))?.internal_topics;
+        let mut own = with_topology(admin, group)?.internal_topics;
         let prefix = format!("{group}-");
         own.retain(|it| it.starts_with(&prefix) && SUFFIXES.iter().any(|end| it.ends_with(end)));
         if let Some(name) = self.delete_internal_topic.iter().find(|it| !own.contains(*it)) {

@@ -21,7 +21,8 @@ pub struct ShareConfig {
     pub fetch_max_bytes: i32,
     /// `max.poll.records`: how many records a fetch asks each broker for.
     pub max_poll_records: i32,
-    /// `share.acquire.mode=record_limit`: a broker does not round that count up to whole batches.
+    /// `share.acquire.mode=record_limit`: that count is not rounded up to whole batches, and one
+    /// broker is asked at a time.
     pub limits_records: bool,
     /// `check.crcs`: verify each batch before its records are returned.
     pub check_crcs: bool,

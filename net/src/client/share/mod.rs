@@ -24,6 +24,7 @@ mod acquired;
 mod config;
 mod member;
 mod session;
+mod turns;
 
 use std::{
     collections::BTreeMap,
@@ -39,6 +40,7 @@ use self::{
     acknowledgements::Run,
     member::{Member, PartitionId},
     session::Session,
+    turns::Turns,
 };
 use super::{
     admin::PartitionErrors,
@@ -84,6 +86,7 @@ pub struct ShareConsumer {
     /// By a number that is never used again.
     sessions: BTreeMap<u64, Session>,
     next_session: u64,
+    turns: Turns,
     /// The nodes that get no fetch before a time, because their last one failed.
     retry_at: BTreeMap<i32, Instant>,
     /// The acknowledgements that have failed since the last commit.
@@ -124,6 +127,7 @@ impl ShareConsumer {
             links,
             sessions: BTreeMap::new(),
             next_session: 0,
+            turns: Turns::new(),
             retry_at: BTreeMap::new(),
             failed: PartitionErrors::new(),
             error: None,
@@ -169,7 +173,7 @@ impl ShareConsumer {
         timeout: Duration,
         visit: &mut dyn FnMut(&RecordView<'_>, Delivery),
     ) -> Result<usize> {
-        let deadline = Instant::now() + timeout;
+        let deadline = Instant::now() + timeout.min(Duration::from_secs(u32::MAX.into()));
         let mut has_expired = false;
         loop {
             self.error.take().map_or(Ok(()), Err)?;
@@ -183,7 +187,7 @@ impl ShareConsumer {
             self.note(found);
             self.retry_at.retain(|_, at| Instant::now() < *at);
             self.open_sessions();
-            self.send(true);
+            self.fetch();
             let due = self.retry_at.values().copied().fold(self.member.due(), Instant::min);
             self.receive(due.min(deadline));
             has_expired = Instant::now() >= deadline;
@@ -206,10 +210,10 @@ impl ShareConsumer {
     /// failed since the last commit: those records may come again. All others are confirmed.
     #[must_use]
     pub fn commit(&mut self) -> PartitionErrors {
-        self.send(false);
+        self.send(&[], 0);
         while self.sessions.values().any(Session::has_unconfirmed) {
             self.receive(self.links.deadline());
-            self.send(false);
+            self.send(&[], 0);
         }
         mem::take(&mut self.failed)
     }
@@ -232,6 +236,7 @@ impl ShareConsumer {
         let mut shown = 0;
         for (&number, session) in &mut self.sessions {
             for (partition, acquired) in session.take_acquired() {
+                self.turns.note_records();
                 let topic = acquired.topic();
                 let (unseen, result) = acquired.read(&mut |record, count| {
                     let (topic, offset) = (topic.clone(), record.offset);
@@ -261,12 +266,31 @@ impl ShareConsumer {
         }
     }
 
-    fn send(&mut self, fetches: bool) {
+    fn fetch(&mut self) {
+        let mut nodes = Vec::from_iter(self.member.by_leader().keys().copied());
+        nodes.retain(|node| !self.retry_at.contains_key(node));
+        let wait_ms = self.config.fetch_max_wait_ms;
+        let is_fetching = |it: &Self| it.sessions.values().any(Session::is_fetching);
+        match self.turns.current(&nodes, wait_ms) {
+            _ if !self.config.limits_records => self.send(&nodes, wait_ms),
+            Some((node, wait_ms)) if !is_fetching(self) => {
+                self.send(&[node], wait_ms);
+                if is_fetching(self) {
+                    self.turns.note_fetch();
+                }
+            }
+            _ => self.send(&[], 0),
+        }
+    }
+
+    /// Sends all acknowledgements, and a fetch to each of `nodes`.
+    fn send(&mut self, nodes: &[i32], wait_ms: i32) {
         let mut lost = Vec::new();
         for (&number, session) in &mut self.sessions {
-            let fetches = fetches && !self.retry_at.contains_key(&session.node_id());
-            let wanted = self.member.by_leader().get(&session.node_id()).filter(|_| fetches);
-            lost.extend(session.send(&self.config, wanted).err().map(|error| (number, error)));
+            let node = session.node_id();
+            let wanted = self.member.by_leader().get(&node).filter(|_| nodes.contains(&node));
+            let sent = session.send(&self.config, wanted, wait_ms);
+            lost.extend(sent.err().map(|error| (number, error)));
         }
         lost.into_iter().for_each(|(number, error)| self.abandon(number, error));
     }

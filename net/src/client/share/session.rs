@@ -114,6 +114,10 @@ impl Session {
         self.in_flight.map(|it| (self.link.as_fd(), it.deadline))
     }
 
+    pub(super) fn is_fetching(&self) -> bool {
+        self.in_flight.is_some_and(|it| it.is_fetch)
+    }
+
     pub(super) fn has_unconfirmed(&self) -> bool {
         !self.unconfirmed.is_empty()
     }
@@ -128,25 +132,30 @@ impl Session {
     }
 
     /// Sends the acknowledgements and fetches `wanted`, unless a request is in flight.
-    pub(super) fn send(&mut self, config: &ShareConfig, wanted: Option<&Named>) -> Result<()> {
+    pub(super) fn send(
+        &mut self,
+        config: &ShareConfig,
+        wanted: Option<&Named>,
+        wait_ms: i32,
+    ) -> Result<()> {
         // A fetch cannot renew locks, and adds each partition that it names to the session.
         let fits = |wanted: &&Named| {
             self.unsent.iter().all(|(id, it)| wanted.contains_key(id) && !it.has_renewal())
         };
         match wanted.filter(fits) {
             _ if self.in_flight.is_some() => Ok(()),
-            Some(wanted) => self.send_fetch(config, wanted),
+            Some(wanted) => self.send_fetch(config, wanted, wait_ms),
             None if self.unsent.is_empty() => Ok(()),
             None => self.send_acknowledgements(config),
         }
     }
 
-    fn send_fetch(&mut self, config: &ShareConfig, wanted: &Named) -> Result<()> {
+    fn send_fetch(&mut self, config: &ShareConfig, wanted: &Named, wait_ms: i32) -> Result<()> {
         let mut request = ShareFetchRequest::default();
         request.group_id = Some(config.group_id.as_str().into());
         request.member_id = Some(self.member_id.clone());
         request.share_session_epoch = self.epoch;
-        request.max_wait_ms = config.fetch_max_wait_ms;
+        request.max_wait_ms = wait_ms;
         (request.min_bytes, request.max_bytes) = (config.fetch_min_bytes, config.fetch_max_bytes);
         request.max_records = config.max_poll_records;
         request.batch_size = config.max_poll_records;
@@ -238,7 +247,9 @@ impl Session {
                 self.settle(id, checked(it.acknowledge_error_code, message), failed);
                 let Some(name) = self.fetching.get(&id) else { continue };
                 if let Err(error) = checked(it.error_code, it.error_message.as_deref()) {
-                    result = Err(error.during(&format!("{name}-{}", id.1)));
+                    if result.is_ok() || !error.is_retriable() {
+                        result = Err(error.during(&format!("{name}-{}", id.1)));
+                    }
                 } else if !it.acquired_records.is_empty() {
                     let records = Slice::copy_of(&it.records).into();
                     let batches = Fetched::new(name.clone(), id.1, records, check_crcs, Vec::new());
