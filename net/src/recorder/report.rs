@@ -60,6 +60,7 @@ pub(crate) struct Load {
     pub(crate) cache: millrace_engine::shard::CacheStatistics,
 }
 
+#[expect(clippy::large_enum_variant, reason = "only a few are queued, and most are ticks")]
 pub(crate) enum Report {
     /// The shard is alive at this time, and has had this traffic since its last such report.
     Tick(Instant, Load, Vec<(TopicId, Traffic)>),
