@@ -157,6 +157,10 @@ fn compile(pattern: &str) -> Result<Regex, ConfigError> {
     };
     // The pattern must be valid alone, or `a)|(b` would escape the anchors.
     build(pattern).and_then(|_| build(&format!("^(?:{pattern})$"))).map_err(|error| {
-        ConfigError::new(MATCH.name, format!("Illegal client matching pattern: {pattern}: {error}"))
+        let text = error.to_string();
+        let reason = text.lines().last().unwrap_or_default();
+        let message =
+            format!("Illegal client matching pattern: {pattern}: {reason}; `.*` is any text");
+        ConfigError::new(MATCH.name, message)
     })
 }

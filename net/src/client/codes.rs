@@ -71,7 +71,8 @@ fn advice_on_groups(code: ErrorCode) -> &'static str {
             "the group has rebalanced, and this member's generation is outdated"
         }
         ErrorCode::InconsistentGroupProtocol => {
-            "the members have no assignor in common; check partition.assignment.strategy"
+            "the members have no assignor in common, or the ID belongs to a share or streams \
+             group; check partition.assignment.strategy and the type of the group"
         }
         ErrorCode::InvalidGroupId => "group.id must not be empty",
         ErrorCode::UnknownMemberId => "the member is not in the group",

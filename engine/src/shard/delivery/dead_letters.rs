@@ -28,8 +28,8 @@ const UNREADABLE: Reason = "the records cannot be read; repair their partition, 
 pub(super) fn check_topic_name(name: &str, settings: &ShareSettings) -> Result<(), Reason> {
     let is_allowed = name.starts_with(&settings.dead_letter_prefix) && !name.starts_with("__");
     is_allowed.then_some(()).ok_or(
-        "its name must start with errors.deadletterqueue.topic.name.prefix, and not with __; \
-         choose another topic",
+        "its name must start with errors.deadletterqueue.topic.name.prefix (by default \
+         `dlq.`), and not with __; choose another topic",
     )
 }
 
