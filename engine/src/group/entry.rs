@@ -320,10 +320,11 @@ impl Entry {
         self.offsets_held = (bytes > 0).then(|| Held::new(&memory.of_offsets(), &self.id, bytes));
     }
 
-    /// The memory of its offsets and share-partitions, which is 0 only if it has none.
+    /// The memory of its offsets and share-partitions, which is 0 only if it may expire. As in
+    /// Kafka, a share group never does, so its ID counts too.
     fn offsets_bytes(&self) -> usize {
         match &self.group {
-            Group::Share(share) => self.offsets.bytes() + share.states.bytes(),
+            Group::Share(share) => self.offsets.bytes() + share.states.bytes() + self.id.len(),
             _ => self.offsets.bytes(),
         }
     }

@@ -36,6 +36,9 @@ impl Coordinator {
     ) -> Result<T, Refusal> {
         self.with_new(named(id)?, now, out, |entry, context| {
             if creates && entry.is_unborn() {
+                if !context.memory.of_offsets().has_capacity(0, id.len()) {
+                    return Err(Refusal::NoMemory);
+                }
                 entry.group = Group::Share(share::Group::new(id));
             }
             let Group::Share(share) = &mut entry.group else { return Err(Refusal::NoSuchGroup) };

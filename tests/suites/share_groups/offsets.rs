@@ -41,7 +41,7 @@ fn offsets_change_only_without_members_and_survive_a_kill() {
 }
 
 #[test]
-fn an_empty_group_goes_with_its_last_topic() {
+fn the_state_goes_with_its_topic_and_the_group_stays() {
     let (broker, group) =
         start(Options::default().with("offsets.retention.check.interval.ms", "5"));
     group.reset(&[0, 0]).expect("a reset");
@@ -54,8 +54,11 @@ fn an_empty_group_goes_with_its_last_topic() {
     assert!(output.status.success() && output.stdout.is_empty() && !complains, "{output:?}");
     assert_eq!(group.offsets(), Ok(vec![(0, 0); 2]));
 
+    let records = || group.connect().end_offset("__consumer_offsets", 0).expect("an offset");
+    let before = records();
     group.connect().delete_topic(TOPIC).expect("deleted");
     group.connect().create_topic(TOPIC, 2).expect("a new topic");
-    let error = eventually("the group expires", || checked(group.describe().error_code).err());
-    assert_eq!(error, ErrorCode::GroupIdNotFound);
+    eventually("both tombstones are written", || (records() == before + 2).then_some(()));
+    assert_eq!(group.offsets(), Ok(vec![]));
+    assert_eq!(group.heartbeat("expired", 1), Err(ErrorCode::UnknownMemberId));
 }

@@ -8,14 +8,16 @@ pub mod call;
 pub(super) mod record;
 mod snapshot;
 mod states;
+mod subscriptions;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 pub(crate) use self::snapshot::*;
 use self::{
     call::{Described, DescribedMember, Heartbeat, Profile},
     record::{Part, Share, epoch_record},
     states::States,
+    subscriptions::Subscriptions,
 };
 use super::{
     Done, State,
@@ -27,7 +29,6 @@ use super::{
     context::Context,
     members::{Member, Members, Replayed, Report},
     record::{Record, consumer::Epoch},
-    topics::{TopicSummary, View},
 };
 use crate::types::{Offset, TopicId, TopicPartition};
 
@@ -39,15 +40,14 @@ pub(super) struct Group {
     members: Members<Share>,
     /// The hash of the subscribed topics at the start of the group epoch.
     metadata_hash: i64,
-    /// The version of the metadata that was last compared with that hash.
-    seen_version: Option<u64>,
+    subscriptions: Subscriptions,
     pub(super) states: States,
 }
 
 impl Group {
     pub(super) fn new(id: &str) -> Self {
         let (members, states) = (Members::new(id), States::new(id));
-        Self { members, metadata_hash: 0, seen_version: None, states }
+        Self { members, metadata_hash: 0, subscriptions: Subscriptions::default(), states }
     }
 
     pub(super) fn members(&self) -> &Members<Share> {
@@ -80,6 +80,7 @@ impl Group {
         let timeout_ms = context.setting(self.members.group(), SESSION_TIMEOUT);
         self.members.begin(context.now.monotonic_ms, timeout_ms);
         self.members.count_all(context.memory);
+        self.members.profiles().for_each(|profile| self.subscriptions.add(&profile.topics));
     }
 
     /// Adds the tombstones of all records except those of share-partitions.
@@ -115,8 +116,14 @@ impl Group {
         self.members.check_profile(id, before, &profile, context)?;
         // Nothing fails from here on.
         let before = self.members.set_profile(id, profile.clone(), context);
-        let has_resubscribed = before.is_some_and(|before| before.topics != profile.topics);
-        if has_resubscribed || self.members.epoch() == 0 || self.has_new_topics(context.view) {
+        let before = before.filter(|before| before.topics != profile.topics);
+        if let Some(before) = &before {
+            self.subscriptions.add(&profile.topics);
+            self.subscriptions.remove(&before.topics);
+        }
+        let has_resubscribed = before.is_some();
+        let has_new_topics = self.subscriptions.summary(context.view).hash != self.metadata_hash;
+        if has_resubscribed || has_new_topics || self.members.epoch() == 0 {
             self.next_epoch(context);
         }
         self.assign(context);
@@ -143,24 +150,14 @@ impl Group {
 
     fn remove(&mut self, ids: &[Arc<str>], context: &mut Context<'_>) {
         for id in ids {
-            self.members.remove(id, &mut context.out.records);
+            let member = self.members.remove(id, &mut context.out.records).expect("a member");
+            self.subscriptions.remove(&member.profile().topics);
         }
         self.next_epoch(context);
     }
 
-    fn summarize(&self, view: &View) -> TopicSummary {
-        let names = self.members.profiles().flat_map(|profile| &profile.topics);
-        view.summarize(names.map(String::as_str).collect::<BTreeSet<_>>())
-    }
-
-    /// Whether a subscribed topic has appeared, grown or vanished in this epoch.
-    fn has_new_topics(&mut self, view: &View) -> bool {
-        self.seen_version.replace(view.version()) != Some(view.version())
-            && self.summarize(view).hash != self.metadata_hash
-    }
-
     fn next_epoch(&mut self, context: &mut Context<'_>) {
-        self.metadata_hash = self.summarize(context.view).hash;
+        self.metadata_hash = self.subscriptions.summary(context.view).hash;
         let epoch = Epoch { epoch: self.members.raise_epoch(), metadata_hash: self.metadata_hash };
         context.out.records.push(epoch_record(self.members.group(), Some(epoch)));
     }
@@ -170,7 +167,8 @@ impl Group {
             return;
         }
         let names: usize = self.members.profiles().map(|profile| profile.topics.len()).sum();
-        let steps = self.members.len() + names + self.summarize(context.view).partitions;
+        let steps =
+            self.members.len() + names + self.subscriptions.summary(context.view).partitions;
         let is_quick = steps <= context.settings.assign_steps_max;
         if !is_quick && self.members.start_with_empty_targets(&mut context.out.records) {
             self.next_epoch(context);

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     group::{call::Refusal, context::Context, record::Record},
+    limits::SHARE_SNAPSHOT_RUNS_RESERVED,
     planted::{AnyBug, is_planted},
     types::{Offset, TopicId, TopicPartition},
 };
@@ -44,12 +45,9 @@ impl States {
 
     /// Changes the memory only.
     pub(super) fn set(&mut self, id: TopicPartition, state: Option<StoredState>) {
-        let runs_bytes = |state: &Option<StoredState>| {
-            let snapshot = state.as_ref().and_then(|state| state.snapshot.as_ref());
-            snapshot.map_or(0, |snapshot| size_of_val(&*snapshot.runs))
-        };
-        self.runs_bytes += runs_bytes(&state);
-        self.runs_bytes -= runs_bytes(&match state {
+        let bytes = |state: &Option<StoredState>| state.as_ref().map_or(0, runs_bytes);
+        self.runs_bytes += bytes(&state);
+        self.runs_bytes -= bytes(&match state {
             Some(state) => self.by_partition.insert(id, state),
             None => self.by_partition.remove(&id),
         });
@@ -82,7 +80,7 @@ impl States {
         Ok(opened)
     }
 
-    /// The memory limit refuses no Save, because only acknowledgements can shrink a snapshot.
+    /// At the memory limit, a snapshot that is small or does not grow is still saved.
     pub(in crate::group) fn save(
         &mut self,
         save: Save,
@@ -94,11 +92,16 @@ impl States {
             return Err(StateError::Fenced);
         }
         let Some(snapshot) = snapshot.filter(|_| number > old.number) else { return Ok(()) };
+        let has_room = snapshot.runs.len() <= SHARE_SNAPSHOT_RUNS_RESERVED
+            || context
+                .memory
+                .of_offsets()
+                .has_capacity(runs_bytes(old), size_of_val(&*snapshot.runs));
         // A record that cannot be read again would make all groups of this log unavailable.
         let is_valid = snapshot.is_valid();
         let state = StoredState { number, snapshot: Some(snapshot), ..*old };
         let record = state_record(&self.group, partition, Some(&state));
-        if !is_valid || record.bytes() > context.settings.record_bytes_max {
+        if !has_room || !is_valid || record.bytes() > context.settings.record_bytes_max {
             return Err(StateError::Full);
         }
         context.out.records.push(record);
@@ -157,4 +160,8 @@ impl States {
         });
         positions.collect()
     }
+}
+
+fn runs_bytes(state: &StoredState) -> usize {
+    state.snapshot.as_ref().map_or(0, |snapshot| size_of_val(&*snapshot.runs))
 }

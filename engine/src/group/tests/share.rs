@@ -100,7 +100,7 @@ fn lag_counts_the_unfinished_offsets_that_are_in_the_log() {
 }
 
 #[test]
-fn full_memory_refuses_new_state_but_no_save() {
+fn full_memory_refuses_new_state_and_large_snapshots() {
     let (mut rig, memory) = (Rig::quick(), Memory::new(1_000));
     rig.coordinator = Coordinator::new(rig.settings).sharing(memory.clone());
     rig.set_topic("t", 20);
@@ -108,8 +108,14 @@ fn full_memory_refuses_new_state_but_no_save() {
     assert_eq!(rig.share(1, &["t"]), Err(Refusal::NoMemory));
     assert_eq!((0..20).find_map(|at| rig.open(at, 0, 1).err()), Some(StateError::Full));
     assert_eq!(rig.save(1, 1, 10), Ok(()));
+    let large = Some(Snapshot { start: Offset(10), runs: snapshot(10).runs.repeat(100) });
+    let (group, partition) = ("g".into(), partition(0));
+    let save = Save { group, partition, token: Token(1), number: 2, snapshot: large };
+    assert_eq!(rig.serve_share(save), Ok(Err(StateError::Full)));
+    assert_eq!(rig.open(0, 0, 2), Ok(Some(snapshot(10))));
     assert!(!rig.coordinator.forget_share_topics(|_| true).records.is_empty());
-    rig.pass(46_000);
+    rig.pass(3_600_000);
+    rig.ask(Call::Delete("g".into())).expect("the member has expired, and the group has not");
     assert_eq!((memory.held_bytes(), memory.of_offsets().held_bytes()), (0, 0));
 }
 
