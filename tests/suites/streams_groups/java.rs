@@ -30,6 +30,8 @@ fn kafkas_tools_manage_a_group_and_decode_its_records() {
     let mut producer = Connection::open(at).expect("a connection");
     (0..10).for_each(|_| _ = producer.produce(SOURCE, 0, b"line").expect("an offset"));
     assert_eq!(commit(at, "a", members[0].epoch, 0), ErrorCode::None);
+    // The tool resets a topic only if each of its partitions has an offset.
+    assert_eq!(commit(at, "b", members[1].epoch, 1), ErrorCode::None);
     assert_has(&tool("--list --state"), &["app Stable"]);
     assert_has(&tool("--describe --group app --state"), &["Stable 2"]);
     assert_has(

@@ -37,6 +37,8 @@ fn tasks_stay_exclusive_through_joins_leaves_lost_responses_and_kills() {
             assert_eq!(describe(at), before);
         }
     }
+    // Standby tasks need a second process.
+    members.push(Member::new("last"));
     // A member whose last responses were lost may be fenced, so all join again.
     members.iter_mut().for_each(|it| *it = Member { join: it.join.clone(), ..Member::default() });
     settle(at, &mut members);
@@ -62,6 +64,27 @@ fn a_task_stays_assigned_while_it_changes_its_role() {
     let _lost = send(at, &members[1].request());
     members[1].heartbeat(at);
     assert_eq!(counts(&members[1..]), [(4, 0)]);
+}
+
+#[test]
+fn a_member_that_missed_a_promotion_closes_the_task_before_its_process_gets_it_again() {
+    let (_broker, at) = start(Options::default(), 2);
+    configure(at, &[("streams.num.standby.replicas", "1")]);
+    let mut members = ["a", "b"].map(Member::new);
+    settle(at, &mut members[..1]);
+    settle(at, &mut members);
+    members[1].leave(at);
+    let promoted = members[0].standby.first().expect("a standby task").clone();
+    let _lost = send(at, &members[0].request());
+    members[1] = Member::new("second thread");
+    members[1].join.process_id = Some("a".into());
+    members[1].heartbeat(at);
+    let in_flight = send(at, &members[0].request());
+    members[1].heartbeat(at);
+    assert_exclusive(&members);
+    members[0].apply(in_flight);
+    settle(at, &mut members);
+    assert!(members[1].active.contains(&promoted), "{members:?}");
 }
 
 #[test]
@@ -100,6 +123,9 @@ fn every_member_knows_the_partitions_of_every_endpoint() {
         assert_eq!(send(at, &members[0].request()).partitions_by_user_endpoint, None);
     };
     assert_known(&mut members);
+    let mut rejoin = members[0].join.clone();
+    rejoin.endpoint_information_epoch = members[0].endpoints_epoch;
+    assert_eq!(send(at, &rejoin).partitions_by_user_endpoint.map(|it| it.len()), Some(2));
     members[2].leave(at);
     broker.kill();
     broker.restart();

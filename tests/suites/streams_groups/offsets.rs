@@ -129,8 +129,14 @@ fn only_an_empty_group_changes_its_protocol_and_it_keeps_its_offsets() {
     assert_eq!(consume(-1), ErrorCode::None);
     assert_eq!(error_of(at, &member.join), ErrorCode::None);
     member.leave(at);
+    let (before, mut refused) = (describe(at), classic.clone());
+    refused.protocols.clear();
+    let code = query(at, 3, &refused, |it| ErrorCode::from_i16(it.error_code));
+    assert_eq!((code, describe(at)), (ErrorCode::InconsistentGroupProtocol, before));
     assert_stored_as("streams");
-    assert_eq!(join_classic(), ErrorCode::None);
+    let mut with_id = classic.clone();
+    with_id.member_id = query(at, 5, &classic, |it| it.member_id);
+    assert_eq!(query(at, 5, &with_id, |it| it.error_code), 0);
     assert_eq!(error_of(at, &member.join), ErrorCode::GroupIdNotFound);
     assert_stored_as("classic");
 }

@@ -127,6 +127,25 @@ fn an_invalid_or_changed_topology_is_refused_and_changes_nothing() {
     old.join.topology.as_mut().expect("a topology").epoch = -1;
     old.heartbeat(at);
     assert!(old.status.starts_with("0 The member's topology epoch -1"), "{}", old.status);
+    topology(&mut old).clear();
+    assert_eq!(error_of(at, &old.join), ErrorCode::InvalidRequest, "it would avoid topic ACLs");
+}
+
+#[test]
+fn an_empty_group_takes_a_new_topology_and_keeps_its_offsets() {
+    let (mut broker, at) = start(Options::default(), 1);
+    let mut members = ["old", "new"].map(Member::new);
+    *topology(&mut members[1]) = vec![reading("only", &[SOURCE])];
+    settle(at, &mut members[..1]);
+    assert_eq!(offsets::commit(at, "old", members[0].epoch, 0), ErrorCode::None);
+    members[0].leave(at);
+    settle(at, &mut members[1..]);
+    assert_eq!(members[1].active, Tasks::from([("only".to_owned(), 0)]));
+    let before = describe(at);
+    broker.kill();
+    broker.restart();
+    assert_eq!((describe(at), offsets::committed(at)), (before, 7));
+    assert_eq!(error_of(at, &members[0].join), ErrorCode::InvalidRequest);
 }
 
 const NOT_READY: [Case; 4] = [

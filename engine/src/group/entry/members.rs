@@ -25,8 +25,10 @@ impl Entry {
         fresh_id: [u8; 16],
         context: &mut Context<'_>,
     ) -> Result<(), Refusal> {
-        if join.member_id.is_empty() {
-            self.end_empty_streams_group(&mut context.out.records);
+        if join.member_id.is_empty() && self.is_empty_streams_group() {
+            return self.replace_streams_group(context, |entry, context| {
+                entry.join(join, ticket, fresh_id, context)
+            });
         }
         if let Group::Consumer(consumer) = &self.group
             && consumer.members().is_empty()
@@ -116,8 +118,10 @@ impl Entry {
         request: HeartbeatRequest,
         context: &mut Context<'_>,
     ) -> Result<HeartbeatResponse, Refusal> {
-        if request.epoch == epoch::JOIN {
-            self.end_empty_streams_group(&mut context.out.records);
+        if request.epoch == epoch::JOIN && self.is_empty_streams_group() {
+            return self.replace_streams_group(context, |entry, context| {
+                entry.consumer_heartbeat(request, context)
+            });
         }
         let consumer = match &mut self.group {
             Group::Consumer(consumer) => consumer,

@@ -5,7 +5,6 @@ use crate::group::{
     call::{Refusal, consumer::epoch},
     classic,
     context::Context,
-    record::Record,
     streams::{self, Heartbeat, HeartbeatError, HeartbeatResponse, record::Part},
 };
 
@@ -31,12 +30,28 @@ impl Entry {
         Ok(response)
     }
 
-    /// Makes an empty streams group a classic one, because a member of another protocol joins.
-    pub(super) fn end_empty_streams_group(&mut self, records: &mut Vec<Record>) {
-        if matches!(&self.group, Group::Streams(streams) if streams.is_empty()) {
-            self.erase_members(records);
-            self.group = Group::Classic(classic::Group::new(&self.id));
+    pub(super) fn is_empty_streams_group(&self) -> bool {
+        matches!(&self.group, Group::Streams(streams) if streams.is_empty())
+    }
+
+    /// Serves another protocol's `join` on a new classic group. If the join is refused, the empty
+    /// streams group stays as it was.
+    pub(super) fn replace_streams_group<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        join: impl FnOnce(&mut Self, &mut Context<'_>) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let first = context.out.records.len();
+        self.erase_members(&mut context.out.records);
+        let classic = Group::Classic(classic::Group::new(&self.id));
+        let streams = std::mem::replace(&mut self.group, classic);
+        let joined = join(self, context);
+        // A classic member comes back with the ID that the new group has just given it.
+        if !matches!(joined, Ok(_) | Err(Refusal::MemberIdRequired(_))) {
+            context.out.records.truncate(first);
+            self.group = streams;
         }
+        joined
     }
 
     pub(in crate::group) fn replay_streams(&mut self, part: Part, is_tombstone: bool) {

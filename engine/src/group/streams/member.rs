@@ -160,7 +160,9 @@ impl Members<Streams> {
         let target = self.target(id);
         let mut wanted = (*target).clone();
         add_standbys(&mut wanted, &progress.assigned, &target);
-        let report = Report { owned, subscribes: &|_| true, has_resubscribed: false };
+        let owned = owned.map(|owned| with_missed_promotions(owned, &progress.assigned));
+        let report =
+            Report { owned: owned.as_ref(), subscribes: &|_| true, has_resubscribed: false };
         let mut next = self.step(id, &wanted, &report);
         next.assigned = without_promoted(next.assigned.clone(), &next.assigned);
         add_standbys(&mut next.assigned, &target, &next.revoking);
@@ -180,6 +182,18 @@ fn add_standbys(tasks: &mut Tasks, standby: &Tasks, active: &Tasks) {
             tasks.entry(key.clone()).or_default().insert(*partition);
         }
     }
+}
+
+/// Counts a reported standby task as active too, unless it is an assigned standby. The member may
+/// have missed its promotion, and must close the task before another member gets it.
+fn with_missed_promotions(owned: &Tasks, assigned: &Tasks) -> Tasks {
+    let mut tasks = owned.clone();
+    for (key, partitions) in owned.iter().filter(|(key, _)| key.0 == Role::Standby) {
+        let standby = assigned.get(key);
+        let missed = partitions.iter().filter(|it| standby.is_none_or(|all| !all.contains(*it)));
+        tasks.entry((Role::Active, key.1.clone())).or_default().extend(missed);
+    }
+    tasks
 }
 
 /// Removes the standby tasks that are active in `assigned`.

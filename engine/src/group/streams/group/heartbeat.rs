@@ -81,13 +81,17 @@ impl Group {
 
     fn check_topology(&self, new: &Topology, context: &Context<'_>) -> Result<(), HeartbeatError> {
         let known = self.application.as_ref().map(Application::topology);
-        if known.is_some_and(|known| new.epoch < known.epoch || new == known) {
+        let in_use = known.filter(|_| !self.is_empty());
+        // A member learns the group's topics, and was authorized only for those that it has named.
+        let is_stale =
+            |known: &Topology| new.epoch < known.epoch && known.topics().is_subset(&new.topics());
+        if known == Some(new) || in_use.is_some_and(is_stale) {
             return Ok(());
         }
         new.check().map_err(HeartbeatError::InvalidTopology)?;
-        if known.is_some() {
-            let reason = "Topology updates are not supported. Use a new application.id, or delete \
-                          the group, which also deletes its committed offsets.";
+        if in_use.is_some() {
+            let reason = "Topology updates are not supported while the group has members. Stop \
+                          all instances, and wait until the group is empty.";
             return Err(HeartbeatError::InvalidRequest(reason.to_owned()));
         }
         let record = write::topology(self.members.group(), Some(new));
@@ -117,9 +121,10 @@ impl Group {
         Ok(())
     }
 
-    /// The first member of a group sets its topology, and starts the initial delay.
+    /// The first member of an empty group sets its topology, and starts the initial delay.
     fn prepare_join(&mut self, topology: Topology, context: &mut Context<'_>) {
-        if self.application.is_none() {
+        let known = self.application.as_ref().map(Application::topology);
+        if known.is_none_or(|known| self.is_empty() && *known != topology) {
             context.out.records.push(write::topology(self.members.group(), Some(&topology)));
             let application = self.application.insert(Application::new(topology));
             application.count(self.members.group(), context.memory);

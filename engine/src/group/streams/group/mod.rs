@@ -37,7 +37,7 @@ struct Delay {
 #[derive(Debug)]
 pub(in crate::group) struct Group {
     members: Members<Streams>,
-    /// The first member sets it, and it never changes.
+    /// It changes only when a member joins the empty group.
     application: Option<Application>,
     /// What the group epoch stands for.
     inputs: Inputs,

@@ -41,13 +41,16 @@ impl Group {
         // A member that reports other tasks may have missed a response.
         let is_behind = request.owned.as_ref().is_some_and(|owned| owned != assigned);
         let needs_tasks = has_new_tasks || is_behind || request.epoch == epoch::JOIN;
+        // A joining member's epoch, unless it is the initial 0, can be from a deleted group.
+        let needs_endpoints = request.endpoints_epoch != self.endpoints_epoch
+            || (request.epoch == epoch::JOIN && request.endpoints_epoch != 0);
         HeartbeatResponse {
             epoch: member.progress().epoch,
             heartbeat_interval_ms: context.setting(group, "streams.heartbeat.interval.ms"),
             statuses: self.statuses(member.profile().topology_epoch),
             tasks: needs_tasks.then(|| assigned.clone()),
             endpoints_epoch: self.endpoints_epoch,
-            endpoints: (request.endpoints_epoch != self.endpoints_epoch).then(|| self.endpoints()),
+            endpoints: needs_endpoints.then(|| self.endpoints()),
             missing_topics: self.not_ready().map(|it| it.missing.clone()).unwrap_or_default(),
         }
     }
