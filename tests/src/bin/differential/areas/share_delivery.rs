@@ -186,7 +186,8 @@ fn bad_acknowledgements(session: &mut Session, topic: &Topic) {
         let mut request = consumer.acknowledge(&[(0, 0, &[ACCEPT])]);
         request.topics[0].partitions[0].partition_index = index;
         session.call(&format!("acknowledge an unknown {case}"), 2, &request);
-        let mut request = consumer.poll(&[]);
+        // A new session has one topic. Kafka would order two by their random IDs.
+        let mut request = consumer.at(0).poll(&[]);
         request.topics[0].partitions[0].partition_index = index;
         session.call(&format!("fetch an unknown {case}"), 2, &request);
     }

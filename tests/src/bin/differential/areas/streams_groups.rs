@@ -56,6 +56,7 @@ fn join_and_leave(session: &mut Session) {
     session.call("join after a shutdown", 0, &joining("app", "m"));
     session.ask(0, &heartbeat("app", "m", -1));
     session.call("join an empty group with another topology", 0, &other());
+    session.ask(0, &heartbeat("app", "n", -1));
     session.call("heartbeat in an unknown group", 0, &heartbeat("nobodys", "m", 1));
     session.call("leave an unknown group", 0, &heartbeat("nobodys", "m", -1));
 }
