@@ -1,8 +1,11 @@
 //! The requests that Kafka Streams sends to a streams group (KIP-1071).
 
-use kafka_wire::{
-    StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest,
-    streams_group_heartbeat_request::{KeyValue, Subtopology, TaskIds, TopicInfo, Topology},
+use millrace_net::wire::typed::{
+    streams_group_describe::StreamsGroupDescribeRequest,
+    streams_group_heartbeat::{
+        StreamsGroupHeartbeatRequest,
+        request::{KeyValue, Subtopology, TaskIds, TopicInfo, Topology},
+    },
 };
 
 use crate::exchange::filled;

@@ -1,7 +1,12 @@
 //! The APIs of streams groups.
 
-use kafka_wire::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest};
-use millrace_net::wire::{ApiId, ErrorCode};
+use millrace_net::wire::{
+    ApiId, ErrorCode,
+    typed::{
+        streams_group_describe::StreamsGroupDescribeRequest,
+        streams_group_heartbeat::StreamsGroupHeartbeatRequest,
+    },
+};
 
 use super::{Exchange, read, stage::RECORDS};
 use crate::streams::{describe, join, reading};

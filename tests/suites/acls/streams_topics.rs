@@ -1,12 +1,12 @@
 //! The broker creates the internal topics of a streams group with its member's permissions.
 
-use kafka_wire::FindCoordinatorRequest;
 use millrace_engine::acl::{
     CLUSTER_NAME,
     Operation::{Create, Describe, Read},
     PermissionType::Allow,
     ResourceType::{self, Group, Topic},
 };
+use millrace_net::wire::typed::find_coordinator::FindCoordinatorRequest;
 use millrace_tests::{
     cluster::{Cluster, eventually},
     cluster_admin::STEADY,

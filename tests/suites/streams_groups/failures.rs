@@ -1,6 +1,6 @@
 //! A streams group whose coordinator dies, or whose disk is full.
 
-use kafka_wire::streams_group_heartbeat_request::KeyValue;
+use millrace_net::wire::typed::streams_group_heartbeat::request::KeyValue;
 use millrace_tests::{
     cluster::Cluster,
     mount::{Mount, may_mount},

@@ -1,6 +1,6 @@
 //! Kafka's own tools against a streams group.
 
-use kafka_wire::streams_group_heartbeat_request::Endpoint;
+use millrace_net::wire::typed::streams_group_heartbeat::request::Endpoint;
 use millrace_tests::{kafka::Installation, kernel::Signal};
 
 use super::{

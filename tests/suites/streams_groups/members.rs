@@ -1,7 +1,9 @@
 //! Rebalances, standby tasks, endpoints, deadlines and shutdown requests.
 
-use kafka_wire::streams_group_heartbeat_request::{Endpoint, TaskOffset};
-use millrace_net::client::group::Leaving;
+use millrace_net::{
+    client::group::Leaving,
+    wire::typed::streams_group_heartbeat::request::{Endpoint, TaskOffset},
+};
 use millrace_tests::random::Random;
 
 use super::*;

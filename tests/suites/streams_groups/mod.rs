@@ -8,16 +8,21 @@ mod topologies;
 
 use std::{collections::BTreeSet, net::SocketAddr};
 
-use kafka_wire::{
-    FindCoordinatorRequest, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
-    streams_group_describe_response::DescribedGroup, streams_group_heartbeat_response::TaskIds,
-};
 use millrace_net::{
     client::{
         admin::{Admin, AlterOp, Resource},
         config::ClientConfig,
     },
-    wire::ErrorCode,
+    wire::{
+        ErrorCode,
+        typed::{
+            find_coordinator::FindCoordinatorRequest,
+            streams_group_describe::DescribedGroup,
+            streams_group_heartbeat::{
+                StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, response::TaskIds,
+            },
+        },
+    },
 };
 use millrace_tests::{
     broker::{Broker, Options},

@@ -1,11 +1,14 @@
 //! Commits during rebalances, and groups that change their protocol.
 
-use kafka_wire::{
-    AddOffsetsToTxnRequest, ConsumerGroupHeartbeatRequest, EndTxnRequest, JoinGroupRequest,
-    OffsetCommitRequest, TxnOffsetCommitRequest,
-    join_group_request::JoinGroupRequestProtocol,
-    offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
-    txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
+use millrace_net::wire::typed::{
+    add_offsets_to_txn::AddOffsetsToTxnRequest,
+    consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+    end_txn::EndTxnRequest,
+    join_group::{JoinGroupRequest, JoinGroupRequestProtocol},
+    offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic},
+    txn_offset_commit::{
+        TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+    },
 };
 use millrace_tests::transactions::{Isolation, group_offset, init_producer};
 

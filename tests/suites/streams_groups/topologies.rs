@@ -1,6 +1,8 @@
 //! Internal topics, and topologies that cannot run.
 
-use kafka_wire::streams_group_heartbeat_request::{CopartitionGroup, Endpoint, Subtopology};
+use millrace_net::wire::typed::streams_group_heartbeat::request::{
+    CopartitionGroup, Endpoint, Subtopology,
+};
 use millrace_tests::{
     cluster_admin::partitions_at,
     streams::{internal, reading},
