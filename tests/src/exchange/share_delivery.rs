@@ -56,6 +56,12 @@ fn fetch(stage: &mut Stage, version: i16) -> Vec<u8> {
         batch_size: 1,
         topics: vec![topic],
     });
+    // Kafka leaves the partition out of its responses until it has initialized its state.
+    for _ in 0..200 {
+        if stage.ask(version, &request, |it| it.error_code != 0 || !it.responses.is_empty()) {
+            break;
+        }
+    }
     stage.frame(version, &request)
 }
 
