@@ -110,7 +110,7 @@ macro_rules! waiting_row {
 
 /// See [`Row::decoded_factor`].
 const HEARTBEAT_FACTOR: usize = 65;
-const STREAMS_HEARTBEAT_FACTOR: usize = 81;
+const STREAMS_HEARTBEAT_FACTOR: usize = 69;
 
 /// Every API that is served.
 pub const ROWS: &[Row<ApiId>] = &[
@@ -132,8 +132,8 @@ pub const ROWS: &[Row<ApiId>] = &[
         decoded_factor: 0,
         run: |call| Box::pin(api::fetch::fetch(call)),
     },
-    share_row!(ShareFetch, 81, ShareFetchRequest),
-    share_row!(ShareAcknowledge, 81, ShareAcknowledgeRequest),
+    share_row!(ShareFetch, 35, ShareFetchRequest),
+    share_row!(ShareAcknowledge, 35, ShareAcknowledgeRequest),
     Row {
         api_key: ApiId::ApiVersions,
         kind: Kind::Plain,
@@ -423,21 +423,21 @@ pub const ROWS: &[Row<ApiId>] = &[
         DescribeShareGroupOffsets,
         To(Describe, Group),
         Reads,
-        81,
+        65,
         api::groups::describe_share_group_offsets
     ),
     typed_row!(
         AlterShareGroupOffsets,
         To(Read, Group),
         Changes,
-        81,
+        65,
         api::groups::alter_share_group_offsets
     ),
     typed_row!(
         DeleteShareGroupOffsets,
         To(Delete, Group),
         Changes,
-        81,
+        69,
         api::groups::delete_share_group_offsets
     ),
 ];

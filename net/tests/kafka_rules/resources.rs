@@ -141,8 +141,13 @@ fn changed_settings_of_brokers_hold_for_topics_at_once_and_after_a_restart() {
     assert_eq!(retention(&connection, "orders"), ("604800000".to_owned(), DEFAULT));
 }
 
+/// The log level belongs to the process, so the tests that use it take turns.
+#[allow(clippy::disallowed_types, reason = "tests are no shards")]
+static LOG_LEVEL: std::sync::Mutex<()> = std::sync::Mutex::new(());
+
 #[test]
 fn the_nodes_of_a_host_have_their_settings_together() {
+    let _level = LOG_LEVEL.lock();
     let rig = Rig::start_with(&["millrace.listeners.mode=per-core"]);
     let [first, second] = [0, 1].map(|node| rig.connect_to(node));
     let ids = [(BROKER, "1"), (BROKER, "1000001")];
@@ -244,6 +249,7 @@ fn replaced_settings_of_a_broker_leave_nothing_of_the_old_ones() {
 
 #[test]
 fn the_root_logger_has_a_level() {
+    let _level = LOG_LEVEL.lock();
     let rig = Rig::start();
     let connection = rig.connect();
     let this = (LOGGER, "1");
