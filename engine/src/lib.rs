@@ -41,5 +41,6 @@ mod sorted;
 #[path = "../../tests/src/speed.rs"]
 mod speed;
 pub mod text;
+pub mod tier;
 pub mod txn;
 pub mod types;

@@ -9,10 +9,12 @@ mod mirror;
 mod renamed;
 mod share_groups;
 mod streams;
+mod tier;
 mod transactions;
 
 use std::time::Duration;
 
+pub(crate) use self::tier::*;
 pub use self::{
     acl::*, cluster::*, log::*, mirror::*, renamed::*, share_groups::*, streams::*, transactions::*,
 };

@@ -95,6 +95,22 @@ pub enum AnyBug {
     AcknowledgeBeforeSave,
     /// Save a share-partition for a leader whose token is void.
     IgnoreShareToken,
+    /// Upload records that are not committed, or whose transaction is open (tier rule 1).
+    UploadUnstableRecords,
+    /// Write a manifest without a condition (tier rule 2).
+    OverwriteManifest,
+    /// Go on in the previous leader's term (tier rule 3).
+    KeepTerm,
+    /// Delete local records that the manifest lacks (tier rule 4).
+    DeleteBeforeUpload,
+    /// Take every unlisted object for an orphan, whatever its term is (tier rule 4).
+    SweepLaterTerms,
+    /// Lead after an unclean election without a look at the bucket (tier rule 5).
+    IgnoreBucketAfterUncleanElection,
+    /// Call an offset out of range while the manifest is unknown (tier rule 6).
+    ResetWhileUnknown,
+    /// Continue the backup of a compacted log although compaction has passed its end.
+    UploadAfterCompaction,
 }
 
 impl From<Bug> for AnyBug {

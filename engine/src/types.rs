@@ -4,10 +4,12 @@
 //! Knows nothing: no I/O, no protocol, no other module.
 
 mod mirror;
+mod tier;
 
 use std::fmt;
 
 pub use self::mirror::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
+pub(crate) use self::tier::{Tier, TierId, TierState};
 
 /// Position of a record in a partition, from 0. `Offset(-1)` never occurs in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

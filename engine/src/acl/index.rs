@@ -55,6 +55,10 @@ impl Acls {
         self.text_bytes
     }
 
+    pub(crate) fn contains(&self, acl: &Acl) -> bool {
+        self.position(acl).is_ok()
+    }
+
     /// Adds an ACL, and returns whether it is new.
     pub(crate) fn insert(&mut self, acl: &Acl) -> bool {
         let Err(at) = self.position(acl) else { return false };

@@ -327,6 +327,15 @@ fn put<const N: usize>(rest: &mut &mut [u8], field: [u8; N]) {
     *rest = behind;
 }
 
+/// The offset after the last of `batches`, if there is one.
+pub(crate) fn end_of(batches: &Chain) -> Option<Offset> {
+    let (mut at, mut end) = (0, None);
+    while let Some(header) = Header::from_chain(batches, at) {
+        (at, end) = (at + header.size_bytes(), Some(header.next_offset()));
+    }
+    end
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -34,6 +34,7 @@ pub use check::{Accepted, Begun, RecordErrors, Rejection, Rules, Unwalked, begin
 pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
 pub use filter::{Filtered, Remains, filter, for_each_record, is_intact};
+pub(crate) use header::end_of;
 pub use header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType};
 pub use legacy::{MAGIC_AT, upgrade_messages};
 pub use marker::{EndMarker, Marker};

@@ -19,7 +19,7 @@ const SHARE: &str = "Millrace has one share assignor, and no separate share coor
 const STREAMS: &str = "Millrace has one task assignor, which ignores tags, and no plug-ins.";
 const GROUPS: &str = "Millrace does not delay the assignments of a group.";
 const TXN: &str = "Millrace always verifies transactional writes and has no two-phase commit.";
-const TIERED: &str = "Millrace does not support tiered storage.";
+const TIERED: &str = "Millrace's own tiered storage does not need this setting.";
 const REPL: &str = "Millrace's own replication protocol does not need or support this setting.";
 const QUORUM: &str = "Millrace's own metadata quorum does not need or support this setting.";
 const LOG: &str = "Millrace does not need or does not support this log maintenance setting.";
@@ -114,11 +114,7 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Int, 0, INT_MAX), Some("60000"), LOG),
     row("log.flush.start.offset.checkpoint.interval.ms",
         Rule::Integer(Int, 0, INT_MAX), Some("60000"), LOG),
-    row("log.local.retention.bytes", Rule::Integer(Long, -2, MAX), Some("-2"), TIERED),
-    row("log.local.retention.ms", Rule::Integer(Long, -2, MAX), Some("-2"), TIERED),
     row("log.preallocate", Rule::Boolean, Some("false"), LOG),
-    row("log.remote.copy.lag.bytes", Rule::Integer(Long, -1, MAX), Some("-1"), TIERED),
-    row("log.remote.copy.lag.ms", Rule::Integer(Long, -1, MAX), Some("0"), TIERED),
     row("log.roll.jitter.hours", Rule::Integer(Int, 0, INT_MAX), Some("0"), LOG),
     row("log.roll.jitter.ms", Rule::Integer(Long, MIN, MAX), None, LOG),
     row("max.connection.creation.rate", Rule::Integer(Int, 0, INT_MAX), Some("2147483647"), QUOTA),
@@ -159,16 +155,12 @@ pub static ACCEPTED_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Long, 1, MAX), Some("1073741824"), TIERED),
     row("remote.log.manager.copier.thread.pool.size",
         Rule::Integer(Int, 1, INT_MAX), Some("10"), TIERED),
-    row("remote.log.manager.copy.max.bytes.per.second",
-        Rule::Integer(Long, 1, MAX), Some("9223372036854775807"), TIERED),
     row("remote.log.manager.copy.quota.window.num",
         Rule::Integer(Int, 1, INT_MAX), Some("11"), TIERED),
     row("remote.log.manager.copy.quota.window.size.seconds",
         Rule::Integer(Int, 1, INT_MAX), Some("1"), TIERED),
     row("remote.log.manager.expiration.thread.pool.size",
         Rule::Integer(Int, 1, INT_MAX), Some("10"), TIERED),
-    row("remote.log.manager.fetch.max.bytes.per.second",
-        Rule::Integer(Long, 1, MAX), Some("9223372036854775807"), TIERED),
     row("remote.log.manager.fetch.quota.window.num",
         Rule::Integer(Int, 1, INT_MAX), Some("11"), TIERED),
     row("remote.log.manager.fetch.quota.window.size.seconds",

@@ -19,6 +19,7 @@ use super::{
     reader::Reader,
     source::{Origin, Settings, Sources},
     startup::Startup,
+    tier::{self, TierConfig, TierSettings},
 };
 use crate::{limits::BATCH_SHARE, text::shown_value, types::NodeId};
 
@@ -124,6 +125,7 @@ pub struct BrokerConfig {
     pub spin_us: u64,
     /// The settings of a topic without overrides.
     pub topic_defaults: Arc<TopicConfig>,
+    tier: Option<Arc<TierConfig>>,
     /// What was given at the start.
     given: Arc<Startup>,
     /// What was changed since.
@@ -231,6 +233,7 @@ impl BrokerConfig {
             buffer_bytes: reader.number("millrace.buffer.bytes"),
             spin_us: reader.number("millrace.spin.us"),
             topic_defaults: Arc::new(topic_defaults(&settings, &texts)?),
+            tier: tier::read(&reader)?.map(Arc::new),
             given,
             dynamic,
             texts,
@@ -285,6 +288,17 @@ impl BrokerConfig {
     #[must_use]
     pub fn is_set(&self, name: &str) -> bool {
         self.settings.contains_key(name)
+    }
+
+    /// The settings of tiered storage, if `millrace.tier.url` is set.
+    #[must_use]
+    pub fn tier(&self) -> Option<&TierConfig> {
+        self.tier.as_deref()
+    }
+
+    /// The tiering settings of a topic with these valid `overrides`.
+    pub(crate) fn tier_settings(&self, overrides: &Overrides) -> TierSettings {
+        TierSettings::of(&self.texts, overrides)
     }
 
     pub(super) fn startup(&self) -> &Startup {
@@ -358,6 +372,16 @@ impl TopicConfig {
     /// or a combination that Kafka refuses is an error that names the setting. Clients receive it
     /// as INVALID_CONFIG.
     pub fn resolve(broker: &BrokerConfig, overrides: &Overrides) -> Result<Self, ConfigError> {
+        let config = Self::resolve_stored(broker, overrides)?;
+        tier::check_topic(broker.tier.is_some(), broker.given_texts(), overrides).map(|()| config)
+    }
+
+    /// As [`TopicConfig::resolve`], for a topic that exists. It may be tiered on a broker that has
+    /// no bucket, which then deletes none of its records.
+    pub(crate) fn resolve_stored(
+        broker: &BrokerConfig,
+        overrides: &Overrides,
+    ) -> Result<Self, ConfigError> {
         if overrides.is_empty() {
             return Ok((*broker.topic_defaults).clone());
         }

@@ -53,6 +53,7 @@ const CLUSTER_WIDE: &[&str] = &[
     "millrace.decommissioned.brokers",
     "millrace.drained.brokers",
     "millrace.removed.voters",
+    "millrace.tier.restore",
     "num.io.threads",
     "num.network.threads",
     "num.recovery.threads.per.data.dir",

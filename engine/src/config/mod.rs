@@ -49,6 +49,7 @@ mod security;
 mod share;
 mod source;
 mod startup;
+mod tier;
 mod topic;
 mod topic_table;
 mod transactions;
@@ -84,6 +85,8 @@ pub use quotas::QuotaConfig;
 pub use security::{AuthorizerConfig, LAG_USER, METRICS_LISTENER, SecurityConfig};
 pub use share::{OffsetReset, ShareSettings};
 pub use source::{Flag, Origin, Sources};
+pub(crate) use tier::{Limits, TierSettings};
+pub use tier::{TIER_RESTORE, TierConfig, TierLocation};
 pub use topic::{
     CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,
 };

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{ConfigError, Overrides, definition::split_list, reader::Reader, source::Settings};
+use super::{
+    ConfigError, Overrides, TIER_RESTORE, definition::split_list, reader::Reader, source::Settings,
+};
 use crate::types::NodeId;
 
 /// The setting that lists the brokers that lead only what no other replica can lead.
@@ -17,7 +19,10 @@ pub const DECOMMISSIONED_BROKERS: &str = "millrace.decommissioned.brokers";
 /// The setting that lists the nodes that have the controller role and do not vote.
 pub const REMOVED_VOTERS: &str = "millrace.removed.voters";
 
-pub(super) const NAMES: [&str; 3] = [DRAINED_BROKERS, DECOMMISSIONED_BROKERS, REMOVED_VOTERS];
+const LISTS: [&str; 3] = [DRAINED_BROKERS, DECOMMISSIONED_BROKERS, REMOVED_VOTERS];
+
+/// The lists, and the setting that starts a restore, which creates ACLs and so is guarded alike.
+pub(super) const NAMES: [&str; 4] = [LISTS[0], LISTS[1], LISTS[2], TIER_RESTORE];
 
 /// See the module.
 #[derive(Clone, Debug)]
@@ -29,7 +34,7 @@ pub struct NodeStates {
 
 impl NodeStates {
     pub(super) fn read(reader: &Reader<'_>) -> Self {
-        let [drained, decommissioned, removed_voters] = NAMES
+        let [drained, decommissioned, removed_voters] = LISTS
             .map(|name| reader.list(name).iter().flat_map(|id| id.parse().map(NodeId)).collect());
         Self { drained, decommissioned, removed_voters }
     }
@@ -74,6 +79,8 @@ impl NodeStates {
 pub(super) fn refuse_at_startup(settings: &Settings) -> Result<(), ConfigError> {
     let Some(given) = NAMES.iter().find_map(|name| settings.get(name)) else { return Ok(()) };
     let name = given.definition.name;
-    let advice = "is stored in the cluster; remove it here, and see `millrace cluster --help`";
+    let command = if name == TIER_RESTORE { "tier restore" } else { "cluster" };
+    let advice =
+        format!("is stored in the cluster; remove it here, and see `millrace {command} --help`");
     Err(ConfigError::new(name, format!("{}: {name} {advice}", given.origin)))
 }

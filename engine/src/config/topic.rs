@@ -17,6 +17,9 @@ use super::{
 /// Overrides of a topic: setting name to text, as last given.
 pub type Overrides = BTreeMap<String, String>;
 
+/// The broker's settings that were given, as text.
+pub(super) type Texts = BTreeMap<&'static str, String>;
+
 /// What happens to old segments (`cleanup.policy`); both false keeps everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
@@ -258,13 +261,19 @@ pub(super) fn values(
     }
     let mut all = BTreeMap::new();
     for definition in TOPIC_DEFINITIONS {
-        let value = match overrides.get(definition.name) {
-            Some(text) => check(definition, text)?,
-            None => fallback(definition, given)?,
-        };
-        all.insert(definition.name, value);
+        all.insert(definition.name, value_of(definition.name, given, overrides)?);
     }
     Ok(Values(all))
+}
+
+/// The value of one topic setting.
+pub(super) fn value_of(
+    name: &str,
+    given: &Texts,
+    overrides: &Overrides,
+) -> Result<Value, ConfigError> {
+    let definition = topic_definition(name)?;
+    overrides.get(name).map_or_else(|| fallback(definition, given), |text| check(definition, text))
 }
 
 /// The value of a setting that the topic does not override.
@@ -305,11 +314,6 @@ fn check_together(values: &Values) -> Result<(), ConfigError> {
              max.compaction.lag.ms ({most})"
         );
         return Err(ConfigError::new("min.compaction.lag.ms", message));
-    }
-    if values.boolean("remote.storage.enable") {
-        let message = "Tiered Storage functionality is disabled in the broker. Topic cannot be \
-                       configured with remote log storage.";
-        return Err(ConfigError::new("remote.storage.enable", message));
     }
     Ok(())
 }

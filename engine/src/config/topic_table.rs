@@ -162,7 +162,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Long, -2, MAX),
         "-2",
         &[same("log.local.retention.bytes")],
-        NO,
+        YES,
         "The bytes kept on the broker with tiered storage. -2 means `retention.bytes`.",
     ),
     row(
@@ -170,7 +170,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Long, -2, MAX),
         "-2",
         &[same("log.local.retention.ms")],
-        NO,
+        YES,
         "How long segments stay on the broker with tiered storage. -2 means `retention.ms`.",
     ),
     row(
@@ -267,23 +267,24 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::Integer(Long, -1, MAX),
         "-1",
         &[same("log.remote.copy.lag.bytes")],
-        NO,
-        "The bytes of newer records after which a segment may be copied to tiered storage.",
+        YES,
+        "The bytes of newer records after which a segment is uploaded, whatever its age. -1 means \
+         `local.retention.bytes`.",
     ),
     row(
         "remote.copy.lag.ms",
         Rule::Integer(Long, -1, MAX),
         "0",
         &[same("log.remote.copy.lag.ms")],
-        NO,
-        "The age after which a segment may be copied to tiered storage.",
+        YES,
+        "The age at which a rolled segment is uploaded. -1 means `local.retention.ms`.",
     ),
     row(
         "remote.log.copy.disable",
         Rule::Boolean,
         "false",
         &[],
-        NO,
+        YES,
         "Whether the tiered data of the topic is read-only.",
     ),
     row(
@@ -291,7 +292,7 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::Boolean,
         "false",
         &[],
-        NO,
+        YES,
         "Whether the tiered data of the topic is deleted when tiered storage is disabled for it.",
     ),
     row(
@@ -299,8 +300,9 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         Rule::Boolean,
         "false",
         &[],
-        NO,
-        "Whether the topic uses tiered storage. Millrace does not support it and rejects `true`.",
+        YES,
+        "Whether the topic uses the bucket of `millrace.tier.url`. A compacted topic stays whole on \
+         disk, and the bucket has a backup of it.",
     ),
     row(
         "retention.bytes",

@@ -19,6 +19,7 @@ mod memory;
 mod offsets;
 pub mod record;
 mod request;
+pub(crate) mod restored;
 pub mod share;
 mod share_requests;
 mod state;

@@ -8,6 +8,7 @@
 //! which are a `FlushFailed` of `error` wherever one happens; nothing is retried here but
 //! interrupted and short transfers.
 
+pub mod bucket;
 pub mod buf;
 pub mod cache_budget;
 pub mod cgroup;

@@ -22,7 +22,7 @@
 //! | `read` | reads from memory and disk; look-ups by timestamp |
 //! | `maintenance` | retention, scrubbing, truncation, deletion |
 //! | `compaction` | `cleanup.policy=compact` |
-//! | `handle`, `replica` | [`Log`], and its methods for replicated partitions |
+//! | `handle`, `replica`, `tiered` | [`Log`], and its methods for replicated and tiered logs |
 //! | `transfer`, `inspect` | copying a log to another disk; offline tools |
 
 mod compaction;
@@ -40,12 +40,14 @@ mod settings;
 mod state;
 #[cfg(test)]
 mod tests;
+mod tiered;
 pub mod transfer;
 mod write;
 
 pub use compaction::{CleanerLimits, DirtyRatio};
 pub(crate) use event::Event;
-pub(crate) use format::adoption::adoption;
+pub(crate) use format::adoption::{adoption, resumption};
+pub(crate) use format::frame::{FRAME_BYTES, Format};
 pub(crate) use format::loss_marker::{LossMarker, RUN_FILE_NAME};
 pub use format::{
     journal::is_journal_name, journal_manifest::is_journal_manifest_name, scan::REMEDY,
@@ -53,6 +55,8 @@ pub use format::{
 pub use handle::Log;
 pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};
 pub use maintenance::delete::{delete_directory, is_deleted_name, name_aside, remove_later};
+pub(crate) use maintenance::retention::LocalRetention;
+pub(crate) use producers::transactions::Aborted;
 pub use producers::{ActiveProducer, transactions::AbortedIndex};
 pub use read::cache_check::CacheStatistics;
 pub use read::{ColdRead, Read};
@@ -66,6 +70,7 @@ pub use state::{
     offsets::LogOffsets,
     volume::{Volume, journal::JournalOptions},
 };
+pub(crate) use tiered::{OpenTransaction, ProducerSnapshot, SegmentSpan};
 pub use write::append::{AppendError, Appended};
 
 /// The former name of [`LogOffsets`].

@@ -40,7 +40,12 @@ pub use plans::{
     },
     plan::Plan,
 };
-pub(crate) use plans::{controller, planner::Planner};
+pub(crate) use plans::{
+    controller,
+    planner::Planner,
+    restore::{RestoreStep, Saved, SavedTopic},
+    tier::TierChange,
+};
 pub use records::{
     features::Feature,
     name::{CLUSTER_METADATA, check as check_topic_name},

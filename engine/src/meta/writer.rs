@@ -19,7 +19,7 @@ use std::{
 
 use crossbeam::channel::{self, Receiver, Sender, TrySendError};
 
-use super::plans::client_metrics::SubscriptionChange;
+use super::plans::{client_metrics::SubscriptionChange, tier::TierChange};
 use super::{
     image::{Image, ignored_settings::IgnoredSettings, state::State},
     plans::{
@@ -116,6 +116,7 @@ enum Change {
     Command(Command),
     Mirrors(Vec<(String, MirrorChange)>),
     Subscription(SubscriptionChange),
+    Tiers(Vec<TierChange>),
 }
 
 impl Change {
@@ -123,6 +124,7 @@ impl Change {
         match self {
             Self::Command(command) => command.held_bytes(),
             Self::Subscription(change) => change.held_bytes(),
+            Self::Tiers(changes) => size_of_val(&changes[..]),
             Self::Mirrors(all) => all.iter().map(|(name, it)| name.len() + it.held_bytes()).sum(),
         }
     }
@@ -167,6 +169,11 @@ impl Submission {
         Self { change, deadline_ns: None, done: Some(done), held: None }
     }
 
+    /// Changes of tiers, all or none. Their outcome is [`Outcome::SettingsAltered`].
+    pub(crate) fn of_tiers(changes: Vec<TierChange>, done: Done) -> Self {
+        Self { change: Change::Tiers(changes), deadline_ns: None, done: Some(done), held: None }
+    }
+
     pub(crate) fn plan(
         &self,
         planner: &mut Planner,
@@ -175,6 +182,7 @@ impl Submission {
         match &self.change {
             Change::Command(command) => planner.plan(command, random_id),
             Change::Subscription(change) => planner.plan_subscription(change),
+            Change::Tiers(changes) => planner.plan_tiers(changes, random_id),
             Change::Mirrors(changes) => planner.plan_mirrors(changes, random_id),
         }
     }

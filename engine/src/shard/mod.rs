@@ -14,6 +14,7 @@
 //! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
 //! - `directories`: finding and placing partition directories.
 //! - `lifecycle`: opening, repairing, moving and deleting partitions.
+//! - `tiering`: uploads to the bucket, deletions in it, and restores from it.
 //! - `background`: retention, compaction, scrubbing and retries.
 //! - `api`: the operations that request handlers call, such as produce and fetch.
 //! - `run`: startup, the mailbox and shutdown.
@@ -44,6 +45,7 @@ mod share_state;
 mod sync;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod transactions;
 mod values;
 
@@ -65,10 +67,12 @@ pub use self::{
     partition::offline::OfflinePartitions,
     replication::{ControllerRequests, History, Loss, Replication, Vitals},
     sync::{join, signal},
+    tiering::Tiering,
     values::{
         activity::Activity,
         mirror::{MirrorAppend, MirrorRefusal, MirrorSample},
         produce::{Claim, ClaimedBatch, Produced},
+        tier::{TierActivity, TierOffset, TierSample},
     },
 };
 pub use crate::log::{ActiveProducer, CacheStatistics};

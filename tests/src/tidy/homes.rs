@@ -44,8 +44,13 @@ const HOMES: &[(&str, &[&str])] = &[
             "net/src/broker/replay.rs",
             "engine/src/cluster/quorum/store.rs",
             "engine/src/log/recovery/journal.rs",
+            "engine/src/shard/tiering/reconcile.rs",
+            "engine/src/tier/",
+            "net/src/bucket/s3.rs",
         ],
     ),
+    ("object_store", &["net/src/bucket/"]),
+    ("async_trait", &["net/src/bucket/http.rs"]),
     ("hyper", HTTP),
     ("hyper_util", HTTP),
     ("http_body_util", HTTP),
@@ -144,7 +149,12 @@ const HOMES: &[(&str, &[&str])] = &[
 ];
 
 /// The metrics listener, and calls to an OAuth provider.
-const HTTP: &[&str] = &["net/src/admin/", "net/src/security/endpoint.rs"];
+const HTTP: &[&str] = &[
+    "net/src/admin/",
+    "net/src/bucket/",
+    "net/src/security/endpoint.rs",
+    "net/src/security/tls/https.rs",
+];
 
 /// Commands, and what is a flag of one wherever it is defined.
 const CLAP: &[&str] = &[

@@ -15,7 +15,7 @@ const CRATES: [(&str, &[&str]); 5] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 28] = [
+const ENGINE: [(&str, &[&str]); 29] = [
     ("crc", &[]),
     ("fields", &[]),
     ("notice", &[]),
@@ -80,12 +80,19 @@ const ENGINE: [(&str, &[&str]); 28] = [
     ),
     ("metrics", &["io", "types", "limits", "notice"]),
     ("share", &["group", "config", "types", "limits"]),
+    (
+        "tier",
+        &[
+            "batch", "crc", "fields", "group", "io", "log", "meta", "txn", "types", "limits",
+            "error", "planted",
+        ],
+    ),
     ("shard", &["*"]),
     ("lib", &["*"]),
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 16] = [
+const NET: [(&str, &[&str]); 17] = [
     ("limits", &[]),
     ("wire", &[]),
     ("security", &["wire", "limits"]),
@@ -95,6 +102,7 @@ const NET: [(&str, &[&str]); 16] = [
     ("handler", &["wire", "security", "route", "session", "recorder", "telemetry", "limits"]),
     ("peer", &["handler", "security", "limits"]),
     ("admin", &["security", "limits"]),
+    ("bucket", &["security", "limits"]),
     ("telemetry", &["limits"]),
     ("recorder", &["telemetry", "wire", "limits"]),
     ("monitor", &["admin", "client", "recorder", "security", "telemetry", "wire", "limits"]),

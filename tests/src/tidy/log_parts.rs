@@ -9,7 +9,7 @@ use super::{Finding, Source, source};
 const LOG: &str = "engine/src/log/";
 
 /// Each part may import only from the parts before it.
-const PARTS: [&str; 15] = [
+const PARTS: [&str; 16] = [
     "event",
     "settings",
     "producers",
@@ -23,6 +23,7 @@ const PARTS: [&str; 15] = [
     "compaction",
     "handle",
     "replica",
+    "tiered",
     "transfer",
     "inspect",
 ];

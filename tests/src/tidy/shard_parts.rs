@@ -13,7 +13,7 @@ use super::{
 const SHARD: &str = "engine/src/shard/";
 
 /// Each part may depend only on the parts before it. `Shard` stands for the root module's types.
-const PARTS: [&str; 21] = [
+const PARTS: [&str; 22] = [
     "failure",
     "sync",
     "values",
@@ -32,6 +32,7 @@ const PARTS: [&str; 21] = [
     "replication",
     "directories",
     "lifecycle",
+    "tiering",
     "background",
     "api",
     "run",

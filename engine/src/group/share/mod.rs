@@ -12,6 +12,7 @@ mod subscriptions;
 
 use std::sync::Arc;
 
+pub(super) use self::record::lowered_state;
 pub(crate) use self::snapshot::*;
 use self::{
     call::{Described, DescribedMember, Heartbeat, Profile},

@@ -13,7 +13,7 @@ use crate::{
             write_assignment,
         },
     },
-    types::{LeaderEpoch, TopicId, TopicPartition},
+    types::{LeaderEpoch, Offset, TopicId, TopicPartition},
 };
 
 const MEMBER: i16 = 10;
@@ -110,6 +110,20 @@ pub(super) fn state_record(group: &str, id: TopicPartition, state: Option<&Store
         Snapshot::write(state.snapshot.as_ref(), out);
     });
     Record { key: key.finish(), value }
+}
+
+/// If this record is the state of a share-partition that reaches beyond the partition's end, the
+/// record that cuts it there.
+pub(in crate::group) fn lowered_state(
+    key: &[u8],
+    value: &[u8],
+    end_of: impl Fn(TopicId, i32) -> Option<Offset>,
+) -> Option<Record> {
+    let (group, Part::State(id, Some(mut state))) = parse(key, Some(value)).ok()?? else {
+        return None;
+    };
+    let is_cut = state.snapshot.as_mut()?.cut_at(end_of(id.topic, id.partition.0)?);
+    is_cut.then(|| state_record(&group, id, Some(&state)))
 }
 
 fn key(kind: i16, texts: &[&str]) -> Writer {

@@ -77,6 +77,19 @@ impl Snapshot {
         lag
     }
 
+    /// Forgets all offsets from `end` on. Returns whether there were any.
+    pub(super) fn cut_at(&mut self, end: Offset) -> bool {
+        let before = self.clone();
+        self.start = self.start.min(end);
+        let mut left = end.0.abs_diff(self.start.0);
+        self.runs.retain_mut(|run| {
+            run.length = run.length.min(left);
+            left -= run.length;
+            run.length > 0
+        });
+        *self != before
+    }
+
     /// Writes a snapshot, or the start offset -1 for none.
     pub(crate) fn write(snapshot: Option<&Self>, out: &mut Writer) {
         let Some(Self { start, runs }) = snapshot else { return out.i64(-1) };

@@ -32,3 +32,13 @@ pub(crate) fn adoption(
         (file_name(end, LOG_SUFFIX), Vec::new()),
     ]
 }
+
+/// The files of an empty log at `start`, in the order in which they are to be written. `snapshot`
+/// has its producers, if they are known.
+pub(crate) fn resumption(start: Offset, snapshot: Option<Vec<u8>>) -> Vec<(String, Vec<u8>)> {
+    let [record, (name, _), segment] = adoption(start, start, AbortedIndex::default());
+    match snapshot {
+        Some(snapshot) => vec![(name, snapshot), record, segment],
+        None => vec![record],
+    }
+}

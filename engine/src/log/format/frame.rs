@@ -23,17 +23,20 @@ pub(crate) struct Format {
 impl Format {
     /// Frames `content`.
     pub(crate) fn encode(&self, content: &[u8]) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(FRAME_BYTES + content.len());
-        let length = u32::try_from(content.len()).expect("our files stay far below 4 GiB");
-        bytes.extend_from_slice(&self.magic);
-        bytes.extend_from_slice(&self.version.to_be_bytes());
-        bytes.extend_from_slice(&[0; 2]);
-        bytes.extend_from_slice(&length.to_be_bytes());
-        bytes.extend_from_slice(&[0; 4]);
-        bytes.extend_from_slice(content);
-        let checksum = checksum(&bytes[..CHECKSUM_AT], content);
-        bytes[CHECKSUM_AT..FRAME_BYTES].copy_from_slice(&checksum.to_be_bytes());
+        let mut bytes = [&[0; FRAME_BYTES], content].concat();
+        self.seal(&mut bytes);
         bytes
+    }
+
+    /// Frames the content that follows [`FRAME_BYTES`] of free space in `bytes`.
+    pub(crate) fn seal(&self, bytes: &mut [u8]) {
+        let (head, content) = bytes.split_at_mut(FRAME_BYTES);
+        let length = u32::try_from(content.len()).expect("our files stay far below 4 GiB");
+        head[..4].copy_from_slice(&self.magic);
+        head[4..8].copy_from_slice(&[self.version.to_be_bytes(), [0; 2]].concat());
+        head[8..CHECKSUM_AT].copy_from_slice(&length.to_be_bytes());
+        let checksum = checksum(&head[..CHECKSUM_AT], content);
+        head[CHECKSUM_AT..].copy_from_slice(&checksum.to_be_bytes());
     }
 
     /// The content of a frame at the front of `bytes`; what follows it is ignored.

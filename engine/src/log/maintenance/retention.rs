@@ -22,6 +22,29 @@ use crate::{
     types::Offset,
 };
 
+/// What a tiered log keeps on disk, in the units of `retention.ms` and `retention.bytes`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LocalRetention {
+    pub(crate) ms: i64,
+    pub(crate) bytes: i64,
+    /// The bucket has the records below this offset. Age and size remove no others.
+    pub(crate) below: Offset,
+}
+
+/// One check of retention.
+#[derive(Clone, Copy)]
+struct Check {
+    now_ms: i64,
+    local: Option<LocalRetention>,
+}
+
+impl Check {
+    fn limits<E: Env>(self, state: &State<E>) -> LocalRetention {
+        let (ms, bytes) = (state.settings.retention_ms, state.settings.retention_bytes);
+        self.local.unwrap_or(LocalRetention { ms, bytes, below: Offset(i64::MAX) })
+    }
+}
+
 /// Raises the start of the log to `to`; durable when it completes. Returns the start.
 pub(crate) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> Result<Offset> {
     shared.volume.health().failure().map_or(Ok(()), Err)?;
@@ -59,10 +82,15 @@ pub(crate) async fn delete_records<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -
 
 /// Removes what `retention.ms`, `retention.bytes` and the start of the log allow, and forgets
 /// silent producers. Returns the number of segments removed.
-pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Result<usize> {
+pub(crate) async fn apply_retention<E: Env>(
+    shared: &Rc<Shared<E>>,
+    now_ms: i64,
+    local: Option<LocalRetention>,
+) -> Result<usize> {
+    let check = Check { now_ms, local };
     shared.volume.health().failure().map_or(Ok(()), Err)?;
     let active = shared.state.borrow_mut().active().base;
-    resolve_age(shared, active, now_ms).await;
+    resolve_age(shared, active, check).await;
     let flush = {
         let mut state = shared.state.borrow_mut();
         if let Some(error) = state.status.refusal() {
@@ -74,7 +102,7 @@ pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
         let first = state.segments.front().map_or(Offset(0), |segment| segment.base);
         let gone = first.max(state.tasks.cleaner.first_dirty());
         state.producers.transactions_mut().forget_aborted_before(gone);
-        roll_when_aged(&mut state, now_ms, shared.volume.keeps_headroom())
+        roll_when_aged(&mut state, check, shared.volume.keeps_headroom())
     };
     if flush {
         flush::request(shared);
@@ -82,8 +110,8 @@ pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
     seal::start(shared);
     let Some(_paths) = PathGuard::begin(shared) else { return Ok(0) };
     let start = shared.state.borrow().offsets.log_start();
-    let removed = remove_what_may_go(shared, now_ms).await;
-    note_overdue(&mut shared.state.borrow_mut(), now_ms);
+    let removed = remove_what_may_go(shared, check).await;
+    note_overdue(&mut shared.state.borrow_mut(), check);
     let offsets = shared.state.borrow().offsets;
     // Also where something was short: the first of them are gone all the same.
     if offsets.log_start() > start {
@@ -92,16 +120,17 @@ pub(crate) async fn apply_retention<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64)
     removed
 }
 
-fn note_overdue<E: Env>(state: &mut State<E>, now_ms: i64) {
-    let oldest = state.segments.front().filter(|segment| segment.size > 0);
-    let is_overdue = oldest.is_some_and(|it| is_expired(it, state.settings.retention_ms, now_ms));
+fn note_overdue<E: Env>(state: &mut State<E>, check: Check) {
+    let limits = check.limits(state);
+    let oldest = state.segments.front().filter(|it| it.size > 0 && it.end <= limits.below);
+    let is_overdue = oldest.is_some_and(|it| is_expired(it, limits.ms, check.now_ms));
     state.tasks.retention.set_overdue(is_overdue);
 }
 
 /// Removes one segment after the other. Returns how many.
-async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Result<usize> {
+async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, check: Check) -> Result<usize> {
     let mut removed = 0;
-    while let Some(base) = find_next_to_remove(shared, now_ms).await {
+    while let Some(base) = find_next_to_remove(shared, check).await {
         let gone = remove_oldest(shared, base).await;
         gone.map_err(|error| {
             // The next round retries. Retention must keep working on a full disk.
@@ -121,13 +150,17 @@ async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, now_ms: i64) -> Resu
 ///
 /// A full log never stores its last batches by itself. If it `has_headroom` to store them in, it
 /// rolls first, so that no new record joins the expired ones.
-fn roll_when_aged<E: Env>(state: &mut State<E>, now_ms: i64, has_headroom: bool) -> bool {
-    let (retention_ms, end) = (state.settings.retention_ms, state.offsets.log_end());
+fn roll_when_aged<E: Env>(state: &mut State<E>, check: Check, has_headroom: bool) -> bool {
+    let (retention_ms, now_ms) = (check.limits(state).ms, check.now_ms);
+    let end = state.offsets.log_end();
+    // A tiered follower has no retention of its own that would end its last segment.
+    let is_deleted = check.local.is_some() && state.offsets.log_start() == end;
     let settled = state.offsets.durable_end() == end && state.offsets.high_watermark() == end;
     let is_stuck = has_headroom && state.tasks.out_of_space.is_active();
     let segment = state.active();
-    let is_due =
-        is_expired(segment, retention_ms, now_ms) || recycle::has_lingered(segment, now_ms);
+    let is_due = is_deleted
+        || is_expired(segment, retention_ms, now_ms)
+        || recycle::has_lingered(segment, now_ms);
     let aged = segment.size > 0 && is_due;
     if aged && (settled || is_stuck) {
         roll_segment(state, now_ms);
@@ -154,10 +187,10 @@ fn is_expired<F>(segment: &Segment<F>, retention_ms: i64, now_ms: i64) -> bool {
 
 /// Reads from disk what decides whether the segment at `base` has expired, if that is in doubt.
 /// After an I/O error the segment counts as young, and the next check tries again.
-async fn resolve_age<E: Env>(shared: &Shared<E>, base: Offset, now_ms: i64) {
+async fn resolve_age<E: Env>(shared: &Shared<E>, base: Offset, check: Check) {
     let in_doubt = || {
         let mut state = shared.state.borrow_mut();
-        let cutoff_ms = cutoff_ms(state.settings.retention_ms, now_ms)?;
+        let cutoff_ms = cutoff_ms(check.limits(&state).ms, check.now_ms)?;
         let segment = state.segment(base).filter(|it| it.size > 0 && !it.is_pinned())?;
         let is_in_doubt = segment.age.is_in_doubt(newest_ms(segment), cutoff_ms);
         is_in_doubt.then_some((segment.age, segment.generation, cutoff_ms))
@@ -175,18 +208,18 @@ async fn resolve_age<E: Env>(shared: &Shared<E>, base: Offset, now_ms: i64) {
 }
 
 /// As [`next_to_remove`], but first resolves the oldest segment's age if that stands in the way.
-async fn find_next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
-    if let Some(base) = next_to_remove(shared, now_ms) {
+async fn find_next_to_remove<E: Env>(shared: &Shared<E>, check: Check) -> Option<Offset> {
+    if let Some(base) = next_to_remove(shared, check) {
         return Some(base);
     }
     let oldest = shared.state.borrow().segments.front()?.base;
-    resolve_age(shared, oldest, now_ms).await;
-    next_to_remove(shared, now_ms)
+    resolve_age(shared, oldest, check).await;
+    next_to_remove(shared, check)
 }
 
 /// What an earlier try could not remove, else the oldest segment, if it may go now; it is taken out
 /// of the log at once.
-fn next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
+fn next_to_remove<E: Env>(shared: &Shared<E>, check: Check) -> Option<Offset> {
     let mut state = shared.state.borrow_mut();
     if state.status.has_failed() || state.tasks.retention.removing().is_some() {
         return state.tasks.retention.removing().filter(|_| !state.status.has_failed());
@@ -196,14 +229,15 @@ fn next_to_remove<E: Env>(shared: &Shared<E>, now_ms: i64) -> Option<Offset> {
     }
     assert!(!state.status.is_corrupt(), "a corrupt log keeps all it has");
     let total: u64 = state.segments.iter().map(|segment| segment.size).sum();
-    let settings = state.settings.clone();
+    let limits = check.limits(&state);
     let oldest = state.segments.front()?;
-    let too_old = is_expired(oldest, settings.retention_ms, now_ms);
-    let keep_bytes = u64::try_from(settings.retention_bytes).ok();
+    let too_old = is_expired(oldest, limits.ms, check.now_ms);
+    let keep_bytes = u64::try_from(limits.bytes).ok();
     let too_much = keep_bytes.is_some_and(|keep| total - oldest.size >= keep);
     let deleted = oldest.end <= state.offsets.log_start();
     let visible = oldest.end <= state.offsets.high_watermark();
-    if !oldest.is_sealed() || !visible || !(too_old || too_much || deleted) {
+    let is_spare = (too_old || too_much) && oldest.end <= limits.below;
+    if !oldest.is_sealed() || !visible || !(is_spare || deleted) {
         return None;
     }
     let base = oldest.base;

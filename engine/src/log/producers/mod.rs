@@ -320,6 +320,15 @@ impl Producers {
         }
     }
 
+    /// Forgets the producers without an open transaction that are not `known`.
+    pub(crate) fn forget_idle_unless(&mut self, is_known: impl Fn(ProducerId) -> bool) {
+        let idle = self.known.iter().filter(|(_, producer)| producer.transaction_start.is_none());
+        let unknown: Vec<_> = idle.map(|(id, _)| id).filter(|id| !is_known(*id)).collect();
+        for id in unknown {
+            self.known.remove(id);
+        }
+    }
+
     /// First offsets, ascending, of the batches before `end` that are remembered.
     pub(crate) fn named_before(&self, end: Offset) -> Vec<Offset> {
         let batches = self.known.iter().flat_map(|(_, producer)| &producer.batches);

@@ -153,6 +153,17 @@ fn log_start_of<E: Env>(shared: &Shared<E>) -> Offset {
     shared.state.borrow().offsets.log_start()
 }
 
+/// The first record of one batch, at or after `start`, with a timestamp of at least `ms`.
+pub(crate) async fn find_at_or_after<E: Env>(
+    shared: &Shared<E>,
+    header: &Header,
+    payload: &Chain,
+    start: Offset,
+    ms: i64,
+) -> Option<TimestampedOffset> {
+    find(shared, header, payload, start, Wanted::AtOrAfter(ms)).await
+}
+
 /// Looks for the wanted record in one batch. A large batch goes to the thread pool for long work,
 /// since it may decompress to [`DECOMPRESSED_BATCH_CAP_BYTES`].
 async fn find<E: Env>(

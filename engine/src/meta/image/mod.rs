@@ -4,8 +4,10 @@
 //! image per change is cheap, because images share their topics and most of their indexes.
 
 pub(super) mod ignored_settings;
+mod records;
 mod replicated;
 pub(super) mod state;
+mod tiers;
 
 use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc};
 
@@ -84,6 +86,7 @@ pub struct Image {
     folded: Sorted<String, Arc<str>>,
     mirrors: Sorted<TopicId, Arc<Mirror>>,
     subscriptions: Sorted<Arc<str>, Arc<MetricsSubscription>>,
+    tiers: tiers::Tiers,
 }
 
 impl fmt::Debug for Image {
@@ -118,6 +121,7 @@ impl Image {
             folded: Sorted::default(),
             mirrors: Sorted::default(),
             subscriptions: Sorted::default(),
+            tiers: tiers::Tiers::default(),
         }
     }
 
@@ -516,6 +520,7 @@ impl Image {
         self.folded.remove(name::folded(&topic.name).as_str());
         self.by_id.remove(&id);
         self.mirrors.remove(&id);
+        self.tiers.delete_of(id);
         self.by_name.remove(&*topic.name);
         assert_eq!(self.by_id.len(), self.by_name.len(), "both indexes hold the same topics");
         true

@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use super::{BrokerOverrides, Image, Topic};
 use crate::{
-    acl::{Acl, Acls, Filter},
-    config::{BrokerConfig, DynamicSettings, MetricsSubscription, Overrides, TopicConfig},
+    acl::{Acl, Acls},
+    config::{
+        BrokerConfig, DynamicSettings, MetricsSubscription, Overrides, TierSettings, TopicConfig,
+    },
     error::{Error, Kind, Result},
     limits,
     meta::records::{
-        features::Feature,
         levels::{CLUSTER_FORMAT_LEVEL, PROTOCOL_LEVEL_MAX},
         partition::PartitionState,
         record::{Record, SUBSCRIPTION_FIELD},
@@ -23,7 +24,7 @@ use crate::{
         scram::CredentialChange,
     },
     quota::{Entity, Values},
-    types::{Mirror, NodeId, TopicId},
+    types::{Mirror, NodeId, Tier, TierState, TopicId},
 };
 
 /// The metadata at one point, and the settings that this broker was started with. A clone is cheap.
@@ -106,55 +107,7 @@ impl State {
 
     /// Records that make this image out of nothing.
     pub(in crate::meta) fn snapshot(&self) -> Vec<Record> {
-        let image = &self.image;
-        let mut records = vec![
-            Record::FormatLevel(image.format_level()),
-            Record::Identity {
-                cluster_id: image.cluster_id().to_owned(),
-                node_id: image.node_id(),
-            },
-            Record::ProducerIdsReserved(image.next_producer_id()),
-        ];
-        if (1..image.next_producer_id()).contains(&image.low_producer_ids_end()) {
-            records.insert(2, Record::ProducerIdsReserved(image.low_producer_ids_end()));
-        }
-        if image.protocol_level() > 1 {
-            records.insert(1, Record::ProtocolLevel(image.protocol_level()));
-        }
-        records.extend(image.acls().matching(&Filter::default()).map(Record::AclCreated));
-        records.extend(image.scram_credentials().map(|(user, mechanism, credential)| {
-            let (user, credential) = (user.to_owned(), Some(credential.clone()));
-            Record::CredentialChanged(CredentialChange { user, mechanism, credential })
-        }));
-        records.extend(image.directories().iter().cloned().map(Record::DirectoryAdded));
-        // Before the topics, whose settings may hold only on them.
-        let brokers = image.broker_overrides().iter();
-        records.extend(brokers.map(|(node, overrides)| Record::BrokerConfigChanged {
-            node: *node,
-            overrides: overrides.clone(),
-        }));
-        records.extend(image.groups().map(|(group, overrides)| Record::GroupConfigChanged {
-            group: group.to_string(),
-            overrides: (**overrides).clone(),
-        }));
-        records.extend(image.quotas().iter().map(|(entity, values)| Record::QuotasChanged {
-            entity: entity.clone(),
-            values: *values,
-        }));
-        let levels = Feature::ALL.map(|feature| (feature, image.feature_level(feature)));
-        let changed = levels.into_iter().filter(|(feature, level)| *level != feature.first_level());
-        records
-            .extend(changed.map(|(feature, level)| Record::FeatureLevelChanged { feature, level }));
-        records.extend(image.topics().map(|topic| Record::TopicCreated {
-            name: topic.name.to_string(),
-            id: topic.id,
-            partitions: topic.partitions.clone(),
-            overrides: topic.overrides.clone(),
-        }));
-        let subscriptions = image.metrics_subscriptions();
-        records.extend(subscriptions.map(|it| Record::subscription_changed(it.0, it.1.settings())));
-        records.extend(image.mirrors().map(|(topic, it)| Record::mirror_changed(topic.id, it)));
-        records
+        self.image.records()
     }
 
     fn apply_content(&mut self, record: &Record) -> Result<()> {
@@ -223,15 +176,33 @@ impl State {
     /// Replaces a topic's settings or its mirror. In both cases the image gets a new `Arc` of the
     /// topic, which makes the shards reconfigure its logs.
     fn change_topic(&mut self, id: TopicId, fields: &Overrides) -> Result<()> {
+        if Tier::is_in(fields) {
+            return self.change_tier(id, fields);
+        }
         let mut topic = self.topic(id)?;
         if Mirror::is_in(fields) {
             let malformed = || corrupt(format!("the mirror record of {} is malformed", topic.name));
             self.image.set_mirror(id, Mirror::of_fields(fields).ok_or_else(malformed)?);
         } else {
+            if TierSettings::is_enabled(&topic.overrides) && !TierSettings::is_enabled(fields) {
+                self.image.tiers.delete_of(id);
+            }
             topic.config = self.config(&topic.name, fields)?;
             topic.overrides.clone_from(fields);
         }
         self.put(topic)
+    }
+
+    fn change_tier(&mut self, id: TopicId, fields: &Overrides) -> Result<()> {
+        let has_place = |tier: &Tier| {
+            let has_topic = tier.is_root() || self.image.topic_by_id(tier.topic_id).is_some();
+            let is_only = self.image.tier_of(tier.topic_id).is_none_or(|it| it.id == tier.id);
+            tier.state != TierState::Live || (has_topic && is_only)
+        };
+        let tier = Tier::of_fields(id, fields).filter(has_place);
+        let tier = tier.ok_or_else(|| corrupt(format!("the record of tier {id} is malformed")))?;
+        self.image.tiers.put(tier);
+        Ok(())
     }
 
     /// Sets what was changed of a broker or of all, and what follows for the topics.
@@ -401,9 +372,9 @@ impl State {
         if overrides.is_empty() || self.settles_later {
             return Ok(self.broker().topic_defaults.clone());
         }
-        TopicConfig::resolve(self.broker(), overrides).map(Arc::new).or_else(|error| {
+        TopicConfig::resolve_stored(self.broker(), overrides).map(Arc::new).or_else(|error| {
             self.refuse_conflict(&format!("invalid settings for topic {topic}: {error}"))?;
-            let neutral = TopicConfig::resolve(&BrokerConfig::default(), overrides);
+            let neutral = TopicConfig::resolve_stored(&BrokerConfig::default(), overrides);
             Ok(neutral.map_or_else(|_| self.broker().topic_defaults.clone(), Arc::new))
         })
     }

@@ -11,5 +11,7 @@ pub(super) mod plan;
 pub(super) mod planner;
 mod quotas;
 mod reassignment;
+pub(super) mod restore;
 mod security;
 mod settings;
+pub(super) mod tier;

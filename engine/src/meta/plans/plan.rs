@@ -174,6 +174,7 @@ impl State {
             overrides.insert(setting.clone(), value.clone());
         }
         self.check_overrides(&overrides)?;
+        self.check_tiering(&new.name, None, &overrides)?;
         Ok(overrides)
     }
 
@@ -304,6 +305,7 @@ impl State {
         validate_only: bool,
     ) -> Result<Plan, Refusal> {
         self.check_overrides(&overrides)?;
+        self.check_tiering(&topic.name, Some(topic), &overrides)?;
         let answer = PlanOutcome::Altered(topic.id);
         if overrides == topic.overrides {
             // A change to what already is so is common in tools that declare a wanted state.

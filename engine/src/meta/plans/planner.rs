@@ -3,6 +3,7 @@
 
 use super::client_metrics::SubscriptionChange;
 use super::command::{Command, Outcome, Refusal};
+use super::tier::TierChange;
 use crate::{
     limits::METADATA_GROUP_BYTES,
     meta::{
@@ -61,6 +62,17 @@ impl Planner {
         change: &SubscriptionChange,
     ) -> Result<Outcome, Refusal> {
         let records = self.state.change_subscription(change)?;
+        self.add(records);
+        Ok(Outcome::SettingsAltered)
+    }
+
+    /// As [`Planner::plan`], for changes of tiers.
+    pub(crate) fn plan_tiers(
+        &mut self,
+        changes: &[TierChange],
+        random_id: impl FnMut() -> Result<TopicId, Refusal>,
+    ) -> Result<Outcome, Refusal> {
+        let records = self.state.change_tiers(changes, random_id)?;
         self.add(records);
         Ok(Outcome::SettingsAltered)
     }

@@ -72,8 +72,9 @@ impl State {
         let is_same = before.map_or(overrides.is_empty(), |before| *before == overrides);
         let record = Record::BrokerConfigChanged { node, overrides };
         // A topic's own settings may not go together with the new ones that it falls back to.
-        let applied = self.clone().apply(&record);
-        applied.map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+        let mut after = self.clone();
+        after.apply(&record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+        self.check_tier_settings(after.image())?;
         let records = if is_same { Vec::new() } else { vec![record] };
         Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
     }

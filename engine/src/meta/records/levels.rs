@@ -7,7 +7,7 @@ pub(in crate::meta) const FORMAT_LEVEL: u16 = 3;
 /// The highest protocol level that this release supports. A cluster starts at level 1. A release
 /// that adds a replicated record or a peer message raises this, and uses the addition only after
 /// every member supports the level, which `Image::protocol_level` then shows.
-pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 6;
+pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 7;
 
 /// The protocol level that added the mirror record.
 pub(in crate::meta) const MIRROR_LEVEL: u16 = 5;
@@ -20,3 +20,6 @@ pub(in crate::meta) const CLUSTER_FORMAT_LEVEL: u16 = 4;
 
 /// The protocol level that added the record of a client metrics subscription.
 pub(in crate::meta) const CLIENT_METRICS_LEVEL: u16 = 6;
+
+/// The protocol level that added the tier record.
+pub(in crate::meta) const TIER_LEVEL: u16 = 7;

@@ -37,10 +37,7 @@ impl Mirror {
             fields.insert(SOURCE_TOPIC.to_owned(), uuid_text(&source.topic_id.0));
         }
         assert!(self.first_epoch.0 >= 0, "batches are appended with this epoch");
-        for (index, ends) in self.ends.chunks(ENDS_PER_FIELD).enumerate() {
-            let ends: Vec<_> = ends.iter().map(Offset::to_string).collect();
-            fields.insert(format!("{ENDS}{index}"), ends.join(","));
-        }
+        put_ends(&mut fields, &self.ends);
         fields
     }
 
@@ -48,14 +45,26 @@ impl Mirror {
     pub(in crate::meta) fn of_fields(fields: &Overrides) -> Option<Self> {
         let topic_id = fields.get(SOURCE_TOPIC).and_then(|text| parse_uuid(text)).map(TopicId);
         let source = fields.get(SOURCE_CLUSTER).zip(topic_id);
-        let lists = (0..).map_while(|index| fields.get(&format!("{ENDS}{index}")));
-        let ends = lists.flat_map(|list| list.split(',')).map(|end| end.parse().ok().map(Offset));
         let mirror = Self {
             state: MirrorState::of_name(fields.get(STATE)?)?,
             source: source.map(|(cluster_id, topic_id)| MirrorSource::new(cluster_id, topic_id)),
             first_epoch: LeaderEpoch(fields.get(FIRST_EPOCH)?.parse().ok()?),
-            ends: ends.collect::<Option<_>>()?,
+            ends: take_ends(fields)?,
         };
         (mirror.first_epoch.0 >= 0 && mirror.fields() == *fields).then_some(mirror)
     }
+}
+
+/// Adds one offset for each partition to `fields`.
+pub(super) fn put_ends(fields: &mut Overrides, ends: &[Offset]) {
+    for (index, ends) in ends.chunks(ENDS_PER_FIELD).enumerate() {
+        let ends: Vec<_> = ends.iter().map(Offset::to_string).collect();
+        fields.insert(format!("{ENDS}{index}"), ends.join(","));
+    }
+}
+
+/// The inverse of [`put_ends`].
+pub(super) fn take_ends(fields: &Overrides) -> Option<Vec<Offset>> {
+    let lists = (0..).map_while(|index| fields.get(&format!("{ENDS}{index}")));
+    lists.flat_map(|list| list.split(',')).map(|end| end.parse().ok().map(Offset)).collect()
 }

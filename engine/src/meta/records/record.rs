@@ -21,7 +21,7 @@ use crate::{
     config::Overrides,
     limits,
     quota::{Entity, Values},
-    types::{Mirror, NodeId, TopicId},
+    types::{Mirror, NodeId, Tier, TopicId},
 };
 
 /// A data directory and its permanent ID.
@@ -66,7 +66,7 @@ pub enum Record {
         partitions: Vec<PartitionState>,
     },
     /// A topic's settings are now these. If the names start with `@`, they are the fields of its
-    /// [`Mirror`] instead, and its settings stay.
+    /// [`Mirror`] instead, and its settings stay, or those of a tier, which has the ID `id`.
     ConfigChanged {
         /// The topic.
         id: TopicId,
@@ -161,6 +161,7 @@ const ACL_DELETED: u16 = 20;
 const CREDENTIAL_CHANGED: u16 = 21;
 const MIRROR_CHANGED: u16 = 22;
 const SUBSCRIPTION_CHANGED: u16 = 23;
+const TIER_CHANGED: u16 = 24;
 
 /// The field that makes a `GroupConfigChanged` the record of a client metrics subscription.
 pub(in crate::meta) const SUBSCRIPTION_FIELD: &str = "@client-metrics";
@@ -180,6 +181,11 @@ impl Record {
     /// The record that gives the topic `id` this mirror state.
     pub(in crate::meta) fn mirror_changed(id: TopicId, mirror: &Mirror) -> Self {
         Self::ConfigChanged { id, overrides: mirror.fields() }
+    }
+
+    /// The record that adds, changes or removes a tier.
+    pub(in crate::meta) fn tier_changed(tier: &Tier) -> Self {
+        Self::ConfigChanged { id: TopicId(tier.id.0), overrides: tier.fields() }
     }
 
     /// Appends the record's bytes.
@@ -247,6 +253,7 @@ impl Record {
             Self::TopicRemoved(_) => TOPIC_REMOVED,
             Self::PartitionsAdded { .. } => PARTITIONS_ADDED,
             Self::ConfigChanged { overrides, .. } if Mirror::is_in(overrides) => MIRROR_CHANGED,
+            Self::ConfigChanged { overrides, .. } if Tier::is_in(overrides) => TIER_CHANGED,
             Self::ConfigChanged { .. } => CONFIG_CHANGED,
             Self::ProducerIdsReserved(_) => PRODUCER_IDS_RESERVED,
             Self::PartitionChanged { .. } => PARTITION_CHANGED,
@@ -298,7 +305,7 @@ impl Record {
             PARTITIONS_ADDED => {
                 Self::PartitionsAdded { id: rest.id()?, partitions: rest.partitions()? }
             }
-            CONFIG_CHANGED | MIRROR_CHANGED => take_topic_change(&mut rest, kind)?,
+            CONFIG_CHANGED | MIRROR_CHANGED | TIER_CHANGED => take_topic_change(&mut rest, kind)?,
             PRODUCER_IDS_RESERVED => Self::ProducerIdsReserved(rest.i64()?),
             PARTITION_CHANGED => Self::PartitionChanged {
                 id: rest.id()?,

@@ -4,7 +4,13 @@
 pub use crate::shard::messaging::frame::CallCode as Call;
 use crate::{
     io::Env,
-    shard::{Shard, failure::Failure, partition::Partition, requests::Request},
+    shard::{
+        Shard,
+        failure::Failure,
+        partition::{Partition, remote::search::Hit},
+        requests::Request,
+        values::tier::TierOffset,
+    },
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
@@ -38,6 +44,31 @@ impl<E: Env> Shard<E> {
         let request = PartitionCall { partition, call, argument };
         self.ask(self.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
     }
+
+    /// Asks the owner of `partition` for an offset of tiered storage.
+    pub async fn tier_offset(
+        &self,
+        partition: TopicPartition,
+        wanted: TierOffset,
+    ) -> Result<CallResponse, Failure> {
+        let request = TierCall(partition, wanted);
+        self.ask(self.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
+    }
+}
+
+struct TierCall(TopicPartition, TierOffset);
+
+impl<E: Env> Request<E> for TierCall {
+    type Response = Result<CallResponse, Failure>;
+
+    async fn serve(self, shard: Shard<E>) -> Self::Response {
+        let found = shard.find(self.0).ok_or_else(|| shard.absence(self.0))?;
+        if !found.leads() {
+            return Err(Failure::NotOwner);
+        }
+        let position = found.tier_offset(self.1).await?;
+        Ok(position.map_or(CallResponse::NONE, |(offset, epoch)| found.position(offset, epoch)))
+    }
 }
 
 struct PartitionCall {
@@ -64,11 +95,6 @@ impl<E: Env> Request<E> for PartitionCall {
 impl<E: Env> Partition<E> {
     async fn serve_call(&self, call: Call, argument: i64) -> Result<CallResponse, Failure> {
         let offsets = self.log().offsets();
-        let at = |offset: Offset| CallResponse {
-            offset: offset.0,
-            timestamp_ms: -1,
-            leader_epoch: self.epoch().0,
-        };
         let is_isolated = matches!(call, Call::StableAtTimestamp | Call::StableMaxTimestamp);
         let end = if is_isolated { offsets.last_stable_offset() } else { offsets.high_watermark() };
         match call {
@@ -85,17 +111,16 @@ impl<E: Env> Partition<E> {
             {
                 Err(Failure::Busy)
             }
-            Call::Earliest => Ok(CallResponse {
-                leader_epoch: self.log().epoch_at(offsets.log_start()).unwrap_or(self.epoch()).0,
-                ..at(offsets.log_start())
-            }),
-            Call::Latest => Ok(at(offsets.high_watermark())),
-            Call::LatestStable => Ok(at(offsets.last_stable_offset())),
+            Call::Earliest => {
+                self.earliest().await.map(|(start, epoch)| self.position(start, epoch))
+            }
+            Call::Latest => Ok(self.position(offsets.high_watermark(), None)),
+            Call::LatestStable => Ok(self.position(offsets.last_stable_offset(), None)),
             Call::AtTimestamp | Call::StableAtTimestamp => {
-                self.found(self.log().offset_for_timestamp(argument, end).await, end)
+                Ok(self.found(self.offset_for_timestamp(argument, end).await?, end))
             }
             Call::MaxTimestamp | Call::StableMaxTimestamp => {
-                self.found(self.log().max_timestamp_offset().await, end)
+                Ok(self.found(self.max_timestamp_offset().await?, end))
             }
             // The shard's to do.
             Call::MoveTo => Err(Failure::Invalid),
@@ -115,22 +140,20 @@ impl<E: Env> Partition<E> {
         }
     }
 
-    fn found(
-        &self,
-        found: crate::error::Result<Option<crate::batch::TimestampedOffset>>,
-        end: Offset,
-    ) -> Result<CallResponse, Failure> {
-        let Some(found) = found.map_err(|error| Failure::from(error.kind()))? else {
-            return Ok(CallResponse::NONE);
-        };
-        if found.offset >= end {
-            return Ok(CallResponse::NONE);
-        }
-        Ok(CallResponse {
-            offset: found.offset.0,
-            timestamp_ms: found.timestamp_ms,
-            leader_epoch: self.log().epoch_at(found.offset).unwrap_or(self.epoch()).0,
-        })
+    /// An offset with its leader epoch, or else the current one.
+    fn position(&self, offset: Offset, epoch: Option<LeaderEpoch>) -> CallResponse {
+        let leader_epoch = epoch.unwrap_or(self.epoch()).0;
+        CallResponse { offset: offset.0, timestamp_ms: -1, leader_epoch }
+    }
+
+    fn found(&self, found: Option<Hit>, end: Offset) -> CallResponse {
+        found.filter(|(record, _)| record.offset < end).map_or(
+            CallResponse::NONE,
+            |(record, epoch)| CallResponse {
+                timestamp_ms: record.timestamp_ms,
+                ..self.position(record.offset, epoch)
+            },
+        )
     }
 
     async fn delete_records(&self, argument: i64) -> Result<CallResponse, Failure> {
@@ -139,14 +162,17 @@ impl<E: Env> Partition<E> {
         if to < Offset(0) || to > high_watermark {
             return Err(Failure::OffsetOutOfRange);
         }
-        let change = self.append_pause.change().await;
         // The handler's image was older. It refuses the client's retry with the real reason.
-        if self.mirror_state().is_frozen() {
-            return Err(Failure::NotOwner);
-        }
-        let start = self.log().delete_records(to).await.map_err(|e| Failure::from(e.kind()))?;
+        let check_open =
+            || if self.mirror_state().is_frozen() { Err(Failure::NotOwner) } else { Ok(()) };
+        check_open()?;
+        self.delete_remote(to).await?;
+        let change = self.append_pause.change().await;
+        check_open()?;
+        let local = self.log().delete_records(to).await.map_err(|e| Failure::from(e.kind()))?;
         drop(change);
-        self.deleted_everywhere(start).await?;
+        self.deleted_everywhere(local).await?;
+        let start = self.readable_start().unwrap_or(to);
         Ok(CallResponse { offset: start.0, ..CallResponse::NONE })
     }
 }

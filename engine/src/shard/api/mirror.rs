@@ -91,7 +91,10 @@ impl MirrorAppend {
             end = result.unwrap_or(Err(Failure::NotOwner))?.last_offset.plus(1);
         }
         let start = self.source_start.unwrap_or_default().min(end);
-        if start > partition.log().offsets().log_start() {
+        if let Some(remote) = partition.remote_records() {
+            partition.check_mirror(self.first_epoch)?;
+            remote.request_start(start);
+        } else if start > partition.log().offsets().log_start() {
             let _change = partition.append_pause.change().await;
             partition.check_mirror(self.first_epoch)?;
             partition.log().delete_records(start).await.map_err(|error| error.kind())?;

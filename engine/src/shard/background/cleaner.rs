@@ -69,6 +69,9 @@ impl<E: Env> Shard<E> {
             if partition.ask_leader(Leader::is_being_copied) == Some(true) {
                 continue;
             }
+            if partition.delays_compaction() {
+                continue;
+            }
             let began_ns = self.env().monotonic_ns();
             let compacted = partition.log().compact(limits).await;
             self.inner.context.count_activity(|it| {

@@ -19,9 +19,7 @@ impl<E: Env> Shard<E> {
                 if self.is_stopping() {
                     return;
                 }
-                let _change = partition.append_pause.change().await;
-                let now_ms = partition.log().guarded_wall_ms();
-                let applied = partition.log().apply_retention(now_ms).await;
+                let applied = partition.apply_retention().await;
                 // Its topic may have been deleted since the round began.
                 if let Some(error) = applied.err().filter(|error| error.kind() != Kind::NotOwner) {
                     let name = self.name_of(partition.id);

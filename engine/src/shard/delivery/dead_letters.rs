@@ -119,12 +119,12 @@ impl<E: Env> LetterWriter<E> {
     async fn read_source(&self, offset: i64) -> Option<(Chain, i64)> {
         let partition = led(&self.shard, self.key.0).ok()?;
         match read(&partition, offset, partition.log().offsets().high_watermark()).await.ok()? {
-            Found::Batches(batches) => {
+            Found::Batches(batches, _) => {
                 let end = headers(&batches).last()?.1.next_offset();
                 Some((batches, end.0))
             }
             Found::GapUntil(end) => Some((Chain::new(), end)),
-            Found::Nothing => None,
+            Found::Nothing | Found::Downloading => None,
         }
     }
 }

@@ -7,19 +7,25 @@ use crate::{
     error::Kind,
     io::{Env, buf::Chain},
     limits::READ_CHUNK_BYTES,
-    log::Read,
-    shard::{failure::Failure, partition::Partition},
+    log::{AbortedIndex, Read},
+    shard::{
+        failure::Failure,
+        partition::{Partition, remote::reads::RemoteRead},
+    },
     types::Offset,
 };
 
 /// What the log has at an offset.
 pub(super) enum Found {
-    /// Whole batches. The first starts after the offset if compaction has left a gap.
-    Batches(Chain),
+    /// Whole batches. The first starts after the offset if compaction has left a gap. The index
+    /// has their aborted transactions.
+    Batches(Chain, AbortedIndex),
     /// Compaction or retention has removed all records from there up to this offset.
     GapUntil(i64),
     /// The offset is not readable yet.
     Nothing,
+    /// It is being downloaded. The listeners of the partition hear when it has arrived.
+    Downloading,
 }
 
 /// The offset at which the group's reads end.
@@ -34,14 +40,15 @@ pub(super) async fn first_offset<E: Env>(
     settings: &ShareSettings,
     wall_ms: i64,
 ) -> Result<Offset, DeliveryError> {
-    let (log, end) = (partition.log(), readable_end(partition, settings));
+    let end = readable_end(partition, settings);
     match settings.offset_reset {
-        OffsetReset::Earliest => Ok(log.offsets().log_start()),
+        OffsetReset::Earliest => partition.readable_start().ok_or(DeliveryError::Unavailable),
         _ if !partition.knows_high_watermark() => Err(DeliveryError::Unavailable),
         OffsetReset::Latest => Ok(end),
         OffsetReset::ByDuration(ms) => {
-            let found = log.offset_for_timestamp(wall_ms.saturating_sub(ms).max(0), end).await;
-            Ok(found.map_err(|error| Failure::from(error.kind()))?.map_or(end, |it| it.offset))
+            let found =
+                partition.offset_for_timestamp(wall_ms.saturating_sub(ms).max(0), end).await;
+            Ok(found?.map_or(end, |(record, _)| record.offset))
         }
     }
 }
@@ -52,12 +59,23 @@ pub(super) async fn read<E: Env>(
     from: i64,
     up_to: Offset,
 ) -> Result<Found, Failure> {
-    let log = partition.log();
-    let deleted =
-        || Some(log.offsets().log_start().0).filter(|start| from < *start).map(Found::GapUntil);
+    let (log, aborted) = (partition.log(), partition.log().aborted());
+    let before_log = || {
+        let read = partition.read_remote(Offset(from), READ_CHUNK_BYTES, up_to, false);
+        let deleted_end = partition.readable_start().unwrap_or_default();
+        match read {
+            RemoteRead::Ready(batches, aborted) => Some(Ok(Found::Batches(batches, aborted))),
+            RemoteRead::Pending => Some(Ok(Found::Downloading)),
+            RemoteRead::Corrupt => Some(Err(Failure::Corrupt)),
+            RemoteRead::Local(next) => Some(next.max(deleted_end).0)
+                .filter(|next| from < *next)
+                .map(Found::GapUntil)
+                .map(Ok),
+        }
+    };
     let cold = match log.read(Offset(from), READ_CHUNK_BYTES, up_to) {
-        Read::Ready(batches) => return Ok(Found::Batches(batches)),
-        Read::Empty | Read::OutOfRange => return Ok(deleted().unwrap_or(Found::Nothing)),
+        Read::Ready(batches) => return Ok(Found::Batches(batches, aborted)),
+        Read::Empty | Read::OutOfRange => return before_log().unwrap_or(Ok(Found::Nothing)),
         Read::Cold(cold) => cold,
     };
     let mut result = Box::pin(log.read_cold(cold)).await;
@@ -67,12 +85,12 @@ pub(super) async fn read<E: Env>(
     }
     match result {
         Ok(batches) if batches.is_empty() => Ok(Found::GapUntil(cold.end().0)),
-        Ok(batches) => Ok(Found::Batches(batches)),
-        Err(error) => deleted().ok_or_else(|| {
+        Ok(batches) => Ok(Found::Batches(batches, aborted)),
+        Err(error) => before_log().unwrap_or_else(|| {
             if error.kind() == Kind::Corrupt {
                 partition.report_corruption(&error);
             }
-            if partition.leads() { error.kind().into() } else { Failure::NotOwner }
+            Err(if partition.leads() { error.kind().into() } else { Failure::NotOwner })
         }),
     }
 }

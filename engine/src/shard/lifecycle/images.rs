@@ -35,7 +35,7 @@ use crate::{
         replication::TableChanges,
         sync::{join::Join, signal::Signal},
     },
-    types::{ShardId, TopicPartition},
+    types::{LeaderEpoch, Offset, ShardId, TopicPartition},
 };
 
 /// The image version that each shard has reached, and the tasks that wait for the lowest to rise.
@@ -54,6 +54,9 @@ pub(in crate::shard) enum Work<E: Env> {
     Reopen,
     /// Followers are to truncate their logs or to start them again.
     Repair,
+    /// A leader that does not serve yet is to start its log again at this offset, if it is still
+    /// in this leader epoch.
+    Restart(TopicPartition, LeaderEpoch, Offset),
     /// A partition goes on in another log directory, where its copy is nearly complete.
     Switch(Rc<Move<E>>),
 }
@@ -158,6 +161,9 @@ impl<E: Env> Shard<E> {
                 None => break,
                 Some(Work::Reopen) => self.reopen().await,
                 Some(Work::Repair) => self.repair_all().await,
+                Some(Work::Restart(id, epoch, start)) => {
+                    Box::pin(self.restart_leader(id, epoch, start)).await;
+                }
                 Some(Work::Switch(moving)) => self.switch(&moving).await,
                 Some(Work::Image(image)) => {
                     if let Err(error) = self.apply(image).await {
@@ -349,6 +355,7 @@ impl<E: Env> Shard<E> {
         self.inner.partitions.insert(opened.clone());
         match opened.is_replicated() {
             true => self.replica_opened(&opened),
+            false if opened.hold_if_behind_bucket() => {}
             false => self.begin_coordinator(topic, partition),
         }
         Ok(())

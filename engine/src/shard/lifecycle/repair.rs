@@ -1,4 +1,4 @@
-//! Truncates a follower's log, or starts it again empty, as replication has decided.
+//! Truncates a follower's log, or starts a log again empty, as replication or tiering has decided.
 //!
 //! Repairs run in the queue of changes to the partition table, so none overlaps a deletion or a
 //! move. The partition is off the table meanwhile, and subscribes again when it is reopened.
@@ -8,13 +8,13 @@ use std::rc::Rc;
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, Env},
-    log::{AbortedIndex, Log, adoption, corrupt_name},
+    log::{Log, corrupt_name, resumption},
     meta::Topic,
     shard::{
-        Shard, directories::strays::rename, failure::Failure, replication::repair::RepairKind,
-        sync::join::Join,
+        Shard, directories::strays::rename, failure::Failure, lifecycle::images::Work,
+        partition::Partition, replication::repair::RepairKind, sync::join::Join,
     },
-    types::{Offset, TopicPartition},
+    types::{LeaderEpoch, Offset, TopicPartition},
 };
 
 impl<E: Env> Shard<E> {
@@ -38,23 +38,71 @@ impl<E: Env> Shard<E> {
     }
 
     async fn repair(&self, id: TopicPartition) {
-        let Some(kind) = self.take_repair(id) else { return };
+        if let Some(kind) = self.take_repair(id) {
+            self.find(id)
+                .filter(|it| self.can_repair(it, kind))
+                .inspect(|it| self.report_repair(it, kind));
+            self.replace_log(id, kind).await;
+        }
+    }
+
+    /// Has the log of a leader that waits for the bucket started again at `start`.
+    pub(in crate::shard) fn restart_from_bucket(&self, partition: &Partition<E>, start: Offset) {
+        self.queue_work(Work::Restart(partition.id, partition.epoch(), start));
+    }
+
+    pub(super) async fn restart_leader(
+        &self,
+        id: TopicPartition,
+        epoch: LeaderEpoch,
+        start: Offset,
+    ) {
+        let partition = self.find(id).filter(|it| it.epoch() == epoch && it.is_gated());
+        let Some(partition) = partition.filter(|it| it.is_restart_prepared(start)) else { return };
+        if !partition.is_log_empty() {
+            crate::notice!(
+                "millrace: the log of {} lacks records of the bucket, and starts again from there",
+                self.name_of(id)
+            );
+        }
+        drop(partition);
+        self.replace_log(id, RepairKind::Restart(start)).await;
+    }
+
+    /// Lets a leader serve whose log agrees with the bucket.
+    pub(in crate::shard) fn serve_reconciled(&self, partition: &Rc<Partition<E>>) {
+        let (was_held, image) = (partition.end_gate(), self.image());
+        let is_open = self.find(partition.id).is_some_and(|it| Rc::ptr_eq(&it, partition));
+        match image.topic_by_id(partition.id.topic).filter(|_| is_open) {
+            Some(_) if partition.is_replicated() => self.retake_role(partition),
+            Some(topic) if was_held => self.begin_coordinator(topic, partition.id),
+            _ => {}
+        }
+    }
+
+    fn can_repair(&self, partition: &Partition<E>, kind: RepairKind) -> bool {
+        let is_blocked = matches!(kind, RepairKind::Truncate(_)) && partition.log().is_compacting();
+        !is_blocked && !self.is_stopping()
+    }
+
+    async fn replace_log(&self, id: TopicPartition, kind: RepairKind) {
         let image = self.image();
         let Some((topic, partition)) = image.topic_by_id(id.topic).zip(self.find(id)) else {
             return;
         };
-        let log = partition.log();
-        let is_blocked = matches!(kind, RepairKind::Truncate(_)) && log.is_compacting();
-        if is_blocked || self.is_stopping() {
+        if !self.can_repair(&partition, kind) {
             return;
         }
-        assert!(!partition.leads(), "only a follower's log is repaired (rule 4)");
-        self.report_repair(&partition, kind);
+        assert!(!partition.leads(), "a log that is being served is not repaired (rule 4)");
+        let (log, snapshot) = match kind {
+            RepairKind::Restart(start) => (partition.log(), partition.take_snapshot(start)),
+            RepairKind::Truncate(_) | RepairKind::Rebuild => (partition.log(), None),
+        };
         self.inner.partitions.remove(id);
         partition.retire();
         let (at, name) = (partition.directory(), self.name_of(id));
         drop(partition);
-        let directory = match self.repair_files(topic, id, &log, kind).await {
+        let directory = match self.repair_files(topic, id, &log, kind, snapshot).await {
             Ok(moved_to) => Ok(moved_to.unwrap_or(at)),
             // The old log has stopped, and its files are as a crash would leave them.
             Err(error) if error.kind() == Kind::Full || error.is_resource_exhaustion() => {
@@ -80,6 +128,7 @@ impl<E: Env> Shard<E> {
         id: TopicPartition,
         log: &Rc<Log<E>>,
         kind: RepairKind,
+        snapshot: Option<Vec<u8>>,
     ) -> Result<Option<usize>> {
         let start = match kind {
             RepairKind::Truncate(to) => return log.close_and_truncate(to).await.map(|()| None),
@@ -87,9 +136,8 @@ impl<E: Env> Shard<E> {
             RepairKind::Rebuild => log.set_aside().await.map(|()| Offset(0))?,
         };
         let at = self.locate(topic, id).await?;
-        if start > Offset(0) {
-            let (directory, [(file, bytes), ..]) =
-                (&self.log_directories()[at], adoption(start, start, AbortedIndex::default()));
+        let directory = &self.log_directories()[at];
+        for (file, bytes) in resumption(start, snapshot).into_iter().filter(|_| start > Offset(0)) {
             let path = directory.path.join(format!("{}-{}", topic.name, id.partition.0)).join(file);
             let written = directory.disk.write_file(&path, &bytes).await;
             written.map_err(|error| Error::from_io(&path.display().to_string(), &error))?;

@@ -113,6 +113,11 @@ impl<E: Env> Postbox<E> {
         (0..).map(ShardId).take(count).filter(|other| *other != self.id)
     }
 
+    /// The number of shards.
+    pub(in crate::shard) fn shards(&self) -> u64 {
+        self.outbox.borrow().len() as u64
+    }
+
     pub(in crate::shard) fn count_hop(&self) {
         self.hops.set(self.hops.get() + 1);
     }

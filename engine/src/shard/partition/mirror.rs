@@ -270,7 +270,7 @@ impl<E: Env> Partition<E> {
         let lowest_id = (low_end > 0).then(|| log.active_producers().first().map(|it| it.id.0));
         Ok(MirrorEnd {
             state: image.mirror(self.id.topic).map(|mirror| mirror.state),
-            log_start: offsets.log_start().0,
+            log_start: self.readable_start().unwrap_or_default().0,
             log_end: offsets.log_end().0,
             is_committed: self.is_settled() && is_confirmed.unwrap_or(true),
             has_open_transaction: log.open_transactions() > 0,

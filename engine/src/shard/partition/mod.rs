@@ -11,6 +11,7 @@ pub(super) mod listeners;
 mod mirror;
 pub(super) mod offline;
 pub(super) mod reads;
+pub(super) mod remote;
 pub(super) mod reply;
 pub(super) mod role;
 pub(super) mod sequences;
@@ -32,6 +33,7 @@ use self::{
     events::{Events, FaultKind},
     listeners::Listeners,
     mirror::Mirroring,
+    remote::Tiered,
     reply::ProduceReply,
     role::Role,
     stalled::Reserved,
@@ -85,6 +87,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     stalled: RefCell<VecDeque<(Wanted, Reserved)>>,
     producers: RefCell<TransactionalProducers>,
     mirroring: RefCell<Mirroring>,
+    tiered: Tiered,
     watchers: RefCell<Watchers>,
     pub(in crate::shard) listeners: Listeners,
     notified: Cell<Offset>,
@@ -121,6 +124,7 @@ impl<E: Env> Partition<E> {
             stalled: RefCell::default(),
             producers: RefCell::default(),
             mirroring: RefCell::default(),
+            tiered: Tiered::default(),
             watchers: RefCell::default(),
             listeners: Listeners::default(),
             notified: Cell::default(),
@@ -299,7 +303,9 @@ impl<E: Env> Partition<E> {
     }
 
     fn answer(&self, reply: ProduceReply, produced: Produced) {
-        reply.send(self.context().postbox(), produced);
+        let for_client =
+            |it| Appended { log_start: self.readable_start().unwrap_or(Offset(-1)), ..it };
+        reply.send(self.context().postbox(), produced.map(for_client));
     }
 
     fn advanced(&self, offsets: &LogOffsets) {

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::Partition;
+use super::{Partition, remote::reads::RemoteRead};
 use crate::{
     batch::Header,
     error::Kind,
@@ -40,7 +40,10 @@ impl<E: Env> Partition<E> {
         if fetched.is_final() {
             return Reading::Done(fetched);
         }
-        let (from, up_to) = (Offset(read.offset), self.readable_end(read));
+        let Some(from) = self.read_bucket(read, &mut fetched, false) else {
+            return Reading::Done(fetched);
+        };
+        let up_to = self.readable_end(read);
         match self.log().read(from, read.max_bytes as usize, up_to) {
             Read::Ready(chain) => {
                 assert!(!chain.is_empty(), "a ready read holds a batch at least");
@@ -55,6 +58,30 @@ impl<E: Env> Partition<E> {
             Read::Cold(cold) => return Reading::Cold(fetched, cold, self.aborted_for(read)),
         }
         Reading::Done(fetched)
+    }
+
+    /// Puts records that only the bucket has into `fetched`, as far as they have been downloaded.
+    /// Returns the offset from which to read the log instead, if the bucket has nothing to give.
+    fn read_bucket(
+        &self,
+        read: &ReadSpec,
+        fetched: &mut Fetched,
+        is_trial: bool,
+    ) -> Option<Offset> {
+        let (from, max_bytes) = (Offset(read.offset), read.max_bytes as usize);
+        match self.read_remote(from, max_bytes, self.readable_end(read), is_trial) {
+            RemoteRead::Local(from) => return Some(from),
+            RemoteRead::Ready(..) if is_trial => fetched.readable_bytes = max_bytes,
+            RemoteRead::Ready(batches, aborted) => {
+                fetched.set_records(
+                    batches,
+                    &if read.read_committed { aborted } else { AbortedIndex::default() },
+                );
+            }
+            RemoteRead::Pending => {}
+            RemoteRead::Corrupt => *fetched = Fetched::of_failure(Failure::Corrupt),
+        }
+        None
     }
 
     /// Puts `batches` into `fetched`. If all are empty, the next ones replace them: kafkajs and
@@ -98,12 +125,11 @@ impl<E: Env> Partition<E> {
                 },
                 // Retention may have taken the segment between the look-up and the read.
                 Err(_) if Offset(read.offset) < self.log().offsets().log_start() => {
-                    let leads = self.leads();
-                    return begun.failed(if leads {
-                        Failure::OffsetOutOfRange
-                    } else {
-                        Failure::NotOwner
-                    });
+                    let mut again = self.look(read);
+                    if !again.is_final() {
+                        self.read_bucket(read, &mut again, false);
+                    }
+                    return again;
                 }
                 Err(error) => {
                     if error.kind() == Kind::Corrupt {
@@ -121,8 +147,10 @@ impl<E: Env> Partition<E> {
     /// How much a read could bring, without reading.
     pub(in crate::shard) fn count(&self, read: &ReadSpec) -> Fetched {
         let mut fetched = self.look(read);
-        if !fetched.is_final() {
-            let bytes = self.log().bytes_between(Offset(read.offset), self.readable_end(read));
+        if !fetched.is_final()
+            && let Some(from) = self.read_bucket(read, &mut fetched, true)
+        {
+            let bytes = self.log().bytes_between(from, self.readable_end(read));
             fetched.readable_bytes = bytes.min(read.max_bytes as usize);
         }
         fetched
@@ -143,7 +171,8 @@ impl<E: Env> Partition<E> {
     /// The partition's offsets or error, without records. A full fetch response still needs them.
     pub(in crate::shard) fn look(&self, read: &ReadSpec) -> Fetched {
         let offsets = self.log().offsets();
-        let mut fetched = Fetched::empty(&offsets);
+        let (mut fetched, start) = (Fetched::empty(&offsets), self.readable_start());
+        fetched.log_start = start.map_or(-1, |start| start.0);
         if let Err(failure) = self.check_epoch(read.leader_epoch) {
             return fetched.failed(failure);
         }
@@ -173,7 +202,7 @@ impl<E: Env> Partition<E> {
         if self.is_yet_to_be_copied(from) {
             return fetched;
         }
-        if from < offsets.log_start() || from > offsets.log_end() {
+        if from < start.unwrap_or_default() || from > offsets.log_end() {
             return fetched.failed(Failure::OffsetOutOfRange);
         }
         let has_offset = |leader: &Leader| leader.can_serve(NodeId(read.preferred_replica), from);

@@ -89,6 +89,8 @@ impl<E: Env> Partition<E> {
         }
         self.role.replace(role);
         self.update_leader(|_, _| ());
+        // A tiered partition gets a new task for the new epoch.
+        self.remote();
     }
 
     /// Ends the current role in a cluster.
@@ -104,7 +106,7 @@ impl<E: Env> Partition<E> {
 
     /// Whether it serves clients.
     pub(in crate::shard) fn leads(&self) -> bool {
-        matches!(*self.role.borrow(), Role::Alone | Role::Leader(..))
+        matches!(*self.role.borrow(), Role::Alone | Role::Leader(..)) && !self.tiered.is_held()
     }
 
     pub(in crate::shard) fn subscription(&self) -> Option<Rc<dyn Inflow>> {
@@ -163,7 +165,7 @@ impl<E: Env> Partition<E> {
     /// Why this replica takes no batch with these `acks` now.
     pub(super) fn refusal(&self, acks: i8) -> Option<Failure> {
         match &*self.role.borrow() {
-            Role::Alone => None,
+            Role::Alone => self.tiered.is_held().then_some(Failure::NotOwner),
             Role::Leader(leader, _) => {
                 (acks < 0 && !leader.has_min_isr()).then_some(Failure::NotEnoughReplicas)
             }

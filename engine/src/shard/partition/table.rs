@@ -7,7 +7,7 @@ use std::{
     rc::Rc,
 };
 
-use super::{Partition, sequences::DeletedTopics, stalled::Stalls};
+use super::{Partition, remote::shared::RemoteShared, sequences::DeletedTopics, stalled::Stalls};
 use crate::{
     io::Env,
     shard::{context::Context, sync::signal::Signal},
@@ -24,14 +24,15 @@ pub(in crate::shard) struct Table<E: Env> {
     watches: Watches,
     stalls: Stalls,
     deleted_topics: DeletedTopics,
+    remote: RemoteShared,
 }
 
 impl<E: Env> Table<E> {
     pub(in crate::shard) fn new(context: Rc<Context<E>>) -> Rc<Self> {
         // Batches beyond this bound are refused, so a memory limit does not lower it.
         let stalls = Stalls::new(context.pool().full_budget_bytes() / crate::limits::STALLED_SHARE);
-        let (open, watches, deleted_topics) = Default::default();
-        Rc::new(Self { context, open, watches, stalls, deleted_topics })
+        let (open, watches, deleted_topics, remote) = Default::default();
+        Rc::new(Self { context, open, watches, stalls, deleted_topics, remote })
     }
 
     pub(super) fn context(&self) -> &Context<E> {
@@ -48,6 +49,10 @@ impl<E: Env> Table<E> {
 
     pub(in crate::shard) fn deleted_topics(&self) -> &DeletedTopics {
         &self.deleted_topics
+    }
+
+    pub(in crate::shard) fn remote(&self) -> &RemoteShared {
+        &self.remote
     }
 
     pub(in crate::shard) fn find(&self, id: TopicPartition) -> Option<Rc<Partition<E>>> {

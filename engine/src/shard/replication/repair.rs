@@ -40,11 +40,19 @@ impl<E: Env> Shard<E> {
         if discards && state.is_electable(image.node_id()) {
             return self.raise_fault(id, FaultKind::Stale);
         }
+        if matches!(kind, RepairKind::Restart(start) if partition.defers_restart(start)) {
+            return;
+        }
         let mut repairs = replicator.repairs.borrow_mut();
         if repairs.is_empty() {
             self.queue_repairs();
         }
         repairs.insert(id, Repair(kind, state.leader_epoch));
+    }
+
+    /// Goes on with the restart of a follower that has waited for the bucket.
+    pub(in crate::shard) fn restart_follower(&self, partition: &Partition<E>, start: Offset) {
+        self.schedule_repair(partition, RepairKind::Restart(start));
     }
 
     /// The partitions of the next round of repairs.

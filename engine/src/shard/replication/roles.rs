@@ -47,6 +47,12 @@ impl<E: Env> Shard<E> {
         self.update_role(partition, &self.replicator().image());
     }
 
+    /// Lets a leader that has waited for the bucket take its role.
+    pub(in crate::shard) fn retake_role(&self, partition: &Rc<Partition<E>>) {
+        self.update_role(partition, &self.replicator().image());
+        self.admit_waiting_followers();
+    }
+
     pub(in crate::shard) fn admit_waiting_followers(&self) {
         let Some(replicator) = self.inner.replicator.get() else { return };
         replicator.downstreams.borrow().clone().iter().for_each(|it| it.admit_waiting());
@@ -63,6 +69,9 @@ impl<E: Env> Shard<E> {
         };
         let (epoch, is_same_epoch) = (state.leader_epoch, partition.epoch() == state.leader_epoch);
         if state.leader == own && replicator.faults.may_lead(id, state, own) && !self.is_sick() {
+            if !(is_same_epoch && partition.leads()) && partition.awaits_bucket(image) {
+                return partition.set_role(Role::Idle, epoch);
+            }
             let assignment = assignment(image, id, state);
             if !is_same_epoch || partition.update_leader(|it, _| it.assign(&assignment)).is_none() {
                 let leader = Leader::new(partition.log().offsets().log_end(), &assignment);
@@ -72,6 +81,7 @@ impl<E: Env> Shard<E> {
         }
         let may_follow = !replicator.faults.has(id)
             && !replicator.refusals.has(id)
+            && (!is_same_epoch || partition.deferred_restart().is_none())
             && partition.log().failure().is_none();
         let leader = image.broker(state.leader).filter(|it| it.node != own && may_follow);
         let Some(leader) = leader else { return partition.set_role(Role::Idle, epoch) };

@@ -236,12 +236,16 @@ impl<E: Env> Subscription<E> {
         self.stored_start.set(Some(offsets.log_start()));
         let (subscription, partition) = (self.clone(), partition.clone());
         shard.env().spawn_background(async move {
-            let _change = partition.append_pause.change().await;
+            let change = partition.append_pause.change().await;
             if subscription.partition().is_some() {
                 let _a_failure_ends_the_log = partition.log().delete_records(start).await;
             }
+            drop(change);
             subscription.stored_start.set(None);
             subscription.request_turn();
+            if partition.remote_records().is_some() {
+                let _the_next_check_reports_it = partition.apply_retention().await;
+            }
         });
     }
 }

@@ -115,7 +115,10 @@ impl<E: Env> Request<E> for StateRequest {
             }
             Body::Bounds => shard.find(self.target).filter(|it| it.leads()).map(|partition| {
                 let offsets = partition.log().offsets();
-                Ok(StateResponse::Bounds(offsets.log_start(), offsets.high_watermark()))
+                Ok(StateResponse::Bounds(
+                    partition.readable_start().unwrap_or_default(),
+                    offsets.high_watermark(),
+                ))
             }),
         };
         served.unwrap_or(Err(StateError::Unavailable)).unwrap_or_else(StateResponse::Failed)

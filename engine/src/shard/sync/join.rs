@@ -84,6 +84,11 @@ impl<T> Join<T> {
 }
 
 impl<T> Slot<T> {
+    /// Whether the join or another slot is still there.
+    pub(super) fn is_awaited(&self) -> bool {
+        Rc::strong_count(&self.shared) > 1
+    }
+
     /// Gives the answer.
     pub fn fulfil(self, answer: T) {
         self.shared.results.borrow_mut()[self.index] = Some(answer);

@@ -1,4 +1,5 @@
 //! Synchronization between the tasks of one shard. These types use no locks and no atomics.
 
 pub mod join;
+pub(super) mod permits;
 pub mod signal;

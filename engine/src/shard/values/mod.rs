@@ -5,3 +5,4 @@ pub(super) mod fetched;
 pub(super) mod mirror;
 pub(super) mod produce;
 pub(super) mod query;
+pub(super) mod tier;

@@ -48,23 +48,27 @@ impl<E: Env> SharePartition<E> {
         sent: &mut Chain,
     ) -> Result<(), DeliveryError> {
         let (partition, settings) = (self.partition()?, self.settings());
-        let mut from = partition.log().offsets().log_start().0;
+        let mut from = partition.readable_start().unwrap_or_default().0;
         self.change(|records, _| records.skip(0..from));
         for _ in 0..SHARE_READS_PER_VISIT {
             let end = readable_end(&partition, &settings);
             let next = self.records.borrow().next_available(from, &settings);
             let Some(next) = next.filter(|it| *it < end.0 && !acquisition.is_full()) else { break };
-            let aborted = settings.is_read_committed.then(|| partition.log().aborted());
             let found = read(&partition, next, end).await?;
             self.check_session(acquisition.session())?;
             let sent_bytes = sent.len();
             from = match found {
                 Found::Nothing => end.0,
+                Found::Downloading => {
+                    self.is_downloading.set(true);
+                    break;
+                }
                 Found::GapUntil(until) => {
                     self.change(|records, _| records.skip(next..until));
                     until
                 }
-                Found::Batches(batches) => self.change(|records, context| {
+                Found::Batches(batches, aborted) => self.change(|records, context| {
+                    let aborted = Some(aborted).filter(|_| settings.is_read_committed);
                     let chunk = Chunk { from: next, batches, aborted: aborted.unwrap_or_default() };
                     chunk.offer(acquisition, records, context, sent)
                 }),
@@ -90,7 +94,11 @@ impl<E: Env> SharePartition<E> {
         self.waiters.add(session, Intent::Measure);
         let (log, end) = (partition.log(), readable_end(&partition, &settings));
         let next = self.records.borrow().next_available(0, &settings);
-        Ok(next.map_or(0, |next| log.bytes_between(Offset(next), end)))
+        let is_remote = |next| Offset(next) < log.offsets().log_start();
+        Ok(next.map_or(0, |next| match is_remote(next) && partition.remote_records().is_some() {
+            true => i32::MAX as usize,
+            false => log.bytes_between(Offset(next), end),
+        }))
     }
 
     pub(in crate::shard::delivery) fn stop_waiting(&self, session: SessionId) {

@@ -56,6 +56,8 @@ pub(super) struct SharePartition<E: Env> {
     changed: Event,
     has_timer: Cell<bool>,
     has_letter_writer: Cell<bool>,
+    /// Whether the next records are on their way from the bucket, so that no fetch is woken.
+    is_downloading: Cell<bool>,
 }
 
 impl<E: Env> SharePartition<E> {
@@ -74,6 +76,7 @@ impl<E: Env> SharePartition<E> {
             changed: Event::default(),
             has_timer: Cell::new(false),
             has_letter_writer: Cell::new(false),
+            is_downloading: Cell::new(false),
         });
         shard.inner.deliveries.insert(key, &share);
         partition.listeners.add(share.clone());
@@ -177,7 +180,7 @@ impl<E: Env> SharePartition<E> {
     }
 
     fn wake_if_available(&self) {
-        if self.waiters.is_empty() {
+        if self.waiters.is_empty() || self.is_downloading.get() {
             return;
         }
         let (Ok(partition), settings) = (self.partition(), self.settings()) else { return };
@@ -225,6 +228,7 @@ impl<E: Env> SharePartition<E> {
 
 impl<E: Env> Listener for SharePartition<E> {
     fn log_moved(&self) {
+        self.is_downloading.set(false);
         self.wake_if_available();
     }
 

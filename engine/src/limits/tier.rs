@@ -1,0 +1,71 @@
+//! The bounds of tiered storage.
+
+use std::time::Duration;
+
+/// The size at which a block ends. A reader downloads and verifies whole blocks.
+pub(crate) const TIER_BLOCK_BYTES: usize = 1 << 20;
+
+/// The blocks of one part, which is one object.
+pub(crate) const TIER_PART_BLOCKS: usize = 8;
+
+/// The parts that one shard holds in memory while it uploads them.
+pub(crate) const TIER_PARTS_IN_FLIGHT: usize = 4;
+
+/// The parts after which an upload updates the manifest, so that a failure wastes little.
+pub(crate) const TIER_PARTS_PER_UPLOAD: u32 = 16;
+
+/// The parts after which a range is not extended.
+pub(crate) const TIER_PARTS_PER_RANGE: u32 = 1024;
+
+/// The ranges of one partition. Uploads stop there until retention has dropped some.
+pub(crate) const TIER_RANGES_MAX: usize = 65_536;
+
+/// The partitions of one shard that upload at a time.
+pub(crate) const TIER_UPLOADS_AT_ONCE: usize = 8;
+
+/// The claims of one shard, or the small requests of one task, that run at a time.
+pub(crate) const TIER_REQUESTS_AT_ONCE: usize = 16;
+
+/// The largest manifest, index, producer state, block or metadata backup that is read.
+pub(crate) const TIER_OBJECT_BYTES_MAX: usize = 1 << 30;
+
+/// The blocks that are downloaded ahead of a sequential reader.
+pub(crate) const TIER_READ_AHEAD_BLOCKS: usize = 24;
+
+/// The least that a downloaded block or index counts in its budget. It bounds their number.
+pub(crate) const TIER_CACHED_BYTES_MIN: usize = 64 << 10;
+
+/// A downloaded block that nobody has read for this long is dropped.
+pub(crate) const TIER_CACHE_IDLE: Duration = Duration::from_secs(10);
+
+/// How often a leader looks for work, and the pause after a failed download.
+pub(crate) const TIER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest pause after failed requests, in check intervals.
+pub(crate) const TIER_BACKOFF_MAX_INTERVALS: u32 = 8;
+
+/// How long ListOffsets and DeleteRecords wait for the bucket before they fail with a retriable
+/// error.
+pub(crate) const TIER_REQUEST_WAIT: Duration = Duration::from_secs(10);
+
+/// How long a single node's empty partition waits for its manifest before it takes writes.
+pub(crate) const TIER_EMPTY_LOG_WAIT: Duration = Duration::from_secs(3);
+
+/// How long a new replica waits for the bucket before it starts without the producer state. It is
+/// the default `delivery.timeout.ms`, after which no producer retries a batch.
+pub(crate) const TIER_REPLICA_WAIT: Duration = Duration::from_secs(120);
+
+/// How long a segment of a compacted topic may wait for its upload before it is compacted anyway.
+pub(crate) const TIER_HEAD_START_MS: i64 = 300_000;
+
+/// The check intervals after a claim at which a leader looks for late uploads of earlier leaders.
+pub(crate) const TIER_LATE_SWEEP_INTERVALS: u32 = 600;
+
+/// The check intervals after which the folder of a deleted topic is emptied a second time.
+pub(crate) const TIER_SECOND_DELETION_INTERVALS: u32 = 86_400;
+
+/// The races of conditional writes that a cluster runs before it first uses a bucket.
+pub(crate) const TIER_STARTUP_RACES: u32 = 3;
+
+/// How far a restored cluster's producer IDs are above those in the metadata backup.
+pub(crate) const RESTORE_PRODUCER_ID_JUMP: i64 = 1 << 24;

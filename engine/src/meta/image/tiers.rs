@@ -1,0 +1,108 @@
+//! The tiers of an image, and what a backup of the image holds.
+
+use std::sync::Arc;
+
+use super::{Image, Topic};
+use crate::{
+    config::{NodeStates, TIER_RESTORE, TierSettings},
+    meta::records::{levels::TIER_LEVEL, record::Record},
+    sorted::Sorted,
+    types::{Tier, TierId, TierState, TopicId, TopicPartition},
+};
+
+#[derive(Clone, Default)]
+pub(super) struct Tiers {
+    all: Sorted<TierId, Arc<Tier>>,
+    live: Sorted<TopicId, Arc<Tier>>,
+}
+
+impl Tiers {
+    /// Stores a tier in place of the one with its ID.
+    pub(super) fn put(&mut self, tier: Tier) {
+        if self.live.get(&tier.topic_id).is_some_and(|it| it.id == tier.id) {
+            self.live.remove(&tier.topic_id);
+        }
+        let tier = Arc::new(tier);
+        match tier.state {
+            TierState::Gone => {
+                self.all.remove(&tier.id);
+                return;
+            }
+            TierState::Live => self.live.insert(tier.topic_id, tier.clone()),
+            TierState::Deleted | TierState::Emptied(_) => {}
+        }
+        self.all.insert(tier.id, tier);
+        assert!(self.live.len() <= self.all.len(), "a live tier is in both indexes");
+    }
+
+    /// Marks the tier of a topic for deletion, if it has one.
+    pub(super) fn delete_of(&mut self, topic: TopicId) {
+        if let Some(tier) = self.live.get(&topic) {
+            let (state, restored_ends) = (TierState::Deleted, Vec::new());
+            self.put(Tier { state, restored_ends, ..(**tier).clone() });
+        }
+    }
+}
+
+impl Image {
+    /// Whether every node understands tiers.
+    pub(crate) fn supports_tiers(&self) -> bool {
+        !self.is_replicated() || self.protocol_level >= TIER_LEVEL
+    }
+
+    /// All tiers, also those that wait for deletion.
+    pub(crate) fn tiers(&self) -> impl Iterator<Item = &Arc<Tier>> {
+        self.tiers.all.iter().map(|(_, tier)| tier)
+    }
+
+    pub(crate) fn tier_by_id(&self, id: TierId) -> Option<&Arc<Tier>> {
+        self.tiers.all.get(&id)
+    }
+
+    /// The live tier of a topic.
+    pub(crate) fn tier_of(&self, topic: TopicId) -> Option<&Arc<Tier>> {
+        self.tiers.live.get(&topic)
+    }
+
+    pub(crate) fn root_tier(&self) -> Option<&Arc<Tier>> {
+        self.tier_of(TopicId::NONE)
+    }
+
+    /// The tier of a partition that has a manifest. Until then, the bucket has none of its records.
+    pub(crate) fn ready_tier(&self, id: TopicPartition) -> Option<&Arc<Tier>> {
+        self.tier_of(id.topic).filter(|tier| tier.is_ready(id.partition))
+    }
+
+    /// Whether a topic has `remote.storage.enable=true`, or is backed up without it.
+    #[must_use]
+    pub fn is_tiered(&self, topic: &Topic) -> bool {
+        self.tier_of(topic.id).is_some() || TierSettings::is_enabled(&topic.overrides)
+    }
+
+    /// The value of the setting that starts a restore, while one is in progress.
+    pub(crate) fn restore_request(&self) -> Option<&str> {
+        let value = self.broker_overrides.get(&None)?.get(TIER_RESTORE);
+        value.map(String::as_str).filter(|it| !it.is_empty())
+    }
+
+    /// The records that a restore needs. They say nothing about this cluster's nodes.
+    pub(crate) fn backup_records(&self) -> Vec<Record> {
+        let mut records = self.records();
+        records.retain_mut(|record| match record {
+            Record::BrokerConfigChanged { node, overrides } => {
+                overrides.retain(|name, _| !NodeStates::is_setting(name));
+                node.is_none() && !overrides.is_empty()
+            }
+            Record::ConfigChanged { overrides, .. } => Tier::is_in(overrides),
+            Record::TopicCreated { .. }
+            | Record::ProducerIdsReserved(_)
+            | Record::GroupConfigChanged { .. }
+            | Record::QuotasChanged { .. }
+            | Record::FeatureLevelChanged { .. }
+            | Record::AclCreated(_)
+            | Record::CredentialChanged(_) => true,
+            _ => false,
+        });
+        records
+    }
+}

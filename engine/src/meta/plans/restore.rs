@@ -1,0 +1,152 @@
+//! Plans the steps that fill an empty cluster from a metadata backup.
+//!
+//! Repeating a step does nothing, so another broker can continue a restore.
+
+use super::{assignment, command::Refusal};
+use crate::{
+    config::{NodeStates, Overrides, TIER_RESTORE},
+    limits::{PARTITIONS_MAX, RESTORE_PRODUCER_ID_JUMP},
+    meta::{image::state::State, records::record::Record},
+    types::{LeaderEpoch, Tier, TierState, TopicId},
+};
+
+/// A topic as the backup has it.
+#[derive(Clone, Debug)]
+pub(crate) struct SavedTopic {
+    pub(crate) name: String,
+    pub(crate) id: TopicId,
+    pub(crate) partitions: usize,
+    pub(crate) replication_factor: usize,
+    /// The highest leader epoch of its partitions.
+    pub(crate) leader_epoch: LeaderEpoch,
+    pub(crate) overrides: Overrides,
+    pub(crate) tier: Option<Tier>,
+}
+
+/// The contents of a metadata backup.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Saved {
+    pub(crate) topics: Vec<SavedTopic>,
+    /// The tiers that waited for deletion.
+    pub(crate) deleted: Vec<Tier>,
+    /// ACLs, credentials, quotas, settings, features and producer IDs.
+    pub(crate) others: Vec<Record>,
+}
+
+impl Saved {
+    /// `None` if a tier record is malformed.
+    pub(crate) fn of(records: Vec<Record>) -> Option<Self> {
+        let (mut saved, mut live) = (Self::default(), std::collections::BTreeMap::new());
+        for record in records {
+            match record {
+                Record::TopicCreated { name, id, partitions, overrides } => {
+                    let factor = partitions.first().map(|it| it.replicas.len().max(1))?;
+                    saved.topics.push(SavedTopic {
+                        name,
+                        id,
+                        partitions: partitions.len(),
+                        replication_factor: factor,
+                        leader_epoch: partitions.iter().map(|it| it.leader_epoch).max()?,
+                        overrides,
+                        tier: None,
+                    });
+                }
+                Record::ConfigChanged { id, overrides } => match Tier::of_fields(id, &overrides)? {
+                    tier if tier.state == TierState::Live => drop(live.insert(tier.topic_id, tier)),
+                    tier => saved.deleted.push(tier),
+                },
+                other => saved.others.push(other),
+            }
+        }
+        saved.topics.iter_mut().for_each(|topic| topic.tier = live.remove(&topic.id));
+        Some(saved)
+    }
+}
+
+/// One step of a restore.
+#[derive(Debug)]
+pub(crate) enum RestoreStep {
+    /// One of [`Saved::others`].
+    Record(Record),
+    /// Creates a topic whose partitions start in its `leader_epoch`, with its tier.
+    Topic(SavedTopic),
+    /// Takes over the deletion of a folder.
+    Deleted(Tier),
+    /// Ends the restore, and has this root tier of the old cluster deleted.
+    Finish(Tier),
+}
+
+impl State {
+    pub(super) fn plan_restore(
+        &self,
+        request: &str,
+        step: &RestoreStep,
+    ) -> Result<Vec<Record>, Refusal> {
+        if self.image().restore_request() != Some(request) {
+            return Err(Refusal::InvalidRequest("The restore has ended or changed.".to_owned()));
+        }
+        let deleted = |tier: &Tier| {
+            let record = Record::tier_changed(&Tier { state: TierState::Deleted, ..tier.clone() });
+            self.image().tier_by_id(tier.id).is_none().then_some(record)
+        };
+        Ok(match step {
+            RestoreStep::Record(record) => Vec::from_iter(self.plan_restored_record(record)),
+            RestoreStep::Topic(topic) => self.plan_restored_topic(topic)?,
+            RestoreStep::Deleted(tier) => Vec::from_iter(deleted(tier)),
+            RestoreStep::Finish(root) => {
+                let mut overrides = self.cluster_settings();
+                assert!(overrides.remove(TIER_RESTORE).is_some(), "a restore is in progress");
+                let ended = Record::BrokerConfigChanged { node: None, overrides };
+                deleted(root).into_iter().chain([ended]).collect()
+            }
+        })
+    }
+
+    fn cluster_settings(&self) -> Overrides {
+        self.image().broker_overrides().get(&None).cloned().unwrap_or_default()
+    }
+
+    /// What the new cluster has been given already stays, so that its operator can still log in.
+    fn plan_restored_record(&self, record: &Record) -> Option<Record> {
+        let image = self.image();
+        match record {
+            Record::ProducerIdsReserved(saved) => {
+                let next = saved.saturating_add(RESTORE_PRODUCER_ID_JUMP);
+                (*saved > 0 && next > image.next_producer_id())
+                    .then_some(Record::ProducerIdsReserved(next))
+            }
+            Record::BrokerConfigChanged { node: None, overrides } => {
+                let mut overrides = overrides.clone();
+                overrides.retain(|name, _| !NodeStates::is_setting(name));
+                overrides.extend(self.cluster_settings());
+                Some(Record::BrokerConfigChanged { node: None, overrides })
+            }
+            Record::AclCreated(acl) => (!image.acls().contains(acl)).then(|| record.clone()),
+            Record::CredentialChanged(change) => {
+                let is_new = image.scram_credential(&change.user, change.mechanism).is_none();
+                is_new.then(|| record.clone())
+            }
+            Record::GroupConfigChanged { .. }
+            | Record::QuotasChanged { .. }
+            | Record::FeatureLevelChanged { .. } => Some(record.clone()),
+            _ => None,
+        }
+    }
+
+    fn plan_restored_topic(&self, topic: &SavedTopic) -> Result<Vec<Record>, Refusal> {
+        let image = self.image();
+        if image.topic_by_id(topic.id).is_some() {
+            return Ok(Vec::new());
+        }
+        if image.partition_count() + topic.partitions > PARTITIONS_MAX {
+            return Err(Refusal::TooMany("The backup has too many partitions.".to_owned()));
+        }
+        let factor = topic.replication_factor.min(image.usable_broker_count()).max(1);
+        let factor = i16::try_from(factor).unwrap_or(i16::MAX);
+        let mut partitions = assignment::place(image, topic.partitions, factor)?;
+        partitions.iter_mut().for_each(|state| state.leader_epoch = topic.leader_epoch);
+        let (name, overrides) = (topic.name.clone(), topic.overrides.clone());
+        let created = Record::TopicCreated { name, id: topic.id, partitions, overrides };
+        Ok([created].into_iter().chain(topic.tier.iter().map(Record::tier_changed)).collect())
+    }
+}

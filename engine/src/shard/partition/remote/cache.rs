@@ -1,0 +1,166 @@
+//! The memory budget of downloaded blocks or indexes. There is no disk cache.
+//!
+//! A download is charged before it starts. What a reader waits for is never evicted before it has
+//! been read, so readers make progress however many there are.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    limits::{TIER_CACHE_IDLE, TIER_CACHED_BYTES_MIN},
+    tier::Name,
+    types::{PartitionIndex, TierId},
+};
+
+/// An object of a partition, and the position in it.
+pub(super) type Key = (TierId, PartitionIndex, Name, u32);
+
+#[derive(Clone)]
+pub(super) enum Content<T> {
+    Loading,
+    Ready(T),
+    /// The object is corrupt or missing.
+    Corrupt,
+}
+
+/// An entry can displace those of a lower priority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Priority {
+    /// A reader has passed its end.
+    Passed,
+    /// A reader will probably come.
+    Expected,
+    /// A reader waits for it.
+    Awaited,
+}
+
+struct Entry<T> {
+    content: Content<T>,
+    bytes: usize,
+    priority: Priority,
+    used_ns: u64,
+}
+
+impl<T> Entry<T> {
+    fn is_loading(&self) -> bool {
+        matches!(self.content, Content::Loading)
+    }
+}
+
+pub(super) struct Cache<T> {
+    entries: BTreeMap<Key, Entry<T>>,
+    budget_bytes: usize,
+    used_bytes: usize,
+}
+
+impl<T> Default for Cache<T> {
+    fn default() -> Self {
+        Self { entries: BTreeMap::new(), budget_bytes: 0, used_bytes: 0 }
+    }
+}
+
+impl<T: Clone> Cache<T> {
+    pub(super) fn set_budget(&mut self, bytes: usize) {
+        self.budget_bytes = bytes;
+    }
+
+    pub(super) fn used_bytes(&self) -> usize {
+        self.used_bytes
+    }
+
+    /// Looks an entry up, and raises it to `priority`.
+    pub(super) fn get(&mut self, key: &Key, priority: Priority, now_ns: u64) -> Option<Content<T>> {
+        let entry = self.entries.get_mut(key)?;
+        (entry.priority, entry.used_ns) = (entry.priority.max(priority), now_ns);
+        Some(entry.content.clone())
+    }
+
+    pub(super) fn lower(&mut self, key: &Key, priority: Priority) {
+        self.entries.get_mut(key).into_iter().for_each(|entry| entry.priority = priority);
+    }
+
+    /// Adds an entry that is loading, if there is room. Read-ahead leaves a quarter of the budget
+    /// free, and an entry that exceeds the whole budget is admitted alone.
+    pub(super) fn admit(
+        &mut self,
+        key: Key,
+        bytes: usize,
+        priority: Priority,
+        now_ns: u64,
+    ) -> bool {
+        let (bytes, is_awaited) = (bytes.max(TIER_CACHED_BYTES_MIN), priority == Priority::Awaited);
+        let limit = self.budget_bytes - if is_awaited { 0 } else { self.budget_bytes / 4 };
+        while self.used_bytes + bytes > limit && !(is_awaited && self.entries.is_empty()) {
+            let lower =
+                self.entries.iter().filter(|it| it.1.priority < priority && !it.1.is_loading());
+            let Some((&victim, _)) = lower.min_by_key(|(_, it)| (it.priority, it.used_ns)) else {
+                return false;
+            };
+            self.remove(&victim);
+        }
+        let entry = Entry { content: Content::Loading, bytes, priority, used_ns: now_ns };
+        assert!(self.entries.insert(key, entry).is_none(), "an object is downloaded once");
+        self.used_bytes += bytes;
+        true
+    }
+
+    /// Ends a download. Without `content`, the next reader tries again.
+    pub(super) fn finish(&mut self, key: &Key, content: Option<Content<T>>, now_ns: u64) {
+        let entry = self.entries.get_mut(key).expect("a download keeps its entry");
+        match content {
+            Some(content) => (entry.content, entry.used_ns) = (content, now_ns),
+            None => self.remove(key),
+        }
+    }
+
+    fn remove(&mut self, key: &Key) {
+        self.used_bytes -= self.entries.remove(key).expect("it was found").bytes;
+    }
+
+    /// Drops what nobody reads, and what was corrupt, because an operator may have repaired it.
+    pub(super) fn expire(&mut self, now_ns: u64) {
+        self.entries.retain(|_, entry| match entry.content {
+            Content::Loading => true,
+            Content::Ready(_) => u128::from(now_ns - entry.used_ns) < TIER_CACHE_IDLE.as_nanos(),
+            Content::Corrupt => now_ns - entry.used_ns < 1_000_000_000,
+        });
+        self.used_bytes = self.entries.values().map(|entry| entry.bytes).sum();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Priority::*, *};
+    use crate::tier::{ObjectKind, RangeId};
+
+    const UNIT: usize = TIER_CACHED_BYTES_MIN;
+
+    fn key(number: u32) -> Key {
+        (TierId([0; 16]), PartitionIndex(0), RangeId::default().object(ObjectKind::Part, 0), number)
+    }
+
+    #[test]
+    fn awaited_blocks_displace_read_ahead_but_not_each_other() {
+        let mut cache = Cache::default();
+        cache.set_budget(4 * UNIT);
+        let mut load = |number, priority| {
+            let is_admitted = cache.admit(key(number), UNIT, priority, 0);
+            is_admitted.then(|| cache.finish(&key(number), Some(Content::Ready(())), 0)).is_some()
+        };
+        assert_eq!([0, 1, 2, 3].map(|it| load(it, Expected)), [true, true, true, false]);
+        assert_eq!([4, 5, 6, 7, 8].map(|it| load(it, Awaited)), [true, true, true, true, false]);
+        assert_eq!(cache.used_bytes(), 4 * UNIT);
+        cache.lower(&key(4), Passed);
+        assert!(cache.admit(key(8), UNIT, Awaited, 0));
+        cache.expire(60_000_000_000);
+        assert_eq!(cache.used_bytes(), UNIT, "only the download is left");
+    }
+
+    #[test]
+    fn a_block_beyond_the_budget_is_admitted_alone() {
+        let mut cache = Cache::<()>::default();
+        cache.set_budget(UNIT);
+        assert!(!cache.admit(key(0), 9 * UNIT, Expected, 0));
+        assert!(cache.admit(key(0), 9 * UNIT, Awaited, 0));
+        assert!(!cache.admit(key(1), UNIT, Awaited, 0));
+    }
+}

@@ -1,0 +1,200 @@
+//! Reads records that only the bucket has. A read never waits: it returns what has been
+//! downloaded, and starts the downloads that it and the next reads need.
+
+use std::rc::Rc;
+
+use super::{
+    Partition, Remote,
+    cache::{Content, Priority},
+    downloads::Downloads,
+};
+use crate::{
+    batch::Header,
+    io::{
+        Env,
+        buf::{Chain, Slice},
+    },
+    limits::TIER_READ_AHEAD_BLOCKS,
+    log::AbortedIndex,
+    tier::{Index, Manifest, Range},
+    types::Offset,
+};
+
+/// The sequential readers of one partition that are recognized at a time.
+const READERS_TRACKED: usize = 32;
+
+pub(in crate::shard) enum RemoteRead {
+    /// Whole batches, and the aborted transactions among them.
+    Ready(Chain, AbortedIndex),
+    /// The partition's watchers and listeners are woken when it is worth another try.
+    Pending,
+    /// An object is corrupt or missing.
+    Corrupt,
+    /// The bucket has no record before this offset, from which the local log is to be read.
+    Local(Offset),
+}
+
+/// The batches of a verified block, each with its position.
+pub(in crate::shard) fn batches_of(block: &[u8]) -> impl Iterator<Item = (usize, Header)> {
+    let header_at = |at: usize| Some((at, Header::from_prefix(block.get(at..)?)?));
+    std::iter::successors(header_at(0), move |(at, header)| header_at(at + header.size_bytes()))
+}
+
+/// One read so far.
+struct Gathering {
+    next: Offset,
+    up_to: Offset,
+    max_bytes: usize,
+    batches: Chain,
+    /// Whether it only looks, so that the blocks stay for the real read.
+    is_trial: bool,
+}
+
+impl Gathering {
+    /// Takes the batches of `block` that fit. Returns whether it has come to the block's end.
+    /// Batches without records are skipped at the front, because some clients never get past them.
+    fn take(&mut self, block: &Slice) -> bool {
+        let (mut taken, mut is_through) = (0..0, true);
+        for (at, header) in batches_of(block) {
+            let (end, has_one) =
+                (at + header.size_bytes(), !self.batches.is_empty() || !taken.is_empty());
+            let is_full = has_one && self.batches.len() + end - taken.start > self.max_bytes;
+            if is_full || header.next_offset() > self.up_to {
+                is_through = false;
+                break;
+            }
+            let is_skipped =
+                header.next_offset() <= self.next || (!has_one && header.record_count == 0);
+            taken = if is_skipped { end..end } else { taken.start..end };
+            self.next = self.next.max(header.next_offset());
+        }
+        if !taken.is_empty() {
+            self.batches.push(block.sub(taken));
+        }
+        is_through
+    }
+}
+
+impl<E: Env> Partition<E> {
+    /// Reads at least one batch from `from` on, and at most `max_bytes` unless that one is longer.
+    /// A read that `is_trial` leaves the downloads as they are for the read that follows.
+    pub(in crate::shard) fn read_remote(
+        &self,
+        from: Offset,
+        max_bytes: usize,
+        up_to: Offset,
+        is_trial: bool,
+    ) -> RemoteRead {
+        let local = self.log().offsets().log_start();
+        let Some(remote) = (from < local).then(|| self.remote_records()).flatten() else {
+            return RemoteRead::Local(from);
+        };
+        let Some((folder, manifest)) = remote.known.borrow().clone() else {
+            return RemoteRead::Pending;
+        };
+        if from < manifest.start() || manifest.ranges().is_empty() {
+            return RemoteRead::Local(from);
+        }
+        let downloads = Downloads::new(self, &remote, &folder);
+        let mut read = Gathering { next: from, up_to, max_bytes, batches: Chain::new(), is_trial };
+        let result = gather(&downloads, &manifest, local, &mut read);
+        if matches!(result, RemoteRead::Ready(..)) && !is_trial {
+            remote.note_read_end(read.next);
+        }
+        let is_sequential = remote.read_ends.borrow().contains(&from);
+        let blocks = if is_sequential { TIER_READ_AHEAD_BLOCKS } else { 2 };
+        read_ahead(&downloads, &manifest, read.next..local, blocks);
+        result
+    }
+}
+
+impl Remote {
+    fn note_read_end(self: &Rc<Self>, end: Offset) {
+        let mut ends = self.read_ends.borrow_mut();
+        ends.truncate(READERS_TRACKED - 1);
+        ends.push_front(end);
+    }
+}
+
+/// A result has the batches of only one range, whose index has their aborted transactions.
+fn gather<E: Env>(
+    downloads: &Downloads<'_, E>,
+    manifest: &Manifest,
+    local: Offset,
+    read: &mut Gathering,
+) -> RemoteRead {
+    for range in manifest.ranges_from(read.next) {
+        if read.next >= local {
+            break;
+        }
+        let index = match downloads.index(range, Priority::Awaited) {
+            Content::Ready(index) => index,
+            Content::Loading => return RemoteRead::Pending,
+            Content::Corrupt => return RemoteRead::Corrupt,
+        };
+        downloads.release_index(range);
+        let stopped = gather_range(downloads, range, &index, read);
+        if !read.batches.is_empty() {
+            return RemoteRead::Ready(std::mem::take(&mut read.batches), index.aborted().clone());
+        }
+        if let Some(result) = stopped {
+            return result;
+        }
+        read.next = range.end;
+    }
+    // A manifest that ends before the local log has lost records, which must not be skipped.
+    if read.next >= local { RemoteRead::Local(read.next) } else { RemoteRead::Corrupt }
+}
+
+/// Returns why it has stopped before the end of the range.
+fn gather_range<E: Env>(
+    downloads: &Downloads<'_, E>,
+    range: &Range,
+    index: &Index,
+    read: &mut Gathering,
+) -> Option<RemoteRead> {
+    for block in index.blocks_from(read.next) {
+        let priority = if read.batches.is_empty() { Priority::Awaited } else { Priority::Expected };
+        let is_through = match downloads.block(range, block, priority) {
+            Content::Ready(bytes) => read.take(&bytes),
+            Content::Loading => return Some(RemoteRead::Pending),
+            Content::Corrupt => return Some(RemoteRead::Corrupt),
+        };
+        if !read.is_trial {
+            downloads.release(
+                range,
+                block,
+                if is_through { Priority::Passed } else { Priority::Expected },
+            );
+        }
+        if !is_through {
+            return Some(RemoteRead::Pending);
+        }
+    }
+    None
+}
+
+/// Starts the downloads of the first `blocks` that have `offsets`.
+fn read_ahead<E: Env>(
+    downloads: &Downloads<'_, E>,
+    manifest: &Manifest,
+    offsets: std::ops::Range<Offset>,
+    mut blocks: usize,
+) {
+    let mut next = offsets.start;
+    for range in manifest.ranges_from(next) {
+        if blocks == 0 || next >= offsets.end {
+            return;
+        }
+        let Content::Ready(index) = downloads.index(range, Priority::Expected) else {
+            (next, blocks) = (range.end, blocks.saturating_sub(range.blocks_at_most()));
+            continue;
+        };
+        for block in index.blocks_from(next).iter().take(blocks) {
+            if next < offsets.end {
+                downloads.block(range, block, Priority::Expected);
+            }
+            (next, blocks) = (block.end, blocks - 1);
+        }
+    }
+}

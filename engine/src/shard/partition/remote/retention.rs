@@ -1,0 +1,116 @@
+//! Which records of a tiered partition are due for upload, and which may be deleted where.
+
+use super::{Partition, Standing};
+use crate::{
+    config::{Limits, TierSettings},
+    error::Result,
+    io::Env,
+    limits::TIER_HEAD_START_MS,
+    log::{LocalRetention, SegmentSpan},
+    planted::{AnyBug, is_planted},
+    tier::Manifest,
+    types::{MirrorState, Offset},
+};
+
+/// The age of records whose largest timestamp may be missing or in the future.
+fn age_ms(max_timestamp_ms: i64, complete_ms: i64, now_ms: i64) -> u64 {
+    let newest_ms = Some(max_timestamp_ms).filter(|ms| (0..=complete_ms).contains(ms));
+    now_ms.saturating_sub(newest_ms.unwrap_or(complete_ms)).max(0).unsigned_abs()
+}
+
+impl<E: Env> Partition<E> {
+    /// `None` if the topic is not tiered. As for a local log, a closed mirror has no retention.
+    pub(in crate::shard) fn tier_settings(&self) -> Option<TierSettings> {
+        let image = self.context().image();
+        let topic = image.topic_by_id(self.id.topic).filter(|topic| image.is_tiered(topic))?;
+        let mut settings = image.config().tier_settings(&topic.overrides);
+        if !topic.config.cleanup_policy.delete || self.mirror_state() != MirrorState::Open {
+            settings.retention = Limits::default();
+        }
+        if topic.is_to_be_tiered() == Some(true) {
+            settings.copy_lag.ms = Some(0);
+        }
+        Some(settings)
+    }
+
+    /// The rolled segments that are due for upload, oldest first.
+    pub(in crate::shard) fn backlog(&self, settings: &TierSettings) -> Vec<SegmentSpan> {
+        let end = self.remote().and_then(|it| it.manifest()).map_or(Offset(0), |it| it.end());
+        let (mut segments, now_ms) = (self.log().segments_from(end), self.log().guarded_wall_ms());
+        let mut later_bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
+        let is_due = |segment: &&SegmentSpan| {
+            later_bytes -= segment.bytes;
+            let Limits { ms, bytes } = settings.copy_lag;
+            segment.rolled_ms.is_some_and(|rolled_ms| {
+                ms.is_some_and(|ms| age_ms(segment.max_timestamp_ms, rolled_ms, now_ms) >= ms)
+                    || bytes.is_some_and(|bytes| later_bytes >= bytes)
+            })
+        };
+        let due = segments.iter().take_while(is_due).count();
+        segments.truncate(if settings.is_copy_disabled { 0 } else { due });
+        segments
+    }
+
+    /// The first offset that `retention.ms` and `retention.bytes` keep, in the bucket or on disk.
+    ///
+    /// No offset counts twice (KAFKA-20732): a segment that is partly uploaded counts only with
+    /// that part, which errs on the side of keeping records.
+    pub(in crate::shard) fn retained_start(&self, manifest: &Manifest, limits: Limits) -> Offset {
+        let (log, mut start) = (self.log(), manifest.start());
+        if limits == Limits::default() {
+            return start;
+        }
+        let ranges = manifest.ranges().iter();
+        let ranges = ranges.map(|it| (it.end, it.bytes, it.max_timestamp_ms, Some(it.uploaded_ms)));
+        let segments = log.segments_from(manifest.end());
+        let segments = segments.iter().map(|it| {
+            let bytes = if it.base < manifest.end() { 0 } else { it.bytes };
+            (it.end, bytes, it.max_timestamp_ms, it.rolled_ms)
+        });
+        let pieces = ranges.chain(segments);
+        let mut total: u64 = limits.bytes.map_or(0, |_| pieces.clone().map(|it| it.1).sum());
+        let (now_ms, committed) = (log.guarded_wall_ms(), log.offsets().high_watermark());
+        for (end, bytes, max_timestamp_ms, complete_ms) in pieces {
+            let Some(complete_ms) = complete_ms.filter(|_| end <= committed) else { break };
+            total = total.saturating_sub(bytes);
+            let is_old = |ms| age_ms(max_timestamp_ms, complete_ms, now_ms) > ms;
+            if !limits.ms.is_some_and(is_old) && limits.bytes.is_none_or(|keep| total < keep) {
+                break;
+            }
+            start = end;
+        }
+        start
+    }
+
+    /// Deletes the local segments that retention allows. A tiered leader keeps what its manifest
+    /// lacks (rule 4), and a follower deletes only what its leader has.
+    pub(in crate::shard) async fn apply_retention(&self) -> Result<usize> {
+        let _change = self.append_pause.change().await;
+        let (log, now_ms) = (self.log(), self.log().guarded_wall_ms());
+        let Some((remote, settings)) = self.remote_records().zip(self.tier_settings()) else {
+            return log.apply_retention(now_ms).await;
+        };
+        let Limits { ms, bytes } =
+            if self.leads() { settings.local_retention } else { Limits::default() };
+        let manifest = remote.manifest().filter(|_| remote.standing() == Standing::Claimed);
+        let below = match is_planted(AnyBug::DeleteBeforeUpload) {
+            true => log.offsets().log_end(),
+            false => manifest.map_or(Offset(0), |manifest| manifest.end()),
+        };
+        let [ms, bytes] = [ms, bytes].map(|it| it.map_or(-1, u64::cast_signed));
+        log.apply_local_retention(now_ms, LocalRetention { ms, bytes, below }).await
+    }
+
+    /// Whether compaction must wait. It never runs on a log that continues in the bucket. A backup
+    /// gets a head start, because all of it is uploaded again if compaction passes its end.
+    pub(in crate::shard) fn delays_compaction(&self) -> bool {
+        let Some(remote) = self.remote() else { return false };
+        let is_uploading = self.leads() && remote.standing() != Standing::Failing;
+        let is_recent = |segment: &SegmentSpan| {
+            let since_ms = self.log().guarded_wall_ms().saturating_sub(TIER_HEAD_START_MS);
+            segment.rolled_ms.is_some_and(|rolled_ms| rolled_ms > since_ms)
+        };
+        let backlog = || self.tier_settings().map(|it| self.backlog(&it)).unwrap_or_default();
+        !remote.tier.is_backup || (is_uploading && backlog().first().is_some_and(is_recent))
+    }
+}

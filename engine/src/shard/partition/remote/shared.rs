@@ -1,0 +1,126 @@
+//! What the tiered partitions of one shard share. It allocates nothing until one is read.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    fmt,
+    rc::Rc,
+    time::Duration,
+};
+
+use super::{super::table::Table, cache::Cache};
+use crate::{
+    error::{Error, Kind},
+    io::{Env, buf::Slice},
+    log::Event,
+    notice::{Level, RateLimit},
+    shard::{sync::signal::Signal, values::tier::TierActivity},
+    tier::Index,
+    types::TopicPartition,
+};
+
+/// Spreads transfers over time.
+#[derive(Default)]
+pub(in crate::shard) struct Pacer {
+    free_ns: Cell<u64>,
+}
+
+impl Pacer {
+    /// Completes when `bytes` may be transferred at `bytes_per_second`.
+    pub(in crate::shard) async fn wait(&self, env: &impl Env, bytes: usize, bytes_per_second: u64) {
+        let now_ns = env.monotonic_ns();
+        let start_ns = self.free_ns.get().max(now_ns);
+        let cost_ns = (bytes as u64).saturating_mul(1_000_000_000) / bytes_per_second.max(1);
+        self.free_ns.set(start_ns.saturating_add(cost_ns));
+        if start_ns > now_ns {
+            env.sleep(Duration::from_nanos(start_ns - now_ns)).await;
+        }
+    }
+}
+
+pub(in crate::shard) struct RemoteShared {
+    pub(super) blocks: RefCell<Cache<Slice>>,
+    pub(super) indexes: RefCell<Cache<Rc<Index>>>,
+    pub(super) fetch_pacer: Pacer,
+    /// Notified when a download ends, or when memory may have become free.
+    pub(super) changed: Event,
+    /// The partitions whose readers wait for memory.
+    starved: RefCell<BTreeSet<TopicPartition>>,
+    has_news: Signal,
+    activity: Cell<TierActivity>,
+    errors: RefCell<RateLimit>,
+}
+
+impl Default for RemoteShared {
+    fn default() -> Self {
+        let (blocks, indexes, fetch_pacer, changed, starved, has_news, activity) =
+            Default::default();
+        let errors = RefCell::new(RateLimit::new("tiered storage", 10, Duration::from_secs(60)));
+        Self { blocks, indexes, fetch_pacer, changed, starved, has_news, activity, errors }
+    }
+}
+
+impl RemoteShared {
+    /// Gives an eighth of `bytes` to indexes, and the rest to blocks.
+    pub(in crate::shard) fn set_budget(&self, bytes: usize) {
+        self.indexes.borrow_mut().set_budget(bytes / 8);
+        self.blocks.borrow_mut().set_budget(bytes - bytes / 8);
+    }
+
+    /// Has the shard look for partitions that need a task.
+    pub(in crate::shard) fn wake(&self) {
+        self.has_news.fire();
+    }
+
+    pub(in crate::shard) async fn news(&self) {
+        self.has_news.wait().await;
+        self.has_news.rearm();
+    }
+
+    pub(in crate::shard) fn activity(&self) -> TierActivity {
+        let cached = self.blocks.borrow().used_bytes() + self.indexes.borrow().used_bytes();
+        TierActivity { cached_bytes: cached as u64, ..self.activity.get() }
+    }
+
+    pub(in crate::shard) fn count(&self, change: impl FnOnce(&mut TierActivity)) {
+        let mut activity = self.activity.get();
+        change(&mut activity);
+        self.activity.set(activity);
+    }
+
+    pub(super) fn note_starved(&self, id: TopicPartition) {
+        self.starved.borrow_mut().insert(id);
+    }
+}
+
+impl<E: Env> Table<E> {
+    /// Counts and logs a failure. `doing` says what has failed.
+    pub(in crate::shard) fn report_tier_error(&self, doing: fmt::Arguments<'_>, error: &Error) {
+        let is_corrupt = error.kind() == Kind::Corrupt;
+        self.remote().count(|it| {
+            it.failures += 1;
+            it.corrupt_objects += u64::from(is_corrupt);
+        });
+        let (level, advice) = match is_corrupt {
+            true => (Level::Error, "; see \"Faults\" in docs/tiered-storage.md"),
+            false => (Level::Warn, ""),
+        };
+        let now = Duration::from_nanos(self.context().env().monotonic_ns());
+        let line = format_args!("millrace: cannot {doing}: {error}{advice}");
+        self.remote().errors.borrow_mut().log(now, level, line);
+    }
+
+    /// Frees the downloads that nobody reads.
+    pub(in crate::shard) fn expire_downloads(&self) {
+        let now_ns = self.context().env().monotonic_ns();
+        self.remote().blocks.borrow_mut().expire(now_ns);
+        self.remote().indexes.borrow_mut().expire(now_ns);
+        self.wake_starved();
+    }
+
+    pub(super) fn wake_starved(&self) {
+        self.remote().changed.notify();
+        let starved = self.remote().starved.take().into_iter();
+        starved.filter_map(|id| self.find(id)).for_each(|partition| partition.wake_readers());
+    }
+}

@@ -1,0 +1,205 @@
+//! Compares a leader's log with its manifest. After an unclean election or a restore, the bucket
+//! wins: the log starts again from there before it serves anyone (rule 5).
+//!
+//! Every step can be repeated after a crash, because the log gets its first record of the new
+//! leader epoch only at the very end.
+
+use std::{pin::pin, rc::Rc, time::Duration};
+
+use futures_util::TryStreamExt;
+
+use super::{claim::Claim, worker::Worker};
+use crate::{
+    batch::{self, Accepted, EndMarker, HEADER_BYTES, Header, Marker},
+    error::{Error, Kind, Result},
+    group::{
+        OFFSETS_TOPIC,
+        restored::{Lowering, Named},
+    },
+    io::Env,
+    limits::READ_CHUNK_BYTES,
+    log::{AppendError, Log, OpenTransaction},
+    shard::{
+        coordinator::batches::Batches,
+        partition::{
+            Partition,
+            remote::{Remote, reads::batches_of},
+        },
+    },
+    tier::Manifest,
+    types::{Offset, PartitionIndex},
+};
+
+/// The pause before an append is tried again on a log that is short of memory.
+const BUSY_PAUSE: Duration = Duration::from_millis(2);
+
+/// Whether the log continues the manifest, as far as the two overlap.
+pub(super) async fn continues<E: Env>(log: &Log<E>, manifest: &Manifest) -> Result<bool> {
+    let (offsets, end) = (log.offsets(), manifest.end());
+    if offsets.log_end() < end {
+        return Ok(false);
+    }
+    // Only committed records are compacted, and compaction may have removed the last batch.
+    let is_comparable = offsets.log_start().max(log.compacted_end()) < end;
+    let last = manifest.ranges().last().filter(|last| is_comparable && last.last_epoch.0 >= 0);
+    let Some(last) = last else { return Ok(true) };
+    let read = log.read_fully(end.plus(-1), 1, offsets.log_end()).await;
+    let batch = read.map_err(|error| Error::new(Kind::Retry, error.to_string()))?;
+    let header = Header::from_chain(&batch, 0);
+    let header = header.ok_or_else(|| Error::new(Kind::Retry, "its log is not written yet"))?;
+    Ok(header.next_offset() == end
+        && header.partition_leader_epoch == last.last_epoch
+        && [0, header.crc].contains(&last.last_crc))
+}
+
+/// Makes the log of a leader that does not serve yet agree with the bucket.
+pub(super) struct Reconciler<'a, E: Env> {
+    worker: &'a Worker<E>,
+    partition: &'a Rc<Partition<E>>,
+    remote: &'a Rc<Remote>,
+    claim: &'a Claim,
+    log: Rc<Log<E>>,
+}
+
+impl<'a, E: Env> Reconciler<'a, E> {
+    pub(super) fn new(
+        worker: &'a Worker<E>,
+        partition: &'a Rc<Partition<E>>,
+        remote: &'a Rc<Remote>,
+        claim: &'a Claim,
+    ) -> Self {
+        Self { worker, partition, remote, claim, log: partition.log() }
+    }
+
+    /// Returns `false` if the partition is being opened again with a new log.
+    pub(super) async fn run(&self) -> Result<bool> {
+        let (manifest, folder) = (self.claim.manifest(), self.claim.folder());
+        let state = folder.state(manifest).await?;
+        if !continues(&self.log, manifest).await? {
+            let first = manifest.ranges().first().filter(|_| self.remote.tier().is_backup);
+            let start = first.map_or(manifest.end(), |range| range.base);
+            self.check()?;
+            if first.is_none()
+                || !self.partition.is_log_empty()
+                || self.log.offsets().log_end() != start
+            {
+                let has_state = first.is_none() && manifest.state().is_some();
+                self.partition
+                    .prepare_restart(start, has_state.then(|| state.producers().encode(start)));
+                self.worker.shard().restart_from_bucket(self.partition, start);
+                return Ok(false);
+            }
+            Box::pin(self.download()).await?;
+        }
+        let is_open = |(open, _): &(OpenTransaction, Marker)| {
+            let start = self.log.producer(open.producer.id).and_then(|it| it.transaction_start);
+            start.is_some_and(|start| start < manifest.end())
+        };
+        let open: Vec<_> = state.open_transactions().into_iter().filter(is_open).collect();
+        let mut batches = Box::pin(self.lowered_positions(&open)).await?;
+        batches.extend(open.iter().filter_map(|(open, outcome)| self.marker(open, *outcome)));
+        for batch in &batches {
+            let (epoch, now_ms) = (self.remote.epoch(), self.worker.env().wall_ms());
+            self.append(&batch.header, || self.log.append(batch, epoch, now_ms).map(drop)).await?;
+        }
+        self.check().map(|()| true)
+    }
+
+    /// Fails unless this replica is still the leader, and its log is still the same.
+    fn check(&self) -> Result<()> {
+        let current = self.worker.partition(self.partition.id, self.remote);
+        let is_same = current.is_some_and(|it| Rc::ptr_eq(&it.log(), &self.log) && !it.leads());
+        is_same.then_some(()).ok_or_else(|| Error::new(Kind::Retry, "its leader has changed"))
+    }
+
+    async fn append(
+        &self,
+        header: &Header,
+        append: impl Fn() -> std::result::Result<(), AppendError>,
+    ) -> Result<()> {
+        self.worker.shard().pool().grow_for_batch(header.size_bytes());
+        loop {
+            self.check()?;
+            match if self.partition.append_pause.is_on() {
+                Err(AppendError::Busy)
+            } else {
+                append()
+            } {
+                Ok(()) => return Ok(()),
+                Err(AppendError::Busy) => self.worker.env().sleep(BUSY_PAUSE).await,
+                Err(AppendError::Failed(error)) => return Err(error),
+                Err(other) => return Err(Error::new(Kind::Invalid, format!("{other:?}"))),
+            }
+        }
+    }
+
+    /// Fills the empty log of a compacted topic.
+    async fn download(&self) -> Result<()> {
+        let (manifest, folder) = (self.claim.manifest(), self.claim.folder());
+        let _permit = self.worker.upload_permit().await;
+        self.check()?;
+        self.log.adopt_compacted_end(manifest.end()).await?;
+        for range in manifest.ranges() {
+            let index = folder.index(range).await?;
+            let mut blocks = pin!(folder.blocks(range, &index));
+            while let Some(block) = blocks.try_next().await? {
+                for (at, header) in batches_of(&block) {
+                    let payload = block.sub(at + HEADER_BYTES..at + header.size_bytes()).into();
+                    self.append(&header, || self.log.append_replicated(&header, &payload)).await?;
+                }
+                self.worker.env().yield_now().await;
+            }
+        }
+        if self.log.offsets().log_end() < manifest.end() {
+            let gap = Header::of_gap(manifest.end().plus(-1), 1);
+            let epoch = self.log.latest_epoch().unwrap_or_default();
+            let gap = Header { partition_leader_epoch: epoch, ..gap };
+            self.append(&gap, || self.log.append_replicated(&gap, &Default::default())).await?;
+        }
+        Ok(())
+    }
+
+    fn marker(&self, open: &OpenTransaction, outcome: Marker) -> Option<Accepted> {
+        let coordinator_epoch = self.log.producer(open.producer.id)?.coordinator_epoch;
+        let marker = EndMarker { outcome, coordinator_epoch };
+        Some(marker.batch(open.producer, self.worker.env().wall_ms()))
+    }
+
+    /// For a restored partition of `__consumer_offsets`, the records that move groups back to the
+    /// ends of the restored topics. The transactions in `open` are about to get their markers.
+    async fn lowered_positions(&self, open: &[(OpenTransaction, Marker)]) -> Result<Vec<Accepted>> {
+        let (tier, image) = (self.remote.tier(), self.worker.shard().image());
+        let is_restored =
+            tier.first_epoch.0 > 0 && self.log.latest_epoch() < Some(tier.first_epoch);
+        if &*tier.topic != OFFSETS_TOPIC || !is_restored {
+            return Ok(Vec::new());
+        }
+        let mut lowering = Lowering::new(|topic: Named<'_>, index: i32| {
+            let topic = match topic {
+                Named::Name(name) => image.topic(name)?,
+                Named::Id(id) => image.topic_by_id(id)?,
+            };
+            Some(
+                image
+                    .tier_of(topic.id)
+                    .map_or(Offset(0), |it| it.restored_end(PartitionIndex(index))),
+            )
+        });
+        let (mut from, end) = (self.log.offsets().log_start(), self.log.offsets().log_end());
+        while from < end {
+            self.check()?;
+            let batches = self.log.read_fully(from, READ_CHUNK_BYTES, end).await?;
+            let added = lowering.add(&batches.to_vec());
+            added.map_err(|error| Error::new(Kind::Corrupt, format!("offset {from}: {error}")))?;
+            match batch::end_of(&batches) {
+                Some(next) => from = next,
+                None => self.worker.env().sleep(BUSY_PAUSE).await,
+            }
+            self.worker.env().yield_now().await;
+        }
+        open.iter().for_each(|(open, outcome)| lowering.end(open.producer.id, *outcome));
+        let records: Vec<_> = lowering.finish().map(|lowered| lowered.record).collect();
+        let batches = Batches::of(&records, self.worker.env().wall_ms(), usize::MAX, Some(&image));
+        Ok(batches.all.into_vec())
+    }
+}

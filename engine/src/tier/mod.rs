@@ -1,0 +1,44 @@
+//! What tiered storage keeps in a bucket, and the operations on it that need no partition.
+//!
+//! docs/format-bucket.md has the bytes, and docs/design/tiered-storage.md the safety rules that
+//! comments refer to by number. This module knows no shard and no clock.
+//!
+//! | part | contents |
+//! |---|---|
+//! | `name`, `manifest`, `index`, `state` | the objects of a partition and their encodings |
+//! | `part` | building parts from batches |
+//! | `folder` | reading, claiming and sweeping a partition's folder |
+//! | `backup` | the metadata backup |
+//! | `check`, `verify`, `survey` | testing a store, its objects, and what a restore would bring |
+//!
+//! Errors have three kinds. `Retry` is an outage or a lost race. `Corrupt` is a corrupt or missing
+//! object. `Fenced` means that another leader or cluster has taken over.
+
+mod backup;
+mod check;
+mod folder;
+mod index;
+mod manifest;
+mod name;
+mod part;
+mod state;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod verify;
+
+pub use self::{
+    backup::{Backup, backups},
+    check::check,
+    survey::{TopicSurvey, survey},
+    verify::{Verification, verify},
+};
+pub(crate) use self::{
+    backup::{Request, Root},
+    folder::{Claimed, Folder, empty_folder, for_each},
+    index::{Block, Index},
+    manifest::{Manifest, Range},
+    name::{Name, ObjectKind, RangeId},
+    part::PartBuilder,
+    state::EndState,
+};

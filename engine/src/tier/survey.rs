@@ -1,0 +1,157 @@
+//! Finds out what a restore would bring back, and what is known to be lost. It changes nothing.
+
+use std::{collections::BTreeMap, pin::pin, rc::Rc};
+
+use futures_util::TryStreamExt;
+
+use super::{
+    backup::Backup,
+    folder::{Folder, corrupt, for_each},
+    manifest::Manifest,
+};
+use crate::{
+    error::{Kind, Result},
+    group::{
+        OFFSETS_TOPIC,
+        restored::{Lowering, Named},
+    },
+    io::bucket::Bucket,
+    meta::SavedTopic,
+    types::{Offset, PartitionIndex},
+};
+
+/// What the bucket has of one topic.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct TopicSurvey {
+    /// The topic's name.
+    pub name: String,
+    /// The replicas that each partition had.
+    pub replication_factor: usize,
+    /// Whether it was tiered. Otherwise it comes back empty.
+    pub is_tiered: bool,
+    /// The end offset of each partition in the bucket.
+    pub ends: Vec<i64>,
+    /// The offsets between the partitions' starts and ends.
+    pub offsets: u64,
+    /// The bytes of its batches.
+    pub bytes: u64,
+    /// The offsets beyond the ends that a leader or a consumer group had seen. More may be lost.
+    pub lost_offsets: u64,
+    /// The time of the newest upload, in ms since the Unix epoch.
+    pub last_upload_ms: Option<i64>,
+    /// One line for each corrupt or missing object that prevents its restore.
+    pub faults: Vec<String>,
+}
+
+/// The manifests of one topic, by partition.
+type Manifests = Vec<Option<(Folder, Manifest)>>;
+
+/// Surveys each topic of `backup`, in the order of [`Backup::topic_names`].
+///
+/// # Errors
+/// The store does not respond.
+pub async fn survey(bucket: &Rc<dyn Bucket>, backup: &Backup) -> Result<Vec<TopicSurvey>> {
+    let (mut topics, mut seen_ends, mut of_offsets) = (Vec::new(), Vec::new(), Manifests::new());
+    for topic in backup.topics() {
+        let (survey, manifests) = survey_topic(bucket, topic).await?;
+        let seen = manifests.iter().map(|it| it.as_ref().map_or(0, |it| it.1.writer().seen_end.0));
+        seen_ends.push(seen.collect::<Vec<_>>());
+        topics.push(survey);
+        if topic.name == OFFSETS_TOPIC {
+            of_offsets = manifests;
+        }
+    }
+    let places: BTreeMap<_, _> = backup.topic_names().zip(0..).collect();
+    let place = |name: &str, index| places.get(name).copied().zip(usize::try_from(index).ok());
+    let mut faults = Vec::new();
+    for (folder, manifest) in of_offsets.iter().flatten() {
+        let end_of = |topic: Named<'_>, index: i32| {
+            let Named::Name(name) = topic else { return None };
+            let (at, index): (usize, usize) = place(name, index)?;
+            topics[at].ends.get(index).copied().map(Offset)
+        };
+        let mut lowering = Lowering::new(end_of);
+        match Box::pin(replay(folder, manifest, &mut lowering)).await {
+            Err(error) if error.kind() == Kind::Corrupt => faults.push(error.to_string()),
+            other => other?,
+        }
+        for (name, index, offset) in lowering.finish().filter_map(|it| it.committed) {
+            let (at, index) = place(&name, index).expect("it had an end");
+            seen_ends[at][index] = offset.0.max(seen_ends[at][index]);
+        }
+    }
+    for (topic, seen) in topics.iter_mut().zip(seen_ends) {
+        let lost = seen.iter().zip(&topic.ends).map(|(seen, end)| seen.max(end).abs_diff(*end));
+        topic.lost_offsets = lost.fold(0, u64::saturating_add);
+        if topic.name == OFFSETS_TOPIC {
+            topic.faults.append(&mut faults);
+        }
+    }
+    Ok(topics)
+}
+
+async fn survey_topic(
+    bucket: &Rc<dyn Bucket>,
+    topic: &SavedTopic,
+) -> Result<(TopicSurvey, Manifests)> {
+    let read = async |index: PartitionIndex| {
+        let Some(tier) = &topic.tier else { return Ok(Ok(None)) };
+        let folder = Folder::new(bucket, tier, index);
+        let found = async {
+            let manifest = match folder.find_manifest().await? {
+                None if !tier.is_ready(index) => return Ok(None),
+                None => folder.manifest().await?.0,
+                Some((manifest, _)) => manifest,
+            };
+            Ok(Some((folder.clone(), manifest)))
+        };
+        match found.await as Result<_> {
+            Err(error) if error.kind() != Kind::Corrupt => Err(error),
+            found => Ok(found),
+        }
+    };
+    let mut survey = TopicSurvey {
+        name: topic.name.clone(),
+        replication_factor: topic.replication_factor,
+        is_tiered: topic.tier.is_some(),
+        ..TopicSurvey::default()
+    };
+    let mut manifests = Manifests::new();
+    for found in for_each((0..).map(PartitionIndex).take(topic.partitions), read).await? {
+        survey.faults.extend(found.as_ref().err().map(ToString::to_string));
+        let found = found.ok().flatten();
+        survey.add(found.as_ref().map(|(_, manifest)| manifest));
+        manifests.push(found);
+    }
+    Ok((survey, manifests))
+}
+
+impl TopicSurvey {
+    fn add(&mut self, manifest: Option<&Manifest>) {
+        self.ends.push(manifest.map_or(0, |it| it.end().0));
+        let Some(manifest) = manifest else { return };
+        self.offsets = self.offsets.saturating_add(manifest.end().0.abs_diff(manifest.start().0));
+        self.bytes = self.bytes.saturating_add(manifest.bytes());
+        let uploaded_ms = manifest.ranges().last().map(|range| range.uploaded_ms);
+        self.last_upload_ms = self.last_upload_ms.max(uploaded_ms);
+    }
+}
+
+async fn replay(
+    folder: &Folder,
+    manifest: &Manifest,
+    lowering: &mut Lowering<impl Fn(Named<'_>, i32) -> Option<Offset>>,
+) -> Result<()> {
+    for range in manifest.ranges() {
+        let index = folder.index(range).await?;
+        let mut blocks = pin!(folder.blocks(range, &index));
+        while let Some(block) = blocks.try_next().await? {
+            lowering.add(&block).map_err(|_| corrupt(folder.path()))?;
+        }
+    }
+    for (open, outcome) in folder.state(manifest).await?.open_transactions() {
+        lowering.end(open.producer.id, outcome);
+    }
+    Ok(())
+}

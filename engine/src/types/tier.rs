@@ -1,0 +1,83 @@
+//! What the metadata knows about a folder of the bucket.
+
+use std::sync::Arc;
+
+use super::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+
+/// The random ID of a folder. A topic gets a new one each time tiering is turned on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TierId(pub(crate) [u8; 16]);
+
+impl std::fmt::Display for TierId {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        TopicId(self.0).fmt(out)
+    }
+}
+
+impl TierId {
+    /// The inverse of `Display`.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let id = Self(u128::from_str_radix(text, 16).ok()?.to_be_bytes());
+        (id.to_string() == text).then_some(id)
+    }
+}
+
+/// How far a folder is on its way to deletion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TierState {
+    Live,
+    /// Its topic was deleted, or has turned tiering off.
+    Deleted,
+    /// It was emptied at this wall time in ms. Late uploads may still arrive.
+    Emptied(i64),
+    /// Only in a record, which removes the tier from the metadata.
+    Gone,
+}
+
+/// The folder of one topic. The *root* tier has no topic: its folder holds the metadata backup,
+/// and its ID names the cluster in every manifest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Tier {
+    pub(crate) id: TierId,
+    /// [`TopicId::NONE`] for the root.
+    pub(crate) topic_id: TopicId,
+    pub(crate) topic: Arc<str>,
+    pub(crate) state: TierState,
+    /// Whether the whole log stays local, and the bucket only has a copy.
+    pub(crate) is_backup: bool,
+    /// The partitions below this index have a manifest. For the root, 1 once it has its object.
+    pub(crate) ready: u32,
+    /// If it was restored: the first leader epoch of this cluster. Else 0.
+    pub(crate) first_epoch: LeaderEpoch,
+    /// If it was restored: where each partition ended then.
+    pub(crate) restored_ends: Vec<Offset>,
+}
+
+impl Tier {
+    /// Leaves room for the ID in a file name of 255 bytes.
+    const NAME_BYTES_MAX: usize = 200;
+
+    pub(crate) fn new(id: TierId, topic_id: TopicId, topic: Arc<str>, is_backup: bool) -> Self {
+        let (state, first_epoch, restored_ends) = (TierState::Live, LeaderEpoch(0), Vec::new());
+        Self { id, topic_id, topic, state, is_backup, ready: 0, first_epoch, restored_ends }
+    }
+
+    pub(crate) fn is_root(&self) -> bool {
+        self.topic_id == TopicId::NONE
+    }
+
+    pub(crate) fn is_ready(&self, partition: PartitionIndex) -> bool {
+        u32::try_from(partition.0).is_ok_and(|index| index < self.ready)
+    }
+
+    /// Where a partition ended when it was restored, or 0.
+    pub(crate) fn restored_end(&self, partition: PartitionIndex) -> Offset {
+        let end = usize::try_from(partition.0).ok().and_then(|at| self.restored_ends.get(at));
+        end.copied().unwrap_or_default()
+    }
+
+    /// The name of its folder.
+    pub(crate) fn folder(&self) -> String {
+        format!("{:.*}-{}", Self::NAME_BYTES_MAX, self.topic, self.id)
+    }
+}
