@@ -6,6 +6,7 @@
 
 mod admin;
 pub mod broker;
+pub mod bucket;
 pub mod client;
 pub mod conn;
 #[cfg(test)]

@@ -426,6 +426,39 @@ pub const SECURITY_FILE_BYTES_MAX: usize = 4 << 20;
 /// The time for one call to an OAuth provider.
 pub const IDENTITY_PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The time limit of a request to the bucket, without the time for its bytes.
+pub(crate) const BUCKET_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The rate by which a large request to the bucket gets more time.
+pub(crate) const BUCKET_SLOWEST_BYTES_PER_S: usize = 256 << 10;
+
+/// The time limit of a connection to the store, with its TLS handshake.
+pub(crate) const BUCKET_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A connection to the store is not used again after this long. Amazon closes it after 20 s.
+pub(crate) const BUCKET_CONNECTION_IDLE: Duration = Duration::from_secs(15);
+
+/// The blocks that a broker downloads at a time.
+pub(crate) const BUCKET_READS_AT_ONCE: usize = 128;
+
+/// All other requests that a broker sends to the bucket at a time.
+pub(crate) const BUCKET_WRITES_AT_ONCE: usize = 64;
+
+/// The threads that resolve the store's name, or that read and write its directory.
+pub(crate) const BUCKET_BLOCKING_THREADS: usize = 16;
+
+/// The memory that is reserved for a response before its bytes have arrived.
+pub(crate) const BUCKET_RESERVED_BYTES_MAX: usize = 2 << 20;
+
+/// The longest error of a store that is quoted.
+pub(crate) const BUCKET_ERROR_CHARS_MAX: usize = 300;
+
+/// The keys in one page of a directory's listing.
+pub(crate) const BUCKET_PAGE_KEYS: usize = 1000;
+
+/// The age at which a temporary file in that directory is taken for the leftover of a crash.
+pub(crate) const BUCKET_LEFTOVER_AGE: Duration = Duration::from_secs(3600);
+
 /// The pause before keys are fetched again after a failure, or for a token with an unknown key.
 pub const KEY_SET_PAUSE: Duration = Duration::from_secs(10);
 

@@ -53,6 +53,7 @@ use self::{
 };
 use crate::{
     admin,
+    bucket::Store,
     handler::Nodes,
     monitor::{MetadataWatch, Monitor},
     recorder::ShardFeed,
@@ -80,6 +81,8 @@ struct Plan {
     memory_scale: MemoryScale,
     /// The limit of all record caches. `None` turns them off.
     cache: Option<Arc<CacheBudget>>,
+    /// The store of tiered storage, if one is set.
+    store: Option<Store>,
     /// What the shards cannot open, for all of them to tell.
     offline: OfflinePartitions,
     ready: Mutex<mpsc::SyncSender<Result<Ready>>>,
@@ -117,6 +120,7 @@ pub struct Running {
 pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let config = Arc::new(config);
     let security = check_host(&config, &options)?;
+    let store = config.tier().map(Store::open).transpose()?;
     let sockets = sockets::bind(&config, options.shards)?;
     let addresses: Vec<_> = sockets.iter().flatten().map(Listener::local_address).collect();
     let (route, published) = (Arc::<Route<Arc<Image>>>::default(), Arc::<AtomicU64>::default());
@@ -155,6 +159,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         health,
         memory_scale: options.memory_scale,
         cache: resources::cache_budget(&config, &options),
+        store,
         offline: OfflinePartitions::default(),
         quotas: quota_settings(&config.quotas),
         config,
@@ -194,6 +199,14 @@ fn check_host(config: &Arc<BrokerConfig>, options: &RuntimeOptions) -> Result<Ar
 fn warn_about_ignored_metadata(image: &Image) {
     for line in image.config().dynamic_warnings() {
         millrace_engine::notice!("millrace: {line}");
+    }
+    let tiered = image.topics().find(|it| image.is_tiered(it) && image.config().tier().is_none());
+    if let Some(topic) = tiered {
+        millrace_engine::notice!(
+            error: "millrace: {} is tiered, but millrace.tier.url is not set; this broker uploads \
+                    and deletes nothing, and cannot serve the records in the bucket",
+            topic.name
+        );
     }
     let all = acl::Filter::default();
     let mut ignored =

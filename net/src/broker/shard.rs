@@ -19,7 +19,7 @@ use millrace_engine::{
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::{CleanerLimits, JournalOptions},
-    shard::{LogDirectory, Parts, Shard, message::Message},
+    shard::{LogDirectory, Parts, Shard, Tiering, message::Message},
 };
 
 use super::{Plan, Ready, accept};
@@ -57,6 +57,7 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
         }
     }
     start_log_maintenance(&shard, &plan.config, plan.memory_scale);
+    start_tiering(&shard, &plan);
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
     let connections = Connections::scaled(broker.clone(), plan.memory_scale);
     env.spawn(conn::sweep::run(connections.clone()));
@@ -92,6 +93,16 @@ fn start_log_maintenance(shard: &Shard<RealEnv>, config: &BrokerConfig, scale: M
         let share = config.scrub_bytes_per_second as f64 / f64::from(shards);
         env.spawn_background(shard.clone().run_scrubber(interval, share));
     }
+}
+
+fn start_tiering(shard: &Shard<RealEnv>, plan: &Plan) {
+    let Some((store, config)) = plan.store.clone().zip(plan.config.tier()) else { return };
+    let is_given = plan.config.is_set("millrace.tier.read.bytes");
+    let bytes =
+        if is_given { config.read_bytes } else { plan.memory_scale.apply(config.read_bytes) };
+    let meta = plan.meta.clone();
+    let tiering = Tiering::new(Rc::new(store), Box::new(move |it| meta.enqueue(it)), bytes);
+    shard.env().spawn_background(shard.clone().run_tiering(tiering));
 }
 
 async fn open(

@@ -1,7 +1,7 @@
 //! ListOffsets (key 2): the earliest and latest offsets, and lookups by timestamp.
 
 use millrace_engine::{
-    shard::{calls::Call, failure::Failure},
+    shard::{TierOffset, calls::Call, failure::Failure},
     types::{PartitionIndex, TopicPartition},
 };
 
@@ -32,8 +32,7 @@ const NOT_AVAILABLE_SINCE: i16 = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wanted {
     Ask(Call),
-    /// Nothing is ever tiered here: the answer is the protocol's "none".
-    Nothing,
+    Tier(TierOffset),
     /// Too new for the request's version, or no known number.
     Unsupported,
 }
@@ -46,10 +45,9 @@ fn wanted(version: i16, timestamp: i64, read_committed: bool) -> Wanted {
         -2 => Wanted::Ask(Call::Earliest),
         -3 if read_committed => since(7, Wanted::Ask(Call::StableMaxTimestamp)),
         -3 => since(7, Wanted::Ask(Call::MaxTimestamp)),
-        // Without tiers, the earliest local offset is the earliest.
-        -4 => since(8, Wanted::Ask(Call::Earliest)),
-        -5 => since(9, Wanted::Nothing),
-        -6 => since(11, Wanted::Nothing),
+        -4 => since(8, Wanted::Tier(TierOffset::EarliestLocal)),
+        -5 => since(9, Wanted::Tier(TierOffset::LatestTiered)),
+        -6 => since(11, Wanted::Tier(TierOffset::EarliestPendingUpload)),
         time if time >= 0 && read_committed => Wanted::Ask(Call::StableAtTimestamp),
         time if time >= 0 => Wanted::Ask(Call::AtTimestamp),
         _ => Wanted::Unsupported,
@@ -101,13 +99,17 @@ async fn find(
     if let Some(error) = epoch_error(partition.current_leader_epoch, state.leader_epoch) {
         return answer(partition, error);
     }
-    let call = match wanted {
-        Wanted::Ask(call) => call,
-        Wanted::Nothing => return answer(partition, ErrorCode::None),
+    let key = TopicPartition { topic: id, partition: index };
+    let is_tiered = || image.topic_by_id(id).is_some_and(|topic| image.is_tiered(topic));
+    let found = match wanted {
+        Wanted::Ask(call) => broker.shard.call(key, call, partition.timestamp).await,
+        Wanted::Tier(offset) if offset == TierOffset::EarliestLocal || is_tiered() => {
+            broker.shard.tier_offset(key, offset).await
+        }
+        Wanted::Tier(_) => return answer(partition, ErrorCode::None),
         Wanted::Unsupported => return answer(partition, ErrorCode::UnsupportedVersion),
     };
-    let key = TopicPartition { topic: id, partition: index };
-    match broker.shard.call(key, call, partition.timestamp).await {
+    match found {
         Ok(found) => filled!(ListOffsetsPartitionResponse {
             partition_index: partition.partition_index,
             timestamp: found.timestamp_ms,
@@ -158,8 +160,8 @@ mod tests {
         assert_eq!(wanted(2, -1, true), Wanted::Ask(Call::LatestStable));
         assert_eq!(wanted(6, -3, false), Wanted::Unsupported);
         assert_eq!(wanted(7, -3, false), Wanted::Ask(Call::MaxTimestamp));
-        assert_eq!(wanted(8, -4, false), Wanted::Ask(Call::Earliest));
-        assert_eq!(wanted(9, -5, false), Wanted::Nothing);
+        assert_eq!(wanted(8, -4, false), Wanted::Tier(TierOffset::EarliestLocal));
+        assert_eq!(wanted(9, -5, false), Wanted::Tier(TierOffset::LatestTiered));
         assert_eq!(wanted(10, -6, false), Wanted::Unsupported);
         assert_eq!(wanted(11, -7, false), Wanted::Unsupported);
         assert_eq!(wanted(1, 0, false), Wanted::Ask(Call::AtTimestamp));

@@ -1,6 +1,7 @@
 //! TLS with rustls: a `Context` holds the current certificates and starts [`Session`]s.
 
 mod config;
+mod https;
 mod session;
 mod transport;
 mod trust;
@@ -15,11 +16,11 @@ use millrace_engine::config::LAG_USER;
 use rustls::{ClientConfig, ServerConfig, pki_types::UnixTime};
 
 pub use self::session::Session;
-pub(crate) use self::transport::Transport;
 pub(super) use self::{
     config::{ClientAuth, Role, checks_host},
     session::server_name,
 };
+pub(crate) use self::{https::Https, transport::Transport};
 use super::{
     Result, Settings,
     certificate::Certificate,

@@ -1,0 +1,210 @@
+//! A directory that stands in for a bucket. Each object is a file, and all calls block.
+//!
+//! A write goes to a temporary file, which is fsynced and renamed. A lock file makes conditional
+//! writes atomic among the processes that share the directory.
+
+use std::{
+    fs::{self, File},
+    hash::{BuildHasher, DefaultHasher, Hasher, RandomState},
+    io::{self, ErrorKind, Write},
+    ops::Range,
+    os::unix::fs::FileExt,
+    path::{Path, PathBuf},
+    sync::atomic::{AtomicBool, Ordering},
+};
+
+use millrace_engine::io::{
+    bucket::{BucketError, Condition, Object, Page, Version},
+    buf::Slice,
+};
+
+use super::Outcome;
+use crate::limits::{BUCKET_LEFTOVER_AGE, BUCKET_PAGE_KEYS};
+
+/// Topics may start with a dot, but no folder of the bucket lacks an ID at its end.
+const SCRATCH: &str = ".scratch";
+
+pub(super) struct Directory {
+    root: PathBuf,
+    /// Whether the root has been seen. If it disappears later, that is an outage.
+    was_found: AtomicBool,
+}
+
+fn version_of(bytes: &[u8]) -> Version {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(bytes);
+    Version::new(format!("{:x}-{:x}", hasher.finish(), bytes.len()))
+}
+
+fn if_found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+    outcome
+        .map(Some)
+        .or_else(|it| if it.kind() == ErrorKind::NotFound { Ok(None) } else { Err(it) })
+}
+
+impl Directory {
+    pub(super) fn new(root: &Path) -> Self {
+        Self { root: root.to_owned(), was_found: AtomicBool::new(false) }
+    }
+
+    /// A file that is not found counts as missing only if the directory is there.
+    fn checked<T>(&self, outcome: io::Result<Option<T>>) -> Outcome<Option<T>> {
+        let failed = |error| BucketError::Failed(format!("{}: {error}", self.root.display()));
+        let found = outcome.map_err(failed)?;
+        if found.is_none() {
+            fs::metadata(self.root.join(SCRATCH)).map_err(failed)?;
+        }
+        Ok(found)
+    }
+
+    pub(super) fn get(
+        &self,
+        key: &str,
+        range: Option<Range<u64>>,
+        max_bytes: usize,
+    ) -> Outcome<Object> {
+        let read = |file: File| {
+            let length = file.metadata()?.len();
+            let span = range.clone().unwrap_or(0..length);
+            let size = usize::try_from(span.end - span.start).ok();
+            let Some(size) = size.filter(|size| span.end <= length && *size <= max_bytes) else {
+                return Ok(None);
+            };
+            let mut bytes = vec![0; size];
+            file.read_exact_at(&mut bytes, span.start).map(|()| Some(bytes))
+        };
+        let found = self.checked(if_found(File::open(self.root.join(key)).and_then(read)))?;
+        let bytes = found.ok_or(BucketError::Missing)?.ok_or(BucketError::WrongSize)?;
+        Ok((Slice::copy_of(&bytes), version_of(if range.is_none() { &bytes } else { &[] })))
+    }
+
+    pub(super) fn put(&self, key: &str, bytes: &[u8], condition: &Condition) -> Outcome<Version> {
+        let temporary =
+            self.root.join(SCRATCH).join(format!("{:x}.tmp", RandomState::new().hash_one(key)));
+        let stored = self.prepare().and_then(|()| self.store(&temporary, key, bytes, condition));
+        if !matches!(stored, Ok(true)) {
+            let _it_may_not_exist = fs::remove_file(&temporary);
+        }
+        match self.checked(stored.map(Some))? {
+            Some(true) => Ok(version_of(if *condition == Condition::None { &[] } else { bytes })),
+            _ => Err(BucketError::Conflict),
+        }
+    }
+
+    /// Before the first write, creates the directory and removes what crashes have left.
+    fn prepare(&self) -> io::Result<()> {
+        if self.was_found.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        fs::create_dir_all(self.root.join(SCRATCH))?;
+        for entry in fs::read_dir(self.root.join(SCRATCH))?.flatten() {
+            let age =
+                entry.metadata().and_then(|it| it.modified()).ok().and_then(|it| it.elapsed().ok());
+            if entry.path().extension().is_some()
+                && age.is_some_and(|age| age > BUCKET_LEFTOVER_AGE)
+            {
+                if_found(fs::remove_file(entry.path()))?;
+            }
+        }
+        self.was_found.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Excludes other conditional writes, and the removal of folders, until it is dropped.
+    fn lock(&self) -> io::Result<File> {
+        let file = File::create(self.root.join(SCRATCH).join("lock"))?;
+        file.lock().map(|()| file)
+    }
+
+    /// Returns `false` if the condition does not hold.
+    fn store(
+        &self,
+        temporary: &Path,
+        key: &str,
+        bytes: &[u8],
+        condition: &Condition,
+    ) -> io::Result<bool> {
+        let mut file = File::create_new(temporary)?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        let (path, lock) = (self.root.join(key), self.lock()?);
+        let holds = match condition {
+            Condition::Absent => !path.try_exists()?,
+            Condition::Unchanged(version) => {
+                if_found(fs::read(&path))?.is_some_and(|stored| version_of(&stored) == *version)
+            }
+            _ => true,
+        };
+        if !holds {
+            return Ok(false);
+        }
+        let folder = path.parent().expect("a key is inside the directory");
+        let is_new = !folder.try_exists()?;
+        fs::create_dir_all(folder)?;
+        fs::rename(temporary, &path)?;
+        // The next writer finds the folder, and does not sync its name again.
+        let _lock = is_new.then_some(lock);
+        let changed = folder.ancestors().take_while(|it| it.starts_with(&self.root));
+        for folder in changed.take(if is_new { usize::MAX } else { 1 }) {
+            if_found(File::open(folder).and_then(|it| it.sync_all()))?;
+        }
+        Ok(true)
+    }
+
+    pub(super) fn list(&self, folder: &str, after: Option<&str>) -> Outcome<Page> {
+        let mut page = Vec::new();
+        self.checked(self.walk(folder, after.unwrap_or_default(), &mut page))?;
+        page.sort_unstable();
+        let has_more = page.len() > BUCKET_PAGE_KEYS;
+        page.truncate(BUCKET_PAGE_KEYS);
+        Ok((page, has_more))
+    }
+
+    /// `None` if there is no such folder.
+    fn walk(
+        &self,
+        folder: &str,
+        after: &str,
+        page: &mut Vec<(String, u64)>,
+    ) -> io::Result<Option<()>> {
+        let Some(entries) = if_found(fs::read_dir(self.root.join(folder)))? else {
+            return Ok(None);
+        };
+        for entry in entries {
+            let entry = entry?;
+            let key = format!("{folder}/{}", entry.file_name().to_string_lossy());
+            match if_found(entry.metadata())? {
+                Some(found) if found.is_dir() => drop(self.walk(&key, after, page)?),
+                Some(found) if *key > *after => page.push((key, found.len())),
+                _ => {}
+            }
+        }
+        Ok(Some(()))
+    }
+
+    pub(super) fn folders(&self) -> Outcome<Vec<String>> {
+        let read = || {
+            let mut names = Vec::new();
+            for entry in fs::read_dir(&self.root)? {
+                let entry = entry?;
+                if entry.path().is_dir() && entry.file_name() != SCRATCH {
+                    names.push(entry.file_name().to_string_lossy().into_owned());
+                }
+            }
+            names.sort_unstable();
+            Ok(Some(names))
+        };
+        Ok(self.checked(read())?.unwrap_or_default())
+    }
+
+    pub(super) fn delete(&self, key: &str) -> Outcome<()> {
+        let (path, remove) = (self.root.join(key), |path: &Path| if_found(fs::remove_file(path)));
+        let removed = self.lock().and_then(|_lock| {
+            remove(&path)?;
+            // A bucket has no empty folders.
+            let folders = path.ancestors().skip(1).take_while(|it| *it != self.root);
+            Ok(Some(folders.take_while(|folder| fs::remove_dir(folder).is_ok()).count()))
+        });
+        self.checked(removed).map(drop)
+    }
+}
