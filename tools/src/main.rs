@@ -37,6 +37,7 @@ mod signal;
 mod storage;
 mod systemd;
 mod table;
+mod tier;
 mod topics;
 mod transactions;
 mod tune;
@@ -103,6 +104,9 @@ enum Command {
     /// Copy topics from a running cluster with their offsets, and cut over to the copy
     #[command(subcommand)]
     Mirror(Box<mirror::Mirror>),
+    /// Test the store of tiered storage, verify its bucket, and restore a cluster from it
+    #[command(subcommand)]
+    Tier(tier::Tier),
     /// Save the addresses and credentials of clusters, and choose the one that commands use
     #[command(subcommand, visible_alias = "profile")]
     Profiles(profiles::Profiles),
@@ -143,6 +147,7 @@ impl Command {
             Self::Users(command) => command.run(),
             Self::Cluster(command) => command.run(),
             Self::Mirror(command) => command.run(),
+            Self::Tier(command) => command.run(),
             Self::Profiles(command) => command.run(),
             Self::Produce(command) => command.run(),
             Self::Consume(command) => command.run(),

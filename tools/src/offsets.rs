@@ -35,7 +35,8 @@ pub struct Get {
     /// or :0
     #[arg(long, value_delimiter = ',', value_name = "TOPIC:PARTITIONS")]
     topic_partitions: Vec<Range>,
-    /// latest (-1), earliest (-2), max-timestamp (-3), or a timestamp in ms to find the first
+    /// latest (-1), earliest (-2), max-timestamp (-3), earliest-local (-4), latest-tiered (-5),
+    /// earliest-pending-upload (-6), or a timestamp in ms to find the first
     /// record at or after it
     #[arg(long, default_value = "latest", allow_hyphen_values = true, value_parser = spec)]
     time: OffsetSpec,
@@ -92,13 +93,19 @@ fn spec(text: &str) -> Result<OffsetSpec, String> {
         "latest" | "-1" => Ok(OffsetSpec::Latest),
         "earliest" | "-2" => Ok(OffsetSpec::Earliest),
         "max-timestamp" | "-3" => Ok(OffsetSpec::MaxTimestamp),
+        // The request carries these as negative timestamps.
+        "earliest-local" | "-4" => Ok(OffsetSpec::Timestamp(-4)),
+        "latest-tiered" | "-5" => Ok(OffsetSpec::Timestamp(-5)),
+        "earliest-pending-upload" | "-6" => Ok(OffsetSpec::Timestamp(-6)),
         time => time
             .parse()
             .ok()
             .filter(|time_ms: &i64| *time_ms >= 0)
             .map(OffsetSpec::Timestamp)
             .ok_or_else(|| {
-                "expected latest, earliest, max-timestamp or a timestamp in ms".to_owned()
+                "expected latest, earliest, max-timestamp, earliest-local, latest-tiered, \
+                 earliest-pending-upload or a timestamp in ms"
+                    .to_owned()
             }),
     }
 }

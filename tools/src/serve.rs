@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The sources of settings. Later ones win: defaults, file, environment, --set, the other flags.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct Settings {
     /// Data directory (log.dirs) [default: millrace-data]
     #[arg(long, value_name = "DIR")]
@@ -105,6 +105,11 @@ impl SettingsOrFile {
 }
 
 impl Settings {
+    /// The sources of a command that takes only `--config`, `--set` and `--kafka-env`.
+    pub fn of(config: Option<PathBuf>, set: Vec<String>, kafka_env: bool) -> Self {
+        Self { config, set, kafka_env, ..Self::default() }
+    }
+
     /// All settings, checked.
     pub fn load(&self) -> Outcome<BrokerConfig> {
         self.load_with(own_environment())

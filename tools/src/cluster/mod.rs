@@ -22,6 +22,7 @@ mod recover_quorum;
 mod status;
 mod throttle;
 
+pub use self::{layout::counted, moves::number};
 use clap::{Args, Subcommand};
 use millrace_net::client::cluster::Broker;
 

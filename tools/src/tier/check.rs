@@ -1,0 +1,37 @@
+//! `millrace tier check`.
+
+use std::hash::{BuildHasher, RandomState};
+
+use clap::Args;
+use millrace_engine::tier;
+
+use super::BucketSettings;
+use crate::{cluster::counted, failure::Outcome, output::Output};
+
+/// Test a store before its first use
+///
+/// It writes, reads, lists and deletes one small object, and lets three conditional writes race
+/// for it. A store with two winners can lose records. A pass does not prove that it never has two.
+#[derive(Debug, Args)]
+pub struct Check {
+    #[command(flatten)]
+    bucket: BucketSettings,
+    /// The number of races
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
+    races: u32,
+}
+
+impl Check {
+    pub fn run(self) -> Outcome {
+        let opened = self.bucket.open()?;
+        opened.wait(tier::check(&*opened.bucket, self.races, RandomState::new().hash_one(0)))?;
+        let mut output = Output::new();
+        output.escaped_line(&format!(
+            "{} passed: it stores, lists and deletes objects, serves ranges, and had no second \
+             winner in {} of conditional writes.",
+            opened.url,
+            counted(self.races as usize, "race")
+        ))?;
+        output.flush()
+    }
+}

@@ -1,0 +1,86 @@
+//! `millrace tier`: tests a store, checks a bucket, and restores a cluster from it.
+
+mod check;
+mod restore;
+mod verify;
+
+use std::{
+    path::PathBuf,
+    rc::Rc,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use clap::{Args, Subcommand};
+use millrace_engine::io::bucket::Bucket;
+use millrace_net::bucket::Store;
+
+use crate::{
+    failure::{Failure, Outcome},
+    serve::Settings,
+};
+
+#[derive(Debug, Subcommand)]
+pub enum Tier {
+    Check(check::Check),
+    Verify(verify::Verify),
+    Restore(Box<restore::Restore>),
+}
+
+impl Tier {
+    pub fn run(self) -> Outcome {
+        match self {
+            Self::Check(command) => command.run(),
+            Self::Verify(command) => command.run(),
+            Self::Restore(command) => command.run(),
+        }
+    }
+}
+
+/// The bucket, by the same settings as a broker takes it.
+#[derive(Debug, Args)]
+struct BucketSettings {
+    /// A broker's settings file, for its millrace.tier.* settings
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Override one setting, such as millrace.tier.url=s3://BUCKET; may be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    set: Vec<String>,
+    /// Also read settings from KAFKA_* environment variables, as Kafka's container image does
+    #[arg(long)]
+    kafka_env: bool,
+}
+
+/// A store that a command has opened.
+struct Opened {
+    url: String,
+    store: Store,
+    bucket: Rc<dyn Bucket>,
+}
+
+impl BucketSettings {
+    fn open(&self) -> Outcome<Opened> {
+        let config = Settings::of(self.config.clone(), self.set.clone(), self.kafka_env).load()?;
+        let tier = config.tier().ok_or_else(|| {
+            Failure::line(
+                "millrace.tier.url is not set; pass a broker's file with --config, or use --set",
+            )
+        })?;
+        let store = Store::open(tier)?;
+        Ok(Opened { url: tier.url.clone(), bucket: Rc::new(store.clone()), store })
+    }
+}
+
+impl Opened {
+    /// Waits for `work`, and names the bucket in its error.
+    fn wait<T>(&self, work: impl Future<Output = millrace_engine::error::Result<T>>) -> Outcome<T> {
+        let outcome = self.store.block_on(Box::pin(work));
+        outcome.map_err(|error| Failure::line(format!("{}: {error}", self.url)))
+    }
+}
+
+/// A time in ms since the Unix epoch, in UTC.
+fn time_text(ms: i64) -> String {
+    const LAST_MS: i64 = 253_402_300_799_000;
+    let since = Duration::from_millis(ms.clamp(0, LAST_MS).unsigned_abs());
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + since).to_string()
+}
