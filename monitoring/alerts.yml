@@ -205,6 +205,32 @@ groups:
           summary: "The mirror has stopped copying {{ $value }} partitions of {{ $labels.instance }}"
           description: "`millrace mirror status` gives the reason."
 
+      - alert: MillraceTierBacklog
+        expr: millrace_tier_backlog_age_seconds > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A segment on {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for its upload"
+          description: "The disk fills until it is uploaded. Check the bucket, the upload rate limit and `millrace transactions list`. See Outages in docs/tiered-storage.md."
+
+      - alert: MillraceTierFailing
+        expr: millrace_tier_failing_partitions > 0 or increase(millrace_tier_failures_total[5m]) > 5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Requests of {{ $labels.instance }} to the bucket keep failing"
+          description: "Uploads, deletions or reads of old records are held up. The log gives the reason, and `millrace tier check` tests the bucket."
+
+      - alert: MillraceTierCorruptObjects
+        expr: increase(millrace_tier_corrupt_objects_total[30m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has found a corrupt or missing object in the bucket"
+          description: "Records may be lost. The log names the partition, and `millrace tier verify` checks the bucket. See Faults in docs/tiered-storage.md."
+
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 5m

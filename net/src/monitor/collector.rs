@@ -13,7 +13,7 @@ use millrace_engine::{
     io::Space,
     meta::Image,
     metrics::{DiskMetrics, Distribution},
-    shard::{LogSample, MirrorSample},
+    shard::{LogSample, MirrorSample, TierSample},
     types::TopicId,
 };
 
@@ -31,6 +31,7 @@ pub(super) struct ShardState {
     pub(super) load: Load,
     pub(super) logs: Vec<LogSample>,
     pub(super) mirrors: Vec<MirrorSample>,
+    tiers: Vec<TierSample>,
     /// The share of a core that its thread has used between the last two samples.
     pub(super) cpu_share: f64,
     heard: Instant,
@@ -124,6 +125,7 @@ impl Collector {
             recent: (Vec::new(), 1.0),
             sampled_cpu_seconds: None,
             mirrors: Vec::new(),
+            tiers: Vec::new(),
         }));
         self.shards.sort_unstable_by_key(|shard| shard.feed.shard);
     }
@@ -142,8 +144,8 @@ impl Collector {
                         shard.recent = (traffic, shard.silence(time).as_secs_f64().max(1.0));
                         (shard.heard, shard.load) = (time, load);
                     }
-                    Ok(Report::Logs(logs, mirrors)) => {
-                        (shard.logs, shard.mirrors) = (logs, mirrors)
+                    Ok(Report::Logs(logs, mirrors, tiers)) => {
+                        (shard.logs, shard.mirrors, shard.tiers) = (logs, mirrors, tiers);
                     }
                     Ok(Report::Clients(pushed)) => self
                         .pushed
@@ -220,6 +222,11 @@ impl Collector {
 
     pub(super) fn logs(&self) -> impl Iterator<Item = &LogSample> {
         self.shards.iter().flat_map(|shard| &shard.logs)
+    }
+
+    /// The tiered partitions that this node leads.
+    pub(super) fn tiers(&self) -> impl Iterator<Item = &TierSample> {
+        self.shards.iter().flat_map(|shard| &shard.tiers)
     }
 
     pub(super) fn disks(&self) -> impl Iterator<Item = &DiskMetrics> {

@@ -6,6 +6,7 @@ use millrace_engine::{
     cluster::QuorumStatus,
     config::BrokerConfig,
     meta::{Image, NO_LEADER, PartitionState, Topic},
+    shard::TierSample,
     types::{NodeId, TopicId},
 };
 
@@ -72,6 +73,30 @@ pub(super) struct Census {
     pub(super) replicas: u64,
 }
 
+/// A sum over tiered partitions that this node leads.
+#[derive(Clone, Copy, Default)]
+pub(super) struct TierSizes {
+    partitions: u64,
+    /// Those whose manifest is known. Only they count in `remote_bytes`.
+    pub(super) known: u64,
+    pub(super) remote_bytes: u64,
+    pub(super) backlog_bytes: u64,
+}
+
+impl TierSizes {
+    pub(super) fn add(&mut self, sample: &TierSample) {
+        self.partitions += 1;
+        self.known += u64::from(sample.remote_bytes.is_some());
+        self.remote_bytes += sample.remote_bytes.unwrap_or(0);
+        self.backlog_bytes += sample.backlog_bytes;
+    }
+
+    /// `None` while a manifest is unknown, because a part of the sum would look like a deletion.
+    pub(super) fn all_remote_bytes(&self) -> Option<u64> {
+        (self.known == self.partitions).then_some(self.remote_bytes)
+    }
+}
+
 impl View<'_> {
     pub(super) fn node(&self) -> Option<NodeId> {
         self.image.map(Image::node_id).or(self.config.node_id)
@@ -88,6 +113,15 @@ impl View<'_> {
 
     pub(super) fn topics(&self) -> impl Iterator<Item = &Topic> {
         self.image.into_iter().flat_map(Image::topics).map(|topic| &**topic)
+    }
+
+    pub(super) fn is_tiered(&self, topic: &Topic) -> bool {
+        self.image.is_some_and(|image| image.is_tiered(topic))
+    }
+
+    /// Whether this node has a bucket, or the cluster has a tiered topic.
+    pub(super) fn has_tiering(&self) -> bool {
+        self.config.tier().is_some() || self.topics().any(|topic| self.is_tiered(topic))
     }
 
     pub(super) fn census(&self) -> Census {
@@ -125,6 +159,15 @@ impl View<'_> {
         let mut sizes = HashMap::new();
         for log in self.collector.logs() {
             *sizes.entry(log.partition.topic).or_default() += log.size_bytes;
+        }
+        sizes
+    }
+
+    /// The tiered partitions that this node leads, by topic.
+    pub(super) fn tier_sizes(&self) -> HashMap<TopicId, TierSizes> {
+        let mut sizes = HashMap::<_, TierSizes>::new();
+        for sample in self.collector.tiers() {
+            sizes.entry(sample.partition.topic).or_default().add(sample);
         }
         sizes
     }

@@ -13,7 +13,7 @@ use std::{
 use millrace_engine::{
     io::{Clock, Space, Spawn, race, runtime::RealEnv},
     metrics::DiskMetrics,
-    shard::{Activity, LogSample, MirrorSample, Shard},
+    shard::{Activity, LogSample, MirrorSample, Shard, TierActivity, TierSample},
     types::TopicId,
 };
 
@@ -58,13 +58,14 @@ pub(crate) struct Load {
     pub(crate) buffer_bytes: u64,
     pub(crate) buffer_budget_bytes: u64,
     pub(crate) cache: millrace_engine::shard::CacheStatistics,
+    pub(crate) tiering: TierActivity,
 }
 
 #[expect(clippy::large_enum_variant, reason = "only a few are queued, and most are ticks")]
 pub(crate) enum Report {
     /// The shard is alive at this time, and has had this traffic since its last such report.
     Tick(Instant, Load, Vec<(TopicId, Traffic)>),
-    Logs(Vec<LogSample>, Vec<MirrorSample>),
+    Logs(Vec<LogSample>, Vec<MirrorSample>, Vec<TierSample>),
     Clients(ClientSeries),
     /// The file system of each log directory, if it responds. Only shard 0 sends this.
     Space(Vec<Option<Space>>),
@@ -112,6 +113,7 @@ async fn report_ticks(shard: Shard<RealEnv>, recorder: Rc<Recorder>, sender: Syn
             buffer_bytes: shard.pool().in_use_bytes() as u64,
             buffer_budget_bytes: shard.pool().budget_bytes() as u64,
             cache: shard.cache_statistics(),
+            tiering: shard.tier_activity(),
         };
         let traffic = recorder.traffic.borrow_mut().drain().collect();
         let sent = sender.try_send(Report::Tick(Instant::now(), load, traffic));
@@ -135,8 +137,9 @@ async fn report_logs(shard: Shard<RealEnv>, sender: SyncSender<Report>) {
     loop {
         let logs = shard.sample_logs().await;
         let intervals = logs.len().div_ceil(LOGS_SAMPLED_PER_INTERVAL);
+        let (mirrors, tiers) = (shard.sample_mirrors().await, shard.sample_tiers().await);
         // The next report replaces a lost one.
-        drop(sender.try_send(Report::Logs(logs, shard.sample_mirrors().await)));
+        drop(sender.try_send(Report::Logs(logs, mirrors, tiers)));
         if !pause(&shard, intervals).await {
             return;
         }

@@ -13,6 +13,7 @@ mod prometheus;
 mod queues;
 mod record_cache;
 mod single_node;
+mod tiers;
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -29,8 +30,10 @@ use millrace_tests::{
     port::free_port,
 };
 use serde_json::Value;
+use tempfile::TempDir;
 
 const LISTENER: &str = "millrace.metrics.listener";
+const TIER_URL: &str = "millrace.tier.url";
 const RECORDS: (&str, &str) = ("millrace.console.records.enable", "true");
 const QUICK_LAG: (&str, &str) = ("millrace.metrics.lag.interval.ms", "100");
 
@@ -39,6 +42,11 @@ const HOSTILE: &str = "\"} 1\n</td><img src=x onerror=alert(1)>\\";
 
 fn in_repository(path: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}
+
+/// The value of [`TIER_URL`] for the directory `bucket` in `folder`.
+fn bucket_url(folder: &TempDir) -> String {
+    format!("file://{}/bucket", folder.path().display())
 }
 
 /// The address of a metrics listener.

@@ -14,7 +14,7 @@ use millrace_tests::{
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{HOSTILE, Listener, commit, in_repository, start_cluster};
+use super::{HOSTILE, Listener, TIER_URL, bucket_url, commit, in_repository, start_cluster};
 
 struct Prometheus {
     process: Child,
@@ -95,7 +95,9 @@ fn dashboard_queries() -> Vec<String> {
 #[test]
 #[ignore = "long: needs prometheus and promtool, and waits 30 s for an alert"]
 fn prometheus_fills_the_dashboard_and_alerts_on_a_killed_node() {
-    let (mut cluster, listeners) = start_cluster(&[("millrace.metrics.jmx.names", "true")]);
+    let folder = fresh_folder("tier");
+    let (mut cluster, listeners) =
+        start_cluster(&[("millrace.metrics.jmx.names", "true"), (TIER_URL, &bucket_url(&folder))]);
     let traffic = Traffic::start(&cluster, "orders", 3);
     commit(&mut cluster.admin(), HOSTILE, "orders", &[0, 0, 0]);
     let mut client = Connection::open(cluster.node(1).address()).expect("it listens");

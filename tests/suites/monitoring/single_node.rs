@@ -4,7 +4,7 @@ use std::{fs, io::Read, net::TcpStream, time::Duration};
 
 use millrace_net::client::{admin::Admin, config::ClientConfig};
 use millrace_tests::{
-    broker::Broker,
+    broker::{Broker, fresh_folder},
     cluster::eventually,
     cluster_records::librdkafka,
     command::done_saying,
@@ -12,7 +12,7 @@ use millrace_tests::{
 };
 use rdkafka::consumer::{BaseConsumer, Consumer};
 
-use super::{HOSTILE, commit, in_repository, start_broker};
+use super::{HOSTILE, TIER_URL, bucket_url, commit, in_repository, start_broker};
 
 fn connect(broker: &Broker) -> Connection {
     Connection::open(broker.address()).expect("it listens")
@@ -24,7 +24,9 @@ fn wait_for_line(broker: &Broker, text: &str) {
 
 #[test]
 fn the_manual_lists_exactly_the_exported_metrics() {
-    let (_broker, listener) = start_broker(&[("millrace.metrics.jmx.names", "true")]);
+    let folder = fresh_folder("tier");
+    let (_broker, listener) =
+        start_broker(&[("millrace.metrics.jmx.names", "true"), (TIER_URL, &bucket_url(&folder))]);
     let manual = fs::read_to_string(in_repository("docs/monitoring.md")).expect("the manual");
     let is_metric =
         |it: &&str| ["millrace_", "process_", "kafka_"].iter().any(|p| it.starts_with(p));
@@ -78,6 +80,7 @@ fn traffic_is_counted_by_topic_within_the_limit_until_the_topic_is_deleted() {
         listener.wait_for(series, Some(value));
     }
     assert!(!listener.get("/metrics").contains(r#"topic="b""#));
+    assert!(!listener.get("/metrics").contains("millrace_tier_"), "it has no bucket");
     client.delete_topic("a").expect("deleted");
     client.delete_topic("a").expect_err("it is gone");
     listener.wait_for(r#"millrace_topic_records_in_total{topic="b"}"#, Some(0.0));

@@ -52,7 +52,7 @@ pub(super) fn topics(view: &View<'_>, sample: Option<&Sample>, filter: &str, pag
     let matching = view.topics().filter(|topic| topic.name.contains(filter));
     let mut rows: Vec<_> = matching.map(|topic| (topic, count(topic))).collect();
     rows.sort_by_key(|(topic, counts)| (urgency(counts), topic.name.starts_with("__")));
-    let (sizes, rates) = (view.sizes(), view.collector.rates());
+    let (sizes, tiers, rates) = (view.sizes(), view.tier_sizes(), view.collector.rates());
     paged(&rows, page, |(topic, counts)| {
         let mut leaders = BTreeMap::<i32, u64>::new();
         topic.partitions.iter().for_each(|it| *leaders.entry(it.leader.0).or_default() += 1);
@@ -69,6 +69,10 @@ pub(super) fn topics(view: &View<'_>, sample: Option<&Sample>, filter: &str, pag
             "bytesIn": rates.bytes_in,
             "bytesOut": rates.bytes_out,
             "sizeBytes": sizes.get(&topic.id),
+            "remote": view.is_tiered(topic).then(|| {
+                let tier = tiers.get(&topic.id).copied().unwrap_or_default();
+                json!({ "sizeBytes": tier.remote_bytes, "partitions": tier.known })
+            }),
             "cluster": sample.map(|sample| {
                 let (rate, size_bytes) = sample.of_topic(topic);
                 json!({ "recordsIn": rate.records, "bytesIn": rate.bytes, "sizeBytes": size_bytes })
@@ -90,12 +94,14 @@ pub(super) fn partitions(
         |it: &Viewer| it.allows(Operation::Describe, ResourceType::Topic.named(name));
     let sample = sample.filter(|_| viewer.is_some_and(may_describe));
     let mut rows: Vec<(i32, &PartitionState, PartitionCounts)> = Vec::new();
-    let mut logs = BTreeMap::new();
+    let (mut logs, mut remote_sizes) = (BTreeMap::new(), BTreeMap::new());
     if let Some(topic) = topic {
         let states = (0..).zip(&topic.partitions);
         rows.extend(states.map(|(index, it)| (index, it, PartitionCounts::of(topic, it))));
         let own = view.collector.logs().filter(|log| log.partition.topic == topic.id);
         logs.extend(own.map(|log| (log.partition.partition.0, log)));
+        let led = view.collector.tiers().filter(|tier| tier.partition.topic == topic.id);
+        remote_sizes.extend(led.map(|tier| (tier.partition.partition.0, tier.remote_bytes)));
     }
     rows.sort_by_key(|(_, _, counts)| urgency(counts));
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
@@ -114,6 +120,9 @@ pub(super) fn partitions(
             "reassigning": counts.reassigning,
             "endOffset": logs.get(index).map(|log| log.end.0).or_else(|| sampled?.end()),
             "sizeBytes": size_bytes.or_else(|| sampled?.size_on(state.leader)),
+            "remote": topic.is_some_and(|topic| view.is_tiered(topic)).then(|| {
+                json!({ "sizeBytes": remote_sizes.get(index) })
+            }),
         })
     })
 }

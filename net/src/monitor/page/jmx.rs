@@ -20,7 +20,7 @@ use crate::{
     wire::ApiId,
 };
 
-const HELP: &str = "A metric of Kafka, as the JMX exporter names it.";
+pub(super) const HELP: &str = "A metric of Kafka, as the JMX exporter names it.";
 
 /// The exporter's labels for the percentiles of Kafka's histograms.
 const QUANTILES: [(&str, f64); 6] = [
@@ -139,6 +139,8 @@ struct PartitionRow<'a> {
     led: PartitionCounts,
     size_bytes: u64,
     log: Option<&'a LogSample>,
+    /// Whether the bucket can have records before the start of `log`.
+    starts_in_bucket: bool,
 }
 
 fn partition_rows<'a>(view: &View<'a>) -> Vec<PartitionRow<'a>> {
@@ -146,13 +148,20 @@ fn partition_rows<'a>(view: &View<'a>) -> Vec<PartitionRow<'a>> {
     let logs: HashMap<_, _> = view.collector.logs().map(|log| (log.partition, log)).collect();
     let (mut rows, most) = (Vec::<PartitionRow<'a>>::new(), view.config.metrics.partitions_max);
     for topic in view.topics() {
+        // The bucket only backs up a compacted topic, whose whole log stays local.
+        let starts_in_bucket = view.is_tiered(topic) && !topic.config.cleanup_policy.compact;
         let states = (0..).map(PartitionIndex).zip(&topic.partitions);
         for (partition, state) in states.filter(|(_, state)| state.replicas.contains(&node)) {
             let log = logs.get(&TopicPartition { topic: topic.id, partition }).copied();
             if rows.len() < most {
                 let labels =
                     [label("topic", &topic.name), label("partition", partition.0)].concat();
-                rows.push(PartitionRow { labels, log, ..PartitionRow::default() });
+                rows.push(PartitionRow {
+                    labels,
+                    log,
+                    starts_in_bucket,
+                    ..PartitionRow::default()
+                });
             } else if rows.len() == most {
                 let labels = [label("topic", OTHER), label("partition", OTHER)].concat();
                 rows.push(PartitionRow { labels, ..PartitionRow::default() });
@@ -173,7 +182,10 @@ fn partitions(page: &mut Page, view: &View<'_>) {
         page.each(name, HELP, rows.iter().map(|row| (row.labels.clone(), number(row))));
     };
     add("kafka_log_log_size", |it| it.size_bytes.value());
-    add("kafka_log_log_logstartoffset", |it| it.log?.start.0.value());
+    // In Kafka this is the earliest readable offset, and a sample has only the first local one.
+    add("kafka_log_log_logstartoffset", |it| {
+        it.log.filter(|_| !it.starts_in_bucket)?.start.0.value()
+    });
     add("kafka_log_log_logendoffset", |it| it.log?.end.0.value());
     add("kafka_cluster_partition_underreplicated", |it| it.led.under_replicated.value());
     add("kafka_cluster_partition_underminisr", |it| it.led.under_min_isr.value());

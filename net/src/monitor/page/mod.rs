@@ -5,6 +5,7 @@ mod deliveries;
 mod groups;
 mod jmx;
 mod node;
+mod tiers;
 mod traffic;
 mod writer;
 
@@ -27,6 +28,7 @@ pub(super) fn respond(view: &View<'_>) -> Response {
     node::transactions(&mut page, view.collector);
     deliveries::add(&mut page, view.collector);
     node::mirrors(&mut page, view.collector);
+    tiers::add(&mut page, view);
     node::disks(&mut page, view.collector);
     clients::add(&mut page, view.collector.pushed());
     traffic::topics(&mut page, &topics);
@@ -35,6 +37,7 @@ pub(super) fn respond(view: &View<'_>) -> Response {
     groups::add(&mut page, view);
     if view.config.metrics.jmx_names {
         jmx::add(&mut page, view, &census, &topics);
+        tiers::add_jmx_names(&mut page, view);
     }
     Response::ok(writer::CONTENT_TYPE, page.into_text())
 }

@@ -25,6 +25,7 @@ pub(super) struct Source {
     topic: Arc<str>,
     partitions: i32,
     level: IsolationLevel,
+    is_tiered: bool,
 }
 
 impl Source {
@@ -36,7 +37,8 @@ impl Source {
             Some(false) | None => IsolationLevel::ReadCommitted,
         };
         let partitions = topic.partitions.len().try_into().unwrap_or(i32::MAX);
-        Ok(Self { topic: topic.name.clone(), partitions, level })
+        let is_tiered = viewer.image().is_tiered(topic);
+        Ok(Self { topic: topic.name.clone(), partitions, level, is_tiered })
     }
 
     fn check_partition(&self, index: i32) -> Result<i32> {

@@ -2,7 +2,10 @@
 //!
 //! It holds one fetch response and one decompressed batch at a time.
 
-use std::time::Instant;
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 use serde_json::{Value, json};
 
@@ -20,6 +23,12 @@ use crate::{
     },
     monitor::console::refusal::{Refusal, Result, explain},
 };
+
+/// How long a scan waits for records that the leader has to download from the bucket.
+const DOWNLOAD_WAIT: Duration = Duration::from_secs(1);
+
+/// The pause between its fetches meanwhile.
+const DOWNLOAD_PAUSE: Duration = Duration::from_millis(20);
 
 /// The offsets of a partition that are still to be read. `to` is not among them.
 struct Range {
@@ -117,6 +126,7 @@ impl Scan {
         let is_search = !matches!(self.filter, Filter::All);
         let max_bytes = if is_search { CONSOLE_FETCH_BYTES } else { CONSOLE_FETCH_BYTES / 8 };
         let partition = (&self.source.topic, range.partition);
+        let wait_until = Instant::now() + DOWNLOAD_WAIT;
         while range.from < range.to {
             let before = range.from;
             match admin.fetch_once(partition, range.from, max_bytes, self.source.level)? {
@@ -131,7 +141,15 @@ impl Scan {
                 }
             }
             if range.from == before {
-                let text = "the leader returned no records; a fetch quota may be exceeded";
+                // The first fetch of records in the bucket only starts their download.
+                if self.source.is_tiered && Instant::now() < wait_until {
+                    thread::sleep(DOWNLOAD_PAUSE);
+                    continue;
+                }
+                let cause =
+                    if self.source.is_tiered { "the bucket may be slow or down, or " } else { "" };
+                let text =
+                    format!("the leader returned no records; {cause}a fetch quota may be exceeded");
                 return Err(ClientError::new(Kind::TimedOut, text));
             }
             if !found.has_room() {

@@ -52,6 +52,17 @@ function health(row) {
   return row.reassigning > 0 ? `${number(row.reassigning)}reassigning` : span("good", "in sync");
 }
 
+/**
+ * The bytes of a tiered topic in the bucket. A node knows only those of the partitions it leads.
+ * @type {(topic: any) => import("./dom.js").Child}
+ */
+function remoteSize({ remote, partitions }) {
+  if (remote === null) return null;
+  if (remote.partitions === 0) return NONE;
+  const part = `${count(remote.partitions)} of ${count(partitions)} partitions: `;
+  return [remote.partitions < partitions ? span("soft", part) : null, bytes(remote.sizeBytes)];
+}
+
 /** @type {(topics: Page) => void} */
 export function drawTopics(topics) {
   const leaders = (topic) => {
@@ -59,15 +70,20 @@ export function drawTopics(topics) {
     const parts = topic.leaders.map(([node, n]) => [colour(node), n / topic.partitions]);
     return bar("", title.join(", "), parts);
   };
+  const isTiered = topics.rows.some((it) => it.remote);
+  const size = isTiered ? "Local size" : "Size";
+  const remote = isTiered ? [["Remote size", remoteSize]] : [];
   const ofCluster = [
     ["Records/s", (it) => count(it.cluster.recordsIn)],
     ["Produced", (it) => rate(it.cluster.bytesIn)],
-    ["Size", (it) => bytes(it.cluster.sizeBytes)],
+    [size, (it) => bytes(it.cluster.sizeBytes)],
+    ...remote,
     ["Fetched here", (it) => rate(it.bytesOut)],
   ];
   const ofNode = [
     ["Produced here", (it) => rate(it.bytesIn)],
-    ["Size here", (it) => bytes(it.sizeBytes)],
+    [`${size} here`, (it) => bytes(it.sizeBytes)],
+    ...remote,
     ["Fetched here", (it) => rate(it.bytesOut)],
   ];
   table("topics", [
@@ -84,6 +100,7 @@ export function drawTopics(topics) {
 
 /** @type {(partitions: Page) => void} */
 export function drawPartitions(partitions) {
+  const isTiered = partitions.rows.some((it) => it.remote);
   table("partitions", [
     ["Partition", (it) => String(it.index), "left"],
     ["State", health, "left"],
@@ -92,7 +109,10 @@ export function drawPartitions(partitions) {
     ["ISR", (it) => it.isr.map((node) => chip(node)), "left"],
     ["Leader epoch", (it) => count(it.epoch)],
     ["End offset", (it) => count(it.endOffset)],
-    ["Size", (it) => bytes(it.sizeBytes)],
+    [isTiered ? "Local size" : "Size", (it) => bytes(it.sizeBytes)],
+    ...(isTiered ? [["Remote size", (it) => bytes(it.remote.sizeBytes)]] : []),
   ], partitions.rows);
-  pager("partitions", partitions, partitions.total === 0 ? "There is no such topic." : "");
+  const hasGap = partitions.rows.some((it) => it.remote?.sizeBytes === null);
+  const note = hasGap ? "Only a partition's leader knows its remote size, from the bucket." : "";
+  pager("partitions", partitions, partitions.total === 0 ? "There is no such topic." : note);
 }
