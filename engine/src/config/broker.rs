@@ -183,7 +183,6 @@ impl BrokerConfig {
         let mut settings = given.settings.clone();
         dynamic_layer::put_over(&mut settings, &dynamic)?;
         let (texts, reader) = (texts_of(&settings), Reader(&settings));
-        let dedupe_bytes = reader.integer("log.cleaner.dedupe.buffer.size");
         let is = |name, value| reader.text(name).as_deref() == Some(value);
         Ok(Self {
             node_id: node_id(&reader)?,
@@ -199,7 +198,7 @@ impl BrokerConfig {
             delete_topic_enable: reader.boolean("delete.topic.enable"),
             log_cleaner_enable: reader.boolean("log.cleaner.enable"),
             log_cleaner_backoff_ms: reader.number("log.cleaner.backoff.ms"),
-            log_cleaner_dedupe_buffer_size: u64::try_from(dedupe_bytes).unwrap_or(0),
+            log_cleaner_dedupe_buffer_size: dedupe_bytes(&reader),
             log_cleaner_io_buffer_load_factor: reader.double("log.cleaner.io.buffer.load.factor"),
             log_cleaner_io_max_bytes_per_second: reader
                 .double("log.cleaner.io.max.bytes.per.second"),
@@ -387,6 +386,10 @@ impl TopicConfig {
         }
         Self::from_texts(broker.given_texts(), overrides)
     }
+}
+
+fn dedupe_bytes(reader: &Reader<'_>) -> u64 {
+    reader.integer("log.cleaner.dedupe.buffer.size").try_into().unwrap_or(0)
 }
 
 fn node_id(reader: &Reader<'_>) -> Result<Option<NodeId>, ConfigError> {

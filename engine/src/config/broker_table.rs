@@ -1,34 +1,45 @@
-//! The broker settings that Millrace acts on, and its own, which start with `millrace.`.
+//! The broker settings of Kafka that Millrace acts on.
 //!
-//! Kafka's other broker settings, known but not acted on, are in `accepted_table`.
+//! Millrace's own settings are in `own_table`, and those without an effect in `accepted_table`.
 
 use super::{
-    definition::{Definition, Rule, Usage, ValueType::Int, ValueType::Long, ValueType::Short},
+    definition::{Definition, Rule, ValueType::Int, ValueType::Long, ValueType::Short},
+    own_table::{OWN, row},
     topic_table::{
         CLEANUP_POLICIES, COMPRESSION_TYPES, DECOMPRESSED_MAX, SEGMENT_BYTES_MIN, TIMESTAMP_TYPES,
     },
 };
-use crate::limits;
 
 const MAX: i64 = i64::MAX;
 const INT_MAX: i64 = i32::MAX as i64;
 const INT_MIN: i64 = i32::MIN as i64;
 
-const SHARDS_MAX: i64 = 256;
-const _: () = assert!(limits::SHARDS_MAX == 256);
+/// Broker settings that are acted on, sorted by name.
+pub static BROKER_DEFINITIONS: &[Definition] = &merged();
 
-const fn row(
-    name: &'static str,
-    rule: Rule,
-    default: Option<&'static str>,
-    doc: &'static str,
-) -> Definition {
-    Definition { name, rule, default, synonyms: &[], usage: Usage::Honoured, doc }
+/// Both tables in the order of their names.
+const fn merged() -> [Definition; KAFKA.len() + OWN.len()] {
+    let (mut all, mut kafka, mut own) = ([KAFKA[0]; KAFKA.len() + OWN.len()], 0, 0);
+    while kafka + own < KAFKA.len() + OWN.len() {
+        let is_own_next = own < OWN.len()
+            && (kafka == KAFKA.len()
+                || precedes(OWN[own].name.as_bytes(), KAFKA[kafka].name.as_bytes()));
+        all[kafka + own] = if is_own_next { OWN[own] } else { KAFKA[kafka] };
+        (kafka, own) = if is_own_next { (kafka, own + 1) } else { (kafka + 1, own) };
+    }
+    all
 }
 
-/// Broker settings that are acted on, sorted by name.
+const fn precedes(one: &[u8], other: &[u8]) -> bool {
+    match (one, other) {
+        ([first, one @ ..], [second, other @ ..]) if *first == *second => precedes(one, other),
+        ([first, ..], [second, ..]) => *first < *second,
+        _ => !other.is_empty(),
+    }
+}
+
 #[rustfmt::skip] // a table: name, rule and default on one line, the description below
-pub static BROKER_DEFINITIONS: &[Definition] = &[
+const KAFKA: &[Definition] = &[
     row("advertised.listeners", Rule::List, None,
         "The addresses that clients are told to connect to, one per listener. By default the \
          bound address is advertised, or the machine's host name for a listener without a host. \
@@ -293,172 +304,6 @@ pub static BROKER_DEFINITIONS: &[Definition] = &[
         "The default for the topic setting `max.message.bytes`. A batch larger than half of \
          `millrace.buffer.bytes` is always rejected, and the broker warns at startup if this \
          value is above that."),
-    row("millrace.authentication.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("10000"),
-        "The time in which a new connection must complete TLS and SASL."),
-    row("millrace.ballast.bytes", Rule::Integer(Long, 0, MAX), Some("0"),
-        "The size of a file named `ballast` in each data directory. Delete the file to free space \
-         on a full disk. The broker recreates it at startup if twice its size is free."),
-    row("millrace.broker.silence.max.ms", Rule::Integer(Long, 500, 3_600_000), Some("2500"),
-        "The controller fences a broker that answers no heartbeat for this long. A broker whose \
-         process has ended is fenced at once, and one whose host acknowledges no packets after \
-         30 % of this time."),
-    row("millrace.buffer.bytes", Rule::Integer(Long, 4 << 20, 1 << 40), Some("268435456"),
-        "The memory of each shard for receive, append, tail-cache and disk-read buffers, in \
-         bytes. A batch may take at most half of it. If this is not set, a cgroup memory limit \
-         reduces it to an eighth of the limit per shard, at least 16 MiB; the buffers then still \
-         grow to the default for a large batch."),
-    row("millrace.cache.bytes", Rule::Integer(Long, -1, MAX), Some("-1"),
-        "The most memory in which the broker caches records for consumers that are behind, in \
-         bytes. The cache never takes more than half of the memory that is free on the host and in \
-         the cgroup, and shrinks when others need it. -1 sets no other limit, and 0 turns it off."),
-    row("millrace.check.records", Rule::Boolean, Some("true"),
-        "Validate every record of every produced batch, as Apache Kafka does, and refuse a batch \
-         that a standard consumer cannot read. With false, the broker saves the CPU time for \
-         decompression, but a faulty producer can store a batch that stops every consumer."),
-    row("millrace.cluster.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
-        "Whether new log directories become those of a cluster member. With `auto` they do if the \
-         settings name a quorum that Kafka would start. `true` also converts the directories of a \
-         single node, which cannot be undone."),
-    row("millrace.config.strict", Rule::Boolean, Some("false"),
-        "Whether a setting that is unknown or has no effect stops the startup. By default it \
-         causes a warning."),
-    row("millrace.console.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
-        "Whether `millrace.metrics.listener` serves the read-only web console. With `auto` it \
-         does if it is bound to a loopback address, and only to requests for `localhost` or an IP \
-         address. With `true` it always does. With an authorizer, every view needs a login. \
-         Without one, some views do if a listener authenticates its clients."),
-    row("millrace.console.records.enable", Rule::Boolean, Some("false"),
-        "Whether the web console shows and searches records. With an authorizer, a user needs \
-         Read on the topic. If no listener authenticates its clients, anyone who can open the \
-         console can read every topic. `millrace dev-cluster` turns it on."),
-    row("millrace.cpu.list", Rule::Text, None,
-        "The CPUs that the broker runs on, such as `2-5,8`. Give each broker on a host its own. \
-         By default the broker uses every CPU that the process may use."),
-    row("millrace.decommissioned.brokers", Rule::NodeIds, Some(""),
-        "The brokers that get no new partitions, and are unregistered once they are empty and \
-         have stopped. `millrace cluster decommission` sets it. It cannot be set in a file."),
-    row("millrace.drained.brokers", Rule::NodeIds, Some(""),
-        "The brokers that lead only partitions without another in-sync replica. `millrace \
-         cluster drain` sets it. It cannot be set in a file."),
-    row("millrace.executor", Rule::OneOf(&["native", "glommio"]), Some("native"),
-        "The executor that runs each shard's tasks. `native` is Millrace's own, and `glommio` is \
-         that of the glommio crate. glommio needs io_uring, and 512 KiB of locked memory \
-         (`ulimit -l`)."),
-    row("millrace.forgotten.directory.ids", Rule::List, Some(""),
-        "The ids of data directories that are permanently lost. Partitions that are in no \
-         remaining directory are recreated empty, and their records are lost."),
-    row("millrace.io.backend", Rule::OneOf(&["auto", "io_uring", "epoll"]), Some("auto"),
-        "The kernel interface for sockets and files. `auto` uses io_uring, and falls back to epoll \
-         with a warning if io_uring is unavailable, as in a default Docker container. With \
-         `io_uring`, the startup fails instead. Durability is the same on both."),
-    row("millrace.journal.bytes", Rule::Integer(Long, 0, 1 << 30), Some("33554432"),
-        "The size of a journal, which collects the small writes of all partitions of one shard in \
-         one data directory. A busy shard creates one for topics with `flush.messages=1`, and one \
-         for the others. A value below 65536 turns journals off."),
-    row("millrace.journal.min.appends.per.second", Rule::Integer(Long, 1, MAX), Some("500"),
-        "A shard creates a journal after so many batches were appended within one second, and \
-         keeps it until the broker stops."),
-    row("millrace.listeners.mode", Rule::OneOf(&["single", "per-core"]), Some("single"),
-        "How clients see the shards. With `single`, they are one broker. With `per-core`, each of \
-         up to 8 shards is a broker, so clients connect directly to the shard that owns a \
-         partition. Each further broker adds 1 to the ports of `listeners` and \
-         `advertised.listeners`, and 1000000 to `node.id`."),
-    row("millrace.logging.format", Rule::OneOf(&["text", "json"]), Some("text"),
-        "The format of the log on standard error. `text` writes a timestamp, a level and the \
-         message. `json` writes one object per line, with `timestamp`, `level` and `message`."),
-    row("millrace.metrics.jmx.names", Rule::Boolean, Some("false"),
-        "Whether `/metrics` also has the names that the Prometheus JMX exporter gives Kafka's \
-         metrics, for existing dashboards and alerts."),
-    row("millrace.metrics.lag.interval.ms", Rule::Integer(Int, 0, INT_MAX), Some("5000"),
-        "The shortest time between two measurements of consumer lag for the metrics and the \
-         console. 0 turns them off."),
-    row("millrace.metrics.listener", Rule::Text, None,
-        "The `HOST:PORT` that serves Prometheus metrics at `/metrics`, the health checks `/livez` \
-         and `/readyz`, and the web console, over HTTP. An empty host binds all interfaces. \
-         By default none of them is served."),
-    row("millrace.metrics.max.client.series", Rule::Integer(Int, 0, 1_000_000), Some("10000"),
-        "The most series of clients' own metrics on this node. Further ones are dropped."),
-    row("millrace.metrics.max.groups", Rule::Integer(Int, 0, 100_000), Some("1000"),
-        "The most pairs of a group and a topic that have their own lag series on this node. Those \
-         with the least lag are added up as `(other)`."),
-    row("millrace.metrics.max.partitions", Rule::Integer(Int, 0, 100_000), Some("1000"),
-        "The most partitions that have their own series with `millrace.metrics.jmx.names`. The \
-         rest are added up as `(other)`."),
-    row("millrace.metrics.max.topics", Rule::Integer(Int, 0, 100_000), Some("1000"),
-        "The most topics that have their own series. The rest are added up as `(other)`."),
-    row("millrace.metrics.ssl.enable", Rule::Boolean, Some("false"),
-        "Whether `millrace.metrics.listener` uses HTTPS. Its own `ssl.*` settings have the \
-         prefix `listener.name.metrics.`."),
-    row("millrace.peer.allow.plaintext", Rule::Boolean, Some("false"),
-        "Whether a secured peer listener also works with nodes that do not authenticate. Use it \
-         only while a running cluster moves to TLS or SCRAM."),
-    row("millrace.peer.listener", Rule::Text, None,
-        "The `HOST:PORT` on which other nodes reach this one. By default it is the controller \
-         listener, or a free port on a node without one."),
-    row("millrace.peer.principals", Rule::Text, None,
-        "The user names of the nodes, separated by semicolons. Each is `ID:NAME`, or a name in \
-         which `{id}` stands for any node ID. By default, the nodes in `controller.quorum.voters` \
-         may be `node-ID` or `CN=node-ID`. If a node has another name, it accepts every user with \
-         ClusterAction as a node, as Kafka does."),
-    row("millrace.quorum.snapshot.entries", Rule::Integer(Int, 1, 100_000), Some("1000"),
-        "A cluster member replaces its metadata log with a snapshot after this many entries."),
-    row("millrace.removed.voters", Rule::NodeIds, Some(""),
-        "The nodes that have the controller role but do not vote. `millrace cluster \
-         remove-voter` sets it. It cannot be set in a file."),
-    row("millrace.replica.blocking.max.ms", Rule::Integer(Long, 200, MAX), Some("2500"),
-        "A follower that holds back the high watermark for this long leaves the ISR, if \
-         `min.insync.replicas` others remain. A node whose disk, shard or metadata stands still \
-         for this long, and for at least 2 s, is fenced."),
-    row("millrace.replica.catch.up.bytes.per.second",
-        Rule::Integer(Long, 65_536, MAX), Some("268435456"),
-        "The rate at which this broker reads older records for each follower that is not in sync."),
-    row("millrace.scrub.bytes.per.second", Rule::Integer(Long, 0, MAX), Some("8388608"),
-        "The rate at which all shards together read sealed segments to detect corruption. 0 \
-         disables scrubbing."),
-    row("millrace.scrub.interval.ms", Rule::Integer(Long, 1, MAX), Some("86400000"),
-        "The time between two scrubs of all logs. The first starts within ten minutes of startup."),
-    row("millrace.shards", Rule::Integer(Int, 0, SHARDS_MAX), Some("0"),
-        "The number of shards. Each is a thread, pinned to its own CPU unless a cgroup CPU quota \
-         applies. 0 means one per CPU, or the quota rounded up if that is less. With per-core \
-         listeners, a quota does not lower the number of listeners."),
-    row("millrace.shards.share.cpus", Rule::Boolean, Some("false"),
-        "Allows more shards than CPUs, in which case none is pinned. This is meant for tests."),
-    row("millrace.spin.us", Rule::Integer(Int, 0, 1_000_000), Some("20"),
-        "The longest time that an idle pinned shard busy-polls before it sleeps, in microseconds. \
-         It polls only while that tends to find work. 0 disables polling. The epoll backend \
-         never polls."),
-    row("millrace.ssl.reload.interval.ms", Rule::Integer(Int, 10, INT_MAX), Some("5000"),
-        "How often key stores and trust stores are checked for new contents."),
-    row("millrace.tier.access.key.id", Rule::Password, None,
-        "The ID of the access key for the bucket."),
-    row("millrace.tier.credentials", Rule::OneOf(&["static", "instance"]), Some("static"),
-        "`static` uses the two key settings. `instance` uses the `AWS_*` variables, or else the \
-         role of the pod, task or instance, for which it asks the cloud's metadata service."),
-    row("millrace.tier.endpoint", Rule::Text, None,
-        "The URL of an S3-compatible store. The default is Amazon S3 in `millrace.tier.region`."),
-    row("millrace.tier.read.bytes", Rule::Integer(Long, 1 << 20, 1 << 40), Some("67108864"),
-        "The memory of each shard for records that are read from the bucket."),
-    row("millrace.tier.region", Rule::Text, Some("us-east-1"), "The region of the bucket."),
-    row("millrace.tier.restore", Rule::Text, None,
-        "The restore that is in progress. `millrace tier restore` sets it for the whole cluster."),
-    row("millrace.tier.secret.access.key", Rule::Password, None,
-        "The secret of the access key for the bucket."),
-    row("millrace.tier.ssl.truststore.location", Rule::Text, None,
-        "A PEM file with the authorities of an `https` endpoint, in place of the system's."),
-    row("millrace.tier.upload.ms", Rule::Integer(Long, -1, MAX), Some("300000"),
-        "How long the records of an active segment wait for their upload. It bounds what a restore \
-         loses. -1 uploads only rolled segments."),
-    row("millrace.tier.url", Rule::Text, None,
-        "The bucket of tiered storage, as `s3://BUCKET/FOLDER`, or a directory that all nodes \
-         share, as `file:///PATH`."),
-    row("millrace.transaction.max.ids", Rule::Integer(Int, 1, INT_MAX), Some("100000"),
-        "The most transactional IDs in one partition of `__transaction_state`. Beyond it, \
-         InitProducerId for a new ID gets POLICY_VIOLATION."),
-    row("millrace.transaction.max.open", Rule::Integer(Int, 1, INT_MAX), Some("2000"),
-        "The most open transactions in one partition of `__transaction_state`. Beyond it, a new \
-         transaction gets CONCURRENT_TRANSACTIONS, which producers retry."),
-    row("millrace.transaction.max.partitions", Rule::Integer(Int, 1, INT_MAX), Some("10000"),
-        "The most partitions in one transaction. Beyond it, the producer gets POLICY_VIOLATION."),
     row("min.insync.replicas", Rule::Integer(Int, 1, INT_MAX), Some("1"),
         "The default for the topic setting of the same name."),
     row("node.id", Rule::Integer(Int, 0, INT_MAX), None,

@@ -40,6 +40,7 @@ mod member;
 mod metrics;
 mod nearest;
 mod node_states;
+mod own_table;
 mod peer_protocol;
 mod properties;
 mod providers;

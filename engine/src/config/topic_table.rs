@@ -301,8 +301,8 @@ pub static TOPIC_DEFINITIONS: &[Definition] = &[
         "false",
         &[],
         YES,
-        "Whether the topic uses the bucket of `millrace.tier.url`. A compacted topic stays whole on \
-         disk, and the bucket has a backup of it.",
+        "Whether the topic uses the bucket of `millrace.tier.url`. A compacted topic stays whole \
+         on disk, and the bucket has a backup of it.",
     ),
     row(
         "retention.bytes",

@@ -64,6 +64,9 @@ pub(crate) const TIER_LATE_SWEEP_INTERVALS: u32 = 600;
 /// The check intervals after which the folder of a deleted topic is emptied a second time.
 pub(crate) const TIER_SECOND_DELETION_INTERVALS: u32 = 86_400;
 
+/// The check intervals after which a broker looks whether the janitor has done its work.
+pub(crate) const TIER_DEPUTY_INTERVALS: u32 = 30;
+
 /// The races of conditional writes that a cluster runs before it first uses a bucket.
 pub(crate) const TIER_STARTUP_RACES: u32 = 3;
 

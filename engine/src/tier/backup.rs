@@ -141,7 +141,13 @@ impl Root {
     /// creates the object, so one that has been replaced or has the wrong bucket stays out.
     pub(crate) async fn write(&self, image: &Image, records: &[u8], now_ms: i64) -> Result<()> {
         let is_new = image.root_tier().is_some_and(|root| root.ready == 0);
-        let is_later = |bytes| version_of(bytes, self.id).is_some_and(|it| it.0 >= image.version());
+        // A restart with other defaults changes the records, but not the version.
+        let is_later = |bytes| {
+            version_of(bytes, self.id).is_some_and(|(version, rest)| {
+                version > image.version()
+                    || version == image.version() && rest.rest().ends_with(records)
+            })
+        };
         let condition = match &self.find().await? {
             Some((bytes, _)) if is_later(bytes) => return Ok(()),
             Some((_, version)) => Condition::Unchanged(version.clone()),

@@ -32,6 +32,11 @@ struct Trial<'a> {
     key: String,
 }
 
+/// Whether a folder is that of a check, and not that of a topic.
+pub(super) fn is_own_folder(name: &str) -> bool {
+    name.strip_prefix("check-").is_some_and(|random| random.len() == 16)
+}
+
 fn require(holds: bool, fault: &str) -> Result<()> {
     let refusal =
         || Error::new(Kind::Invalid, format!("this store is not safe to use: it {fault}"));

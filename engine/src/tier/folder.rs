@@ -152,6 +152,11 @@ impl Folder {
     }
 
     pub(crate) async fn index(&self, range: &Range) -> Result<Index> {
+        if range.is_lost() {
+            let (path, base, last) = (&self.path, range.base, range.end.plus(-1));
+            let text = format!("the offsets {base} to {last} of {path} were never uploaded");
+            return Err(Error::new(Kind::Corrupt, text));
+        }
         let bytes = self.get(range.index_name(), range.index_bytes as usize).await?;
         Index::decode(&bytes, range).ok_or_else(|| corrupt(&self.key(range.index_name())))
     }

@@ -48,6 +48,11 @@ impl Range {
         (self.index_bytes as usize / BLOCK_ENTRY_BYTES).saturating_sub(1).max(1)
     }
 
+    /// Whether its offsets were deleted before anyone had uploaded them.
+    pub(super) fn is_lost(&self) -> bool {
+        self.index_bytes == 0
+    }
+
     pub(crate) fn index_name(&self) -> Name {
         self.id.object(ObjectKind::Index, self.revision)
     }
@@ -193,6 +198,12 @@ impl Manifest {
         self.ranges.pop_if(|last| last.id == range.id);
         self.ranges.push(range);
         self.end_with(range);
+    }
+
+    /// Adds a range without objects up to `end`, so that uploads can continue after lost offsets.
+    pub(crate) fn skip_lost(&mut self, id: RangeId, end: Offset, now_ms: i64) {
+        self.append(Range { end, uploaded_ms: now_ms, ..Range::empty(id, self.end) });
+        self.state = None;
     }
 
     /// Replaces all ranges by a new copy of a compacted log that starts at `start`.

@@ -66,6 +66,7 @@ pub async fn verify(
         let known: Vec<_> = live.chain([&backup.root()]).map(Tier::folder).collect();
         folders.retain(|name| !known.contains(name));
     }
+    folders.retain(|name| !super::check::is_own_folder(name));
     found.unknown_folders = with_objects(&**bucket, folders).await?;
     found.deleted_folders = with_objects(&**bucket, found.deleted_folders).await?;
     Ok(found)

@@ -129,11 +129,10 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
     let setup =
         member::prepare(&config, &security, &health[0], &sockets, options.shards, &published)?;
     let watch = running.monitor.metadata();
-    let (meta, image, member) = match setup {
+    let ((meta, image), member) = match setup {
         None => {
             let publish = publisher(route.clone(), published.clone(), watch.clone());
-            let (meta, image) = writer::start(config.clone(), &health[0], publish)?;
-            (meta, image, None)
+            (writer::start(config.clone(), &health[0], publish)?, None)
         }
         Some(setup) => {
             let (status, address) = (setup.options.status.clone(), setup.options.address.clone());
@@ -146,7 +145,7 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
                 running.monitor.set_ready();
                 return Ok(running);
             }
-            (control.meta_handle(), image, Some((control.link(), status)))
+            ((control.meta_handle(), image), Some((control.link(), status)))
         }
     };
     watch.begin(image.clone());
@@ -200,11 +199,11 @@ fn warn_about_ignored_metadata(image: &Image) {
     for line in image.config().dynamic_warnings() {
         millrace_engine::notice!("millrace: {line}");
     }
-    let tiered = image.topics().find(|it| image.is_tiered(it) && image.config().tier().is_none());
-    if let Some(topic) = tiered {
+    let tiered = image.topics().filter(|it| image.is_tiered(it) && image.config().tier().is_none());
+    if let Some(topic) = tiered.min_by_key(|it| it.name.starts_with("__")) {
         millrace_engine::notice!(
-            error: "millrace: {} is tiered, but millrace.tier.url is not set; this broker uploads \
-                    and deletes nothing, and cannot serve the records in the bucket",
+            error: "millrace: {} is tiered, but millrace.tier.url is not set; while this broker \
+                    leads, it uploads nothing and cannot serve the records in the bucket",
             topic.name
         );
     }

@@ -109,7 +109,9 @@ impl HttpService for Client {
             None => {
                 let opened = tokio::time::timeout(BUCKET_CONNECT_TIMEOUT, self.open(&uri)).await;
                 let opened = opened.unwrap_or_else(|_| Err("the connection has timed out".into()));
-                opened.map_err(|error| HttpError::new_boxed(HttpErrorKind::Connect, error))?
+                let named = |error| format!("cannot connect to {origin}: {error}").into();
+                opened
+                    .map_err(|error| HttpError::new_boxed(HttpErrorKind::Connect, named(error)))?
             }
         };
         if let Ok(host) = HeaderValue::from_str(authority) {

@@ -40,8 +40,22 @@ pub(super) struct S3 {
     secrets: Vec<String>,
 }
 
+/// The library panics at its first request if it cannot parse the address.
+fn check_address(config: &TierConfig, bucket: &str) -> Result<(), String> {
+    let (address, settings) = match &config.endpoint {
+        Some(endpoint) => (format!("{endpoint}/{bucket}"), "millrace.tier.endpoint"),
+        None => (
+            format!("https://{bucket}.s3.{}.amazonaws.com", config.region),
+            "millrace.tier.url and millrace.tier.region",
+        ),
+    };
+    let is_valid = url::Url::parse(&address).is_ok() && address.parse::<hyper::Uri>().is_ok();
+    is_valid.then_some(()).ok_or_else(|| format!("{address} is not a URL; check {settings}"))
+}
+
 impl S3 {
     pub(super) fn new(config: &TierConfig, bucket: &str, prefix: &str) -> Result<Self, String> {
+        check_address(config, bucket)?;
         let mut builder = match &config.keys {
             Some((id, secret)) => {
                 AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret)
@@ -85,7 +99,7 @@ impl S3 {
                 BucketError::Conflict
             }
             _ if text.contains("416 Range Not Satisfiable") => BucketError::WrongSize,
-            _ => BucketError::Failed(summary(&text, &self.secrets)),
+            _ => BucketError::Failed(summary(&text, &self.secrets) + advice(&text)),
         }
     }
 
@@ -200,6 +214,22 @@ fn summary(error: &str, secrets: &[String]) -> String {
     escape_controls(&line.chars().take(BUCKET_ERROR_CHARS_MAX).collect::<String>()).into_owned()
 }
 
+fn advice(error: &str) -> &'static str {
+    let known = [
+        ("InvalidAccessKeyId", "; check millrace.tier.access.key.id"),
+        (
+            "SignatureDoesNotMatch",
+            "; check millrace.tier.secret.access.key and its config provider",
+        ),
+        ("AuthorizationHeaderMalformed", "; check millrace.tier.region"),
+        ("NoSuchBucket", "; create the bucket, or check millrace.tier.url"),
+        ("invalid list response", "; check that millrace.tier.endpoint does not name the bucket"),
+        ("UnknownIssuer", "; put its authority into millrace.tier.ssl.truststore.location"),
+        ("InvalidContentType", "; the endpoint may need http:// in place of https://"),
+    ];
+    known.into_iter().find(|(sign, _)| error.contains(sign)).map_or("", |(_, advice)| advice)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -207,9 +237,10 @@ mod tests {
     #[test]
     fn an_error_keeps_its_code_and_no_credential() {
         let secrets = ["SECRET".to_owned(), "KEYID".to_owned()];
-        let refused = "Error performing GET http://h/b/k in 1ms - Server returned non-2xx status code: \
-            403 Forbidden: <?xml?><Error><Code>SignatureDoesNotMatch</Code><AWSAccessKeyId>KEYID\
-            </AWSAccessKeyId><CanonicalRequest>x-amz-security-token:TOKEN</CanonicalRequest></Error>";
+        let refused = "Error performing GET http://h/b/k in 1ms - Server returned non-2xx \
+            status code: 403 Forbidden: <?xml?><Error><Code>SignatureDoesNotMatch</Code>\
+            <AWSAccessKeyId>KEYID</AWSAccessKeyId>\
+            <CanonicalRequest>x-amz-security-token:TOKEN</CanonicalRequest></Error>";
         assert_eq!(summary(refused, &secrets), "403 Forbidden: SignatureDoesNotMatch");
         assert_eq!(
             summary("no KEYID\u{1b}", &secrets),

@@ -17,13 +17,18 @@ pub struct Check {
     #[command(flatten)]
     bucket: BucketSettings,
     /// The number of races
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     races: u32,
 }
 
 impl Check {
     pub fn run(self) -> Outcome {
         let opened = self.bucket.open()?;
+        // Some stores create a missing bucket at its first write, which would hide a wrong name.
+        if opened.url.starts_with("s3://") {
+            opened.wait(tier::backups(&opened.bucket))?;
+        }
         opened.wait(tier::check(&*opened.bucket, self.races, RandomState::new().hash_one(0)))?;
         let mut output = Output::new();
         output.escaped_line(&format!(

@@ -43,7 +43,8 @@ pub struct Restore {
     /// The ID of the backup, if several clusters have used the bucket
     #[arg(long, value_name = "ID")]
     from: Option<String>,
-    /// Leave a topic out, and its objects in the bucket; may be repeated
+    /// Give a topic up: its objects stay in the bucket, but no later restore can bring it back;
+    /// may be repeated
     #[arg(long, value_name = "TOPIC")]
     exclude: Vec<String>,
     /// Go on if the cluster has fewer brokers than a topic had replicas
@@ -61,7 +62,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    pub fn run(self) -> Outcome {
+    pub fn run(mut self) -> Outcome {
         if self.json && !self.yes && !self.dry_run {
             return Err(Failure::line(
                 "--json cannot ask for confirmation; add --yes or --dry-run",
@@ -73,6 +74,10 @@ impl Restore {
         if let Some(admin) = admin.as_mut().filter(|_| running.is_none()) {
             check_empty(admin)?;
         }
+        let excluded = running.iter().flat_map(|request| request.split(',').skip(1));
+        self.exclude.extend(excluded.map(str::to_owned));
+        self.exclude.sort();
+        self.exclude.dedup();
         let backup = self.choose(&opened, running.as_deref())?;
         let mut topics = opened.wait(tier::survey(&opened.bucket, &backup))?;
         topics.retain(|topic| !self.exclude.contains(&topic.name));
@@ -82,14 +87,25 @@ impl Restore {
         check_faults(&topics)?;
         if let Some(admin) = &mut admin {
             self.check_brokers(admin, &topics)?;
-            if !self.yes && running.is_none() {
-                confirm("Restore this, and lock the old cluster out of the bucket?")?;
+            let request = backup.request(&self.exclude);
+            if running.as_ref() != Some(&request) {
+                self.confirm()?;
+                let start = AlterOp::Set(TIER_RESTORE.to_owned(), request);
+                admin.alter_configs(&Resource::AllBrokers, &[start])?;
             }
-            let start = AlterOp::Set(TIER_RESTORE.to_owned(), backup.request(&self.exclude));
-            admin.alter_configs(&Resource::AllBrokers, &[start])?;
             self.wait(admin, &topics)?;
         }
         self.print_result(&backup, &topics)
+    }
+
+    fn confirm(&self) -> Outcome {
+        let loss = if self.exclude.is_empty() { "" } else { " lose the excluded topics for good," };
+        match self.yes {
+            true => Ok(()),
+            false => {
+                confirm(&format!("Restore this,{loss} and lock the old cluster out of the bucket?"))
+            }
+        }
     }
 
     /// The backup of `--from` or of the `running` restore, or else the only one that has topics.
@@ -99,6 +115,7 @@ impl Restore {
         for listed in opened.wait(tier::backups(&opened.bucket))? {
             listed.map_or_else(|error| faults.push(format!("; {error}")), |it| found.push(it));
         }
+        let ids: Vec<_> = found.iter().map(Backup::id).collect();
         found.retain(|it| wanted.map_or(it.topic_names().next().is_some(), |id| it.id() == id));
         let describe = |it: &Backup| {
             let topics = counted(it.topic_names().count(), "topic");
@@ -111,8 +128,12 @@ impl Restore {
         };
         let (url, faults) = (&opened.url, faults.concat());
         let problem = match (&found[..], wanted) {
-            ([], Some(id)) => format!("{url} has no backup {id}{faults}"),
-            ([], None) => format!("{url} has no backup with topics{faults}"),
+            ([], Some(id)) => {
+                format!("{url} has no backup {id}, but has [{}]{faults}", ids.join(", "))
+            }
+            ([], None) => {
+                format!("{url} has no backup with topics; check millrace.tier.url{faults}")
+            }
             ([_], _) if wanted.is_some() || faults.is_empty() => {
                 return self.checked(found.remove(0));
             }
@@ -177,8 +198,12 @@ impl Restore {
                 }
             }
             let partitions = counted(left.len(), "partition");
-            let text =
-                format!("the brokers have yet to restore {partitions}; their logs show any error");
+            let first =
+                left.first().map(|((topic, index), _)| format!(", such as {topic}-{index}"));
+            let text = format!(
+                "the brokers have yet to restore {partitions}{}; their logs show any error",
+                first.unwrap_or_default()
+            );
             if self
                 .administration
                 .timeout_ms()
@@ -233,8 +258,9 @@ fn request_of(admin: &mut Admin) -> Outcome<Option<String>> {
 fn check_empty(admin: &mut Admin) -> Outcome {
     admin.fresh_metadata(None)?.topics.keys().next().map_or(Ok(()), |topic| {
         Err(Failure::line(format!(
-            "a restore needs an empty cluster, but this one has the topic {topic:?}; keep clients \
-             away from it, because they create topics"
+            "a restore needs an empty cluster, but this one has the topic {topic:?}; if it is the \
+             wrong cluster, change --bootstrap-server; if an earlier restore has created the \
+             topic, that one goes on by itself; if a client has, stop it and delete the topic"
         )))
     })
 }
@@ -244,8 +270,8 @@ fn check_faults(topics: &[TopicSurvey]) -> Outcome {
         topics.iter().flat_map(|topic| topic.faults.iter().map(move |it| (&topic.name, it)));
     faults.next().map_or(Ok(()), |(topic, fault)| {
         Err(Failure::line(format!(
-            "{fault}; put it back, or restore the rest with --exclude {topic}; `millrace tier \
-             verify` lists all faults"
+            "{fault}; put it back, or give the topic up for good with --exclude {topic}; `millrace \
+             tier verify` lists all faults"
         )))
     })
 }
@@ -285,10 +311,10 @@ fn print_plan(backup: &Backup, topics: &[TopicSurvey]) -> Outcome {
     }
     table.print(&mut output)?;
     let lost = topics.iter().map(|topic| topic.lost_offsets).fold(0, u64::saturating_add);
-    output.line(&format!(
-        "Offsets that leaders or groups had seen and that were not uploaded: {lost}. Records that \
-         came after a partition's last upload are lost too, and the bucket cannot count them. A \
-         topic that is not tiered comes back empty."
-    ))?;
+    output.line(&format!("Offsets that are known to be lost: {lost}."))?;
+    output.line("Records after a partition's last upload are lost too, but cannot be counted.")?;
+    if topics.iter().any(|topic| !topic.is_tiered) {
+        output.line("A topic that is not tiered comes back empty.")?;
+    }
     output.flush()
 }

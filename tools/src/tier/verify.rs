@@ -32,7 +32,10 @@ impl Verify {
         let opened = self.bucket.open()?;
         let listed = opened.wait(tier::backups(&opened.bucket))?;
         if listed.is_empty() {
-            return Err(Failure::line(format!("{} has no metadata of any cluster", opened.url)));
+            return Err(Failure::line(format!(
+                "{} has no metadata of any cluster; check millrace.tier.url",
+                opened.url
+            )));
         }
         let backups: Vec<_> = listed.iter().flatten().cloned().collect();
         let mut found = opened.wait(tier::verify(&opened.bucket, &backups, self.checksums))?;

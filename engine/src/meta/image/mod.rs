@@ -7,7 +7,7 @@ pub(super) mod ignored_settings;
 mod records;
 mod replicated;
 pub(super) mod state;
-mod tiers;
+pub(super) mod tiers;
 
 use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Image, Topic};
 use crate::{
-    config::{NodeStates, TIER_RESTORE, TierSettings},
+    config::{NodeStates, TIER_RESTORE, TierSettings, TopicConfig},
     meta::records::{levels::TIER_LEVEL, record::Record},
     sorted::Sorted,
     types::{Tier, TierId, TierState, TopicId, TopicPartition},
@@ -94,8 +94,14 @@ impl Image {
                 node.is_none() && !overrides.is_empty()
             }
             Record::ConfigChanged { overrides, .. } => Tier::is_in(overrides),
-            Record::TopicCreated { .. }
-            | Record::ProducerIdsReserved(_)
+            Record::TopicCreated { id, overrides, .. } => {
+                let tiered = self.topic_by_id(*id).filter(|_| self.tier_of(*id).is_some());
+                let effective =
+                    tiered.into_iter().flat_map(|topic| deletion_settings(&topic.config));
+                overrides.extend(effective.map(|(name, value)| (format!("@{name}"), value)));
+                true
+            }
+            Record::ProducerIdsReserved(_)
             | Record::GroupConfigChanged { .. }
             | Record::QuotasChanged { .. }
             | Record::FeatureLevelChanged { .. }
@@ -105,4 +111,17 @@ impl Image {
         });
         records
     }
+}
+
+/// The effective settings that decide which records are deleted. A backup has them under their
+/// names after an `@`, because they may come from a settings file that is lost with the cluster.
+pub(in crate::meta) fn deletion_settings(config: &TopicConfig) -> [(&'static str, String); 3] {
+    let limit = |limit: Option<u64>| limit.map_or("-1".to_owned(), |it| it.to_string());
+    let policy = config.cleanup_policy;
+    let words = [policy.compact.then_some("compact"), policy.delete.then_some("delete")];
+    [
+        ("cleanup.policy", words.into_iter().flatten().collect::<Vec<_>>().join(",")),
+        ("retention.bytes", limit(config.retention_bytes)),
+        ("retention.ms", limit(config.retention_ms)),
+    ]
 }

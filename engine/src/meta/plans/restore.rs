@@ -2,11 +2,14 @@
 //!
 //! Repeating a step does nothing, so another broker can continue a restore.
 
-use super::{assignment, command::Refusal};
+use super::{assignment, command::Refusal, plan::invalid};
 use crate::{
-    config::{NodeStates, Overrides, TIER_RESTORE},
+    config::{NodeStates, Overrides, TIER_RESTORE, TopicConfig},
     limits::{PARTITIONS_MAX, RESTORE_PRODUCER_ID_JUMP},
-    meta::{image::state::State, records::record::Record},
+    meta::{
+        image::{state::State, tiers::deletion_settings},
+        records::record::Record,
+    },
     types::{LeaderEpoch, Tier, TierState, TopicId},
 };
 
@@ -133,6 +136,18 @@ impl State {
         }
     }
 
+    /// Keeps this cluster's defaults from deleting what the old cluster has kept.
+    fn restored_overrides(&self, topic: &SavedTopic) -> Result<Overrides, Refusal> {
+        let mut overrides = topic.overrides.clone();
+        overrides.retain(|name, _| !name.starts_with('@'));
+        let config = TopicConfig::resolve(self.broker(), &overrides).map_err(invalid)?;
+        for (name, value) in deletion_settings(&config) {
+            let saved = topic.overrides.get(&format!("@{name}")).filter(|it| **it != value);
+            overrides.extend(saved.map(|saved| (name.to_owned(), saved.clone())));
+        }
+        Ok(overrides)
+    }
+
     fn plan_restored_topic(&self, topic: &SavedTopic) -> Result<Vec<Record>, Refusal> {
         let image = self.image();
         if image.topic_by_id(topic.id).is_some() {
@@ -144,8 +159,9 @@ impl State {
         let factor = topic.replication_factor.min(image.usable_broker_count()).max(1);
         let factor = i16::try_from(factor).unwrap_or(i16::MAX);
         let mut partitions = assignment::place(image, topic.partitions, factor)?;
+        assert!(topic.leader_epoch.0 > 0, "a restored topic starts above its saved epochs");
         partitions.iter_mut().for_each(|state| state.leader_epoch = topic.leader_epoch);
-        let (name, overrides) = (topic.name.clone(), topic.overrides.clone());
+        let (name, overrides) = (topic.name.clone(), self.restored_overrides(topic)?);
         let created = Record::TopicCreated { name, id: topic.id, partitions, overrides };
         Ok([created].into_iter().chain(topic.tier.iter().map(Record::tier_changed)).collect())
     }

@@ -45,6 +45,7 @@ impl State {
             }
             all.extend(records);
         }
+        assert!(all.is_empty() || after.image().protocol_level() >= TIER_LEVEL, "it was raised");
         *self = after;
         Ok(all)
     }

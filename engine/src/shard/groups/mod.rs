@@ -241,8 +241,13 @@ impl<E: Env> Shard<E> {
     /// Begins to load a group coordinator, if `topic` is `__consumer_offsets`.
     pub(super) fn begin_groups(&self, topic: &Topic, partition: TopicPartition) {
         if &*topic.name == OFFSETS_TOPIC {
+            // A restore brings offsets for topics that this process has created.
+            let image = self.image();
+            let is_restored = image.tier_of(topic.id).is_some_and(|it| it.first_epoch.0 > 0);
             let first_image = self.inner.groups.first_image.get().cloned();
-            let groups = Groups::new(first_image.unwrap_or_else(|| self.image()));
+            let first_image =
+                first_image.filter(|it| !is_restored || it.topic_by_id(topic.id).is_some());
+            let groups = Groups::new(first_image.unwrap_or(image));
             let driver = Driver::start(self.clone(), partition, groups);
             let other = self.inner.groups.drivers.borrow_mut().insert(partition, driver);
             assert!(other.is_none(), "a partition has one coordinator");

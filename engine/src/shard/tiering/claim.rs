@@ -39,6 +39,7 @@ impl Claim {
         (manifest, version): Claimed,
     ) -> Self {
         let term = manifest.writer().term;
+        assert!(term > 0, "the manifest has been claimed (rule 3)");
         let last = manifest.ranges().last().filter(|range| range.id.term == term);
         let delay = worker.interval() * TIER_LATE_SWEEP_INTERVALS;
         let delay_ns = u64::try_from(delay.as_nanos()).expect("it is minutes");

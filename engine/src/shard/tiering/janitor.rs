@@ -1,8 +1,10 @@
 //! The work that one broker does for the whole cluster: it gives topics their tiers and manifests,
 //! backs up the metadata, and empties the folders of deleted topics.
 //!
-//! The online broker with the lowest ID does it. Two at once do no harm. The backup has a tier
-//! before any of its manifests exists, and has its deletion before any of them is deleted.
+//! The online broker with the lowest ID does it at once. The others look at it after a delay,
+//! because that broker may lack the bucket's settings or a route to it. Two at once do no harm.
+//! The backup has a tier before any of its manifests exists, and has its deletion before any of
+//! them is deleted.
 
 use std::{rc::Rc, sync::Arc};
 
@@ -10,7 +12,7 @@ use super::{restore, worker::Worker};
 use crate::{
     error::Result,
     io::Env,
-    limits::{TIER_SECOND_DELETION_INTERVALS, TIER_STARTUP_RACES},
+    limits::{TIER_DEPUTY_INTERVALS, TIER_SECOND_DELETION_INTERVALS, TIER_STARTUP_RACES},
     meta::{Image, TierChange},
     tier::{self, Folder, Root},
     types::{PartitionIndex, Tier, TierState, TopicId},
@@ -19,18 +21,22 @@ use crate::{
 /// The tiers that begin in one change of the metadata.
 const TIERS_PER_CHANGE: usize = 256;
 
-/// The metadata, if this broker is the janitor.
-fn duty<E: Env>(worker: &Worker<E>) -> Option<Arc<Image>> {
+/// The metadata, if it is this broker's turn after it has waited for so many check intervals.
+fn duty<E: Env>(worker: &Worker<E>, waited: u32) -> Option<Arc<Image>> {
     let image = worker.shard().image();
-    let is_first = image.unfenced_brokers().first() == Some(&image.node_id());
-    (is_first && image.supports_tiers() && !worker.shard().is_sick()).then_some(image)
+    let rank = image.unfenced_brokers().iter().position(|id| *id == image.node_id())?;
+    let is_due = rank == 0 || waited >= TIER_DEPUTY_INTERVALS;
+    (is_due && image.supports_tiers() && !worker.shard().is_sick()).then_some(image)
 }
 
 /// Runs until the shard stops.
 pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>) {
     let (janitor, mut settled_version, mut failures) = (Janitor(&worker), None, 0);
+    let mut quarters = 0_u32;
     while !worker.shard().is_stopping() {
-        let Some(image) = duty(&worker).filter(|it| Some(it.version()) != settled_version) else {
+        let is_settled = Some(worker.shard().image().version()) == settled_version;
+        quarters = if is_settled { 0 } else { quarters.saturating_add(1) };
+        let Some(image) = duty(&worker, quarters / 4).filter(|_| !is_settled) else {
             worker.env().sleep(worker.interval() / 4).await;
             continue;
         };
@@ -111,9 +117,10 @@ impl<E: Env> Janitor<'_, E> {
 
 /// Empties the folders of deleted tiers until the shard stops. A large one delays no backup.
 pub(super) async fn run_deletions<E: Env>(worker: Rc<Worker<E>>) {
-    let mut failures = 0;
+    let (mut failures, mut waited) = (0, 0);
     while !worker.shard().is_stopping() {
-        let outcome = match duty(&worker) {
+        waited = waited % TIER_DEPUTY_INTERVALS + 1;
+        let outcome = match duty(&worker, waited) {
             Some(image) => Box::pin(delete_due(&worker, &image)).await,
             None => Ok(()),
         };

@@ -17,14 +17,23 @@ use crate::{
         remote::{Remote, Standing},
     },
     tier::{Folder, Manifest},
-    types::{TierState, TopicPartition},
+    types::{Offset, TierState, TopicPartition},
 };
 
 /// Runs while this replica leads in the epoch of `remote`.
 pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>, id: TopicPartition, remote: Rc<Remote>) {
     let folder = Folder::new(worker.bucket(), remote.tier(), id.partition);
-    let (term, failures, has_mismatch) = (None, 0, false);
-    let mut leader = Leader { worker, id, remote, folder, term, failures, has_mismatch };
+    let mut leader = Leader {
+        worker,
+        id,
+        remote,
+        folder,
+        term: None,
+        failures: 0,
+        has_leftovers: false,
+        has_mismatch: false,
+        unchecked_start: None,
+    };
     while let Some(partition) = leader.partition() {
         let pause = leader.turn(&partition).await;
         drop(partition);
@@ -36,7 +45,12 @@ pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>, id: TopicPartition, remot
     }
     leader.remote.set_standing(Standing::Unclaimed);
     leader.remote.end_task();
-    if leader.failures > 0 && !leader.worker.shard().is_stopping() {
+    // A single node's log does not wait for a tier that has been deleted.
+    let shard = leader.worker.shard();
+    if let Some(held) = shard.find(id).filter(|it| it.is_gated() && it.remote().is_none()) {
+        shard.serve_reconciled(&held);
+    }
+    if leader.has_leftovers && !leader.worker.shard().is_stopping() {
         let _a_later_sweep_finds_the_rest = Box::pin(leader.delete_leftovers()).await;
     }
 }
@@ -49,8 +63,12 @@ struct Leader<E: Env> {
     term: Option<Box<(Claim, Uploader)>>,
     /// The failed steps since the last one that has succeeded.
     failures: u32,
+    /// Whether a term has failed, and no later one has begun that would sweep its objects.
+    has_leftovers: bool,
     /// Whether the log differs from the bucket although no unclean election explains it.
     has_mismatch: bool,
+    /// Where an empty log has begun to take writes before it could look at the manifest.
+    unchecked_start: Option<Offset>,
 }
 
 impl<E: Env> Leader<E> {
@@ -67,13 +85,17 @@ impl<E: Env> Leader<E> {
             }
             Err(error) => error,
         };
-        (self.term, self.failures) = (None, self.failures.saturating_add(1));
+        self.has_leftovers |= self.term.take().is_some();
+        self.failures = self.failures.saturating_add(1);
         self.remote.set_standing(Standing::Failing);
         // A leader that has just been replaced fails too, and has nothing to report.
         if self.partition().is_some() && (self.failures > 1 || error.kind() == Kind::Corrupt) {
             let name = self.worker.shard().name_of(self.id);
             let doing = if partition.is_gated() { "start from" } else { "upload to" };
             self.worker.report(format_args!("{doing} the bucket for {name}"), &error);
+        }
+        if self.has_leftovers && error.kind() == Kind::Fenced {
+            self.has_leftovers = Box::pin(self.delete_leftovers()).await.is_err();
         }
         self.worker.backoff(self.failures)
     }
@@ -83,7 +105,7 @@ impl<E: Env> Leader<E> {
         if self.remote.standing() != Standing::Claimed {
             self.term = None;
             let Some(claim) = Box::pin(self.begin_term(partition)).await? else { return Ok(false) };
-            self.term = Some(Box::new((claim, Uploader::default())));
+            (self.term, self.has_leftovers) = (Some(Box::new((claim, Uploader::default()))), false);
             self.remote.set_standing(Standing::Claimed);
             return Ok(true);
         }
@@ -93,23 +115,42 @@ impl<E: Env> Leader<E> {
         };
         let (manifest, is_backup) = (claim.manifest().clone(), self.remote.tier().is_backup);
         let local = partition.log().offsets().log_start();
+        let wanted = self.remote.wanted_start().min(partition.log().offsets().high_watermark());
         let start = match is_backup {
             true => local,
-            false => partition
-                .retained_start(&manifest, settings.retention)
-                .max(self.remote.wanted_start()),
+            false => partition.retained_start(&manifest, settings.retention).max(wanted),
         };
         let start = if manifest.ranges().is_empty() { start.max(local) } else { start };
         let has_changed = if start > manifest.start() {
+            // A power cut must not leave the log's end before the manifest's.
+            if start > manifest.end().max(local) && !partition.log().make_durable(start).await {
+                return Err(Error::new(Kind::Retry, "its log has failed"));
+            }
             claim.commit(partition, |manifest| manifest.start_at(start)).await.map(|()| true)?
         } else if local > manifest.end() {
-            let text = format!("the offsets from {} to {local} are lost", manifest.end());
-            return Err(Error::new(Kind::Corrupt, text));
+            self.skip_lost(partition, local).await.map(|()| true)?
         } else {
             uploader.step(&self.worker, partition, claim, &settings).await?
         };
+        let (claim, _) = &mut **self.term.as_mut().expect("the term goes on");
         delete_locally(partition, claim.manifest(), has_changed && !is_backup).await;
         Ok(claim.clean(&self.worker).await? || has_changed)
+    }
+
+    /// Notes that the offsets from the manifest's end to `local` are lost. Replicas can start at
+    /// different offsets when tiering is turned on, and the leader can change before it is done.
+    async fn skip_lost(&mut self, partition: &Partition<E>, local: Offset) -> Result<()> {
+        let (claim, _) = &mut **self.term.as_mut().expect("a step has a term");
+        let (id, end) = (claim.new_range_id(), claim.manifest().end());
+        if !claim.manifest().has_room() {
+            return Err(Error::new(Kind::Retry, "its manifest is full"));
+        }
+        let now_ms = partition.log().guarded_wall_ms();
+        claim.commit(partition, |manifest| manifest.skip_lost(id, local, now_ms)).await?;
+        let (name, last) = (self.worker.shard().name_of(self.id), local.plus(-1));
+        let error = Error::new(Kind::Corrupt, "this replica does not have them, so they are lost");
+        self.worker.report(format_args!("upload the offsets {end} to {last} of {name}"), &error);
+        Ok(())
     }
 
     /// Claims the manifest. `None` if the partition is being opened again with a new log.
@@ -124,7 +165,9 @@ impl<E: Env> Leader<E> {
                 return Ok(None);
             }
             self.worker.shard().serve_reconciled(partition);
-        } else if !reconcile::continues(&partition.log(), claim.manifest()).await? {
+        } else if self.unchecked_start.take().is_some_and(|start| start < claim.manifest().end())
+            || !reconcile::continues(&partition.log(), claim.manifest()).await?
+        {
             self.has_mismatch = true;
             return Box::pin(self.begin_term(partition)).await;
         }
@@ -132,7 +175,7 @@ impl<E: Env> Leader<E> {
     }
 
     /// A single node's log that waits only because it is empty does not wait out an outage.
-    async fn claim_or_serve(&self, partition: &Rc<Partition<E>>) -> Result<Claim> {
+    async fn claim_or_serve(&mut self, partition: &Rc<Partition<E>>) -> Result<Claim> {
         let image = self.worker.shard().image();
         if !partition.is_gated() || partition.awaits_bucket(&image) || !partition.is_log_empty() {
             return self.claim(partition).await;
@@ -140,7 +183,10 @@ impl<E: Env> Leader<E> {
         let limit = self.worker.env().sleep(TIER_EMPTY_LOG_WAIT);
         let timeout = || Err(Error::new(Kind::Retry, "the store does not respond"));
         let claimed = race(self.claim(partition), limit).await.unwrap_or_else(timeout);
-        claimed.inspect_err(|_| self.worker.shard().serve_reconciled(partition))
+        claimed.inspect_err(|_| {
+            self.unchecked_start = Some(partition.log().offsets().log_end());
+            self.worker.shard().serve_reconciled(partition);
+        })
     }
 
     /// Readers get the manifest even if the claim fails, as it does on a store that is read-only.

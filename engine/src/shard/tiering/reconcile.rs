@@ -2,13 +2,13 @@
 //! wins: the log starts again from there before it serves anyone (rule 5).
 //!
 //! Every step can be repeated after a crash, because the log gets its first record of the new
-//! leader epoch only at the very end.
+//! leader epoch only at the very end. A restored log also waits while it lacks a marker.
 
 use std::{pin::pin, rc::Rc, time::Duration};
 
 use futures_util::TryStreamExt;
 
-use super::{claim::Claim, worker::Worker};
+use super::{claim::Claim, upload::state_or_empty, worker::Worker};
 use crate::{
     batch::{self, Accepted, EndMarker, HEADER_BYTES, Header, Marker},
     error::{Error, Kind, Result},
@@ -27,7 +27,7 @@ use crate::{
         },
     },
     tier::Manifest,
-    types::{Offset, PartitionIndex},
+    types::{LeaderEpoch, Offset, PartitionIndex},
 };
 
 /// The pause before an append is tried again on a log that is short of memory.
@@ -52,6 +52,16 @@ pub(super) async fn continues<E: Env>(log: &Log<E>, manifest: &Manifest) -> Resu
         && [0, header.crc].contains(&last.last_crc))
 }
 
+/// Whether the log's epochs show that it lacks the manifest's last batch, even after compaction.
+/// A log that was copied from a compacted one may know only an earlier epoch for that offset.
+fn has_other_epoch<E: Env>(log: &Log<E>, manifest: &Manifest) -> bool {
+    let last = manifest.ranges().last().filter(|last| last.last_epoch.0 >= 0);
+    last.filter(|last| log.offsets().log_start() < last.end).is_some_and(|last| {
+        let epoch = Some(last.last_epoch);
+        log.latest_epoch() < epoch || log.epoch_at(last.end.plus(-1)) > epoch
+    })
+}
+
 /// Makes the log of a leader that does not serve yet agree with the bucket.
 pub(super) struct Reconciler<'a, E: Env> {
     worker: &'a Worker<E>,
@@ -73,9 +83,9 @@ impl<'a, E: Env> Reconciler<'a, E> {
 
     /// Returns `false` if the partition is being opened again with a new log.
     pub(super) async fn run(&self) -> Result<bool> {
-        let (manifest, folder) = (self.claim.manifest(), self.claim.folder());
-        let state = folder.state(manifest).await?;
-        if !continues(&self.log, manifest).await? {
+        let manifest = self.claim.manifest();
+        let state = state_or_empty(self.worker, self.partition, self.claim).await?;
+        if has_other_epoch(&self.log, manifest) || !continues(&self.log, manifest).await? {
             let first = manifest.ranges().first().filter(|_| self.remote.tier().is_backup);
             let start = first.map_or(manifest.end(), |range| range.base);
             self.check()?;
@@ -101,6 +111,11 @@ impl<'a, E: Env> Reconciler<'a, E> {
         for batch in &batches {
             let (epoch, now_ms) = (self.remote.epoch(), self.worker.env().wall_ms());
             self.append(&batch.header, || self.log.append(batch, epoch, now_ms).map(drop)).await?;
+        }
+        // Most of these partitions are idle, and would need the bucket at every later election.
+        let is_needed = self.partition.awaits_bucket(&self.worker.shard().image());
+        if is_needed && batches.is_empty() && &*self.remote.tier().topic == OFFSETS_TOPIC {
+            self.append_gap(self.log.offsets().log_end(), self.remote.epoch()).await?;
         }
         self.check().map(|()| true)
     }
@@ -151,12 +166,16 @@ impl<'a, E: Env> Reconciler<'a, E> {
             }
         }
         if self.log.offsets().log_end() < manifest.end() {
-            let gap = Header::of_gap(manifest.end().plus(-1), 1);
             let epoch = self.log.latest_epoch().unwrap_or_default();
-            let gap = Header { partition_leader_epoch: epoch, ..gap };
-            self.append(&gap, || self.log.append_replicated(&gap, &Default::default())).await?;
+            self.append_gap(manifest.end().plus(-1), epoch).await?;
         }
         Ok(())
+    }
+
+    /// Appends a batch without records.
+    async fn append_gap(&self, offset: Offset, epoch: LeaderEpoch) -> Result<()> {
+        let gap = Header { partition_leader_epoch: epoch, ..Header::of_gap(offset, 1) };
+        self.append(&gap, || self.log.append_replicated(&gap, &Default::default())).await
     }
 
     fn marker(&self, open: &OpenTransaction, outcome: Marker) -> Option<Accepted> {

@@ -175,8 +175,8 @@ impl Uploader {
     }
 }
 
-/// A corrupt state object must not stop uploads for good. Only idle producers are forgotten.
-async fn state_or_empty<E: Env>(
+/// A corrupt state object must not stop a partition for good. Its producers are forgotten.
+pub(super) async fn state_or_empty<E: Env>(
     worker: &Worker<E>,
     partition: &Partition<E>,
     claim: &Claim,
@@ -245,6 +245,7 @@ impl<'a, E: Env> Upload<'a, E> {
             }
         }
         let (mut extended, blocks, producers) = builder.finish();
+        assert!(extended.end <= to, "only stable records are uploaded (rule 1)");
         index.extend(blocks, range.end..extended.end, &self.aborted);
         let bytes = index.encode(&extended);
         extended.index_bytes = u32::try_from(bytes.len()).expect("limits bound an index");
@@ -334,6 +335,7 @@ impl<'a, E: Env> Upload<'a, E> {
         before: &EndState,
         producers: ProducerSnapshot,
     ) -> Result<EndState> {
+        assert!(last.base < last.end, "a range has an offset");
         let is_known = |producer| self.log.producer(producer).is_some();
         let (state, end) =
             (before.advanced(producers, last.end, &self.aborted, is_known), last.end);

@@ -26,7 +26,6 @@ impl Https {
         socket: TcpStream,
     ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
         let connector = tokio_rustls::TlsConnector::from(self.0.client_config());
-        let advice = "millrace.tier.ssl.truststore.location names the trusted authorities";
-        connector.connect(server_name(host)?, socket).await.map_err(|it| format!("{it}; {advice}"))
+        connector.connect(server_name(host)?, socket).await.map_err(|error| error.to_string())
     }
 }

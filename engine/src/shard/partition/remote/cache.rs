@@ -67,10 +67,12 @@ impl<T: Clone> Cache<T> {
         self.used_bytes
     }
 
-    /// Looks an entry up, and raises it to `priority`.
+    /// Looks an entry up, and raises it to `priority`. Retries do not keep a corrupt one alive.
     pub(super) fn get(&mut self, key: &Key, priority: Priority, now_ns: u64) -> Option<Content<T>> {
         let entry = self.entries.get_mut(key)?;
-        (entry.priority, entry.used_ns) = (entry.priority.max(priority), now_ns);
+        if !matches!(entry.content, Content::Corrupt) {
+            (entry.priority, entry.used_ns) = (entry.priority.max(priority), now_ns);
+        }
         Some(entry.content.clone())
     }
 
@@ -100,12 +102,14 @@ impl<T: Clone> Cache<T> {
         let entry = Entry { content: Content::Loading, bytes, priority, used_ns: now_ns };
         assert!(self.entries.insert(key, entry).is_none(), "an object is downloaded once");
         self.used_bytes += bytes;
+        assert!(self.used_bytes <= limit || self.entries.len() == 1, "the budget holds");
         true
     }
 
     /// Ends a download. Without `content`, the next reader tries again.
     pub(super) fn finish(&mut self, key: &Key, content: Option<Content<T>>, now_ns: u64) {
         let entry = self.entries.get_mut(key).expect("a download keeps its entry");
+        assert!(entry.is_loading(), "a download ends once");
         match content {
             Some(content) => (entry.content, entry.used_ns) = (content, now_ns),
             None => self.remove(key),

@@ -2,10 +2,11 @@
 
 use super::{Partition, Restart};
 use crate::{
+    group::OFFSETS_TOPIC,
     io::Env,
     meta::Image,
     planted::{AnyBug, is_planted},
-    types::Offset,
+    types::{LeaderEpoch, Offset},
 };
 
 impl<E: Env> Partition<E> {
@@ -14,12 +15,16 @@ impl<E: Env> Partition<E> {
     pub(in crate::shard) fn awaits_bucket(&self, image: &Image) -> bool {
         let Some(tier) = image.ready_tier(self.id) else { return false };
         let state = image.topic_by_id(self.id.topic).and_then(|it| it.partition(self.id.partition));
-        let (log, unclean) = (self.log(), state.and_then(|state| state.unclean_epoch));
-        let may_lack_records = tier.is_backup
-            || log.offsets().log_end() < tier.restored_end(self.id.partition)
-            || log.open_transactions() > 0;
-        let restored = Some(tier.first_epoch).filter(|epoch| epoch.0 > 0 && may_lack_records);
-        unclean.max(restored) > log.latest_epoch().max(self.tiered.reconciled.get())
+        let (log, end) = (self.log(), tier.restored_end(self.id.partition));
+        let is_new = |epoch: &LeaderEpoch| Some(*epoch) > log.latest_epoch();
+        let unclean = state.and_then(|state| state.unclean_epoch).filter(is_new);
+        // A broker without a bucket does not give up a whole log for the sake of its backup.
+        let unclean = unclean.filter(|_| self.has_bucket() || !tier.is_backup);
+        let is_incomplete = log.offsets().log_end() < end
+            || log.first_open_transaction().is_some_and(|first| first < end)
+            || (&*tier.topic == OFFSETS_TOPIC && end > Offset(0) && is_new(&tier.first_epoch));
+        let restored = Some(tier.first_epoch).filter(|_| is_incomplete);
+        unclean.max(restored) > self.tiered.reconciled.get()
             && !is_planted(AnyBug::IgnoreBucketAfterUncleanElection)
     }
 
@@ -37,7 +42,7 @@ impl<E: Env> Partition<E> {
         offsets.log_start() == offsets.log_end()
     }
 
-    fn has_bucket(&self) -> bool {
+    pub(super) fn has_bucket(&self) -> bool {
         self.context().image().config().tier().is_some()
     }
 

@@ -3,7 +3,7 @@
 use super::{Partition, Standing};
 use crate::{
     config::{Limits, TierSettings},
-    error::Result,
+    error::{Error, Kind, Result},
     io::Env,
     limits::TIER_HEAD_START_MS,
     log::{LocalRetention, SegmentSpan},
@@ -79,6 +79,7 @@ impl<E: Env> Partition<E> {
             }
             start = end;
         }
+        assert!(start >= manifest.start(), "retention never brings records back");
         start
     }
 
@@ -90,6 +91,11 @@ impl<E: Env> Partition<E> {
         let Some((remote, settings)) = self.remote_records().zip(self.tier_settings()) else {
             return log.apply_retention(now_ms).await;
         };
+        if !self.has_bucket() {
+            let name = self.context().directory_name(self.id).unwrap_or_default();
+            let error = Error::new(Kind::Invalid, "this broker has no millrace.tier.url");
+            self.table.report_tier_error(format_args!("use the bucket for {name}"), &error);
+        }
         let Limits { ms, bytes } =
             if self.leads() { settings.local_retention } else { Limits::default() };
         let manifest = remote.manifest().filter(|_| remote.standing() == Standing::Claimed);

@@ -106,7 +106,7 @@ impl<E: Env> Table<E> {
             false => (Level::Warn, ""),
         };
         let now = Duration::from_nanos(self.context().env().monotonic_ns());
-        let line = format_args!("millrace: cannot {doing}: {error}{advice}");
+        let line = format_args!("cannot {doing}: {error}{advice}");
         self.remote().errors.borrow_mut().log(now, level, line);
     }
 
