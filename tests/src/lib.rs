@@ -36,6 +36,7 @@ pub mod server;
 pub mod share_groups;
 pub mod speed;
 pub use millrace_bench::spread;
+pub mod stores;
 pub mod streams;
 pub mod suspend;
 pub mod tidy;

@@ -76,6 +76,7 @@ mod streams_groups;
 mod systemd;
 mod text_files;
 mod tidy;
+mod tiered;
 mod tools;
 mod transaction_tools;
 mod transactions;

@@ -16,7 +16,7 @@ use page::Page;
 
 use crate::cluster_shapes::sandbox::{self, Sandbox};
 
-const PAGES: [&str; 12] = [
+const PAGES: [&str; 13] = [
     "README.md",
     "docs/acls.md",
     "docs/cluster-changes.md",
@@ -27,6 +27,7 @@ const PAGES: [&str; 12] = [
     "docs/queues.md",
     "docs/recovery.md",
     "docs/security.md",
+    "docs/tiered-storage.md",
     "docs/tools.md",
     "docs/transactions.md",
 ];
@@ -170,6 +171,12 @@ fn recovery() {
 #[ignore = "needs OpenSSL 3 and curl"]
 fn security() {
     run_page("docs/security.md");
+}
+
+#[test]
+#[ignore = "long: uploads a topic and restores it"]
+fn tiered_storage() {
+    run_page("docs/tiered-storage.md");
 }
 
 #[test]

@@ -1,0 +1,69 @@
+//! New replicas and unclean elections.
+
+use millrace_net::client::admin::Election;
+
+use super::*;
+
+/// The settings can be used once every node is known to support them.
+pub(super) fn start_cluster(store: &Settings, more: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::start_steady(&pairs(store, more));
+    let mut topic = NewTopic::new("probe");
+    topic.configs.extend([("remote.storage.enable".into(), "true".into())]);
+    eventually("tiering is supported", || cluster.admin().create_topic(&topic, true).ok());
+    cluster
+}
+
+#[test]
+fn a_new_replica_starts_at_the_end_of_the_bucket_and_the_bucket_wins_an_unclean_election() {
+    let bucket = Directory::new();
+    let mut cluster = start_cluster(&bucket.settings(), &[]);
+    cluster.create_topic(TOPIC, &[&[1]], &TIERED);
+    let (producer, (_, key, value)) = (cluster.producer_id(), record(0));
+    let first = batch((producer, 0), &[(&key, &value)]);
+    assert_eq!(cluster.send(TOPIC, &first), 0);
+    let [one, two, three] = [1, 2, 3].map(|id| cluster.node(id).address());
+    append(one, 1..17);
+    wait_until_at_least(one, LATEST_TIERED, 15);
+    wait_until_at_least(one, EARLIEST_LOCAL, 12);
+
+    assert_eq!(cluster.reassign(TOPIC, 0, Some(&[2, 3])), ErrorCode::None);
+    cluster.wait_for(TOPIC, "it has moved", |it| it.replicas == [2, 3] && it.isr == [2, 3]);
+    assert_eq!(offset(two, EARLIEST_LOCAL), 16);
+    assert_eq!(cluster.send(TOPIC, &first), 0, "the new leader knows the producer");
+    assert_reads(&two.to_string(), Isolation::Committed, &records(0..17));
+
+    cluster.node(3).kill();
+    cluster.wait_for_isr(TOPIC, &[2]);
+    append(two, 17..26);
+    wait_until_at_least(two, LATEST_TIERED, 23);
+    cluster.node(2).kill();
+    cluster.node(3).start();
+    eventually("the replica that is behind leads", || {
+        cluster.elect(Election::Unclean, TOPIC);
+        (cluster.admin().fresh_metadata(None).ok()?.topics[TOPIC].partitions[0].leader == 3)
+            .then_some(())
+    });
+    append(three, 24..25);
+    cluster.node(2).start();
+    cluster.wait_for_isr(TOPIC, &[2, 3]);
+    assert_reads(&three.to_string(), Isolation::Committed, &records(0..25));
+    wait_until_tidy(&bucket.settings());
+}
+
+#[test]
+#[ignore = "long: the other brokers wait for 30 s"]
+fn another_broker_backs_up_the_metadata_if_the_first_has_no_bucket() {
+    let bucket = Directory::new();
+    let mut cluster = start_cluster(&bucket.settings(), &[]);
+    cluster.create_topic(TOPIC, &[&[1]], &TIERED);
+    eventually("it has a manifest", || bucket.objects(TOPIC, "manifest").pop());
+    append(cluster.node(1).address(), 0..5);
+    wait_until_at_least(cluster.node(1).address(), LATEST_TIERED, 3);
+    cluster.node(1).kill();
+    cluster.node(1).unset("millrace.tier.url");
+    cluster.node(1).start();
+    let complaint = "events-0: this broker has no millrace.tier.url";
+    eventually("it says so", || cluster.node(1).log().contains(complaint).then_some(()));
+    cluster.admin().delete_topics(&[TOPIC]).expect("a response").remove(0).expect("it is deleted");
+    eventually("the folder is empty", || bucket.objects(TOPIC, "").is_empty().then_some(()));
+}
