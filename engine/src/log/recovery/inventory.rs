@@ -94,16 +94,21 @@ impl Names {
 
     /// Snapshots of the producers that no start will need, in a log whose producers were read from
     /// the one at `used`: those that are at no border of a segment (the log has grown since a clean
-    /// stop, or was cut), and all before the last one before `used`.
+    /// stop, or was cut), and all before the last one before `used`. A replica also keeps those
+    /// that a truncation to its `committed` offset would need.
     pub(crate) fn spent_snapshots(
         &self,
         borders: &BTreeSet<Offset>,
         used: Offset,
+        committed: Option<Offset>,
     ) -> impl Iterator<Item = Offset> {
         let at_border = self.snapshots.iter().filter(|offset| borders.contains(offset));
         let second = at_border.filter(|offset| **offset < used).max().copied();
+        let needed = committed.map_or(used, |committed| {
+            borders.range(..=committed).next_back().map_or(Offset(0), |border| used.min(*border))
+        });
         self.snapshots.iter().copied().filter(move |offset| {
-            let kept = *offset >= used || Some(*offset) == second;
+            let kept = *offset >= needed || Some(*offset) == second;
             !kept || !borders.contains(offset)
         })
     }

@@ -392,7 +392,8 @@ impl<E: Env> Recovery<'_, E> {
         }
         let ends = segments.iter().filter_map(|segment| segment.seal().map(|record| record.end));
         let borders = segments.iter().map(|segment| segment.base).chain(ends).collect();
-        for offset in names.spent_snapshots(&borders, inventory.replay_from) {
+        let committed = inventory.checkpoint.high_watermark;
+        for offset in names.spent_snapshots(&borders, inventory.replay_from, committed) {
             let path = self.dir.join(file_name(offset, PRODUCERS_SUFFIX));
             self.disk.remove_file(&path).await?;
         }

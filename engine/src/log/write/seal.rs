@@ -183,7 +183,9 @@ async fn snapshot_of<E: Env>(env: &E, producers: Producers, end: Offset) -> Vec<
 fn begin<E: Env>(state: &mut State<E>, base: Offset) -> Option<Work<FileOf<E>>> {
     assert!(!state.status.is_corrupt(), "a corrupt log is not written to");
     let at = state.segments.partition_point(|segment| segment.base < base);
-    let older_snapshot = at.checked_sub(1).map(|before| state.segments[before].base);
+    // A replica may still be truncated to its high watermark, and then needs a snapshot before it.
+    let before = at.checked_sub(1).filter(|_| base <= state.offsets.high_watermark());
+    let older_snapshot = before.map(|before| state.segments[before].base);
     let durable_end = state.offsets.durable_end();
     let segment = state.segment(base)?;
     assert!(segment.end <= durable_end, "only durable bytes are vouched for");
