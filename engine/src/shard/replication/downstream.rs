@@ -15,6 +15,7 @@ use std::{
 use super::{
     calls::{Incoming, Response},
     feed::Feed,
+    hosted,
 };
 use crate::{
     error::Kind,
@@ -235,6 +236,16 @@ impl<E: Env> Downstream<E> {
             .then_some(partition)
     }
 
+    /// Whether a tiered follower's last records may differ from those that only the bucket has.
+    /// It would soon delete them, but keep their producers and their open transactions.
+    fn doubts(&self, partition: &Partition<E>, follower: NodeId, leader: &LeaderLog) -> bool {
+        let image = self.shard.replicator().image();
+        leader.start > Offset(0)
+            && leader.shared_epoch.is_none_or(|(_, end)| end <= leader.start)
+            && partition.remote_records().is_some()
+            && hosted(&image, partition.id).is_some_and(|state| !state.is_electable(follower))
+    }
+
     /// Answers a subscription. Returns `false` if it must wait.
     fn admit(self: &Rc<Self>, request: &Subscribe) -> bool {
         assert!(self.link.may_be(request.node), "a follower subscribes only as itself");
@@ -253,7 +264,10 @@ impl<E: Env> Downstream<E> {
             compacted_end: log.compacted_end(),
             shared_epoch: log.epoch_end(follower.last_epoch),
         };
-        let (verdict, log_start) = (replica::compare(follower, leader), leader.start.0);
+        let is_suspect = follower.start < follower.end && self.doubts(&partition, node, &leader);
+        let verdict =
+            if is_suspect { Verdict::Restart } else { replica::compare(follower, leader) };
+        let log_start = leader.start.0;
         let answer = match verdict {
             Verdict::Continue => {
                 ToFollower::Accepted { session, compacted_end: leader.compacted_end.0 }
