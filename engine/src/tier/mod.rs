@@ -10,6 +10,7 @@
 //! | `folder` | reading, claiming and sweeping a partition's folder |
 //! | `backup` | the metadata backup |
 //! | `check`, `verify`, `survey` | testing a store, its objects, and what a restore would bring |
+//! | `outline` | a manifest as the simulator's store sees it |
 //!
 //! Errors have three kinds. `Retry` is an outage or a lost race. `Corrupt` is a corrupt or missing
 //! object. `Fenced` means that another leader or cluster has taken over.
@@ -20,6 +21,8 @@ mod folder;
 mod index;
 mod manifest;
 mod name;
+#[cfg(feature = "fake-io")]
+mod outline;
 mod part;
 mod state;
 mod survey;
@@ -27,6 +30,8 @@ mod survey;
 mod tests;
 mod verify;
 
+#[cfg(feature = "fake-io")]
+pub use self::outline::Outline;
 pub use self::{
     backup::{Backup, backups},
     check::check,

@@ -41,6 +41,8 @@ pub struct History {
     committed_end: Offset,
     /// The highest offset up to which a client has asked for deletion.
     deletable: Offset,
+    /// The bucket has the records before this offset, so that no disk needs them.
+    uploaded: Offset,
     violation: Option<String>,
 }
 
@@ -67,6 +69,17 @@ impl History {
         self.deletable = self.deletable.max(below);
     }
 
+    pub fn allow_local_deletion(&mut self, below: Offset) {
+        self.uploaded = below;
+    }
+
+    /// Takes the leader's word for what is committed, because an unclean election may lower it.
+    pub fn follow_leader(&mut self, state: &PartitionState, replicas: &[(NodeId, LogOffsets)]) {
+        if let Some((_, offsets)) = replicas.iter().find(|(node, _)| *node == state.leader) {
+            self.committed_end = offsets.high_watermark();
+        }
+    }
+
     /// A client was told that `batch` is committed at `offset`.
     pub fn commit(&mut self, offset: Offset, batch: BatchName) {
         let (known, at) = (
@@ -84,7 +97,7 @@ impl History {
         for (_, offsets) in replicas {
             self.committed_end = self.committed_end.max(offsets.high_watermark());
         }
-        let (end, deletable) = (self.committed_end, self.deletable);
+        let (end, deletable) = (self.committed_end, self.deletable.max(self.uploaded));
         for (node, offsets) in replicas.iter().filter(|(node, _)| state.is_electable(*node)) {
             self.require(offsets.ack_end() >= end && offsets.log_start() <= deletable, || {
                 format!(

@@ -91,10 +91,18 @@ impl Producer {
             acknowledged.set(acknowledged.get().max(name.1 + 1));
         });
     }
+
+    /// Sends a batch once, and only counts its acknowledgement. An unclean election may lose it.
+    pub fn send_once(&self, machine: &Machine, partition: TopicPartition, name: BatchName) {
+        let acknowledged = self.acknowledged.clone();
+        produce(machine, partition, (self.encode, name), -1, move |_| {
+            acknowledged.update(|count| count + 1);
+        });
+    }
 }
 
 /// Sends one batch, and calls `acknowledged` with its offset if it is.
-fn produce(
+pub fn produce(
     machine: &Machine,
     partition: TopicPartition,
     (encode, name): (Encode, BatchName),

@@ -7,6 +7,7 @@ use millrace_engine::{
     config::{BrokerConfig, Sources},
     io::{
         Spawn,
+        bucket::Bucket,
         fake::{FakeDisk, FakeEnv, Random, Sim},
     },
     log::Log,
@@ -18,6 +19,7 @@ use millrace_engine::{
 use crate::{
     network::{Interface, Wires, address_of},
     node::{Process, Setup},
+    store::Store,
 };
 
 pub const VOTERS: usize = 3;
@@ -53,6 +55,7 @@ pub struct Machine {
     index: usize,
     config: Arc<BrokerConfig>,
     wires: Rc<Wires>,
+    bucket: Option<Rc<dyn Bucket>>,
     sim: Option<Sim>,
     process: Option<Rc<Process>>,
     /// Stands for the local metadata log, which has its own crash tests.
@@ -84,6 +87,7 @@ impl Machine {
             index,
             config: Arc::new(config),
             wires,
+            bucket: None,
             sim: Some(Sim::new(seed)),
             process: None,
             cluster_id: Rc::default(),
@@ -99,6 +103,16 @@ impl Machine {
     /// Gives the empty disk a cluster ID, as `storage format` does.
     pub fn format(&self) {
         self.cluster_id.replace(Some("formatted".to_owned()));
+    }
+
+    /// Gives its shards tiered storage from their next start on.
+    pub fn connect(&mut self, store: &Rc<Store>) {
+        self.bucket = Some(store.client(Some(self.index)));
+    }
+
+    /// Sets the wall clock ahead until the process ends.
+    pub fn set_clock_ahead(&self, ahead_ms: i64) {
+        self.sim().set_clock_ahead(ahead_ms);
     }
 
     fn sim(&self) -> &Sim {
@@ -180,6 +194,7 @@ impl Machine {
             network: Rc::new(Interface(self.wires.clone(), self.index)),
             backlog: self.wires.listen(self.index),
             cluster_id: self.cluster_id.clone(),
+            bucket: self.bucket.clone(),
         };
         let process = Process::start(self.sim(), setup);
         if self.is_damaged {

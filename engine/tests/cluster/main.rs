@@ -4,7 +4,7 @@
 //! DeleteRecords, removed voters, drained brokers, flipped bits, lost files, full, hung and slow
 //! disks, and stuck shards. Clients produce, consume and commit offsets, and a second kind of run
 //! adds transactional clients. A third adds two mirrors that copy one topic, and a fourth a share
-//! group.
+//! group. A fifth has tiered topics, and an object store that is slow, fails and writes late.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -18,6 +18,8 @@ mod machine;
 mod network;
 mod node;
 mod queue;
+mod store;
+mod tiers;
 mod transactions;
 mod world;
 
@@ -28,11 +30,13 @@ use millrace_engine::{
     notice::{self, Level},
     planted::{AnyBug, Bug, plant, plant_any},
 };
+use store::Trouble;
 use world::{
     World,
     damage::{Files, Outage},
-    faults::{AIMED_AT_REPLICATION, Fault, all_faults_and, damage, one_sick_node},
+    faults::{AIMED_AT_REPLICATION, Fault, all_faults_and, damage, one_sick_node, tier_faults},
     sickness::{FLAPPING, PAUSED, STALE, Target},
+    tiers::{TierFault, TierRun},
 };
 
 /// A planted bug must be caught within so many seeds. Its faults are chosen so that most seeds do.
@@ -292,4 +296,86 @@ fn a_share_response_before_the_save_brings_records_back() {
 fn a_share_token_that_is_ignored_brings_records_back() {
     let run = |seed| run_queue(seed, &[Fault::DeposedLeader]);
     assert_found(AnyBug::IgnoreShareToken, run, |it| it.starts_with(queue::RETURNED));
+}
+
+const UNCLEAN_ELECTION: Fault = Fault::Tier(TierFault::UncleanElection);
+
+#[test]
+fn tiered_topics_keep_their_history_and_leave_no_orphan() {
+    run_seeds("tiered_topics", 3, |seed| {
+        let (run, extra) = match seed % 4 {
+            0 => (TierRun::Clean, Vec::new()),
+            1 => (TierRun::Lossy, vec![UNCLEAN_ELECTION; 8]),
+            2 => (TierRun::Restored, vec![Fault::Tier(TierFault::NewLeader); 4]),
+            _ => (TierRun::Clean, [&AIMED_AT_REPLICATION[..], &damage()[..8]].concat()),
+        };
+        let world = World::with_tiers(seed, run);
+        let world = if seed % 3 == 2 { world } else { world.with_transactions() };
+        run_world(world, &all_faults_and(&[tier_faults(), extra].concat()))
+    });
+}
+
+/// Only forms the cluster and repeats one fault for a few seconds. It skips the recovery.
+fn run_briefly(mut world: World, fault: TierFault) -> Result<u64, String> {
+    notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
+    world.suffer(&[Fault::Tier(fault)], 3_000).map(|()| 0)
+}
+
+/// Some seed with this one fault must have the `violation`.
+fn assert_breaks_tier(bug: AnyBug, violation: &str, fault: TierFault) {
+    let is_lossy = matches!(fault, TierFault::UncleanElection);
+    let kind = if is_lossy { TierRun::Lossy } else { TierRun::Clean };
+    let run = |seed| run_briefly(World::with_tiers(seed, kind), fault);
+    assert_found(bug, run, |it| it.contains(violation));
+}
+
+const STORE_ERRORS: TierFault = TierFault::Store(Trouble::Errors);
+const STORE_OUTAGE: TierFault = TierFault::Store(Trouble::Outage);
+
+#[test]
+fn tier_rule_1_an_upload_of_unstable_records_is_caught() {
+    let run = |seed| {
+        let world = World::with_tiers(seed, TierRun::Clean).with_transactions();
+        run_briefly(world, TierFault::DeleteRecords)
+    };
+    let counts = |it: &str| it.contains("tier rule 1") || it.contains("isolation");
+    assert_found(AnyBug::UploadUnstableRecords, run, counts);
+}
+
+#[test]
+fn tier_rule_2_a_manifest_write_without_a_condition_is_caught() {
+    assert_breaks_tier(AnyBug::OverwriteManifest, "tier rule 2", STORE_ERRORS);
+}
+
+#[test]
+fn tier_rule_3_a_claim_without_a_new_term_is_caught() {
+    assert_breaks_tier(AnyBug::KeepTerm, "tier rule 3", STORE_ERRORS);
+}
+
+#[test]
+fn tier_rule_4_a_deletion_before_the_upload_is_caught() {
+    let run = |seed| run_briefly(World::with_tiers(seed, TierRun::Clean), STORE_OUTAGE);
+    let counts = |it: &str| it.contains("tier rule 4") || it.contains(tiers::HIDDEN);
+    assert_found(AnyBug::DeleteBeforeUpload, run, counts);
+}
+
+#[test]
+fn tier_rule_4_a_sweep_of_a_later_term_is_caught() {
+    assert_breaks_tier(AnyBug::SweepLaterTerms, "tier rule 4", TierFault::StaleUploader);
+}
+
+#[test]
+fn tier_rule_5_an_unclean_leader_that_ignores_the_bucket_is_caught() {
+    let fault = TierFault::UncleanElection;
+    assert_breaks_tier(AnyBug::IgnoreBucketAfterUncleanElection, tiers::REPLACED, fault);
+}
+
+#[test]
+fn tier_rule_6_a_reset_while_the_manifest_is_unknown_is_caught() {
+    assert_breaks_tier(AnyBug::ResetWhileUnknown, tiers::HIDDEN, TierFault::CrashInOutage);
+}
+
+#[test]
+fn a_tier_backup_that_compaction_has_overtaken_is_caught() {
+    assert_breaks_tier(AnyBug::UploadAfterCompaction, load::compacted::COPY, TierFault::LongOutage);
 }

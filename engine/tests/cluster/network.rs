@@ -25,7 +25,7 @@ impl<T> Default for Inbox<T> {
 }
 
 impl<T> Inbox<T> {
-    fn push(&self, item: T) {
+    pub fn push(&self, item: T) {
         let (queue, waker) = &mut *self.0.borrow_mut();
         queue.push_back(item);
         waker.take().into_iter().for_each(Waker::wake);

@@ -14,6 +14,7 @@ use millrace_engine::{
     error::Result,
     io::{
         Clock, Disk, Entropy, Spawn,
+        bucket::Bucket,
         buf::Pool,
         cache_budget::CacheBudget,
         fake::{FakeDisk, FakeEnv, Random, Sim, simulated_mesh},
@@ -25,8 +26,8 @@ use millrace_engine::{
     log::{CleanerLimits, JournalOptions, replay_journals, replay_journals_after_kill},
     meta::Image,
     shard::{
-        History, LogDirectory, Loss, OfflinePartitions, Parts, Replication, Shard, join::Join,
-        message::Message, owner_in_cluster,
+        History, LogDirectory, Loss, OfflinePartitions, Parts, Replication, Shard, Tiering,
+        join::Join, message::Message, owner_in_cluster,
     },
     types::{ShardId, TopicPartition},
 };
@@ -38,12 +39,16 @@ const LOG_DIRECTORY: &str = "/data";
 /// The pause between two rounds of scrubbing on a damaged node.
 pub const SCRUB_INTERVAL_MS: usize = 500;
 
+/// How often a tiered partition's leader looks for work.
+pub const TIER_INTERVAL_MS: usize = 20;
+
 /// What a process gets from its machine.
 pub struct Setup {
     pub options: NodeOptions,
     pub network: Rc<Interface>,
     pub backlog: Backlog,
     pub cluster_id: Rc<RefCell<Option<String>>>,
+    pub bucket: Option<Rc<dyn Bucket>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,7 +78,7 @@ pub struct Process {
 
 impl Process {
     pub fn start(sim: &Sim, setup: Setup) -> Rc<Self> {
-        let Setup { options, network, backlog, cluster_id } = setup;
+        let Setup { options, network, backlog, cluster_id, bucket } = setup;
         let count = usize::from(options.registration.as_ref().expect("it is a broker").shards);
         let (env, incarnation, status) = (sim.env(), options.incarnation, options.status.clone());
         let node = Node::new(env.clone(), network.clone(), options);
@@ -99,6 +104,7 @@ impl Process {
             network,
             incarnation,
             cluster_id,
+            bucket,
         };
         env.spawn(async move {
             let failure = match Box::pin(startup.run()).await {
@@ -232,6 +238,7 @@ struct Startup {
     network: Rc<Interface>,
     incarnation: u64,
     cluster_id: Rc<RefCell<Option<String>>>,
+    bucket: Option<Rc<dyn Bucket>>,
 }
 
 impl Startup {
@@ -293,7 +300,8 @@ impl Startup {
                 quotas: Default::default(),
             };
             let (replication, process) = (self.replication(history), self.process.clone());
-            let (node, slot) = (self.node.clone(), join.slot(id.into()));
+            let (node, slot, bucket) =
+                (self.node.clone(), join.slot(id.into()), self.bucket.clone());
             env.spawn(async move {
                 let shard = Box::pin(Shard::start_replicated(parts, replication)).await;
                 process.shards.borrow_mut()[usize::from(id)] = Some(shard.clone());
@@ -303,6 +311,7 @@ impl Startup {
                 }
                 shard.faults_reported().await;
                 start_maintenance(&shard);
+                bucket.into_iter().for_each(|bucket| start_tiering(&shard, &node, bucket));
                 slot.fulfil(());
             });
         }
@@ -338,6 +347,16 @@ impl Startup {
         opened.enable_journals(JournalOptions { directory, bytes: 128 << 10, from_appends_per_s });
         opened
     }
+}
+
+/// A block has a few batches or a whole segment, and a few downloads or many fit into memory.
+fn start_tiering(shard: &Shard<FakeEnv>, node: &Node, bucket: Rc<dyn Bucket>) {
+    let (node, mut random) = (node.clone(), Random::new(shard.env().next_u64()));
+    let submit = Box::new(move |submission| node.submit(submission));
+    let tiering = Tiering::new(bucket, submit, random.pick(&[2 << 20, 64 << 20]));
+    let interval = Duration::from_millis(TIER_INTERVAL_MS as u64);
+    let tiering = tiering.scaled_down(random.pick(&[200, 600, 4_000]), interval);
+    shard.env().spawn(Box::pin(shard.clone().run_tiering(tiering)));
 }
 
 /// Starts retention and compaction.

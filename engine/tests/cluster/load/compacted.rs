@@ -11,10 +11,15 @@ use millrace_engine::{
         buf::{Chain, Slice},
         fake::Random,
     },
-    types::ProducerId,
+    types::{Offset, ProducerId},
 };
 
 use crate::checker::{BatchName, History, batches_of, headers_of};
+
+const REPLICA: &str = "a replica";
+
+/// Begins the text of a violation in the bucket's copy.
+pub const COPY: &str = "the bucket's copy";
 
 /// The last value of each key that is not deleted.
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -63,31 +68,39 @@ fn table_of(log: &Chain) -> Table {
     table
 }
 
-fn require_table(history: &mut History, expected: &Table, log: &Chain) {
+fn require_table(history: &mut History, expected: &Table, log: &Chain, place: &str) {
     let found = table_of(log);
     history.require(found == *expected, || {
         let mut keys = expected.keys().chain(found.keys());
         let key = keys.find(|key| found.get(*key) != expected.get(*key)).expect("they differ");
         let [found, expected] =
             [&found, expected].map(|it| it.get(key).map(|it| it.escape_ascii().to_string()));
-        format!("key {} has the value {found:?} instead of {expected:?}", key.escape_ascii())
+        format!("{place} has {found:?} instead of {expected:?} for key {}", key.escape_ascii())
     });
 }
 
 /// Replicas compact at different times, but a consumer of any of them must get the same table.
 pub fn check_equal_tables(history: &mut History, logs: &[Chain]) {
     let first = table_of(&logs[0]);
-    logs[1..].iter().for_each(|log| require_table(history, &first, log));
+    logs[1..].iter().for_each(|log| require_table(history, &first, log, REPLICA));
+}
+
+fn table_before(end: Offset) -> Table {
+    let mut table = Table::new();
+    (0..end.0).map(record).for_each(|(key, value)| apply(&mut table, key, value));
+    table
+}
+
+/// The bucket's copy gives the table as it was at the copy's `end`, without a deleted key.
+pub fn check_copy(history: &mut History, copy: &Chain, end: Offset) {
+    require_table(history, &table_before(end), copy, COPY);
 }
 
 /// Each replica has the last value of each key, no deleted key, and each record at its offset.
 pub fn check_logs(history: &mut History, logs: &[Chain]) {
-    let mut expected = Table::new();
-    for (key, value) in (0..history.committed_end().0).map(record) {
-        apply(&mut expected, key, value);
-    }
+    let expected = table_before(history.committed_end());
     for log in logs {
-        require_table(history, &expected, log);
+        require_table(history, &expected, log, REPLICA);
         for (offset, _, (_, sequence)) in batches_of(log) {
             let is_in_place = offset.0 == i64::from(sequence);
             history.require(is_in_place, || format!("sequence {sequence} is at offset {offset}"));

@@ -1,7 +1,7 @@
 //! The partitions of every run with their clients: two plain ones, a compacted one, and the one
 //! that stores a group's committed offsets. Some runs add a mirrored one.
 
-mod compacted;
+pub mod compacted;
 pub mod mirrored;
 mod offsets;
 
@@ -16,13 +16,13 @@ use millrace_engine::{
 
 use self::offsets::Group;
 use crate::{
-    checker::{History, batches_of},
+    checker::{BatchName, History, batches_of},
     clients::{self, Producer},
     machine::Machine,
 };
 
-const PLAIN_TOPIC: &str = "plain";
-const COMPACTED_TOPIC: &str = "compacted";
+pub const PLAIN_TOPIC: &str = "plain";
+pub const COMPACTED_TOPIC: &str = "compacted";
 
 /// The partitions of the plain topic, which come first in [`Load::all`].
 pub const PARTITIONS: usize = 2;
@@ -73,6 +73,8 @@ pub struct Load {
     partition: PartitionIndex,
     history: Rc<RefCell<History>>,
     client: Client,
+    /// Whether unclean elections may lose acknowledged records.
+    is_lossy: bool,
 }
 
 impl Load {
@@ -82,6 +84,7 @@ impl Load {
             partition: PartitionIndex(index),
             history: Rc::default(),
             client,
+            is_lossy: false,
         };
         vec![
             load(PLAIN_TOPIC, 0, Client::Plain(Producer::new(clients::plain_batch))),
@@ -91,12 +94,26 @@ impl Load {
         ]
     }
 
-    pub fn mirrored() -> Self {
-        let (partition, client) = (PartitionIndex(0), Client::Mirrored(Default::default()));
-        Self { topic: mirrored::TOPIC, partition, history: Rc::default(), client }
+    /// As [`Load::all`], with records that a look-up by time can find in the plain topic.
+    pub fn tiered(is_lossy: bool) -> Vec<Self> {
+        let mut all = Self::all();
+        for load in &mut all[..PARTITIONS] {
+            load.client = Client::Plain(Producer::new(compacted::keyed_batch));
+        }
+        all[..GROUP].iter_mut().for_each(|load| load.is_lossy = is_lossy);
+        all
     }
 
-    pub fn history(&self) -> &RefCell<History> {
+    pub fn is_lossy(&self) -> bool {
+        self.is_lossy
+    }
+
+    pub fn mirrored() -> Self {
+        let (partition, client) = (PartitionIndex(0), Client::Mirrored(Default::default()));
+        Self { topic: mirrored::TOPIC, partition, history: Rc::default(), client, is_lossy: false }
+    }
+
+    pub fn history(&self) -> &Rc<RefCell<History>> {
         &self.history
     }
 
@@ -135,6 +152,14 @@ impl Load {
         now_ms: usize,
     ) {
         match (&self.client, request) {
+            (Client::Plain(producer), Request::Write) if self.is_lossy => {
+                producer.send_once(machine, id, (i64::try_from(now_ms).expect("small"), 0));
+            }
+            (Client::Keyed(producer), Request::Write) if self.is_lossy => {
+                let name = self.next_batch(machine, id);
+                name.inspect(|name| producer.send_once(machine, id, *name));
+            }
+            (_, Request::Read) if self.is_lossy => {}
             (Client::Plain(producer) | Client::Keyed(producer), Request::Write) => {
                 producer.send(machine, id, &self.history);
             }
@@ -163,6 +188,15 @@ impl Load {
             }
             (Client::Keyed(_) | Client::Group(_), Request::UnreplicatedWrite) => {}
         }
+    }
+
+    /// A batch whose sequence number is the next offset of a leader that has committed its whole
+    /// log. Each leader has a producer of its own, so a second copy is a duplicate.
+    fn next_batch(&self, machine: &Machine, id: TopicPartition) -> Option<BatchName> {
+        let epoch = self.state(&machine.owner(id)?.image())?.1.leader_epoch;
+        let offsets = machine.log_of(id)?.offsets();
+        let end = Some(offsets.log_end()).filter(|end| *end == offsets.high_watermark())?;
+        Some((epoch.0.into(), i32::try_from(end.0).expect("small")))
     }
 
     /// Checks the whole log of each replica at the end of a run.

@@ -23,7 +23,7 @@ use self::{
 };
 use crate::machine::Machine;
 
-const TOPIC: &str = "ledger";
+pub const TOPIC: &str = "ledger";
 const PARTITIONS: usize = 2;
 
 /// The transactional IDs, which also name their groups.

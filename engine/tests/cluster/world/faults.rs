@@ -12,10 +12,12 @@ use super::{
     GROUP, PARTITIONS, World,
     damage::{Files, Outage},
     sickness::Target,
+    tiers::TierFault,
 };
 use crate::{
     clients,
     machine::{Ending, Sickness},
+    store::Trouble,
 };
 
 /// How long an aimed fault waits for each state that it needs.
@@ -55,6 +57,8 @@ pub enum Fault {
     OneSickNode(Sickness, Target),
     /// Aimed: a node of a healthy cluster gets a flipped bit or loses a file.
     Damage(Files, Outage),
+    /// Only in a run with tiered storage.
+    Tier(TierFault),
 }
 
 /// These heal the cluster first and take long, so runs with them have fewer overlapping faults.
@@ -73,6 +77,15 @@ pub fn damage() -> Vec<Fault> {
     let stopped = Files::ALL.iter().flat_map(|it| outages.map(|at| Fault::Damage(*it, at)));
     let running = [Files::Segments, Files::Indexes].map(|it| Fault::Damage(it, Outage::None));
     stopped.chain(running).collect()
+}
+
+/// The faults that only a run with tiered storage has, each as often as it is to be chosen.
+pub fn tier_faults() -> Vec<Fault> {
+    let aimed = [TierFault::NewLeader, TierFault::StaleUploader, TierFault::CrashInOutage];
+    let brief = [TierFault::DeleteRecords, TierFault::TopicDeletion, TierFault::TopicSettings];
+    let store = Trouble::ALL.map(TierFault::Store).repeat(3);
+    let all = [&aimed[..], &[TierFault::LongOutage], &brief, &brief, &store].concat();
+    all.into_iter().map(Fault::Tier).collect()
 }
 
 /// The faults of every kind of run, each as often as it is to be chosen, and the `extra` ones.
@@ -145,11 +158,12 @@ impl World {
             Fault::Sickness => self.sicken_any(at),
             Fault::OneSickNode(sickness, target) => self.observe_sickness(sickness, target)?,
             Fault::Damage(files, outage) => self.damage(files, outage)?,
+            Fault::Tier(fault) => self.disturb_tiers(fault)?,
         }
         Ok(())
     }
 
-    fn crash(&mut self, at: usize) {
+    pub(super) fn crash(&mut self, at: usize) {
         let ending = self.random.pick(&[Ending::Kill, Ending::PowerCut]);
         self.say(format_args!("{ending:?} of node {}", at + 1));
         self.machines[at].end(ending, self.random.bits());
@@ -215,7 +229,7 @@ impl World {
     }
 
     /// Deletes the older half of a partition.
-    fn delete_records(&mut self, at: usize) {
+    pub(super) fn delete_records(&mut self, at: usize) {
         let (id, state) = self.state(at).expect("the topic exists");
         let below = Offset(self.loads[at].history().borrow().committed_end().0 / 2);
         let Some(machine) = (state.leader.0 > 0).then(|| self.machine(state.leader)) else {

@@ -5,6 +5,7 @@ pub mod faults;
 mod mirror;
 mod queue;
 pub mod sickness;
+pub mod tiers;
 
 use std::{cell::RefCell, fmt, rc::Rc, sync::Arc, time::Duration};
 
@@ -25,6 +26,7 @@ use crate::{
     machine::{Ending, Machine, VOTERS},
     network::Wires,
     queue::Queue,
+    tiers::Tiers,
     transactions,
 };
 
@@ -56,6 +58,10 @@ pub struct World {
     transactions: Option<transactions::Clients>,
     wants_queue: bool,
     queue: Option<Queue>,
+    tiers: Option<Tiers>,
+    wants_restore: bool,
+    /// Whether this cluster was started from the bucket of the first one.
+    is_restored: bool,
 }
 
 impl World {
@@ -97,11 +103,15 @@ impl World {
             transactions: None,
             wants_queue: false,
             queue: None,
+            tiers: None,
+            wants_restore: false,
+            is_restored: false,
         }
     }
 
     /// The same world with transactional clients too.
-    pub fn with_transactions(self) -> Self {
+    pub fn with_transactions(mut self) -> Self {
+        self.tiers.iter_mut().for_each(Tiers::add_transactional_topic);
         Self { transactions: Some(transactions::Clients::new()), ..self }
     }
 
@@ -112,17 +122,9 @@ impl World {
     }
 
     pub fn run(mut self, faults: &[Fault]) -> Result<u64, String> {
-        self.form()?;
-        self.create_queue()?;
-        let end_ms = self.now_ms + FAULTY_MS;
-        while self.now_ms < end_ms {
-            let fault = self.random.pick(faults);
-            self.inject(fault)?;
-            let longest_ms = self.random.pick(&[30, 300, 1_500, 3_000]);
-            let calm_ms = self.random.below(longest_ms);
-            self.run_at_most(calm_ms, |_| false)?;
-        }
+        self.suffer(faults, FAULTY_MS)?;
         self.heal();
+        self.heal_store()?;
         self.await_acknowledgements()?;
         self.is_loaded = false;
         let until_ms = self.now_ms + 100;
@@ -133,12 +135,33 @@ impl World {
         self.check_transactions()?;
         self.check_queue()?;
         self.check_committed_offsets()?;
+        self.read_tiers()?;
         let digest = self.check_logs()?;
+        self.finish_tiers()?;
         self.cut_over().map(|()| digest)
+    }
+
+    /// Forms the cluster, and injects faults under load for so long.
+    pub fn suffer(&mut self, faults: &[Fault], faulty_ms: usize) -> Result<(), String> {
+        self.form()?;
+        self.create_queue()?;
+        self.start_tiers()?;
+        let end_ms = self.now_ms + faulty_ms;
+        while self.now_ms < end_ms {
+            let fault = self.random.pick(faults);
+            self.inject(fault)?;
+            let longest_ms = self.random.pick(&[30, 300, 1_500, 3_000]);
+            let calm_ms = self.random.below(longest_ms);
+            self.run_at_most(calm_ms, |_| false)?;
+        }
+        Ok(())
     }
 
     /// The producers have stopped, so their open transactions time out.
     fn check_transactions(&mut self) -> Result<(), String> {
+        if self.is_lossy() {
+            return Ok(());
+        }
         for _ in 0..2 {
             let until_ms = self.now_ms + 500;
             let Some(clients) = &self.transactions else { return Ok(()) };
@@ -159,7 +182,8 @@ impl World {
         }
         self.run_until("the cluster forms", Self::is_online)?;
         let others = self.transactions.is_some().then(transactions::topics).into_iter().flatten();
-        for topic in load::topics(&mut self.random).into_iter().chain(others) {
+        for mut topic in load::topics(&mut self.random).into_iter().chain(others) {
+            self.tiers.iter().for_each(|tiers| tiers.configure(&mut topic, &mut self.random));
             let name = topic.name.clone();
             self.submit(Command::CreateTopic(topic));
             self.run_until("a topic is created", |it| {
@@ -278,12 +302,18 @@ impl World {
             for at in 0..self.loads.len() {
                 self.send_request(at);
             }
+            if let Some((tiers, image)) = self.tiers.as_ref().zip(self.image.as_ref()) {
+                tiers.send(image, &self.machines, &mut self.random, self.now_ms);
+            }
         }
+        let is_lossy = self.is_lossy();
         if let Some(clients) = &mut self.transactions {
             if self.is_loaded {
                 clients.produce(&self.machines, &mut self.random, self.now_ms);
             }
-            clients.consume(&self.machines, &mut self.random);
+            if !is_lossy {
+                clients.consume(&self.machines, &mut self.random);
+            }
             clients.verdict().map_err(|text| format!("{text}, at {} ms", self.now_ms))?;
         }
         if let Some(queue) = &self.queue {
@@ -296,6 +326,10 @@ impl World {
             let step = Duration::from_millis(STEP_MS as u64);
             self.machines[at].advance(step, operations, &mut self.random);
             self.supervise(at)?;
+        }
+        if let Some(tiers) = &self.tiers {
+            let verdict = tiers.step(self.image.as_deref(), &self.machines, self.now_ms);
+            verdict.map_err(|text| format!("{} ms: {text}", self.now_ms))?;
         }
         (0..self.loads.len()).try_for_each(|at| self.check(at))
     }
@@ -353,7 +387,11 @@ impl World {
         let replicas: Vec<_> = (1..).zip(&self.machines).filter_map(offsets).collect();
         let (load, now_ms) = (&self.loads[at], self.now_ms);
         let mut history = load.history().borrow_mut();
-        history.check_replicas(state, &replicas);
+        // A restored replica is electable while its leader still downloads the log.
+        match load.is_lossy() || self.is_restored {
+            true => history.follow_leader(state, &replicas),
+            false => history.check_replicas(state, &replicas),
+        }
         history.verdict().map_err(|text| format!("{now_ms} ms: {load}: {text}"))
     }
 }
@@ -364,6 +402,7 @@ impl World {
         let mut digest = self.now_ms as u64;
         for at in 0..self.loads.len() {
             let logs = self.read_replicas(at)?;
+            let logs: Vec<_> = logs.into_iter().map(|log| self.whole_log(at, log)).collect();
             self.loads[at].check_logs(&logs);
             self.check(at)?;
             digest ^= self.loads[at].history().borrow().digest();
@@ -405,7 +444,17 @@ impl World {
     }
 }
 
+/// Starts again if retention has removed a segment meanwhile.
 async fn read_all(log: &Log<FakeEnv>) -> millrace_engine::error::Result<Chain> {
+    loop {
+        let (start, read) = (log.offsets().log_start(), read_once(log).await);
+        if log.offsets().log_start() == start {
+            return read;
+        }
+    }
+}
+
+async fn read_once(log: &Log<FakeEnv>) -> millrace_engine::error::Result<Chain> {
     let (mut all, mut next, end) = (Vec::new(), log.offsets().log_start(), log.offsets().log_end());
     while next < end {
         let batches = match log.read(next, 1 << 20, end) {
