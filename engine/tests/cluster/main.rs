@@ -25,12 +25,14 @@ mod world;
 
 use std::{sync::Mutex, thread};
 
+use load::compacted::COPY;
 use machine::Sickness;
 use millrace_engine::{
     notice::{self, Level},
     planted::{AnyBug, Bug, plant, plant_any},
 };
 use store::Trouble;
+use tiers::{HIDDEN, REPLACED};
 use world::{
     World,
     damage::{Files, Outage},
@@ -318,15 +320,16 @@ fn tiered_topics_keep_their_history_and_leave_no_orphan() {
 /// Only forms the cluster and repeats one fault for a few seconds. It skips the recovery.
 fn run_briefly(mut world: World, fault: TierFault) -> Result<u64, String> {
     notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
-    world.suffer(&[Fault::Tier(fault)], 3_000).map(|()| 0)
+    let faulty_ms = if matches!(fault, TierFault::StaleUploader) { 3_000 } else { 1_500 };
+    world.suffer(&[Fault::Tier(fault)], faulty_ms).map(|()| 0)
 }
 
-/// Some seed with this one fault must have the `violation`.
-fn assert_breaks_tier(bug: AnyBug, violation: &str, fault: TierFault) {
+/// Some seed with this one fault must have one of the `violations`.
+fn assert_breaks_tier(bug: AnyBug, violations: &[&str], fault: TierFault) {
     let is_lossy = matches!(fault, TierFault::UncleanElection);
     let kind = if is_lossy { TierRun::Lossy } else { TierRun::Clean };
     let run = |seed| run_briefly(World::with_tiers(seed, kind), fault);
-    assert_found(bug, run, |it| it.contains(violation));
+    assert_found(bug, run, |it| violations.iter().any(|violation| it.contains(violation)));
 }
 
 const STORE_ERRORS: TierFault = TierFault::Store(Trouble::Errors);
@@ -344,38 +347,36 @@ fn tier_rule_1_an_upload_of_unstable_records_is_caught() {
 
 #[test]
 fn tier_rule_2_a_manifest_write_without_a_condition_is_caught() {
-    assert_breaks_tier(AnyBug::OverwriteManifest, "tier rule 2", STORE_ERRORS);
+    assert_breaks_tier(AnyBug::OverwriteManifest, &["tier rule 2"], STORE_ERRORS);
 }
 
 #[test]
 fn tier_rule_3_a_claim_without_a_new_term_is_caught() {
-    assert_breaks_tier(AnyBug::KeepTerm, "tier rule 3", STORE_ERRORS);
+    assert_breaks_tier(AnyBug::KeepTerm, &["tier rule 3"], STORE_ERRORS);
 }
 
 #[test]
 fn tier_rule_4_a_deletion_before_the_upload_is_caught() {
-    let run = |seed| run_briefly(World::with_tiers(seed, TierRun::Clean), STORE_OUTAGE);
-    let counts = |it: &str| it.contains("tier rule 4") || it.contains(tiers::HIDDEN);
-    assert_found(AnyBug::DeleteBeforeUpload, run, counts);
+    assert_breaks_tier(AnyBug::DeleteBeforeUpload, &["tier rule 4", HIDDEN], STORE_OUTAGE);
 }
 
 #[test]
 fn tier_rule_4_a_sweep_of_a_later_term_is_caught() {
-    assert_breaks_tier(AnyBug::SweepLaterTerms, "tier rule 4", TierFault::StaleUploader);
+    assert_breaks_tier(AnyBug::SweepLaterTerms, &["tier rule 4"], TierFault::StaleUploader);
 }
 
 #[test]
 fn tier_rule_5_an_unclean_leader_that_ignores_the_bucket_is_caught() {
     let fault = TierFault::UncleanElection;
-    assert_breaks_tier(AnyBug::IgnoreBucketAfterUncleanElection, tiers::REPLACED, fault);
+    assert_breaks_tier(AnyBug::IgnoreBucketAfterUncleanElection, &[REPLACED, HIDDEN], fault);
 }
 
 #[test]
 fn tier_rule_6_a_reset_while_the_manifest_is_unknown_is_caught() {
-    assert_breaks_tier(AnyBug::ResetWhileUnknown, tiers::HIDDEN, TierFault::CrashInOutage);
+    assert_breaks_tier(AnyBug::ResetWhileUnknown, &[HIDDEN], TierFault::CrashInOutage);
 }
 
 #[test]
 fn a_tier_backup_that_compaction_has_overtaken_is_caught() {
-    assert_breaks_tier(AnyBug::UploadAfterCompaction, load::compacted::COPY, TierFault::LongOutage);
+    assert_breaks_tier(AnyBug::UploadAfterCompaction, &[COPY], TierFault::LongOutage);
 }

@@ -32,7 +32,7 @@ pub enum TierFault {
     StaleUploader,
     /// Aimed: a leader crashes while the store is down.
     CrashInOutage,
-    /// Aimed: the only replica that is left lacks records of the bucket.
+    /// Aimed: the only replica that is left lacks records of the bucket, or has other ones.
     UncleanElection,
 }
 
@@ -178,9 +178,25 @@ impl World {
         let behind = self.machines[follower].log_of(id).map(|log| log.offsets().log_end());
         self.machines[follower].end(Ending::Kill, self.random.bits());
         let end = |world: &Self| world.tiers().readers[at].book.borrow().uploaded_end();
-        self.run_at_most(AIM_MS, |world| Some(end(world)) > behind)?;
-        self.machines[leader].end(Ending::Kill, self.random.bits());
-        self.machines[follower].start(&mut self.random);
-        self.run_at_most(AIM_MS, |it| it.tiered_state(at).1.unclean_epoch > state.unclean_epoch)
+        if self.random.chance(50) {
+            self.run_at_most(AIM_MS, |world| Some(end(world)) > behind)?;
+            return self.swap_leader(at, leader, follower);
+        }
+        // The first leader comes back with a tail that differs from what the second has uploaded.
+        let calm_ms = self.random.pick(&[200, 500, 2_500]);
+        self.tiers().store.disturb(Trouble::Outage, Some(leader), calm_ms);
+        self.run_at_most(calm_ms, |_| false)?;
+        self.swap_leader(at, leader, follower)?;
+        let before = end(self).max(behind.unwrap_or_default());
+        self.run_at_most(AIM_MS, |world| end(world) > before)?;
+        self.swap_leader(at, follower, leader)
+    }
+
+    /// Kills one replica and starts another, and waits for its unclean election.
+    fn swap_leader(&mut self, at: usize, old: usize, new: usize) -> Result<(), String> {
+        let before = self.tiered_state(at).1.unclean_epoch;
+        self.machines[old].end(Ending::Kill, self.random.bits());
+        self.machines[new].start(&mut self.random);
+        self.run_at_most(AIM_MS, |world| world.tiered_state(at).1.unclean_epoch > before)
     }
 }
