@@ -26,7 +26,7 @@ use crate::{
             remote::{Remote, reads::batches_of},
         },
     },
-    tier::Manifest,
+    tier::{EndState, Manifest},
     types::{LeaderEpoch, Offset, PartitionIndex},
 };
 
@@ -62,6 +62,24 @@ fn has_other_epoch<E: Env>(log: &Log<E>, manifest: &Manifest) -> bool {
     })
 }
 
+fn is_open_before<E: Env>(log: &Log<E>, open: &OpenTransaction, end: Offset) -> bool {
+    let start = log.producer(open.producer.id).and_then(|it| it.transaction_start);
+    start.is_some_and(|start| start < end)
+}
+
+/// Whether the log has ended a transaction that is open at the manifest's end with another outcome
+/// than the bucket's. A leader that an earlier unclean election replaced can have such a marker.
+fn has_other_outcome<E: Env>(log: &Log<E>, manifest: &Manifest, state: &EndState) -> bool {
+    let (end, aborted) = (manifest.end(), log.aborted());
+    let differs = |(open, outcome): &(OpenTransaction, Marker)| {
+        let mut own = aborted.entries().iter().filter(|it| it.producer == open.producer.id);
+        let is_aborted = own.any(|it| it.first_offset < end && it.marker_offset >= end);
+        !is_open_before(log, open, end) && is_aborted != (*outcome == Marker::Abort)
+    };
+    // A log forgets the aborted transactions that it has compacted.
+    log.compacted_end() <= end && state.open_transactions().iter().any(differs)
+}
+
 /// Makes the log of a leader that does not serve yet agree with the bucket.
 pub(super) struct Reconciler<'a, E: Env> {
     worker: &'a Worker<E>,
@@ -85,7 +103,9 @@ impl<'a, E: Env> Reconciler<'a, E> {
     pub(super) async fn run(&self) -> Result<bool> {
         let manifest = self.claim.manifest();
         let state = state_or_empty(self.worker, self.partition, self.claim).await?;
-        if has_other_epoch(&self.log, manifest) || !continues(&self.log, manifest).await? {
+        let differs =
+            has_other_epoch(&self.log, manifest) || has_other_outcome(&self.log, manifest, &state);
+        if differs || !continues(&self.log, manifest).await? {
             let first = manifest.ranges().first().filter(|_| self.remote.tier().is_backup);
             let start = first.map_or(manifest.end(), |range| range.base);
             self.check()?;
@@ -101,11 +121,8 @@ impl<'a, E: Env> Reconciler<'a, E> {
             }
             Box::pin(self.download()).await?;
         }
-        let is_open = |(open, _): &(OpenTransaction, Marker)| {
-            let start = self.log.producer(open.producer.id).and_then(|it| it.transaction_start);
-            start.is_some_and(|start| start < manifest.end())
-        };
-        let open: Vec<_> = state.open_transactions().into_iter().filter(is_open).collect();
+        let mut open = state.open_transactions();
+        open.retain(|(it, _)| is_open_before(&self.log, it, manifest.end()));
         let mut batches = Box::pin(self.lowered_positions(&open)).await?;
         batches.extend(open.iter().filter_map(|(open, outcome)| self.marker(open, *outcome)));
         for batch in &batches {
