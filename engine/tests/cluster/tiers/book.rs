@@ -72,8 +72,11 @@ impl Book {
         self.upload.manifest.end
     }
 
-    pub fn check_replica(&mut self, node: NodeId, offsets: LogOffsets) {
-        self.stable_end = self.stable_end.max(offsets.last_stable_offset());
+    pub fn note_stable(&mut self, end: Offset) {
+        self.stable_end = self.stable_end.max(end);
+    }
+
+    pub fn check_replica(&self, node: NodeId, offsets: LogOffsets) {
         let end = self.uploaded_end();
         self.require(offsets.log_start() <= end.max(self.deletable()), || {
             format!("tier rule 4: the bucket ends at {end}, but {node:?} has {offsets:?}")

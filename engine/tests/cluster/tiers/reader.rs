@@ -80,10 +80,17 @@ impl Reader {
     }
 
     pub fn check_replicas(&self, image: &Image, machines: &[Machine]) {
-        let Some((id, _)) = self.state(image) else { return };
+        let (Some((id, state)), mut book) = (self.state(image), self.book.borrow_mut()) else {
+            return;
+        };
         for (node, machine) in (1..).map(NodeId).zip(machines) {
-            let log = machine.log_of(id);
-            log.inspect(|log| self.book.borrow_mut().check_replica(node, log.offsets()));
+            let Some(offsets) = machine.log_of(id).map(|log| log.offsets()) else { continue };
+            book.note_stable(offsets.last_stable_offset());
+            // A replica that has lost its first segment file has not deleted it, and cannot lead.
+            let is_excluded = machine.is_damaged() && !state.is_electable(node);
+            if !is_excluded && !machine.may_be_assessing_damage() {
+                book.check_replica(node, offsets);
+            }
         }
     }
 
