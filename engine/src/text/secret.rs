@@ -19,9 +19,12 @@ pub fn is_secret(setting_name: &str) -> bool {
     let last_word = name.rsplit('.').next().unwrap_or_default();
     // `print.key`, `parse.key` and `null.key` are options of the console tools.
     let is_record_key = matches!(name.as_str(), "key" | "print.key" | "parse.key" | "null.key");
-    PARTS.iter().any(|part| name.contains(part))
+    // This one only says where the keys come from.
+    let is_source = name == "millrace.tier.credentials";
+    PARTS.iter().any(|part| name.contains(part)) && !is_source
         || LAST_WORDS.contains(&last_word) && !is_record_key
         || name.ends_with("oauthbearer.config")
+        || name.ends_with("access.key.id")
 }
 
 /// `argument`, or [`HIDDEN`] if it names a secret setting anywhere. This is for quoting a malformed
