@@ -10,7 +10,7 @@ use crate::{
     io::buf::{Chain, Slice},
     log::{Aborted, AbortedIndex, FRAME_BYTES, Format, ProducerSnapshot},
     meta::{Record, replicated},
-    types::{LeaderEpoch, Offset, ProducerId, Tier, TierId, TopicId},
+    types::{LeaderEpoch, Offset, ProducerId, TierId},
 };
 
 const OWNER: TierId = TierId([7; 16]);
@@ -78,8 +78,9 @@ fn manifest() -> Manifest {
 }
 
 fn backup() -> Vec<u8> {
-    let tier = Tier::new(TierId([1; 16]), TopicId([2; 16]), "events".into(), false);
-    let records = [Record::ProducerIdsReserved(1000), Record::tier_changed(&tier)];
+    let overrides = [("log.retention.ms".to_owned(), "-1".to_owned())].into();
+    let settings = Record::BrokerConfigChanged { node: None, overrides };
+    let records = [Record::ProducerIdsReserved(1000), settings];
     let records = replicated::encode_records(&records);
     let content = [&OWNER.0[..], &[0; 16], &[0, 2], b"id", &records].concat();
     Format { magic: *b"MRTB", version: 1 }.encode(&content)

@@ -22,7 +22,7 @@ use crate::{
         transfer::Transfer,
     },
     planted::{AnyBug, seeds::assert_caught},
-    types::{LeaderEpoch, Offset},
+    types::{LeaderEpoch, Offset, ProducerId},
 };
 
 const ROOT: &str = "/data";
@@ -257,6 +257,26 @@ fn a_truncation_that_meets_an_invalid_batch_reports_corruption() {
     world.sim.disk().edit(&file("00000000000000000000.log"), |bytes| bytes[11] ^= 64);
     let truncating = async move { log.close_and_truncate(Offset(2)).await };
     assert_eq!(world.sim.block_on(truncating).expect_err("it is corrupt").kind(), Kind::Corrupt);
+}
+
+#[test]
+fn a_deep_truncation_keeps_a_producer_whose_batches_are_deleted() {
+    let (world, settings) = (start(Sim::new(SEED), Interruption::Kill), small_segments());
+    let (log, _) = world.open(&settings);
+    let producer_id = ProducerId(7);
+    let options =
+        BatchOptions { producer_id, producer_epoch: 0, base_sequence: 0, ..Default::default() };
+    world.send(&log, &[b"first"], &options).expect("taken");
+    for n in 1..30 {
+        log.set_commit_limit(end(&log).min(Offset(8)));
+        world.append(&log, &[&value(n)]);
+    }
+    let truncating = async move {
+        log.delete_records(Offset(7)).await.expect("deleted");
+        log.close_and_truncate(Offset(8)).await.expect("truncated");
+    };
+    world.sim.block_on(truncating);
+    assert!(world.open(&settings).0.producer(producer_id).is_some());
 }
 
 #[test]
