@@ -207,8 +207,10 @@ const CODES_FORBIDDEN: [&str; 2] = ["engine/src/", "bench/src/"];
 
 /// A package is named only at home, so that it can be replaced there.
 pub(super) fn packages(source: &Source, findings: &mut Vec<Finding>) {
+    let text = source.code.join("\n");
+    let mentioned: Vec<_> = HOMES.iter().filter(|(package, _)| text.contains(package)).collect();
     for (at, code) in source.code.iter().enumerate() {
-        for (package, homes) in HOMES {
+        for (package, homes) in &mentioned {
             let named = source::words(code, package).any(|column| is_path(code, column, package));
             if named && !homes.iter().any(|home| source.path.starts_with(home)) {
                 let text = format!("{package} is for {} only", homes.join(" and "));

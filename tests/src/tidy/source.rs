@@ -125,6 +125,14 @@ fn split(text: &str) -> (String, String) {
     let (mut code, mut comments) = (String::new(), String::new());
     let mut at = 0;
     while at < letters.len() {
+        // Most characters are plain code, and the tests run unoptimized.
+        let letter = letters[at];
+        if !matches!(letter, '/' | '"' | '\'') {
+            code.push(letter);
+            comments.push(if letter == '\n' { letter } else { ' ' });
+            at += 1;
+            continue;
+        }
         let rest = &letters[at..];
         let (comment, literal) = (comment_length(rest), literal_length(&letters, at));
         let taken = &rest[..comment.or(literal).unwrap_or(1)];
