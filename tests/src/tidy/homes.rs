@@ -44,6 +44,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "net/src/broker/replay.rs",
             "engine/src/cluster/quorum/store.rs",
             "engine/src/log/recovery/journal.rs",
+            "engine/src/log/tests/retention.rs",
             "engine/src/shard/tiering/reconcile.rs",
             "engine/src/tier/",
             "net/src/bucket/s3.rs",

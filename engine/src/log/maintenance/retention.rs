@@ -127,8 +127,28 @@ fn note_overdue<E: Env>(state: &mut State<E>, check: Check) {
     state.tasks.retention.set_overdue(is_overdue);
 }
 
+/// The right to remove segments. Two checks at once could rename them out of order, and a power
+/// cut would then leave a gap.
+struct RemovalLock<'a, E: Env>(&'a Shared<E>);
+
+impl<'a, E: Env> RemovalLock<'a, E> {
+    async fn acquire(shared: &'a Shared<E>) -> Self {
+        let try_lock = || shared.state.borrow_mut().tasks.retention.try_lock().then_some(());
+        shared.changed.wait_for(try_lock).await;
+        Self(shared)
+    }
+}
+
+impl<E: Env> Drop for RemovalLock<'_, E> {
+    fn drop(&mut self) {
+        self.0.state.borrow_mut().tasks.retention.unlock();
+        self.0.changed.notify();
+    }
+}
+
 /// Removes one segment after the other. Returns how many.
 async fn remove_what_may_go<E: Env>(shared: &Rc<Shared<E>>, check: Check) -> Result<usize> {
+    let _lock = RemovalLock::acquire(shared).await;
     let mut removed = 0;
     while let Some(base) = find_next_to_remove(shared, check).await {
         let gone = remove_oldest(shared, base).await;

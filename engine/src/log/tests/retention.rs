@@ -202,3 +202,15 @@ fn a_topic_with_the_longest_name_can_be_deleted() {
     }
     assert_eq!(name_aside("a-0", ".x"), "a-0.x");
 }
+
+#[test]
+fn two_checks_at_once_remove_each_segment_once() {
+    let world = World::fresh();
+    let log = filled(&world, &Settings { retention_bytes: 1_000, ..small_segments() });
+    let (before, now_ms, copy) = (log.segment_count(), world.sim.env().wall_ms(), log.clone());
+    let (one, other) = world.sim.block_on(async move {
+        futures_util::future::join(copy.apply_retention(now_ms), copy.apply_retention(now_ms)).await
+    });
+    assert!(log.segment_count() + 2 < before);
+    assert_eq!(one.expect("applied") + other.expect("applied"), before - log.segment_count());
+}

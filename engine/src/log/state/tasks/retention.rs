@@ -7,9 +7,19 @@ use crate::types::Offset;
 pub(crate) struct Retention {
     removing: Option<Offset>,
     is_overdue: bool,
+    is_locked: bool,
 }
 
 impl Retention {
+    /// Takes the right to remove segments, unless another check has it.
+    pub(crate) fn try_lock(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_locked, true)
+    }
+
+    pub(crate) fn unlock(&mut self) {
+        self.is_locked = false;
+    }
+
     /// Notes that the segment at `base` has left the log, while its files still have their names.
     pub(crate) fn begin_removal(&mut self, base: Offset) {
         assert!(self.removing.is_none(), "segments are removed in order, so no crash leaves a gap");
