@@ -1,7 +1,6 @@
 //! The whole story against a real S3 server, with real clients.
 
 use std::{
-    panic::{AssertUnwindSafe, catch_unwind},
     process::Command,
     sync::atomic::{AtomicBool, AtomicI64, Ordering},
     thread,
@@ -29,6 +28,15 @@ use super::{
 
 const KILLS: usize = 20;
 const RECORDS_PER_TRANSACTION: i64 = 20;
+
+/// Stops the clients, also if the test panics.
+struct StopOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
 
 fn payload(number: i64) -> String {
     format!("{number:09},").repeat(500)
@@ -147,9 +155,9 @@ fn all_clients_read_the_bucket_after_leader_kills_and_outages_and_after_a_restor
         let writer = scope.spawn(|| write_transactions(&bootstrap, &done, &stop));
         let reader = scope.spawn(|| read_repeatedly(&bootstrap, &stop));
         // A process ends with the thread that has started it, so this thread runs the faults.
-        let faults = catch_unwind(AssertUnwindSafe(|| run_faults(&mut cluster, &mut store, &done)));
-        stop.store(true, Ordering::Relaxed);
-        faults.expect("the cluster recovers");
+        let stopping = StopOnDrop(&stop);
+        run_faults(&mut cluster, &mut store, &done);
+        drop(stopping);
         (writer.join().expect("it writes"), reader.join().expect("it reads"))
     });
     assert!(!seen.is_empty() && committed.starts_with(&seen), "the reader saw committed records");
