@@ -28,6 +28,7 @@ fn delete_records_retention_and_topic_deletion_leave_no_orphans() {
     assert_eq!(wait_until_tidy(&bucket.settings())["objects"], 0);
     alter(at, &[("retention.bytes", "-1")]).expect("it is valid");
     append(at, 25..38);
+    wait_until_at_least(at, LATEST_TIERED, 35);
     wait_until_at_least(at, EARLIEST_LOCAL, 26);
     assert_reads(&broker.bootstrap(), uncommitted, &records(25..38));
 

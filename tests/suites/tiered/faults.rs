@@ -180,7 +180,7 @@ fn uploads_continue_after_offsets_that_neither_the_log_nor_the_manifest_has() {
     let older = fs::read(&manifest).expect("it is there");
     append(at, 5..13);
     wait_until_at_least(at, EARLIEST_LOCAL, 8);
-    broker.kill();
+    broker.stop(Signal::Terminate);
     fs::write(manifest, older).expect("our own file");
     broker.restart();
     wait_until_at_least(at, LATEST_TIERED, 11);

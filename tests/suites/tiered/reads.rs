@@ -41,6 +41,7 @@ fn ten_times_the_local_limit_is_read_in_both_isolation_levels_also_after_a_kill(
         committing.commit_transaction(TIMEOUT).expect("it commits");
         aborting.abort_transaction(TIMEOUT).expect("it aborts");
     }
+    wait_until_at_least(at, LATEST_TIERED, 45);
     wait_until_at_least(at, EARLIEST_LOCAL, 42);
     let all = read_partition(&broker.bootstrap(), (TOPIC, 0), Isolation::Uncommitted);
     assert!(all.iter().map(|it| &it.2).eq(records(0..48).iter().map(|it| &it.2)));
@@ -65,6 +66,7 @@ fn a_queue_and_the_tools_start_in_the_bucket() {
     let broker = start(&bucket.settings(), &[]);
     create(broker.address(), &[]);
     append(broker.address(), 0..13);
+    wait_until_at_least(broker.address(), LATEST_TIERED, 11);
     wait_until_at_least(broker.address(), EARLIEST_LOCAL, 8);
     let done =
         |line: &str| command::done_saying(&broker, &line.split(' ').collect::<Vec<_>>(), "").0;

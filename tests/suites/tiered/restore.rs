@@ -99,6 +99,7 @@ fn groups_resume_on_a_restored_cluster_and_deleted_keys_stay_deleted() {
     produce(at, "plain", (-1, 100_000), &batch((-1, -1), &[("k", "v")])).expect("it is stored");
     create(at, &[]);
     append(at, 0..14);
+    wait_for_upload(at, TOPIC);
     delete_key_during_an_outage(&mut old, &bucket);
     wait_for_upload(at, TOPIC);
     alter(at, &[("remote.copy.lag.ms", "100000000"), ("remote.copy.lag.bytes", "1048576")])
