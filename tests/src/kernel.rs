@@ -139,6 +139,8 @@ pub struct Confinement {
     pub memlock_bytes: Option<u64>,
     /// Most descriptors it may open (RLIMIT_NOFILE).
     pub descriptors: Option<u64>,
+    /// Most bytes it may map (RLIMIT_AS).
+    pub address_space_bytes: Option<u64>,
     /// User and group it runs as.
     pub user: Option<u32>,
     /// Whether io_uring's system calls fail with EPERM, as under Docker's default profile.
@@ -168,6 +170,9 @@ impl Confinement {
         }
         if let Some(bytes) = self.memlock_bytes {
             set_limit(libc::RLIMIT_MEMLOCK, bytes)?;
+        }
+        if let Some(bytes) = self.address_space_bytes {
+            set_limit(libc::RLIMIT_AS, bytes)?;
         }
         if let Some(count) = self.descriptors {
             set_limit(libc::RLIMIT_NOFILE, count)?;

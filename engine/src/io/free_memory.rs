@@ -1,4 +1,4 @@
-//! How much more memory this process could use without swapping or being killed.
+//! How much more memory this process could use without swapping, being killed or being refused.
 
 #![expect(clippy::disallowed_methods, reason = "this runs at startup and on the compute pool")]
 
@@ -9,7 +9,7 @@ use std::{
 
 use super::cgroup;
 
-/// Reads the free memory of the host and of the cgroups that limit this process.
+/// Reads the free memory of the host, and what cgroups and `ulimit` leave this process.
 #[derive(Debug)]
 pub(super) struct FreeMemory {
     root: PathBuf,
@@ -24,9 +24,33 @@ impl FreeMemory {
 
     /// The least of all, in bytes. The page cache counts as free. It is 0 without `/proc`.
     pub(super) fn bytes(&self) -> u64 {
-        let host = number(&self.read("proc/meminfo"), "MemAvailable:").unwrap_or(0);
+        let memory = self.read("proc/meminfo");
+        let host = kib_as_bytes(&memory, "MemAvailable:").unwrap_or(0);
         let cgroups = self.cgroups.iter().filter_map(|directory| free_in_cgroup(directory));
-        cgroups.fold(host.saturating_mul(1024), u64::min)
+        cgroups.chain(self.below_ulimits()).chain(self.uncommitted(&memory)).fold(host, u64::min)
+    }
+
+    /// What `ulimit -v` and `ulimit -d` leave. They count mapped memory, even if it is untouched.
+    fn below_ulimits(&self) -> Option<u64> {
+        let limits = self.read("proc/self/limits");
+        let left = |(limit, usage)| {
+            let limit_bytes = number(&limits, limit)?;
+            let used_bytes = kib_as_bytes(&self.read("proc/self/status"), usage);
+            Some(limit_bytes.saturating_sub(used_bytes.unwrap_or(u64::MAX)))
+        };
+        let names = [("Max address space", "VmSize:"), ("Max data size", "VmData:")];
+        names.into_iter().filter_map(left).min()
+    }
+
+    /// What the kernel will still map if `vm.overcommit_memory` is 2. `memory` is its `meminfo`.
+    fn uncommitted(&self, memory: &str) -> Option<u64> {
+        if self.read("proc/sys/vm/overcommit_memory").trim() != "2" {
+            return None;
+        }
+        let reserves = ["proc/sys/vm/admin_reserve_kbytes", "proc/sys/vm/user_reserve_kbytes"];
+        let reserves = reserves.iter().filter_map(|name| kib_as_bytes(&self.read(name), ""));
+        let used_bytes = reserves.fold(kib_as_bytes(memory, "Committed_AS:")?, u64::saturating_add);
+        Some(kib_as_bytes(memory, "CommitLimit:")?.saturating_sub(used_bytes))
     }
 
     /// How many memory mappings a process may have.
@@ -59,6 +83,10 @@ fn free_in_cgroup(directory: &Path) -> Option<u64> {
 /// The number on the line that starts with `name`.
 fn number(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+}
+
+fn kib_as_bytes(text: &str, name: &str) -> Option<u64> {
+    Some(number(text, name)?.saturating_mul(1024))
 }
 
 #[cfg(test)]
@@ -99,6 +127,32 @@ mod tests {
         assert_eq!(free_bytes(&files), 3_750);
         assert_eq!(free_bytes(&files[..5]), 8_000);
         assert_eq!(free_bytes(&files[..7]), 0, "the usage of a limited cgroup is unknown");
+    }
+
+    #[test]
+    fn the_soft_limits_of_the_address_space_and_of_the_data_count() {
+        let free = |data: &str, all: &str| {
+            let limits =
+                format!("Max data size  {data} unlimited bytes\nMax address space  {all} 99999\n");
+            let status = ("proc/self/status", "VmSize:\t 8 kB\nVmData:\t 2 kB\n");
+            free_bytes(&[HOST, status, ("proc/self/limits", &limits)])
+        };
+        assert_eq!(free("unlimited", "unlimited"), 1_024_000);
+        assert_eq!([free("unlimited", "9192"), free("2548", "9192")], [1_000, 500]);
+    }
+
+    #[test]
+    fn the_commit_limit_counts_only_without_overcommit() {
+        let memory = "MemAvailable: 1000 kB\nCommitLimit: 500 kB\nCommitted_AS: 400 kB\n";
+        let free = |mode| {
+            let reserve = ("proc/sys/vm/user_reserve_kbytes", "30\n");
+            free_bytes(&[
+                ("proc/meminfo", memory),
+                reserve,
+                ("proc/sys/vm/overcommit_memory", mode),
+            ])
+        };
+        assert_eq!([free("0\n"), free("2\n")], [1_024_000, 70 << 10]);
     }
 
     #[test]

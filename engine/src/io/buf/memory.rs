@@ -22,8 +22,8 @@ use crate::{
 };
 
 const HUGE_PAGE_BYTES: usize = 2 << 20;
-/// Wherever it begins, so much holds an aligned one. The rest is never touched.
-const MAPPED_BYTES: usize = 2 * HUGE_PAGE_BYTES - DIRECT_ALIGNMENT_BYTES;
+/// A mapping of this size holds an aligned huge page, wherever it begins.
+const MAPPED_BYTES: usize = 2 * HUGE_PAGE_BYTES;
 
 // `free_block` discards whole pages, so no two blocks may share one. Pages are 64 KiB at most.
 const _: () = assert!(TAIL_CHUNK_MAX_BYTES.is_multiple_of(64 << 10));
@@ -75,9 +75,8 @@ impl HugePage {
         let page = Self::map(pages).map(Arc::new);
         (0..HUGE_PAGE_BYTES / capacity).map_while(move |at| {
             let mapping = page.as_ref()?.0;
-            let skipped = mapping.addr().get().wrapping_neg() % HUGE_PAGE_BYTES;
-            // SAFETY: the block lies in the aligned page, and that in the mapping.
-            let memory = unsafe { mapping.add(skipped + at * capacity) };
+            // SAFETY: the block lies in the mapping.
+            let memory = unsafe { mapping.add(at * capacity) };
             Some(block_at(memory, capacity, class, page.clone()))
         })
     }
@@ -87,7 +86,19 @@ impl HugePage {
             (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
         // SAFETY: new memory, at an address of the kernel's choice.
         let mapped = unsafe { libc::mmap(ptr::null_mut(), MAPPED_BYTES, access, kind, -1, 0) };
-        let page = Self(NonNull::new(mapped.cast()).filter(|_| mapped != libc::MAP_FAILED)?);
+        let start = NonNull::new(mapped.cast::<u8>()).filter(|_| mapped != libc::MAP_FAILED)?;
+        // The rest would count against `ulimit -v` and the commit limit. Mappings grow downwards,
+        // so keeping the last aligned page leaves no hole before the previous one.
+        let after = start.addr().get() % HUGE_PAGE_BYTES;
+        let before = HUGE_PAGE_BYTES - after;
+        // SAFETY: all three parts are whole pages of the new mapping, which nothing else uses.
+        let page = unsafe {
+            libc::munmap(mapped, before);
+            if after > 0 {
+                libc::munmap(mapped.byte_add(before + HUGE_PAGE_BYTES), after);
+            }
+            Self(start.add(before))
+        };
         page.advise(match pages {
             PageSize::Small => libc::MADV_NOHUGEPAGE,
             PageSize::Huge => libc::MADV_HUGEPAGE,
@@ -98,14 +109,14 @@ impl HugePage {
     /// Says whether it is to be huge; a kernel may ignore that.
     fn advise(&self, advice: libc::c_int) {
         // SAFETY: the mapping is ours, and neither advice changes what it holds.
-        unsafe { libc::madvise(self.0.as_ptr().cast(), MAPPED_BYTES, advice) };
+        unsafe { libc::madvise(self.0.as_ptr().cast(), HUGE_PAGE_BYTES, advice) };
     }
 }
 
 impl Drop for HugePage {
     fn drop(&mut self) {
         // SAFETY: each block keeps its page, so none is left.
-        unsafe { libc::munmap(self.0.as_ptr().cast(), MAPPED_BYTES) };
+        unsafe { libc::munmap(self.0.as_ptr().cast(), HUGE_PAGE_BYTES) };
     }
 }
 
