@@ -90,6 +90,22 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} refuse appends"
           description: "They are corrupt, out of space or could not be opened. The log gives the reason."
 
+      - alert: MillraceRecordsSetAside
+        expr: millrace_set_aside_bytes > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has set records aside"
+          description: "They may be the last copy. Restore or discard them with `millrace log set-aside`, as docs/recovery.md describes."
+
+      - alert: MillraceSetAsideOverBudget
+        expr: millrace_set_aside_bytes > millrace_set_aside_max_bytes
+        labels:
+          severity: critical
+        annotations:
+          summary: "The set-aside records on {{ $labels.instance }} exceed their budget"
+          description: "Followers that must set more aside stay out of sync. Discard some with `millrace log set-aside`, or move them to another disk."
+
       - alert: MillraceDiskFailed
         expr: millrace_disk_failed == 1
         labels:

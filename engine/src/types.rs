@@ -4,11 +4,13 @@
 //! Knows nothing: no I/O, no protocol, no other module.
 
 mod mirror;
+mod set_aside;
 mod tier;
 
 use std::fmt;
 
 pub use self::mirror::{Mirror, MirrorChange, MirrorEnd, MirrorSource, MirrorState};
+pub use self::set_aside::SetAsideUsage;
 pub(crate) use self::tier::{Tier, TierId, TierState};
 
 /// Position of a record in a partition, from 0. `Offset(-1)` never occurs in a log.

@@ -1,6 +1,7 @@
 //! The suites that test a real broker process from outside. `tests/README.md` describes each one.
 
 mod acls;
+mod address_space;
 mod bench_backlog;
 mod bench_faults;
 mod bench_files;
@@ -50,6 +51,7 @@ mod mirror_broker;
 mod mirror_copy;
 mod mirror_cut_over;
 mod mirror_kafka;
+mod missing_files;
 mod monitoring;
 mod native_client;
 mod native_groups;
@@ -65,6 +67,7 @@ mod secure_clients;
 mod security;
 mod security_tools;
 mod server_properties;
+mod set_aside;
 mod several_log_dirs;
 mod share_delivery;
 mod share_groups;

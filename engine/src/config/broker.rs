@@ -252,6 +252,18 @@ impl BrokerConfig {
         u64::try_from(Reader(&self.settings).integer("millrace.cache.bytes")).unwrap_or(u64::MAX)
     }
 
+    /// `millrace.set.aside.max.bytes`, or `None` if the size of the file system decides.
+    pub(crate) fn set_aside_max_bytes(&self) -> Option<u64> {
+        u64::try_from(Reader(&self.settings).integer("millrace.set.aside.max.bytes")).ok()
+    }
+
+    /// Whether `millrace.forgotten.files` gives up this partition directory or journal file.
+    #[must_use]
+    pub fn forgets_file(&self, name: &str) -> bool {
+        let names = Reader(&self.settings).list("millrace.forgotten.files");
+        names.iter().any(|it| it == name || it == "*")
+    }
+
     /// Whether `group.coordinator.rebalance.protocols` names the streams protocol.
     #[must_use]
     pub fn serves_streams_protocol(&self) -> bool {

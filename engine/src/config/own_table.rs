@@ -75,6 +75,10 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.forgotten.directory.ids", Rule::List, Some(""),
         "The ids of data directories that are permanently lost. Partitions that are in no \
          remaining directory are recreated empty, and their records are lost."),
+    row("millrace.forgotten.files", Rule::List, Some(""),
+        "The names of partition directories and journal files that a single node has permanently \
+         lost, or `*` for all. It goes on without them, and their records are lost. Set this for \
+         one startup only."),
     row("millrace.io.backend", Rule::OneOf(&["auto", "io_uring", "epoll"]), Some("auto"),
         "The kernel interface for sockets and files. `auto` uses io_uring, and falls back to epoll \
          with a warning if io_uring is unavailable, as in a default Docker container. With \
@@ -145,6 +149,10 @@ pub(super) const OWN: &[Definition] = &[
          disables scrubbing."),
     row("millrace.scrub.interval.ms", Rule::Integer(Long, 1, MAX), Some("86400000"),
         "The time between two scrubs of all logs. The first starts within ten minutes of startup."),
+    row("millrace.set.aside.max.bytes", Rule::Integer(Long, -1, MAX), Some("-1"),
+        "The budget for set-aside records in each data directory, or -1 for a tenth of its file \
+         system. Above it nothing is deleted: `millrace cluster health` fails, and followers wait \
+         instead of setting more aside."),
     row("millrace.shards", Rule::Integer(Int, 0, SHARDS_MAX), Some("0"),
         "The number of shards. Each is a thread, pinned to its own CPU unless a cgroup CPU quota \
          applies. 0 means one per CPU, or the quota rounded up if that is less. With per-core \

@@ -46,6 +46,24 @@ pub const JOURNAL_CHECKPOINT_STEPS: usize = 64;
 /// Recovery tells a flipped bit from a torn write in batches of up to so many bytes.
 pub const BIT_FLIP_SEARCH_BYTES: usize = 2 << 20;
 
+/// Recovery looks this far past a torn write or an intact batch for another intact batch, in bytes.
+pub(crate) const SALVAGE_SEARCH_BYTES: u64 = 2 << 20;
+
+/// The search for intact batches ends after wrong checksums over so many times the file's size.
+pub(crate) const SALVAGE_WASTE_TIMES: u64 = 4;
+
+/// By default, set-aside records may take the size of their file system divided by this.
+pub(crate) const SET_ASIDE_SHARE: u64 = 10;
+
+/// How often waiting followers measure the set-aside records again, in nanoseconds.
+pub(crate) const SET_ASIDE_RECHECK_NS: u64 = 1_000_000_000;
+
+/// A node remembers at least so many of the last deletions of topics and of its own replicas.
+pub(crate) const REMOVALS_KEPT: usize = 100_000;
+
+/// The least time between two updates of a single node's partition list, in milliseconds.
+pub(crate) const PARTITION_LIST_PAUSE_MS: u64 = 200;
+
 /// Segments that the replay of a journal writes concurrently.
 pub const JOURNAL_REPLAYS_AT_ONCE: usize = 64;
 

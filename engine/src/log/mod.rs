@@ -50,11 +50,12 @@ pub(crate) use format::adoption::{adoption, resumption};
 pub(crate) use format::frame::{FRAME_BYTES, Format};
 pub(crate) use format::loss_marker::{LossMarker, RUN_FILE_NAME};
 pub use format::{
-    journal::is_journal_name, journal_manifest::is_journal_manifest_name, scan::REMEDY,
+    journal::is_journal_name, journal_manifest::is_journal_manifest_name, names::name_aside,
+    scan::REMEDY,
 };
 pub use handle::Log;
 pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};
-pub use maintenance::delete::{delete_directory, is_deleted_name, name_aside, remove_later};
+pub use maintenance::delete::{delete_directory, is_deleted_name, remove_later};
 pub(crate) use maintenance::retention::LocalRetention;
 pub(crate) use producers::transactions::Aborted;
 pub use producers::{ActiveProducer, transactions::AbortedIndex};
@@ -62,7 +63,7 @@ pub use read::cache_check::CacheStatistics;
 pub use read::{ColdRead, Read};
 pub use recovery::{
     RecoveryReport,
-    journal::{replay_journals, replay_journals_after_kill},
+    journal::{missing_journals, replay_journals, replay_journals_after_kill},
 };
 pub use settings::Settings;
 pub(crate) use state::volume::Interruption;

@@ -77,6 +77,11 @@ impl<E: Env> Log<E> {
         delete::set_aside(&self.shared).await
     }
 
+    /// Ends all use of the files, so that the caller can rename the directory.
+    pub(crate) async fn stop(&self) {
+        delete::stop_all_tasks(&self.shared).await;
+    }
+
     /// Whether recovery left a valid log that may lack acknowledged records at its end.
     pub(crate) fn is_suspect(&self) -> bool {
         self.shared.state.borrow().status.is_suspect()

@@ -153,6 +153,7 @@ struct Inner<E: Env> {
     deliveries: delivery::Deliveries<E>,
     /// Only a cluster member has one.
     replicator: OnceCell<replication::Replicator<E>>,
+    partition_list: RefCell<directories::partition_list::PartitionList>,
     applied: lifecycle::images::Applied<E>,
     moves: lifecycle::moving::Moves<E>,
     leftovers: RefCell<lifecycle::deletion::Leftovers>,

@@ -270,8 +270,8 @@ impl Running {
         route: &Route<Arc<Image>>,
         reports: &mpsc::Receiver<Result<Ready>>,
     ) -> Result<()> {
-        let kept_power = self.control.as_ref().is_some_and(Control::has_kept_power);
-        replay::journals(&plan.config.log_dirs, options, kept_power)?;
+        let kept_power = self.control.as_ref().map(Control::has_kept_power);
+        replay::journals(&plan.config, options, kept_power)?;
         let plan = Arc::new(plan);
         let shard_plan = plan.clone();
         let shards = run_shards(options, move |context| shard::run(context, shard_plan.clone()))?;

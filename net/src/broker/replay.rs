@@ -1,36 +1,42 @@
 //! Replays the journals that a crash has left, before any shard opens a log.
 
 use std::{
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, OnceLock},
 };
 
 use futures_util::future::join_all;
 use millrace_engine::{
-    error::{Error, Result},
+    config::BrokerConfig,
+    error::{Error, Kind, Result},
     io::{
         file::RealDisk,
         runtime::{RuntimeOptions, ShardContext, run_shards},
     },
-    log::{is_journal_manifest_name, is_journal_name, replay_journals, replay_journals_after_kill},
+    log::{
+        is_journal_manifest_name, is_journal_name, missing_journals, replay_journals,
+        replay_journals_after_kill,
+    },
 };
 
 /// Replays all directories concurrently, on one temporary shard. The caller holds their locks.
-/// `kept_power` says that the host is known not to have lost power since they were written.
+/// `kept_power` says that the host is known not to have lost power since they were written. It is
+/// `None` on a single node.
 pub(super) fn journals(
-    directories: &[PathBuf],
+    config: &Arc<BrokerConfig>,
     options: &RuntimeOptions,
-    kept_power: bool,
+    kept_power: Option<bool>,
 ) -> Result<()> {
-    if !directories.iter().any(|directory| may_have_journals(directory)) {
+    if !config.log_dirs.iter().any(|directory| may_have_journals(directory)) {
         return Ok(());
     }
-    let (directories, outcome) = (directories.to_vec(), Arc::new(OnceLock::new()));
+    let (config, outcome) = (config.clone(), Arc::new(OnceLock::new()));
     let shard_outcome = outcome.clone();
     let main = move |_: ShardContext<()>| {
-        let (directories, outcome) = (directories.clone(), shard_outcome.clone());
+        let (config, outcome) = (config.clone(), shard_outcome.clone());
         async move {
-            let replayed = join_all(directories.iter().map(|it| replay(it, kept_power))).await;
+            let replays = config.log_dirs.iter().map(|it| replay(&config, it, kept_power));
+            let replayed = join_all(replays).await;
             outcome.get_or_init(|| replayed.into_iter().collect::<Result<()>>());
         }
     };
@@ -47,11 +53,28 @@ fn may_have_journals(directory: &Path) -> bool {
     entries.any(|entry| entry.map_or(true, |it| is_of_journal(&it.file_name().to_string_lossy())))
 }
 
-async fn replay(directory: &Path, kept_power: bool) -> Result<()> {
+async fn replay(config: &BrokerConfig, directory: &Path, kept_power: Option<bool>) -> Result<()> {
     let opened = RealDisk::open(directory).await;
     let disk = opened.map_err(|error| Error::from_io(&directory.display().to_string(), &error))?;
-    match kept_power {
-        true => replay_journals_after_kill(&disk, directory).await,
-        false => replay_journals(&disk, directory).await,
+    if kept_power.is_none() {
+        refuse_missing(config, directory, &missing_journals(&disk, directory).await?)?;
     }
+    match kept_power {
+        Some(true) => replay_journals_after_kill(&disk, directory).await,
+        Some(false) | None => replay_journals(&disk, directory).await,
+    }
+}
+
+/// A single node has no other copy of the records, and would give their offsets to new ones.
+fn refuse_missing(config: &BrokerConfig, directory: &Path, names: &[String]) -> Result<()> {
+    if names.iter().all(|name| config.forgets_file(name)) {
+        return Ok(());
+    }
+    let text = format!(
+        "{} lacks journal files that may hold acknowledged records; put them back, or set \
+         millrace.forgotten.files={} to start without them (their records are lost)",
+        directory.display(),
+        names.join(",")
+    );
+    Err(Error::new(Kind::Invalid, text))
 }

@@ -19,7 +19,7 @@ use millrace_engine::{
     },
     limits::{CLEAN_KEYS_MAX_BYTES, CLEAN_KEYS_MIN_BYTES},
     log::{CleanerLimits, JournalOptions},
-    shard::{LogDirectory, Parts, Shard, Tiering, message::Message},
+    shard::{LogDirectory, Parts, Shard, Tiering, message::Message, signal::Signal},
 };
 
 use super::{Plan, Ready, accept};
@@ -66,7 +66,10 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     }
     let recovered = shard.counters().recovered;
     plan.report(Ok(Ready { disks, recovered, metrics }));
+    let listed = Rc::new(Signal::default());
+    env.spawn(list_partitions(shard.clone(), listed.clone()));
     serve(&broker, &connections).await;
+    race(listed.wait(), env.sleep(limits::DRAIN_DEADLINE)).await;
     let closed = shard.close().await;
     plan.hops.fetch_add(shard.counters().hops, Ordering::AcqRel);
     if let Err(error) = closed {
@@ -75,6 +78,11 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
             format!("unclean shutdown, the next startup will run recovery: {error}"),
         ));
     }
+}
+
+async fn list_partitions(shard: Shard<RealEnv>, ended: Rc<Signal>) {
+    shard.run_partition_list().await;
+    ended.fire();
 }
 
 /// Starts retention, compaction and scrubbing.

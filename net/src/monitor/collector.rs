@@ -14,7 +14,7 @@ use millrace_engine::{
     meta::Image,
     metrics::{DiskMetrics, Distribution},
     shard::{LogSample, MirrorSample, TierSample},
-    types::TopicId,
+    types::{SetAsideUsage, TopicId},
 };
 
 use super::process;
@@ -81,6 +81,7 @@ pub(super) struct Collector {
     topics_max: usize,
     shards: Vec<ShardState>,
     spaces: Vec<Option<Space>>,
+    set_aside: Vec<Option<SetAsideUsage>>,
     /// The version of the image that `named` follows.
     version: Option<u64>,
     /// The totals of the topics that have their own series.
@@ -102,6 +103,7 @@ impl Collector {
             topics_max,
             shards: Vec::new(),
             spaces: Vec::new(),
+            set_aside: Vec::new(),
             version: None,
             named: HashMap::new(),
             other: Traffic::default(),
@@ -151,6 +153,7 @@ impl Collector {
                         .pushed
                         .merge(pushed, image.map_or(0, |it| it.config().client_series_max())),
                     Ok(Report::Space(spaces)) => self.spaces = spaces,
+                    Ok(Report::SetAside(usages)) => self.set_aside = usages,
                     Err(error) => break error == TryRecvError::Disconnected,
                 }
             };
@@ -236,6 +239,11 @@ impl Collector {
     /// The file systems of the log directories, in their order.
     pub(super) fn spaces(&self) -> &[Option<Space>] {
         &self.spaces
+    }
+
+    /// The set-aside records of the log directories, in their order.
+    pub(super) fn set_aside(&self) -> &[Option<SetAsideUsage>] {
+        &self.set_aside
     }
 
     /// The total of a topic, if it has its own series.

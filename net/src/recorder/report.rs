@@ -14,7 +14,7 @@ use millrace_engine::{
     io::{Clock, Space, Spawn, race, runtime::RealEnv},
     metrics::DiskMetrics,
     shard::{Activity, LogSample, MirrorSample, Shard, TierActivity, TierSample},
-    types::TopicId,
+    types::{SetAsideUsage, TopicId},
 };
 
 use super::{Recorder, ShardCounters};
@@ -69,6 +69,8 @@ pub(crate) enum Report {
     Clients(ClientSeries),
     /// The file system of each log directory, if it responds. Only shard 0 sends this.
     Space(Vec<Option<Space>>),
+    /// The same for the set-aside records.
+    SetAside(Vec<Option<SetAsideUsage>>),
 }
 
 /// The metrics thread's view of a shard. `reports` disconnects when the shard stops.
@@ -154,6 +156,11 @@ async fn report_space(shard: Shard<RealEnv>, sender: SyncSender<Report>) {
             spaces.push(shard.space_of_directory(at).await.ok());
         }
         drop(sender.try_send(Report::Space(spaces)));
+        let mut usages = Vec::new();
+        for at in 0..shard.directories().count() {
+            usages.push(shard.set_aside_usage(at).await);
+        }
+        drop(sender.try_send(Report::SetAside(usages)));
         if !pause(&shard, SPACE_INTERVALS).await {
             return;
         }

@@ -20,6 +20,7 @@
 use kafka_wire::RetainedSize;
 use kafka_wire_core::{ApiVersion, BytesMut, DecodeLimits, Decoder, KafkaDecode, KafkaEncode};
 pub use kafka_wire_core::{Bytes, StrBytes, Uuid};
+pub(crate) use kafka_wire_core::{TaggedField, TaggedFields};
 use millrace_engine::types::TopicId;
 
 use super::{

@@ -1,6 +1,8 @@
-//! `millrace log`: the files of partitions, without a word to any broker.
+//! `millrace log`: the files of partitions. Only restoring records connects to a broker.
 
 mod import;
+mod restore;
+mod set_aside;
 
 use std::{
     collections::BTreeSet,
@@ -57,6 +59,9 @@ pub enum Log {
         json: bool,
     },
     Import(Box<import::Import>),
+    /// List, restore or discard the records that a broker has set aside instead of deleting them
+    #[command(subcommand)]
+    SetAside(set_aside::SetAside),
 }
 
 /// Partitions by where they lie.
@@ -76,6 +81,7 @@ impl Log {
                 files.iter().try_for_each(|file| dump(file, records).map_err(at(file)))
             }
             Self::Import(action) => action.run(),
+            Self::SetAside(action) => action.run(),
             Self::Verify(partitions) => verify(&partitions.find()?),
             Self::Stats { partitions, json } => stats(&partitions.find()?, json),
         }

@@ -3,7 +3,7 @@
 
 mod line;
 mod line_end;
-mod tally;
+pub mod tally;
 
 use std::{
     io::{self, BufRead},

@@ -80,9 +80,14 @@ impl Tally {
         }
     }
 
+    /// Whether any record has failed.
+    pub fn has_failures(&self) -> bool {
+        self.failed.load(Ordering::Relaxed) > 0
+    }
+
     /// Whether the first failure was a refused login or permission, which later records share.
     pub fn is_denied(&self) -> bool {
-        if self.failed.load(Ordering::Relaxed) == 0 {
+        if !self.has_failures() {
             return false;
         }
         let first = self.first_error.lock().unwrap_or_else(PoisonError::into_inner);

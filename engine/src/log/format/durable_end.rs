@@ -15,6 +15,9 @@ const FORMAT: Format = Format { magic: *b"MRDE", version: 1 };
 /// The file's name.
 pub(crate) const FILE_NAME: &str = "durable-end";
 
+/// An empty file that says that retention had no space to store the log start.
+pub(crate) const OUTDATED_FILE_NAME: &str = "durable-end.outdated";
+
 /// One durable-end record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
@@ -28,6 +31,9 @@ pub(crate) struct Checkpoint {
     pub(crate) high_watermark: Option<Offset>,
     /// Only a cluster member stores it, after the high watermark.
     pub(crate) witness: Option<Witness>,
+    /// The offsets that lie between segments, at most `u32::MAX`. Only Kafka's compaction leaves
+    /// any. A release that stores this also stores the log start before it removes a segment.
+    pub(crate) between_segments: Option<u32>,
 }
 
 /// What a replica's other files must agree with, so that recovery notices if one is lost.
@@ -65,6 +71,7 @@ impl Checkpoint {
         content.extend(self.high_watermark.iter().flat_map(|offset| offset.0.to_be_bytes()));
         assert!(self.witness.is_none() || self.high_watermark.is_some(), "no field is skipped");
         content.extend(self.witness.into_iter().flat_map(Witness::encode));
+        content.extend(self.between_segments.into_iter().flat_map(u32::to_be_bytes));
         FORMAT.encode(&content)
     }
 
@@ -79,7 +86,10 @@ impl Checkpoint {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut fields = Fields::new(FORMAT.decode(bytes)?);
+        let content = FORMAT.decode(bytes)?;
+        let mut fields = Fields::new(content);
+        // It follows the last field that is present. Earlier releases ignore so few bytes.
+        let at = [60, 40, 32].into_iter().find(|at| content.len() >= *at)?;
         let record = Self {
             sequence: fields.u64()?,
             durable_end: Offset(fields.i64()?),
@@ -87,6 +97,7 @@ impl Checkpoint {
             dense_from: Offset(fields.i64()?),
             high_watermark: fields.i64().map(Offset),
             witness: Witness::decode(&mut fields),
+            between_segments: Fields::new(&content[at..]).u32(),
         };
         record.is_plausible().then_some(record)
     }

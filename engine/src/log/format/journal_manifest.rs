@@ -9,6 +9,7 @@ use crate::{fields::Fields, io::TEMPORARY_SUFFIX};
 
 const FORMAT: Format = Format { magic: *b"MRJM", version: 1 };
 const SUFFIX: &str = ".manifest";
+const COPY_PREFIX: &str = "millrace.expects.";
 
 /// See the module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,8 +22,9 @@ pub(crate) struct Manifest {
 }
 
 impl Manifest {
-    pub(crate) fn file_name(self) -> String {
-        format!("{:016x}{SUFFIX}", self.ids[0])
+    /// It is stored twice. A pattern that selects a journal's files misses the second name.
+    pub(crate) fn file_names(self) -> [String; 2] {
+        [format!("{:016x}{SUFFIX}", self.ids[0]), format!("{COPY_PREFIX}{:016x}", self.ids[0])]
     }
 
     pub(crate) fn encode(self) -> Vec<u8> {
@@ -40,6 +42,7 @@ impl Manifest {
 /// Whether a file of this name in a log directory is a journal's manifest, or an unfinished one.
 #[must_use]
 pub fn is_journal_manifest_name(name: &str) -> bool {
-    let id = name.strip_suffix(TEMPORARY_SUFFIX).unwrap_or(name).strip_suffix(SUFFIX);
+    let name = name.strip_suffix(TEMPORARY_SUFFIX).unwrap_or(name);
+    let id = name.strip_suffix(SUFFIX).or_else(|| name.strip_prefix(COPY_PREFIX));
     id.is_some_and(|id| id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }

@@ -2,7 +2,11 @@
 //!
 //! Segment files are named as in Kafka: the base offset in 20 digits, a dot and a suffix.
 
-use crate::{io::TEMPORARY_SUFFIX, limits::SEGMENT_BASES, types::Offset};
+use crate::{
+    io::TEMPORARY_SUFFIX,
+    limits::{FILE_NAME_BYTES_MAX, SEGMENT_BASES},
+    types::Offset,
+};
 
 /// Kafka's name of a segment's batches: 20 digits and `.log`.
 pub(crate) const LOG_SUFFIX: &str = "log";
@@ -59,4 +63,13 @@ pub(crate) fn is_unfinished(name: &str) -> bool {
         }
         None => name.ends_with(CLEANED_SUFFIX),
     }
+}
+
+/// The name of a partition's directory with `suffix` (ASCII), and of its topic as much as fits into
+/// a name, as Kafka's `LocalLog.logDirNameWithSuffixCappedLength` has it.
+#[must_use]
+pub fn name_aside(name: &str, suffix: &str) -> String {
+    let (topic, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
+    let available = FILE_NAME_BYTES_MAX.saturating_sub(partition.len() + suffix.len());
+    format!("{}{partition}{suffix}", &topic[..topic.floor_char_boundary(available)])
 }

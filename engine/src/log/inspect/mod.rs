@@ -4,6 +4,7 @@
 //! may go while it is looked at; that is not corruption.
 
 mod dump;
+pub mod set_aside;
 mod verify;
 
 use std::{io, path::Path};

@@ -27,7 +27,10 @@ use crate::{
             snapshot,
         },
         producers::{Producers, transactions::AbortedIndex},
-        recovery::inventory::{FoundSegment, Inventory},
+        recovery::{
+            inventory::{FoundSegment, Inventory},
+            witness::missing_segment,
+        },
     },
     types::Offset,
 };
@@ -81,11 +84,20 @@ async fn pass(disk: &impl Disk, dir: &Path) -> io::Result<Verified> {
     let inventory = &while_files_go(async || take_stock(disk, dir).await).await?;
     let seen = Verified { stats: Stats::before_batches(inventory), ..Verified::default() };
     let mut pass = Pass { disk, dir, inventory, seen, producers: Producers::default() };
+    let mut segments = Vec::new();
     for (at, found) in inventory.segments.iter().enumerate() {
         let next = inventory.segments.get(at + 1).map(|next| next.base);
         if let Err(error) = pass.segment(found, next).await {
             let what = format!("{error}; the rest of the file is unchecked");
             pass.report_corrupt(&pass.path(found.base, LOG_SUFFIX), what, REMEDY);
+        }
+        segments.push(found.base..pass.seen.stats.log_end);
+    }
+    if pass.seen.damage.is_empty() && !pass.is_amid_a_swap() {
+        if let Some(base) = missing_segment(inventory, &segments) {
+            pass.report_corrupt(dir, format!("the segment with offset {base} is missing"), REMEDY);
+        } else if inventory.names.is_only_remains() {
+            pass.report_corrupt(dir, "all segments are missing", REMEDY);
         }
     }
     if inventory.segments.is_empty() {

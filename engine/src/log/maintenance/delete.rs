@@ -13,11 +13,11 @@ use std::{
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, DiskFile, Env, OpenMode},
-    limits::{FILE_NAME_BYTES_MAX, SHORTAGE_PAUSE_MS},
+    limits::SHORTAGE_PAUSE_MS,
     log::{
         format::{
             files::{self, ignore_missing},
-            names::{DELETED_SUFFIX, LOG_SUFFIX, file_name},
+            names::{DELETED_SUFFIX, LOG_SUFFIX, file_name, name_aside},
         },
         state::{
             FileOf, PathGuard, Shared,
@@ -144,15 +144,6 @@ async fn remove_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<
     }
 }
 
-/// The name of a partition's directory with `suffix` (ASCII), and of its topic as much as fits into
-/// a name, as Kafka's `LocalLog.logDirNameWithSuffixCappedLength` has it.
-#[must_use]
-pub fn name_aside(name: &str, suffix: &str) -> String {
-    let (topic, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
-    let available = FILE_NAME_BYTES_MAX.saturating_sub(partition.len() + suffix.len());
-    format!("{}{partition}{suffix}", &topic[..topic.floor_char_boundary(available)])
-}
-
 /// The name under which the directory `name` of `topic` is kept while no such topic is known.
 pub(crate) fn stray_name(name: &str, topic: TopicId) -> String {
     name_aside(name, &format!(".{topic}-stray"))
@@ -226,7 +217,7 @@ pub(crate) async fn set_aside<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
 }
 
 /// Completes when no task of the log changes a file any more, and frees its memory.
-pub(super) async fn stop_all_tasks<E: Env>(shared: &Rc<Shared<E>>) {
+pub(crate) async fn stop_all_tasks<E: Env>(shared: &Rc<Shared<E>>) {
     // After an error the disk has failed, and refuses to rename the directory.
     let _reported_by_the_rename = journal::leave(shared).await;
     shared.state.borrow_mut().status.mark_deleted();

@@ -10,9 +10,10 @@ use std::{io, rc::Rc, time::Duration};
 use super::delete;
 use crate::{
     error::{Error, Kind, Result},
-    io::{Disk, Env},
+    io::{Disk, Env, OpenMode},
     log::{
         format::{
+            durable_end::OUTDATED_FILE_NAME,
             files,
             names::{LOG_SUFFIX, PRODUCERS_SUFFIX, file_name},
         },
@@ -278,14 +279,7 @@ async fn remove_oldest<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Resu
     let is_free =
         || (shared.state.borrow().tasks.reindexer.replacing() != Some(base)).then_some(());
     shared.changed.wait_for(is_free).await;
-    // Without a segment's file the durable-end record is all that says where the log goes on. The
-    // segments that are left may all be too young to have one.
-    let named = |segment: &Segment<FileOf<E>>| segment.is_sealed() || segment.file.is_some();
-    let is_last_name = !shared.state.borrow().segments.iter().any(named);
-    // A replica takes a missing first segment for a loss, unless its record says otherwise.
-    if is_last_name || shared.volume.interruption().is_some() {
-        checkpoint::write(shared).await?;
-    }
+    store_log_start(shared).await?;
     files::rename_segment_files(shared.disk(), &shared.dir, base).await?;
     shared.state.borrow_mut().tasks.retention.finish_removal();
     let snapshot = shared.dir.join(file_name(base, PRODUCERS_SUFFIX));
@@ -294,4 +288,24 @@ async fn remove_oldest<E: Env>(shared: &Rc<Shared<E>>, base: Offset) -> io::Resu
     let delay = Duration::from_millis(u64::try_from(delay_ms).unwrap_or(0));
     delete::unlink_later(shared, base, delay);
     Ok(())
+}
+
+/// Recovery takes a missing first segment for a loss, unless the stored log start explains it.
+async fn store_log_start<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
+    assert!(shared.state.borrow().tasks.retention.removing().is_some(), "the start has moved");
+    // Without a segment's file the durable-end record is all that says where the log goes on. The
+    // segments that are left may all be too young to have one.
+    let named = |segment: &Segment<FileOf<E>>| segment.is_sealed() || segment.file.is_some();
+    let may_skip =
+        shared.state.borrow().segments.iter().any(named) && shared.volume.interruption().is_none();
+    let (disk, marker) = (shared.disk(), shared.dir.join(OUTDATED_FILE_NAME));
+    match checkpoint::write(shared).await {
+        // A single node keeps no space free, and a copy-on-write file system needs some for this.
+        Err(error) if may_skip && Error::is_out_of_resources(&error) => {
+            disk.open(&marker, OpenMode::Write).await?;
+            disk.sync_dir(&shared.dir).await
+        }
+        Ok(()) if disk.file_length(&marker).await.is_ok() => disk.remove_file(&marker).await,
+        written => written,
+    }
 }

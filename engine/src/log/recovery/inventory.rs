@@ -48,6 +48,8 @@ pub(crate) struct Names {
     has_progress: bool,
     has_checkpoint: bool,
     has_epochs: bool,
+    /// The stored log start may be below segments that retention has removed.
+    pub(crate) has_outdated_start: bool,
 }
 
 impl Names {
@@ -78,6 +80,7 @@ impl Names {
             } else {
                 names.has_progress |= name == cleaner_offset::FILE_NAME;
                 names.has_checkpoint |= name == durable_end::FILE_NAME;
+                names.has_outdated_start |= name == durable_end::OUTDATED_FILE_NAME;
                 names.has_epochs |= name == leader_epochs::FILE_NAME;
             }
         }
@@ -90,6 +93,12 @@ impl Names {
     pub(crate) fn orphans(&self) -> impl Iterator<Item = Offset> + '_ {
         let has_batches = |base: &Offset| self.logs.binary_search(base).is_ok();
         self.seals.union(&self.indexes).copied().filter(move |base| !has_batches(base))
+    }
+
+    /// Whether the segments and `durable-end` are gone, while files that come after them remain.
+    pub(crate) fn is_only_remains(&self) -> bool {
+        let has_remains = self.has_epochs || !self.points.is_empty() || self.orphans().count() > 0;
+        self.logs.is_empty() && !self.has_checkpoint && has_remains
     }
 
     /// Snapshots of the producers that no start will need, in a log whose producers were read from

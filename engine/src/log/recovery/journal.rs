@@ -5,6 +5,7 @@
 //! the files does not matter either, and a replay that is interrupted can start again.
 //!
 //! If a journal of a cluster member is damaged, a [`LossMarker`] is stored before any file goes.
+//! Records that cannot be replayed are set aside.
 
 use std::{
     collections::BTreeMap,
@@ -15,6 +16,7 @@ use std::{
 use futures_util::future::join_all;
 
 use crate::{
+    batch,
     error::{Error, Kind, Result},
     io::{Disk, DiskFile, OpenMode, buf::TailBuf},
     limits::{
@@ -22,6 +24,7 @@ use crate::{
         SMALL_FILE_CAP_BYTES,
     },
     log::format::{
+        durable_end::{self, Checkpoint, CheckpointFile},
         files::{ignore_missing, read_rebuildable},
         in_memory,
         journal::{self, Ending, HEADER_BYTES, Header, is_journal_name},
@@ -29,6 +32,7 @@ use crate::{
         loss_marker::{LossMarker, RUN_FILE_NAME},
         names::{LOG_SUFFIX, SEAL_SUFFIX, file_name},
         seal_record::SealRecord,
+        set_aside::Reason,
         stale_contents::is_zero,
     },
     log::state::volume::Interruption,
@@ -70,21 +74,17 @@ async fn replay_all<D: Disk>(disk: &D, directory: &Path, after: Interruption) ->
     let manifests = names.iter().filter(|name| is_journal_manifest_name(name));
     let manifests: Vec<_> = manifests.map(|name| directory.join(name)).collect();
     let journals = || names.iter().filter(|name| is_journal_name(name));
-    let mut expected = BTreeMap::new();
-    for path in &manifests {
-        let bytes = read_rebuildable(disk, path, SMALL_FILE_CAP_BYTES).await;
-        if let Some(it) = bytes.map_err(|e| failed(path, &e))?.and_then(|it| Manifest::decode(&it))
-        {
-            expected.extend(it.ids.map(|id| (journal::file_name(id), it)));
-        }
-    }
-    let mut found = Vec::new();
+    let mut expected = expected_files(disk, directory, &names).await?;
+    let (mut found, mut kept) = (Vec::new(), Vec::new());
     for name in journals() {
         let path = directory.join(name);
         let file = read(disk, &path).await?;
-        found
-            .extend(Damage::find(&file, expected.remove(name), after).map(|it| (path.clone(), it)));
-        replay(disk, directory, &file).await.map_err(|error| failed(&path, &error))?;
+        let damage = Damage::find(&file, expected.remove(name), after);
+        let is_whole = replay(disk, directory, &file).await.map_err(|it| failed(&path, &it))?;
+        if !is_whole || (damage.is_some() && has_unread_records(&file)) {
+            kept.push(name);
+        }
+        found.extend(damage.map(|it| (path, it)));
     }
     let missing = |manifest: Manifest| Damage { what: "is missing", is_synced: manifest.is_synced };
     found.extend(expected.into_iter().map(|(name, it)| (directory.join(name), missing(it))));
@@ -95,8 +95,91 @@ async fn replay_all<D: Disk>(disk: &D, directory: &Path, after: Interruption) ->
         }
     }
     remove_manifests(disk, &manifests).await.map_err(|error| failed(directory, &error))?;
-    for path in journals().map(|name| directory.join(name)) {
-        remove(disk, &path).await.map_err(|error| failed(&path, &error))?;
+    for name in journals() {
+        let path = directory.join(name);
+        let gone = match kept.contains(&name) {
+            true => set_file_aside(disk, directory, name).await,
+            false => remove(disk, &path).await,
+        };
+        gone.map_err(|error| failed(&path, &error))?;
+    }
+    Ok(())
+}
+
+/// The names of the fsynced journal files that `directory` should have, but lacks.
+///
+/// # Errors
+/// The error of the disk.
+pub async fn missing_journals<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>> {
+    let names = disk.list(directory).await.map_err(|error| failed(directory, &error))?;
+    let mut expected = expected_files(disk, directory, &names).await?;
+    expected.retain(|name, manifest| manifest.is_synced && !names.contains(name));
+    Ok(expected.into_keys().collect())
+}
+
+/// The journal files that the manifests among `names` list.
+async fn expected_files<D: Disk>(
+    disk: &D,
+    directory: &Path,
+    names: &[String],
+) -> Result<BTreeMap<String, Manifest>> {
+    let mut expected = BTreeMap::new();
+    for name in names.iter().filter(|name| is_journal_manifest_name(name)) {
+        let path = directory.join(name);
+        let bytes = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await;
+        let bytes = bytes.map_err(|error| failed(&path, &error))?;
+        if let Some(manifest) = bytes.and_then(|bytes| Manifest::decode(&bytes)) {
+            expected.extend(manifest.ids.map(|id| (journal::file_name(id), manifest)));
+        }
+    }
+    Ok(expected)
+}
+
+fn has_unread_records(file: &[u8]) -> bool {
+    match Header::decode(file) {
+        Some(header) => header.ending(file) != Ending::Clean,
+        None => !is_zero(file.get(HEADER_BYTES..).unwrap_or_default()),
+    }
+}
+
+async fn set_file_aside<D: Disk>(disk: &D, directory: &Path, name: &str) -> io::Result<()> {
+    let aside = format!("{name}-{}", Reason::Unreplayed.word());
+    assert!(!is_journal_name(&aside), "a later replay would overwrite newer records");
+    let aside = directory.join(aside);
+    disk.rename(&directory.join(name), &aside).await?;
+    crate::notice!(
+        "millrace: a journal was not fully replayed, and is kept as {}",
+        aside.display()
+    );
+    disk.sync_dir(directory).await
+}
+
+/// Keeps the batches of a segment that is missing from the partition directory `name`, unless
+/// retention has deleted them.
+async fn set_runs_aside<D: Disk>(
+    disk: &D,
+    directory: &Path,
+    (name, id): (&str, u64),
+    runs: &[Run],
+) -> io::Result<()> {
+    let path = directory.join(name).join(durable_end::FILE_NAME);
+    let record = read_rebuildable(disk, &path, SMALL_FILE_CAP_BYTES).await?;
+    let log_start = match Checkpoint::find(&record.unwrap_or_default()) {
+        CheckpointFile::Good(record) => record.log_start,
+        CheckpointFile::Unwritten | CheckpointFile::Corrupt => Offset(0),
+    };
+    let dir = directory.join(Reason::Unreplayed.directory_name(name, id));
+    for run in runs {
+        let first = batch::Header::from_prefix(&run.bytes).map(|header| header.base_offset);
+        let Some(first) = first.filter(|first| *first >= log_start) else { continue };
+        disk.create_dir(&dir).await?;
+        disk.write_file(&dir.join(file_name(first, LOG_SUFFIX)), &run.bytes).await?;
+        disk.sync_dir(directory).await?;
+        crate::notice!(
+            error: "millrace: a journal has records of {name} from offset {first} on, but their \
+             segment is missing; they are kept in {}; see `millrace log set-aside`",
+            dir.display()
+        );
     }
     Ok(())
 }
@@ -184,9 +267,11 @@ pub(crate) async fn remove<D: Disk>(disk: &D, path: &Path) -> io::Result<()> {
     disk.remove_file(path).await
 }
 
-async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<()> {
+/// Returns whether all valid entries are in their segments, set aside or deleted by retention.
+async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<bool> {
+    let Some(header) = Header::decode(file) else { return Ok(true) };
     let mut segments: BTreeMap<(&str, Offset), Vec<Run>> = BTreeMap::new();
-    for entry in Header::decode(file).into_iter().flat_map(|header| header.entries(file)) {
+    for entry in header.entries(file) {
         let runs = segments.entry((entry.directory, entry.base)).or_default();
         let position = in_memory(entry.position.into());
         match runs.last_mut() {
@@ -197,6 +282,7 @@ async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<
         }
     }
     let segments: Vec<_> = segments.into_iter().collect();
+    let mut is_whole = true;
     for group in segments.chunks(JOURNAL_REPLAYS_AT_ONCE) {
         let restored = group.iter().map(|((name, base), runs)| async move {
             let partition = directory.join(name);
@@ -209,16 +295,23 @@ async fn replay<D: Disk>(disk: &D, directory: &Path, file: &[u8]) -> io::Result<
                 io::Error::new(error.kind(), text)
             })
         });
-        join_all(restored).await.into_iter().collect::<io::Result<()>>()?;
+        for (((name, _), runs), is_found) in group.iter().zip(join_all(restored).await) {
+            if !is_found? {
+                match set_runs_aside(disk, directory, (name, header.nonce), runs).await {
+                    Err(error) if Error::is_out_of_resources(&error) => is_whole = false,
+                    kept => kept?,
+                }
+            }
+        }
     }
-    Ok(())
+    Ok(is_whole)
 }
 
-async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> io::Result<()> {
+/// Returns whether the segment exists.
+async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> io::Result<bool> {
     let path = |suffix| dir.join(file_name(base, suffix));
     let file = match disk.open(&path(LOG_SUFFIX), OpenMode::WriteExisting).await {
-        // Retention has deleted the segment.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         opened => opened?,
     };
     let length = file.length().await?;
@@ -226,7 +319,7 @@ async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> i
     let seal = seal.and_then(|bytes| SealRecord::decode(&bytes));
     // A sealed segment is durable. It may also be the work of a release that knows no journals.
     if seal.is_some_and(|seal| seal.base == base && seal.size == length) {
-        return Ok(());
+        return Ok(true);
     }
     // A late write of the killed process would put older contents over the replayed blocks.
     if !file.wait_for_writes().await {
@@ -239,7 +332,7 @@ async fn restore<D: Disk>(disk: &D, dir: &Path, base: Offset, runs: &[Run]) -> i
             overwrite(&file, position, piece).await?;
         }
     }
-    file.sync().await
+    file.sync().await.map(|()| true)
 }
 
 /// Writes `piece` at `position`, and keeps the rest of its blocks. It does so even if the bytes

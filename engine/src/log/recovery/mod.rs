@@ -5,12 +5,12 @@
 //! invalid batch:
 //!
 //! - At or after the known durable end it cannot be told from a torn write, so the log is truncated
-//!   there. The truncation is synced before anything is appended.
+//!   there. Intact batches after it are set aside. The truncation is synced before any append.
 //! - Before the known durable end it is corruption. No file is changed, the corruption is reported,
 //!   and the log is read-only.
 //!
-//! A replica also looks for signs that such a batch is corrupt, and for missing segments. It stores
-//! a loss marker before it truncates what may have been acknowledged.
+//! A missing segment is corruption too. A replica also looks for signs that a batch is not torn. It
+//! stores a loss marker before it truncates what may have been acknowledged.
 //!
 //! If only zeros follow the last batch, they stay in the file, because freeing blocks can take
 //! milliseconds. They do not count as preallocated, so appends prepare that space again.
@@ -19,9 +19,10 @@ pub(crate) mod inventory;
 pub(crate) mod journal;
 pub(crate) mod reindex;
 mod replica;
+mod set_aside;
 pub(crate) mod swap;
 mod torn_tail;
-mod witness;
+pub(crate) mod witness;
 
 use std::{collections::VecDeque, io, path::Path, rc::Rc};
 
@@ -95,6 +96,7 @@ pub(crate) async fn recover<E: Env>(
         broken: false,
         is_suspect: false,
         clean_end: None,
+        set_aside_id: None,
     };
     let state = recovery.run().await?;
     Ok((state, recovery.report))
@@ -114,6 +116,8 @@ struct Recovery<'a, E: Env> {
     /// The log is a replica that may have lost acknowledged records at its end.
     is_suspect: bool,
     clean_end: Option<CleanEnd>,
+    /// Names the directory that this recovery has set batches aside in.
+    set_aside_id: Option<u64>,
 }
 
 /// The end of a last segment in which only zeros follow the batches.
@@ -184,8 +188,10 @@ impl<E: Env> Recovery<'_, E> {
                 }
                 // Gone before anything is appended.
                 let file = self.open(found.base).await?;
-                self.report.cut_bytes +=
-                    found.stale.torn_bytes(&*file, 0..found.length, found.base).await?;
+                let (range, end, stale) = (0..found.length, found.base, found.stale);
+                let torn_bytes = stale.torn_bytes(&*file, range.clone(), end).await?;
+                self.report.cut_bytes += torn_bytes;
+                self.set_aside(&file, &TornTail { range, torn_bytes, end, stale }).await?;
                 files::remove_segment_files(self.disk, self.dir, found.base).await?;
             } else {
                 self.broken = true;
@@ -331,7 +337,7 @@ impl<E: Env> Recovery<'_, E> {
         let log_end = segments.back().map_or(log_start, |segment| segment.end);
         let active = segments.back().map(|last| last.base);
         self.clean_end.take_if(|end| Some(end.base) != active);
-        let corruption = self.corruption(&inventory, durable, log_end);
+        let corruption = self.corruption(&inventory, &segments, durable, log_end);
         let is_corrupt = corruption.is_some();
         if !is_corrupt {
             self.remove_empty(&mut segments).await?;
@@ -425,6 +431,7 @@ impl<E: Env> Recovery<'_, E> {
     fn corruption(
         &self,
         inventory: &Inventory,
+        segments: &VecDeque<Segment<FileOf<E>>>,
         durable: Offset,
         log_end: Offset,
     ) -> Option<String> {
@@ -441,12 +448,20 @@ impl<E: Env> Recovery<'_, E> {
                  {log_end} on are lost"
             ));
         }
-        if let Some(base) = witness::missing_segment(inventory) {
+        if inventory.names.is_only_remains() {
             return Some(format!(
-                "{dir}: the segment {} is missing; {kept}; unless another replica has the \
-                 partition, restore that file, or accept the loss: delete the `{}` file and \
-                 restart the broker",
-                file_name(base, LOG_SUFFIX),
+                "{dir}: all segments and the `{}` file are missing; {kept}; unless another \
+                 replica has the partition, restore them, or accept the loss: delete all files \
+                 but partition.metadata and restart the broker",
+                durable_end::FILE_NAME
+            ));
+        }
+        let segments: Vec<_> = segments.iter().map(|it| it.base..it.end).collect();
+        if let Some(base) = witness::missing_segment(inventory, &segments) {
+            return Some(format!(
+                "{dir}: the segment with offset {base} is missing; {kept}; unless another replica \
+                 has the partition, restore that file, or accept the loss: delete the `{}` file \
+                 and restart the broker",
                 durable_end::FILE_NAME
             ));
         }
@@ -476,7 +491,9 @@ impl<E: Env> Recovery<'_, E> {
             let (range, end) = (active.size..active.preallocated, active.end);
             let torn_bytes = stale.torn_bytes(&**file, range.clone(), end).await?;
             self.report.cut_bytes += torn_bytes;
-            self.check_tail(file, TornTail { range, torn_bytes, end, stale }).await?;
+            let tail = TornTail { range, torn_bytes, end, stale };
+            self.set_aside(file, &tail).await?;
+            self.check_tail(file, tail).await?;
             file.set_length(active.size).await?;
             file.sync().await?;
         }

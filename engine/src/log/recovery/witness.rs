@@ -1,7 +1,7 @@
-//! Compares a replica's files with what its `durable-end` record says about them. A single node's
-//! record says nothing, so these checks pass there.
+//! Compares a log's files with what its `durable-end` record says about them. Only a replica's
+//! record names the last segment and covers the leader epochs.
 
-use std::{io, path::Path};
+use std::{io, ops::Range, path::Path};
 
 use super::inventory::Inventory;
 use crate::{
@@ -18,7 +18,27 @@ use crate::{
 };
 
 /// The base of a segment before the last one whose file is gone without a deletion.
-pub(super) fn missing_segment(inventory: &Inventory) -> Option<Offset> {
+/// `segments` are the offsets of those that are there.
+pub(crate) fn missing_segment(inventory: &Inventory, segments: &[Range<Offset>]) -> Option<Offset> {
+    missing_by_names(inventory).or_else(|| missing_by_offsets(inventory, segments))
+}
+
+fn missing_by_offsets(inventory: &Inventory, segments: &[Range<Offset>]) -> Option<Offset> {
+    let (record, names) = (&inventory.checkpoint, &inventory.names);
+    let (allowed, first) = (record.between_segments?, *names.logs.first()?);
+    if record.log_start < first && !names.has_outdated_start {
+        return Some(record.log_start);
+    }
+    let gaps = segments.windows(2).map(|pair| pair[0].end..pair[1].start);
+    // Elsewhere no gap is legal, and the scan finds it.
+    let compacted = record.log_start.plus(1)..=record.dense_from;
+    let mut gaps = gaps.filter(|gap| !gap.is_empty() && compacted.contains(&gap.end));
+    let offsets: i64 = gaps.clone().map(|gap| gap.end.0 - gap.start.0).sum();
+    let has_grown = u32::try_from(offsets).unwrap_or(u32::MAX) > allowed;
+    gaps.next().filter(|_| has_grown).map(|gap| gap.start)
+}
+
+fn missing_by_names(inventory: &Inventory) -> Option<Offset> {
     let (witness, names) = (inventory.checkpoint.witness?, &inventory.names);
     let (first, last) = (*names.logs.first()?, *names.logs.last()?);
     assert!(first <= last, "the names are sorted");

@@ -251,6 +251,21 @@ fn a_lost_segment_is_reported_although_it_was_empty_when_the_log_was_opened() {
 }
 
 #[test]
+fn a_new_segment_is_named_before_its_first_record_is_acknowledged() {
+    for seed in 0..100 {
+        let world = start(Sim::new(seed), Interruption::Kill);
+        let (log, _) = world.open(&Settings::default());
+        send(&log, 0);
+        while log.offsets().ack_end() == Offset(0) {
+            world.sim.advance_slowly(Duration::from_millis(1), 1);
+        }
+        let sim = world.sim.crash(seed);
+        remove(&sim, &file("00000000000000000000.log"));
+        assert_eq!(contents(sim, Interruption::PowerCut), None, "seed {seed}");
+    }
+}
+
+#[test]
 fn a_truncation_that_meets_an_invalid_batch_reports_corruption() {
     let world = start(killed_replica(&Settings::default(), false), Interruption::Kill);
     let (log, _) = world.open(&Settings::default());

@@ -13,8 +13,8 @@ use crate::{
     io::Disk,
     limits::SMALL_FILE_CAP_BYTES,
     log::{
+        format::names::name_aside,
         format::{files::ignore_missing, frame::Format},
-        maintenance::delete::name_aside,
     },
 };
 

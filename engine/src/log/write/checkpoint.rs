@@ -6,8 +6,8 @@
 //!
 //! Some operations write and sync a checkpoint before they go on: deleting records, truncation,
 //! compaction before it leaves offset gaps, creating the first segment, and `Log::open` if the
-//! stored checkpoint needs an update. Retention does so only if it removes the last segment file.
-//! A replica also writes one before it removes any segment, and after it has created one.
+//! stored checkpoint needs an update. Retention does so before it removes a segment, and a replica
+//! before it writes to a new one.
 
 use std::{io, rc::Rc};
 
@@ -126,7 +126,15 @@ pub(crate) fn next_record<E: Env>(shared: &Shared<E>, state: &State<E>) -> Check
         dense_from: state.dense_from,
         high_watermark: state.offsets.durable_commit(),
         witness: shared.volume.interruption().map(|_| witness(state)),
+        between_segments: Some(between_segments(state)),
     }
+}
+
+fn between_segments<E: Env>(state: &State<E>) -> u32 {
+    let pairs = state.segments.iter().zip(state.segments.iter().skip(1));
+    let pairs = pairs.take_while(|(before, _)| before.end < state.dense_from);
+    let offsets: i64 = pairs.map(|(before, after)| after.base.0 - before.end.0).sum();
+    u32::try_from(offsets).unwrap_or(u32::MAX)
 }
 
 fn witness<E: Env>(state: &State<E>) -> Witness {

@@ -85,10 +85,10 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     let had_file = has_file();
     match extend(&shared, base).await {
         Ok(()) => {
-            out_of_space::end(&shared);
             if !had_file && has_file() && shared.volume.interruption().is_some() {
-                record_new_segment(&shared).await;
+                record_new_segment(&shared, base).await;
             }
+            out_of_space::end(&shared);
         }
         Err(error) if Error::is_out_of_resources(&error) => match wanted {
             Wanted::Now => out_of_space::begin(&shared, &error),
@@ -100,11 +100,18 @@ async fn run<E: Env>(shared: Rc<Shared<E>>, base: Offset, wanted: Wanted) {
     shared.changed.notify();
 }
 
-/// Names a replica's new segment in its `durable-end` file. The writer goes on meanwhile.
-async fn record_new_segment<E: Env>(shared: &Rc<Shared<E>>) {
+/// Names a replica's new segment in its `durable-end` file. Its space is withheld until then, so
+/// that no acknowledged record is in a file whose loss would go unnoticed.
+async fn record_new_segment<E: Env>(shared: &Rc<Shared<E>>, base: Offset) {
     assert!(shared.state.borrow().tasks.preallocator.is_running(), "a close waits for this");
-    shared.changed.notify();
-    match checkpoint::write(shared).await {
+    let replace_space = |bytes| {
+        let mut state = shared.state.borrow_mut();
+        state.segment(base).map_or(0, |it| std::mem::replace(&mut it.preallocated, bytes))
+    };
+    let bytes = replace_space(0);
+    let written = checkpoint::write(shared).await;
+    assert_eq!(replace_space(bytes), 0, "one preparation at a time");
+    match written {
         Err(error) if !Error::is_out_of_resources(&error) => {
             shared.fail_io("write the durable-end file", &error);
         }

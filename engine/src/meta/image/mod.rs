@@ -5,6 +5,7 @@
 
 pub(super) mod ignored_settings;
 mod records;
+mod removals;
 mod replicated;
 pub(super) mod state;
 pub(super) mod tiers;
@@ -87,6 +88,7 @@ pub struct Image {
     mirrors: Sorted<TopicId, Arc<Mirror>>,
     subscriptions: Sorted<Arc<str>, Arc<MetricsSubscription>>,
     tiers: tiers::Tiers,
+    removals: removals::Removals,
 }
 
 impl fmt::Debug for Image {
@@ -122,6 +124,7 @@ impl Image {
             mirrors: Sorted::default(),
             subscriptions: Sorted::default(),
             tiers: tiers::Tiers::default(),
+            removals: removals::Removals::default(),
         }
     }
 

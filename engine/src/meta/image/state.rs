@@ -287,7 +287,7 @@ impl State {
 
     fn remove_topic(&mut self, id: TopicId) -> Result<()> {
         let unknown = || corrupt(format!("the metadata log deletes the unknown topic {id}"));
-        self.image.remove(id).then_some(()).ok_or_else(unknown)
+        self.image.remove(id).then(|| self.image.removals.note((id, None))).ok_or_else(unknown)
     }
 
     fn remove_directory(&mut self, id: &str) -> Result<()> {
@@ -324,6 +324,10 @@ impl State {
             if state.leader_epoch < old.leader_epoch || state.partition_epoch < old.partition_epoch
             {
                 return Err(wrong("lowers the leader epoch of"));
+            }
+            let own = self.image.node_id();
+            if old.replicas.contains(&own) && !state.replicas.contains(&own) {
+                self.image.removals.note((id, Some(*partition)));
             }
             old.clone_from(state);
         }

@@ -2,5 +2,6 @@
 
 mod cleaner;
 mod maintenance;
+mod partition_list;
 mod scrubber;
 mod stalled_retry;

@@ -2,5 +2,7 @@
 
 pub(super) mod identity;
 pub(super) mod interrupted_moves;
+pub(super) mod partition_list;
 mod placement;
+mod set_aside;
 pub(super) mod strays;

@@ -54,6 +54,7 @@ impl<E: Env> Shard<E> {
         for at in &locations.unidentified {
             self.refuse_files(*at, name, partition).await?;
         }
+        self.refuse_listed(name, partition)?;
         self.refuse_missing_replica(name, partition)?;
         match locations.unidentified.first() {
             Some(at) => {

@@ -2,8 +2,8 @@
 //! renamed to `<topic>-<partition>.<topic id>-stray` and kept. A stray gets its name back if its
 //! topic returns, for example after the metadata log is restored from a backup.
 //!
-//! A single node deletes nothing here, because missing metadata does not prove that a topic was
-//! deleted. A cluster member does: it has caught up with the quorum that it belonged to before.
+//! Missing metadata does not prove that a topic was deleted. A cluster member deletes a directory
+//! here only if it has seen the record that deleted the topic. A single node deletes nothing here.
 
 use std::path::Path;
 
@@ -37,17 +37,22 @@ impl<E: Env> Shard<E> {
     ) -> Result<()> {
         let directory = &self.log_directories()[at];
         let path = directory.path.join(name);
-        if self.may_delete_strays() && self.image().topic_by_id(topic).is_none() {
+        if self.is_deleted(topic) {
             return self.delete_stray(at, &path).await;
         }
         let aside = directory.path.join(stray_name(name, topic));
         crate::notice!(
-            "millrace: {} belongs to another topic with the same name; renaming it to {}; delete \
-             it if its records are not needed",
+            "millrace: {} belongs to another topic with the same name; renaming it to {}; see \
+             `millrace log set-aside`",
             path.display(),
             aside.display()
         );
         rename(&directory.disk, &path, &aside).await
+    }
+
+    fn is_deleted(&self, topic: TopicId) -> bool {
+        let image = self.image();
+        image.is_replicated() && image.has_deleted(topic)
     }
 
     async fn delete_stray(&self, at: usize, path: &Path) -> Result<()> {
@@ -100,7 +105,7 @@ impl<E: Env> Shard<E> {
         let more = if strays.len() > STRAYS_NAMED_MAX { ", ..." } else { "" };
         crate::notice!(
             "millrace: {}: {} partition directories belong to no known topic and were renamed to \
-             end in -stray: {named}{more}; delete them if their records are not needed",
+             end in -stray: {named}{more}; see `millrace log set-aside`",
             self.log_directories()[at].path.display(),
             strays.len()
         );
@@ -111,11 +116,13 @@ impl<E: Env> Shard<E> {
         let mut strays = Vec::new();
         for name in names.into_iter().filter(|name| is_unclaimed(&image, name)) {
             let path = directory.path.join(&name);
+            // A known topic can lack the partition, if the metadata has gone back.
+            let named = partition_named(&name).map(|(topic, _)| topic);
             let moved = match identity::find(&directory.disk, &path).await {
                 Ok(Found::Identified(topic) | Found::Moved(topic, _))
-                    if image.topic_by_id(topic).is_none() =>
+                    if image.topic_by_id(topic).is_none_or(|it| Some(&*it.name) == named) =>
                 {
-                    if self.may_delete_strays() && self.delete_stray(at, &path).await.is_ok() {
+                    if self.is_deleted(topic) && self.delete_stray(at, &path).await.is_ok() {
                         continue;
                     }
                     let aside = directory.path.join(stray_name(&name, topic));

@@ -83,8 +83,8 @@ impl<E: Env> Shard<E> {
         self.remove_copies(copies).await;
     }
 
-    /// Deletes the replicas among `names` that were reassigned while this node was down. After a
-    /// recovery of the quorum, the metadata may lack a reassignment, so they are kept as strays.
+    /// Deletes the replicas among `names` that were reassigned while this node was down. They are
+    /// kept as strays if the node has not seen the reassignment, or if it may have had other disks.
     async fn delete_unassigned(&self, at: usize, names: &[String]) {
         let image = self.image();
         for name in names.iter().filter(|_| image.is_replicated()) {
@@ -92,11 +92,17 @@ impl<E: Env> Shard<E> {
             let Some(topic) = image.topic(topic) else { continue };
             let state = topic.partition(PartitionIndex(index));
             if state.is_some_and(|state| !state.replicas.contains(&image.node_id())) {
-                if !self.may_delete_strays() {
-                    self.keep_unassigned(at, name, topic.id).await;
+                let id = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
+                let directory = &self.log_directories()[at];
+                let found = identity::find(&directory.disk, &directory.path.join(name)).await;
+                let found = found.ok().and_then(identity::Found::topic).unwrap_or(topic.id);
+                let is_reassigned =
+                    found == topic.id && self.has_known_disks() && image.has_unassigned(id);
+                if !is_reassigned && !image.has_deleted(found) {
+                    self.keep_unassigned(at, name, found).await;
                     continue;
                 }
-                let leftover = Leftover { name: name.clone(), topic: topic.id };
+                let leftover = Leftover { name: name.clone(), topic: found };
                 let errors = self.delete_directories(&leftover, std::slice::from_ref(name)).await;
                 errors.iter().for_each(|error| report_failure(name, error));
             }
@@ -109,8 +115,8 @@ impl<E: Env> Shard<E> {
             (directory.path.join(name), directory.path.join(stray_name(name, topic)));
         match strays::rename(&directory.disk, &path, &aside).await {
             Ok(()) => crate::notice!(
-                "millrace: {name} is not assigned to this broker and was renamed to {}; delete it \
-                 if its records are not needed",
+                "millrace: {name} is not assigned to this broker and was renamed to {}; see \
+                 `millrace log set-aside`",
                 aside.display()
             ),
             Err(error) => crate::notice!("millrace: cannot set {name} aside: {error}"),
@@ -168,19 +174,30 @@ impl<E: Env> Shard<E> {
             && self.inner.leftovers.borrow().uncleared.is_empty()
     }
 
-    /// Takes a partition of a deleted topic off the table and gives its directories up.
+    /// Takes a partition that has left this node off the table. Its directories are deleted if the
+    /// node has seen the request, and else kept.
     pub(in crate::shard) async fn give_up(&self, topic: &Topic, partition: TopicPartition) {
         let leftover = Leftover::new(topic, partition);
+        let image = self.image();
+        let is_requested = !image.is_replicated()
+            || image.has_deleted(topic.id)
+            || image.has_unassigned(partition);
         let found = self.inner.partitions.remove(partition);
         if let Some(found) = found {
             self.end_coordinator(partition);
             found.retire();
-            if let Err(error) = found.log().delete().await {
+            if !is_requested {
+                found.log().stop().await;
+                self.keep_unassigned(found.directory(), &leftover.name, topic.id).await;
+            } else if let Err(error) = found.log().delete().await {
                 report_failure(&leftover.name, &error);
                 self.keep_if_short(&leftover, &error);
             }
         } else if self.inner.unopened.holds(partition) {
             self.inner.unopened.forget(partition);
+            if !is_requested {
+                return;
+            }
             let names = [leftover.name.clone()];
             for error in self.delete_directories(&leftover, &names).await {
                 report_failure(&leftover.name, &error);

@@ -106,6 +106,7 @@ impl Progress {
     async fn everywhere(&self, version: u64) {
         while self.versions.borrow().iter().any(|reached| *reached < version) {
             let signal = Rc::<Signal>::default();
+            self.waiting.borrow_mut().retain(|it| Rc::strong_count(it) > 1);
             self.waiting.borrow_mut().push(signal.clone());
             signal.wait().await;
         }

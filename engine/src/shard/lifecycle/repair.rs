@@ -38,7 +38,13 @@ impl<E: Env> Shard<E> {
     }
 
     async fn repair(&self, id: TopicPartition) {
-        if let Some(kind) = self.take_repair(id) {
+        // Measuring takes time, so it comes before the check of the leader epoch.
+        let at = self.find(id).filter(|it| self.sets_aside(it)).map(|it| it.directory());
+        let is_allowed = match at {
+            Some(at) => self.may_set_aside(at).await,
+            None => true,
+        };
+        if let Some(kind) = self.take_repair(id).filter(|_| is_allowed) {
             self.find(id)
                 .filter(|it| self.can_repair(it, kind))
                 .inspect(|it| self.report_repair(it, kind));
@@ -154,9 +160,13 @@ impl<E: Env> Shard<E> {
         }
         assert!(self.find(id).is_none(), "no open log uses the directory");
         let name = self.name_of(id);
-        for directory in self.log_directories() {
+        for (at, directory) in self.log_directories().iter().enumerate() {
+            let is_here = directory.disk.file_length(&directory.path.join(&name)).await.is_ok();
+            if !is_here || !self.may_set_aside(at).await || !self.is_replaceable(id) {
+                continue;
+            }
             let aside = directory.path.join(corrupt_name(&name, self.env().next_u64()));
-            // Most log directories do not have it. Any other error leaves the replica offline.
+            // An error leaves the replica offline.
             if rename(&directory.disk, &directory.path.join(&name), &aside).await.is_ok() {
                 crate::notice!(
                     "millrace: copying {name} from its leader; the corrupt log stays in {} until \

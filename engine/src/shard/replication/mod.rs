@@ -185,9 +185,10 @@ impl<E: Env> Shard<E> {
         self.inner.replicator.get().expect("only a cluster member replicates")
     }
 
-    /// Whether the directory of a topic that the metadata lacks is certainly a deleted topic's.
-    pub(super) fn may_delete_strays(&self) -> bool {
-        self.inner.replicator.get().is_some_and(|it| it.options.history.is_known_to_cluster)
+    /// Whether the cluster last saw this node with these log directories.
+    pub(super) fn has_known_disks(&self) -> bool {
+        let history = self.inner.replicator.get().map(|it| it.options.history);
+        history.is_some_and(|it| it.is_known_to_cluster && it.loss != Loss::Any)
     }
 
     /// What the control thread watches of this shard; `None` on a single node.

@@ -61,6 +61,12 @@ impl<E: Env> Shard<E> {
         replicator.repairs.borrow().keys().take(REPAIRS_AT_ONCE).copied().collect()
     }
 
+    /// Whether the scheduled repair of `partition` adds to the set-aside records.
+    pub(in crate::shard) fn sets_aside(&self, partition: &Partition<E>) -> bool {
+        let repair = self.replicator().repairs.borrow().get(&partition.id).copied();
+        repair.is_some_and(|it| it.0 == RepairKind::Rebuild)
+    }
+
     /// Takes the repair of `id` off the schedule. It is `None` if its leader epoch has ended.
     pub(in crate::shard) fn take_repair(&self, id: TopicPartition) -> Option<RepairKind> {
         let replicator = self.replicator();

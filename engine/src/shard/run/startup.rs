@@ -29,6 +29,7 @@ impl<E: Env> Shard<E> {
     /// be opened are reported in one line and tried again, as they are later on.
     pub async fn start(parts: Parts<E>) -> Self {
         let shard = Self::without_partitions(parts);
+        shard.read_partition_list().await;
         shard.open_partitions().await;
         shard.env().spawn(shard.clone().run_mailbox());
         shard.env().spawn(shard.clone().run_unstall());
@@ -124,6 +125,7 @@ impl<E: Env> Shard<E> {
             transactions: transactions::Coordinators::default(),
             deliveries: Deliveries::new(),
             replicator: OnceCell::new(),
+            partition_list: RefCell::default(),
             applied: Applied::new(count),
             moves: Moves::default(),
             leftovers: RefCell::default(),

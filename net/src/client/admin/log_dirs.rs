@@ -1,8 +1,11 @@
 //! What lies where on the brokers' disks (KIP-113), and how much room there is (KIP-827).
 
+use millrace_engine::types::SetAsideUsage;
+
 use super::{Admin, checked, missing, records::leader_of};
 use crate::{
     client::error::{ClientError, Result},
+    wire::set_aside,
     wire::typed::{
         alter_replica_log_dirs::{
             AlterReplicaLogDirsRequest,
@@ -58,6 +61,26 @@ impl Admin {
             let response = links.call_node(node_id, &request, deadline)?;
             checked(response.error_code, None)?;
             Ok(response.results.into_iter().map(log_dir).collect())
+        })
+    }
+
+    /// What the broker `node_id` has set aside, with the path of each log directory. It is empty
+    /// for Kafka, and for Millrace before 0.4.0.
+    ///
+    /// # Errors
+    /// As [`Admin::log_dirs`], and `Invalid` for a broker that is too old for tagged fields.
+    pub fn set_aside_usage(&mut self, node_id: i32) -> Result<Vec<(String, SetAsideUsage)>> {
+        let mut request = DescribeLogDirsRequest::default();
+        request.topics = Some(Vec::new());
+        request.unknown_tagged_fields = set_aside::encode(&[]);
+        let usage = |it: DescribeLogDirsResult| {
+            let [entries, bytes, max_bytes] = set_aside::decode(&it.unknown_tagged_fields)?;
+            Some((it.log_dir.into_string(), SetAsideUsage::new(entries, bytes, max_bytes)))
+        };
+        self.call(|links, deadline| {
+            let response = links.call_node(node_id, &request, deadline)?;
+            checked(response.error_code, None)?;
+            Ok(response.results.into_iter().filter_map(usage).collect())
         })
     }
 

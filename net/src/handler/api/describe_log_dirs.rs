@@ -13,6 +13,7 @@ use millrace_engine::{meta::Image, shard::query::OpenLog};
 
 use crate::{
     handler::shared::{Broker, Peer, errors::code_of_failure, filled},
+    wire::set_aside,
     wire::typed::describe_log_dirs::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -56,6 +57,12 @@ pub(in crate::handler) async fn describe_log_dirs(
             }
             // Its records may still be read, but Kafka tells no more of a failed directory.
             Err(failure) => result.error_code = code_of_failure(failure).code(),
+        }
+        if is_first
+            && set_aside::is_asked(&request.unknown_tagged_fields)
+            && let Some(it) = broker.shard.set_aside_usage(at).await
+        {
+            result.unknown_tagged_fields = set_aside::encode(&[it.entries, it.bytes, it.max_bytes]);
         }
         results.push(result);
     }

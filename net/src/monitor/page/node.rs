@@ -217,4 +217,9 @@ pub(super) fn disks(page: &mut Page, collector: &Collector) {
     page.each("millrace_disk_size_bytes", "Size of the file system.", series);
     let series = spaces().map(|(labels, space)| (labels, space.map(|it| it.usable_bytes)));
     page.each("millrace_disk_free_bytes", "Space that the broker can still use.", series);
+    let usages = || directories.iter().map(of_directory).zip(collector.set_aside());
+    let series = usages().map(|(labels, usage)| (labels, usage.map(|it| it.bytes)));
+    page.each("millrace_set_aside_bytes", "Size of the set-aside records.", series);
+    let series = usages().map(|(labels, usage)| (labels, usage.map(|it| it.max_bytes)));
+    page.each("millrace_set_aside_max_bytes", "The budget for set-aside records.", series);
 }

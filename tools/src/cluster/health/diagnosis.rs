@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use indicatif::HumanBytes;
+use millrace_engine::types::SetAsideUsage;
 use millrace_net::client::{
     admin::{LogDir, Quorum},
     error::ClientError,
@@ -149,7 +150,10 @@ impl Diagnosis {
                                   respond, and that this host can reach its advertised address.";
                     self.add("broker_unresponsive", [id], message, advice);
                 }
-                Some(Ok(dirs)) => dirs.iter().for_each(|dir| self.check_log_dir(id, dir)),
+                Some(Ok(disks)) => {
+                    disks.log_dirs.iter().for_each(|dir| self.check_log_dir(id, dir));
+                    disks.set_aside.iter().for_each(|(dir, it)| self.check_set_aside(id, dir, *it));
+                }
             }
             if node.is_some_and(|it| it.is_drained) {
                 let undo = format!("millrace cluster drain --broker {id} --undo");
@@ -174,6 +178,23 @@ impl Diagnosis {
             let advice = "Writes fail on a full disk. Add space, delete a topic, shorten a \
                           retention, or run `millrace cluster balance --by bytes`.";
             self.add("disk_full", [id], message, advice);
+        }
+    }
+
+    fn check_set_aside(&mut self, id: i32, dir: &str, usage: SetAsideUsage) {
+        let [size, budget] = [usage.bytes, usage.max_bytes].map(HumanBytes);
+        let message = format!(
+            "Broker {id} has {size} of set-aside records in {dir}, with a budget of {budget}."
+        );
+        let list = format!("Run `millrace log set-aside list {dir}` on its host.");
+        if usage.is_over_budget() {
+            let advice = format!(
+                "Followers that must set more aside stay out of sync. {list} Restore what you \
+                 need and discard it, or raise millrace.set.aside.max.bytes."
+            );
+            self.add("set_aside_over_budget", [id], message, &advice);
+        } else if usage.entries > 0 {
+            self.notes.push(format!("{message} {list}"));
         }
     }
 

@@ -7,6 +7,7 @@ use std::{
     thread,
 };
 
+use millrace_engine::types::SetAsideUsage;
 use millrace_net::client::{
     admin::{Admin, LogDir, Quorum, Resource},
     config::ClientConfig,
@@ -23,13 +24,19 @@ const PARALLEL_MAX: usize = 64;
 /// The most under-replicated topics whose `min.insync.replicas` is read, with a request for each.
 const TOPICS_READ_MAX: usize = 200;
 
+/// What a broker has said about its log directories.
+pub struct Disks {
+    pub log_dirs: Vec<LogDir>,
+    pub set_aside: Vec<(String, SetAsideUsage)>,
+}
+
 /// What the cluster has said at one moment.
 pub struct Survey {
     pub layout: Layout,
     /// `None` if the cluster has no such API, as with ZooKeeper.
     pub quorum: Option<Result<Quorum>>,
     /// The log directories of each online broker.
-    pub brokers: BTreeMap<i32, Result<Vec<LogDir>>>,
+    pub brokers: BTreeMap<i32, Result<Disks>>,
     /// `min.insync.replicas` of under-replicated topics, as far as it is known.
     pub in_sync_min: BTreeMap<Arc<str>, usize>,
     /// Why parts of the metadata are missing.
@@ -98,13 +105,13 @@ impl Surveyor {
         Err(errors.into_iter().min_by_key(ClientError::is_retriable).expect("an address"))
     }
 
-    fn ask_brokers(&self, layout: &Layout) -> Result<BTreeMap<i32, Result<Vec<LogDir>>>> {
+    fn ask_brokers(&self, layout: &Layout) -> Result<BTreeMap<i32, Result<Disks>>> {
         let online: Vec<_> = layout.nodes.iter().filter(|(_, node)| node.is_online).collect();
         let mut brokers = BTreeMap::new();
         for some in online.chunks(PARALLEL_MAX) {
             let responses: Vec<_> = thread::scope(|scope| {
                 let threads = some.iter().map(|&(id, node)| {
-                    scope.spawn(move || self.connect(node.broker.address())?.log_dirs(*id))
+                    scope.spawn(move || disks(&mut self.connect(node.broker.address())?, *id))
                 });
                 let threads: Vec<_> = threads.collect();
                 threads.into_iter().map(|it| it.join().expect("a client does not panic")).collect()
@@ -115,6 +122,12 @@ impl Surveyor {
         }
         Ok(brokers)
     }
+}
+
+fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
+    let log_dirs = admin.log_dirs(id)?;
+    let set_aside = if_supported(admin.set_aside_usage(id)).transpose()?.unwrap_or_default();
+    Ok(Disks { log_dirs, set_aside })
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.

@@ -50,7 +50,7 @@ struct Committer<E: Env> {
     volume: Volume<E>,
     kind: JournalKind,
     files: Vec<Rc<JournalFile<E>>>,
-    manifest: PathBuf,
+    manifest: [PathBuf; 2],
     headers: [Header; 2],
     file_bytes: usize,
     /// Where the next record goes in the current file.
@@ -131,7 +131,7 @@ impl<E: Env> Committer<E> {
                 break;
             }
         }
-        recovery::journal::remove_manifests(self.volume.disk(), &[self.manifest]).await?;
+        recovery::journal::remove_manifests(self.volume.disk(), &self.manifest).await?;
         for file in &self.files {
             recovery::journal::remove(self.volume.disk(), &file.path).await?;
         }

@@ -33,14 +33,14 @@ pub(super) fn file_bytes(options: &JournalOptions) -> u64 {
     (options.bytes / 2).next_multiple_of(DIRECT_ALIGNMENT_BYTES as u64)
 }
 
-/// Two durable files without records, and the path of their manifest. After an error, nothing is
+/// Two durable files without records, and the paths of their manifest. After an error, nothing is
 /// left behind that startup would not remove.
 pub(super) async fn create<E: Env>(
     volume: &Volume<E>,
     kind: JournalKind,
     options: &JournalOptions,
     headers: [Header; 2],
-) -> io::Result<(Vec<Rc<JournalFile<E>>>, PathBuf)> {
+) -> io::Result<(Vec<Rc<JournalFile<E>>>, [PathBuf; 2])> {
     let (disk, directory) = (volume.disk(), &options.directory);
     if disk.space(directory).await?.usable_bytes / JOURNAL_FREE_SPACE_TIMES < options.bytes {
         return Err(io::ErrorKind::StorageFull.into());
@@ -49,7 +49,7 @@ pub(super) async fn create<E: Env>(
     let manifest =
         Manifest { ids, file_bytes: file_bytes(options), is_synced: kind == JournalKind::Synced };
     let paths = ids.map(|id| directory.join(journal::file_name(id)));
-    let manifest_path = directory.join(manifest.file_name());
+    let manifests = manifest.file_names().map(|name| directory.join(name));
     let mut files = Vec::new();
     let created = async {
         for (path, header) in paths.iter().zip(headers) {
@@ -60,21 +60,21 @@ pub(super) async fn create<E: Env>(
         }
         disk.sync_dir(directory).await?;
         // The files of a journal that is closing may be short, and get no records.
-        match volume.journal(kind).is_closing() {
-            true => Ok(()),
-            false => disk.write_file(&manifest_path, &manifest.encode()).await,
+        for path in manifests.iter().filter(|_| !volume.journal(kind).is_closing()) {
+            disk.write_file(path, &manifest.encode()).await?;
         }
+        io::Result::Ok(())
     };
     if let Err(error) = created.await {
-        let has_manifest = disk.file_length(&manifest_path).await.is_ok();
-        if !has_manifest || remove_manifests(disk, &[manifest_path]).await.is_ok() {
+        let has_manifest = disk.file_length(&manifests[0]).await.is_ok();
+        if !has_manifest || remove_manifests(disk, &manifests).await.is_ok() {
             for path in &paths {
                 let _startup_removes_it = disk.remove_file(path).await;
             }
         }
         return Err(error);
     }
-    Ok((files, manifest_path))
+    Ok((files, manifests))
 }
 
 /// Writes zeros in pieces, so that the appends in between are not held up for long.

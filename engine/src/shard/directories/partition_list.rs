@@ -1,0 +1,122 @@
+//! The file `millrace.partitions`, in which a single node lists the partitions whose directories it
+//! has created. The metadata cannot tell a lost directory from one that a crash or a full disk
+//! prevented. A cluster member reports both to its controller, and needs no list.
+
+use std::{collections::BTreeSet, io};
+
+use crate::{
+    crc::crc32c,
+    error::{Error, Result},
+    fields::Fields,
+    io::{Disk, Env},
+    limits::SMALL_FILE_CAP_BYTES,
+    log::Format,
+    meta::Image,
+    shard::Shard,
+    types::{PartitionIndex, TopicId, TopicPartition},
+};
+
+const FILE_NAME: &str = "millrace.partitions";
+const FORMAT: Format = Format { magic: *b"MRPL", version: 1 };
+
+/// The contents of the file.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(in crate::shard) struct PartitionList {
+    /// The checksum of `millrace.forgotten.directory.ids`, whose change gives partitions up once.
+    forgotten: u32,
+    partitions: BTreeSet<TopicPartition>,
+}
+
+impl PartitionList {
+    fn encode(&self) -> Vec<u8> {
+        let mut content = self.forgotten.to_be_bytes().to_vec();
+        for id in &self.partitions {
+            content.extend(id.topic.0.into_iter().chain(id.partition.0.to_be_bytes()));
+        }
+        FORMAT.encode(&content)
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut fields = Fields::new(FORMAT.decode(bytes)?);
+        let forgotten = fields.u32()?;
+        let next = || {
+            let topic = TopicId(fields.array()?);
+            Some(TopicPartition { topic, partition: PartitionIndex(fields.i32()?) })
+        };
+        Some(Self { forgotten, partitions: std::iter::from_fn(next).collect() })
+    }
+}
+
+fn forgotten_directories(image: &Image) -> u32 {
+    crc32c(image.config().forgotten_directories.join(",").as_bytes())
+}
+
+impl<E: Env> Shard<E> {
+    /// Reads the list. Shard 0 keeps all of it, and the others keep their own partitions.
+    pub(in crate::shard) async fn read_partition_list(&self) {
+        let (directory, image) = (&self.log_directories()[0], self.image());
+        let path = directory.path.join(FILE_NAME);
+        let list = match directory.disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return,
+            read => read.ok().and_then(|bytes| PartitionList::decode(&bytes)),
+        };
+        let Some(mut list) = list else {
+            return crate::notice!(
+                "millrace: {} is corrupt or unreadable, so this startup recreates missing \
+                 partition directories empty",
+                path.display()
+            );
+        };
+        list.partitions.retain(|id| self.id().0 == 0 || self.owner(*id) == self.id());
+        let has_forgotten = !image.config().forgotten_directories.is_empty();
+        if !has_forgotten || list.forgotten == forgotten_directories(&image) {
+            self.inner.partition_list.replace(list);
+        }
+    }
+
+    /// Stores the partitions of `image`, which all shards have applied. Returns whether the file
+    /// lists all of them now.
+    pub(in crate::shard) async fn store_partition_list(&self, image: &Image) -> bool {
+        assert_eq!(self.id().0, 0, "one shard writes the file");
+        let all = image.topics().flat_map(|topic| {
+            let indexes = (0..).take(topic.partitions.len()).map(PartitionIndex);
+            indexes.map(|partition| TopicPartition { topic: topic.id, partition })
+        });
+        let stored = &self.inner.partition_list;
+        let (partitions, uncreated): (Vec<_>, Vec<_>) =
+            all.partition(|id| stored.borrow().partitions.contains(id) || !self.is_offline(*id));
+        let partitions = partitions.into_iter().collect();
+        let list = PartitionList { forgotten: forgotten_directories(image), partitions };
+        if list != *stored.borrow() {
+            let directory = &self.log_directories()[0];
+            let path = directory.path.join(FILE_NAME);
+            if directory.disk.write_file(&path, &list.encode()).await.is_err() {
+                return false;
+            }
+            stored.replace(list);
+        }
+        uncreated.is_empty()
+    }
+
+    /// Refuses to create the directory of a partition that has had one.
+    pub(super) fn refuse_listed(&self, name: &str, id: TopicPartition) -> Result<()> {
+        let image = self.image();
+        // A tiered partition starts again from the bucket.
+        let has_bucket = image.config().tier().is_some() && image.tier_of(id.topic).is_some();
+        if has_bucket || !self.inner.partition_list.borrow().partitions.contains(&id) {
+            return Ok(());
+        }
+        assert!(self.inner.replicator.get().is_none(), "only a single node has a list");
+        if image.config().forgets_file(name) {
+            crate::notice!(
+                "millrace: recreating {name} empty, because of millrace.forgotten.files; remove \
+                 that setting before the next startup"
+            );
+            return Ok(());
+        }
+        Err(Error::until_restart(format!(
+            "the directory of partition {name} is missing from log.dirs; put it back, or set \
+             millrace.forgotten.files={name} to recreate it empty (its records are lost)"
+        )))
+    }
+}

@@ -1,0 +1,163 @@
+//! A single node notices files that were removed while it was stopped.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use millrace_tests::{
+    broker::{Broker, Options},
+    cluster::eventually,
+    command::{done, run},
+    kernel::Signal,
+    wire::Connection,
+};
+
+fn connect(broker: &Broker) -> Connection {
+    Connection::open(broker.address()).expect("it answers")
+}
+
+fn files(dir: &Path, part: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).expect("listed").flatten();
+    entries
+        .filter(|it| it.file_name().to_string_lossy().contains(part))
+        .map(|it| it.path())
+        .collect()
+}
+
+fn remove(dir: &Path, part: &str) {
+    let paths = files(dir, part);
+    assert!(!paths.is_empty(), "{part}");
+    paths.iter().for_each(|path| fs::remove_file(path).expect("our own file"));
+}
+
+/// A stopped broker whose topic `t` has four segments of one record each, and their directory.
+fn filled(policy: &str) -> (Broker, PathBuf) {
+    let options = Options::default().with_shards(2).with("log.cleaner.backoff.ms", "100");
+    let mut broker = Broker::start(options.with("log.segment.bytes", "1048576"));
+    let settings = [("cleanup.policy", policy), ("min.cleanable.dirty.ratio", "0")];
+    connect(&broker).create_topic_with("t", 1, &settings).expect("created");
+    let input: Vec<_> = (0..4).map(|key| format!("{key}\t{}\n", "v".repeat(600_000))).collect();
+    done(&broker, &["produce", "--topic", "t", "--property", "parse.key=true"], &input.concat());
+    let dir = broker.data_dir().join("t-0");
+    eventually("it is compacted", || {
+        let dump = run(&["log", "dump", &dir.join("cleaner-offset").to_string_lossy()], "");
+        (policy == "delete" || dump.stdout.ends_with(b"firstDirtyOffset: 3\n")).then_some(())
+    });
+    assert!(broker.stop(Signal::Terminate).0.success());
+    (broker, dir)
+}
+
+/// Starts the broker, expects `t` to refuse writes for this reason, and stops it.
+fn assert_refuses(broker: &mut Broker, reason: &str) {
+    broker.restart();
+    assert!(connect(broker).produce("t", 0, b"new").is_err(), "{}", broker.log());
+    broker.stop(Signal::Terminate);
+    assert!(broker.log().contains(reason), "{}", broker.log());
+}
+
+#[test]
+fn a_missing_segment_is_not_taken_for_retention_or_compaction() {
+    for (policy, base) in [("delete", 0), ("compact", 1)] {
+        let (mut broker, dir) = filled(policy);
+        remove(&dir, &format!("{base:020}."));
+        assert_refuses(&mut broker, &format!("the segment with offset {base} is missing"));
+        assert_eq!(run(&["log", "verify", &dir.to_string_lossy()], "").status.code(), Some(1));
+        remove(&dir, "durable-end");
+        broker.restart();
+        done(&broker, &["produce", "--topic", "t", "--property", "parse.key=true"], "k\tv\n");
+        assert_eq!(connect(&broker).end_offset("t", 0).expect("served"), 5);
+    }
+}
+
+#[test]
+fn a_log_that_is_missing_with_its_checkpoint_is_not_taken_for_a_new_one() {
+    let (mut broker, dir) = filled("delete");
+    ["0000", "durable-end"].into_iter().for_each(|part| remove(&dir, part));
+    assert_refuses(&mut broker, "delete all files but partition.metadata");
+    remove(&dir, "leader-epoch-checkpoint");
+    broker.restart();
+    assert_eq!(connect(&broker).produce("t", 0, b"new").expect("acknowledged"), 0);
+}
+
+#[test]
+fn a_missing_partition_directory_is_recreated_only_on_request() {
+    let (mut broker, dir) = filled("delete");
+    let away = dir.with_file_name("away");
+    fs::rename(&dir, &away).expect("moved");
+    (0..2).for_each(|_| assert_refuses(&mut broker, "millrace.forgotten.files=t-0"));
+    fs::rename(&away, &dir).expect("moved back");
+    broker.restart_with_shards(1);
+    assert_eq!(connect(&broker).end_offset("t", 0).expect("served"), 4);
+    broker.kill();
+    remove(&dir, "");
+    assert_refuses(&mut broker, "millrace.forgotten.files=t-0");
+    broker.restart_with(&[("millrace.forgotten.files", "t-0")]);
+    assert_eq!(connect(&broker).produce("t", 0, b"new").expect("acknowledged"), 0);
+}
+
+/// A killed broker whose journal has the last record of `t`, and that record.
+fn killed_with_journal() -> (Broker, String) {
+    let options = Options::default().with_shards(1).with("millrace.journal.bytes", "1048576");
+    let mut broker = Broker::start(options.with("millrace.journal.min.appends.per.second", "1"));
+    connect(&broker).create_topic("t", 1).expect("created");
+    let mut count = 0;
+    let value = eventually("the journal has a record after the kill", || {
+        let dir = broker.data_dir().to_owned();
+        count += 1;
+        let value = format!("<record {count}>");
+        connect(&broker).produce("t", 0, value.as_bytes()).expect("acknowledged");
+        // A record is valid while it starts with the nonce of its file's header.
+        let is_live = |file: Vec<u8>| {
+            let at = file.windows(value.len()).position(|it| it == value.as_bytes());
+            at.is_some_and(|at| file[at / 4_096 * 4_096..].starts_with(&file[16..24]))
+        };
+        let has_it = || files(&dir, ".journal").iter().flat_map(fs::read).any(is_live);
+        has_it().then(|| broker.kill())?;
+        if has_it() {
+            return Some(value);
+        }
+        broker.restart();
+        None
+    });
+    (broker, value)
+}
+
+#[test]
+fn a_startup_without_its_journals_is_refused() {
+    let (mut broker, _) = killed_with_journal();
+    [".journal", ".manifest"].into_iter().for_each(|part| remove(broker.data_dir(), part));
+    let options = Options { data_dir: Some(broker.data_dir().to_owned()), ..Options::default() };
+    let said = Broker::try_start(options).expect_err("it is refused").stderr;
+    let names = said.split("millrace.forgotten.files=").nth(1).and_then(|it| it.split(' ').next());
+    broker.restart_with(&[("millrace.forgotten.files", names.expect("it names the override"))]);
+    connect(&broker).produce("t", 0, b"new").expect("acknowledged");
+}
+
+#[test]
+fn the_journaled_records_of_a_missing_partition_are_set_aside() {
+    let (mut broker, value) = killed_with_journal();
+    fs::remove_dir_all(broker.data_dir().join("t-0")).expect("our own folder");
+    broker.restart_with(&[("millrace.forgotten.files", "t-0")]);
+    for dir in files(broker.data_dir(), "-unreplayed") {
+        done(&broker, &["log", "set-aside", "restore", &dir.to_string_lossy(), "--topic", "t"], "");
+    }
+    let batches = connect(&broker).fetch("t", 0, 0).expect("fetched");
+    assert!(String::from_utf8_lossy(&batches).contains(&value), "{}", broker.log());
+}
+
+#[test]
+fn a_journal_without_a_valid_header_is_kept() {
+    let (mut broker, value) = killed_with_journal();
+    for path in files(broker.data_dir(), ".journal") {
+        let mut bytes = fs::read(&path).expect("our own file");
+        bytes[..4_096].fill(0xee);
+        fs::write(path, bytes).expect("our own file");
+    }
+    broker.restart();
+    let kept = files(broker.data_dir(), ".journal-unreplayed");
+    let bytes: Vec<_> = kept.iter().flat_map(fs::read).flatten().collect();
+    assert!(String::from_utf8_lossy(&bytes).contains(&value), "{}", broker.log());
+    let output = run(&["log", "set-aside", "discard", &kept[0].to_string_lossy()], "y\n");
+    assert!(output.status.success() && !kept[0].exists());
+}
