@@ -45,6 +45,16 @@ impl NodeStates {
         NAMES.contains(&name)
     }
 
+    /// Adds the lists of `before` that `after` leaves out. A tool that replaces all cluster-wide
+    /// settings does not know them, because Kafka stores no such state there.
+    #[must_use]
+    pub fn carry_over(before: &Overrides, mut after: Overrides) -> Overrides {
+        for (name, value) in before.iter().filter(|(name, _)| Self::is_setting(name)) {
+            after.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+        after
+    }
+
     /// Whether two sets of cluster-wide settings list different nodes.
     #[must_use]
     pub fn differ(before: &Overrides, after: &Overrides) -> bool {

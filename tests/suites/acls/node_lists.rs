@@ -75,13 +75,18 @@ fn the_lists_of_nodes_need_alter_on_the_cluster() {
         assert_eq!(change(&mut operator, SET, &[(list, "2")]), "NONE");
         // SET, DELETE, APPEND and SUBTRACT
         (0..4).for_each(|it| assert_eq!(change(&mut tuner, it, &[(list, "2")]), DENIED));
-        assert_eq!(replace(&mut tuner, &[(RETENTION, "-1")]), DENIED);
+        assert_eq!(replace(&mut tuner, &[(list, "")]), DENIED);
         assert_eq!(replace(&mut tuner, &[(list, "2"), (RETENTION, "-1")]), "NONE");
         assert!(stored().contains(RETENTION));
         assert_eq!(replace(&mut tuner, &[(list, "2")]), "NONE");
         assert!(stored().contains(list) && !stored().contains(RETENTION));
-        assert_eq!(replace(&mut root, &[]), "NONE");
-        assert!(!stored().contains(list));
+        let has_node = || stored().contains(&format!("{list}=2"));
+        for client in [&mut root, &mut tuner] {
+            assert_eq!(replace(client, &[]), "NONE");
+            assert!(has_node(), "a list that is left out stays");
+        }
+        assert_eq!(replace(&mut root, &[(list, "")]), "NONE");
+        assert!(!has_node());
     }
 
     let file = nodes.node(1).data_dir().with_file_name("client.properties").display().to_string();
@@ -102,5 +107,4 @@ fn the_lists_of_nodes_need_alter_on_the_cluster() {
         let output = tool("operator", &line);
         assert!(output.status.success(), "{line}: {output:?}");
     }
-    assert_eq!(replace(&mut tuner, &[]), "NONE", "an empty list may be left out");
 }

@@ -102,7 +102,7 @@ impl State {
                 self.plan_changes(resource, changes, *validate_only)
             }
             Command::ReplaceConfig { resource, overrides, validate_only } => {
-                self.plan_settings(resource, overrides.clone(), *validate_only)
+                self.plan_replacement(resource, overrides.clone(), *validate_only)
             }
             Command::AlterQuotas { alterations, validate_only } => {
                 let records = self.plan_quotas(alterations)?;

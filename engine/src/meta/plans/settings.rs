@@ -8,7 +8,7 @@ use super::{
     plan::{Plan, PlanOutcome, check_lengths, invalid},
 };
 use crate::{
-    config::{self, Change, GroupSettings, Overrides, Scope},
+    config::{self, Change, GroupSettings, NodeStates, Overrides, Scope},
     limits,
     meta::{image::state::State, records::record::Record},
     types::NodeId,
@@ -36,8 +36,22 @@ impl State {
         self.plan_settings(resource, after, validate_only)
     }
 
-    /// What it comes to that `resource` is to have these settings and no others.
-    pub(super) fn plan_settings(
+    /// Plans to replace all settings of `resource`. The [`NodeStates`] that are left out stay.
+    pub(super) fn plan_replacement(
+        &self,
+        resource: &ConfigResource,
+        mut overrides: Overrides,
+        validate_only: bool,
+    ) -> Result<Plan, Refusal> {
+        let defaults = self.image().broker_overrides().get(&None);
+        if let (ConfigResource::Broker(None), Some(before)) = (resource, defaults) {
+            overrides = NodeStates::carry_over(before, overrides);
+        }
+        self.plan_settings(resource, overrides, validate_only)
+    }
+
+    /// Plans that `resource` has these settings and no others.
+    fn plan_settings(
         &self,
         resource: &ConfigResource,
         overrides: Overrides,

@@ -41,40 +41,28 @@ async fn replace(
 ) -> Result<(), Refused> {
     let (kind, name) = (resource.resource_type, &*resource.resource_name);
     let lacking = resource.configs.iter().map(|config| (&*config.name, config.value.is_none()));
-    let overrides = overrides_of(resource);
+    let mut overrides = overrides_of(resource);
     if kind == CLIENT_METRICS {
         check_entries(lacking)?;
         let names = MetricsSubscription::describe(None).into_iter().map(|it| it.name.to_string());
         return alter_subscription(broker, name, replacing(names, overrides), validate_only).await;
     }
     let resource = resource_of(broker, kind, name, lacking)?;
-    let command = {
-        let image = broker.image();
-        let access = image.access(peer.user(), peer.address);
-        if resource == ConfigResource::Broker(None)
-            && !access.allows(acl::Operation::Alter, Resource::CLUSTER)
-        {
-            let changes = sparing_node_states(&image.config().dynamic().all, overrides);
-            Command::AlterConfig { resource, changes, validate_only }
-        } else {
-            Command::ReplaceConfig { resource, overrides, validate_only }
-        }
-    };
-    submit_change(broker, command).await
+    let is_operator = broker
+        .image()
+        .access(peer.user(), peer.address)
+        .allows(acl::Operation::Alter, Resource::CLUSTER);
+    if resource == ConfigResource::Broker(None) && !is_operator {
+        // The authorizer has found the lists unchanged, but the controller may have newer ones.
+        overrides.retain(|name, _| !NodeStates::is_setting(name));
+    }
+    submit_change(broker, Command::ReplaceConfig { resource, overrides, validate_only }).await
 }
 
 /// The settings that the resource is to have.
 pub(in crate::handler) fn overrides_of(resource: &AlterConfigsResource) -> Overrides {
     let pairs = resource.configs.iter().filter_map(|it| Some((&it.name, it.value.as_ref()?)));
     pairs.map(|(name, value)| (name.to_string(), value.to_string())).collect()
-}
-
-/// The changes that lead from `before` to `after`, except for the lists of [`NodeStates`]. The
-/// authorizer has found those unchanged, but the controller may have newer ones than this node.
-fn sparing_node_states(before: &Overrides, after: Overrides) -> Vec<Change> {
-    let mut changes = replacing(before.keys().cloned(), after);
-    changes.retain(|change| !NodeStates::is_setting(&change.name));
-    changes
 }
 
 /// The changes that set `after`, and delete the others of `names`.

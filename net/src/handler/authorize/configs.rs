@@ -55,12 +55,13 @@ fn decide_changes(check: &Check<'_>, resource: &IncrementalResource) -> Result<(
     decide(check, resource.resource_type, &resource.resource_name)
 }
 
-/// A replacement also changes the lists of [`NodeStates`] that it leaves out.
+/// A replacement changes only those lists of [`NodeStates`] that it names.
 fn decide_replacement(check: &Check<'_>, resource: &AlterConfigsResource) -> Result<(), ErrorCode> {
     decide(check, resource.resource_type, &resource.resource_name)?;
+    let before = &check.image.config().dynamic().all;
     let changes_lists = resource.resource_type == BROKER
         && resource.resource_name.is_empty()
-        && NodeStates::differ(&check.image.config().dynamic().all, &overrides_of(resource));
+        && NodeStates::differ(before, &NodeStates::carry_over(before, overrides_of(resource)));
     if changes_lists { check.guard.require(Operation::Alter, Resource::CLUSTER) } else { Ok(()) }
 }
 
