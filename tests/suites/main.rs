@@ -2,6 +2,7 @@
 
 mod acls;
 mod address_space;
+mod admin_turns;
 mod bench_backlog;
 mod bench_faults;
 mod bench_files;
@@ -57,6 +58,7 @@ mod native_client;
 mod native_groups;
 mod producer_sequences;
 mod profiles;
+mod protocol_levels;
 mod queue_kills;
 mod queue_tools;
 mod record_validation;

@@ -1,4 +1,4 @@
-//! A secured cluster is upgraded node by node under load, with no failed write.
+//! A secured cluster is upgraded node by node under load, and taken back, with no failed write.
 
 use std::{
     env, fs,
@@ -15,7 +15,7 @@ use std::{
 
 use millrace_tests::{
     broker::{binary, fresh_folder, millrace},
-    cluster::{Cluster, eventually},
+    cluster::{Cluster, Node, eventually},
     cluster_admin::STEADY,
     command, install,
     kernel::{self, Signal},
@@ -24,29 +24,31 @@ use millrace_tests::{
 };
 use tempfile::TempDir;
 
-const RELEASE: &str = "b0f9e66";
 const PARTITIONS: usize = 3;
 /// The number of transactional IDs.
 const IDS: usize = 3;
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 
-/// `MILLRACE_TEST_OLD_BIN`, or else the release, which is built once into the cache.
+/// The first release that had clusters.
 fn old_binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
-    BINARY.get_or_init(|| {
-        env::var_os("MILLRACE_TEST_OLD_BIN").map(PathBuf::from).unwrap_or_else(|| {
-            let home = install::cache("release").expect("a cache");
-            install::once(&home, RELEASE, build_release).expect("the release is built");
-            home.join("millrace")
-        })
+    BINARY.get_or_init(|| release("MILLRACE_TEST_OLD_BIN", "release", "b0f9e66"))
+}
+
+/// The binary that `variable` names, or else that of `commit`, which is built once into the cache.
+fn release(variable: &str, folder: &str, commit: &str) -> PathBuf {
+    env::var_os(variable).map(PathBuf::from).unwrap_or_else(|| {
+        let home = install::cache(folder).expect("a cache");
+        install::once(&home, commit, |home| build_release(home, commit)).expect("it is built");
+        home.join("millrace")
     })
 }
 
-fn build_release(home: &Path) -> install::Outcome<()> {
+fn build_release(home: &Path, commit: &str) -> install::Outcome<()> {
     let (archive, source) = (home.join("source.tar"), home.join("source"));
     let mut git = Command::new("git");
     git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    install::run(git.args(["archive", "--prefix=source/", "-o"]).arg(&archive).arg(RELEASE))?;
+    install::run(git.args(["archive", "--prefix=source/", "-o"]).arg(&archive).arg(commit))?;
     install::run(Command::new("tar").arg("-xf").arg(&archive).current_dir(home))?;
     let build = ["build", "--locked", "--package=millrace", "--target-dir=target"];
     install::run(install::cargo().args(build).current_dir(&source))?;
@@ -54,21 +56,29 @@ fn build_release(home: &Path) -> install::Outcome<()> {
     Ok(fs::remove_file(archive).and_then(|()| fs::remove_dir_all(source))?)
 }
 
-/// A cluster of the release with an authorizer, whose clients use SCRAM over TLS.
+fn launch_as(node: &mut Node, program: &Path) {
+    // The launcher is followed by the new binary, which `shift` drops.
+    node.launch_with(&["sh", "-c", r#"shift; exec "$0" "$@""#, &program.to_string_lossy()]);
+}
+
+/// A cluster of a release with an authorizer, whose clients use SCRAM over TLS.
 struct Secured {
     cluster: Cluster,
     authority: Authority,
     folder: TempDir,
+    release: PathBuf,
+    restarts: usize,
 }
 
 impl Secured {
-    fn start(peer_protocol: &str) -> Self {
+    fn start(release: &Path, peer_protocol: &str) -> Self {
         let cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
         let (authority, folder) = (Authority::new("ours"), fresh_folder("upgrade"));
-        let mut this = Self { cluster, authority, folder };
+        let mut this =
+            Self { cluster, authority, folder, release: release.to_owned(), restarts: 0 };
         for id in 1..=3 {
             this.configure(id, peer_protocol);
-            let mut format = millrace(old_binary());
+            let mut format = millrace(release);
             format.args(["storage", "format", "--cluster-id=zdtZQeTWRf6c2wVkPPqBRw"]);
             format.arg("--add-scram=SCRAM-SHA-512=[name=admin,password=admin-secret]");
             for name in ["node.id", "log.dirs", "controller.quorum.voters"] {
@@ -83,13 +93,7 @@ impl Secured {
 
     fn configure(&mut self, id: i32, peer_protocol: &str) {
         let node = self.cluster.node(id);
-        // The launcher is followed by the new binary, which `shift` drops.
-        node.launch_with(&[
-            "sh",
-            "-c",
-            r#"shift; exec "$0" "$@""#,
-            &old_binary().to_string_lossy(),
-        ]);
+        launch_as(node, &self.release);
         node.set("listeners", &node.setting("listeners").replace("PLAINTEXT:", "CLIENT:"));
         let protocols = format!("CLIENT:SASL_SSL,CONTROLLER:{peer_protocol}");
         node.set("listener.security.protocol.map", &protocols);
@@ -115,6 +119,28 @@ impl Secured {
 
     /// Runs a command of the release as a user, and returns its output or its error.
     fn ask(&self, user: &str, line: &str, input: &str) -> Result<String, String> {
+        self.ask_with(&self.release, user, line, input)
+    }
+
+    /// Runs a command of this build as the administrator.
+    fn operate(&self, line: &str) -> Result<String, String> {
+        self.ask_with(binary(), "admin", line, "")
+    }
+
+    /// Waits until that command's output or error contains `text`.
+    fn wait_until_it_says(&self, line: &str, text: &str) {
+        eventually(text, || {
+            self.operate(line).unwrap_or_else(|it| it).contains(text).then_some(())
+        });
+    }
+
+    fn ask_with(
+        &self,
+        program: &Path,
+        user: &str,
+        line: &str,
+        input: &str,
+    ) -> Result<String, String> {
         let file = self.folder.path().join("client.properties");
         let settings = format!(
             "security.protocol=SASL_SSL\nssl.truststore.location={}\nsasl.mechanism=SCRAM-SHA-512\n\
@@ -122,7 +148,7 @@ impl Secured {
             self.authority.truststore()
         );
         fs::write(&file, settings).expect("our own folder");
-        let mut tool = millrace(old_binary());
+        let mut tool = millrace(program);
         tool.args(line.split(' ')).args(["--bootstrap-server", &self.cluster.bootstrap()]);
         tool.arg("--command-config").arg(file);
         let output = command::finish(tool, input);
@@ -182,14 +208,14 @@ impl Secured {
         features.lines().any(|it| it.contains("share.version") && it.contains("Level: 2"))
     }
 
-    /// Restarts one node after the other with the new binary, as `docs/cluster.md` describes it.
-    fn restart_each_node(&mut self, is_upgrade: bool) {
-        for id in 1..=3 {
-            assert!(!is_upgrade || !self.has_share_groups(), "an old node would forget them");
+    /// Restarts one node after the other with `program`, as `docs/cluster.md` describes it.
+    fn restart(&mut self, ids: &[i32], program: &Path) {
+        for &id in ids {
+            self.restarts += 1;
             assert!(self.cluster.node(id).stop(Signal::Terminate).success());
             self.wait_for_progress();
             let node = self.cluster.node(id);
-            node.launch_with(&[]);
+            launch_as(node, program);
             node.start();
             eventually("all replicas are in sync", || {
                 self.admin("topics describe --under-replicated-partitions").is_empty().then_some(())
@@ -230,9 +256,10 @@ fn write_numbers(mut kcat: Command, must_stop: Arc<AtomicBool>) -> JoinHandle<us
     })
 }
 
-fn upgrade_under_load(peer_protocol: &str) {
-    let mut secured = Secured::start(peer_protocol);
-    secured.assert_all_nodes_run(old_binary());
+/// Starts a cluster of `release`, and runs `procedure` while clients write to it.
+fn under_load(release: &Path, peer_protocol: &str, procedure: impl FnOnce(&mut Secured)) {
+    let mut secured = Secured::start(release, peer_protocol);
+    secured.assert_all_nodes_run(release);
     secured.ask("admin", "users set --user app", "app-secret").expect("a user");
     secured.admin("acls add --allow-principal User:app --producer --topic orders");
     secured.admin("acls add --allow-principal User:app --consumer --topic orders --group billing");
@@ -247,11 +274,7 @@ fn upgrade_under_load(peer_protocol: &str) {
     let consume = "consume --topic orders --group billing --from-beginning";
     secured.ask("app", &format!("{consume} --max-messages 100"), "").expect("records");
 
-    secured.restart_each_node(true);
-    secured.assert_all_nodes_run(binary());
-    eventually("share groups are on", || secured.has_share_groups().then_some(()));
-    // The cluster has raised its protocol level by now, which each node must also start with.
-    secured.restart_each_node(false);
+    procedure(&mut secured);
 
     must_stop.store(true, Ordering::Release);
     let counts: Vec<_> =
@@ -265,11 +288,64 @@ fn upgrade_under_load(peer_protocol: &str) {
     }
     let payments = "consume --topic payments --from-beginning --exit-at-end";
     let payments = secured.admin(&format!("{payments} --isolation-level read_committed"));
-    assert_eq!(payments.lines().count(), 6 * IDS * PARTITIONS, "one set for each restart");
+    assert_eq!(
+        payments.lines().count(),
+        secured.restarts * IDS * PARTITIONS,
+        "one set for each restart"
+    );
     let rest = secured.ask("app", &format!("{consume} --exit-at-end"), "").expect("records");
     assert_eq!(100 + rest.lines().count(), counts.iter().sum::<usize>(), "the group resumes");
     let denial = secured.ask("app", "topics delete --topic orders", "").expect_err("no ACL");
     assert!(denial.to_lowercase().contains("authoriz"), "{denial}");
+}
+
+fn upgrade_under_load(peer_protocol: &str) {
+    under_load(old_binary(), peer_protocol, |secured| {
+        let share = "consume orders --share --group workers --max-messages 1";
+        secured.restart(&[1, 2], binary());
+        secured.operate(share).expect_err("an old node would forget share groups");
+        secured.restart(&[3], binary());
+        secured.assert_all_nodes_run(binary());
+        assert!(!secured.has_share_groups(), "the upgrade can still be undone");
+        eventually("the first share consumer raises the level", || secured.operate(share).ok());
+        secured.wait_until_it_says("cluster status", "Protocol:    level 6;");
+        secured.wait_until_it_says("cluster finalize-upgrade", "level from 6 to");
+        // Each node must also start with the new level.
+        secured.restart(&[1, 2, 3], binary());
+        assert!(secured.has_share_groups());
+    });
+}
+
+#[test]
+#[ignore = "long: builds the previous release; needs kcat"]
+fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
+    let previous = release("MILLRACE_TEST_PREVIOUS_BIN", "previous-release", "666ffee5");
+    under_load(&previous, "SSL", |secured| {
+        let finalize = "cluster finalize-upgrade";
+        secured.restart(&[1, 2, 3], binary());
+        secured.assert_all_nodes_run(binary());
+        secured.wait_until_it_says(&format!("{finalize} --dry-run"), "Would raise");
+        secured.wait_until_it_says("cluster status", "Protocol:    level 7;");
+        secured.restart(&[3, 1, 2], &previous);
+        secured.assert_all_nodes_run(&previous);
+
+        secured.restart(&[1, 2], binary());
+        secured.wait_until_it_says(finalize, "runs an older release");
+        secured.restart(&[3], binary());
+        assert!(secured.cluster.node(3).stop(Signal::Terminate).success());
+        secured.wait_until_it_says(finalize, "Node 3 does not respond");
+        secured.cluster.node(3).start();
+        secured.wait_until_it_says(finalize, "Raised the protocol level from 7 to 8.");
+
+        let node = secured.cluster.node(3);
+        assert!(node.stop(Signal::Terminate).success());
+        launch_as(node, &previous);
+        node.spawn();
+        assert!(!node.wait_for_exit().success());
+        assert!(node.latest_log().contains("run the newer release"), "{}", node.latest_log());
+        launch_as(node, binary());
+        node.start();
+    });
 }
 
 #[test]

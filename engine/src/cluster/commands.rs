@@ -2,11 +2,13 @@
 //!
 //! The node plans a group of commands on its own copy of the metadata. The quorum applies the
 //! records only if the metadata still has that version, and otherwise the node plans again. A
-//! refusal takes the same way, so that no client is refused because of stale metadata.
+//! refusal takes the same way, so that no client is refused because of stale metadata. The
+//! controller serves the nodes in turn.
 
 use std::rc::Rc;
 
 use super::{
+    levels,
     metadata::{Fate, Metadata},
     shared::Shared,
 };
@@ -14,7 +16,7 @@ use crate::{
     limits::{COMMAND_TIMEOUT, CONTROLLER_RETRY},
     meta::{self, Outcome, Planner, Record, Refusal, writer::Submission},
     peer::control::ControllerRequest,
-    types::TopicId,
+    types::{NodeId, TopicId},
 };
 
 const TIMEOUT_NS: u64 = COMMAND_TIMEOUT.as_secs() * 1_000_000_000;
@@ -62,7 +64,11 @@ impl Commands {
 
     /// Plans `first`, and as many waiting commands as fit into the same change.
     fn plan(&self, first: Vec<Submission>) -> (Planned, Vec<Record>) {
-        let (mut planner, mut first) = (Planner::new(self.metadata.state()), first.into_iter());
+        let mut state = self.metadata.state();
+        state.set_supported_level(
+            levels::supported(&self.node).map(|it| (it.level, NodeId(it.node))),
+        );
+        let (mut planner, mut first) = (Planner::new(state), first.into_iter());
         let mut planned = Vec::new();
         let waiting = |planner: &Planner| (!planner.is_full()).then(|| self.node.next_command())?;
         while let Some(mut submission) = first.next().or_else(|| waiting(&planner)) {

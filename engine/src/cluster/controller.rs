@@ -7,14 +7,15 @@
 use std::{rc::Rc, time::Duration};
 
 use super::{
-    founder::voters_needed, metadata::Metadata, quorum::Quorum, shared::Shared, voters::Voters,
+    founder::voters_needed, levels, metadata::Metadata, quorum::Quorum, shared::Shared,
+    voters::Voters,
 };
 use crate::{
     group::OFFSETS_TOPIC,
     limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
     meta::{
         Image, Record, Registration,
-        controller::{Decisions, Liveness, upgrade},
+        controller::{Decisions, Liveness},
         replicated::decode_records,
     },
     peer::control::{Change, ControllerRequest, PartitionAction, PartitionRequest},
@@ -51,7 +52,6 @@ impl Controller {
         loop {
             runtime.wait_for(|| self.quorum.is_leader().then_some(())).await;
             let mut requests = Vec::new();
-            let mut changes = Vec::new();
             // Changes of the members name no metadata version, so they need the current one.
             let has_caught_up = self.quorum.has_caught_up();
             for request in self.node.take_requests() {
@@ -60,7 +60,6 @@ impl Controller {
                     ControllerRequest::Join { member, address, is_controller } => {
                         self.voters.admit(member, address, is_controller);
                     }
-                    ControllerRequest::Commit(change) => changes.push(change),
                     other => requests.push(other),
                 }
             }
@@ -69,8 +68,8 @@ impl Controller {
                     self.voters.remove_departed(&self.metadata.image());
                 }
                 self.decide(&requests).await;
-                for change in changes {
-                    self.commit(change).await;
+                if let Some(change) = self.node.take_change(self.metadata.image().version()) {
+                    self.commit(self.within_supported_level(change)).await;
                 }
             }
             runtime.next_change(&mut seen, HEARTBEAT_INTERVAL).await;
@@ -83,14 +82,26 @@ impl Controller {
         if self.metadata.image().version() > 0 {
             return true;
         }
-        let voters = self.quorum.view().members.iter().filter(|it| it.is_voter).count();
-        let have_joined =
-            voters >= voters_needed(self.node.founding(), self.node.first_voters().len());
-        if self.converted.is_empty() || !have_joined {
-            return have_joined;
+        let view = self.quorum.view();
+        let voters = view.members.iter().filter(|it| it.is_voter).count();
+        if voters >= voters_needed(self.node.founding(), self.node.first_voters().len()) {
+            let level = [Record::ProtocolLevel(levels::at_founding(&self.node, &view))];
+            self.commit(self.metadata.change(&[&level[..], &self.converted[..]].concat())).await;
         }
-        self.commit(self.metadata.change(&self.converted)).await;
-        false
+        self.metadata.image().version() > 0
+    }
+
+    /// Voids a change that raises the protocol level, if a member has stopped since it was planned.
+    /// Its author then plans again, and refuses the command.
+    fn within_supported_level(&self, change: Change) -> Change {
+        let level = self.metadata.image().protocol_level();
+        let supported = levels::of_members(&self.node, &self.quorum.view());
+        let highest = supported.map_or(level, |it| it.level.max(level));
+        let is_too_new = |it: &Record| matches!(it, Record::ProtocolLevel(new) if *new > highest);
+        match decode_records(&change.records).is_ok_and(|records| records.iter().any(is_too_new)) {
+            true => self.metadata.change(&[Record::ProtocolLevel(level)]),
+            false => change,
+        }
     }
 
     async fn commit(&self, change: Change) {
@@ -132,13 +143,7 @@ impl Controller {
         if let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) {
             decisions.grow(topic, self.node.options().config.transactions.topic_replication_factor);
         }
-        let mut records = decisions.finish(rebalance);
-        let members = self.quorum.view().members;
-        let levels = members.iter().map(|member| {
-            let contact = peers.contact(&member.address).filter(|contact| contact.is_usable)?;
-            Some(contact.heartbeat?.max_level)
-        });
-        records.extend(upgrade(&image, levels));
+        let records = decisions.finish(rebalance);
         self.settled = inputs.filter(|_| records.is_empty());
         if !records.is_empty() {
             self.commit(self.metadata.change(&records)).await;

@@ -76,6 +76,16 @@ impl Founder {
                 );
                 return self.node.fail(Error::new(Kind::Invalid, text));
             }
+            if !quorum.may_join(member.origin()) {
+                let text = format!(
+                    "node {} is in a cluster that was founded separately with the same cluster ID, \
+                     and this node has data of the first one; start that cluster's voters, or \
+                     delete __cluster_metadata/quorum.checkpoint to join the second one, which \
+                     sets this node's partitions aside",
+                    member.node
+                );
+                return self.node.fail(Error::new(Kind::Invalid, text));
+            }
             return quorum.announce(id, own.origin().or(member.origin()));
         }
         if !self.is_due() {

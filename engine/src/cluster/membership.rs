@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, mem::Discriminant, rc::Rc, time::Duration};
 
 use super::{
     founder::Founder,
+    levels,
     quorum::{Quorum, QuorumView},
     shared::{Phase, Shared},
     status::{MemberStatus, QuorumStatus},
@@ -91,12 +92,22 @@ impl Membership {
             let text = format!("the metadata quorum has stopped: {error}");
             return self.node.fail(Error::new(Kind::Fatal, text));
         }
+        if quorum.needs_restart() {
+            let text = "recover-quorum has replaced the metadata while this broker was running; \
+                        start it again to join the recovered quorum";
+            return self.node.fail(Error::new(Kind::Fatal, text));
+        }
+        let level = quorum.is_leader().then(|| levels::of_members(&self.node, view)).flatten();
+        quorum.update_position(view, &self.node.options().member.seeds, level);
+        let supported = levels::supported(&self.node).map_or(0, |it| it.level);
+        self.node.options().status.set_supported_level(supported);
         self.founder.settle(quorum).await;
         if self.node.metadata().is_some_and(|metadata| metadata.is_current()) {
             self.watchdog.check(quorum, view);
         }
         self.join(quorum);
         self.register();
+        quorum.pace_elections();
         self.watch_leader(quorum, view);
         self.publish_status(view);
     }

@@ -154,6 +154,10 @@ impl Metadata {
             let before = self.image.replace(image.clone());
             if self.is_current.get() {
                 report_brokers(&before, &image);
+                if image.protocol_level() > before.protocol_level() {
+                    let level = image.protocol_level();
+                    crate::notice!(info: "millrace: the cluster's protocol level is now {level}");
+                }
             }
             (self.publish)(image);
         }

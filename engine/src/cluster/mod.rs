@@ -8,13 +8,15 @@
 //! |---|---|
 //! | `runtime` | tasks, and a clock that stands still while the node is stalled |
 //! | `peers`, `server` | outgoing and incoming control links, and the failure detector |
+//! | `positions` | what other nodes know of the quorum's log, and whose log has diverged |
 //! | `metadata` | the replicated state machine |
 //! | `runs` | what the logs may have lost since the node was last online |
 //! | `quorum` | Raft; the only part that names the library |
 //! | `shared` | the state that the tasks below share |
 //! | `controller` | what the quorum's leader does |
 //! | `voters` | how the controller adds and removes members |
-//! | `commands` | admin commands, from any node |
+//! | `commands`, `turns` | admin commands from any node, and their order at the controller |
+//! | `levels` | the protocol level that all members support |
 //! | `health`, `watchdog` | whether this node makes progress, and what it gives up if not |
 //! | `founder`, `callers` | finding the cluster, or founding it |
 //! | `waiting` | what a node says, and when it gives up, if it cannot join |
@@ -26,17 +28,20 @@ mod commands;
 mod controller;
 mod founder;
 mod health;
+mod levels;
 mod membership;
 mod metadata;
 mod node;
 mod outbox;
 mod peers;
+mod positions;
 mod quorum;
 mod runs;
 mod runtime;
 mod server;
 mod shared;
 mod status;
+mod turns;
 mod voters;
 mod waiting;
 mod watchdog;

@@ -7,7 +7,7 @@ use super::{
     controller::Controller,
     membership::{self, Membership},
     metadata::Metadata,
-    quorum::{DiskQuorumFile, Quorum, set_aside_if_corrupt},
+    quorum::{CheckpointFile, DiskQuorumFile, Quorum, set_aside_if_corrupt},
     runs::Runs,
     runtime::Runtime,
     server,
@@ -103,14 +103,20 @@ impl Node {
         {
             set_aside_if_corrupt(&disk, &directory).await?;
         }
+        let checkpoints = CheckpointFile::new(disk.clone(), &directory);
+        // A node that has never been online has no data, and is free to join any cluster.
+        let checkpoint = checkpoints.read().await.filter(|_| shared.runs().has_been_online());
+        let (peers, seeds) = (shared.peers().clone(), &shared.options().member.seeds);
         let file = Box::new(DiskQuorumFile::new(disk, &directory));
-        let starting = Quorum::start(node, file, shared.peers().clone(), metadata.clone());
+        let starting = Quorum::start(file, checkpoint, seeds, peers, metadata.clone());
         let quorum = Rc::new(runtime.clone().enter(Box::pin(starting)).await?);
         quorum.announce(&cluster_id, None);
         membership::announce_log(shared, quorum.view().log_end);
         shared.set_started(quorum.clone(), metadata.clone());
         runtime.spawn(Controller::new(shared.clone(), quorum, metadata.clone(), converted).run());
         runtime.spawn(Commands::new(shared.clone(), metadata).run());
+        let node = shared.clone();
+        runtime.spawn(async move { node.fail(checkpoints.maintain(node.peers()).await) });
         runtime.notify();
         Ok(())
     }
@@ -125,7 +131,8 @@ impl Node {
             self.0.until(|| self.0.metadata().filter(|_| membership::has_joined(&self.0)));
         let metadata = metadata.await?;
         metadata.mark_current();
-        let history = self.0.runs().history(self.0.registration().map_or(0, |it| it.run));
+        let mut history = self.0.runs().history(self.0.registration().map_or(0, |it| it.run));
+        history.is_known_to_cluster &= self.0.quorum().is_some_and(|it| it.has_known_origin());
         Ok((metadata.image(), history))
     }
 

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use super::{callers::Callers, outbox::Outbox, runtime::Runtime};
+use super::{callers::Callers, outbox::Outbox, positions::Positions, runtime::Runtime};
 use crate::{
     io::{
         link::{Destination, Link, Network},
@@ -88,6 +88,7 @@ pub(super) struct Peers {
     by_address: RefCell<BTreeMap<String, Rc<Peer>>>,
     last_call: Cell<u64>,
     callers: Callers,
+    positions: Positions,
     /// The controller's address, as another node has last named it.
     referral: RefCell<Option<String>>,
     /// Why the controller last failed to reach this node.
@@ -106,6 +107,7 @@ impl Peers {
         let (last_call, referral, unreachable) = Default::default();
         Rc::new(Self {
             callers: Callers::new(runtime.clone()),
+            positions: Positions::new(runtime.clone()),
             runtime,
             network,
             silence_max,
@@ -255,6 +257,10 @@ impl Peers {
         &self.callers
     }
 
+    pub(super) fn positions(&self) -> &Positions {
+        &self.positions
+    }
+
     pub(super) fn referral(&self) -> Option<String> {
         self.referral.borrow().clone()
     }
@@ -294,7 +300,8 @@ impl Peers {
         let have_voters = !own.voters.is_empty() && !theirs.voters.is_empty();
         // An older release would take the origin for a part of the ID.
         let is_too_old = own.origin().is_some() && theirs.max_level < ORIGIN_LEVEL;
-        if own.has_other_id_than(theirs) || own.is_rival_of(theirs) || is_too_old {
+        let has_other_log = own.is_rival_of(theirs) || self.positions.has_diverged(theirs);
+        if own.has_other_id_than(theirs) || has_other_log || is_too_old {
             Some(Objection::OtherCluster)
         } else if are_new && have_voters && own.voters != theirs.voters {
             Some(Objection::OtherVoters)
@@ -400,6 +407,11 @@ impl Peers {
                     {
                         return FrameError::Corrupt;
                     }
+                    Ok((Response { body: ResponseBody::Position(report), .. }, _))
+                        if !link.may_be(report.sender.node) =>
+                    {
+                        return FrameError::Corrupt;
+                    }
                     Ok((response, _)) => self.receive(peer, response),
                     Err(error) => return error,
                 }
@@ -413,6 +425,22 @@ impl Peers {
         peer.contact.borrow_mut().report = HealthReport::default();
         link.close();
         error.unwrap_or(FrameError::Closed).to_string()
+    }
+
+    /// Answers a peer's heartbeat with this node's position. Returns the objection of either side.
+    fn compare_logs(
+        &self,
+        peer: &Peer,
+        theirs: &Heartbeat,
+        objection: Option<Objection>,
+    ) -> Option<Objection> {
+        if let Some(report) = self.positions.report_for(self.own(), theirs) {
+            peer.outbox.push(&Request { id: 0, body: RequestBody::Position(report) });
+        }
+        if objection == Some(Objection::OtherCluster) {
+            self.positions.forget(theirs);
+        }
+        objection.or(self.positions.has_diverged(theirs).then_some(Objection::OtherCluster))
     }
 
     fn receive(&self, peer: &Peer, response: Response) {
@@ -433,7 +461,9 @@ impl Peers {
                     self.runtime.notify();
                 }
             }
+            ResponseBody::Position(report) => self.positions.note(&self.own(), &report),
             ResponseBody::Heartbeat(heartbeat, objection) => {
+                let objection = self.compare_logs(peer, &heartbeat, objection);
                 let now = self.runtime.now();
                 let mut contact = peer.contact.borrow_mut();
                 let is_usable = objection.is_none();

@@ -16,15 +16,20 @@ use crate::{
     meta::{Record, replicated::decode_records},
     peer::{
         control::{
-            ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, ORIGIN_LEVEL, RaftRequest,
-            Request, RequestBody, Response, ResponseBody,
+            ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, Heartbeat, ORIGIN_LEVEL,
+            POSITION_LEVEL, RaftRequest, Request, RequestBody, Response, ResponseBody,
         },
         frame::{FrameError, FrameReader},
     },
 };
 
+#[derive(Default)]
 struct Connection {
     outbox: Outbox,
+    /// The other node's ID.
+    node: Cell<i32>,
+    /// Whether its position has been compared with this node's log, and agrees with it.
+    has_same_log: Cell<bool>,
     /// The cluster ID and origin in the other node's last heartbeat, unless this node objected.
     cluster_id: RefCell<Option<String>>,
     /// The highest protocol level that the other node supports.
@@ -45,8 +50,7 @@ impl Connection {
 }
 
 pub(super) async fn serve(node: Rc<Shared>, link: Rc<dyn Link>) {
-    let (outbox, cluster_id, level, requests, reported) = Default::default();
-    let connection = Rc::new(Connection { outbox, cluster_id, level, requests, reported });
+    let connection = Rc::<Connection>::default();
     let (mut reader, idle) = (FrameReader::new(link.clone()), Duration::from_millis(PEER_IDLE_MS));
     let read = async {
         loop {
@@ -76,6 +80,7 @@ fn sender(request: &RequestBody) -> Option<i32> {
     use {ControllerRequest as Controller, RaftRequest as Raft};
     match request {
         RequestBody::Heartbeat(heartbeat) => Some(heartbeat.node),
+        RequestBody::Position(report) => Some(report.sender.node),
         RequestBody::Metadata => None,
         RequestBody::Raft(
             _,
@@ -110,21 +115,33 @@ fn advice_on_join(node: &Shared, address: &str) -> Option<ResponseBody> {
     Some(ResponseBody::ControllerAt(leader.address))
 }
 
+fn answer_heartbeat(node: &Shared, connection: &Connection, id: u64, theirs: Heartbeat) {
+    let (own, objection) = (node.peers().own(), node.peers().objection_to(&theirs));
+    node.peers().callers().note(&own, &theirs);
+    if let Some(report) = node.peers().positions().report_for(own.clone(), &theirs) {
+        connection.outbox.push(&Response { id, body: ResponseBody::Position(report) });
+    }
+    connection.node.set(theirs.node);
+    connection.level.set(theirs.max_level);
+    connection.cluster_id.replace(theirs.cluster_id.filter(|_| objection.is_none()));
+    let report = node.peers().own_report();
+    let may_report = connection.is_trusted(node)
+        && theirs.max_level >= HEALTH_REPORT_LEVEL
+        && !connection.outbox.is_full();
+    if may_report && connection.reported.replace(report) != report {
+        connection.outbox.push(&Response { id, body: ResponseBody::Health(report) });
+    }
+    connection.outbox.push(&Response { id, body: ResponseBody::Heartbeat(own, objection) });
+}
+
 fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: Request) {
     match body {
-        RequestBody::Heartbeat(theirs) => {
-            let (own, objection) = (node.peers().own(), node.peers().objection_to(&theirs));
-            node.peers().callers().note(&own, &theirs);
-            connection.level.set(theirs.max_level);
-            connection.cluster_id.replace(theirs.cluster_id.filter(|_| objection.is_none()));
-            let report = node.peers().own_report();
-            let may_report = connection.is_trusted(node)
-                && theirs.max_level >= HEALTH_REPORT_LEVEL
-                && !connection.outbox.is_full();
-            if may_report && connection.reported.replace(report) != report {
-                connection.outbox.push(&Response { id, body: ResponseBody::Health(report) });
-            }
-            connection.outbox.push(&Response { id, body: ResponseBody::Heartbeat(own, objection) });
+        RequestBody::Heartbeat(theirs) => answer_heartbeat(node, connection, id, theirs),
+        RequestBody::Position(report) => {
+            let positions = node.peers().positions();
+            positions.note(&node.peers().own(), &report);
+            let agrees = node.quorum().is_some() && !positions.has_diverged(&report.sender);
+            connection.has_same_log.set(agrees);
         }
         RequestBody::Controller(request) if connection.is_trusted(node) => {
             if let ControllerRequest::Join { address, .. } = &request
@@ -133,7 +150,7 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
             {
                 connection.outbox.push(&Response { id, body });
             }
-            node.enqueue(request);
+            node.enqueue(connection.node.get(), request);
         }
         RequestBody::Controller(_) => {}
         RequestBody::Metadata => {
@@ -148,8 +165,9 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
             }
         }
         RequestBody::Raft(to, request) => {
-            let admits =
-                connection.is_trusted(node) && connection.requests.get() < PEER_REQUESTS_MAX;
+            let admits = connection.is_trusted(node)
+                && (connection.has_same_log.get() || connection.level.get() < POSITION_LEVEL)
+                && connection.requests.get() < PEER_REQUESTS_MAX;
             let Some(quorum) = node.quorum().filter(|it| admits && it.member() == to) else {
                 return connection.outbox.push(&Response { id, body: ResponseBody::Raft(None) });
             };

@@ -16,6 +16,7 @@ use super::{
     runs::Runs,
     runtime::Runtime,
     status::SharedStatus,
+    turns::Turns,
 };
 use crate::{
     config::{BrokerConfig, Founding, MemberConfig},
@@ -23,7 +24,7 @@ use crate::{
     io::link::Network,
     limits::{CONTROLLER_QUEUE_MAX, PEER_CONNECTIONS_MAX, STALL_MIN},
     meta::{PROTOCOL_LEVEL_MAX, Registration, writer::Submission},
-    peer::control::{ControllerRequest, Heartbeat},
+    peer::control::{Change, ControllerRequest, Heartbeat},
     types::NodeId,
 };
 
@@ -70,6 +71,7 @@ pub(super) struct Shared {
     health: RefCell<Health>,
     /// The queued requests, if this node is the controller.
     requests: RefCell<VecDeque<ControllerRequest>>,
+    turns: RefCell<Turns>,
     commands: RefCell<VecDeque<Submission>>,
     connections: Cell<usize>,
     failure: RefCell<Option<Error>>,
@@ -106,6 +108,7 @@ impl Shared {
             phase: Cell::new(Phase::Starting),
             is_converted: Cell::new(false),
             requests: RefCell::default(),
+            turns: RefCell::default(),
             commands: RefCell::default(),
             connections: Cell::new(0),
             failure: RefCell::default(),
@@ -212,13 +215,21 @@ impl Shared {
             && !self.is_removed_voter(self.options.member.node.0)
     }
 
-    /// Queues a request if this node is the controller.
-    pub(super) fn enqueue(&self, request: ControllerRequest) {
+    /// Queues a request of the node `from`, if this node is the controller.
+    pub(super) fn enqueue(&self, from: i32, request: ControllerRequest) {
         let mut requests = self.requests.borrow_mut();
         if self.quorum().is_some_and(|it| it.is_leader()) && requests.len() < CONTROLLER_QUEUE_MAX {
-            requests.push_back(request);
+            match request {
+                ControllerRequest::Commit(change) => self.turns.borrow_mut().push(from, change),
+                other => requests.push_back(other),
+            }
             self.runtime.notify();
         }
+    }
+
+    /// The admin change to commit on the metadata with this version, if one is due.
+    pub(super) fn take_change(&self, version: u64) -> Option<Change> {
+        self.turns.borrow_mut().take(version, self.runtime.now())
     }
 
     pub(super) fn take_requests(&self) -> VecDeque<ControllerRequest> {
@@ -232,7 +243,7 @@ impl Shared {
         if !leads || self.peers.own_report().is_sick {
             self.peers.broadcast(&request);
         }
-        self.enqueue(request);
+        self.enqueue(self.options.member.node.0, request);
     }
 
     /// Queues an admin command, or refuses it if the queue is full.

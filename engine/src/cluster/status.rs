@@ -2,10 +2,10 @@
 
 use std::sync::{
     Arc, Mutex, PoisonError,
-    atomic::{AtomicBool, Ordering},
+    atomic::{AtomicBool, AtomicU16, Ordering},
 };
 
-use crate::{limits::RECENTLY_HEARD, types::NodeId};
+use crate::{limits::RECENTLY_HEARD, meta::MIRROR_LEVEL, types::NodeId};
 
 /// The quorum as this node sees it.
 #[derive(Clone, Debug, Default)]
@@ -59,6 +59,7 @@ struct Status {
     is_election_imminent: AtomicBool,
     is_sick: AtomicBool,
     is_stale: AtomicBool,
+    supported_level: AtomicU16,
 }
 
 impl SharedStatus {
@@ -84,6 +85,16 @@ impl SharedStatus {
     #[must_use]
     pub fn is_stale(&self) -> bool {
         self.0.is_stale.load(Ordering::Acquire)
+    }
+
+    /// Whether every node supports mirrored topics, so that the first one can raise the level.
+    #[must_use]
+    pub fn supports_mirrors(&self) -> bool {
+        self.0.supported_level.load(Ordering::Acquire) >= MIRROR_LEVEL
+    }
+
+    pub(super) fn set_supported_level(&self, level: u16) {
+        self.0.supported_level.store(level, Ordering::Release);
     }
 
     pub(super) fn set_health(&self, is_sick: bool, is_stale: bool) {

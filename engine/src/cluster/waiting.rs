@@ -6,7 +6,7 @@ use super::{peers::Contact, quorum::QuorumView, shared::Shared};
 use crate::{
     config::Founding,
     error::{Error, Kind},
-    peer::control::{Heartbeat, Objection},
+    peer::control::{Heartbeat, Objection, POSITION_LEVEL, Position},
 };
 
 /// How long other nodes must refuse a starting node before it gives up. A node that restarts at
@@ -44,7 +44,9 @@ impl Waiting {
         let voters = view.members.iter().filter(|it| it.is_voter);
         let is_only_voter = voters.map(|it| it.id.node).eq([own.node]);
         let rivals_at = self.check_rivals(&own, &seeds, is_only_voter);
-        let objections = seeds.iter().filter(|(_, contact)| contact.objection.is_some()).count();
+        let objecting = seeds.iter().map(|(_, it)| it).filter(|it| it.objection.is_some());
+        let objections =
+            objecting.filter(|it| !it.heartbeat.iter().any(|it| self.is_decided(it))).count();
         let is_twin = seeds.iter().any(|(_, it)| it.objection == Some(Objection::DuplicateNodeId));
         let is_refused = !has_joined && !is_only_voter && (is_twin || objections * 2 > seeds.len());
         let refused_since = is_refused.then(|| self.refused_since.unwrap_or(now));
@@ -64,6 +66,14 @@ impl Waiting {
             (refused_since, report_at, rivals_at);
     }
 
+    /// Whether `theirs` is in another cluster with this one's ID, and only one of the two has
+    /// topics. The nodes of the other one leave it.
+    fn is_decided(&self, theirs: &Heartbeat) -> bool {
+        let positions = self.node.peers().positions();
+        let both = positions.own().zip(positions.rival_has_topics(theirs));
+        both.is_some_and(|(own, has_topics)| own.has_topics != has_topics)
+    }
+
     /// Logs nodes of another cluster with this one's ID, and returns when to do so again. An only
     /// voter can have founded its cluster unnoticed, so it stops if the other has the longer log.
     fn check_rivals(
@@ -77,6 +87,11 @@ impl Waiting {
         let rivals =
             listed.filter(|it| own.is_rival_of(it)).chain(self.node.peers().callers().take_rival());
         let rank = |it: &Heartbeat| (it.is_controller, it.log_end, Reverse(it.node));
+        let positions = self.node.peers().positions();
+        let is_known = |it: &Heartbeat| {
+            it.max_level < POSITION_LEVEL || positions.rival_has_topics(it).is_some()
+        };
+        let rivals = rivals.filter(|it| is_known(it) && !self.is_decided(it));
         let Some(rival) = rivals.max_by_key(rank) else { return self.rivals_at };
         let text = format!("node {} is in a cluster that {TWO_CLUSTERS}", rival.node);
         let now = self.node.runtime().now();
@@ -98,11 +113,27 @@ impl Waiting {
                 self.node.peers().own_address()
             );
         }
+        let positions = self.node.peers().positions();
+        let last = positions.own().and_then(|it| it.last);
+        if let Some((_, (_, node))) = last.zip(positions.last_committed()).filter(|(a, b)| *a < b.0)
+        {
+            return crate::notice!(
+                "millrace: waiting for the quorum; this node lacks metadata that node {node} has \
+                 seen committed{}; start a voter that has it, or run `millrace cluster \
+                 recover-quorum` if there is none (see docs/recovery.md)",
+                self.problems(view, seeds)
+            );
+        }
         let has_log = |(_, it): &(_, Contact)| it.heartbeat.iter().any(|it| it.log_end > 0);
         let is_new = view.log_end == 0 && !seeds.iter().any(has_log);
         let needed =
             if is_new { self.needs_of_new_cluster(seeds) } else { "it needs most of its voters" };
-        let hint = match view.log_end == 0 && !is_new {
+        let is_replaced = |it: &Position| {
+            let voters = || view.members.iter().filter(|it| it.is_voter).map(|it| it.id);
+            voters().any(|id| id.node == it.member.node) && voters().all(|id| id != it.member)
+        };
+        let has_lost_voter = view.log_end == 0 || positions.recent().iter().any(is_replaced);
+        let hint = match has_lost_voter && !is_new {
             true => "; if most voters have lost their disks, see docs/recovery.md",
             false => "",
         };
@@ -173,6 +204,10 @@ fn problem(own: &Heartbeat, address: &str, contact: &Contact) -> Option<String> 
             .then(|| format!("cannot reach {address}: {}", contact.failure));
     };
     Some(match objection {
+        Objection::OtherCluster if own.cluster_id == theirs.cluster_id => format!(
+            "{address} has committed other metadata than this node, because one of them was \
+             restored or recovered; see \"The metadata has diverged\" in docs/recovery.md"
+        ),
         Objection::OtherCluster if own.cluster() == theirs.cluster() => {
             format!("{address} is in a cluster that {TWO_CLUSTERS}")
         }

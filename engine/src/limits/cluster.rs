@@ -11,6 +11,20 @@ pub const QUORUM_RECOVERY_EPOCHS: i32 = 100_000;
 /// The terms, entries, metadata versions and producer IDs that it skips.
 pub const QUORUM_RECOVERY_NUMBERS: u64 = 1_000_000_000;
 
+/// How long a recovered node listens for the old quorum before the recovery takes effect.
+pub(crate) const RECOVERY_DELAY: Duration = Duration::from_secs(2);
+
+/// How long a restarted voter waits for the positions of other nodes before it votes: if those that
+/// are missing are unreachable, and at most.
+pub(crate) const VOTE_DELAY: (Duration, Duration) =
+    (Duration::from_millis(500), Duration::from_secs(5));
+
+/// The pause between two writes of `quorum.checkpoint`.
+pub(crate) const QUORUM_CHECKPOINT_PAUSE: Duration = Duration::from_secs(1);
+
+/// How long the controller holds back other admin changes for a node that must plan again.
+pub(crate) const ADMIN_TURN_MAX: Duration = Duration::from_secs(1);
+
 /// The bytes of an incomplete frame that may stay in the shared receive buffers.
 pub const PEER_PINNED_BYTES_MAX: usize = 256 << 10;
 

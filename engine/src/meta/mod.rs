@@ -48,13 +48,14 @@ pub(crate) use plans::{
 };
 pub use records::{
     features::Feature,
+    levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX},
     name::{CLUSTER_METADATA, check as check_topic_name},
     partition::{NO_LEADER, PartitionState, Replicas},
     record::{Directory, Record},
     registration::{Endpoint, Registration},
     scram::{CredentialChange, ScramCredential, ScramMechanism},
 };
-pub(crate) use records::{levels::PROTOCOL_LEVEL_MAX, replicated};
+pub(crate) use records::{levels::MIRROR_LEVEL, replicated};
 pub(crate) use stopped::{Stopped, StoppedQuorum};
 pub use store::opening::new_cluster_id;
 pub(crate) use store::{identity::uuid, partition_metadata};

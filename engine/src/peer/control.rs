@@ -7,6 +7,8 @@ use std::fmt;
 
 use rkyv::{Archive, Deserialize, Serialize};
 
+use crate::limits::QUORUM_RECOVERY_NUMBERS;
+
 /// A member of the quorum. A node whose disk was wiped is a new member with the same node ID.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Archive, Serialize, Deserialize,
@@ -92,6 +94,72 @@ pub(crate) struct HealthReport {
     pub(crate) metadata_version: u64,
 }
 
+/// The protocol level from which a node understands a [`PositionReport`].
+pub(crate) const POSITION_LEVEL: u16 = 8;
+
+/// A node's [`Position`], which both sides of a link send once per heartbeat.
+#[derive(Clone, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct PositionReport {
+    pub(crate) sender: Heartbeat,
+    pub(crate) position: Position,
+}
+
+/// Where a node stands in the quorum's log.
+#[derive(Clone, Copy, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) member: MemberId,
+    pub(crate) last: Option<EntryId>,
+    /// The last entry that it has seen committed, which its log may lack.
+    pub(crate) committed: Option<EntryMark>,
+    /// Whether its log has had a topic at any time since it started.
+    pub(crate) has_topics: bool,
+    pub(crate) state: QuorumState,
+    /// `None` unless it is the controller.
+    pub(crate) level: Option<SupportedLevel>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) enum QuorumState {
+    /// `recover-quorum` has run on the node, and has not taken effect yet.
+    Recovering,
+    NoMajority,
+    /// It hears most of its voters, and one of them has every committed entry.
+    Majority,
+    /// It has also seen a commit since it started.
+    Working,
+}
+
+/// The highest protocol level that all members support, and a node that supports no more.
+#[derive(Clone, Copy, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct SupportedLevel {
+    /// It is 0 if that node does not respond.
+    pub(crate) level: u16,
+    pub(crate) node: i32,
+}
+
+/// Names an entry. Its ID is not enough, because a restored leader can use one twice.
+#[derive(Clone, Copy, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct EntryMark {
+    pub(crate) id: EntryId,
+    /// The ID of its change, or 0 if it has none. `None` if a snapshot has replaced the entry.
+    pub(crate) change: Option<u64>,
+}
+
+impl EntryMark {
+    /// Whether no log can have both entries.
+    pub(crate) fn contradicts(self, other: Self) -> bool {
+        let has_other_change = self.change.zip(other.change).is_some_and(|(a, b)| a != b);
+        self.id.contradicts(other.id) || (self.id == other.id && has_other_change)
+    }
+}
+
+/// The contents of `quorum.checkpoint`.
+#[derive(Clone, Copy, Debug, Archive, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    pub(crate) origin: Option<u64>,
+    pub(crate) committed: EntryMark,
+}
+
 /// A request with the number that its response repeats.
 #[derive(Clone, Debug, Archive, Serialize, Deserialize)]
 pub(crate) struct Request {
@@ -107,6 +175,8 @@ pub(crate) enum RequestBody {
     Controller(ControllerRequest),
     /// A sick node asks for the metadata. Only the controller responds. Protocol level 4.
     Metadata,
+    /// It follows each response to a heartbeat, and has no response. Protocol level 8.
+    Position(Box<PositionReport>),
 }
 
 #[derive(Clone, Debug, Archive, Serialize, Deserialize)]
@@ -129,6 +199,8 @@ pub(crate) enum ResponseBody {
     ControllerAt(String),
     /// Why the controller cannot reach the address in a `Join`. Protocol level 4.
     Unreachable(String),
+    /// It precedes each heartbeat. Protocol level 8.
+    Position(Box<PositionReport>),
 }
 
 /// Why two nodes do not work together.
@@ -209,10 +281,23 @@ pub(crate) struct Vote {
     pub(crate) is_committed: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+/// Of two logs, the one whose last entry has the greater ID is the newer one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub(crate) struct EntryId {
     pub(crate) term: u64,
     pub(crate) index: u64,
+}
+
+impl EntryId {
+    /// Whether no log can have entries with both IDs, because terms never fall within a log.
+    pub(crate) fn contradicts(self, other: Self) -> bool {
+        self.cmp(&other) != self.index.cmp(&other.index)
+    }
+
+    /// How often the quorum was recovered before this entry.
+    pub(crate) fn recoveries(self) -> u64 {
+        self.term / QUORUM_RECOVERY_NUMBERS
+    }
 }
 
 #[derive(Clone, Debug, Archive, Serialize, Deserialize)]

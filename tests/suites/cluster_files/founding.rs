@@ -64,7 +64,7 @@ fn a_standalone_voter_that_lists_all_three_serves_alone_and_after_a_wipe_it_join
     cluster.wait_for_isr("kept", &[1, 2, 3]);
     assert_eq!(cluster.values("kept"), ["kept"]);
 
-    // While the others are down, it cannot know of them. It stops as soon as it does.
+    // While the others are down, it cannot know of them. It leaves its cluster once it does.
     [2, 3].iter().for_each(|id| cluster.node(*id).kill());
     wipe(cluster.node(1));
     format(cluster.node(1), &["-s"]);
@@ -72,6 +72,8 @@ fn a_standalone_voter_that_lists_all_three_serves_alone_and_after_a_wipe_it_join
     start(&mut cluster, &[2, 3]);
     assert_eq!(cluster.node(1).wait_for_exit().code(), Some(1));
     assert!(cluster.node(1).latest_log().contains("founded separately with the same cluster ID"));
+    cluster.node(1).start();
+    cluster.wait_for_isr("kept", &[1, 2, 3]);
     assert_eq!(cluster.values("kept"), ["kept"]);
 }
 
@@ -93,14 +95,22 @@ fn a_survivor_keeps_its_data_from_voters_that_were_wiped_and_formatted_again() {
     }
     start(&mut cluster, &[1, 2]);
     cluster.node(3).spawn();
-    assert_eq!(cluster.node(3).wait_for_exit().code(), Some(1));
-    assert!(cluster.node(3).latest_log().contains("founded separately with the same cluster ID"));
+    for id in [1, 2] {
+        eventually("the empty cluster ends", || {
+            assert!(!cluster.node(3).has_exited(), "the survivor waits for its quorum");
+            cluster.node(id).has_exited().then_some(())
+        });
+        assert_eq!(cluster.node(id).wait_for_exit().code(), Some(1));
+        assert!(
+            cluster.node(id).latest_log().contains("founded separately with the same cluster ID")
+        );
+    }
 
-    [1, 2].iter().for_each(|id| wipe(cluster.node(*id)));
+    cluster.node(3).kill();
     let file = cluster.node(3).write_settings();
     let recover = ["cluster", "recover-quorum", "--yes", file.to_str().expect("our own name")];
     assert!(millrace_tests::command::run(&recover, "").status.success());
-    [3, 1, 2].iter().for_each(|id| cluster.node(*id).start());
+    cluster.start_all();
     cluster.wait_for_isr("kept", &[1, 2, 3]);
     assert_eq!(cluster.values("kept"), ["kept"]);
 }

@@ -4,6 +4,7 @@ mod addresses;
 mod drawn;
 mod formatting;
 mod founding;
+mod mistakes;
 
 use std::{fs, path::Path, process::Output};
 

@@ -9,6 +9,7 @@ mod byte_planner;
 mod decommission;
 mod drain;
 mod features;
+mod finalize_upgrade;
 mod health;
 mod layout;
 mod log_dirs;
@@ -46,6 +47,7 @@ pub enum Cluster {
     RemoveVoter(members::RemoveVoter),
     /// Remove a broker that has stopped and has no replicas from the metadata
     Unregister(members::Unregister),
+    FinalizeUpgrade(finalize_upgrade::FinalizeUpgrade),
     /// Print the cluster ID
     #[command(visible_alias = "cluster-id")]
     Id(Query),
@@ -86,6 +88,7 @@ impl Cluster {
             Self::AddVoter(command) => command.run(),
             Self::RemoveVoter(command) => command.run(),
             Self::Unregister(command) => command.run(),
+            Self::FinalizeUpgrade(command) => command.run(),
             Self::Id(query) => query.id(),
             Self::Nodes(query) => query.nodes(),
             Self::Features(query) => features::features(&query),

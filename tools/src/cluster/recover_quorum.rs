@@ -23,6 +23,7 @@ What may be lost:
 ///
 /// The node becomes the only voter, with the metadata that it has. The other nodes then join it.
 /// Stop all nodes first, and run this on exactly one: the survivor with the newest last entry.
+/// The node cancels the recovery at its next start if most of the old voters are running then.
 #[derive(Debug, Args)]
 pub struct RecoverQuorum {
     #[command(flatten)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use indicatif::HumanBytes;
 use millrace_net::client::{
-    admin::{Quorum, QuorumNode},
+    admin::{Feature, Quorum, QuorumNode},
     error::ClientError,
 };
 
@@ -24,6 +24,8 @@ struct Status {
     /// Its leader is -1 while there is none.
     quorum: Result<Quorum, ClientError>,
     sizes: Sizes,
+    /// `None` for a single node, Apache Kafka, or a release before 0.4.0.
+    protocol: Option<Feature>,
 }
 
 /// A broker, or a node that has only the controller role.
@@ -50,8 +52,9 @@ pub fn run(query: &Query) -> Outcome {
     // Without a quorum a dead broker stays listed, and the status is needed most.
     let mut impatient = query.administration.connect_briefly()?;
     let quorum = impatient.describe_quorum_without_leader();
+    let protocol = impatient.protocol_level().ok().flatten().filter(|it| it.level > 0);
     let sizes = layout.sizes(&mut impatient);
-    let status = Status { layout, quorum, sizes: sizes.unwrap_or_default() };
+    let status = Status { layout, quorum, sizes: sizes.unwrap_or_default(), protocol };
     if query.json { status.json().print() } else { status.print() }
 }
 
@@ -153,6 +156,11 @@ impl Status {
                 "             See `millrace topics describe --under-replicated-partitions`.",
             )?;
         }
+        if let Some(Feature { level, max, .. }) = self.protocol {
+            let advice = format!("; `millrace cluster finalize-upgrade` raises it to {max}");
+            let advice = if level < max { advice.as_str() } else { "" };
+            output.line(&format!("Protocol:    level {level}{advice}"))?;
+        }
         let columns = ["NODE", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "SIZE"];
         let mut table = Table::new(&columns.map(|name| (name, 0)));
         self.rows().into_iter().for_each(|row| table.row(row.cells()));
@@ -194,6 +202,8 @@ impl Status {
             ("offline", number(offline)),
             ("nodes", self.rows().iter().map(Row::json).collect()),
             ("reassignments", moves.collect()),
+            ("protocol_level", self.protocol.as_ref().map(|it| i32::from(it.level)).into()),
+            ("protocol_level_supported", self.protocol.as_ref().map(|it| i32::from(it.max)).into()),
         ])
     }
 }

@@ -2,13 +2,17 @@
 //!
 //! The library runs on the node's own executor (`runtime`, `channels`), stores its log in one file
 //! (`file`, `writer`, `store`), and sends its messages over the control links (`network`,
-//! `convert`).
+//! `convert`). `guard` and `checkpoint` protect it from logs that went back, and `recovery` and
+//! `pending` replace a quorum that is lost.
 
 mod channels;
+mod checkpoint;
 mod convert;
 mod file;
+mod guard;
 mod network;
 mod offline;
+mod pending;
 mod recovery;
 mod runtime;
 mod salvage;
@@ -28,9 +32,12 @@ use openraft::{
 
 pub(crate) use self::offline::OnlyMember;
 pub use self::recovery::QuorumRecovery;
-pub(super) use self::{file::DiskQuorumFile, salvage::set_aside_if_corrupt};
+pub(super) use self::{
+    checkpoint::CheckpointFile, file::DiskQuorumFile, salvage::set_aside_if_corrupt,
+};
 use self::{
     file::QuorumFile,
+    guard::Guard,
     network::{Addresses, RaftLinks},
     runtime::RaftRuntime,
     store::Store,
@@ -39,8 +46,7 @@ use super::{metadata::Metadata, peers::Peers, runtime::Runtime};
 use crate::{
     error::{Error, Kind, Result},
     limits::{ELECTION_TIMEOUT_MS, QUORUM_HEARTBEAT_MS},
-    peer::control::{Change, MemberId, RaftRequest, RaftResponse},
-    types::NodeId,
+    peer::control::{Change, Checkpoint, MemberId, RaftRequest, RaftResponse, SupportedLevel},
 };
 
 openraft::declare_raft_types!(
@@ -86,6 +92,9 @@ pub(super) struct Quorum {
     addresses: Addresses,
     peers: Rc<Peers>,
     store: Store,
+    guard: Guard,
+    checkpoint: Option<Checkpoint>,
+    has_known_origin: bool,
 }
 
 fn config(snapshot_entries: u64) -> Config {
@@ -100,7 +109,9 @@ fn config(snapshot_entries: u64) -> Config {
         enable_pre_vote: Some(true),
         // A leader that resumed its old term after a restart could use a log ID twice.
         enable_leader_restore: Some(false),
-        // Otherwise a member that was restored from a backup would stop the leader.
+        // `Guard` decides when this node may be a candidate.
+        enable_elect: false,
+        // The leader sends a restored member its entries again. `Guard` makes that safe.
         allow_log_reversion: Some(true),
         backoff: "20ms 50ms 100ms 100ms 100ms".to_owned(),
         ..Config::default()
@@ -110,13 +121,19 @@ fn config(snapshot_entries: u64) -> Config {
 impl Quorum {
     /// Recovers the quorum's file, or begins one for a new member, and starts Raft.
     pub(super) async fn start(
-        node: NodeId,
         file: Box<dyn QuorumFile>,
+        checkpoint: Option<Checkpoint>,
+        seeds: &[String],
         peers: Rc<Peers>,
         metadata: Rc<Metadata>,
     ) -> Result<Self> {
         let config = config(metadata.image().config().cluster.snapshot_entries);
-        let store = Store::open(node, file, metadata).await?;
+        let (records, image) = (store::read(&*file).await?, metadata.image());
+        let records = pending::settle(records, &peers, image.cluster_id(), seeds).await;
+        let store = Store::open(image.node_id(), file, records, metadata).await?;
+        let fits = |it: &Checkpoint| !store.has_log() || it.origin == store.origin();
+        let has_known_origin = checkpoint.as_ref().map_or(store.has_log(), fits);
+        let checkpoint = checkpoint.filter(fits);
         let addresses = Addresses::default();
         let (member, links) = (store.member(), RaftLinks::new(peers.clone(), addresses.clone()));
         let config = Arc::new(config.validate().expect("the constants are valid together"));
@@ -130,7 +147,39 @@ impl Quorum {
         });
         // The first metrics come from Raft's task, and until then the log would look empty.
         let _failure_is_in_the_view = raft.is_initialized().await;
-        Ok(Self { member, raft, addresses, peers, store })
+        let guard = Guard::new(peers.clone(), store.clone(), checkpoint.map(|it| it.committed));
+        Ok(Self { member, raft, addresses, peers, store, guard, checkpoint, has_known_origin })
+    }
+
+    /// Whether the files showed at startup which cluster this node was in. Otherwise its data may
+    /// be that of another cluster with the same ID.
+    pub(super) fn has_known_origin(&self) -> bool {
+        self.has_known_origin
+    }
+
+    /// Whether a node that has lost its log may take that of the cluster with this origin.
+    pub(super) fn may_join(&self, origin: Option<u64>) -> bool {
+        self.checkpoint.is_none_or(|it| it.origin == origin)
+    }
+
+    /// Updates what this node tells the others about its log, and what it knows of theirs.
+    pub(super) fn update_position(
+        &self,
+        view: &QuorumView,
+        seeds: &[String],
+        level: Option<SupportedLevel>,
+    ) {
+        if let Some(last) =
+            self.store.last().filter(|it| self.is_leader() && self.store.has_won(it.term))
+        {
+            self.peers.positions().refuse_beyond(last);
+        }
+        self.guard.update(view, seeds, level);
+    }
+
+    /// Whether the quorum was recovered while this node was running as a broker.
+    pub(super) fn needs_restart(&self) -> bool {
+        self.guard.needs_restart()
     }
 
     pub(super) fn member(&self) -> MemberId {
@@ -153,6 +202,15 @@ impl Quorum {
     /// A number that names the write to the quorum's file that is in progress, if there is one.
     pub(super) fn write_in_progress(&self) -> Option<u64> {
         self.store.writer().in_progress()
+    }
+
+    fn may_campaign(&self) -> bool {
+        self.guard.may_elect(self.store.last())
+    }
+
+    /// Keeps the library from starting an election while this node may not be a candidate.
+    pub(super) fn pace_elections(&self) {
+        self.raft.runtime_config().elect(self.may_campaign());
     }
 
     pub(super) fn is_leader(&self) -> bool {
@@ -265,15 +323,18 @@ impl Quorum {
 
     /// Asks for pre-votes now.
     pub(super) async fn campaign(&self) {
-        let _failure_is_in_the_view = self.raft.trigger().elect(true).await;
+        if self.may_campaign() {
+            let _failure_is_in_the_view = self.raft.trigger().elect(true).await;
+        }
     }
 
     pub(super) async fn transfer_to(&self, member: MemberId) {
         let _failure_is_in_the_view = self.raft.trigger().transfer_leader(member).await;
     }
 
-    /// Answers another member. `None` if the request is invalid or Raft has stopped.
+    /// Answers another member. `None` if the request is invalid or unsafe, or Raft has stopped.
     pub(super) async fn handle(&self, request: RaftRequest) -> Option<RaftResponse> {
+        self.guard.admits(&request).then_some(())?;
         network::handle(&self.raft, request).await
     }
 }

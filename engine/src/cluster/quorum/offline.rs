@@ -18,7 +18,6 @@ use crate::{
 pub(super) struct Found {
     pub(super) state: State,
     pub(super) disk: u64,
-    pub(super) origin: Option<u64>,
     pub(super) last: EntryId,
     /// The highest term that the node has seen.
     pub(super) term: u64,
@@ -28,12 +27,12 @@ pub(super) struct Found {
 impl Found {
     pub(super) fn replay(state: State, records: Vec<Stored>) -> Result<Self> {
         let last = EntryId { term: 0, index: 0 };
-        let mut found = Self { state, disk: 0, origin: None, last, term: 0, voters: Vec::new() };
+        let mut found = Self { state, disk: 0, last, term: 0, voters: Vec::new() };
         let (mut entries, mut first) = (BTreeMap::new(), 0);
         for record in records {
             match record {
                 Stored::Member(member) => found.disk = member.disk,
-                Stored::Origin(origin) => found.origin = Some(origin),
+                Stored::Origin(_) => {}
                 Stored::Vote(vote) => found.term = vote.term,
                 Stored::Entry(entry) => drop(entries.insert(entry.id.index, entry)),
                 Stored::Truncate(from) => drop(entries.split_off(&from)),

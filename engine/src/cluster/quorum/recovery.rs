@@ -3,7 +3,8 @@
 //! The survivor becomes the only voter of a quorum that starts with one snapshot. The lost voters
 //! may have committed more than the survivor has, so every counter skips far ahead. No leader epoch
 //! or producer ID is then used twice, and a member that returns with its old file takes the
-//! snapshot like any follower that is far behind.
+//! snapshot like any follower that is far behind. The old records stay in the file until `pending`
+//! has let the recovery take effect.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -94,32 +95,48 @@ impl QuorumRecovery {
     /// # Errors
     /// The disk's. The file is then either the old or the new one.
     pub fn apply(self) -> Result<PathBuf> {
-        let Found { state, disk, origin, last, term, .. } = &self.found;
-        let state = state.with_committed(&restart_records(state.image()))?;
-        let term = term.saturating_add(QUORUM_RECOVERY_NUMBERS);
-        let entry =
-            Some(EntryId { term, index: last.index.saturating_add(QUORUM_RECOVERY_NUMBERS) });
-        // The voters of the old quorum must not count this node as one of them.
-        let member = MemberId { node: state.image().node_id().0, disk: disk.wrapping_add(term) };
-        let snapshot = Snapshot {
-            last: entry,
-            members_entry: entry,
-            members: Members {
-                voters: vec![vec![member]],
-                addresses: vec![(member, self.address)],
-            },
-            version: state.image().version().saturating_add(QUORUM_RECOVERY_NUMBERS),
-            records: encode_records(&state.replicated_snapshot()),
-        };
-        let vote = Vote { term, candidate: member, is_committed: false };
-        let mut records =
-            vec![Stored::Member(member), Stored::Vote(vote), Stored::Snapshot(snapshot)];
-        records.extend(origin.map(Stored::Origin));
+        let new_file = recovered_file(&self.old_file, &self.found, self.address)?;
+        let last = self.found.last;
         let copy = format!("{FILE_NAME}.before-recovery-{}-{}", last.term, last.index);
         self.local.write_file(&copy, &self.old_file)?;
-        self.local.write_file(FILE_NAME, &whole_file(&records))?;
+        self.local.write_file(FILE_NAME, &new_file)?;
         Ok(self.local.directory().join(copy))
     }
+
+    /// What [`QuorumRecovery::apply`] makes of the bytes of a `quorum` file, for a simulated disk.
+    /// `address` is that of the node's peer listener.
+    ///
+    /// # Errors
+    /// The bytes are corrupt.
+    #[doc(hidden)]
+    pub fn rewrite(file: &[u8], node: NodeId, address: String) -> Result<Vec<u8>> {
+        let empty = State::replicated(Arc::default(), "simulated", node);
+        recovered_file(file, &Found::replay(empty, records_of(file)?)?, address)
+    }
+}
+
+fn records_of(file: &[u8]) -> Result<Vec<Stored>> {
+    decode(file).map_err(|reason| Error::new(Kind::Corrupt, reason))
+}
+
+fn recovered_file(old_file: &[u8], found: &Found, address: String) -> Result<Vec<u8>> {
+    let Found { state, disk, last, term, .. } = found;
+    let state = state.with_committed(&restart_records(state.image()))?;
+    let term = term.saturating_add(QUORUM_RECOVERY_NUMBERS);
+    let entry = Some(EntryId { term, index: last.index.saturating_add(QUORUM_RECOVERY_NUMBERS) });
+    // The voters of the old quorum must not count this node as one of them.
+    let member = MemberId { node: state.image().node_id().0, disk: disk.wrapping_add(term) };
+    let snapshot = Snapshot {
+        last: entry,
+        members_entry: entry,
+        members: Members { voters: vec![vec![member]], addresses: vec![(member, address)] },
+        version: state.image().version().saturating_add(QUORUM_RECOVERY_NUMBERS),
+        records: encode_records(&state.replicated_snapshot()),
+    };
+    let vote = Vote { term, candidate: member, is_committed: false };
+    let mut records = records_of(old_file)?;
+    records.extend([Stored::Member(member), Stored::Vote(vote), Stored::Snapshot(snapshot)]);
+    Ok(whole_file(&records))
 }
 
 /// The records that fence every broker, and skip the numbers that lost entries may have used.

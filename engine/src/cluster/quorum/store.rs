@@ -4,7 +4,14 @@
 //! not stored. A start loads the last snapshot and applies the entries that are known to be
 //! committed. The leader says what is committed after them.
 
-use std::{cell::RefCell, collections::BTreeMap, fmt::Debug, io, ops::RangeBounds, rc::Rc};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    fmt::Debug,
+    io,
+    ops::RangeBounds,
+    rc::Rc,
+};
 
 use futures_util::{Stream, StreamExt};
 use openraft::{
@@ -24,14 +31,15 @@ use super::{
 use crate::{
     cluster::{metadata::Metadata, runtime::Runtime},
     error::{Error, Kind, Result},
-    peer::control::{Entry, EntryId, MemberId, Payload, Snapshot, Stored, Vote},
+    meta::{Record, replicated::decode_records},
+    peer::control::{Entry, EntryId, EntryMark, MemberId, Payload, Snapshot, Stored, Vote},
     planted::{AnyBug, is_planted},
     types::NodeId,
 };
 
 /// What the file holds.
 #[derive(Default)]
-struct Contents {
+pub(super) struct Contents {
     member: Option<MemberId>,
     origin: Option<u64>,
     vote: Option<Vote>,
@@ -41,6 +49,43 @@ struct Contents {
 }
 
 impl Contents {
+    pub(super) fn of(records: Vec<Stored>) -> Self {
+        let mut contents = Self::default();
+        records.into_iter().for_each(|record| contents.apply(record));
+        contents.entries = contents.entries.split_off(&contents.snapshot_end());
+        contents.origin = contents.origin.filter(|_| contents.has_log());
+        contents
+    }
+
+    pub(super) fn origin(&self) -> Option<u64> {
+        self.origin
+    }
+
+    pub(super) fn last(&self) -> Option<EntryId> {
+        self.entries.last_key_value().map(|(_, entry)| entry.id).or(self.purged)
+    }
+
+    /// The addresses of the latest members.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &String> {
+        let changed = self.entries.values().rev().find_map(|entry| match &entry.payload {
+            Payload::Members(members) => Some(members),
+            _ => None,
+        });
+        let members = changed.or(self.snapshot.as_ref().map(|it| &it.members));
+        members.into_iter().flat_map(|it| &it.addresses).map(|(_, address)| address)
+    }
+
+    /// Whether the snapshot or any entry, committed or not, creates a topic.
+    pub(super) fn has_topics(&self) -> bool {
+        let changes = self.entries.values().filter_map(|entry| match &entry.payload {
+            Payload::Change(change) => Some(&change.records),
+            _ => None,
+        });
+        let all = self.snapshot.iter().map(|it| &it.records).chain(changes);
+        all.flat_map(|bytes| decode_records(bytes).unwrap_or_default())
+            .any(|record| matches!(record, Record::TopicCreated { .. }))
+    }
+
     fn apply(&mut self, record: Stored) {
         match record {
             Stored::Member(member) => self.member = Some(member),
@@ -79,6 +124,7 @@ struct Inner {
     contents: RefCell<Contents>,
     metadata: Rc<Metadata>,
     applied: RefCell<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)>,
+    has_had_topics: Cell<bool>,
 }
 
 /// See the module; clones share everything.
@@ -89,31 +135,42 @@ fn invalid(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{what} has invalid members"))
 }
 
+/// The records of the file.
+pub(super) async fn read(file: &dyn QuorumFile) -> Result<Vec<Stored>> {
+    let path = file.path().display().to_string();
+    file.read().await.map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => {
+            let remedy = "if most other voters are intact, delete it to copy it from them";
+            Error::new(Kind::Corrupt, format!("{path}: {error}; {remedy}"))
+        }
+        _ => Error::from_io(&path, &error),
+    })
+}
+
 impl Store {
-    /// Reads the file and rewrites it, which drops a torn end and makes the rest durable.
+    /// Rewrites the file from its `records`, which drops a torn end and makes the rest durable.
     pub(super) async fn open(
         node: NodeId,
         file: Box<dyn QuorumFile>,
+        records: Vec<Stored>,
         metadata: Rc<Metadata>,
     ) -> Result<Self> {
         let path = file.path().display().to_string();
-        let records = file.read().await.map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => {
-                let remedy = "if most other voters are intact, delete it to copy it from them";
-                Error::new(Kind::Corrupt, format!("{path}: {error}; {remedy}"))
-            }
-            _ => Error::from_io(&path, &error),
-        })?;
-        let mut contents = Contents::default();
-        records.into_iter().for_each(|record| contents.apply(record));
-        contents.entries = contents.entries.split_off(&contents.snapshot_end());
-        contents.origin = contents.origin.filter(|_| contents.has_log());
+        let mut contents = Contents::of(records);
+        let has_had_topics = Cell::new(contents.has_topics());
+        // A copy of another node's file gives this node that log, but not that node's vote.
+        contents.member = contents.member.filter(|it| it.node == node.0);
         contents.member.get_or_insert(MemberId { node: node.0, disk: Runtime::current().random() });
         file.replace(contents.records()).await.map_err(|error| Error::from_io(&path, &error))?;
         let (snapshot, contents) = (contents.snapshot.clone(), RefCell::new(contents));
         let applied = RefCell::default();
-        let store =
-            Self(Rc::new(Inner { writer: Writer::start(file), contents, metadata, applied }));
+        let store = Self(Rc::new(Inner {
+            writer: Writer::start(file),
+            contents,
+            metadata,
+            applied,
+            has_had_topics,
+        }));
         let loaded = snapshot.map_or(Ok(()), |snapshot| store.load(&snapshot));
         loaded.map_err(|error| Error::from_io(&path, &error))?;
         Ok(store)
@@ -134,6 +191,47 @@ impl Store {
 
     pub(super) fn has_log(&self) -> bool {
         self.0.contents.borrow().has_log()
+    }
+
+    pub(super) fn last(&self) -> Option<EntryId> {
+        self.0.contents.borrow().last()
+    }
+
+    /// The term of the last vote.
+    pub(super) fn term(&self) -> u64 {
+        self.0.contents.borrow().vote.map_or(0, |it| it.term)
+    }
+
+    /// Whether the last vote has made this node the leader of `term`.
+    pub(super) fn has_won(&self, term: u64) -> bool {
+        let won = Vote { term, candidate: self.member(), is_committed: true };
+        self.0.contents.borrow().vote == Some(won)
+    }
+
+    /// The entry with this index, if it comes after the snapshot.
+    pub(super) fn mark_at(&self, index: u64) -> Option<EntryMark> {
+        let contents = self.0.contents.borrow();
+        let entry = contents.entries.get(&index).filter(|_| index >= contents.snapshot_end())?;
+        let change = if let Payload::Change(change) = &entry.payload { change.id } else { 0 };
+        Some(EntryMark { id: entry.id, change: Some(change) })
+    }
+
+    /// The last entry that was applied.
+    pub(super) fn applied(&self) -> Option<EntryMark> {
+        let id = self.0.applied.borrow().0.as_ref().map(from_id)?;
+        Some(EntryMark { id, change: self.mark_at(id.index).and_then(|it| it.change) })
+    }
+
+    /// Whether the file had a topic at startup, or the metadata has had one at any call since.
+    pub(super) fn has_had_topics(&self) -> bool {
+        let seen = &self.0.has_had_topics;
+        seen.set(seen.get() || self.0.metadata.image().topic_count() > 0);
+        seen.get()
+    }
+
+    /// Whether shards act on the metadata.
+    pub(super) fn has_shards(&self) -> bool {
+        self.0.metadata.is_current() && self.0.metadata.image().config().cluster.is_broker
     }
 
     pub(super) fn writer(&self) -> Rc<Writer> {
@@ -195,10 +293,9 @@ impl RaftLogStorage<Types> for Store {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let contents = self.0.contents.borrow();
-        let last = contents.entries.last_key_value().map(|(_, entry)| entry.id).or(contents.purged);
         Ok(LogState {
             last_purged_log_id: contents.purged.map(to_id),
-            last_log_id: last.map(to_id),
+            last_log_id: contents.last().map(to_id),
         })
     }
 

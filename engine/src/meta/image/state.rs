@@ -36,6 +36,8 @@ pub struct State {
     settles_later: bool,
     /// Whether committed records are being applied, which this node's settings must not refuse.
     tolerates_conflicts: bool,
+    /// The highest protocol level that a plan may raise a cluster to, and the node that limits it.
+    supported_level: Option<(u16, NodeId)>,
 }
 
 impl State {
@@ -44,7 +46,30 @@ impl State {
     pub fn new(broker: Arc<BrokerConfig>) -> Self {
         let mut image = Image::empty();
         image.set_config(broker.clone(), Arc::default());
-        Self { image, started_with: broker, settles_later: false, tolerates_conflicts: false }
+        Self {
+            image,
+            started_with: broker,
+            settles_later: false,
+            tolerates_conflicts: false,
+            supported_level: None,
+        }
+    }
+
+    pub(crate) fn set_supported_level(&mut self, supported: Option<(u16, NodeId)>) {
+        self.supported_level = supported;
+    }
+
+    /// Checks that the metadata has this protocol level or may be raised to it, or says why not.
+    pub(in crate::meta) fn check_level(&self, level: u16) -> std::result::Result<(), String> {
+        match self.supported_level {
+            _ if !self.image.is_replicated() || self.image.protocol_level() >= level => Ok(()),
+            Some((supported, _)) if supported >= level => Ok(()),
+            Some((0, NodeId(node))) => {
+                Err(format!("Node {node} does not respond. Start it, or remove it for good."))
+            }
+            Some((_, NodeId(node))) => Err(format!("Node {node} runs an older release.")),
+            None => Err("The controller runs an older release, or has just changed.".to_owned()),
+        }
     }
 
     /// The settings that this node was started with.

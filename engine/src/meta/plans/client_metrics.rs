@@ -34,7 +34,7 @@ impl State {
     ) -> Result<Vec<Record>, Refusal> {
         let (image, none) = (self.image(), Overrides::new());
         let has_level = image.protocol_level() >= CLIENT_METRICS_LEVEL;
-        if image.is_replicated() && !has_level {
+        if self.check_level(CLIENT_METRICS_LEVEL).is_err() {
             let message = "Client metrics can be collected once every node of the cluster runs a \
                            release that supports them.";
             return Err(Refusal::Unsupported(message.to_owned()));
@@ -59,7 +59,7 @@ impl State {
         if change.validate_only {
             return Ok(Vec::new());
         }
-        // A single node stays readable for older releases until its first subscription.
+        // The metadata stays readable for older releases until its first subscription.
         let mut records =
             Vec::from_iter((!has_level).then_some(Record::ProtocolLevel(CLIENT_METRICS_LEVEL)));
         records.push(Record::subscription_changed(&change.name, &after));

@@ -317,11 +317,5 @@ pub(super) fn elect(state: &mut PartitionState, alive: &[NodeId], allows_unclean
     }
 }
 
-/// The record that raises the protocol level to the highest that all members support, if that is
-/// higher. A member that has not been heard is `None`, and may run an older release.
-pub(crate) fn upgrade(image: &Image, members: impl Iterator<Item = Option<u16>>) -> Option<Record> {
-    members.min()?.filter(|level| *level > image.protocol_level()).map(Record::ProtocolLevel)
-}
-
 #[cfg(test)]
 mod tests;

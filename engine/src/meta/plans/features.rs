@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use super::command::{FeatureUpdate, Refusal, UpgradeType};
 use crate::meta::{
     image::state::State,
-    records::{features::Feature, record::Record},
+    records::{
+        features::Feature,
+        levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX, SHARE_LEVEL},
+        record::Record,
+    },
 };
 
 /// The last `metadata.version` that changed Kafka's records (4.0-IV1): none goes back below it.
@@ -22,7 +26,16 @@ impl State {
         let mut records = Vec::new();
         for update in last.into_values() {
             let is_fixed = Feature::FIXED.contains(&(&update.feature, update.level));
-            if is_fixed && self.image().has_fixed_features() {
+            if is_fixed && self.check_level(SHARE_LEVEL).is_ok() {
+                let is_new = !self.image().has_fixed_features();
+                records.extend(is_new.then_some(Record::ProtocolLevel(SHARE_LEVEL)));
+                continue;
+            }
+            if update.feature == PROTOCOL_FEATURE && self.image().is_replicated() {
+                records.extend(self.plan_level(update).map_err(|why| {
+                    let text = format!("Cannot use protocol level {}. {why}", update.level);
+                    Refusal::InvalidUpdateVersion(text)
+                })?);
                 continue;
             }
             let feature = self.check_update(update).map_err(Refusal::InvalidUpdateVersion)?;
@@ -31,6 +44,20 @@ impl State {
             }
         }
         Ok(records)
+    }
+
+    /// The record that finalizes an upgrade, unless the cluster has that level already.
+    fn plan_level(&self, update: &FeatureUpdate) -> Result<Option<Record>, String> {
+        let (before, level) =
+            (self.image().protocol_level(), u16::try_from(update.level).unwrap_or(0));
+        if level < before || update.upgrade_type != UpgradeType::Upgrade {
+            return Err(format!("The cluster has level {before}, which cannot be lowered."));
+        }
+        if level > PROTOCOL_LEVEL_MAX {
+            return Err(format!("This release supports levels up to {PROTOCOL_LEVEL_MAX}."));
+        }
+        self.check_level(level)?;
+        Ok((level > before).then_some(Record::ProtocolLevel(level)))
     }
 
     /// Returns the feature of a valid update, or the reason why it is invalid.

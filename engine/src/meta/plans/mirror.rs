@@ -44,7 +44,7 @@ impl State {
         changes: &[(String, MirrorChange)],
         mut unused_id: impl FnMut(&Self) -> Result<TopicId, Refusal>,
     ) -> Result<Vec<Record>, Refusal> {
-        if !changes.is_empty() && !self.image().supports_mirrors() {
+        if !changes.is_empty() && self.check_level(MIRROR_LEVEL).is_err() {
             let message = "Topics can be mirrored once every node of the cluster runs a release \
                            that supports it.";
             return Err(Refusal::Unsupported(message.to_owned()));
@@ -52,7 +52,7 @@ impl State {
         let (mut after, mut all, mut bytes) = (self.clone(), Vec::new(), 0);
         for (name, change) in changes {
             let mut records = after.plan_mirror(name, change, unused_id(&after)?)?;
-            // A single node stays readable for older releases until its first mirror record.
+            // The metadata stays readable for older releases until its first mirror record.
             if !records.is_empty() && after.image().protocol_level() < MIRROR_LEVEL {
                 records.insert(0, Record::ProtocolLevel(MIRROR_LEVEL));
             }

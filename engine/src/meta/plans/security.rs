@@ -81,7 +81,7 @@ impl State {
         self.plan_security(records, Outcome::CredentialsAltered(existed))
     }
 
-    /// The plan for `records`. A single node raises its level with the first of them, so a log
+    /// The plan for `records`. The protocol level rises with the first of them, so a log
     /// without them stays readable for older releases.
     fn plan_security(&self, mut records: Vec<Record>, outcome: Outcome) -> Result<Plan, Refusal> {
         if records.len() > SECURITY_CHANGES_MAX
@@ -90,7 +90,7 @@ impl State {
             return Err(too_many_changes());
         }
         if self.image().protocol_level() < LEVEL && !records.is_empty() {
-            if self.image().is_replicated() {
+            if self.check_level(LEVEL).is_err() {
                 let message = "ACLs and SCRAM credentials can be stored once every node of the \
                                cluster runs a release that supports them.";
                 return Err(Refusal::Unsupported(message.to_owned()));

@@ -32,11 +32,11 @@ impl State {
         changes: &[TierChange],
         mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
     ) -> Result<Vec<Record>, Refusal> {
-        check_level(self.image())?;
+        self.check_level(TIER_LEVEL).map_err(|_| unsupported())?;
         let (mut after, mut all) = (self.clone(), Vec::new());
         for change in changes {
             let mut records = after.plan_tier(change, TierId(random_id()?.0))?;
-            // A single node stays readable for older releases until its first tier.
+            // The metadata stays readable for older releases until its first tier.
             if !records.is_empty() && after.image().protocol_level() < TIER_LEVEL {
                 records.insert(0, Record::ProtocolLevel(TIER_LEVEL));
             }
@@ -137,9 +137,13 @@ impl Topic {
 }
 
 fn check_level(image: &Image) -> Result<(), Refusal> {
+    image.supports_tiers().then_some(()).ok_or_else(unsupported)
+}
+
+fn unsupported() -> Refusal {
     let message = "Tiered storage can be used once every node of the cluster runs a release that \
                    supports it.";
-    image.supports_tiers().then_some(()).ok_or_else(|| Refusal::InvalidConfig(message.to_owned()))
+    Refusal::InvalidConfig(message.to_owned())
 }
 
 /// Whether `after` turns on compaction for a topic whose old records are only in the bucket, or

@@ -4,13 +4,16 @@
 /// or group settings, client quotas or feature levels.
 pub(in crate::meta) const FORMAT_LEVEL: u16 = 3;
 
-/// The highest protocol level that this release supports. A cluster starts at level 1. A release
-/// that adds a replicated record or a peer message raises this, and uses the addition only after
-/// every member supports the level, which `Image::protocol_level` then shows.
-pub(crate) const PROTOCOL_LEVEL_MAX: u16 = 7;
+/// The highest protocol level that this release supports. A release that adds a replicated record
+/// or a peer message raises this. An upgraded cluster keeps its level, which
+/// `Image::protocol_level` shows, until it is finalized or first needs a higher one.
+pub const PROTOCOL_LEVEL_MAX: u16 = 8;
+
+/// The name under which ApiVersions shows the protocol level, and UpdateFeatures raises it.
+pub const PROTOCOL_FEATURE: &str = "millrace.protocol.level";
 
 /// The protocol level that added the mirror record.
-pub(in crate::meta) const MIRROR_LEVEL: u16 = 5;
+pub(crate) const MIRROR_LEVEL: u16 = 5;
 
 /// The protocol level that added share groups and streams groups.
 pub(in crate::meta) const SHARE_LEVEL: u16 = 6;

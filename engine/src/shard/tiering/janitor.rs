@@ -26,7 +26,7 @@ fn duty<E: Env>(worker: &Worker<E>, waited: u32) -> Option<Arc<Image>> {
     let image = worker.shard().image();
     let rank = image.unfenced_brokers().iter().position(|id| *id == image.node_id())?;
     let is_due = rank == 0 || waited >= TIER_DEPUTY_INTERVALS;
-    (is_due && image.supports_tiers() && !worker.shard().is_sick()).then_some(image)
+    (is_due && !worker.shard().is_sick()).then_some(image)
 }
 
 /// Runs until the shard stops.

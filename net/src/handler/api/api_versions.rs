@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 
 use millrace_engine::{
+    cluster::SharedStatus,
     io::buf::Chain,
-    meta::{Feature, Image},
+    meta::{Feature, Image, PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX},
 };
 
 use crate::{
@@ -72,18 +73,43 @@ pub(in crate::handler) fn response_to<'a>(
     }
 }
 
+/// One of Millrace's own features, with its level if it is in force. Only a client that gives the
+/// feature's name as that of its software is told of it.
+fn own_feature(
+    software: &str,
+    image: &Image,
+    quorum: Option<&SharedStatus>,
+) -> Option<(SupportedFeature<'static>, Option<i16>)> {
+    let (name, max_version, level) = match software {
+        mirror::FEATURE => {
+            let is_ready =
+                image.supports_mirrors() || quorum.is_some_and(SharedStatus::supports_mirrors);
+            (mirror::FEATURE, 1, is_ready.then_some(1))
+        }
+        PROTOCOL_FEATURE => {
+            let level = image.is_replicated().then(|| image.protocol_level().cast_signed());
+            (PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX.cast_signed(), level)
+        }
+        _ => return None,
+    };
+    Some((SupportedFeature { name: Cow::Borrowed(name), min_version: 1, max_version }, level))
+}
+
 pub(in crate::handler) async fn api_versions(call: Call<'_>) -> Option<Chain> {
     let header = &call.header;
     let image = call.broker.image();
     let (mut supported, mut finalized) = (Cow::Borrowed(SUPPORTED), finalized(&image));
     let query = call.decoded(Query::read(call.body, header.version))?;
-    if matches!(&query, Query::Valid(request) if request.client_software_name == mirror::FEATURE) {
-        let name = || Cow::Borrowed(mirror::FEATURE);
-        supported.to_mut().push(SupportedFeature { name: name(), min_version: 1, max_version: 1 });
-        let level = FinalizedFeature { name: name(), max_version_level: 1, min_version_level: 1 };
-        finalized.extend(image.supports_mirrors().then_some(level));
-    }
     if let Query::Valid(request) = &query {
+        let quorum = call.broker.quorum.as_ref();
+        if let Some((feature, level)) = own_feature(&request.client_software_name, &image, quorum) {
+            finalized.extend(level.map(|level| FinalizedFeature {
+                name: feature.name.clone(),
+                max_version_level: level,
+                min_version_level: level,
+            }));
+            supported.to_mut().push(feature);
+        }
         call.peer
             .telemetry
             .set_software(&request.client_software_name, &request.client_software_version);

@@ -1,6 +1,8 @@
 //! UpdateFeatures (key 57): changes the feature levels of the cluster (KIP-584, KIP-1022).
 
-use millrace_engine::meta::{Command, Feature, FeatureUpdate, Refusal, UpgradeType};
+use millrace_engine::meta::{
+    Command, Feature, FeatureUpdate, PROTOCOL_FEATURE, Refusal, UpgradeType,
+};
 
 use crate::{
     handler::shared::{
@@ -42,7 +44,7 @@ pub(in crate::handler) async fn update_features(
         |name: &str| request.feature_updates.iter().any(|update| &*update.feature == name);
     let names_each = version <= EACH_UNTIL;
     let all = Feature::ALL.map(Feature::name).into_iter().chain(Feature::FIXED.map(|it| it.0));
-    let named = all.filter(|name| names_each && is_named(name));
+    let named = all.chain([PROTOCOL_FEATURE]).filter(|name| names_each && is_named(name));
     let results = named.map(|feature| {
         filled!(UpdatableFeatureResult {
             feature: feature.into(),

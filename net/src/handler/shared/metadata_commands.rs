@@ -6,7 +6,7 @@ use futures_util::{StreamExt, stream};
 use millrace_engine::{
     io::{Clock, oneshot, race},
     meta::{
-        Command, Outcome, Refusal,
+        Command, Feature, FeatureUpdate, Outcome, Refusal, UpgradeType,
         writer::{Done, Submission},
     },
     types::MirrorChange,
@@ -26,6 +26,17 @@ pub(in crate::handler) async fn submit(
     command: Command,
 ) -> Result<Outcome, Refusal> {
     submit_with(broker, |done| Submission::new(command, None, done)).await
+}
+
+/// Raises the protocol level of an upgraded cluster for its first share group or streams group.
+pub(in crate::handler) async fn enable_fixed_features(broker: &Broker) {
+    if broker.image().has_fixed_features() {
+        return;
+    }
+    let [(name, level), ..] = Feature::FIXED;
+    let update = FeatureUpdate { feature: name.into(), level, upgrade_type: UpgradeType::Upgrade };
+    let command = Command::UpdateFeatures { updates: vec![update], validate_only: false };
+    let _the_image_shows_the_result = Box::pin(submit(broker, command)).await;
 }
 
 /// As [`submit`], for any submission.

@@ -4,6 +4,7 @@ use std::{path::Path, time::Instant};
 
 use millrace_engine::{
     limits::FLUSH_BUDGET,
+    meta::PROTOCOL_LEVEL_MAX,
     metrics::{DISK_METRICS, DiskMetrics, Distribution},
     notice,
     shard::{Activity, CacheStatistics},
@@ -61,6 +62,10 @@ pub(super) fn cluster(page: &mut Page, view: &View<'_>, census: &Census) {
     page.one("millrace_controller_epoch", "The term of the metadata quorum.", term);
     let version = view.image.map(|image| image.version());
     page.one("millrace_metadata_version", "Metadata records that this node has applied.", version);
+    let level = view.image.map(|image| u64::from(image.protocol_level()));
+    page.one("millrace_protocol_level", "The protocol level that the cluster uses.", level);
+    let help = "The highest protocol level that this node supports.";
+    page.one("millrace_protocol_level_supported", help, u64::from(PROTOCOL_LEVEL_MAX));
     let (online, fenced) = view.brokers();
     let brokers = [(label("state", "online"), online), (label("state", "fenced"), fenced)];
     page.each("millrace_cluster_brokers", "Registered brokers.", brokers);

@@ -84,10 +84,12 @@ fn an_unclean_election_takes_the_first_replica_that_is_back() {
 #[test]
 fn a_protocol_level_takes_effect_only_when_every_member_supports_it() {
     let state = cluster("min.insync.replicas", "1");
-    let raised = |levels: [Option<u16>; 3]| upgrade(state.image(), levels.into_iter());
-    assert_eq!(raised([Some(2), Some(1), Some(2)]), None);
-    assert_eq!(raised([Some(2), None, Some(2)]), None);
-    assert_eq!(raised([Some(3), Some(2), Some(3)]), Some(Record::ProtocolLevel(2)));
+    let may_raise = |supported: Option<u16>| {
+        let mut state = state.clone();
+        state.set_supported_level(supported.map(|level| (level, NodeId(2))));
+        state.check_level(3).is_ok()
+    };
+    assert_eq!([None, Some(0), Some(2), Some(3)].map(may_raise), [false, false, false, true]);
     let too_new = state.with_committed(&[Record::ProtocolLevel(PROTOCOL_LEVEL_MAX + 1)]);
     assert!(too_new.is_err_and(|error| error.to_string().contains("run the newer release")));
 }

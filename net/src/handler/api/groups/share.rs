@@ -20,7 +20,9 @@ use super::{
     text,
 };
 use crate::{
-    handler::shared::{Guard, Peer, ResourceType, call::Call, filled},
+    handler::shared::{
+        Guard, Peer, ResourceType, call::Call, filled, metadata_commands::enable_fixed_features,
+    },
     wire::{
         ApiId, ErrorCode,
         typed::{
@@ -66,7 +68,8 @@ pub(super) fn failed(refusal: &Refusal) -> Failed {
         Refusal::NoMemory => "The coordinator's memory for groups is full.",
         Refusal::CommitTooLarge => "The request is too large; name fewer partitions at a time.",
         Refusal::UnsupportedVersion => {
-            "Share groups are available once every node runs a release that has them."
+            "Share groups are available once every node runs a release that has them, and a share \
+             consumer has joined or `millrace cluster finalize-upgrade` has run."
         }
         _ => "",
     };
@@ -119,7 +122,10 @@ pub(in crate::handler) async fn share_group_heartbeat(
     heartbeat: Result<Heartbeat, Failed>,
 ) -> ShareGroupHeartbeatResponse {
     let outcome = match heartbeat {
-        Ok(it) => ask_share(broker, &it.group.clone(), it).await.map_err(|it| failed(&it)),
+        Ok(it) => {
+            enable_fixed_features(broker).await;
+            ask_share(broker, &it.group.clone(), it).await.map_err(|it| failed(&it))
+        }
         Err(invalid) => Err(invalid),
     };
     outcome.map(accepted).unwrap_or_else(|(code, message)| {

@@ -8,7 +8,8 @@ use millrace_engine::group::{
 use super::{is_served, of_role, request::translate, topics::create_missing};
 use crate::{
     handler::shared::{
-        Broker, Peer, call::Call, errors::code_of_group_refusal, filled, quota_charge::QuotaCharge,
+        Broker, Peer, call::Call, errors::code_of_group_refusal, filled,
+        metadata_commands::enable_fixed_features, quota_charge::QuotaCharge,
     },
     wire::{
         ErrorCode,
@@ -60,6 +61,9 @@ pub(in crate::handler) async fn heartbeat(broker: &Broker, prepared: Prepared<'_
 }
 
 async fn ask(broker: &Broker, prepared: Prepared<'_>) -> Result<Response, HeartbeatError> {
+    if broker.config.serves_streams_protocol() && prepared.request.is_ok() {
+        enable_fixed_features(broker).await;
+    }
     if !is_served(broker) {
         return Err(Refusal::UnsupportedVersion.into());
     }

@@ -1,0 +1,143 @@
+//! Keeps a voter whose log went back from electing a leader that lacks committed entries.
+//!
+//! Such a voter cannot tell by itself, so every voter judges candidates by what all nodes know to
+//! be committed, and not only by its own log. That refuses no candidate that could win among intact
+//! voters. After a start, a voter first listens to the other nodes.
+
+use std::{cell::Cell, rc::Rc, time::Duration};
+
+use super::{QuorumView, store::Store};
+use crate::{
+    cluster::{peers::Peers, runtime::Runtime},
+    limits::VOTE_DELAY,
+    peer::control::{EntryId, EntryMark, Position, QuorumState, RaftRequest, SupportedLevel},
+};
+
+pub(super) struct Guard {
+    runtime: Rc<Runtime>,
+    peers: Rc<Peers>,
+    store: Store,
+    /// The last committed entry as the checkpoint had it at startup.
+    checkpointed: Option<EntryMark>,
+    started_at: Duration,
+    applied_at_start: Option<EntryId>,
+    is_listening: Cell<bool>,
+    /// The end of the best log among the other voters, shortly after startup. Its last entries may
+    /// be committed although no checkpoint says so yet.
+    best_log: Cell<Option<EntryId>>,
+}
+
+impl Guard {
+    pub(super) fn new(peers: Rc<Peers>, store: Store, checkpointed: Option<EntryMark>) -> Self {
+        let (runtime, log) = (Runtime::current(), store.clone());
+        peers.positions().set_lookup(Box::new(move |index| log.mark_at(index)));
+        let guard = Self {
+            started_at: runtime.now(),
+            applied_at_start: store.applied().map(|it| it.id),
+            is_listening: Cell::new(store.has_log()),
+            best_log: Cell::new(None),
+            runtime,
+            peers,
+            store,
+            checkpointed,
+        };
+        guard.publish(QuorumState::NoMajority, None);
+        guard
+    }
+
+    /// Takes in what the other nodes have reported, and updates this node's own position.
+    pub(super) fn update(
+        &self,
+        view: &QuorumView,
+        seeds: &[String],
+        level: Option<SupportedLevel>,
+    ) {
+        let (heard, elapsed) =
+            (self.peers.positions().recent(), self.runtime.now() - self.started_at);
+        let has_committed = self.store.applied().map(|it| it.id) > self.applied_at_start;
+        let is_starting = !has_committed && elapsed < VOTE_DELAY.1;
+        if self.is_listening.get() {
+            let members = view.members.iter().map(|it| &it.address);
+            let has_heard_all = heard.len() + 1 >= view.members.len().max(seeds.len());
+            let has_tried_all = elapsed >= VOTE_DELAY.0
+                && members.chain(seeds).all(|address| has_tried(&self.peers, address));
+            self.is_listening.set(is_starting && !has_heard_all && !has_tried_all);
+        }
+        let voters = || view.members.iter().filter(|it| it.is_voter).map(|it| it.id);
+        let log_of = |id| match id == self.store.member() {
+            true => self.store.last(),
+            false => heard.iter().find(|it| it.member == id)?.last,
+        };
+        let best_log = voters().filter_map(log_of).max();
+        self.best_log.set(best_log.filter(|_| is_starting));
+        let can_elect = voters().filter_map(log_of).count() * 2 > voters().count()
+            && best_log >= self.last_committed();
+        let state = match (can_elect, has_committed) {
+            (false, _) => QuorumState::NoMajority,
+            (true, false) => QuorumState::Majority,
+            (true, true) => QuorumState::Working,
+        };
+        self.publish(state, level);
+    }
+
+    fn publish(&self, state: QuorumState, level: Option<SupportedLevel>) {
+        let known = self.store.applied().into_iter().chain(self.checkpointed);
+        self.peers.positions().set_own(Position {
+            member: self.store.member(),
+            last: self.store.last(),
+            committed: known.max_by_key(|it| it.id),
+            has_topics: self.store.has_had_topics(),
+            state,
+            level,
+        });
+    }
+
+    fn last_committed(&self) -> Option<EntryId> {
+        self.peers.positions().last_committed().map(|(id, _)| id)
+    }
+
+    /// Whether this node may vote for a candidate whose log ends with `last`, itself included.
+    pub(super) fn may_elect(&self, last: Option<EntryId>) -> bool {
+        !self.is_listening.get() && last >= self.last_committed().max(self.best_log.get())
+    }
+
+    /// Whether the quorum was recovered under a running broker. Its shards would take the topics
+    /// that the recovered metadata lacks for deleted ones.
+    pub(super) fn needs_restart(&self) -> bool {
+        let own = self.store.applied().map(|it| it.id.recoveries());
+        self.store.has_shards() && self.last_committed().map(EntryId::recoveries) > own
+    }
+
+    /// Whether Raft may see a request.
+    pub(super) fn admits(&self, request: &RaftRequest) -> bool {
+        match *request {
+            _ if self.needs_restart() => false,
+            RaftRequest::Vote { last, is_transfer: false, .. } => self.may_elect(last),
+            RaftRequest::Vote { last, .. } | RaftRequest::TransferLeader { last, .. } => {
+                last >= self.last_committed()
+            }
+            RaftRequest::Append { vote, previous, ref entries, .. } => {
+                self.may_follow(vote.term, entries.iter().map(|it| it.id).chain(previous))
+            }
+            RaftRequest::Snapshot { vote, ref snapshot } => {
+                self.may_follow(vote.term, snapshot.last.into_iter())
+            }
+        }
+    }
+
+    /// Whether a leader whose log has these entries can have all that is committed. Raft refuses a
+    /// deposed leader by itself, unless this node has forgotten its vote.
+    fn may_follow(&self, term: u64, mut entries: impl Iterator<Item = EntryId>) -> bool {
+        let Some(committed) = self.last_committed() else { return true };
+        term < self.store.term()
+            || (term >= committed.term && !entries.any(|id| id.contradicts(committed)))
+    }
+}
+
+/// Whether the node at `address` is unreachable, or has answered after it has read its log.
+pub(super) fn has_tried(peers: &Peers, address: &str) -> bool {
+    peers.contact(address).is_some_and(|contact| match contact.heartbeat {
+        Some(it) => !contact.is_usable || it.cluster_id.is_some() || it.log_end == 0,
+        None => !contact.failure.is_empty(),
+    })
+}
