@@ -135,7 +135,7 @@ mod tests {
             let limits =
                 format!("Max data size  {data} unlimited bytes\nMax address space  {all} 99999\n");
             let status = ("proc/self/status", "VmSize:\t 8 kB\nVmData:\t 2 kB\n");
-            free_bytes(&[HOST, status, ("proc/self/limits", &limits)])
+            free_bytes(&[HOST, status, ("proc/self/limits", limits.as_str())])
         };
         assert_eq!(free("unlimited", "unlimited"), 1_024_000);
         assert_eq!([free("unlimited", "9192"), free("2548", "9192")], [1_000, 500]);

@@ -176,7 +176,7 @@ fn slots(records: [&[u8]; 2]) -> Vec<u8> {
 
 #[test]
 fn durable_ends() {
-    const RECORD_BYTES: usize = FRAME_BYTES + 32;
+    const RECORD_BYTES: usize = FRAME_BYTES + 36;
     let file = written("durable-end").concat();
     let records = [&file[..RECORD_BYTES], &file[4096..][..RECORD_BYTES]];
     let alone = records.map(|record| Checkpoint::find(&slots([record, &[]])));
