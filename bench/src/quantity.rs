@@ -5,61 +5,39 @@
 
 use std::time::Duration;
 
+use millrace_engine::text::{parse_bytes, parse_count, parse_time};
 use serde::{Deserialize, Deserializer, de::Error};
 
 /// The value, or what was expected in its place.
 pub type Parsed<T> = Result<T, String>;
 
-/// Units of size in lower case. As in GNU's tools, `k` and `KiB` are binary, and `kB` is decimal.
-const SIZES: [(&str, u64); 13] = [
-    ("b", 1),
-    ("k", 1 << 10),
-    ("ki", 1 << 10),
-    ("kib", 1 << 10),
-    ("kb", 1_000),
-    ("m", 1 << 20),
-    ("mi", 1 << 20),
-    ("mib", 1 << 20),
-    ("mb", 1_000_000),
-    ("g", 1 << 30),
-    ("gi", 1 << 30),
-    ("gib", 1 << 30),
-    ("gb", 1_000_000_000),
-];
-
-/// Multipliers of counts and rates, in lower case.
-const COUNTS: [(&str, u64); 2] = [("k", 1_000), ("m", 1_000_000)];
-
-/// The most digits of a time with units. With more, a sum can overflow, and humantime panics.
-const TIME_DIGITS_MAX: usize = 13;
-
 /// A time in whole seconds.
 pub fn seconds(text: &str) -> Parsed<u64> {
-    time(text, Duration::from_secs(1))
+    parse_time(text, Duration::from_secs(1))
         .ok_or_else(|| "expected whole seconds, such as 30, 30s, 5m or 1h".to_owned())
 }
 
 /// A time in whole milliseconds.
 pub fn milliseconds(text: &str) -> Parsed<u64> {
-    time(text, Duration::from_millis(1))
+    parse_time(text, Duration::from_millis(1))
         .ok_or_else(|| "expected whole milliseconds, such as 5, 5ms or 1s".to_owned())
 }
 
 /// A size in bytes.
 pub fn bytes(text: &str) -> Parsed<usize> {
-    let bytes = scaled(text, &SIZES).and_then(|bytes| bytes.try_into().ok());
+    let bytes = parse_bytes(text).and_then(|bytes| bytes.try_into().ok());
     bytes.ok_or_else(|| "expected a whole number of bytes, such as 100, 16k or 1MiB".to_owned())
 }
 
 /// A number of things.
 pub fn count(text: &str) -> Parsed<u64> {
-    scaled(text, &COUNTS).ok_or_else(|| "expected a whole number, such as 500 or 10k".to_owned())
+    parse_count(text).ok_or_else(|| "expected a whole number, such as 500 or 10k".to_owned())
 }
 
 /// Records per second.
 pub fn rate(text: &str) -> Parsed<f64> {
     let text = text.trim().trim_end_matches("/s");
-    let rate = text.parse().ok().or_else(|| Some(scaled(text, &COUNTS)? as f64));
+    let rate = text.parse().ok().or_else(|| Some(parse_count(text)? as f64));
     rate.ok_or_else(|| "expected records per second, such as 500, 0.5 or 20k".to_owned())
 }
 
@@ -67,38 +45,6 @@ pub fn rate(text: &str) -> Parsed<f64> {
 pub fn acks(text: &str) -> Parsed<String> {
     let text = text.trim().to_ascii_lowercase();
     Ok(if text == "-1" { "all".to_owned() } else { text })
-}
-
-fn time(text: &str, unit: Duration) -> Option<u64> {
-    text.trim().parse().ok().or_else(|| {
-        let (nanos, unit) = (with_units(text)?.as_nanos(), unit.as_nanos());
-        u64::try_from(nanos / unit).ok().filter(|_| nanos.is_multiple_of(unit))
-    })
-}
-
-/// Months and years are refused: they have no fixed length, and `5M` is easily meant as minutes.
-fn with_units(text: &str) -> Option<Duration> {
-    let mut units = text.split(|letter: char| !letter.is_alphabetic());
-    let is_of_calendar =
-        units.any(|it| ["M", "month", "y"].iter().any(|unit| it.starts_with(unit)));
-    if is_of_calendar || text.bytes().filter(u8::is_ascii_digit).count() > TIME_DIGITS_MAX {
-        return None;
-    }
-    humantime::parse_duration(text).ok()
-}
-
-fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
-    let text = text.trim().to_ascii_lowercase();
-    let Some(at) = text.find(|letter: char| letter.is_ascii_alphabetic()) else {
-        return text.parse().ok();
-    };
-    let (_, factor) = units.iter().find(|(name, _)| *name == &text[at..])?;
-    let number = text[..at].trim_end();
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
-    let divisor = 10_u64.checked_pow(fraction.len().try_into().ok()?)?;
-    let value = digits.checked_mul(*factor)?;
-    value.is_multiple_of(divisor).then_some(value / divisor)
 }
 
 /// The same parsers for `#[serde(deserialize_with)]`, which take a number or a string.

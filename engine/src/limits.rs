@@ -473,7 +473,7 @@ pub(crate) const METRICS_SUBSCRIPTIONS_MAX: usize = 100;
 /// The longest name of such a subscription.
 pub(crate) const METRICS_SUBSCRIPTION_NAME_BYTES_MAX: usize = 255;
 
-/// Bytes of the id of a cluster or of a data directory; Kafka's have 22.
+/// Bytes of a feature's name, or of the ID of a data directory; Kafka's have 22.
 pub const METADATA_ID_BYTES_MAX: usize = 64;
 
 /// Longest path of a data directory, in bytes: `PATH_MAX` of Linux.

@@ -260,6 +260,13 @@ pub const ANSWER_BUDGET_BYTES: usize = 32 << 20;
 /// Longest wait at a stop for connections to get the answers they are owed.
 pub const DRAIN_DEADLINE: Duration = Duration::from_secs(5);
 
+/// How often a starting broker checks whether it, or the rest of its cluster, is online.
+pub(crate) const STARTUP_POLL: Duration = Duration::from_millis(2);
+
+/// How long after its own startup a broker expects the other new members to come online. A member
+/// that is only a controller never does.
+pub(crate) const NEW_BROKERS_WAIT: Duration = Duration::from_secs(10);
+
 /// Pause after a failed accept: descriptors or memory are short, and come back with connections
 /// that end. The backlog keeps clients waiting meanwhile.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

@@ -76,6 +76,7 @@ mod share_groups;
 mod shims;
 mod sick_nodes;
 mod start_and_stop;
+mod startup;
 mod stopped_broker;
 mod streams_groups;
 mod systemd;

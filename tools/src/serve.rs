@@ -78,6 +78,9 @@ pub struct Serve {
     /// `millrace stop` ends the broker
     #[arg(long)]
     daemon: bool,
+    /// Print this line to standard output when the broker serves clients
+    #[arg(long, value_name = "TEXT")]
+    ready_message: Option<String>,
 }
 
 /// Inspect the broker's configuration
@@ -202,6 +205,10 @@ impl Serve {
         let (version, summary) = (env!("CARGO_PKG_VERSION"), running.summary());
         logging.announce(&format!("millrace {version} {summary}"));
         systemd::ready(summary);
+        if let Some(line) = &self.ready_message {
+            let mut output = Output::new();
+            let _reader_may_be_gone = output.line(line).and_then(|()| output.flush());
+        }
         for line in resources.adjustments() {
             millrace_engine::notice!(info: "millrace: {line}");
         }

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     config::Founding,
     error::{Error, Kind},
-    limits::{FOUNDING_DELAY, FOUNDING_STAGGER},
+    limits::{FOUNDING_DELAY, FOUNDING_STAGGER, LOCAL_FOUNDING_DELAY},
     meta,
     peer::control::{Heartbeat, ORIGIN_LEVEL},
     types::uuid_text,
@@ -130,6 +130,8 @@ impl Founder {
         let delay = round.delay().filter(|_| peers.callers().member().is_none());
         let now = self.node.runtime().now();
         self.entitled_since = delay.map(|_| self.entitled_since.unwrap_or(now));
+        let is_local = contacts.len() == 1 && self.node.options().config.cluster.lists_localhost();
+        let delay = delay.map(|delay| if is_local { LOCAL_FOUNDING_DELAY } else { delay });
         delay.zip(self.entitled_since).is_some_and(|(delay, since)| now >= since + delay)
     }
 

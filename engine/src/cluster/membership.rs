@@ -106,7 +106,10 @@ impl Membership {
             self.watchdog.check(quorum, view);
         }
         self.join(quorum);
-        self.register();
+        // An only voter would lose a request from before its election, and wait to repeat it.
+        if view.leader.is_some() || !self.node.options().member.lists_only_itself() {
+            self.register();
+        }
         quorum.pace_elections();
         self.watch_leader(quorum, view);
         self.publish_status(view);

@@ -63,6 +63,8 @@ struct Peer {
     /// The Raft requests that wait, each with its response once that has come.
     calls: RefCell<BTreeMap<u64, Option<Option<RaftResponse>>>>,
     is_dropped: Cell<bool>,
+    /// How often the link was ended to try another address of its name.
+    moves: Cell<usize>,
     changed: Event,
 }
 
@@ -362,7 +364,7 @@ impl Peers {
             let limit = PEER_CONNECT_TIMEOUT + self.network.login_timeout();
             let connected = self.runtime.within(limit, connecting).await;
             let (failure, is_refused) = match connected {
-                Some(Ok(link)) => (self.converse(&peer, link).await, false),
+                Some(Ok(link)) => (self.converse(&address, &peer, link).await, false),
                 Some(Err(e)) => (e.to_string(), e.kind() == io::ErrorKind::ConnectionRefused),
                 None => ("the connection timed out".to_owned(), false),
             };
@@ -385,8 +387,21 @@ impl Peers {
         }
     }
 
+    /// A bootstrap server's name may stand for all controllers, including this one. A new node
+    /// tries its addresses until a member answers, or each once if it may found the cluster.
+    fn moves_on(&self, address: &str, peer: &Peer) -> bool {
+        let (own, contact) = (self.own.borrow(), peer.contact.borrow());
+        let is_new = |it: &Heartbeat| it.log_end == 0 && it.voters.is_empty();
+        let are_new = is_new(&own) && contact.heartbeat.as_ref().is_some_and(is_new);
+        let tried = if own.is_controller { peer.moves.get() } else { 0 };
+        let moves =
+            contact.is_usable && are_new && self.network.prefer_next_address(address, tried);
+        peer.moves.update(|count| count + usize::from(moves));
+        moves
+    }
+
     /// Exchanges heartbeats and responses until the link ends. Returns why it ended.
-    async fn converse(&self, peer: &Peer, link: Rc<dyn Link>) -> String {
+    async fn converse(&self, address: &str, peer: &Peer, link: Rc<dyn Link>) -> String {
         let last_frame_at = Cell::new(self.runtime.now());
         let beat = async {
             while !peer.is_dropped.get() && self.runtime.now() < last_frame_at.get() + IDLE {
@@ -396,6 +411,9 @@ impl Peers {
                 }
                 peer.outbox.push(&Request { id: 0, body: RequestBody::Heartbeat(self.own()) });
                 self.runtime.sleep(HEARTBEAT_INTERVAL).await;
+                if self.moves_on(address, peer) {
+                    break;
+                }
             }
         };
         let mut reader = FrameReader::new(link.clone());

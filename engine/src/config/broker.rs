@@ -10,6 +10,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use super::{
     ConfigError, CpuList, DynamicSettings, GroupConfig, Overrides, QuotaConfig, TopicConfig,
     cluster::{self, ClusterConfig},
+    connections::{self, ConnectionLimits},
     definition::{Usage, Value},
     dynamic_layer,
     environment::KafkaVariables,
@@ -126,6 +127,7 @@ pub struct BrokerConfig {
     /// The settings of a topic without overrides.
     pub topic_defaults: Arc<TopicConfig>,
     tier: Option<Arc<TierConfig>>,
+    connections: ConnectionLimits,
     /// What was given at the start.
     given: Arc<Startup>,
     /// What was changed since.
@@ -170,6 +172,9 @@ impl BrokerConfig {
 
     fn at_startup(startup: Startup) -> Result<Self, ConfigError> {
         super::node_states::refuse_at_startup(&startup.settings)?;
+        let texts = texts_of(&startup.settings);
+        connections::check(|name| texts.get(name))
+            .map_err(|it| Reader(&startup.settings).placed(it))?;
         Self::of(Arc::new(startup), DynamicSettings::default())
     }
 
@@ -200,8 +205,7 @@ impl BrokerConfig {
             log_cleaner_backoff_ms: reader.number("log.cleaner.backoff.ms"),
             log_cleaner_dedupe_buffer_size: dedupe_bytes(&reader),
             log_cleaner_io_buffer_load_factor: reader.double("log.cleaner.io.buffer.load.factor"),
-            log_cleaner_io_max_bytes_per_second: reader
-                .double("log.cleaner.io.max.bytes.per.second"),
+            log_cleaner_io_max_bytes_per_second: cleaner_rate(&reader),
             alter_log_dirs_max_bytes_per_second: reader
                 .number("replica.alter.log.dirs.io.max.bytes.per.second"),
             log_retention_check_interval_ms: reader.number("log.retention.check.interval.ms"),
@@ -233,6 +237,7 @@ impl BrokerConfig {
             spin_us: reader.number("millrace.spin.us"),
             topic_defaults: Arc::new(topic_defaults(&settings, &texts)?),
             tier: tier::read(&reader)?.map(Arc::new),
+            connections: connections::read(&reader),
             given,
             dynamic,
             texts,
@@ -269,6 +274,12 @@ impl BrokerConfig {
     pub fn serves_streams_protocol(&self) -> bool {
         let protocols = Reader(&self.settings).list("group.coordinator.rebalance.protocols");
         protocols.iter().any(|protocol| protocol == "streams")
+    }
+
+    /// The limits on connections by address and per second.
+    #[must_use]
+    pub fn connection_limits(&self) -> &ConnectionLimits {
+        &self.connections
     }
 
     /// `telemetry.max.bytes`.
@@ -449,6 +460,10 @@ fn metrics_listener(reader: &Reader<'_>) -> Result<Option<(String, u16)>, Config
     let Some(text) = reader.text(NAME).filter(|text| !text.is_empty()) else { return Ok(None) };
     let wrong = || ConfigError::new(NAME, format!("{NAME}: {text} is not HOST:PORT"));
     listener::host_and_port(&text).map(Some).ok_or_else(|| reader.placed(wrong()))
+}
+
+fn cleaner_rate(reader: &Reader<'_>) -> f64 {
+    reader.double("log.cleaner.io.max.bytes.per.second")
 }
 
 fn journal(reader: &Reader<'_>) -> Option<JournalConfig> {

@@ -129,6 +129,12 @@ impl ClusterConfig {
         self.metadata_log_dir.as_deref()
     }
 
+    /// Whether the settings give a controller the name `localhost`.
+    pub(crate) fn lists_localhost(&self) -> bool {
+        let seeds = if self.voters.is_empty() { &self.bootstrap } else { &self.voters };
+        seeds.iter().any(|seed| seed.starts_with("localhost:") || seed.contains("@localhost:"))
+    }
+
     pub(super) fn has_static_voters(&self) -> bool {
         !self.voters.is_empty()
     }

@@ -186,6 +186,7 @@ impl BrokerConfig {
                 self.check_change(definition, &value)?;
             }
         }
+        super::connections::check(|name| changes.get(name).or(self.given_texts().get(name)))?;
         if is_own {
             return refuse("Cannot update these configs for a single broker", &|name| {
                 super::node_states::NAMES.contains(&name)

@@ -67,6 +67,14 @@ const IMAGE_NAMES: [&str; 5] = [
     "ssl.truststore.filename",
 ];
 
+/// Ends of names that restrict something in Kafka, for which Millrace has no limit of its own.
+const RESTRICTIONS: [&str; 4] = [
+    ".max.connection.creation.rate",
+    ".policy.class.name",
+    "client.quota.callback.class",
+    "cordoned.log.dirs",
+];
+
 /// The ignored settings, in the order in which they were written.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ignored {
@@ -96,7 +104,8 @@ impl Ignored {
         if self.known.len() + self.unknown.len() == IGNORED_SETTINGS_NAMED_MAX {
             self.unnamed += 1;
         } else if is_known_elsewhere(name) {
-            self.known.push(name.clone());
+            let restricts = RESTRICTIONS.iter().any(|end| name.ends_with(end));
+            self.known.push(format!("{name}{}", if restricts { " (NOT ENFORCED)" } else { "" }));
         } else {
             let (place, meant) = match is_variable {
                 true => ("environment".to_owned(), variable_correction(name)),

@@ -1,6 +1,9 @@
 //! From the text that a startup was given to checked values, and what is ignored on the way.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::{
     ConfigError, Definition, Origin, Rule, Sources, Usage, Value,
@@ -17,7 +20,7 @@ use super::{
     security,
     source::{Given, Settings, Written},
 };
-use crate::text::{escape_controls, shown_value};
+use crate::text::{escape_controls, parse_bytes, parse_time, shown_value};
 
 const STRICT: &str = "millrace.config.strict";
 
@@ -159,6 +162,10 @@ fn limited_listener(name: &str) -> Option<String> {
     Some(listener.to_ascii_uppercase())
 }
 
+/// Settings whose text goes into a broker's registration and into strings of Kafka's protocol.
+const REGISTERED: [&str; 4] =
+    ["advertised.listeners", "broker.rack", "controller.quorum.voters", "listeners"];
+
 /// The checked value. An error quotes the text as it was written, never what a provider gave.
 fn check(
     definition: &'static Definition,
@@ -167,12 +174,40 @@ fn check(
 ) -> Result<Given, ConfigError> {
     let Written { name, text, origin } = written;
     let resolved = providers.resolve(text);
-    let value = resolved.and_then(|text| definition.rule.check(&respelled(definition, text)));
+    let most = usize::from(i16::MAX.unsigned_abs());
+    if REGISTERED.contains(&definition.name) && resolved.as_ref().is_ok_and(|it| it.len() > most) {
+        return Err(ConfigError::new(
+            name,
+            format!("{origin}: {name} is longer than {most} bytes"),
+        ));
+    }
+    let value = resolved.and_then(|text| definition.rule.check(&canonical(definition, text)?));
     let value = value.map_err(|reason| {
         let shown = shown_value(name, text.trim());
         ConfigError::new(name, format!("{origin}: {name}={shown}: {reason}"))
     })?;
     Ok(Given { definition, value, origin: origin.clone() })
+}
+
+/// `text` in the form that the rule of its setting takes.
+fn canonical(definition: &Definition, text: String) -> Result<String, String> {
+    let name = definition.name;
+    let has_unit = matches!(definition.rule, Rule::Integer(..))
+        && name.starts_with("millrace.")
+        && text.contains(char::is_alphabetic);
+    let (number, example) = match name.trim_end_matches(".per.second").rsplit('.').next() {
+        Some("bytes") if has_unit => (parse_bytes(&text), "bytes, such as 65536, 64k or 1GiB"),
+        Some("ms") if has_unit => {
+            (parse_time(&text, Duration::from_millis(1)), "milliseconds, such as 500 or 30s")
+        }
+        Some("us") if has_unit => {
+            (parse_time(&text, Duration::from_micros(1)), "microseconds, such as 20 or 1ms")
+        }
+        // Scripts that join listeners leave a comma at the end, which Kafka 3 accepts.
+        Some("listeners") => return Ok(text.trim_end().trim_end_matches(',').to_owned()),
+        _ => return Ok(respelled(definition, text)),
+    };
+    number.map(|it| it.to_string()).ok_or_else(|| format!("Not a number of {example}"))
 }
 
 /// `text` with the words of an enumeration spelled as in the table.

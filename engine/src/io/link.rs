@@ -52,6 +52,12 @@ pub trait Network {
         destination: Destination,
     ) -> LocalFuture<'a, io::Result<Rc<dyn Link>>>;
 
+    /// If the name in `address` has several addresses, and more than `tried`, makes the next
+    /// connection go to another one. Returns whether it did.
+    fn prefer_next_address(&self, _address: &str, _tried: usize) -> bool {
+        false
+    }
+
     /// How much longer than the TCP connection [`Network::connect`] may take, for TLS and logins.
     /// A network that needs such time limits the TCP connection by itself.
     fn login_timeout(&self) -> Duration {

@@ -61,13 +61,6 @@ pub fn format(
     if let Some(identity) = store::read_identity(&broker.log_dirs[0])? {
         return Ok(Some(identity.cluster_id));
     }
-    let invalid = |text: String| Err(Error::new(Kind::Invalid, text));
-    let has_valid_length = (1..=CLUSTER_ID_BYTES_MAX).contains(&cluster_id.len());
-    if !has_valid_length || cluster_id.contains(char::is_control) {
-        return invalid(format!(
-            "a cluster ID has 1 to {CLUSTER_ID_BYTES_MAX} bytes and no control characters"
-        ));
-    }
     let effective = founding.clone().map(|wanted| broker.founding(wanted));
     let mode = broker.mode(effective.as_ref());
     if mode == Mode::Member && !broker.cluster.names_other_nodes() {
@@ -97,6 +90,13 @@ fn begin_as(
     let first = broker.log_dirs.first().expect("the configuration has a directory");
     if let Some(identity) = store::read_identity(first)? {
         return Ok(Some(identity.cluster_id));
+    }
+    let invalid = |text: String| Err(Error::new(Kind::Invalid, text));
+    let has_valid_length = (1..=CLUSTER_ID_BYTES_MAX).contains(&cluster_id.len());
+    if !has_valid_length || cluster_id.contains(char::is_control) {
+        return invalid(format!(
+            "a cluster ID has 1 to {CLUSTER_ID_BYTES_MAX} bytes and no control characters"
+        ));
     }
     let level = if mode == Mode::Member { CLUSTER_FORMAT_LEVEL } else { FORMAT_LEVEL };
     let (broker, health) = (Arc::new(broker), DiskHealth::new());

@@ -8,9 +8,11 @@ mod encoding;
 mod error;
 mod file;
 mod secret;
+mod units;
 
 pub use display::{csv_cell, csv_cell_text, escape_controls, is_control};
 pub use encoding::decode;
 pub use error::TextError;
 pub use file::{FileKind, has_extension, read};
 pub use secret::{HIDDEN, hide_if_secret, hide_login, is_secret, shown_value, split_setting};
+pub use units::{parse_bytes, parse_count, parse_time};

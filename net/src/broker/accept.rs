@@ -43,12 +43,26 @@ impl RoundRobin {
     }
 }
 
+/// `max.connection.creation.rate`, as the time up to which the rate is used. Listeners share it.
+#[derive(Clone, Default)]
+pub(super) struct CreationRate(Rc<Cell<Duration>>);
+
+impl CreationRate {
+    /// Counts a connection, and returns how long it must wait. One second's worth need not wait.
+    fn delay(&self, per_second: u32, now: Duration) -> Duration {
+        let second = Duration::from_secs(1);
+        self.0.set(self.0.get().max(now) + second / per_second.max(1));
+        self.0.get().saturating_sub(now + second)
+    }
+}
+
 /// Accepts on one listener until the shard stops.
 pub(super) async fn run<E: Env>(
     shard: Shard<E>,
     listener: Listener,
     index: usize,
     round_robin: RoundRobin,
+    rate: CreationRate,
     recorder: Rc<Recorder>,
 ) {
     let mut told_ns = None;
@@ -62,6 +76,12 @@ pub(super) async fn run<E: Env>(
                     recorder.refused(Refusal::RateQuota, address, shard.env().monotonic_ns());
                     close_after_delay(&shard, accepted, wait_ms, &throttled);
                     continue;
+                }
+                let per_second = shard.image().config().connection_limits().per_second;
+                let delay =
+                    rate.delay(per_second, Duration::from_nanos(shard.env().monotonic_ns()));
+                if !delay.is_zero() {
+                    shard.env().sleep(delay).await;
                 }
                 shard.give_connection(round_robin.take(), Arrival { accepted, listener: index });
             }

@@ -5,6 +5,7 @@
 //! start is one line that says what to do.
 
 mod accept;
+mod address_limit;
 mod control;
 mod controller_clients;
 mod member;
@@ -48,6 +49,7 @@ use millrace_engine::{
 
 pub use self::resources::Resources;
 use self::{
+    address_limit::AddressCounts,
     control::{Control, ControlLink},
     route::Route,
 };
@@ -69,6 +71,9 @@ struct Plan {
     member: Option<(ControlLink, SharedStatus)>,
     image: Arc<Image>,
     published: Arc<AtomicU64>,
+    /// A version of the metadata in which this broker is online; `u64::MAX` until there is one.
+    online_version: AtomicU64,
+    address_counts: AddressCounts,
     nodes: Arc<Nodes>,
     /// By node; taken by shard 0, which accepts.
     sockets: Mutex<Vec<Vec<Listener>>>,
@@ -164,6 +169,8 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         config,
         security,
         meta: meta.clone(),
+        online_version: AtomicU64::new(if member.is_some() { u64::MAX } else { 0 }),
+        address_counts: AddressCounts::default(),
         member,
         image,
         published,
@@ -172,10 +179,8 @@ pub fn start(config: BrokerConfig, options: RuntimeOptions) -> Result<Running> {
         unclean: Mutex::new(None),
         hops: AtomicU64::new(0),
     });
-    match plan.and_then(|plan| running.serve(plan, &options, &route, &ready)) {
-        Ok(()) => Ok(running),
-        Err(error) => Err(running.abort(&meta, error)),
-    }
+    let served = plan.and_then(|plan| running.serve(plan, &options, &route, &ready));
+    if let Err(error) = served { Err(running.abort(&meta, error)) } else { Ok(running) }
 }
 
 /// Loads the certificates and users of the client and metrics listeners, and starts nothing.
@@ -287,6 +292,7 @@ impl Running {
             watching.map_err(|error| Error::from_io("starting the lag thread", &error))?;
         }
         self.control.as_ref().map_or(Ok(()), Control::go_online)?;
+        plan.online_version.fetch_min(plan.published.load(Ordering::Acquire), Ordering::AcqRel);
         self.monitor.set_ready();
         if let Some(line) = ready.recovered.summary() {
             millrace_engine::notice!("millrace: {line}");

@@ -22,7 +22,7 @@ use millrace_engine::{
     shard::{LogDirectory, Parts, Shard, Tiering, message::Message, signal::Signal},
 };
 
-use super::{Plan, Ready, accept};
+use super::{Plan, Ready, accept, address_limit::AddressLimit};
 use crate::{
     conn::{self, Connections},
     handler::{Broker, DecodedRequests, LoginTurns, ProducerIds, Semaphore, Settings},
@@ -45,17 +45,6 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
         }
         None => (Rc::default(), Vec::new()),
     };
-    if shard.id().0 == 0 {
-        let sockets =
-            std::mem::take(&mut *plan.sockets.lock().unwrap_or_else(PoisonError::into_inner));
-        for (node, listeners) in (0..).zip(sockets) {
-            let round_robin = accept::RoundRobin::among(plan.nodes.shards_at(node, shard.count()));
-            for (index, listener) in listeners.into_iter().enumerate() {
-                let (round_robin, recorder) = (round_robin.clone(), recorder.clone());
-                env.spawn(accept::run(shard.clone(), listener, index, round_robin, recorder));
-            }
-        }
-    }
     start_log_maintenance(&shard, &plan.config, plan.memory_scale);
     start_tiering(&shard, &plan);
     let broker = Rc::new(broker_of(&plan, shard.clone(), recorder));
@@ -68,7 +57,11 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     plan.report(Ok(Ready { disks, recovered, metrics }));
     let listed = Rc::new(Signal::default());
     env.spawn(list_partitions(shard.clone(), listed.clone()));
-    serve(&broker, &connections).await;
+    race(until_online(&shard, &plan), shard.stopped()).await;
+    if shard.id().0 == 0 {
+        start_accepting(&broker, &plan);
+    }
+    serve(&broker, &connections, AddressLimit::new(plan.address_counts.clone())).await;
     race(listed.wait(), env.sleep(limits::DRAIN_DEADLINE)).await;
     let closed = shard.close().await;
     plan.hops.fetch_add(shard.counters().hops, Ordering::AcqRel);
@@ -83,6 +76,27 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
 async fn list_partitions(shard: Shard<RealEnv>, ended: Rc<Signal>) {
     shard.run_partition_list().await;
     ended.fire();
+}
+
+/// A broker that is still fenced would give errors that clients do not retry. As in Kafka, their
+/// connections wait in the listen backlog instead.
+async fn until_online(shard: &Shard<RealEnv>, plan: &Plan) {
+    while shard.image().version() < plan.online_version.load(Ordering::Acquire) {
+        shard.env().sleep(limits::STARTUP_POLL).await;
+    }
+}
+
+fn start_accepting(broker: &Broker, plan: &Plan) {
+    let sockets = std::mem::take(&mut *plan.sockets.lock().unwrap_or_else(PoisonError::into_inner));
+    let (shard, rate) = (&broker.shard, accept::CreationRate::default());
+    for (node, listeners) in (0..).zip(sockets) {
+        let round_robin = accept::RoundRobin::among(plan.nodes.shards_at(node, shard.count()));
+        for (index, listener) in listeners.into_iter().enumerate() {
+            let (shards, recorder) = (round_robin.clone(), broker.recorder.clone());
+            let task = accept::run(shard.clone(), listener, index, shards, rate.clone(), recorder);
+            shard.env().spawn(task);
+        }
+    }
 }
 
 /// Starts retention, compaction and scrubbing.
@@ -191,6 +205,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         Sessions::new(shard.id(), shard.count(), config.fetch_session_slots).scaled(scale);
     let responses = Pool::new(scale.apply(limits::ANSWER_BUDGET_BYTES));
     Broker {
+        started_ns: shard.env().monotonic_ns(),
         shard,
         meta: plan.meta.clone(),
         published: plan.published.clone(),
@@ -214,15 +229,22 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
 }
 
 /// Serves connections until the shard is told to stop, then lets them finish what they read.
-async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>) {
+async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: AddressLimit) {
     let env = broker.shard.env();
     while let Some(arrival) = broker.shard.next_connection().await {
-        // Over the limit, dropping the socket closes it.
-        if connections.count() < broker.connections_max() {
-            env.spawn(conn::serve(connections.clone(), arrival));
-        } else {
-            let address = arrival.accepted.peer().ip();
+        // Over a limit, dropping the socket closes it.
+        let (address, config) =
+            (arrival.accepted.peer().ip(), broker.shard.image().config().clone());
+        if connections.count() >= broker.connections_max() {
             broker.recorder.refused(Refusal::ConnectionLimit, address, env.monotonic_ns());
+        } else if let Some(place) = limit.take(env, config.connection_limits(), address).await {
+            let connections = connections.clone();
+            env.spawn(async move {
+                conn::serve(connections, arrival).await;
+                drop(place);
+            });
+        } else {
+            broker.recorder.refused(Refusal::AddressLimit, address, env.monotonic_ns());
         }
     }
     let drained = async {

@@ -100,6 +100,10 @@ impl Network for SecureNetwork {
         })
     }
 
+    fn prefer_next_address(&self, address: &str, tried: usize) -> bool {
+        TcpNetwork.prefer_next_address(address, tried)
+    }
+
     fn login_timeout(&self) -> Duration {
         if self.security.is_plaintext() { Duration::ZERO } else { self.security.timeout() }
     }

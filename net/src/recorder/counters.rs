@@ -9,15 +9,17 @@ use crate::wire::{ApiId, ErrorCode, SERVED_APIS};
 pub(crate) enum Refusal {
     ConnectionLimit,
     ListenerLimit,
+    AddressLimit,
     RateQuota,
     InvalidRequest,
 }
 
 impl Refusal {
     /// All of them, each with its label.
-    pub(crate) const ALL: [(Self, &str); 4] = [
+    pub(crate) const ALL: [(Self, &str); 5] = [
         (Self::ConnectionLimit, "max_connections"),
         (Self::ListenerLimit, "listener_max_connections"),
+        (Self::AddressLimit, "max_connections_per_ip"),
         (Self::RateQuota, "connection_creation_rate"),
         (Self::InvalidRequest, "invalid_request"),
     ];
@@ -26,6 +28,7 @@ impl Refusal {
         match self {
             Self::ConnectionLimit => "max.connections is reached",
             Self::ListenerLimit => "the listener's max.connections is reached",
+            Self::AddressLimit => "max.connections.per.ip is reached",
             Self::RateQuota => "the address exceeds its connection_creation_rate quota",
             Self::InvalidRequest => "its request is invalid",
         }

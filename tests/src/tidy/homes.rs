@@ -104,7 +104,7 @@ const HOMES: &[(&str, &[&str])] = &[
         ],
     ),
     ("log_facade", &["engine/src/notice.rs", "tools/src/logging/"]),
-    ("humantime", &["bench/src/quantity.rs", "tools/src/logging/", "tools/src/tier/"]),
+    ("humantime", &["engine/src/text/units.rs", "tools/src/logging/", "tools/src/tier/"]),
     ("csv", &["tools/src/csv_rows.rs", "bench/src/report/"]),
     ("signal_hook", &["tools/src/signal.rs"]),
     ("indicatif", &["tools/src/cluster/"]),

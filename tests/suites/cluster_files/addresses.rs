@@ -1,6 +1,6 @@
 //! Addresses that change, or that do not lead to their node.
 
-use std::process::Command;
+use std::{fs, process::Command};
 
 use millrace_tests::{
     broker::binary,
@@ -11,8 +11,8 @@ use millrace_tests::{
 };
 
 use super::{
-    VOTERS, assert_one_cluster, bootstrap_from, configure, controller_address, start,
-    wait_until_it_says,
+    BOOTSTRAP, VOTERS, assert_one_cluster, bootstrap_from, configure, controller_address, format,
+    start, wait_until_it_says,
 };
 
 /// Gives the three voters these controller addresses, in all files.
@@ -104,4 +104,32 @@ fn a_broker_that_advertises_only_localhost_serves_beside_a_controller_on_another
     let script = "echo served | \"$0\" produce --topic t
                   \"$0\" consume --topic t --from-beginning --max-messages 1";
     assert_eq!(inside(pids[1], script), b"served\n");
+}
+
+#[test]
+fn controllers_find_each_other_through_one_name_that_gains_their_addresses() {
+    if !mount::may_mount_with(&["unshare"]) {
+        return;
+    }
+    const WITH_HOSTS: &str = "mount --bind \"$0\" /etc/hosts && RESOLV_MULTI=on exec \"$@\"";
+    let (mut cluster, port) = (configure(3, 3), free_ports(1));
+    let hosts = cluster.node(1).write_settings().with_file_name("hosts").display().to_string();
+    let mut lines = String::new();
+    for id in 1..=3 {
+        // A dead address comes first, then the node's own, and the founder's last.
+        let (node, host) = (cluster.node(id), format!("127.0.0.{}", 8 - id));
+        lines.insert_str(0, &format!("{host} controllers\n"));
+        let dead = if id == 3 { "127.0.0.4 controllers\n" } else { "" };
+        fs::write(&hosts, format!("{dead}{lines}")).expect("our own folder");
+        node.unset(VOTERS);
+        node.set(BOOTSTRAP, &format!("controllers:{port}"));
+        node.set(
+            "listeners",
+            &format!("PLAINTEXT://{},CONTROLLER://{host}:{port}", node.address()),
+        );
+        node.launch_with(&["unshare", "--mount", "sh", "-c", WITH_HOSTS, &hosts]);
+        format(node, &[if id == 1 { "--standalone" } else { "--no-initial-controllers" }]);
+        node.start();
+    }
+    assert_one_cluster(&mut cluster, "found", &[1, 2, 3]);
 }

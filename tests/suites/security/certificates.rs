@@ -153,3 +153,30 @@ fn a_client_listener_keeps_its_certificate_until_the_new_one_is_valid() {
     });
     assert_eq!(rig.connect(&[]).and_then(|mut it| it.metadata()), Ok(()));
 }
+
+#[test]
+fn a_store_in_ber_is_read_and_its_mac_is_checked() {
+    let mut rig = Rig::start("SSL", &[]);
+    rig.node().set("ssl.keystore.password", "store-secret");
+    assert_eq!(connect_to(&mut rig, "ber-bouncy-castle.p12"), Ok(()));
+    let node = rig.node();
+    node.kill();
+    let whole = fs::read(node.setting(KEYSTORE)).expect("a fixture");
+    // Only the MAC protects the name of the key.
+    let mut renamed = whole.clone();
+    renamed[whole.windows(5).position(|it| it == b"k\0e\0y").expect("its name")] = b'h';
+    let path = node.write_settings().with_file_name("store.p12");
+    node.set(KEYSTORE, &path.to_string_lossy());
+    for bytes in [renamed, whole[..500].to_vec(), [0x30, 0x80].repeat(50_000)] {
+        fs::write(&path, bytes).expect("our own folder");
+        assert!(failed_start(node).contains("not a valid PKCS12 file"));
+    }
+}
+
+#[test]
+#[ignore = "NSS derives each key in 600,000 iterations, which is slow in a debug build"]
+fn a_store_with_ber_inside_its_encryption_is_read() {
+    let mut rig = Rig::start("SSL", &[]);
+    rig.node().set("ssl.keystore.password", "store-secret");
+    assert_eq!(connect_to(&mut rig, "ber-nss.p12"), Ok(()));
+}

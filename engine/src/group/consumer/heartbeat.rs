@@ -118,9 +118,12 @@ impl Group {
             (None, _) => Err(Refusal::UnknownMember),
             (Some((old_id, member)), Some(_)) if joins => {
                 let is_free = member.is_away() || member.profile().classic.is_some();
-                is_free
-                    .then(|| Membership::Replaces(old_id.clone()))
-                    .ok_or(Refusal::UnreleasedInstance)
+                match is_free {
+                    true => Ok(Membership::Replaces(old_id.clone())),
+                    // It was fenced, or the response to its join was lost.
+                    false if &**old_id == id => Ok(Membership::Existing),
+                    false => Err(Refusal::UnreleasedInstance),
+                }
             }
             (Some((old_id, _)), Some(_)) if &**old_id != id => Err(Refusal::FencedInstance),
             (Some((_, member)), _) => {

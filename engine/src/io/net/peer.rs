@@ -67,14 +67,7 @@ impl TcpNetwork {
         destination: Destination,
         handshake: Handshake,
     ) -> io::Result<Stream> {
-        let socket = Arc::new(sys::start_connect(resolve(address).await?)?);
-        let socket = TcpStream::from(wait_until(socket, libc::POLLOUT).await?);
-        socket.take_error()?.map_or(Ok(()), Err)?;
-        socket.set_nonblocking(false)?;
-        // A connection to a closed local port can be given that very port as its own.
-        if socket.local_addr()? == socket.peer_addr()? {
-            return Err(io::ErrorKind::ConnectionRefused.into());
-        }
+        let socket = connect_to_any(address).await?;
         let stream = Stream::attach(Accepted::try_from(socket)?);
         let number = match destination {
             Destination::Control => CONTROL,
@@ -97,13 +90,63 @@ impl Network for TcpNetwork {
             Ok(Rc::new(stream) as Rc<dyn Link>)
         })
     }
+
+    fn prefer_next_address(&self, address: &str, tried: usize) -> bool {
+        Local::current().blocking.lookups().rotate(address, tried)
+    }
 }
 
-async fn resolve(address: &str) -> io::Result<SocketAddr> {
-    if let Ok(literal) = address.parse() {
-        return Ok(literal);
+/// An attempt at one address of a name. If it fails or times out, the next one starts elsewhere.
+struct Attempt<'a> {
+    local: Rc<Local>,
+    name: &'a str,
+    unanswered: Option<SocketAddr>,
+}
+
+impl Attempt<'_> {
+    fn succeed(mut self) {
+        self.unanswered.take();
     }
-    Local::current().blocking.lookups().resolve(address).await
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        if let Some(target) = self.unanswered {
+            self.local.blocking.lookups().demote(self.name, target);
+        }
+    }
+}
+
+/// Tries each address of a name. The error is a refusal only if all of them refuse.
+async fn connect_to_any(name: &str) -> io::Result<TcpStream> {
+    if let Ok(literal) = name.parse() {
+        return connect_to(literal).await;
+    }
+    let (local, mut errors) = (Local::current(), Vec::new());
+    for target in local.blocking.lookups().resolve(name).await? {
+        let attempt = Attempt { local: local.clone(), name, unanswered: Some(target) };
+        match connect_to(target).await {
+            Ok(socket) => {
+                attempt.succeed();
+                return Ok(socket);
+            }
+            Err(error) => errors.push(error),
+        }
+    }
+    let error = errors.into_iter().min_by_key(|it| it.kind() == io::ErrorKind::ConnectionRefused);
+    Err(error.unwrap_or_else(|| io::Error::other("the host has no address")))
+}
+
+async fn connect_to(target: SocketAddr) -> io::Result<TcpStream> {
+    let socket = Arc::new(sys::start_connect(target)?);
+    let socket = TcpStream::from(wait_until(socket, libc::POLLOUT).await?);
+    socket.take_error()?.map_or(Ok(()), Err)?;
+    socket.set_nonblocking(false)?;
+    // A connection to a closed local port can be given that very port as its own.
+    if socket.local_addr()? == socket.peer_addr()? {
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    Ok(socket)
 }
 
 /// Returns the socket once one of the poll `events` has occurred.

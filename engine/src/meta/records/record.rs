@@ -292,7 +292,7 @@ impl Record {
         let record = match kind {
             FORMAT_LEVEL => Self::FormatLevel(rest.u16()?),
             IDENTITY => Self::Identity {
-                cluster_id: rest.text(limits::METADATA_ID_BYTES_MAX)?,
+                cluster_id: rest.text(limits::CLUSTER_ID_BYTES_MAX)?,
                 node_id: rest.node()?,
             },
             TOPIC_CREATED => Self::TopicCreated {

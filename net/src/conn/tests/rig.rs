@@ -125,6 +125,7 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
         decoded: DecodedRequests::default(),
         listeners: vec![Arc::default()],
         logins: LoginTurns::default(),
+        started_ns: 0,
         describing: Semaphore::new(1),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(Sessions::new(ShardId(0), 1, 1)),

@@ -14,7 +14,7 @@ use crate::{
         errors::code_of_refusal,
         filled,
         internal_topics::why_fixed,
-        metadata_commands::{Deadline, change_each, submit_within},
+        metadata_commands::{Deadline, change_each, submit_placement},
         quota_charge::QuotaCharge,
     },
     limits::{DESCRIBED_AT_A_TIME, DESCRIBED_BYTES_MAX},
@@ -97,7 +97,7 @@ pub(super) async fn create(
         configs: configs.collect(),
         validate_only: validate_only || is_spent,
     });
-    match submit_within(broker, command, deadline).await {
+    match submit_placement(broker, command, deadline).await {
         Ok(_) if is_spent => {
             let (error, text) = quota.mutations.refuse(broker);
             created_failure(topic, error, Some(text.to_owned()))
@@ -236,7 +236,7 @@ async fn grow(
         result.error_message = Some(reason.into());
         return result;
     }
-    match submit_within(broker, command, deadline).await {
+    match submit_placement(broker, command, deadline).await {
         Ok(_) if is_spent => {
             let (error, text) = quota.mutations.refuse(broker);
             (result.error_code, result.error_message) = (error.code(), Some(text.into()));

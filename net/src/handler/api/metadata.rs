@@ -230,6 +230,7 @@ async fn create(
 ) -> Result<Arc<Topic>, Missing> {
     let command =
         Command::CreateTopic(new_topic(&broker.config, image.usable_broker_count(), &name));
+    let expects_brokers = broker.expects_brokers();
     let outcome = submit(broker, command).await;
     if let Ok(Outcome::TopicCreated(made)) = &outcome {
         quota.mutations.count(broker, made.partitions.len());
@@ -240,6 +241,9 @@ async fn create(
         (Some(topic), _) => Ok(topic.clone()),
         // In a cluster the topic may be on its way, and the client must ask again.
         (None, Err(Refusal::Busy(_))) if image.is_replicated() => {
+            Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable))
+        }
+        (None, Err(Refusal::InvalidReplicationFactor(_))) if expects_brokers => {
             Err((Wanted::Name(name), ErrorCode::LeaderNotAvailable))
         }
         (None, Err(refusal)) => Err((Wanted::Name(name), code_of_refusal(&refusal))),

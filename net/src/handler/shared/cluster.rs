@@ -14,7 +14,7 @@ use millrace_engine::{
 };
 
 use super::{Broker, Peer, leader_hints::NO_LEADER, nodes::id_at};
-use crate::limits::NODE_ID_STEP;
+use crate::limits::{NEW_BROKERS_WAIT, NODE_ID_STEP};
 
 /// How often a held response checks whether the election has happened.
 const HOLD_POLL: Duration = Duration::from_millis(2);
@@ -86,6 +86,14 @@ impl Broker {
             let since = self.shard.time_since_fenced(self.host_of(id));
             since.is_some_and(|since| since < FENCED_BROKER_LISTED)
         })
+    }
+
+    /// Whether this broker has just started, and another member has never been online yet.
+    pub(in crate::handler) fn expects_brokers(&self) -> bool {
+        let uptime = Duration::from_nanos(self.shard.env().monotonic_ns() - self.started_ns);
+        let is_new = |node| self.image().broker(node).is_none_or(|it| it.is_fenced && it.run == 0);
+        let status = self.quorum.as_ref().filter(|_| uptime < NEW_BROKERS_WAIT);
+        status.is_some_and(|it| it.quorum().members.iter().any(|member| is_new(member.node)))
     }
 
     /// Whether this node is sick and gets no new metadata, so that clients must ask another one.

@@ -71,6 +71,8 @@ pub struct Broker {
     pub(crate) listeners: Vec<Arc<ListenerSecurity>>,
     /// Runs the steps of TLS handshakes and SASL logins.
     pub(crate) logins: LoginTurns,
+    /// When the shard had opened its logs, on the monotonic clock.
+    pub(crate) started_ns: u64,
 }
 
 /// Settings resolved from the broker's configuration at start.

@@ -13,7 +13,7 @@ use millrace_engine::{
 };
 
 use super::{Broker, quota_charge::QuotaCharge};
-use crate::limits::TOPICS_CHANGED_AT_ONCE;
+use crate::limits::{STARTUP_POLL, TOPICS_CHANGED_AT_ONCE};
 
 /// What became of a command, and the version of the image that this rests on.
 type Carried = (Result<Outcome, Refusal>, u64);
@@ -68,6 +68,30 @@ pub(in crate::handler) async fn submit_within(
     let applied = |version| broker.shard.applied_everywhere(version);
     let carried = carry_out(broker, command, Some(deadline.at_ns));
     in_time(carried, applied, broker.shard.env().sleep(left)).await
+}
+
+/// As [`submit_within`], for a command that places replicas. If it needs brokers that are still
+/// starting, it waits for them, because clients do not retry that refusal.
+pub(in crate::handler) async fn submit_placement(
+    broker: &Broker,
+    command: Command,
+    deadline: Deadline,
+) -> Result<Outcome, Refusal> {
+    use Refusal::{InvalidReplicaAssignment, InvalidReplicationFactor};
+    while broker.expects_brokers() {
+        let version = broker.image().version();
+        let outcome = submit_within(broker, command.clone(), deadline).await;
+        if !matches!(outcome, Err(InvalidReplicationFactor(_) | InvalidReplicaAssignment(_))) {
+            return outcome;
+        }
+        while broker.image().version() == version && broker.expects_brokers() {
+            if deadline.left(broker).is_zero() {
+                return outcome;
+            }
+            broker.shard.env().sleep(STARTUP_POLL).await;
+        }
+    }
+    submit_within(broker, command, deadline).await
 }
 
 /// As [`submit_within`], for changes of mirrored topics. Without any, it only waits until this

@@ -3,11 +3,12 @@
 //! The contents decide the format, whatever `ssl.keystore.type` says: `keytool` writes PKCS12 into
 //! files that are called `.jks`, and Java reads them under either type.
 
+mod ber;
 mod jks;
 mod pbes1;
 mod pem;
+mod pkcs12;
 
-use p12_keystore::Pkcs12Archive;
 use rustls::{
     crypto::aws_lc_rs::sign::any_supported_type,
     pki_types::{CertificateDer, PrivateKeyDer, UnixTime},
@@ -100,7 +101,7 @@ impl Store {
     }
 
     fn pkcs12(bytes: &[u8], password: &str, purpose: Purpose<'_>) -> Result<Self> {
-        let mut archive = Pkcs12Archive::from_pkcs12(bytes, password).map_err(|error| {
+        let mut archive = pkcs12::open(bytes, password).map_err(|error| {
             format!("the password is wrong, or this is not a valid PKCS12 file ({error})")
         })?;
         if matches!(purpose, Purpose::Trust) && !archive.keys.is_empty() {

@@ -9,7 +9,7 @@ use pkcs8::{
     der::{self, Decode, Encode, Tag, TagNumber, asn1::AnyRef, oid::ObjectIdentifier},
 };
 
-const DATA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.7.1");
+pub(super) const DATA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.7.1");
 const SHROUDED_KEY: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.12.10.1.2");
 const VERSION: u8 = 3;
 
