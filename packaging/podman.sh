@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced by check-compose and check-helm: builds the image and runs containers with rootless Podman.
+# Sourced by the checks of the image: builds the image and runs containers with rootless Podman.
 #
 # Root only prepares a user, which exists in this mount namespace alone, and a network of namespaces
 # with no way out. Rootless Podman's own networks would need /dev/net/tun.
@@ -17,6 +17,11 @@ fail() {
 
 need() { command -v "$1" > /dev/null || fail "$1 is missing; install ${2:-$1}"; }
 
+clean_up() {
+  [ ! -e "$work/new-cgroups" ] || xargs -a "$work/new-cgroups" -I {} find {} -depth -type d -delete
+  rm -rf --one-file-system "$work"
+}
+
 # Runs the script again as the first process of new namespaces. All containers and mounts end with it.
 isolate() {
   [ $$ != 1 ] || return 0
@@ -25,7 +30,7 @@ isolate() {
   need newuidmap uidmap
   need ip iproute2
   work=$(mktemp -d /var/tmp/millrace-containers.XXXXXX)
-  trap 'rm -rf --one-file-system "$work"' EXIT
+  trap clean_up EXIT
   work=$work unshare --mount --pid --fork --kill-child --mount-proc "$0" "$@"
   exit
 }
@@ -43,9 +48,8 @@ add_line() {
   mount --bind "$work/${1##*/}" "$1"
 }
 
-# Builds the image from a binary or a tarball, on a minimal Debian root.
-build_image() {
-  local context=$work/context
+# Prepares the user, and a minimal Debian root as the image localhost/base.
+prepare_podman() {
   cache=${CHECK_CACHE:-$work/cache}
   umask 022
   chmod 755 "$work"
@@ -67,6 +71,12 @@ build_image() {
     mv "$work/base.tar" "$cache"
   fi
   podman image exists localhost/base || podman import --quiet "$cache/base.tar" localhost/base > /dev/null
+}
+
+# Builds the image from a binary or a tarball.
+build_image() {
+  local context=$work/context
+  prepare_podman
   echo "== build the image"
   mkdir -p "$context/packaging" "$work/bin"
   cp -r "$packaging/container" "$context/packaging"
@@ -160,4 +170,16 @@ write_client() {
     esac
   done > "$file"
   echo "security.protocol=$sasl$transport" >> "$file"
+}
+
+# Writes numbered records until the file `stop` exists, and leaves their number in `sent`.
+write_numbers() {
+  local number=0
+  until [ -e "$work/stop" ]; do echo $((number += 1)) && sleep 0.05; done
+  echo $number > "$work/sent"
+}
+
+# Whether the topic `orders` has each of them once. The script defines `client`.
+has_numbers() {
+  client consume --topic orders --from-beginning --exit-at-end | sort -n | cmp - <(seq "$(cat "$work/sent")")
 }

@@ -35,12 +35,12 @@ RUN useradd --uid 1000 --user-group --create-home millrace \
       /bitnami /bitnami/kafka /bitnami/kafka/data /tmp/kraft-combined-logs /tmp/kafka-logs \
  && mkdir -p /etc/kafka/secrets /mnt/shared/config /opt/bitnami/kafka/config \
  && ln -s /opt/kafka/bin /opt/bitnami/kafka/bin \
- && for script in /usr/local/bin/millrace-entrypoint /etc/kafka/docker/run /etc/confluent/docker/run \
+ && for script in /usr/local/bin/millrace-entrypoint /etc/kafka/docker/run /etc/confluent/docker/launch \
       /opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh; do \
       mkdir -p "${script%/*}" && ln -s /usr/local/lib/millrace/entrypoint "$script" || exit; \
     done \
  && ln -s /usr/local/lib/millrace/healthcheck /usr/local/bin/millrace-healthcheck \
- && ln -s /usr/local/lib/millrace/cub /usr/local/bin/cub
+ && ln -s /usr/local/lib/millrace/cub /usr/local/lib/millrace/zookeeper-server-start /usr/local/bin
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/kafka/bin \
     MILLRACE_METRICS_LISTENER=127.0.0.1:9404
 WORKDIR /home/millrace
@@ -52,5 +52,9 @@ COPY --from=unpacked /unpacked/bin /usr/local/bin
 COPY --from=unpacked /unpacked/share/doc /usr/local/share/doc
 RUN millrace shims install --program /usr/local/bin/millrace /opt/kafka/bin && ln -s /opt/kafka/bin/* /usr/bin
 COPY packaging/container/entrypoint packaging/container/bitnami.sh packaging/container/healthcheck \
-     packaging/container/cub /usr/local/lib/millrace/
+     packaging/container/cub packaging/container/zookeeper-server-start /usr/local/lib/millrace/
+# Testcontainers' modules edit these scripts, and write their own beside them.
+COPY packaging/container/confluent /etc/confluent/docker
+RUN cd /etc/confluent/docker && cp configure ensure \
+ && chown millrace:root . configure ensure /etc/kafka /opt/kafka && chmod 775 . configure ensure /etc/kafka /opt/kafka
 USER 1000:1000
