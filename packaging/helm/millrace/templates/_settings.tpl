@@ -1,4 +1,4 @@
-{{/* server.properties, which all pods share. files/start adds what differs between them. */}}
+{{/* The broker settings that all pods share. files/start adds what differs between them. */}}
 {{- define "millrace.settings" -}}
 {{- $name := include "millrace.name" . }}
 {{- $protocol := include "millrace.protocol" . }}
@@ -18,6 +18,12 @@
   "listener.security.protocol.map" (printf "CLIENT:%s,CONTROLLER:%s,PROBE:SASL_PLAINTEXT" $protocol $protocol)
   "listener.name.probe.sasl.enabled.mechanisms" "PLAIN"
   "log.dirs" "/var/lib/millrace/data" }}
+{{- if .Values.external.enabled }}
+{{- $_ := set $own "listener.security.protocol.map" (print (get $own "listener.security.protocol.map") ",EXTERNAL:" $protocol) }}
+{{- if $tls.secretName }}
+{{- $_ := set $own "listener.name.external.ssl.client.auth" $tls.clientAuth }}
+{{- end }}
+{{- end }}
 {{- if $tls.secretName }}
 {{- $_ := set $own "ssl.truststore.location" "/etc/millrace/tls/ca.crt" }}
 {{- $_ := set $own "listener.name.client.ssl.client.auth" $tls.clientAuth }}
@@ -57,5 +63,14 @@
 {{- end }}
 {{- range $setting, $value := merge $own $all }}
 {{ $setting }}={{ toString $value | replace "\\" "\\\\" | replace "\n" "\\n" }}
+{{- end }}
+{{- end }}
+
+{{/* The lines of those settings that are secret, or the other lines. It takes a list of the root and a boolean. */}}
+{{- define "millrace.lines" -}}
+{{- range include "millrace.settings" (first .) | trim | splitList "\n" }}
+{{- if regexMatch "(?i)^[^=]*(password|passphrase|secret|jaas\\.config|\\.key(\\.id)?=|=[a-z0-9]+://[^/]*@)" . | eq (last $) }}
+{{ . }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -1,8 +1,6 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ include "millrace.name" . }}
-  labels: {{- include "millrace.labels" . | nindent 4 }}
+metadata: {{- include "millrace.metadata" (list . (include "millrace.name" .) dict) }}
 spec:
   maxUnavailable: 1
   selector:

@@ -7,6 +7,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "millrace.name" $ }}
+  namespace: {{ $.Release.Namespace | quote }}
+  annotations: {{ toJson $.Values.commonAnnotations }}
   labels: {{- merge (include "millrace.labels" $ | fromYaml) .labels | toYaml | nindent 4 }}
 spec:
   # The job is then named after the release.

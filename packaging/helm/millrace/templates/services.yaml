@@ -1,9 +1,7 @@
 # Gives each pod a name. The nodes must find each other before any of them is ready.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ include "millrace.name" . }}-nodes
-  labels: {{- include "millrace.labels" . | nindent 4 }}
+metadata: {{- include "millrace.metadata" (list . (print (include "millrace.name" .) "-nodes") dict) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -16,9 +14,7 @@ spec:
 # The bootstrap address of clients.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ include "millrace.name" . }}
-  labels: {{- include "millrace.labels" . | nindent 4 }}
+metadata: {{- include "millrace.metadata" (list . (include "millrace.name" .) .Values.service.annotations) }}
 spec:
   selector: {{- include "millrace.selector" . | nindent 4 }}
   ports:

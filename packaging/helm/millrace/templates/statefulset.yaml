@@ -1,9 +1,16 @@
 {{- $name := include "millrace.name" . }}
+{{- /* Kubernetes replaces the last pod even if another one is down. */}}
+{{- if and .Release.IsUpgrade (not .Values.upgradeWhileUnready) }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $ready := int .status.readyReplicas }}
+{{- if and $ready (lt $ready (int (min .spec.replicas $.Values.replicas))) }}
+{{- fail (printf "only %d of %v pods are ready, so restarting another could stop the cluster; wait, or set upgradeWhileUnready=true" $ready .spec.replicas) }}
+{{- end }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  labels: {{- include "millrace.labels" . | nindent 4 }}
+metadata: {{- include "millrace.metadata" (list . $name dict) }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
@@ -14,22 +21,29 @@ spec:
     matchLabels: {{- include "millrace.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "millrace.labels" . | nindent 8 }}
+      labels: {{- merge (include "millrace.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       annotations:
-        checksum/settings: {{ include (print .Template.BasePath "/configmap.yaml") . | sha256sum }}
+        checksum/settings: {{ print (include "millrace.settings" .) (.Files.Glob "files/*").AsConfig | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      automountServiceAccountToken: false
+      serviceAccountName: {{ include "millrace.serviceAccount" . | quote }}
+      automountServiceAccountToken: {{ .Values.serviceAccount.automount }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 90
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       securityContext: {{ toJson .Values.podSecurityContext }}
-      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+      imagePullSecrets: {{ concat .Values.imagePullSecrets .Values.image.pullSecrets | default list | toJson }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
       affinity: {{ toJson .Values.affinity }}
       topologySpreadConstraints:
+        {{- range .Values.topologySpreadConstraints }}
+        - {{ toJson . }}
+        {{- else }}
         {{- range $key, $rule := dict "topology.kubernetes.io/zone" .Values.spread.zones "kubernetes.io/hostname" .Values.spread.hosts }}
         - topologyKey: {{ $key }}
           maxSkew: 1
@@ -37,9 +51,13 @@ spec:
           labelSelector:
             matchLabels: {{- include "millrace.selector" $ | nindent 14 }}
         {{- end }}
+        {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - name: millrace
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion | toString) | quote }}
+          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [bash, /etc/millrace/chart/start]
           env:
@@ -50,10 +68,37 @@ spec:
             - {name: POD_DOMAIN, value: {{ include "millrace.domain" . | quote }}}
             - {name: CONTROLLERS, value: {{ .Values.controllers | quote }}}
             - {name: MILLRACE_METRICS_LISTENER, value: ":9404"}
+            - {name: NODE_USERS, value: {{ join " " .Values.sasl.nodeUsers | quote }}}
+            {{- if .Values.external.enabled }}
+            - name: EXTERNAL_HOST
+              {{- with .Values.external.host }}
+              value: {{ quote . }}
+              {{- else }}
+              valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+              {{- end }}
+            {{- if eq .Values.external.type "NodePort" }}
+            - {name: FIRST_NODE_PORT, value: {{ quote .Values.external.firstNodePort }}}
+            {{- end }}
+            {{- end }}
+            {{- with .Values.tier.secretName }}
+            - name: MILLRACE_TIER_ACCESS_KEY_ID
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: AWS_ACCESS_KEY_ID}}
+            - name: MILLRACE_TIER_SECRET_ACCESS_KEY
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: AWS_SECRET_ACCESS_KEY}}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: peer, containerPort: 9093}
             - {name: metrics, containerPort: 9404}
+            {{- if .Values.external.enabled }}
+            - {name: external, containerPort: 9095}
+            {{- end }}
           # /livez succeeds while a node recovers its logs or waits for the quorum.
           startupProbe:
             httpGet: {path: /livez, port: metrics}
@@ -70,28 +115,35 @@ spec:
             timeoutSeconds: 60
             failureThreshold: 2
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: {{ toJson .Values.securityContext }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/millrace}
             - {name: run, mountPath: /run/millrace}
             - {name: chart, mountPath: /etc/millrace/chart, readOnly: true}
+            - {name: settings, mountPath: /etc/millrace/settings, readOnly: true}
             {{- if .Values.tls.secretName }}
             - {name: tls, mountPath: /etc/millrace/tls, readOnly: true}
             {{- end }}
             {{- if .Values.sasl.secretName }}
             - {name: users, mountPath: /etc/millrace/users, readOnly: true}
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+        {{- range .Values.extraContainers }}
+        - {{ toJson . }}
+        {{- end }}
       volumes:
         - {name: run, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
         - {name: chart, configMap: {name: {{ $name }}}}
-        {{- range $volume, $secret := dict "tls" .Values.tls.secretName "users" .Values.sasl.secretName }}
+        {{- range $volume, $secret := dict "settings" (print $name "-settings") "tls" .Values.tls.secretName "users" .Values.sasl.secretName }}
         {{- if $secret }}
         # The mode is 0440.
         - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}}
         {{- end }}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
