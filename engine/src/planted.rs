@@ -111,6 +111,8 @@ pub enum AnyBug {
     ResetWhileUnknown,
     /// Continue the backup of a compacted log although compaction has passed its end.
     UploadAfterCompaction,
+    /// Let a slow node stop leading, although the other nodes are no faster.
+    WithdrawWheneverSlow,
 }
 
 impl From<Bug> for AnyBug {

@@ -195,6 +195,9 @@ pub const QUEUED_BYTES_PER_SHARD: usize = 128 << 20;
 // The largest request fits beside many others.
 const _: () = assert!(QUEUED_BYTES_PER_SHARD > 2 * FETCH_REQUEST_CAP_BYTES * FETCH_MEMORY_FACTOR);
 
+/// The interval at which a Produce request that waits for a slow disk checks whether it may go on.
+pub(crate) const BACKPRESSURE_POLL: Duration = Duration::from_millis(5);
+
 /// Bytes of Produce requests of one shard that wait for long work, or one alone of any size;
 /// batches beyond it that need such work are refused, and clients send them again.
 pub const LONG_FRAMES_BYTES_PER_SHARD: usize = 128 << 20;

@@ -34,6 +34,7 @@ pub mod ready;
 pub mod results;
 pub mod server;
 pub mod share_groups;
+pub mod slow_sync;
 pub mod speed;
 pub use millrace_bench::spread;
 pub mod stores;

@@ -75,6 +75,7 @@ mod share_delivery;
 mod share_groups;
 mod shims;
 mod sick_nodes;
+mod slow_disks;
 mod start_and_stop;
 mod startup;
 mod stopped_broker;

@@ -186,6 +186,50 @@ fn a_shard_that_hangs_in_a_write_is_replaced_and_its_clients_are_released() {
     traffic.verify(&mut rig.cluster);
 }
 
+/// Freezes one of the two disks of node 3. The first one has the quorum's file.
+fn freeze_one_of_two_disks(hung: usize) {
+    if !may_mount_with(&["mkfs.ext4", "fsfreeze"]) {
+        return;
+    }
+    let disks = [(); 2].map(|()| Mount::ext4(200, 2_000));
+    let mut cluster =
+        Cluster::configure(&["127.0.0.1"; 3], 3, &[&SETTINGS[..], &[STEADY[1]]].concat());
+    cluster
+        .node(3)
+        .set("log.dirs", &disks.each_ref().map(|it| it.path().to_string_lossy()).join(","));
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    let mut create_on = |disk: &Mount, replicas: &[i32]| {
+        let is_there = |name: &String| {
+            cluster.create_topic(name, &[replicas], &[]);
+            let has_it = |it: &&Mount| it.path().join(format!("{name}-0")).exists();
+            eventually("the log exists", || disks.iter().find(has_it)).path() == disk.path()
+        };
+        let mut names = (0..20).map(|number| format!("copies{}.{number}", replicas.len()));
+        names.find(is_there).expect("partitions are spread over the disks")
+    };
+    let (replicated, single) =
+        (create_on(&disks[hung], &[3, 1, 2]), create_on(&disks[1 - hung], &[3]));
+    let traffic = [&replicated, &single].map(|topic| Traffic::start(&cluster, topic, 1));
+    let frozen = Frozen::new(&disks[hung]);
+    cluster.wait_for_isr(&replicated, &[1, 2]);
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(4) {
+        assert_eq!(partitions_at(cluster.node(1).address(), &single)[0].leader, 3);
+        traffic.iter().for_each(Traffic::wait_for_progress);
+    }
+    traffic.iter().for_each(assert_short_pause);
+    drop(frozen);
+    cluster.wait_for_isr(&replicated, &[1, 2, 3]);
+    traffic.into_iter().for_each(|it| it.verify(&mut cluster));
+}
+
+#[test]
+#[ignore = "long: two clusters, and it waits for several seconds"]
+fn a_frozen_disk_leaves_the_other_disk_of_its_node_online() {
+    [0, 1].into_iter().for_each(freeze_one_of_two_disks);
+}
+
 #[test]
 fn a_frozen_follower_stays_out_of_the_isr_and_a_retried_record_is_stored_once() {
     // Only the leader's own limit removes the follower here, because its node is never sick.

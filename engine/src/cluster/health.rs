@@ -1,15 +1,24 @@
 //! Decides whether this node makes progress. It does no I/O.
 //!
-//! A node is *sick* if one of its disks or shards, or its metadata, has stood still for too long.
-//! It then leads nothing and the controller fences it. It recovers by itself once it has made
-//! progress for a while and its metadata shows the fencing, which ends all its leader epochs.
+//! A node gives up work only if a healthier one can take it. It is *sick* if one of its disks or
+//! shards, or its metadata, has stood still for too long, and for much longer than on most nodes.
+//! It keeps serving, and the controller moves the partitions that other replicas can lead.
+//!
+//! A sick node *withdraws* if it cannot serve clients, or if its disk hangs and nothing depends on
+//! it. It then leads nothing and asks to be fenced. It leads again only after its metadata shows
+//! the fencing, which ends all its leader epochs.
 //!
 //! All times are listening time, so a pause of the whole process is no stall.
 
-use std::{collections::BTreeMap, fmt, path::PathBuf, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    path::PathBuf,
+    time::Duration,
+};
 
 use crate::{
-    limits::RECOVERY_HOLD,
+    limits::{METADATA_COPY_WAIT, RECOVERY_HOLD, STALL_RATIO},
     peer::control::HealthReport,
     planted::{AnyBug, is_planted},
     shard::Vitals,
@@ -22,6 +31,8 @@ enum Part {
     Metadata,
     Shard(u16),
     Disk(u16, PathBuf),
+    /// The oldest fsync in flight. It shows a slow disk whose writes complete in between.
+    Flush(u16, PathBuf),
 }
 
 impl fmt::Display for Part {
@@ -30,7 +41,7 @@ impl fmt::Display for Part {
             Self::QuorumFile => out.write_str("a write to the quorum's file has not completed"),
             Self::Metadata => out.write_str("its metadata has been behind the controller's"),
             Self::Shard(shard) => write!(out, "shard {shard} has not run"),
-            Self::Disk(shard, path) => {
+            Self::Disk(shard, path) | Self::Flush(shard, path) => {
                 write!(out, "no write of shard {shard} to {} has completed", path.display())
             }
         }
@@ -43,26 +54,37 @@ pub(super) struct Observation {
     pub(super) now: Duration,
     /// The number of the write to the quorum's file that is in progress.
     pub(super) quorum_write: Option<u64>,
+    /// How long the last completed write to that file took.
+    pub(super) last_quorum_write: Duration,
     /// The metadata version of this node, and the one that the quorum is known to have.
     pub(super) version: u64,
     pub(super) quorum_version: u64,
-    /// Whether other nodes could take over: most voters answer, and most nodes make progress. A
-    /// stall of storage that all nodes share would otherwise fence them all.
-    pub(super) can_be_replaced: bool,
+    /// The stall that most nodes have reached recently.
+    pub(super) common_stall: Duration,
+    /// Whether most voters answer. Otherwise no work can move.
+    pub(super) has_majority: bool,
+    /// Whether fencing this node would take working replicas away that their partitions need.
+    pub(super) is_needed: bool,
     /// Whether this node's metadata gives it no partition to lead.
     pub(super) is_fenced: bool,
 }
 
 /// See the module.
+#[derive(Default)]
 pub(super) struct Health {
     limit: Duration,
     shards: Vec<Vitals>,
     /// Each part that has work: the mark of its last progress, and when that was first seen.
     waiting: BTreeMap<Part, (u64, Duration)>,
+    /// Recent stalls, each with the time at which it was seen. Later ones are shorter.
+    recent: VecDeque<(Duration, Duration)>,
     /// When a sick node last stalled.
     sick_at: Option<Duration>,
-    /// The metadata version at which the node last recovered.
-    recovered_in: u64,
+    /// Whether it has withdrawn, or a disk has hung, since it became sick.
+    has_hung: bool,
+    is_withdrawn: bool,
+    /// The metadata version at which its last withdrawal ended.
+    returned_in: u64,
     is_full: bool,
     is_stale: bool,
     has_stuck_shard: bool,
@@ -70,17 +92,7 @@ pub(super) struct Health {
 
 impl Health {
     pub(super) fn new(limit: Duration) -> Self {
-        let (shards, waiting, sick_at, is_full, is_stale, has_stuck_shard) = Default::default();
-        Self {
-            limit,
-            shards,
-            waiting,
-            sick_at,
-            recovered_in: 0,
-            is_full,
-            is_stale,
-            has_stuck_shard,
-        }
+        Self { limit, ..Self::default() }
     }
 
     pub(super) fn watch(&mut self, shard: Vitals) {
@@ -96,12 +108,26 @@ impl Health {
         self.is_full
     }
 
-    /// Whether the node is sick, and its metadata is behind or does not show that yet.
+    /// Whether the node is sick, and more than slow.
+    pub(super) fn has_hung(&self) -> bool {
+        self.has_hung
+    }
+
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.is_withdrawn
+    }
+
+    /// Whether a partition that this node leads waits for a follower.
+    pub(super) fn has_blocked_leader(&self) -> bool {
+        self.shards.iter().any(Vitals::has_blocked_leader)
+    }
+
+    /// Whether the node has withdrawn, and its metadata is behind or does not show that yet.
     pub(super) fn is_stale(&self) -> bool {
         self.is_stale
     }
 
-    /// Whether the node is sick, and cannot send each of its clients to the right broker.
+    /// Whether the node has withdrawn, and cannot send each of its clients to the right broker.
     pub(super) fn strands_clients(&self) -> bool {
         self.is_stale || self.has_stuck_shard
     }
@@ -113,36 +139,102 @@ impl Health {
     /// Judges the node, tells its shards, and returns what its peers are to know.
     pub(super) fn check(&mut self, seen: Observation) -> HealthReport {
         self.note_progress(seen);
+        let own_stall = self.recent_stall(seen.now);
+        let is_absolute = is_planted(AnyBug::WithdrawWheneverSlow);
+        let common = if is_absolute { Duration::ZERO } else { seen.common_stall };
+        let tolerance = self.limit.max(common.saturating_mul(STALL_RATIO));
+        self.judge(seen, tolerance);
+        self.withdraw_or_return(seen, tolerance);
+        let leads_from = if self.is_withdrawn { u64::MAX } else { self.returned_in };
+        // A leader that is as slow as most nodes gains nothing by dropping a slow follower.
+        let grace = common.min(own_stall).min(self.limit) * STALL_RATIO;
+        for shard in &self.shards {
+            shard.set(leads_from, self.is_full);
+            shard.set_cluster_state(grace, seen.has_majority);
+        }
+        HealthReport {
+            is_stalled: self.longest(seen.now, |_| true) > self.limit / 2,
+            is_sick: self.sick_at.is_some(),
+            is_full: self.is_full,
+            stall: own_stall.into(),
+            metadata_version: seen.version,
+            ..HealthReport::default()
+        }
+    }
+
+    /// The longest current stall among these parts.
+    fn longest(&self, now: Duration, counts: impl Fn(&Part) -> bool) -> Duration {
+        let parts = self.waiting.iter().filter(|(part, _)| counts(part));
+        parts.map(|(_, (_, since))| now - *since).max().unwrap_or_default()
+    }
+
+    /// The longest stall of a disk or a shard within twice the limit. Stalls of different nodes
+    /// need not overlap. Short ones count as none, so that a healthy node's report does not change.
+    fn recent_stall(&mut self, now: Duration) -> Duration {
+        let stall = self.longest(now, |part| *part != Part::Metadata);
+        self.recent.retain(|(other, at)| *other > stall && (now - *at) / 2 < self.limit);
+        if stall > self.limit / 8 {
+            self.recent.push_back((stall, now));
+        }
+        self.recent.front().map_or(Duration::ZERO, |(stall, _)| *stall)
+    }
+
+    /// For how long `part` may stand still.
+    fn allowance(&self, part: &Part, tolerance: Duration) -> Duration {
+        match part {
+            // Stale metadata misleads clients, whatever the state of the other nodes.
+            Part::Metadata => tolerance.min(self.limit * STALL_RATIO),
+            Part::Flush(..) => Duration::MAX,
+            _ => tolerance,
+        }
+    }
+
+    /// Decides whether the node is sick.
+    fn judge(&mut self, seen: Observation, tolerance: Duration) {
         let stalls = || self.waiting.iter().map(|(part, (_, since))| (part, seen.now - *since));
-        let is_stalled = stalls().any(|(_, stall)| stall > self.limit / 2);
-        // Stale metadata misleads clients, whatever the state of the other nodes.
-        let counts = |part: &Part| seen.can_be_replaced || *part == Part::Metadata;
-        let cause = stalls().find(|(part, stall)| *stall > self.limit && counts(part));
+        let is_stalled = stalls().any(|(part, stall)| stall > self.allowance(part, tolerance) / 2);
+        let cause = stalls()
+            .filter(|(part, _)| seen.has_majority || **part == Part::Metadata)
+            .find(|(part, stall)| *stall > self.allowance(part, tolerance));
         match (self.sick_at, cause) {
             (None, None) => {}
             (None, Some((part, stall))) => {
                 crate::notice!(error: "millrace: this node is sick, because {part} for \
-                                       {stall:.1?}; it hands its work to other nodes until it \
-                                       recovers");
+                                       {stall:.1?}; it hands over the work that healthier nodes \
+                                       can take");
                 self.sick_at = Some(seen.now);
             }
             (Some(_), _) if is_stalled => self.sick_at = Some(seen.now),
-            (Some(at), _) if seen.now >= at + RECOVERY_HOLD && seen.is_fenced => {
+            (Some(_), _) if self.is_withdrawn && !seen.is_fenced => {}
+            (Some(at), _) if seen.now >= at + RECOVERY_HOLD => {
                 crate::notice!(info: "millrace: this node has recovered");
-                (self.sick_at, self.recovered_in) = (None, seen.version);
+                self.sick_at = None;
             }
             (Some(_), _) => {}
         }
-        let (is_sick, is_full) = (self.sick_at.is_some(), self.is_full);
-        let stalled = || stalls().filter(|(_, stall)| is_sick && *stall > self.limit / 2);
-        let is_behind = stalled().any(|(part, _)| *part == Part::Metadata);
-        let has_stuck_shard = stalled().any(|(part, _)| matches!(part, Part::Shard(_)));
-        self.is_stale = is_behind || (is_sick && !seen.is_fenced);
-        self.has_stuck_shard = has_stuck_shard;
-        let leads_from = if is_sick { u64::MAX } else { self.recovered_in };
-        self.shards.iter().for_each(|shard| shard.set(leads_from, is_full));
-        let metadata_version = seen.version;
-        HealthReport { is_stalled, is_sick, is_full, metadata_version, sees_common_stall: false }
+    }
+
+    fn withdraw_or_return(&mut self, seen: Observation, tolerance: Duration) {
+        let shard = self.longest(seen.now, |part| matches!(part, Part::Shard(_)));
+        let disk = self.longest(seen.now, |part| matches!(part, Part::Disk(..)));
+        let file = self.longest(seen.now, |part| *part == Part::QuorumFile);
+        let metadata = self.longest(seen.now, |part| *part == Part::Metadata);
+        // Unfencing is a write to the quorum's file, and must not get a slow node fenced again.
+        let hangs = disk / 2 > tolerance || file / 2 > tolerance.max(seen.last_quorum_write);
+        let is_useless = shard > tolerance || (hangs && !seen.is_needed);
+        let must_withdraw = (is_useless && seen.has_majority)
+            || metadata > self.allowance(&Part::Metadata, tolerance) + METADATA_COPY_WAIT
+            || is_planted(AnyBug::WithdrawWheneverSlow);
+        let (is_sick, half) = (self.sick_at.is_some(), self.limit / 2);
+        let can_help = seen.is_needed && seen.is_fenced && shard.max(metadata) <= half;
+        if is_sick && must_withdraw {
+            self.is_withdrawn = true;
+        } else if self.is_withdrawn && (!is_sick || can_help) {
+            (self.is_withdrawn, self.returned_in) = (false, seen.version);
+        }
+        self.has_hung = is_sick && (self.has_hung || hangs || self.is_withdrawn);
+        self.is_stale = self.is_withdrawn && (metadata > half || !seen.is_fenced);
+        self.has_stuck_shard = self.is_withdrawn && shard > half;
     }
 
     fn note_progress(&mut self, seen: Observation) {
@@ -158,8 +250,11 @@ impl Health {
         for vitals in self.shards.iter().filter(|_| !is_planted(AnyBug::IgnoreStuckShard)) {
             let shard = vitals.shard().0;
             marks.push((Part::Shard(shard), Some(vitals.ticks())));
-            let busy = vitals.disks().filter(|(_, mark)| mark.is_some());
-            marks.extend(busy.map(|(path, mark)| (Part::Disk(shard, path.to_owned()), mark)));
+            for (path, meter) in vitals.disks() {
+                let (write, flush) = (meter.waiting_mark(), meter.flush_mark());
+                marks.extend(write.map(|_| (Part::Disk(shard, path.to_owned()), write)));
+                marks.extend(flush.map(|_| (Part::Flush(shard, path.to_owned()), flush)));
+            }
         }
         let before = std::mem::take(&mut self.waiting);
         for (part, mark) in marks {
@@ -181,10 +276,7 @@ mod tests {
 
     impl Rig {
         fn new() -> Self {
-            Self(
-                Health::new(STEP * 25),
-                Observation { can_be_replaced: true, ..Default::default() },
-            )
+            Self(Health::new(STEP * 25), Observation { has_majority: true, ..Default::default() })
         }
 
         /// The number of steps until the node's sickness is `is_sick`, within ten seconds.
@@ -213,24 +305,37 @@ mod tests {
     #[test]
     fn a_stall_that_all_nodes_share_makes_none_sick() {
         let mut rig = Rig::new();
-        (rig.1.quorum_write, rig.1.can_be_replaced) = (Some(1), false);
+        (rig.1.quorum_write, rig.1.common_stall) = (Some(1), STEP * 30);
         assert_eq!(rig.steps_until(true, |_| ()), None);
-        assert_eq!(rig.steps_until(true, |seen| seen.can_be_replaced = true), Some(0));
+        assert_eq!(rig.steps_until(true, |seen| seen.common_stall = STEP), Some(0));
         (rig.1.quorum_write, rig.1.is_fenced) = (None, true);
         assert_eq!(rig.steps_until(false, |_| ()), Some(19));
     }
 
     #[test]
+    fn a_node_with_a_hung_disk_is_withdrawn_only_while_nothing_needs_it() {
+        let mut rig = Rig::new();
+        rig.1.quorum_write = Some(1);
+        assert!(rig.steps_until(true, |_| ()).is_some());
+        for is_needed in [true, false, true] {
+            (rig.1.is_needed, rig.1.is_fenced) = (is_needed, rig.0.is_withdrawn());
+            assert_eq!(rig.steps_until(false, |_| ()), None);
+            assert_eq!(rig.0.is_withdrawn(), !is_needed);
+        }
+    }
+
+    #[test]
     fn metadata_may_trail_but_not_stand_still() {
         let mut rig = Rig::new();
-        (rig.1.quorum_version, rig.1.can_be_replaced) = (5, false);
+        (rig.1.quorum_version, rig.1.has_majority) = (5, false);
         let trail = |seen: &mut Observation| {
             seen.version += 1;
             seen.quorum_version += 1;
         };
         assert_eq!(rig.steps_until(true, trail), None);
         assert!(rig.steps_until(true, |seen| seen.quorum_version += 1).is_some());
-        rig.1.is_fenced = true;
+        assert!(!rig.0.is_withdrawn(), "it first tries to copy the metadata");
+        (rig.1.is_fenced, rig.1.now) = (true, rig.1.now + METADATA_COPY_WAIT);
         assert!(rig.0.check(rig.1).is_sick && rig.0.is_stale());
         rig.1.version = rig.1.quorum_version;
         assert!(rig.0.check(rig.1).is_sick && !rig.0.strands_clients());

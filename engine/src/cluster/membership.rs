@@ -17,9 +17,7 @@ use super::{
 use crate::{
     config::Founding,
     error::{Error, Kind},
-    limits::{
-        CAMPAIGN_DELAY, CONTROLLER_RETRY, ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL, RECENTLY_HEARD,
-    },
+    limits::{CAMPAIGN_DELAY, CONTROLLER_RETRY, HEARTBEAT_INTERVAL, RECENTLY_HEARD},
     meta::{Record, replicated::encode_records},
     peer::control::ControllerRequest,
     types::NodeId,
@@ -131,18 +129,17 @@ impl Membership {
     fn register(&mut self) {
         let Some(own) = &self.node.options().registration else { return };
         let (node, incarnation) = (own.node.0, own.incarnation);
-        let health = self.node.peers().own_report();
+        let is_withdrawn = self.node.health().is_withdrawn();
         let request = match (self.node.registration().map(|it| it.is_fenced), self.node.phase()) {
             (None, Phase::Starting | Phase::Serving) => {
                 ControllerRequest::Register(encode_records(&[Record::BrokerChanged(own.clone())]))
             }
-            (Some(true), Phase::Serving) if !health.is_sick => {
+            (Some(true), Phase::Serving) if !is_withdrawn => {
                 let run = self.node.runs().number().unwrap_or(0);
                 ControllerRequest::Unfence { node, incarnation, run }
             }
             (Some(false), Phase::Leaving) => ControllerRequest::Fence { node, incarnation },
-            // A controller of an older release gets no health reports.
-            (Some(false), Phase::Serving) if health.is_sick => {
+            (Some(false), Phase::Serving) if is_withdrawn => {
                 ControllerRequest::Fence { node, incarnation }
             }
             _ => return,
@@ -167,7 +164,8 @@ impl Membership {
         let has_restarted = self.watched.1.zip(answering).is_some_and(|(old, new)| old != new);
         self.watched.1 = self.watched.1.or(answering);
         // A refusal counts only if this term's leader has answered before it.
-        let is_gone = contact.is_refused || has_restarted || self.node.peers().is_silent(address);
+        let is_silent = self.node.peers().is_silent(address) && !quorum.timeouts().is_patient();
+        let is_gone = contact.is_refused || has_restarted || is_silent;
         let has_ended = self.watched.1.is_some() && is_gone;
         // A silent leader may answer again.
         let is_dead = has_ended || (self.watched.2 && answering.is_none());
@@ -176,7 +174,7 @@ impl Membership {
         }
         let mut voters = view.members.iter().filter(|it| it.is_voter && Some(it.id) != view.leader);
         if let Some(rank) = voters.position(|voter| voter.id == quorum.member()) {
-            self.node.runtime().skip(Duration::from_millis(ELECTION_TIMEOUT_MS.1));
+            self.node.runtime().skip(quorum.timeouts().lease());
             self.node.runtime().spawn(campaign(self.node.clone(), quorum.clone(), view.term, rank));
         }
     }
@@ -193,9 +191,12 @@ impl Membership {
                 Some((contact.heartbeat?.log_end, u64::try_from(silence).unwrap_or(u64::MAX)))
             }),
         });
-        let is_sick = peers.own_report().is_sick;
+        // On a hung disk, Raft cannot store the vote for a new leader.
+        let is_outdated = peers.own_report().is_sick
+            && (self.node.health().has_hung()
+                || self.node.quorum().is_some_and(|it| it.is_voting()));
         let leader =
-            view.leader.filter(|_| !self.watched.2 && !is_sick && has_majority(&self.node));
+            view.leader.filter(|_| !self.watched.2 && !is_outdated && has_majority(&self.node));
         let status = QuorumStatus {
             leader: leader.map(|leader| NodeId(leader.node)),
             term: view.term,

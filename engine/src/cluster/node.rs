@@ -141,17 +141,17 @@ impl Node {
         self.0.health().watch(shard);
     }
 
-    /// Whether this node has given up its partitions because it makes no progress.
+    /// Whether this node makes no progress, so that its clients should try another one.
     #[must_use]
     pub fn is_sick(&self) -> bool {
-        self.0.peers().own_report().is_sick
+        self.0.has_given_up()
     }
 
-    /// Whether this node is sick and has a stuck shard or stale metadata, so that a client would
+    /// Whether this node has a stuck shard or stale metadata, so that a client would
     /// wait for it in vain.
     #[must_use]
     pub fn strands_clients(&self) -> bool {
-        self.0.health().strands_clients()
+        self.0.health().strands_clients() || self.0.options().status.is_cut_off()
     }
 
     /// Completes once [`Node::is_sick`].

@@ -28,7 +28,7 @@ use crate::{
     peer::{
         control::{
             ControllerRequest, HealthReport, Heartbeat, MemberId, ORIGIN_LEVEL, Objection,
-            RaftRequest, RaftResponse, Request, RequestBody, Response, ResponseBody,
+            RaftRequest, RaftResponse, Request, RequestBody, Response, ResponseBody, Tenths,
         },
         frame::{FrameError, FrameReader},
     },
@@ -224,8 +224,13 @@ impl Peers {
 
     /// Whether the node at `address`, or its host, has been silent for long enough to be dead.
     pub(super) fn is_silent(&self, address: &str) -> bool {
+        self.silence(address) > self.silence_max || self.has_silent_host(address)
+    }
+
+    /// Whether its host has been silent for that long.
+    pub(super) fn has_silent_host(&self, address: &str) -> bool {
         let host_limit = (self.silence_max / 100 * HOST_SILENCE_PERCENT).max(HOST_SILENCE_MIN);
-        self.silence(address) > self.silence_max || self.is_host_silent(address, host_limit)
+        self.is_host_silent(address, host_limit)
     }
 
     fn silence(&self, address: &str) -> Duration {
@@ -323,7 +328,7 @@ impl Peers {
         }
     }
 
-    /// Asks the peers that have newer metadata for it. All but the controller ignore the request.
+    /// Asks the peers that have newer metadata for it. If there is a controller, only it responds.
     /// A node of an older release has reported no version, so it is not asked.
     pub(super) fn ask_for_metadata(&self, own_version: u64) {
         for peer in self.by_address.borrow().values() {
@@ -472,7 +477,11 @@ impl Peers {
             }
             ResponseBody::ControllerAt(address) => drop(self.referral.replace(Some(address))),
             ResponseBody::Unreachable(reason) => drop(self.unreachable.replace(Some(reason))),
-            ResponseBody::Health(report) => {
+            ResponseBody::Health(mut report) => {
+                if report.sees_common_stall && report.common_stall == Tenths::default() {
+                    // A release before 0.4.0 does not say how long the stall is.
+                    report.common_stall = Duration::MAX.into();
+                }
                 let before = std::mem::replace(&mut peer.contact.borrow_mut().report, report);
                 let is_news = (before.is_sick, before.is_full) != (report.is_sick, report.is_full);
                 if is_news || self.own_report().is_sick {

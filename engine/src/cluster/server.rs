@@ -154,10 +154,13 @@ fn handle(node: &Rc<Shared>, connection: &Rc<Connection>, Request { id, body }: 
         }
         RequestBody::Controller(_) => {}
         RequestBody::Metadata => {
-            let leads =
-                connection.is_trusted(node) && node.quorum().is_some_and(|it| it.is_leader());
-            if let Some((version, records)) =
-                node.metadata().filter(|_| leads).map(|it| it.snapshot())
+            // An election on slow disks takes long, and any node's metadata is committed.
+            let responds = node.quorum().is_some_and(|it| it.is_leader())
+                || node.options().status.quorum().leader.is_none();
+            if let Some((version, records)) = node
+                .metadata()
+                .filter(|_| responds && connection.is_trusted(node))
+                .map(|it| it.snapshot())
             {
                 connection
                     .outbox

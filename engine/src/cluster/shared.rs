@@ -179,6 +179,11 @@ impl Shared {
         self.health.borrow_mut()
     }
 
+    /// Whether the requests that wait at this node may never complete.
+    pub(super) fn has_given_up(&self) -> bool {
+        self.health().has_hung() || self.options.status.is_cut_off()
+    }
+
     /// Whether most voters have answered within this time.
     pub(super) fn hears_majority(&self, within: Duration) -> bool {
         let members = self.quorum().map(|quorum| quorum.view().members).unwrap_or_default();

@@ -60,6 +60,7 @@ struct Status {
     is_sick: AtomicBool,
     is_stale: AtomicBool,
     supported_level: AtomicU16,
+    is_cut_off: AtomicBool,
 }
 
 impl SharedStatus {
@@ -75,13 +76,13 @@ impl SharedStatus {
         self.0.is_election_imminent.load(Ordering::Acquire)
     }
 
-    /// Whether this node has given up its work because it makes no progress.
+    /// Whether this node hands work to other nodes because it is much slower than they are.
     #[must_use]
     pub fn is_sick(&self) -> bool {
         self.0.is_sick.load(Ordering::Acquire)
     }
 
-    /// Whether this node is sick and its metadata may name the wrong leaders.
+    /// Whether this node is sick or cut off, and its metadata may name the wrong leaders.
     #[must_use]
     pub fn is_stale(&self) -> bool {
         self.0.is_stale.load(Ordering::Acquire)
@@ -97,8 +98,15 @@ impl SharedStatus {
         self.0.supported_level.store(level, Ordering::Release);
     }
 
-    pub(super) fn set_health(&self, is_sick: bool, is_stale: bool) {
-        self.0.is_stale.store(is_stale, Ordering::Release);
+    /// Whether this node has just lost contact with the others, which are about to replace it.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        self.0.is_cut_off.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_health(&self, is_sick: bool, is_stale: bool, is_cut_off: bool) {
+        self.0.is_cut_off.store(is_cut_off, Ordering::Release);
+        self.0.is_stale.store(is_stale || is_cut_off, Ordering::Release);
         self.0.is_sick.store(is_sick, Ordering::Release);
     }
 

@@ -13,8 +13,8 @@ use super::{
 use crate::{
     io::Disk,
     limits::{
-        COMMAND_TIMEOUT, CONTROLLER_RETRY, HANDOVER_RETRY, METADATA_COPY_BYTES_PER_MS,
-        RECENTLY_HEARD, SPACE_CHECK_INTERVAL,
+        COMMAND_TIMEOUT, CONTROLLER_RETRY, CUT_OFF_REDIRECT, HANDOVER_RETRY,
+        METADATA_COPY_BYTES_PER_MS, RECENTLY_HEARD, SPACE_CHECK_INTERVAL,
     },
     peer::control::HealthReport,
     planted::{AnyBug, is_planted},
@@ -24,11 +24,18 @@ pub(super) struct Watchdog {
     node: Rc<Shared>,
     may_hand_over_at: Duration,
     may_ask_at: Duration,
+    /// A metadata version, and whether it has a partition that needs this node.
+    needed: (u64, bool),
+    /// Whether the hosts of most voters have fallen silent, and have not answered since.
+    is_cut_off: bool,
+    /// When this node began to send its clients away because of that.
+    redirected_at: Option<Duration>,
 }
 
 impl Watchdog {
     pub(super) fn new(node: Rc<Shared>) -> Self {
-        Self { node, may_hand_over_at: Duration::ZERO, may_ask_at: Duration::ZERO }
+        let (may_hand_over_at, may_ask_at, needed, is_cut_off, redirected_at) = Default::default();
+        Self { node, may_hand_over_at, may_ask_at, needed, is_cut_off, redirected_at }
     }
 
     /// Judges a node that has joined its cluster.
@@ -37,36 +44,94 @@ impl Watchdog {
             return;
         }
         self.copy_metadata();
+        let has_majority = self.node.hears_majority(RECENTLY_HEARD);
+        let (is_needed, redirects) = (self.is_needed(), self.redirects(view, has_majority));
         let (node, peers) = (&self.node, self.node.peers());
-        let sees_common_stall = self.sees_common_stall(view);
-        let is_common = sees_common_stall || peers.reports().iter().any(|it| it.sees_common_stall);
+        let common_stall = self.of_most_nodes(view, |it| Duration::from(it.stall));
+        let sees_common_stall = self.of_most_nodes(view, |it| it.is_stalled);
+        let reported = peers.reports().into_iter().map(|it| it.common_stall.into());
+        let had_given_up = node.has_given_up();
         let report = node.health().check(Observation {
             now: node.runtime().now(),
             quorum_write: quorum.write_in_progress(),
+            last_quorum_write: quorum.last_write_time(),
             version: node.metadata().map_or(0, |metadata| metadata.image().version()),
             quorum_version: self.quorum_version(view),
-            can_be_replaced: !is_common && node.hears_majority(RECENTLY_HEARD),
+            common_stall: reported.fold(common_stall, Duration::max),
+            has_majority,
+            is_needed,
             is_fenced: node.registration().is_none_or(|it| it.is_fenced),
         });
-        peers.set_own_report(HealthReport { sees_common_stall, ..report });
-        node.options().status.set_health(report.is_sick, node.health().is_stale());
+        let common_stall = common_stall.into();
+        peers.set_own_report(HealthReport { sees_common_stall, common_stall, ..report });
+        node.options().status.set_health(report.is_sick, node.health().is_stale(), redirects);
+        if node.has_given_up() != had_given_up {
+            node.runtime().notify();
+        }
         if report.is_sick || report.is_full {
             self.hand_over(quorum, view, report);
         }
     }
 
-    /// Only nodes with the controller role hear all others, so the rest rely on their reports.
-    fn sees_common_stall(&self, view: &QuorumView) -> bool {
-        let are_most_stalled = |addresses: Vec<&str>| {
-            let reports = || addresses.iter().filter_map(|it| self.node.peers().report(it));
-            reports().filter(|report| report.is_stalled).count() * 2 > reports().count()
+    /// The value that most brokers or most voters reach. Only nodes with the controller role hear
+    /// all others, so the rest rely on their reports.
+    fn of_most_nodes<T: Copy + Default + Ord>(
+        &self,
+        view: &QuorumView,
+        value: impl Fn(HealthReport) -> T,
+    ) -> T {
+        if !self.node.options().config.cluster.is_controller {
+            return T::default();
+        }
+        let median = |addresses: Vec<&str>| {
+            let reports = addresses.iter().filter_map(|it| self.node.peers().report(it));
+            let mut values: Vec<_> = reports.map(&value).collect();
+            values.sort_unstable();
+            values.get(values.len().saturating_sub(1) / 2).copied().unwrap_or_default()
         };
         let image = self.node.metadata().map(|metadata| metadata.image());
         let brokers = image.iter().flat_map(|image| image.brokers());
         let voters = view.members.iter().filter(|member| member.is_voter);
-        self.node.options().config.cluster.is_controller
-            && (are_most_stalled(brokers.map(|it| it.peer_address.as_str()).collect())
-                || are_most_stalled(voters.map(|it| it.address.as_str()).collect()))
+        median(brokers.map(|it| it.peer_address.as_str()).collect())
+            .max(median(voters.map(|it| it.address.as_str()).collect()))
+    }
+
+    /// Whether the node may have a healthy disk, or has a replica that leads or that the minimum
+    /// ISR needs. The partitions are checked only while it is sick.
+    fn is_needed(&mut self) -> bool {
+        let has_one_disk = self.node.options().config.log_dirs.len() == 1;
+        let is_in_doubt = has_one_disk && self.node.peers().own_report().is_sick;
+        let Some(metadata) = self.node.metadata().filter(|_| is_in_doubt) else { return true };
+        let (image, own) = (metadata.image(), self.node.options().member.node);
+        if self.needed.0 != image.version() {
+            let is_needed = image.topics().any(|topic| {
+                topic.partitions.iter().filter(|it| it.replicas.contains(&own)).any(|state| {
+                    let others = state.isr.iter().filter(|node| **node != own).count();
+                    state.leader == own || others < state.min_isr(topic.config.min_insync_replicas)
+                })
+            });
+            self.needed = (image.version(), is_needed);
+        }
+        self.needed.1
+    }
+
+    /// Whether to send clients to other brokers. A leader that hears neither most voters nor a
+    /// follower has probably been replaced. The others may be down instead, so this ends soon.
+    fn redirects(&mut self, view: &QuorumView, has_majority: bool) -> bool {
+        let voters = || view.members.iter().filter(|member| member.is_voter);
+        let silent = voters().filter(|it| self.node.peers().has_silent_host(&it.address)).count();
+        self.is_cut_off = silent * 2 > voters().count() || (self.is_cut_off && !has_majority);
+        let now = self.node.runtime().now();
+        if !self.is_cut_off {
+            self.redirected_at = None;
+        } else if self.redirected_at.is_none() && self.node.health().has_blocked_leader() {
+            crate::notice!(
+                "millrace: this node is cut off from most voters, so it sends its clients to \
+                 other brokers for {CUT_OFF_REDIRECT:?}; check the network"
+            );
+            self.redirected_at = Some(now);
+        }
+        self.redirected_at.is_some_and(|at| now < at + CUT_OFF_REDIRECT)
     }
 
     fn copy_metadata(&mut self) {

@@ -79,6 +79,15 @@ const KAFKA: &[Definition] = &[
     row("controller.quorum.bootstrap.servers", Rule::List, Some(""),
         "The controllers as `HOST:PORT`, used if `controller.quorum.voters` is not set. A new \
          cluster starts when all of them are up, unless they were formatted."),
+    row("controller.quorum.election.timeout.ms", Rule::Integer(Int, 0, INT_MAX), Some("1000"),
+        "The least time that an election of the controller gets, if above the default. Slow \
+         disks and failed elections add to it."),
+    row("controller.quorum.fetch.timeout.ms", Rule::Integer(Int, 0, INT_MAX), Some("2000"),
+        "How long voters wait for a silent controller, if above the default. One whose process \
+         has ended is replaced at once."),
+    row("controller.quorum.request.timeout.ms", Rule::Integer(Int, 0, INT_MAX), Some("2000"),
+        "How long the controller waits for another node to store a change before it sends the \
+         change again. It waits at least 5 s."),
     row("controller.quorum.voters", Rule::List, Some(""),
         "The controllers as `ID@HOST:PORT`. A new cluster starts when all of them are up, unless \
          they were formatted."),

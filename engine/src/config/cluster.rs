@@ -49,6 +49,12 @@ pub struct ClusterConfig {
     pub serves_from_followers: bool,
     /// The nodes that an operator has taken out of service.
     pub nodes: NodeStates,
+    /// `controller.quorum.election.timeout.ms`.
+    pub(crate) quorum_election_ms: u64,
+    /// `controller.quorum.fetch.timeout.ms`.
+    pub(crate) quorum_fetch_ms: u64,
+    /// `controller.quorum.request.timeout.ms`.
+    pub(crate) quorum_request_ms: u64,
     voters: Vec<String>,
     bootstrap: Vec<String>,
     pub(super) peer_listener: Option<String>,
@@ -81,6 +87,9 @@ pub(super) fn read(reader: &Reader<'_>) -> ClusterConfig {
         serves_from_followers: text("replica.selector.class")
             .is_some_and(|class| class == RACK_AWARE_SELECTOR),
         nodes: NodeStates::read(reader),
+        quorum_election_ms: reader.number("controller.quorum.election.timeout.ms"),
+        quorum_fetch_ms: reader.number("controller.quorum.fetch.timeout.ms"),
+        quorum_request_ms: reader.number("controller.quorum.request.timeout.ms"),
         voters: reader.list(VOTERS),
         bootstrap: reader.list(BOOTSTRAP),
         peer_listener: text(PEER_LISTENER),

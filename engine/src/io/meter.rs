@@ -61,6 +61,11 @@ impl Meter {
         Some(self.unanswered_since_ns.load(Relaxed)).filter(|since_ns| *since_ns != NEVER)
     }
 
+    /// A number that names the oldest flush in flight. `None` if there is none.
+    pub(crate) fn flush_mark(&self) -> Option<u64> {
+        Some(self.flush_began_ns.load(Relaxed)).filter(|began_ns| *began_ns != NEVER)
+    }
+
     /// What it says at `now_ns` of the monotonic clock.
     pub(crate) fn read(&self, now_ns: u64) -> Reading {
         let age = |at: &AtomicU64| Duration::from_nanos(now_ns.saturating_sub(at.load(Relaxed)));

@@ -84,7 +84,19 @@ pub(crate) const HOST_SILENCE_MIN: Duration = Duration::from_millis(500);
 /// The least time for which a disk, a shard or the metadata stands still before its node is sick.
 pub(crate) const STALL_MIN: Duration = Duration::from_secs(2);
 
-/// How long a sick node must make progress before it asks to be unfenced.
+/// A stall makes a node sick only if it is this many times as long as those of most nodes.
+pub(crate) const STALL_RATIO: u32 = 4;
+
+/// How long a sick node tries to copy the metadata before it stops serving.
+pub(crate) const METADATA_COPY_WAIT: Duration = Duration::from_secs(1);
+
+/// For how long a leader that is cut off from the other nodes sends its clients away.
+pub(crate) const CUT_OFF_REDIRECT: Duration = Duration::from_millis(1_500);
+
+/// How long its followers must have acknowledged nothing before that, in milliseconds.
+pub(crate) const CUT_OFF_LAG_MS: u64 = 500;
+
+/// How long a sick node must make progress before it has recovered.
 pub(crate) const RECOVERY_HOLD: Duration = Duration::from_secs(2);
 
 /// The rate at which a sick node copies the controller's metadata, if it keeps changing.
@@ -114,6 +126,15 @@ pub const CLOCK_STEP_MAX: Duration = Duration::from_millis(150);
 
 /// The range of the quorum's election timeout in milliseconds. The upper end is also the lease.
 pub const ELECTION_TIMEOUT_MS: (u64, u64) = (1_100, 1_400);
+
+/// The time that an election gets doubles with each failure, up to this and a random part.
+pub(crate) const ELECTION_BACKOFF_MAX: Duration = Duration::from_secs(8);
+
+/// How long a candidate waits for a vote, which the voter must store first.
+pub(crate) const VOTE_WAIT: Duration = Duration::from_secs(60);
+
+/// Queued appends to the quorum's file that share one write.
+pub(crate) const QUORUM_APPENDS_PER_WRITE: usize = 4;
 
 /// The interval of the quorum leader's heartbeats, in milliseconds.
 pub const QUORUM_HEARTBEAT_MS: u64 = 250;

@@ -3,7 +3,7 @@
 //! The quorum's messages have types of their own here, so that an upgrade of the Raft library
 //! changes neither the protocol nor the quorum's file.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -87,11 +87,34 @@ pub(crate) struct HealthReport {
     pub(crate) is_stalled: bool,
     /// It is a voter, and most of the brokers or most of the voters that it hears are stalled.
     pub(crate) sees_common_stall: bool,
-    /// It has given up its partitions, and is to be fenced.
+    /// It is to lead only what no healthier node can. Before 0.4.0, a controller fences it.
     pub(crate) is_sick: bool,
     /// One of its log directories has no space left for records.
     pub(crate) is_full: bool,
+    /// The longest recent stall of its disks and shards.
+    pub(crate) stall: Tenths,
+    /// The stall that most brokers or most voters have reached, if it has the controller role.
+    pub(crate) common_stall: Tenths,
     pub(crate) metadata_version: u64,
+}
+
+// The stalls take the place of padding, which releases before 0.4.0 fill with zeros and ignore.
+const _: () = assert!(size_of::<ArchivedHealthReport>() == 16);
+
+/// A duration in tenths of a second. The largest value stands for all longer ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) struct Tenths(u16);
+
+impl From<Duration> for Tenths {
+    fn from(duration: Duration) -> Self {
+        Self(duration.as_millis().div_ceil(100).try_into().unwrap_or(u16::MAX))
+    }
+}
+
+impl From<Tenths> for Duration {
+    fn from(Tenths(count): Tenths) -> Self {
+        if count == u16::MAX { Self::MAX } else { Self::from_millis(u64::from(count) * 100) }
+    }
 }
 
 /// The protocol level from which a node understands a [`PositionReport`].
@@ -173,7 +196,8 @@ pub(crate) enum RequestBody {
     Raft(MemberId, RaftRequest),
     /// It has no response. The sender repeats it until the metadata shows its effect.
     Controller(ControllerRequest),
-    /// A sick node asks for the metadata. Only the controller responds. Protocol level 4.
+    /// A sick node asks for the metadata. The controller, or else any node, responds.
+    /// Protocol level 4.
     Metadata,
     /// It follows each response to a heartbeat, and has no response. Protocol level 8.
     Position(Box<PositionReport>),

@@ -169,6 +169,11 @@ impl Leader {
         others >= self.min_isr && (is_full || self.stalled.1 > limits.blocking_ms.saturating_mul(2))
     }
 
+    /// For how long the slowest in-sync follower has been behind.
+    pub(crate) fn longest_lag_ms(&self) -> u64 {
+        self.followers.iter().filter(|it| it.is_in_isr).map(|it| it.lag_ms).max().unwrap_or(0)
+    }
+
     /// Whether a follower outside the ISR is copying the log.
     pub(crate) fn is_being_copied(&self) -> bool {
         self.followers.iter().any(|follower| follower.subscribed.is_some() && !follower.is_in_isr)

@@ -241,6 +241,11 @@ impl Machine {
         self.is_paused = is_paused;
     }
 
+    /// Makes each fsync take a random time in this range, until the process ends.
+    pub fn set_sync_ms(&self, range: Option<(usize, usize)>) {
+        self.sim().set_sync_ms(range);
+    }
+
     pub fn sickness(&self) -> Option<Sickness> {
         self.sickness
     }

@@ -38,6 +38,7 @@ use world::{
     damage::{Files, Outage},
     faults::{AIMED_AT_REPLICATION, Fault, all_faults_and, damage, one_sick_node, tier_faults},
     sickness::{FLAPPING, PAUSED, STALE, Target},
+    slowness::UNREADABLE,
     tiers::{TierFault, TierRun},
 };
 
@@ -97,7 +98,7 @@ fn nothing_committed_is_lost_and_the_cluster_recovers() {
     run_seeds("nothing_committed", 20, |seed| {
         let faults = all_faults_and(&match seed % 5 {
             0 => Vec::new(),
-            1 => vec![Fault::NodeStateChange; 6],
+            1 => [&[Fault::NodeStateChange; 6][..], &[Fault::Slowness; 4]].concat(),
             2 => AIMED_AT_REPLICATION.to_vec(),
             3 => damage(),
             _ => one_sick_node().repeat(3),
@@ -211,6 +212,29 @@ fn a_stalled_follower_that_is_readmitted_makes_the_isr_flap() {
     let fault = (Sickness::HungDisk, Target::QuorumFollower);
     let settings = ["min.insync.replicas=3", "replica.lag.time.max.ms=1000"];
     assert_harms(AnyBug::ReadmitStalledFollower, fault, &settings, FLAPPING);
+}
+
+/// With a short `replica.lag.time.max.ms`, the operator has asked for slow followers to be dropped.
+fn run_slowly(seed: u64, fault: Fault) -> Result<u64, String> {
+    let limits = ["replica.lag.time.max.ms=30000", "millrace.replica.blocking.max.ms=2500"];
+    run_world(World::with_settings(seed, &limits), &[fault])
+}
+
+#[test]
+fn slow_disks_on_all_nodes_stop_neither_clients_nor_elections() {
+    let fault = |seed| if seed % 2 == 0 { Fault::SlowCluster } else { Fault::SlowElection };
+    run_seeds("slow_disks", 4, |seed| run_slowly(seed, fault(seed)));
+}
+
+#[test]
+fn one_slow_node_keeps_its_unreplicated_partition() {
+    run_seeds("one_slow_node", 2, |seed| run_slowly(seed, Fault::SlowNode));
+}
+
+#[test]
+fn nodes_that_give_up_although_all_are_slow_stop_reads() {
+    let run = |seed| run_slowly(seed, Fault::SlowCluster);
+    assert_found(AnyBug::WithdrawWheneverSlow, run, |it| it.starts_with(UNREADABLE));
 }
 
 fn run_transactions(seed: u64, faults: &[Fault]) -> Result<u64, String> {

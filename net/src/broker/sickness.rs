@@ -8,13 +8,13 @@ use millrace_engine::{
     limits::{HEARTBEAT_INTERVAL, SICK_DISCONNECT_INTERVAL, SPACE_CHECK_INTERVAL},
 };
 
-/// Closes the client connections when the node becomes sick, because their requests may wait for
-/// its disk. Repeats that for as long as new connections would be of no use either.
+/// Closes the client connections when the node hangs or is cut off, because their requests may
+/// never end. Repeats that for as long as new connections would be of no use either.
 pub(super) async fn disconnect_while_sick(env: RealEnv, node: Node, listeners: Vec<SocketAddr>) {
     loop {
         node.until_sick().await;
         // The shards get time to answer the requests that wait, and the controller to elect.
-        env.sleep(HEARTBEAT_INTERVAL * 3).await;
+        env.sleep(HEARTBEAT_INTERVAL * 2).await;
         let mut is_first = true;
         while node.is_sick() {
             let listeners = listeners.clone();

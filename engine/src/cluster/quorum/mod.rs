@@ -17,12 +17,14 @@ mod recovery;
 mod runtime;
 mod salvage;
 mod store;
+mod timing;
 mod writer;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
     sync::Arc,
+    time::Duration,
 };
 
 use openraft::{
@@ -41,11 +43,12 @@ use self::{
     network::{Addresses, RaftLinks},
     runtime::RaftRuntime,
     store::Store,
+    timing::Timeouts,
 };
 use super::{metadata::Metadata, peers::Peers, runtime::Runtime};
 use crate::{
     error::{Error, Kind, Result},
-    limits::{ELECTION_TIMEOUT_MS, QUORUM_HEARTBEAT_MS},
+    limits::QUORUM_HEARTBEAT_MS,
     peer::control::{Change, Checkpoint, MemberId, RaftRequest, RaftResponse, SupportedLevel},
 };
 
@@ -95,12 +98,13 @@ pub(super) struct Quorum {
     guard: Guard,
     checkpoint: Option<Checkpoint>,
     has_known_origin: bool,
+    timeouts: Timeouts,
 }
 
-fn config(snapshot_entries: u64) -> Config {
+fn config(snapshot_entries: u64, timeouts: Timeouts) -> Config {
     Config {
-        election_timeout_min: ELECTION_TIMEOUT_MS.0,
-        election_timeout_max: ELECTION_TIMEOUT_MS.1,
+        election_timeout_min: timeouts.range_ms().0,
+        election_timeout_max: timeouts.range_ms().1,
         heartbeat_interval: QUORUM_HEARTBEAT_MS,
         install_snapshot_timeout: 60_000,
         max_payload_entries: 32,
@@ -127,7 +131,8 @@ impl Quorum {
         peers: Rc<Peers>,
         metadata: Rc<Metadata>,
     ) -> Result<Self> {
-        let config = config(metadata.image().config().cluster.snapshot_entries);
+        let timeouts = Timeouts::of(&metadata.image().config().cluster);
+        let config = config(metadata.image().config().cluster.snapshot_entries, timeouts);
         let (records, image) = (store::read(&*file).await?, metadata.image());
         let records = pending::settle(records, &peers, image.cluster_id(), seeds).await;
         let store = Store::open(image.node_id(), file, records, metadata).await?;
@@ -135,7 +140,8 @@ impl Quorum {
         let has_known_origin = checkpoint.as_ref().map_or(store.has_log(), fits);
         let checkpoint = checkpoint.filter(fits);
         let addresses = Addresses::default();
-        let (member, links) = (store.member(), RaftLinks::new(peers.clone(), addresses.clone()));
+        let (member, links) =
+            (store.member(), RaftLinks::new(peers.clone(), addresses.clone(), timeouts.request()));
         let config = Arc::new(config.validate().expect("the constants are valid together"));
         let raft = Raft::new(member, config, links, store.clone(), store.clone()).await;
         let raft = raft.map_err(|e| Error::new(Kind::Fatal, format!("cannot start Raft: {e}")))?;
@@ -148,7 +154,17 @@ impl Quorum {
         // The first metrics come from Raft's task, and until then the log would look empty.
         let _failure_is_in_the_view = raft.is_initialized().await;
         let guard = Guard::new(peers.clone(), store.clone(), checkpoint.map(|it| it.committed));
-        Ok(Self { member, raft, addresses, peers, store, guard, checkpoint, has_known_origin })
+        Ok(Self {
+            member,
+            raft,
+            addresses,
+            peers,
+            store,
+            guard,
+            checkpoint,
+            has_known_origin,
+            timeouts,
+        })
     }
 
     /// Whether the files showed at startup which cluster this node was in. Otherwise its data may
@@ -204,8 +220,23 @@ impl Quorum {
         self.store.writer().in_progress()
     }
 
+    /// How long the last completed write to the quorum's file took.
+    pub(super) fn last_write_time(&self) -> Duration {
+        self.store.writer().last_time()
+    }
+
+    pub(super) fn timeouts(&self) -> Timeouts {
+        self.timeouts
+    }
+
+    /// Whether Raft waits for a vote to become durable, so that its view is out of date.
+    pub(super) fn is_voting(&self) -> bool {
+        self.store.backoff().is_voting()
+    }
+
     fn may_campaign(&self) -> bool {
-        self.guard.may_elect(self.store.last())
+        self.store.backoff().may_campaign(Runtime::current().now(), self.timeouts)
+            && self.guard.may_elect(self.store.last())
     }
 
     /// Keeps the library from starting an election while this node may not be a candidate.
@@ -321,7 +352,7 @@ impl Quorum {
         Some(metrics.last_log_index?.saturating_sub(matched?.index))
     }
 
-    /// Asks for pre-votes now.
+    /// Asks for pre-votes now, unless the last election still has time.
     pub(super) async fn campaign(&self) {
         if self.may_campaign() {
             let _failure_is_in_the_view = self.raft.trigger().elect(true).await;

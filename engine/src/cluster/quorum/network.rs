@@ -21,18 +21,18 @@ use super::{
 use crate::{
     cluster::{peers::Peers, runtime::Runtime},
     io::race,
-    limits::PEER_IDLE_MS,
+    limits::VOTE_WAIT,
     peer::control::{MemberId, RaftRequest, RaftResponse, Snapshot},
 };
 
 /// The newest address of each member. The library keeps a link when its member's address changes.
 pub(super) type Addresses = Rc<RefCell<BTreeMap<MemberId, String>>>;
 
-pub(super) struct RaftLinks(Rc<Peers>, Addresses);
+pub(super) struct RaftLinks(Rc<Peers>, Addresses, Duration);
 
 impl RaftLinks {
-    pub(super) fn new(peers: Rc<Peers>, addresses: Addresses) -> Self {
-        Self(peers, addresses)
+    pub(super) fn new(peers: Rc<Peers>, addresses: Addresses, timeout: Duration) -> Self {
+        Self(peers, addresses, timeout)
     }
 }
 
@@ -41,7 +41,7 @@ impl RaftNetworkFactory<Types> for RaftLinks {
 
     async fn new_client(&mut self, to: MemberId, address: &String) -> RaftLink {
         self.1.borrow_mut().insert(to, address.clone());
-        RaftLink { peers: self.0.clone(), to, addresses: self.1.clone() }
+        RaftLink { peers: self.0.clone(), to, addresses: self.1.clone(), timeout: self.2 }
     }
 }
 
@@ -50,6 +50,7 @@ pub(super) struct RaftLink {
     peers: Rc<Peers>,
     to: MemberId,
     addresses: Addresses,
+    timeout: Duration,
 }
 
 impl RaftLink {
@@ -58,9 +59,10 @@ impl RaftLink {
     }
 
     /// The library's time limit for an append is the heartbeat interval. That would fail a member
-    /// with a slow disk, so the limit is at least that of an idle link.
+    /// with a slow disk, so the limit is at least the request timeout.
     async fn call(&self, request: RaftRequest, option: &RPCOption) -> Option<RaftResponse> {
-        let limit = option.hard_ttl().max(Duration::from_millis(PEER_IDLE_MS));
+        let is_vote = matches!(request, RaftRequest::Vote { is_pre_vote: false, .. });
+        let limit = self.timeout.max(if is_vote { VOTE_WAIT } else { option.hard_ttl() });
         Runtime::current().within(limit, self.peers.call(&self.address(), self.to, request)).await?
     }
 

@@ -19,6 +19,7 @@ use super::channels::{Channels, Closed, Lock, OnceReceiver};
 use crate::{
     cluster::runtime::Runtime,
     io::{link::LocalFuture, race},
+    limits::{QUORUM_RESPONSE_WAIT_MIN, VOTE_WAIT},
 };
 
 /// A point in the quorum's time.
@@ -123,9 +124,12 @@ impl AsyncRuntime for RaftRuntime {
     }
 
     /// The library gives a heartbeat only one interval for its response. With a longer round trip,
-    /// the leader would lose its lease and refuse every write. Its other timeouts are longer.
+    /// the leader would lose its lease and refuse every write. Its other timeouts are for votes
+    /// and transfers, which wait for another member's disk.
     fn timeout<R, F: Future<Output = R>>(duration: Duration, future: F) -> Timeout<F> {
-        let duration = duration.max(crate::limits::QUORUM_RESPONSE_WAIT_MIN);
+        let is_heartbeat = duration <= QUORUM_RESPONSE_WAIT_MIN;
+        let duration =
+            duration.max(if is_heartbeat { QUORUM_RESPONSE_WAIT_MIN } else { VOTE_WAIT });
         Timeout { work: Box::pin(future), limit: Self::sleep(duration) }
     }
 

@@ -26,6 +26,7 @@ use super::{
     Types,
     convert::{from_entry, from_id, from_members, from_vote, to_entry, to_id, to_meta, to_vote},
     file::QuorumFile,
+    timing::Backoff,
     writer::{Write, Writer},
 };
 use crate::{
@@ -121,6 +122,7 @@ impl Contents {
 
 struct Inner {
     writer: Rc<Writer>,
+    backoff: Backoff,
     contents: RefCell<Contents>,
     metadata: Rc<Metadata>,
     applied: RefCell<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)>,
@@ -163,9 +165,10 @@ impl Store {
         contents.member.get_or_insert(MemberId { node: node.0, disk: Runtime::current().random() });
         file.replace(contents.records()).await.map_err(|error| Error::from_io(&path, &error))?;
         let (snapshot, contents) = (contents.snapshot.clone(), RefCell::new(contents));
-        let applied = RefCell::default();
+        let (applied, backoff) = Default::default();
         let store = Self(Rc::new(Inner {
             writer: Writer::start(file),
+            backoff,
             contents,
             metadata,
             applied,
@@ -238,6 +241,10 @@ impl Store {
         self.0.writer.clone()
     }
 
+    pub(super) fn backoff(&self) -> &Backoff {
+        &self.0.backoff
+    }
+
     /// Applies records in memory. The write must be queued before the task yields.
     fn stage(&self, records: Vec<Stored>) -> Write {
         records.iter().for_each(|record| self.0.contents.borrow_mut().apply(record.clone()));
@@ -304,7 +311,21 @@ impl RaftLogStorage<Types> for Store {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
-        self.persist(vec![Stored::Vote(from_vote(vote))]).await
+        let (vote, runtime) = (from_vote(vote), Runtime::current());
+        let (began, before) = (runtime.now(), self.0.contents.borrow().vote);
+        if before == Some(Vote { is_committed: false, ..vote }) {
+            // The vote is durable, and that it has won is no new promise. Waiting would stop the
+            // heartbeats. The winner's entries are written after this, and fail if this fails.
+            self.0.writer.submit(self.stage(vec![Stored::Vote(vote)]), drop);
+        } else {
+            self.0.backoff.begin_vote();
+            self.persist(vec![Stored::Vote(vote)]).await?;
+        }
+        match vote.is_committed {
+            true => self.0.backoff.found_leader(),
+            false => self.0.backoff.voted(runtime.now(), runtime.now() - began, runtime.random()),
+        }
+        Ok(())
     }
 
     /// The members change one step at a time, so the second last change is committed. The library

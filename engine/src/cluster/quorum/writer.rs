@@ -8,10 +8,14 @@ use std::{
     collections::VecDeque,
     io,
     rc::Rc,
+    time::Duration,
 };
 
 use super::file::QuorumFile;
-use crate::{cluster::runtime::Runtime, io::oneshot, log::Event, peer::control::Stored};
+use crate::{
+    cluster::runtime::Runtime, io::oneshot, limits::QUORUM_APPENDS_PER_WRITE, log::Event,
+    peer::control::Stored,
+};
 
 /// A change of the file.
 pub(super) enum Write {
@@ -29,6 +33,7 @@ pub(super) struct Writer {
     filled: Event,
     /// The number of the write in progress.
     in_progress: Cell<Option<u64>>,
+    last_time: Cell<Duration>,
 }
 
 impl Writer {
@@ -56,25 +61,46 @@ impl Writer {
         self.in_progress.get()
     }
 
+    /// How long the last completed write took.
+    pub(super) fn last_time(&self) -> Duration {
+        self.last_time.get()
+    }
+
+    /// The next write. Appends that have waited together share their fsyncs.
+    fn take_next(&self) -> Option<(Write, Vec<Done>)> {
+        let mut queue = self.queue.borrow_mut();
+        let (mut write, done) = queue.pop_front()?;
+        let mut waiters = vec![done];
+        while let Write::Append(records) = &mut write
+            && waiters.len() < QUORUM_APPENDS_PER_WRITE
+            && let Some((Write::Append(more), _)) = queue.front_mut()
+        {
+            records.append(more);
+            waiters.extend(queue.pop_front().map(|(_, done)| done));
+        }
+        Some((write, waiters))
+    }
+
     /// After a failure nothing is written, because a failed fsync is never retried.
     async fn run(self: Rc<Self>, file: Box<dyn QuorumFile>) {
         let mut failure: Option<io::Error> = None;
         for number in 0.. {
-            let (write, done) = self.filled.wait_for(|| self.queue.borrow_mut().pop_front()).await;
+            let (write, waiters) = self.filled.wait_for(|| self.take_next()).await;
             if failure.is_none() {
                 self.in_progress.set(Some(number));
+                let began = Runtime::current().now();
                 let result = match write {
                     Write::Append(records) => file.append(records).await,
                     Write::Replace(records) => file.replace(records).await,
                 };
                 self.in_progress.set(None);
+                self.last_time.set(Runtime::current().now() - began);
                 failure = result.err();
             }
-            done(
-                failure
-                    .as_ref()
-                    .map_or(Ok(()), |it| Err(io::Error::new(it.kind(), it.to_string()))),
-            );
+            for done in waiters {
+                let copy = failure.as_ref().map(|it| io::Error::new(it.kind(), it.to_string()));
+                done(copy.map_or(Ok(()), Err));
+            }
         }
     }
 }

@@ -448,6 +448,7 @@ impl Disk for FakeDisk {
             assert!(state.failed_flushes == 0, "no flush after a failed one");
             state.inodes.iter().map(|(id, inode)| (*id, inode.covered(true))).collect()
         };
+        self.world.delay_sync().await;
         self.operation(move |state| {
             if let Err(error) = state.inject_flush(FaultPoint::Flush) {
                 state.failed_flushes += 1;

@@ -66,12 +66,23 @@ pub(super) struct World {
     stuck_thread: Cell<Option<usize>>,
     /// Its tasks that are ready to run.
     parked: RefCell<Vec<Waker>>,
+    /// The shortest and the longest time of an fsync, if fsyncs are slow.
+    sync_ms: Cell<Option<(usize, usize)>>,
 }
 
 impl World {
     pub(super) fn wall_ms(&self) -> i64 {
         let passed_ms = self.now_ns.get() / 1_000_000;
         START_WALL_MS + self.ahead_ms.get() + i64::try_from(passed_ms).unwrap_or(i64::MAX / 2)
+    }
+
+    /// Lets the time of one fsync pass.
+    pub(super) async fn delay_sync(self: &Rc<Self>) {
+        if let Some((least, most)) = self.sync_ms.get() {
+            let ms = least + self.random.borrow_mut().below(most - least + 1);
+            let env = FakeEnv { world: self.clone(), thread: 0 };
+            Box::pin(env.sleep(Duration::from_millis(ms as u64))).await;
+        }
     }
 
     fn fresh_id(&self) -> u64 {
@@ -168,6 +179,7 @@ impl Sim {
             operations_left: Cell::new(usize::MAX),
             stuck_thread: Cell::new(None),
             parked: RefCell::default(),
+            sync_ms: Cell::new(None),
         });
         Self { disk: disk(world.clone()), world }
     }
@@ -188,6 +200,11 @@ impl Sim {
     pub fn set_stuck_thread(&self, thread: Option<usize>) {
         self.world.stuck_thread.set(thread);
         self.world.parked.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Makes each fsync of a file or a device take a random time in this range, until a restart.
+    pub fn set_sync_ms(&self, range: Option<(usize, usize)>) {
+        self.world.sync_ms.set(range);
     }
 
     /// The disk of this world.

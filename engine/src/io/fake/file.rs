@@ -144,6 +144,7 @@ impl DiskFile for FakeFile {
             state.syncs += 1;
             state.inodes.get(&id).map(|inode| inode.covered(false)).unwrap_or_default()
         };
+        self.disk.world.delay_sync().await;
         self.disk
             .operation(move |state| {
                 state.inject_flush(FaultPoint::Sync)?;

@@ -3,7 +3,7 @@
 //! It does no I/O. The metadata, requests and the liveness of brokers go in, and records come out.
 //! docs/design/replication.md states the safety rules that the comments here refer to by number.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use super::{assignment::spread, reassignment};
 use crate::{
@@ -27,7 +27,7 @@ pub(crate) enum Liveness {
     Alive,
     /// It is alive, but has no disk space for records, so it leads only what no other broker can.
     Full,
-    /// It answers, but one of its disks or shards, or its metadata, stands still.
+    /// It is alive, but much slower than the others, so it leads only what they cannot.
     Sick,
     /// It has not answered recently, but not for long enough to fence it.
     Unknown,
@@ -37,7 +37,7 @@ pub(crate) enum Liveness {
 
 impl Liveness {
     fn is_alive(self) -> bool {
-        matches!(self, Self::Alive | Self::Full)
+        matches!(self, Self::Alive | Self::Full | Self::Sick)
     }
 }
 
@@ -47,19 +47,22 @@ pub(crate) struct Decisions<'a> {
     liveness: &'a dyn Fn(&Registration) -> Liveness,
     brokers: BTreeMap<NodeId, Registration>,
     full: Vec<NodeId>,
+    sick: Vec<NodeId>,
     changed: BTreeMap<TopicPartition, PartitionState>,
 }
 
 impl<'a> Decisions<'a> {
-    /// Begins a round by fencing the brokers that are dead or sick.
+    /// Begins a round by fencing the brokers that are dead.
     pub(crate) fn new(image: &'a Image, liveness: &'a dyn Fn(&Registration) -> Liveness) -> Self {
         let mut brokers: BTreeMap<_, _> = image.brokers().map(|it| (it.node, it.clone())).collect();
         for broker in brokers.values_mut() {
-            broker.is_fenced |= matches!(liveness(broker), Liveness::Dead | Liveness::Sick);
+            broker.is_fenced |= liveness(broker) == Liveness::Dead;
         }
         let full = image.brokers().filter(|it| liveness(it) == Liveness::Full);
         let full = full.map(|broker| broker.node).collect();
-        Self { image, liveness, brokers, full, changed: BTreeMap::new() }
+        let sick = image.brokers().filter(|it| liveness(it) == Liveness::Sick);
+        let sick = sick.map(|broker| broker.node).collect();
+        Self { image, liveness, brokers, full, sick, changed: BTreeMap::new() }
     }
 
     /// A new incarnation starts fenced, so it never leads in an epoch of the old one (rule 4).
@@ -206,7 +209,8 @@ impl<'a> Decisions<'a> {
             for (id, stored) in partitions_of(topic) {
                 let before = self.changed.remove(&id).unwrap_or_else(|| stored.clone());
                 let mut state = before.clone();
-                self.settle(&mut state, topic, &alive, rebalance);
+                let candidates = self.candidates(&state, &alive);
+                self.settle(&mut state, topic, &candidates, rebalance);
                 state.partition_epoch += i32::from(state != before);
                 if state != *stored {
                     changes.push((id.partition.0.unsigned_abs(), state));
@@ -230,6 +234,38 @@ impl<'a> Decisions<'a> {
             && !partitions.any(|state| state.replicas.contains(&broker.node))
     }
 
+    fn is_healthy(&self, node: NodeId) -> bool {
+        !self.sick.contains(&node) && !self.full.contains(&node)
+    }
+
+    /// The live brokers, without the sick ones if a healthy replica is as fit to lead.
+    fn candidates<'b>(&self, state: &PartitionState, alive: &'b [NodeId]) -> Cow<'b, [NodeId]> {
+        if self.sick.is_empty() {
+            return alive.into();
+        }
+        let is_healthy = |node: &NodeId| alive.contains(node) && self.is_healthy(*node);
+        let has_isr = state.isr.iter().any(|node| alive.contains(node));
+        match if has_isr { &state.isr } else { &state.eligible }.iter().any(is_healthy) {
+            true => alive.iter().copied().filter(|node| !self.sick.contains(node)).collect(),
+            false => alive.into(),
+        }
+    }
+
+    /// Replaces a sick leader with a healthy in-sync replica. It also leaves the ISR if the minimum
+    /// remains, because its successor would wait for it.
+    fn relieve_sick_leader(&self, state: &mut PartitionState, alive: &[NodeId], min_isr: usize) {
+        let sick = state.leader;
+        let is_healthy = |node: &NodeId| alive.contains(node) && self.is_healthy(*node);
+        if self.sick.contains(&sick)
+            && let Some(successor) = state.isr.iter().copied().find(is_healthy)
+        {
+            state.leader = successor;
+            if state.isr.len() > min_isr {
+                state.isr.retain(|node| *node != sick);
+            }
+        }
+    }
+
     fn settle(&self, state: &mut PartitionState, topic: &Topic, alive: &[NodeId], rebalance: bool) {
         let (leader, replicas) = (state.leader, state.replicas.len());
         let configured = topic.config.min_insync_replicas;
@@ -250,6 +286,7 @@ impl<'a> Decisions<'a> {
         };
         let has_space = |node: &NodeId| !self.full.contains(node);
         let preferred = state.replicas.first().copied().unwrap_or(NO_LEADER);
+        self.relieve_sick_leader(state, alive, state.min_isr(configured));
         if rebalance && may_take_over(state, &preferred) && has_space(&preferred) {
             state.leader = preferred;
         }

@@ -6,6 +6,7 @@
 
 pub mod calls;
 pub(super) mod connections;
+mod credit;
 mod mirror;
 mod produce;
 pub mod query;

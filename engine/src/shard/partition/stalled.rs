@@ -5,7 +5,7 @@
 //! broker's memory.
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::{Cell, RefCell, RefMut},
     collections::BTreeSet,
     rc::Rc,
 };
@@ -14,7 +14,7 @@ use crate::{
     io::buf::{Chain, TailBuf},
     limits::{DIRECT_ALIGNMENT_BYTES, STALLED_COPY_BYTES_MAX},
     shard::sync::signal::Signal,
-    types::TopicPartition,
+    types::{ShardId, TopicPartition},
 };
 
 /// The stalled batches of one shard: their memory, and the partitions that must retry.
@@ -23,12 +23,47 @@ pub(in crate::shard) struct Stalls {
     /// They are sorted, so that a simulation is repeatable.
     partitions: RefCell<BTreeSet<TopicPartition>>,
     added: Signal,
+    /// What this shard may send to each shard.
+    credits: RefCell<Vec<Credit>>,
+}
+
+/// The bytes of batches that one shard has sent to another, and the sum at which it must ask.
+#[derive(Clone, Copy)]
+pub(in crate::shard) struct Credit {
+    pub(in crate::shard) sent: u64,
+    pub(in crate::shard) limit: u64,
+}
+
+/// How many more bytes of batches a shard can take.
+pub(in crate::shard) struct Room {
+    /// For the partition that was asked about.
+    pub(in crate::shard) asked: u64,
+    /// For any partition. Other shards get the same, so it is only a part of the free memory.
+    pub(in crate::shard) unasked: u64,
+    /// Whether no batch waits, so that one of any size fits.
+    pub(in crate::shard) is_empty: bool,
 }
 
 impl Stalls {
     pub(super) fn new(bound_bytes: usize) -> Self {
-        let (partitions, added) = Default::default();
-        Self { memory: StalledMemory::new(bound_bytes), partitions, added }
+        let (partitions, added, credits) = Default::default();
+        Self { memory: StalledMemory::new(bound_bytes), partitions, added, credits }
+    }
+
+    /// Partitions that are stalled already get half of the budget, so that they hold up no others.
+    pub(in crate::shard) fn room(&self, partition: TopicPartition) -> Room {
+        let (bound, held) = (self.memory.bound_bytes as u64, self.memory.sum_bytes.get() as u64);
+        let is_stalled = self.partitions.borrow().contains(&partition);
+        let asked = if is_stalled { bound / 2 } else { bound / 4 * 3 }.saturating_sub(held);
+        Room { asked, unasked: (bound / 2).saturating_sub(held) / 2, is_empty: held == 0 }
+    }
+
+    pub(in crate::shard) fn credit(&self, owner: ShardId) -> RefMut<'_, Credit> {
+        let (mut credits, at) = (self.credits.borrow_mut(), usize::from(owner.0));
+        if credits.len() <= at {
+            credits.resize(at + 1, Credit { sent: 0, limit: self.memory.bound_bytes as u64 / 4 });
+        }
+        RefMut::map(credits, |credits| &mut credits[at])
     }
 
     pub(in crate::shard) fn memory(&self) -> &StalledMemory {

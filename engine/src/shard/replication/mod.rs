@@ -47,7 +47,7 @@ use crate::{
         Env,
         link::{Link, Network},
     },
-    limits::{CLOCK_STEP_MAX, HEARTBEAT_INTERVAL, PEER_CONNECTIONS_MAX},
+    limits::{CLOCK_STEP_MAX, CUT_OFF_LAG_MS, HEARTBEAT_INTERVAL, PEER_CONNECTIONS_MAX},
     meta::{Image, PartitionState},
     peer::control::{PartitionAction, PartitionRequest},
     replica::{LagLimits, Leader},
@@ -197,7 +197,7 @@ impl<E: Env> Shard<E> {
         self.inner.replicator.get().map(|it| it.vitals.clone())
     }
 
-    /// Whether this node is sick. It then leads nothing.
+    /// Whether this node is so sick that it leads nothing.
     #[must_use]
     pub fn is_sick(&self) -> bool {
         let replicator = self.inner.replicator.get();
@@ -284,8 +284,9 @@ impl<E: Env> Shard<E> {
         let (image, applied) = (replicator.image(), self.applied_version());
         replicator.removed.borrow_mut().retain(|_, version| *version > applied);
         let cluster = &image.config().cluster;
-        let limits = LagLimits { blocking_ms: cluster.blocking_max_ms, any_ms: cluster.lag_max_ms };
-        let partitions = self.inner.partitions.all();
+        let blocking_ms = cluster.blocking_max_ms.max(replicator.vitals.grace_ms());
+        let limits = LagLimits { blocking_ms, any_ms: cluster.lag_max_ms };
+        let (partitions, mut lag_ms) = (self.inner.partitions.all(), 0);
         replicator.vitals.tick();
         for partition in &partitions {
             self.check_log(partition);
@@ -299,6 +300,7 @@ impl<E: Env> Shard<E> {
             let proposal = partition.update_leader(|leader, feeds| {
                 let (committed, ack_end) = (offsets.high_watermark(), offsets.ack_end());
                 let proposal = leader.tick(elapsed_ms, committed, ack_end, limits).cloned();
+                lag_ms = leader.longest_lag_ms().max(lag_ms);
                 for feed in feeds.iter() {
                     feed.throttle(
                         replicator.rate(partition.id, feed.follower(), leader),
@@ -313,7 +315,8 @@ impl<E: Env> Shard<E> {
                 proposal
             });
             let is_full = partition.log().failure().is_some();
-            if partition.ask_leader(|leader| leader.should_resign(is_full, limits)) == Some(true) {
+            let should_resign = partition.ask_leader(|it| it.should_resign(is_full, limits));
+            if should_resign == Some(true) && replicator.vitals.has_majority() {
                 let name = self.name_of(partition.id);
                 crate::notice!(
                     "millrace: handing {name} over, because its disk is full or stalled"
@@ -325,6 +328,7 @@ impl<E: Env> Shard<E> {
                 requests.push(partition.id, PartitionAction::AlterIsr { partition_epoch, isr });
             }
         }
+        replicator.vitals.set_blocked_leader(lag_ms >= CUT_OFF_LAG_MS);
         self.check_faults(&image, &mut requests);
         replicator.upstreams.borrow_mut().retain(|_, upstream| upstream.tick(elapsed_ms));
         replicator.downstreams.borrow().clone().iter().for_each(|it| it.tick(elapsed_ms));

@@ -8,6 +8,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
+    time::Duration,
 };
 
 use crate::{io::meter::Meter, types::ShardId};
@@ -24,12 +25,25 @@ struct Inner {
     /// The shard leads nothing while its metadata is older than this version.
     leads_from: AtomicU64,
     is_full: AtomicBool,
+    grace_ms: AtomicU64,
+    lacks_majority: AtomicBool,
+    has_blocked_leader: AtomicBool,
 }
 
 impl Vitals {
     pub(crate) fn new(shard: ShardId, disks: Vec<(PathBuf, Arc<Meter>)>) -> Self {
-        let (ticks, leads_from, is_full) = Default::default();
-        Self(Arc::new(Inner { shard, disks, ticks, leads_from, is_full }))
+        let (ticks, leads_from, is_full, grace_ms, lacks_majority, has_blocked_leader) =
+            Default::default();
+        Self(Arc::new(Inner {
+            shard,
+            disks,
+            ticks,
+            leads_from,
+            is_full,
+            grace_ms,
+            lacks_majority,
+            has_blocked_leader,
+        }))
     }
 
     pub(crate) fn shard(&self) -> ShardId {
@@ -45,15 +59,40 @@ impl Vitals {
         self.0.ticks.load(Relaxed)
     }
 
-    /// Each log directory, with its [`Meter::waiting_mark`].
-    pub(crate) fn disks(&self) -> impl Iterator<Item = (&Path, Option<u64>)> {
-        self.0.disks.iter().map(|(path, meter)| (path.as_path(), meter.waiting_mark()))
+    /// Each log directory, with its meter.
+    pub(crate) fn disks(&self) -> impl Iterator<Item = (&Path, &Meter)> {
+        self.0.disks.iter().map(|(path, meter)| (path.as_path(), &**meter))
     }
 
     /// Passes on the control thread's verdict.
     pub(crate) fn set(&self, leads_from: u64, is_full: bool) {
         self.0.leads_from.store(leads_from, Relaxed);
         self.0.is_full.store(is_full, Relaxed);
+    }
+
+    /// Passes on what the control thread knows about the other nodes.
+    pub(crate) fn set_cluster_state(&self, grace: Duration, has_majority: bool) {
+        self.0.grace_ms.store(grace.as_millis().try_into().unwrap_or(u64::MAX), Relaxed);
+        self.0.lacks_majority.store(!has_majority, Relaxed);
+    }
+
+    /// The delay of a replica that is normal at the moment, because most nodes are slow.
+    pub(crate) fn grace_ms(&self) -> u64 {
+        self.0.grace_ms.load(Relaxed)
+    }
+
+    /// Whether most voters answer, so that another leader can be elected.
+    pub(crate) fn has_majority(&self) -> bool {
+        !self.0.lacks_majority.load(Relaxed)
+    }
+
+    pub(crate) fn set_blocked_leader(&self, has_one: bool) {
+        self.0.has_blocked_leader.store(has_one, Relaxed);
+    }
+
+    /// Whether a partition that the shard leads waits for a follower.
+    pub(crate) fn has_blocked_leader(&self) -> bool {
+        self.0.has_blocked_leader.load(Relaxed)
     }
 
     /// Whether the shard may lead by the metadata of this version.

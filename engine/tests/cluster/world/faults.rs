@@ -53,6 +53,14 @@ pub enum Fault {
     InterruptedAcknowledgement,
     /// A node gets a full, hung or slow disk, or a stuck shard, among whatever else is wrong.
     Sickness,
+    /// All nodes get slow and uneven fsyncs, among whatever else is wrong.
+    Slowness,
+    /// Aimed: the same in a healthy cluster, where reads and writes must go on.
+    SlowCluster,
+    /// Aimed: the controller of such a cluster is killed, and must be replaced.
+    SlowElection,
+    /// Aimed: one node gets slow fsyncs, and must keep only what no other node can lead.
+    SlowNode,
     /// Aimed: one node of a healthy cluster gets sick, and the others must go on in time.
     OneSickNode(Sickness, Target),
     /// Aimed: a node of a healthy cluster gets a flipped bit or loses a file.
@@ -156,6 +164,10 @@ impl World {
             Fault::InterruptedCommit => self.interrupt_commit()?,
             Fault::InterruptedAcknowledgement => self.interrupt_acknowledgement()?,
             Fault::Sickness => self.sicken_any(at),
+            Fault::Slowness => self.slow_down(),
+            Fault::SlowNode => self.observe_slow_node(at)?,
+            Fault::SlowCluster => self.observe_slowness()?,
+            Fault::SlowElection => self.observe_slow_election()?,
             Fault::OneSickNode(sickness, target) => self.observe_sickness(sickness, target)?,
             Fault::Damage(files, outage) => self.damage(files, outage)?,
             Fault::Tier(fault) => self.disturb_tiers(fault)?,

@@ -5,6 +5,7 @@ pub mod faults;
 mod mirror;
 mod queue;
 pub mod sickness;
+pub mod slowness;
 pub mod tiers;
 
 use std::{cell::RefCell, fmt, rc::Rc, sync::Arc, time::Duration};
@@ -201,6 +202,7 @@ impl World {
         for machine in &mut self.machines {
             machine.set_paused(false);
             machine.cure();
+            machine.set_sync_ms(None);
             machine.start(&mut self.random);
         }
     }

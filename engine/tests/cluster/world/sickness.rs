@@ -66,7 +66,7 @@ impl World {
     }
 
     /// The machine that leads the quorum, if all nodes agree on it and it has all its voters.
-    fn quorum_leader(&self) -> Option<usize> {
+    pub(super) fn quorum_leader(&self) -> Option<usize> {
         let leader = |machine: &Machine| {
             let status = machine.process()?.status().quorum();
             let voters = status.members.iter().filter(|it| it.is_voter).count();

@@ -96,7 +96,17 @@ impl Broker {
         status.is_some_and(|it| it.quorum().members.iter().any(|member| is_new(member.node)))
     }
 
-    /// Whether this node is sick and gets no new metadata, so that clients must ask another one.
+    /// Whether this node is much slower than the others.
+    pub(in crate::handler) fn is_sick(&self) -> bool {
+        self.shard.is_sick() || self.quorum.as_ref().is_some_and(SharedStatus::is_sick)
+    }
+
+    /// Whether this node has just lost contact with the others, which are about to replace it.
+    pub(in crate::handler) fn is_cut_off(&self) -> bool {
+        self.quorum.as_ref().is_some_and(SharedStatus::is_cut_off)
+    }
+
+    /// Whether this node gets no new metadata, so that clients must ask another one.
     pub(in crate::handler) fn has_stale_metadata(&self) -> bool {
         self.quorum.as_ref().is_some_and(SharedStatus::is_stale)
     }
@@ -131,7 +141,7 @@ impl Broker {
         let image = self.image();
         let mut online = image.unfenced_brokers();
         online.retain(|node| !self.lacks_listener(&image, peer, *node));
-        online.retain(|node| *node != image.node_id() || !self.shard.is_sick());
+        online.retain(|node| *node != image.node_id() || !self.is_sick());
         online.iter().find(|it| **it == image.node_id()).or(online.first()).map_or(-1, |it| it.0)
     }
 

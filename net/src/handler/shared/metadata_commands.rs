@@ -45,8 +45,8 @@ pub(in crate::handler) async fn submit_with(
     submission: impl FnOnce(Done) -> Submission,
 ) -> Result<Outcome, Refusal> {
     let (outcome, version) = enqueue(broker, submission).await;
-    // A sick node leads nothing, and its shards may wait for their disks.
-    if !broker.shard.is_sick() {
+    // The shards of a sick node may wait for their disks.
+    if !broker.is_sick() {
         broker.shard.applied_everywhere(version).await;
     }
     outcome

@@ -38,6 +38,12 @@ struct Arguments {
     /// Number of cuts; every other one hits the controller
     #[arg(long, default_value_t = 20)]
     cuts: usize,
+    /// Drop only the packets between the leader and the other nodes
+    #[arg(long)]
+    keep_clients: bool,
+    /// Fail if most pauses are longer than this
+    #[arg(long)]
+    median_max_ms: Option<u128>,
     /// Set by this program for its run in a new network namespace.
     #[arg(long, hide = true)]
     in_namespace: bool,
@@ -61,15 +67,21 @@ fn run(arguments: &Arguments) -> Outcome<()> {
         return network::enter_namespace(&["--in-namespace".as_ref()]);
     }
     kernel::raise_descriptor_limit()?;
-    let network = Network::create()?;
+    let mut network = Network::create()?;
     let cluster = start_cluster(&network);
     let (bootstrap, partitions) = (cluster.bootstrap(), arguments.partitions);
     view::create_topic(&bootstrap, TOPIC, partitions)?;
     let writer = Writer::start(&bootstrap, partitions, &arguments.producer_property)?;
     println!("broker\tpartitions\tsignal\tnode\tcontroller\tfirst_ms\tpause_ms\twrites\tfailed");
+    let mut long_pauses = 0;
     for round in 0..arguments.cuts {
         let view = elect_preferred_leaders(&bootstrap)?;
-        println!("millrace\t{partitions}\tCUT\t{}", cut(round, &view, &network, &writer)?);
+        let (row, pause_ms) = cut(round, arguments.keep_clients, &view, &mut network, &writer)?;
+        println!("millrace\t{partitions}\tCUT\t{row}");
+        long_pauses += usize::from(arguments.median_max_ms.is_some_and(|max| pause_ms > max));
+    }
+    if long_pauses * 2 > arguments.cuts {
+        return Err(format!("{long_pauses} pauses were longer than --median-max-ms").into());
     }
     Ok(())
 }
@@ -85,8 +97,14 @@ fn start_cluster(network: &Network) -> Cluster {
 }
 
 /// Cuts off a node, and times a write to each partition that it led. Returns the row's columns from
-/// `node` on.
-fn cut(round: usize, view: &View, network: &Network, writer: &Writer) -> Outcome<String> {
+/// `node` on, and the pause in milliseconds.
+fn cut(
+    round: usize,
+    keeps_clients: bool,
+    view: &View,
+    network: &mut Network,
+    writer: &Writer,
+) -> Outcome<(String, u128)> {
     // Every partition must accept writes before the cut.
     writer.probe(&view.partitions.iter().map(|it| it.partition).collect::<Vec<_>>())?;
     thread::sleep(CALM);
@@ -96,13 +114,20 @@ fn cut(round: usize, view: &View, network: &Network, writer: &Writer) -> Outcome
     let led: Vec<_> = led.map(|it| it.partition).collect();
     writer.take_results();
     let cut_at = Instant::now();
-    network.unplug(id)?;
+    if keeps_clients {
+        for other in (1..=3).filter(|other| *other != id) {
+            network.drop_packets(id, other)?;
+            network.drop_packets(other, id)?;
+        }
+    } else {
+        network.unplug(id)?;
+    }
     let (first, last) = writer.probe(&led)?;
     let [first, last] = [first, last].map(|at| (at - cut_at).as_millis());
-    network.plug_in(id)?;
+    if keeps_clients { network.heal() } else { network.plug_in(id) }?;
     let results = writer.take_results();
     let (writes, failed) = (results.acknowledged, results.failed);
-    Ok(format!("{id}\t{}\t{first}\t{last}\t{writes}\t{failed}", id == controller))
+    Ok((format!("{id}\t{}\t{first}\t{last}\t{writes}\t{failed}", id == controller), last))
 }
 
 /// Waits until all replicas are in sync and each node leads its third of the partitions.

@@ -6,6 +6,7 @@
 //! epoch and sequence. The request frame is released after the append, so a request that waits for
 //! the disk holds no receive buffer.
 
+mod backpressure;
 mod metrics;
 pub(crate) mod mirrored;
 mod refused;
@@ -242,14 +243,14 @@ async fn moved_out(env: &RealEnv, frame: Chain) -> Chain {
 }
 
 /// Checks one batch and hands it to its owner; what is returned was not appended. `None` is long
-/// work, to be tried again from a frame in memory of its own.
+/// work or a wait, to be tried again from a frame in memory of its own.
 async fn start_partition(
     broker: &Broker,
     started: &Started,
     data: PartitionProduceData,
     memory: FrameMemory,
 ) -> Option<Option<Box<Refused>>> {
-    let topic = match find_partition(started, data.index) {
+    let topic = match find_partition(broker, started, data.index) {
         Ok(topic) => topic,
         Err(error) => return Some(Some(Refused::plain(error))),
     };
@@ -274,6 +275,13 @@ async fn start_partition(
         Err(rejection) => return Some(Some(Refused::of(rejection))),
     };
     let key = TopicPartition { topic: topic.id, partition: PartitionIndex(data.index) };
+    let bytes = accepted.payload.len();
+    if !broker.shard.has_credit(key, bytes) {
+        let waiting = backpressure::wait(broker, key, bytes, memory, started.deadline_ns);
+        if !Box::pin(waiting).await? {
+            return Some(Some(Refused::behind()));
+        }
+    }
     let slot = || started.join.slot(started.partitions.len());
     match &started.transactional_id {
         _ if !accepted.header.is_transactional() => {
@@ -291,7 +299,11 @@ async fn start_partition(
 }
 
 /// The topic named last, if it has the partition and as many replicas as the acks ask for.
-fn find_partition(started: &Started, index: i32) -> Result<&Topic, ErrorCode> {
+fn find_partition<'a>(
+    broker: &Broker,
+    started: &'a Started,
+    index: i32,
+) -> Result<&'a Topic, ErrorCode> {
     if let Some(error) = started.topics.last().and_then(|topic| topic.denial) {
         return Err(error);
     }
@@ -310,6 +322,9 @@ fn find_partition(started: &Started, index: i32) -> Result<&Topic, ErrorCode> {
     let state = state.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if !started.may_write_internal && internal_topics::is_internal(&topic.name) {
         return Err(ErrorCode::InvalidTopicException);
+    }
+    if state.isr.len() > 1 && broker.is_cut_off() {
+        return Err(ErrorCode::NotLeaderOrFollower);
     }
     // A partition without a leader is refused by its shard, so that the client looks for one.
     if started.acks == Some(-1)

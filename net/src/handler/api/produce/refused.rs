@@ -32,6 +32,12 @@ impl Refused {
         Box::new(Self { error: ErrorCode::KafkaStorageError, message, records: Vec::new() })
     }
 
+    /// The same for a batch that cannot wait for the disk any longer.
+    pub(super) fn behind() -> Box<Self> {
+        let message = "Too many batches wait for the disk. This batch was not stored; retry.";
+        Box::new(Self { message: Some(Cow::Borrowed(message)), ..*Self::crowded() })
+    }
+
     /// As the check of its batch has it.
     pub(super) fn of(rejection: Rejection) -> Box<Self> {
         let error = code_of_rejection(&rejection);
