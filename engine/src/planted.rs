@@ -113,6 +113,12 @@ pub enum AnyBug {
     UploadAfterCompaction,
     /// Let a slow node stop leading, although the other nodes are no faster.
     WithdrawWheneverSlow,
+    /// Elect the first live replica that has not reported a loss, whatever its log holds.
+    ElectWithoutComparingLogs,
+    /// Hold an unclean election unasked once every replica has reported a loss.
+    ElectWhenAllAreEmpty,
+    /// Let a follower delete records that may have been committed (rule 5).
+    TruncateWithoutProof,
 }
 
 impl From<Bug> for AnyBug {

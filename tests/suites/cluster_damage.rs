@@ -124,7 +124,10 @@ fn a_follower_keeps_committed_records_that_its_leader_has_lost() {
     }
     let metrics = format!("127.0.0.1:{}", free_ports(1));
     cluster.node(2).set("millrace.metrics.listener", &metrics);
-    cluster.start_all();
+    // While the follower is down, no election can see what the leader lacks.
+    cluster.node(1).start();
+    cluster.wait_for("lost", "node 1 leads", |it| it.leader == 1);
+    cluster.node(2).start();
     let refusal = "lost-0 refuses to drop the committed offsets 0 to ";
     eventually("the follower refuses", || {
         let log = cluster.node(2).log();

@@ -16,6 +16,7 @@ mod cluster_data;
 mod cluster_elections;
 mod cluster_files;
 mod cluster_health;
+mod cluster_mistakes;
 mod cluster_operations;
 mod cluster_outages;
 mod cluster_reassignment;

@@ -7,14 +7,19 @@
 use std::{rc::Rc, time::Duration};
 
 use super::{
-    founder::voters_needed, levels, metadata::Metadata, quorum::Quorum, shared::Shared,
+    elections::{Elections, log_losses},
+    founder::voters_needed,
+    levels,
+    metadata::Metadata,
+    quorum::Quorum,
+    shared::Shared,
     voters::Voters,
 };
 use crate::{
     group::OFFSETS_TOPIC,
     limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
     meta::{
-        Image, Record, Registration,
+        Record, Registration,
         controller::{Decisions, Liveness},
         replicated::decode_records,
     },
@@ -33,6 +38,7 @@ pub(super) struct Controller {
     settled: Option<(u64, Vec<Liveness>)>,
     rebalanced_at: Duration,
     voters: Voters,
+    elections: Elections,
 }
 
 impl Controller {
@@ -44,7 +50,8 @@ impl Controller {
     ) -> Self {
         let (rebalanced_at, voters) =
             (node.runtime().now(), Voters::new(node.clone(), quorum.clone()));
-        Self { node, quorum, metadata, converted, settled: None, rebalanced_at, voters }
+        let elections = Elections::new(node.clone());
+        Self { node, quorum, metadata, converted, settled: None, rebalanced_at, voters, elections }
     }
 
     pub(super) async fn run(mut self) {
@@ -60,6 +67,10 @@ impl Controller {
                     ControllerRequest::Join { member, address, is_controller } => {
                         self.voters.admit(member, address, is_controller);
                     }
+                    ControllerRequest::Logs { node, incarnation, reports } => {
+                        let from = (NodeId(node), incarnation);
+                        self.elections.note(&self.metadata.image(), from, &reports);
+                    }
                     other => requests.push(other),
                 }
             }
@@ -68,7 +79,11 @@ impl Controller {
                     self.voters.remove_departed(&self.metadata.image());
                 }
                 self.decide(&requests).await;
-                if let Some(change) = self.node.take_change(self.metadata.image().version()) {
+                let image = self.metadata.image();
+                let change = self.node.take_change(image.version());
+                if let Some(change) =
+                    change.and_then(|it| self.elections.with_best_leaders(&image, it))
+                {
                     self.commit(self.within_supported_level(change)).await;
                 }
             }
@@ -115,7 +130,7 @@ impl Controller {
                 crate::io::race(self.quorum.write(change), deposed).await;
                 // A new leader may have applied old changes instead, whose elections are no news.
                 if self.metadata.image().version() == planned.image().version() {
-                    report_unclean_elections(&before, planned.image());
+                    log_losses(&before, planned.image());
                 }
             }
         }
@@ -132,7 +147,8 @@ impl Controller {
         };
         let inputs = Some((image.version(), image.brokers().map(liveness).collect()));
         let rebalance = self.is_rebalance_due();
-        if requests.is_empty() && inputs == self.settled && !rebalance {
+        if requests.is_empty() && inputs == self.settled && !rebalance && !self.elections.take_due()
+        {
             return;
         }
         let mut decisions = Decisions::new(&image, &liveness);
@@ -143,7 +159,10 @@ impl Controller {
         if let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) {
             decisions.grow(topic, self.node.options().config.transactions.topic_replication_factor);
         }
-        let records = decisions.finish(rebalance);
+        self.elections.expire(&image);
+        let reporters = self.elections.reporters(&image);
+        let records =
+            decisions.finish(rebalance, &|id, it| self.elections.known_logs(id, it, &reporters));
         self.settled = inputs.filter(|_| records.is_empty());
         if !records.is_empty() {
             self.commit(self.metadata.change(&records)).await;
@@ -179,7 +198,9 @@ fn consider(decisions: &mut Decisions<'_>, request: &ControllerRequest) {
                 requests.iter().for_each(|it| consider_partition(decisions, NodeId(node), it));
             }
         }
-        ControllerRequest::Join { .. } | ControllerRequest::Commit(_) => {}
+        ControllerRequest::Join { .. }
+        | ControllerRequest::Commit(_)
+        | ControllerRequest::Logs { .. } => {}
     }
 }
 
@@ -193,25 +214,6 @@ fn consider_partition(decisions: &mut Decisions<'_>, node: NodeId, request: &Par
         }
         PartitionAction::Disqualify { leader_epoch, is_empty } => {
             decisions.disqualify(id, node, LeaderEpoch(leader_epoch), is_empty);
-        }
-    }
-}
-
-fn report_unclean_elections(before: &Image, after: &Image) {
-    for topic in after.topics() {
-        let Some(old) = before.topic_by_id(topic.id) else { continue };
-        for (index, (old, new)) in old.partitions.iter().zip(&topic.partitions).enumerate() {
-            if new.unclean_epoch == old.unclean_epoch {
-                continue;
-            }
-            if old.replicas.iter().all(|node| old.emptied.contains(node)) {
-                crate::notice!(error: "millrace: every replica of {}-{index} was lost, so its \
-                                       records are gone and it starts again empty", topic.name);
-            } else {
-                crate::notice!(error: "millrace: unclean election: broker {} leads {}-{index} \
-                                       although it was not in sync, so records may be lost",
-                               new.leader.0, topic.name);
-            }
         }
     }
 }

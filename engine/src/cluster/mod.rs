@@ -13,6 +13,7 @@
 //! | `runs` | what the logs may have lost since the node was last online |
 //! | `quorum` | Raft; the only part that names the library |
 //! | `shared` | the state that the tasks below share |
+//! | `elections` | the logs that replicas report, and the elections that compare them |
 //! | `controller` | what the quorum's leader does |
 //! | `voters` | how the controller adds and removes members |
 //! | `commands`, `turns` | admin commands from any node, and their order at the controller |
@@ -26,6 +27,7 @@
 mod callers;
 mod commands;
 mod controller;
+mod elections;
 mod founder;
 mod health;
 mod levels;

@@ -193,11 +193,14 @@ impl Node {
 
     /// Forwards what a shard asks of the controller.
     pub fn forward(&self, requests: ControllerRequests) {
-        self.0.ask_controller(ControllerRequest::Partitions {
-            node: self.0.options().member.node.0,
-            incarnation: self.0.options().incarnation,
-            requests: requests.into_inner(),
-        });
+        let (node, incarnation) = (self.0.options().member.node.0, self.0.options().incarnation);
+        let (requests, reports) = requests.into_parts();
+        if !requests.is_empty() {
+            self.0.ask_controller(ControllerRequest::Partitions { node, incarnation, requests });
+        }
+        if !reports.is_empty() {
+            self.0.ask_controller(ControllerRequest::Logs { node, incarnation, reports });
+        }
     }
 
     /// Hands this node's partitions and the quorum over to other nodes, as far as that is possible

@@ -319,10 +319,11 @@ impl Peers {
 
     /// Sends a request to every peer. All but the controller ignore it.
     pub(super) fn broadcast(&self, request: &ControllerRequest) {
+        let understands = |it: &Heartbeat| it.is_controller && it.max_level >= request.level();
         let request = Request { id: 0, body: RequestBody::Controller(request.clone()) };
         for peer in self.by_address.borrow().values() {
             let contact = peer.contact.borrow();
-            if contact.is_usable && contact.heartbeat.as_ref().is_some_and(|it| it.is_controller) {
+            if contact.is_usable && contact.heartbeat.as_ref().is_some_and(understands) {
                 peer.outbox.push(&request);
             }
         }

@@ -93,6 +93,7 @@ fn sender(request: &RequestBody) -> Option<i32> {
             Controller::Join { member, .. } => Some(member.node),
             Controller::Unfence { node, .. }
             | Controller::Fence { node, .. }
+            | Controller::Logs { node, .. }
             | Controller::Partitions { node, .. } => Some(*node),
             Controller::Register(bytes) => match decode_records(bytes).as_deref() {
                 Ok([Record::BrokerChanged(broker)]) => Some(broker.node.0),

@@ -170,6 +170,15 @@ pub const REPLICATION_READ_BYTES: usize = 512 << 10;
 /// Partitions that a shard truncates or recreates at a time.
 pub const REPAIRS_AT_ONCE: usize = 16;
 
+/// How often a replica of a partition without a leader repeats the report of its log.
+pub(crate) const LOG_REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long an election waits after a replica's report for other brokers that are starting.
+pub(crate) const LOG_REPORT_WAIT: Duration = Duration::from_secs(5);
+
+/// The size of the files into which a follower copies the batches that it sets aside.
+pub(crate) const SET_ASIDE_FILE_BYTES: usize = 4 << 20;
+
 /// How long a broker that was fenced stays in the Metadata responses for named topics.
 pub const FENCED_BROKER_LISTED: Duration = Duration::from_secs(2);
 

@@ -273,7 +273,7 @@ impl<E: Env> Log<E> {
     /// anywhere between the two ends. If space or descriptors ran out, or the log is `Corrupt`, it
     /// may be opened again.
     pub async fn close_and_truncate(&self, to: Offset) -> Result<()> {
-        truncate::close_and_truncate(&self.shared, to).await
+        truncate::close_and_truncate(&self.shared, to, truncate::Tail::Delete).await
     }
 
     /// As [`Log::close`], for a log that moves to another directory. It also succeeds if the log is

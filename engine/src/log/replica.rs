@@ -5,8 +5,12 @@ use crate::{
     error::Result,
     io::{Env, buf::Chain},
     log::{
+        format::set_aside::Reason,
         handle::Log,
-        maintenance::delete,
+        maintenance::{
+            delete,
+            truncate::{self, Tail},
+        },
         producers::SequenceCheck,
         write::{append::AppendError, replicate},
     },
@@ -74,7 +78,17 @@ impl<E: Env> Log<E> {
 
     /// As [`Log::delete`], but keeps the files under another name.
     pub(crate) async fn set_aside(&self) -> Result<()> {
-        delete::set_aside(&self.shared).await
+        delete::set_aside(&self.shared, Reason::Corrupt).await
+    }
+
+    /// As [`Log::set_aside`], for an intact log that differs from its leader's.
+    pub(crate) async fn set_diverged_aside(&self) -> Result<()> {
+        delete::set_aside(&self.shared, Reason::Diverged).await
+    }
+
+    /// As [`Log::close_and_truncate`], but keeps the removed batches in another directory.
+    pub(crate) async fn close_and_set_tail_aside(&self, to: Offset) -> Result<()> {
+        truncate::close_and_truncate(&self.shared, to, Tail::SetAside).await
     }
 
     /// Ends all use of the files, so that the caller can rename the directory.

@@ -41,7 +41,7 @@ pub use plans::{
     plan::Plan,
 };
 pub(crate) use plans::{
-    controller,
+    controller, election,
     planner::Planner,
     restore::{RestoreStep, Saved, SavedTopic},
     tier::TierChange,

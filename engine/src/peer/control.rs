@@ -264,6 +264,38 @@ pub(crate) enum ControllerRequest {
     },
     /// The records of admin commands.
     Commit(Change),
+    /// The broker's logs of partitions without a leader. Protocol level 8.
+    Logs {
+        node: i32,
+        incarnation: u64,
+        reports: Vec<LogReport>,
+    },
+}
+
+impl ControllerRequest {
+    /// The protocol level that a node must support to understand this request.
+    pub(crate) fn level(&self) -> u16 {
+        if matches!(self, Self::Logs { .. }) { LOG_REPORT_LEVEL } else { 1 }
+    }
+}
+
+/// The protocol level from which a node sends and understands a [`LogReport`].
+pub(crate) const LOG_REPORT_LEVEL: u16 = 8;
+
+/// One replica's log, in a leader epoch in which its partition has no leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) struct LogReport {
+    pub(crate) topic: [u8; 16],
+    pub(crate) partition: i32,
+    pub(crate) leader_epoch: i32,
+    pub(crate) log: ReportedLog,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) enum ReportedLog {
+    Unusable,
+    Missing,
+    Present { last_epoch: Option<i32>, end: i64, committed: i64 },
 }
 
 /// What a shard asks of the controller about one partition.
@@ -278,7 +310,7 @@ pub(crate) struct PartitionRequest {
 pub(crate) enum PartitionAction {
     /// The leader proposes these in-sync replicas, each with its incarnation.
     AlterIsr { partition_epoch: i32, isr: Vec<(i32, u64)> },
-    /// The replica may lack committed records, or has none at all.
+    /// The replica may lack committed records. With `is_empty`, its log is missing or an old copy.
     Disqualify { leader_epoch: i32, is_empty: bool },
 }
 

@@ -8,6 +8,9 @@ use rkyv::{Archive, Deserialize, Serialize};
 /// The protocol level from which a leader sends [`ToFollower::Response`].
 pub(crate) const RESPONSE_LEVEL: u16 = 4;
 
+/// The protocol level from which a leader sends [`ToFollower::InSyncSince`].
+pub(crate) const IN_SYNC_SINCE_LEVEL: u16 = 8;
+
 /// A follower's request for the records of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub(crate) struct Subscribe {
@@ -66,4 +69,7 @@ pub(crate) enum ToFollower {
     /// The next `bytes` of the payload are the response to a call. `failure` is 0 or the code of a
     /// shard's failure.
     Response { call: u64, bytes: u32, failure: u8 },
+    /// The leader has been in sync since this leader epoch, without a restart. It precedes the
+    /// response to a subscription.
+    InSyncSince { session: u64, epoch: i32 },
 }

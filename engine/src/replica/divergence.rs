@@ -24,6 +24,8 @@ pub(crate) struct LeaderLog {
     pub(crate) compacted_end: Offset,
     /// The leader's last epoch at or below the follower's last one, and where it ends.
     pub(crate) shared_epoch: Option<(LeaderEpoch, Offset)>,
+    /// Where the leader's oldest epoch starts.
+    pub(crate) first_epoch_start: Offset,
 }
 
 /// What a follower must do before it can copy.
@@ -42,10 +44,18 @@ pub(crate) fn compare(follower: FollowerLog, leader: LeaderLog) -> Verdict {
     if follower.start == follower.end {
         return if follower.end <= leader.end { Verdict::Continue } else { Verdict::Restart };
     }
-    // The follower may hold a key whose tombstone compaction has removed on the leader.
-    let is_same_copy = follower.copied_under == leader.compacted_end;
-    if follower.end < leader.start || (follower.end < leader.compacted_end && !is_same_copy) {
+    if follower.end < leader.start {
         return Verdict::Restart;
+    }
+    // The follower may hold a key whose tombstone compaction has removed on the leader.
+    if follower.end < leader.compacted_end && follower.copied_under != leader.compacted_end {
+        // Compaction can remove whole epochs, so only a later epoch's record proves a difference.
+        // The follower must learn of it, because its own records there may be committed.
+        let later = leader.shared_epoch.map_or(leader.first_epoch_start, |(_, end)| end);
+        return match later.max(leader.start) {
+            from if from < follower.end => Verdict::Truncate(follower.last_epoch, from),
+            _ => Verdict::Restart,
+        };
     }
     match leader.shared_epoch {
         _ if is_planted(Bug::SkipTruncation) && follower.end <= leader.end => Verdict::Continue,
@@ -84,7 +94,10 @@ mod tests {
         };
         let shared_epoch = shared.map(|(epoch, end)| (LeaderEpoch(epoch), Offset(end)));
         let (start, end, compacted_end) = (Offset(10), Offset(100), Offset(compacted));
-        compare(follower, LeaderLog { start, end, compacted_end, shared_epoch })
+        compare(
+            follower,
+            LeaderLog { start, end, compacted_end, shared_epoch, first_epoch_start: start },
+        )
     }
 
     #[test]
@@ -104,5 +117,13 @@ mod tests {
         assert_eq!(verdict((0, 40, 2), 60, Some((2, 50))), Verdict::Continue);
         assert_eq!(verdict((0, 41, 2), 41, Some((2, 50))), Verdict::Continue);
         assert_eq!(verdict((10, 10, -1), 41, None), Verdict::Continue);
+    }
+
+    #[test]
+    fn compaction_hides_no_divergence() {
+        let truncate = |end| Verdict::Truncate(LeaderEpoch(2), Offset(end));
+        assert_eq!(verdict((0, 40, 2), 41, Some((2, 30))), truncate(30));
+        assert_eq!(verdict((0, 40, 2), 41, None), truncate(10));
+        assert_eq!(verdict((0, 40, 2), 41, Some((1, 45))), Verdict::Restart);
     }
 }

@@ -16,7 +16,7 @@ for id in 1 2 3; do
   ready "node-$id"
 done
 inline 'millrace cluster status'
-inline 'elect-leaders --election-type unclean' 's/ T / orders /; s/ N$/ 0/'
+run 'elect-leaders --election-type unclean' 's/ T / orders /; s/ N$/ 0/'
 eventually has_records 10 orders
 
 aside=data-1/orders-0.0123456789abcdef-diverged

@@ -18,6 +18,7 @@ use crate::{
         format::{
             files::{self, ignore_missing},
             names::{DELETED_SUFFIX, LOG_SUFFIX, file_name, name_aside},
+            set_aside::Reason,
         },
         state::{
             FileOf, PathGuard, Shared,
@@ -200,15 +201,15 @@ pub(crate) async fn delete<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
 
 /// A name under which the corrupt directory `name` is kept; `id` tells several apart.
 pub(crate) fn corrupt_name(name: &str, id: u64) -> String {
-    name_aside(name, &format!(".{id:016x}-corrupt"))
+    Reason::Corrupt.directory_name(name, id)
 }
 
-/// As [`delete`], but the files stay, in a directory whose name ends in `-corrupt`.
-pub(crate) async fn set_aside<E: Env>(shared: &Rc<Shared<E>>) -> Result<()> {
+/// As [`delete`], but the files stay, in a directory whose name ends in the `reason`.
+pub(crate) async fn set_aside<E: Env>(shared: &Rc<Shared<E>>, reason: Reason) -> Result<()> {
     stop_all_tasks(shared).await;
     let (disk, dir) = (shared.disk(), &shared.dir);
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
-    let aside = corrupt_name(&name, shared.env.next_u64());
+    let aside = reason.directory_name(&name, shared.env.next_u64());
     let renamed = async {
         disk.rename(dir, &dir.with_file_name(aside)).await?;
         disk.sync_dir(dir.parent().unwrap_or(dir)).await

@@ -4,4 +4,5 @@
 pub(crate) mod delete;
 pub(crate) mod retention;
 pub(crate) mod scrub;
+pub(crate) mod set_aside;
 pub(crate) mod truncate;

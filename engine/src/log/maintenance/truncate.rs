@@ -7,7 +7,7 @@
 
 use std::{io, rc::Rc};
 
-use super::delete;
+use super::{delete, set_aside::KeptTail};
 use crate::{
     error::{Error, Kind, Result},
     io::{Disk, DiskFile, Env, OpenMode},
@@ -24,8 +24,19 @@ use crate::{
     types::Offset,
 };
 
+/// What becomes of the batches that are removed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tail {
+    Delete,
+    SetAside,
+}
+
 /// See [`crate::log::Log::close_and_truncate`].
-pub(crate) async fn close_and_truncate<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> Result<()> {
+pub(crate) async fn close_and_truncate<E: Env>(
+    shared: &Rc<Shared<E>>,
+    to: Offset,
+    tail: Tail,
+) -> Result<()> {
     let dir = shared.dir.display().to_string();
     let refused = || {
         let text = format!(
@@ -52,12 +63,12 @@ pub(crate) async fn close_and_truncate<E: Env>(shared: &Rc<Shared<E>>, to: Offse
         .wait_for(|| (!shared.state.borrow().status.are_paths_in_use()).then_some(()))
         .await;
     let _paths = PathGuard::begin(shared).ok_or_else(refused)?;
-    let outcome = truncate_files(shared, to).await;
+    let outcome = truncate_files(shared, to, tail).await;
     delete::abandon(shared);
     outcome.map_err(|error| Error::from_read(&dir, &error))
 }
 
-async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Result<()> {
+async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset, tail: Tail) -> io::Result<()> {
     let (disk, dir) = (shared.disk(), &shared.dir);
     let names = Names::of(disk.list(dir).await?);
     let (kept, behind) = names.logs.split_at(names.logs.partition_point(|base| *base <= to));
@@ -65,11 +76,19 @@ async fn truncate_files<E: Env>(shared: &Rc<Shared<E>>, to: Offset) -> io::Resul
     let file = disk.open(&dir.join(file_name(base, LOG_SUFFIX)), OpenMode::WriteExisting).await?;
     let (size, end) = last_border(&file, base, to).await?;
     assert!(end <= to, "nothing from there on stays");
+    let aside = (tail == Tail::SetAside).then(|| KeptTail::new(disk, dir, shared.env.next_u64()));
+    if let Some(aside) = &aside {
+        let written_end = shared.state.borrow().offsets.durable_end();
+        aside.create(&file, size, end..behind.first().copied().unwrap_or(written_end)).await?;
+    }
     shared.state.borrow_mut().rewind(end);
     // Judged by the older checkpoint, the truncation would look like data loss.
     checkpoint::write_both(shared).await?;
     for base in behind.iter().rev() {
-        files::remove_segment_files(disk, dir, *base).await?;
+        match &aside {
+            Some(aside) => aside.take_segment(*base).await?,
+            None => files::remove_segment_files(disk, dir, *base).await?,
+        }
     }
     let snapshots = names.snapshots.iter().filter(|offset| **offset > end);
     let snapshots = snapshots.map(|offset| file_name(*offset, PRODUCERS_SUFFIX));

@@ -5,7 +5,11 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use super::{assignment::spread, reassignment};
+use super::{
+    assignment::spread,
+    election::{Election, KnownLogs},
+    reassignment,
+};
 use crate::{
     config::NodeStates,
     meta::{
@@ -153,7 +157,8 @@ impl<'a> Decisions<'a> {
     }
 
     /// A replica may lack committed records (rule 6). The new leader epoch voids all that it has
-    /// acknowledged. The last electable replica stays so, unless it has nothing at all.
+    /// acknowledged. The last electable replica stays so, unless its log is missing or an old copy.
+    /// It then ends the list of emptied replicas, by which an election recognizes it.
     pub(crate) fn disqualify(
         &mut self,
         id: TopicPartition,
@@ -165,12 +170,13 @@ impl<'a> Decisions<'a> {
         if state.leader_epoch != leader_epoch || !state.replicas.contains(&node) {
             return;
         }
+        if is_empty && !state.emptied.contains(&node) {
+            let at = if state.is_electable(node) { state.emptied.len() } else { 0 };
+            state.emptied.insert(at, node);
+        }
         if is_empty || !state.depends_on(node) {
             state.isr.retain(|other| *other != node);
             state.eligible.retain(|other| *other != node);
-        }
-        if is_empty && !state.emptied.contains(&node) {
-            state.emptied.push(node);
         }
         state.leader_epoch.0 += 1;
         self.change(id, state);
@@ -198,7 +204,11 @@ impl<'a> Decisions<'a> {
 
     /// Ends the round: every partition gets the leader and ISR that the brokers now allow. With
     /// `rebalance`, preferred leaders take over where they can.
-    pub(crate) fn finish(mut self, rebalance: bool) -> Vec<Record> {
+    pub(crate) fn finish(
+        mut self,
+        rebalance: bool,
+        logs: &dyn Fn(TopicPartition, &PartitionState) -> KnownLogs,
+    ) -> Vec<Record> {
         let image = self.image;
         let is_new = |broker: &&Registration| image.broker(broker.node) != Some(*broker);
         let mut records: Vec<_> =
@@ -210,7 +220,7 @@ impl<'a> Decisions<'a> {
                 let before = self.changed.remove(&id).unwrap_or_else(|| stored.clone());
                 let mut state = before.clone();
                 let candidates = self.candidates(&state, &alive);
-                self.settle(&mut state, topic, &candidates, rebalance);
+                self.settle(&mut state, topic, &candidates, rebalance, &|state| logs(id, state));
                 state.partition_epoch += i32::from(state != before);
                 if state != *stored {
                     changes.push((id.partition.0.unsigned_abs(), state));
@@ -266,7 +276,14 @@ impl<'a> Decisions<'a> {
         }
     }
 
-    fn settle(&self, state: &mut PartitionState, topic: &Topic, alive: &[NodeId], rebalance: bool) {
+    fn settle(
+        &self,
+        state: &mut PartitionState,
+        topic: &Topic,
+        alive: &[NodeId],
+        rebalance: bool,
+        logs: &dyn Fn(&PartitionState) -> KnownLogs,
+    ) {
         let (leader, replicas) = (state.leader, state.replicas.len());
         let configured = topic.config.min_insync_replicas;
         let keeps = |node| is_planted(Bug::KeepEpochAfterRestart) && node == leader;
@@ -291,7 +308,8 @@ impl<'a> Decisions<'a> {
             state.leader = preferred;
         }
         if !state.isr.contains(&state.leader) {
-            elect(state, alive, topic.config.unclean_leader_election_enable);
+            let allows_unclean = topic.config.unclean_leader_election_enable;
+            Election { topic, alive, logs: &logs(state), allows_unclean }.hold(state);
         }
         if self.node_states().is_drained(state.leader) {
             let successor = state.replicas.iter().copied().find(|it| may_take_over(state, it));
@@ -324,34 +342,6 @@ fn set_isr(state: &mut PartitionState, isr: Replicas, min_isr: usize) {
     }
     state.emptied.retain(|node| !isr.contains(node));
     state.isr = isr;
-}
-
-/// Chooses the first live replica that is in sync, or else eligible, or else any if that is
-/// allowed. The caller raises the leader epoch.
-pub(super) fn elect(state: &mut PartitionState, alive: &[NodeId], allows_unclean: bool) {
-    let first = |is_wanted: &dyn Fn(&NodeId) -> bool| {
-        state.replicas.iter().copied().find(|node| alive.contains(node) && is_wanted(node))
-    };
-    if let Some(leader) = first(&|node| state.isr.contains(node)) {
-        state.leader = leader;
-        return;
-    }
-    let eligible = first(&|node| state.eligible.contains(node));
-    let has_nothing_to_lose = state.replicas.iter().all(|node| state.emptied.contains(node));
-    let unclean = first(&|node| !state.emptied.contains(node)).or(first(&|_| true));
-    let unclean = unclean.filter(|_| allows_unclean || has_nothing_to_lose);
-    state.leader = eligible.or(unclean).unwrap_or(NO_LEADER);
-    if state.leader == NO_LEADER {
-        return;
-    }
-    let leader = state.leader;
-    state.eligible.extend(state.isr.drain(..));
-    state.eligible.retain(|node| eligible.is_some() && *node != leader);
-    state.emptied.retain(|node| *node != leader);
-    state.isr.push(leader);
-    if eligible.is_none() {
-        state.unclean_epoch = Some(LeaderEpoch(state.leader_epoch.0 + 1));
-    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ pub(super) mod assignment;
 pub(super) mod client_metrics;
 pub(super) mod command;
 pub(crate) mod controller;
+pub(crate) mod election;
 mod features;
 mod mirror;
 mod partitions;

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use super::{
     assignment::{check_not_decommissioned, check_replicas},
     command::{PartitionChange, PartitionRefusal, Refusal},
-    controller,
+    election::{Election, KnownLogs},
     plan::{Plan, PlanOutcome},
     reassignment,
 };
 use crate::{
     meta::{
-        image::state::State,
+        image::{Topic, state::State},
         records::{
             partition::{NO_LEADER, PartitionState},
             record::Record,
@@ -27,10 +27,10 @@ impl State {
         let mut plan_one = |(id, change): &(TopicPartition, PartitionChange)| {
             let index = id.partition.0.unsigned_abs();
             let topic = self.image().topic_by_id(id.topic);
-            let stored = topic.and_then(|topic| topic.partition(id.partition));
-            let stored = stored.ok_or(PartitionRefusal::UnknownPartition)?;
+            let topic = topic.ok_or(PartitionRefusal::UnknownPartition)?;
+            let stored = topic.partition(id.partition).ok_or(PartitionRefusal::UnknownPartition)?;
             let before = changed.get(&id.topic).and_then(|it| it.get(&index)).unwrap_or(stored);
-            let mut after = self.changed_partition(before, change)?;
+            let mut after = self.changed_partition(topic, before, change)?;
             if after != *before {
                 after.partition_epoch += 1;
                 after.leader_epoch.0 += i32::from(after.leader != before.leader);
@@ -49,6 +49,7 @@ impl State {
 
     fn changed_partition(
         &self,
+        topic: &Topic,
         state: &PartitionState,
         change: &PartitionChange,
     ) -> Result<PartitionState, PartitionRefusal> {
@@ -80,7 +81,9 @@ impl State {
             },
             PartitionChange::ElectUnclean if state.leader == NO_LEADER => {
                 let mut after = state.clone();
-                controller::elect(&mut after, &self.image().unfenced_brokers(), true);
+                // The controller knows the logs, and corrects this choice before it commits it.
+                let (alive, logs) = (&self.image().unfenced_brokers(), &KnownLogs::default());
+                Election { topic, alive, logs, allows_unclean: true }.hold(&mut after);
                 let is_elected = after.leader != NO_LEADER;
                 is_elected.then_some(after).ok_or(PartitionRefusal::NoReplicaAvailable)
             }

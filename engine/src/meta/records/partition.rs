@@ -27,7 +27,8 @@ pub struct PartitionState {
     /// Replicas outside the ISR that have every committed record (KIP-966). Nothing is committed
     /// while there are any.
     pub eligible: Replicas,
-    /// Replicas that have lost their log and have not been in sync since.
+    /// Replicas that have lost their log, or have an old copy of it, and have not been in sync
+    /// since. The one that was electable for longest is last.
     pub emptied: Replicas,
     /// Replicas that a reassignment adds.
     pub adding: Replicas,

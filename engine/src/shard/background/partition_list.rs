@@ -1,4 +1,4 @@
-//! Keeps a single node's list of partition directories up to date.
+//! Keeps a node's list of partition directories up to date.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use crate::{
 
 impl<E: Env> Shard<E> {
     /// Stores the list after each change of the metadata, until the shard stops. It does nothing
-    /// on a cluster member, or on any shard but the first.
+    /// on any shard but the first.
     pub async fn run_partition_list(self) {
-        if self.id().0 != 0 || self.inner.replicator.get().is_some() {
+        if self.id().0 != 0 {
             return;
         }
         let sleep = |ms| self.env().sleep(Duration::from_millis(ms));

@@ -1,6 +1,6 @@
-//! The file `millrace.partitions`, in which a single node lists the partitions whose directories it
-//! has created. The metadata cannot tell a lost directory from one that a crash or a full disk
-//! prevented. A cluster member reports both to its controller, and needs no list.
+//! The file `millrace.partitions`, in which a node lists the partitions whose directories it has
+//! created. The metadata cannot tell a lost directory from one that a crash or a full disk
+//! prevented.
 
 use std::{collections::BTreeSet, io};
 
@@ -23,13 +23,14 @@ const FORMAT: Format = Format { magic: *b"MRPL", version: 1 };
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(in crate::shard) struct PartitionList {
     /// The checksum of `millrace.forgotten.directory.ids`, whose change gives partitions up once.
-    forgotten: u32,
+    /// It is `None` if there is no valid file.
+    forgotten: Option<u32>,
     partitions: BTreeSet<TopicPartition>,
 }
 
 impl PartitionList {
     fn encode(&self) -> Vec<u8> {
-        let mut content = self.forgotten.to_be_bytes().to_vec();
+        let mut content = self.forgotten.unwrap_or_default().to_be_bytes().to_vec();
         for id in &self.partitions {
             content.extend(id.topic.0.into_iter().chain(id.partition.0.to_be_bytes()));
         }
@@ -38,7 +39,7 @@ impl PartitionList {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields::new(FORMAT.decode(bytes)?);
-        let forgotten = fields.u32()?;
+        let forgotten = Some(fields.u32()?);
         let next = || {
             let topic = TopicId(fields.array()?);
             Some(TopicPartition { topic, partition: PartitionIndex(fields.i32()?) })
@@ -47,8 +48,8 @@ impl PartitionList {
     }
 }
 
-fn forgotten_directories(image: &Image) -> u32 {
-    crc32c(image.config().forgotten_directories.join(",").as_bytes())
+fn forgotten_directories(image: &Image) -> Option<u32> {
+    Some(crc32c(image.config().forgotten_directories.join(",").as_bytes()))
 }
 
 impl<E: Env> Shard<E> {
@@ -62,8 +63,8 @@ impl<E: Env> Shard<E> {
         };
         let Some(mut list) = list else {
             return crate::notice!(
-                "millrace: {} is corrupt or unreadable, so this startup recreates missing \
-                 partition directories empty",
+                "millrace: {} is corrupt or unreadable, so this startup cannot tell whether a \
+                 missing partition directory has ever existed",
                 path.display()
             );
         };
@@ -79,7 +80,12 @@ impl<E: Env> Shard<E> {
     pub(in crate::shard) async fn store_partition_list(&self, image: &Image) -> bool {
         assert_eq!(self.id().0, 0, "one shard writes the file");
         let all = image.topics().flat_map(|topic| {
-            let indexes = (0..).take(topic.partitions.len()).map(PartitionIndex);
+            let indexes = (0..)
+                .zip(&topic.partitions)
+                .filter(|(_, state)| {
+                    !image.is_replicated() || state.replicas.contains(&image.node_id())
+                })
+                .map(|it| PartitionIndex(it.0));
             indexes.map(|partition| TopicPartition { topic: topic.id, partition })
         });
         let stored = &self.inner.partition_list;
@@ -98,15 +104,23 @@ impl<E: Env> Shard<E> {
         uncreated.is_empty()
     }
 
-    /// Refuses to create the directory of a partition that has had one.
+    /// Whether there is a list, and it lacks this partition.
+    pub(in crate::shard) fn is_unlisted(&self, id: TopicPartition) -> bool {
+        let list = self.inner.partition_list.borrow();
+        list.forgotten.is_some() && !list.partitions.contains(&id)
+    }
+
+    /// Refuses to create the directory of a single node's partition that has had one.
     pub(super) fn refuse_listed(&self, name: &str, id: TopicPartition) -> Result<()> {
         let image = self.image();
         // A tiered partition starts again from the bucket.
         let has_bucket = image.config().tier().is_some() && image.tier_of(id.topic).is_some();
-        if has_bucket || !self.inner.partition_list.borrow().partitions.contains(&id) {
+        if image.is_replicated()
+            || has_bucket
+            || !self.inner.partition_list.borrow().partitions.contains(&id)
+        {
             return Ok(());
         }
-        assert!(self.inner.replicator.get().is_none(), "only a single node has a list");
         if image.config().forgets_file(name) {
             crate::notice!(
                 "millrace: recreating {name} empty, because of millrace.forgotten.files; remove \

@@ -331,6 +331,9 @@ impl<E: Env> Shard<E> {
         partition: TopicPartition,
     ) -> Result<usize> {
         let name = format!("{}-{}", topic.name, partition.partition.0);
+        if self.is_missing_replica(partition) {
+            self.refuse_missing_replica(&name, partition)?;
+        }
         let at = self.directory_of(&name, partition).await?;
         if self.inner.unopened.holds(partition) {
             self.sync_names(at, &name).await?;

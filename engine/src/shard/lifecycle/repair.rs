@@ -48,7 +48,7 @@ impl<E: Env> Shard<E> {
             self.find(id)
                 .filter(|it| self.can_repair(it, kind))
                 .inspect(|it| self.report_repair(it, kind));
-            self.replace_log(id, kind).await;
+            self.replace_log(id, kind, self.must_keep_records(id)).await;
         }
     }
 
@@ -65,14 +65,16 @@ impl<E: Env> Shard<E> {
     ) {
         let partition = self.find(id).filter(|it| it.epoch() == epoch && it.is_gated());
         let Some(partition) = partition.filter(|it| it.is_restart_prepared(start)) else { return };
-        if !partition.is_log_empty() {
+        let keeps_records = !partition.is_log_empty();
+        if keeps_records {
             crate::notice!(
-                "millrace: the log of {} lacks records of the bucket, and starts again from there",
+                "millrace: the log of {} lacks records of the bucket, and starts again from there; \
+                 its own records are set aside",
                 self.name_of(id)
             );
         }
         drop(partition);
-        self.replace_log(id, RepairKind::Restart(start)).await;
+        self.replace_log(id, RepairKind::Restart(start), keeps_records).await;
     }
 
     /// Lets a leader serve whose log agrees with the bucket.
@@ -91,7 +93,7 @@ impl<E: Env> Shard<E> {
         !is_blocked && !self.is_stopping()
     }
 
-    async fn replace_log(&self, id: TopicPartition, kind: RepairKind) {
+    async fn replace_log(&self, id: TopicPartition, kind: RepairKind, keeps_records: bool) {
         let image = self.image();
         let Some((topic, partition)) = image.topic_by_id(id.topic).zip(self.find(id)) else {
             return;
@@ -108,7 +110,8 @@ impl<E: Env> Shard<E> {
         partition.retire();
         let (at, name) = (partition.directory(), self.name_of(id));
         drop(partition);
-        let directory = match self.repair_files(topic, id, &log, kind, snapshot).await {
+        let repaired = self.repair_files(topic, id, &log, kind, keeps_records, snapshot).await;
+        let directory = match repaired {
             Ok(moved_to) => Ok(moved_to.unwrap_or(at)),
             // The old log has stopped, and its files are as a crash would leave them.
             Err(error) if error.kind() == Kind::Full || error.is_resource_exhaustion() => {
@@ -134,9 +137,16 @@ impl<E: Env> Shard<E> {
         id: TopicPartition,
         log: &Rc<Log<E>>,
         kind: RepairKind,
+        keeps_records: bool,
         snapshot: Option<Vec<u8>>,
     ) -> Result<Option<usize>> {
         let start = match kind {
+            RepairKind::Truncate(to) if keeps_records => {
+                return log.close_and_set_tail_aside(to).await.map(|()| None);
+            }
+            RepairKind::Restart(start) if keeps_records => {
+                log.set_diverged_aside().await.map(|()| start)?
+            }
             RepairKind::Truncate(to) => return log.close_and_truncate(to).await.map(|()| None),
             RepairKind::Restart(start) => log.delete().await.map(|()| start)?,
             RepairKind::Rebuild => log.set_aside().await.map(|()| Offset(0))?,

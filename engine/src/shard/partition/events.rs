@@ -19,10 +19,14 @@ use crate::{
 pub(in crate::shard) enum FaultKind {
     /// The log is valid, but may have lost its end.
     Stale,
+    /// The log is valid, but its disk is from an earlier run of the node.
+    OldCopy,
     /// The log cannot be opened, or has failed.
     Offline,
     /// The log is corrupt.
     Damaged,
+    /// A crash or a full disk has kept the directory from being created.
+    Uncreated,
     /// The directory is gone.
     Missing,
 }

@@ -32,7 +32,7 @@ use crate::{
     log::{ColdRead, Event},
     peer::{
         frame::{self, FrameError, FrameReader},
-        replication::{RESPONSE_LEVEL, Subscribe, ToFollower, ToLeader},
+        replication::{IN_SYNC_SINCE_LEVEL, RESPONSE_LEVEL, Subscribe, ToFollower, ToLeader},
     },
     replica::{self, FollowerLog, LeaderLog, Verdict},
     shard::{
@@ -263,6 +263,7 @@ impl<E: Env> Downstream<E> {
             end: log.offsets().log_end(),
             compacted_end: log.compacted_end(),
             shared_epoch: log.epoch_end(follower.last_epoch),
+            first_epoch_start: log.first_epoch_start(),
         };
         let is_suspect = follower.start < follower.end && self.doubts(&partition, node, &leader);
         let verdict =
@@ -277,6 +278,12 @@ impl<E: Env> Downstream<E> {
                 ToFollower::Truncate { session, epoch: epoch.0, end: end.0, log_start }
             }
         };
+        let replicator = self.shard.replicator();
+        if let Some(LeaderEpoch(epoch)) = replicator.proofs.in_sync_since(partition.id)
+            && replicator.image().protocol_level() >= IN_SYNC_SINCE_LEVEL
+        {
+            self.push(ToFollower::InSyncSince { session, epoch }, &Chain::new());
+        }
         self.push(answer, &Chain::new());
         if verdict == Verdict::Continue {
             let feed = Feed::new(session, node, end, &partition, self);

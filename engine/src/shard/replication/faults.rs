@@ -3,13 +3,11 @@
 //! Such a replica stops following at once. It asks the controller to take it out of the ISR and the
 //! eligible replicas, and to begin a new leader epoch. The shard recreates or rebuilds the log only
 //! after the metadata shows that change, so a crash cannot leave an empty replica electable.
+//!
+//! A missing directory stays missing while its partition has no leader. An empty one in its place
+//! would look like a log that has come back, for example on a volume that was not mounted.
 
-use std::{
-    cell::RefCell,
-    collections::{BTreeMap, BTreeSet},
-    rc::Rc,
-    time::Duration,
-};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
 
 use super::{ControllerRequests, Loss, TableChanges, hosted, repair::RepairKind};
 use crate::{
@@ -17,7 +15,7 @@ use crate::{
     io::Env,
     log::{Interruption, LossMarker},
     meta::{Image, NO_LEADER, PartitionState},
-    peer::control::PartitionAction,
+    peer::control::{PartitionAction, ReportedLog},
     planted::{Bug, is_planted},
     shard::{
         Shard,
@@ -34,10 +32,15 @@ struct Fault {
 }
 
 impl Fault {
+    /// Whether even the last electable replica must wait for a comparison of the logs.
+    fn is_lost(self) -> bool {
+        matches!(self.kind, FaultKind::Missing | FaultKind::OldCopy)
+    }
+
     fn is_unreported(self, state: &PartitionState, own: NodeId) -> bool {
-        // If every replica is empty, the controller elects one of them all the same.
-        let is_missing = self.kind == FaultKind::Missing && state.unclean_epoch <= Some(self.epoch);
-        let can_be_spared = is_missing || !state.depends_on(own);
+        // An unclean election may choose a replica that has lost its log.
+        let is_lost = self.is_lost() && state.unclean_epoch <= Some(self.epoch);
+        let can_be_spared = is_lost || !state.depends_on(own);
         state.leader_epoch == self.epoch || (state.is_electable(own) && can_be_spared)
     }
 }
@@ -46,8 +49,9 @@ impl Fault {
 #[derive(Default)]
 pub(super) struct Faults {
     known: RefCell<BTreeMap<TopicPartition, Fault>>,
-    /// Replicas that were electable at the start and have not been found yet.
-    expected: RefCell<BTreeSet<TopicPartition>>,
+    /// Replicas that an election could choose at the start, and that have not been found yet.
+    /// Each has the fault that its absence would be.
+    expected: RefCell<BTreeMap<TopicPartition, FaultKind>>,
 }
 
 impl Faults {
@@ -71,13 +75,17 @@ impl Faults {
 
 impl<E: Env> Shard<E> {
     /// Notes which replicas must be on disk, and which may have lost records.
-    pub(in crate::shard) async fn expect_replicas(&self) {
+    pub(in crate::shard) async fn expect_replicas(
+        &self,
+        was_never_created: impl Fn(TopicPartition) -> bool,
+    ) {
         let (replicator, image) = (self.replicator(), self.image());
         let mut loss = replicator.options.history.loss;
-        if loss == Loss::Any && self.id().0 == 0 {
+        let is_old_copy = loss == Loss::Any;
+        if is_old_copy && self.id().0 == 0 {
             crate::notice!(
-                "millrace: log.dirs are a copy from an earlier run, so their replicas lead only \
-                 after they have caught up, or if no other replica can"
+                "millrace: log.dirs are from an earlier run, so their replicas lead only after \
+                 they have caught up, or if no other replica has more committed records"
             );
         }
         let ending = if loss == Loss::None { Interruption::Kill } else { Interruption::PowerCut };
@@ -89,17 +97,32 @@ impl<E: Env> Shard<E> {
                 _ => {}
             }
         }
+        let own = image.node_id();
         for topic in image.topics() {
-            let is_electable =
-                |id: &_| hosted(&image, *id).is_some_and(|it| it.is_electable(image.node_id()));
-            for id in self.owned(topic).filter(is_electable) {
-                replicator.faults.expected.borrow_mut().insert(id);
-                if loss == Loss::Any || (loss == Loss::Unflushed && topic.config.flush_messages > 1)
-                {
-                    self.raise_fault(id, FaultKind::Stale);
+            let is_stale =
+                loss == Loss::Any || (loss == Loss::Unflushed && topic.config.flush_messages > 1);
+            for id in self.owned(topic) {
+                let Some(state) = hosted(&image, id) else { continue };
+                let is_awaited = state.leader == NO_LEADER && state.emptied.contains(&own);
+                if state.is_electable(own) || is_awaited {
+                    let is_new = !is_awaited && was_never_created(id);
+                    let kind = if is_new { FaultKind::Uncreated } else { FaultKind::Missing };
+                    replicator.faults.expected.borrow_mut().insert(id, kind);
+                }
+                if state.is_electable(own) && is_stale {
+                    let kind = if is_old_copy { FaultKind::OldCopy } else { FaultKind::Stale };
+                    self.raise_fault(id, kind);
                 }
             }
         }
+    }
+
+    /// Whether a replica's directory was missing at the start and must not be created yet. It is
+    /// not opened either if it appears, because it may be half copied or lack its journal.
+    pub(in crate::shard) fn is_missing_replica(&self, id: TopicPartition) -> bool {
+        let fault =
+            self.inner.replicator.get().and_then(|it| it.faults.known.borrow().get(&id).copied());
+        fault.is_some_and(|fault| fault.kind == FaultKind::Missing)
     }
 
     /// Refuses to create the directory of a replica that the controller takes for complete.
@@ -110,13 +133,12 @@ impl<E: Env> Shard<E> {
     ) -> Result<()> {
         let replicator =
             self.inner.replicator.get().filter(|_| !is_planted(Bug::TrustMissingReplica));
-        if !replicator.is_some_and(|it| it.faults.expected.borrow().contains(&id)) {
-            return Ok(());
-        }
-        self.raise_fault(id, FaultKind::Missing);
+        let kind = replicator.and_then(|it| it.faults.expected.borrow().get(&id).copied());
+        let Some(kind) = kind else { return Ok(()) };
+        self.raise_fault(id, kind);
         let text = format!(
-            "{name} is not in log.dirs, so it is created empty and copied from its leader, if \
-             another replica has it"
+            "{name} is not in log.dirs, and is created empty once the partition has a leader; if \
+             its volume is not mounted, mount it and restart the broker"
         );
         Err(Error::new(Kind::Retry, text))
     }
@@ -133,6 +155,7 @@ impl<E: Env> Shard<E> {
             *fault = Fault { kind, epoch: state.leader_epoch };
         }
         drop(known);
+        replicator.proofs.withdraw(id);
         if let Some(partition) = self.find(id).filter(|_| is_new) {
             partition.resign();
         }
@@ -184,14 +207,16 @@ impl<E: Env> Shard<E> {
                 continue;
             };
             if fault.is_unreported(state, own) {
-                let (leader_epoch, is_empty) =
-                    (state.leader_epoch.0, fault.kind == FaultKind::Missing);
+                let (leader_epoch, is_empty) = (state.leader_epoch.0, fault.is_lost());
                 requests.push(id, PartitionAction::Disqualify { leader_epoch, is_empty });
                 continue;
             }
             let has_other_leader = state.leader != own && state.leader != NO_LEADER;
             match (fault.kind, self.find(id)) {
-                (FaultKind::Missing, _) => {
+                (FaultKind::Missing, _) if state.leader == NO_LEADER => {
+                    self.replicator().log_reports.add(image, id, ReportedLog::Missing);
+                }
+                (FaultKind::Missing | FaultKind::Uncreated, _) => {
                     faults.mark_found(id);
                     faults.clear(id);
                     must_create = true;
@@ -199,12 +224,12 @@ impl<E: Env> Shard<E> {
                 (FaultKind::Damaged, Some(it)) if has_other_leader && !state.is_electable(own) => {
                     self.schedule_repair(&it, RepairKind::Rebuild);
                 }
-                (FaultKind::Stale | FaultKind::Offline, Some(it))
+                (FaultKind::Stale | FaultKind::OldCopy | FaultKind::Offline, Some(it))
                     if !it.log().may_have_lost_its_end() =>
                 {
                     faults.clear(id);
                 }
-                _ => {}
+                _ => self.replicator().log_reports.add(image, id, ReportedLog::Unusable),
             }
         }
         if must_create {
@@ -218,12 +243,17 @@ impl<E: Env> Shard<E> {
         let is_pending = || {
             let (image, known) = (replicator.image(), replicator.faults.known.borrow());
             known.iter().any(|(id, fault)| {
-                let is_unreported = |state| fault.is_unreported(state, image.node_id());
-                fault.kind == FaultKind::Missing || hosted(&image, *id).is_some_and(is_unreported)
+                hosted(&image, *id).is_some_and(|state| {
+                    let awaits_creation = fault.kind == FaultKind::Uncreated
+                        || (fault.kind == FaultKind::Missing && state.leader != NO_LEADER);
+                    awaits_creation || fault.is_unreported(state, image.node_id())
+                })
             })
         };
         while is_pending() {
             self.env().sleep(Duration::from_millis(20)).await;
         }
+        // With these reports, the change that unfences the broker can also elect it.
+        self.tell_controller(&self.inner.partitions.all(), 0, ControllerRequests::default());
     }
 }

@@ -7,6 +7,8 @@
 //! - `throttles`: the rates at which followers that are not in sync are fed.
 //! - `faults`: replicas that must not be elected, until the controller knows.
 //! - `vitals`: the signs by which the control thread sees that this shard makes progress.
+//! - `log_reports`: what the controller is told about partitions without a leader.
+//! - `proofs`: whether a follower deletes the records that it drops, or sets them aside.
 //! - `refusals`: followers that keep committed records which their leader lacks.
 //! - `repair`: the followers' logs that are to be truncated or started again.
 //!
@@ -17,6 +19,8 @@ mod calls;
 mod downstream;
 mod faults;
 mod feed;
+mod log_reports;
+mod proofs;
 mod refusals;
 pub(super) mod repair;
 mod roles;
@@ -35,12 +39,12 @@ use std::{
 
 pub use self::vitals::Vitals;
 use self::{
-    downstream::Downstream, faults::Faults, refusals::Refusals, repair::Repair,
-    throttles::Throttles, upstream::Upstream,
+    downstream::Downstream, faults::Faults, log_reports::LogReports, proofs::Proofs,
+    refusals::Refusals, repair::Repair, throttles::Throttles, upstream::Upstream,
 };
 use super::{
     Shard,
-    partition::{events::FaultKind, role::Outflow},
+    partition::{Partition, events::FaultKind, role::Outflow},
 };
 use crate::{
     io::{
@@ -49,7 +53,7 @@ use crate::{
     },
     limits::{CLOCK_STEP_MAX, CUT_OFF_LAG_MS, HEARTBEAT_INTERVAL, PEER_CONNECTIONS_MAX},
     meta::{Image, PartitionState},
-    peer::control::{PartitionAction, PartitionRequest},
+    peer::control::{LogReport, PartitionAction, PartitionRequest},
     replica::{LagLimits, Leader},
     types::{NodeId, TopicPartition},
 };
@@ -88,15 +92,22 @@ pub enum Loss {
 
 /// What a shard asks of the controller.
 #[derive(Default)]
-pub struct ControllerRequests(Vec<PartitionRequest>);
+pub struct ControllerRequests {
+    partitions: Vec<PartitionRequest>,
+    logs: Vec<LogReport>,
+}
 
 impl ControllerRequests {
     fn push(&mut self, id: TopicPartition, action: PartitionAction) {
-        self.0.push(PartitionRequest { topic: id.topic.0, partition: id.partition.0, action });
+        self.partitions.push(PartitionRequest {
+            topic: id.topic.0,
+            partition: id.partition.0,
+            action,
+        });
     }
 
-    pub(crate) fn into_inner(self) -> Vec<PartitionRequest> {
-        self.0
+    pub(crate) fn into_parts(self) -> (Vec<PartitionRequest>, Vec<LogReport>) {
+        (self.partitions, self.logs)
     }
 }
 
@@ -129,6 +140,8 @@ pub(super) struct Replicator<E: Env> {
     downstreams: RefCell<Vec<Rc<Downstream<E>>>>,
     last_session: Cell<u64>,
     faults: Faults,
+    log_reports: LogReports,
+    proofs: Proofs,
     refusals: Refusals,
     repairs: RefCell<BTreeMap<TopicPartition, Repair>>,
     /// Replicas that the image of this version has removed. Their logs are about to be deleted.
@@ -149,6 +162,8 @@ impl<E: Env> Replicator<E> {
             downstreams: RefCell::default(),
             last_session: Cell::new(0),
             faults: Faults::default(),
+            log_reports: LogReports::default(),
+            proofs: Proofs::default(),
             refusals: Refusals::default(),
             repairs: RefCell::default(),
             removed: RefCell::default(),
@@ -227,6 +242,7 @@ impl<E: Env> Shard<E> {
             replicator.fenced_ns.borrow_mut().extend(fenced.map(|node| (node, now_ns)));
             replicator.throttles.replace(Throttles::of(image));
             replicator.refusals.expire(image);
+            replicator.proofs.expire(image);
             self.update_roles(&before, image);
         }
     }
@@ -329,10 +345,26 @@ impl<E: Env> Shard<E> {
             }
         }
         replicator.vitals.set_blocked_leader(lag_ms >= CUT_OFF_LAG_MS);
-        self.check_faults(&image, &mut requests);
         replicator.upstreams.borrow_mut().retain(|_, upstream| upstream.tick(elapsed_ms));
         replicator.downstreams.borrow().clone().iter().for_each(|it| it.tick(elapsed_ms));
-        if !requests.0.is_empty() {
+        self.tell_controller(&partitions, elapsed_ms, requests);
+    }
+
+    /// Sends `requests`, the faults of replicas, and the logs of partitions without a leader.
+    fn tell_controller(
+        &self,
+        open: &[Rc<Partition<E>>],
+        elapsed_ms: u64,
+        mut requests: ControllerRequests,
+    ) {
+        let (replicator, image) = (self.replicator(), self.replicator().image());
+        self.check_faults(&image, &mut requests);
+        let idle = open.iter().filter(|it| !it.leads() && it.subscription().is_none());
+        for partition in idle.filter(|it| !replicator.faults.has(it.id)) {
+            replicator.log_reports.add_open(&image, partition.id, &partition.log());
+        }
+        replicator.log_reports.end_round(elapsed_ms, &mut requests);
+        if !requests.partitions.is_empty() || !requests.logs.is_empty() {
             (replicator.options.controller)(requests);
         }
     }

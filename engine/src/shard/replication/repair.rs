@@ -14,11 +14,13 @@ use crate::{
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
+const KEPT: &str = "they are set aside, and `millrace log set-aside list` shows them";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::shard) enum RepairKind {
     /// Removes the records from this offset on.
     Truncate(Offset),
-    /// Deletes the log, and begins an empty one at this offset.
+    /// Removes the log, and begins an empty one at this offset.
     Restart(Offset),
     /// Sets a corrupt log aside, and begins an empty one.
     Rebuild,
@@ -64,7 +66,7 @@ impl<E: Env> Shard<E> {
     /// Whether the scheduled repair of `partition` adds to the set-aside records.
     pub(in crate::shard) fn sets_aside(&self, partition: &Partition<E>) -> bool {
         let repair = self.replicator().repairs.borrow().get(&partition.id).copied();
-        repair.is_some_and(|it| it.0 == RepairKind::Rebuild)
+        repair.is_some_and(|it| it.0 == RepairKind::Rebuild || self.must_keep_records(partition.id))
     }
 
     /// Takes the repair of `id` off the schedule. It is `None` if its leader epoch has ended.
@@ -87,6 +89,11 @@ impl<E: Env> Shard<E> {
             .is_some_and(|it| !it.is_electable(own) && it.leader != own && it.leader != NO_LEADER)
     }
 
+    /// Whether the records that a follower's repair removes may be the last copy of committed ones.
+    pub(in crate::shard) fn must_keep_records(&self, id: TopicPartition) -> bool {
+        self.replicator().proofs.is_unproven(id)
+    }
+
     pub(in crate::shard) fn report_repair(&self, partition: &Partition<E>, kind: RepairKind) {
         let (name, log) = (self.name_of(partition.id), partition.log());
         let (start, end) = (log.offsets().log_start(), log.offsets().log_end());
@@ -94,19 +101,26 @@ impl<E: Env> Shard<E> {
             hosted(&self.replicator().image(), partition.id).and_then(|it| it.unclean_epoch);
         let (from, last) =
             (if let RepairKind::Truncate(to) = kind { to } else { start }, end.plus(-1));
+        let is_kept = self.must_keep_records(partition.id);
         match kind {
             RepairKind::Rebuild => crate::notice!(
                 "millrace: copying {name} from its leader; the corrupt log stays in a directory \
                  that ends in -corrupt until you delete it"
             ),
             _ if from == end => {}
-            _ if unclean_epoch > log.latest_epoch() => crate::notice!(
+            _ if is_kept && unclean_epoch > log.latest_epoch() => crate::notice!(
                 error: "millrace: {name} loses the offsets {from} to {last} of this replica, \
-                        because of an unclean election"
+                        because of an unclean election; {KEPT}"
             ),
-            RepairKind::Truncate(_) if from < log.offsets().high_watermark() => crate::notice!(
-                error: "millrace: {name} loses the offsets {from} to {last} of this replica, \
-                        because its leader has lost records that it had not fsynced"
+            RepairKind::Truncate(_) if is_kept && from < log.offsets().high_watermark() => {
+                crate::notice!(
+                    error: "millrace: {name} loses the offsets {from} to {last} of this replica, \
+                            because its leader has lost records that it had not fsynced; {KEPT}"
+                );
+            }
+            _ if is_kept => crate::notice!(
+                "millrace: {name} drops the offsets {from} to {last} of this replica, but its \
+                 leader cannot prove that no committed record is lost with them; {KEPT}"
             ),
             RepairKind::Truncate(_) => crate::notice!(
                 info: "millrace: {name} drops the offsets {from} to {last}, which were never \

@@ -67,6 +67,7 @@ impl<E: Env> Shard<E> {
         let Some(state) = hosted(image, id).filter(|_| is_available) else {
             return partition.resign();
         };
+        replicator.proofs.observe(id, state, own);
         let (epoch, is_same_epoch) = (state.leader_epoch, partition.epoch() == state.leader_epoch);
         if state.leader == own && replicator.faults.may_lead(id, state, own) && !self.is_sick() {
             if !(is_same_epoch && partition.leads()) && partition.awaits_bucket(image) {

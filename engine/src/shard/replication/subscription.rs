@@ -52,6 +52,8 @@ pub(super) struct Subscription<E: Env> {
     /// The acknowledged end and the log start that were reported last.
     reported: Cell<Option<(Offset, Offset)>>,
     leader_start: Cell<Offset>,
+    /// The leader epoch since which the leader has been in sync without a restart.
+    leader_since: Cell<Option<LeaderEpoch>>,
     /// The log start that is durable, while a higher one is being stored.
     stored_start: Cell<Option<Offset>>,
     is_queued: Cell<bool>,
@@ -74,6 +76,7 @@ impl<E: Env> Subscription<E> {
             unappended: RefCell::default(),
             reported: Cell::new(None),
             leader_start: Cell::default(),
+            leader_since: Cell::new(None),
             stored_start: Cell::new(None),
             is_queued: Cell::new(false),
         });
@@ -149,9 +152,12 @@ impl<E: Env> Subscription<E> {
             ToFollower::Reply { .. } | ToFollower::Response { .. } => {
                 unreachable!("a reply has no session")
             }
+            ToFollower::InSyncSince { epoch, .. } => {
+                self.leader_since.set(Some(LeaderEpoch(epoch)))
+            }
             ToFollower::Restart { log_start, .. } => {
                 if !shard.refuses_to_restart(&partition, Offset(log_start)) {
-                    shard.schedule_repair(&partition, RepairKind::Restart(Offset(log_start)));
+                    self.restart(shard, &partition, Offset(log_start));
                 }
             }
             ToFollower::Truncate { epoch, end, log_start, .. } => {
@@ -160,6 +166,11 @@ impl<E: Env> Subscription<E> {
                 if shard.refuses_to_drop(&partition, kept_end.max(Offset(log_start))) {
                     return;
                 }
+                shard.replicator().proofs.judge_tail(
+                    &partition,
+                    kept_end.max(Offset(log_start)),
+                    self.leader_since.get(),
+                );
                 let first = log.offsets().log_start().max(log.compacted_end());
                 let point =
                     replica::truncation_point(Offset(end), own_end, first..log.offsets().log_end());
@@ -181,6 +192,12 @@ impl<E: Env> Subscription<E> {
                 }
             }
         }
+    }
+
+    fn restart(&self, shard: &Shard<E>, partition: &Partition<E>, start: Offset) {
+        let replicator = shard.replicator();
+        replicator.proofs.judge_log(&replicator.image(), partition, start, self.leader_since.get());
+        shard.schedule_repair(partition, RepairKind::Restart(start));
     }
 
     fn accept(self: &Rc<Self>, shard: &Shard<E>, compacted_end: Offset) {
@@ -218,7 +235,7 @@ impl<E: Env> Subscription<E> {
                 AppendError::Busy => {}
                 AppendError::Failed(error) if error.kind() == Kind::Invalid => {
                     crate::notice!("millrace: {}: {error}", shard.name_of(partition.id));
-                    shard.schedule_repair(&partition, RepairKind::Restart(self.leader_start.get()));
+                    self.restart(shard, &partition, self.leader_start.get());
                 }
                 _ => partition.resign(),
             }

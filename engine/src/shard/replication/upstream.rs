@@ -244,6 +244,7 @@ fn checked(message: ToFollower, payload: &Chain, at: usize) -> Option<(u64, Chai
         ToFollower::Records { session, bytes, log_start, .. } => {
             (session, bytes as usize, log_start)
         }
+        ToFollower::InSyncSince { session, .. } => (session, 0, 0),
         ToFollower::Reply { .. } | ToFollower::Response { .. } => return None,
     };
     let is_in_range = crate::limits::SEGMENT_BASES.contains(&offset) && at + bytes <= payload.len();

@@ -61,7 +61,8 @@ impl<E: Env> Shard<E> {
         shard.inner.replicator.get_or_init(|| Replicator::new(replication, vitals, shard.image()));
         #[cfg(feature = "fake-io")]
         shard.end_with_its_tasks();
-        shard.expect_replicas().await;
+        shard.read_partition_list().await;
+        shard.expect_replicas(|id| shard.has_known_disks() && shard.is_unlisted(id)).await;
         shard.open_partitions().await;
         shard.env().spawn(shard.clone().run_unstall());
         shard.env().spawn(shard.clone().run_replication());

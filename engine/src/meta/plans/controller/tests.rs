@@ -54,7 +54,7 @@ fn round(state: &mut State, alive: &[i32]) -> (i32, Vec<i32>, Vec<i32>) {
     };
     let mut decisions = Decisions::new(state.image(), &liveness);
     alive.iter().for_each(|node| decisions.unfence(NodeId(*node), 7, 1));
-    let bytes = replicated::encode_records(&decisions.finish(false));
+    let bytes = replicated::encode_records(&decisions.finish(false, &|_, _| KnownLogs::default()));
     *state =
         state.with_committed(&replicated::decode_records(&bytes).expect("valid")).expect("valid");
     let partition = &state.image().topic("topic").expect("made").partitions[0];

@@ -1,0 +1,177 @@
+//! The controller's part in elections that compare logs.
+//!
+//! Each replica of a partition without a leader reports its log again and again, so the reports
+//! are only kept in memory. A report counts for one leader epoch and one incarnation.
+
+use std::{collections::BTreeMap, rc::Rc, time::Duration};
+
+use super::shared::Shared;
+use crate::{
+    limits::LOG_REPORT_WAIT,
+    meta::{
+        Image, NO_LEADER, PartitionState, Record, Registration,
+        election::{Election, KnownLogs, ReplicaLog},
+        replicated::{decode_records, encode_records},
+    },
+    peer::control::{Change, LOG_REPORT_LEVEL, LogReport, ReportedLog},
+    types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition},
+};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Report {
+    incarnation: u64,
+    leader_epoch: LeaderEpoch,
+    log: ReplicaLog,
+}
+
+pub(super) struct Elections {
+    node: Rc<Shared>,
+    /// Each replica's report, and when it first arrived.
+    reports: BTreeMap<(TopicPartition, NodeId), (Report, Duration)>,
+    /// When the last wait for further reports ends.
+    waits_until: Option<Duration>,
+}
+
+impl Elections {
+    pub(super) fn new(node: Rc<Shared>) -> Self {
+        Self { node, reports: BTreeMap::new(), waits_until: None }
+    }
+
+    /// Keeps the reports of one broker about its own replicas.
+    pub(super) fn note(&mut self, image: &Image, from: (NodeId, u64), reports: &[LogReport]) {
+        let ((node, incarnation), now) = (from, self.node.runtime().now());
+        for &LogReport { topic, partition, leader_epoch, log } in reports {
+            let id = TopicPartition { topic: TopicId(topic), partition: PartitionIndex(partition) };
+            let leader_epoch = LeaderEpoch(leader_epoch);
+            let report = Report { incarnation, leader_epoch, log: replica_log(log) };
+            let is_new = self.reports.get(&(id, node)).is_none_or(|(known, _)| *known != report);
+            if is_new && is_current(image, id, node, &report) {
+                self.reports.insert((id, node), (report, now));
+                self.waits_until = Some(now + LOG_REPORT_WAIT);
+            }
+        }
+    }
+
+    /// Forgets the reports of past leader epochs and incarnations.
+    pub(super) fn expire(&mut self, image: &Image) {
+        self.reports.retain(|(id, node), (report, _)| is_current(image, *id, *node, report));
+    }
+
+    /// Whether new reports, or the end of a wait for them, may decide an election.
+    pub(super) fn take_due(&mut self) -> bool {
+        let (is_due, now) = (self.waits_until.is_some(), self.node.runtime().now());
+        self.waits_until.take_if(|until| now >= *until || self.reports.is_empty());
+        is_due
+    }
+
+    /// The brokers that run, even if they are still starting, and whose release reports logs.
+    pub(super) fn reporters(&self, image: &Image) -> Vec<NodeId> {
+        let peers = self.node.peers();
+        let reports = |broker: &&Registration| {
+            let heartbeat = peers.contact(&broker.peer_address).and_then(|it| it.heartbeat);
+            peers.report(&broker.peer_address).is_some_and(|health| !health.is_sick)
+                && heartbeat
+                    .is_some_and(|it| it.node == broker.node.0 && it.max_level >= LOG_REPORT_LEVEL)
+        };
+        image.brokers().filter(reports).map(|broker| broker.node).collect()
+    }
+
+    pub(super) fn known_logs(
+        &self,
+        id: TopicPartition,
+        state: &PartitionState,
+        reporters: &[NodeId],
+    ) -> KnownLogs {
+        let (mut known, mut newest) = (KnownLogs::default(), None);
+        for node in &state.replicas {
+            let found = self.reports.get(&(id, *node));
+            if let Some((report, at)) = found.filter(|it| it.0.leader_epoch == state.leader_epoch) {
+                known.reported.push((*node, report.log));
+                newest = newest.max(Some(*at));
+            }
+        }
+        if newest.is_none_or(|at| self.node.runtime().now() < at + LOG_REPORT_WAIT) {
+            known
+                .awaited
+                .extend(state.replicas.iter().copied().filter(|it| reporters.contains(it)));
+        }
+        known
+    }
+
+    /// The node that plans an operator's unclean election knows no logs, so the controller chooses
+    /// those leaders again. Returns `None` while it waits for reports. The author then retries.
+    pub(super) fn with_best_leaders(&mut self, image: &Image, change: Change) -> Option<Change> {
+        let records = decode_records(&change.records).ok();
+        let Some(mut records) = records.filter(|_| change.base_version == image.version()) else {
+            return Some(change);
+        };
+        self.expire(image);
+        let (alive, reporters) = (image.unfenced_brokers(), self.reporters(image));
+        for record in &mut records {
+            let Record::PartitionsChanged { id, changes } = record else { continue };
+            let Some(topic) = image.topic_by_id(*id) else { continue };
+            for (index, planned) in changes.iter_mut().filter(|it| it.1.leader != NO_LEADER) {
+                let partition = PartitionIndex(index.cast_signed());
+                let stored = topic.partition(partition).filter(|it| it.leader == NO_LEADER);
+                let Some(mut state) = stored.cloned() else { continue };
+                let id = TopicPartition { topic: topic.id, partition };
+                let logs = &self.known_logs(id, &state, &reporters);
+                Election { topic, alive: &alive, logs, allows_unclean: true }.hold(&mut state);
+                planned.leader = Some(state.leader).filter(|leader| *leader != NO_LEADER)?;
+                (planned.isr, planned.eligible) = (state.isr, state.eligible);
+                (planned.emptied, planned.unclean_epoch) = (state.emptied, state.unclean_epoch);
+            }
+        }
+        Some(Change { records: encode_records(&records), ..change })
+    }
+}
+
+fn is_current(image: &Image, id: TopicPartition, node: NodeId, report: &Report) -> bool {
+    let state = image.topic_by_id(id.topic).and_then(|topic| topic.partition(id.partition));
+    image.broker(node).is_some_and(|broker| broker.incarnation == report.incarnation)
+        && state
+            .is_some_and(|it| it.leader_epoch == report.leader_epoch && it.replicas.contains(&node))
+}
+
+fn replica_log(reported: ReportedLog) -> ReplicaLog {
+    match reported {
+        ReportedLog::Unusable => ReplicaLog::Unusable,
+        ReportedLog::Missing => ReplicaLog::Missing,
+        ReportedLog::Present { last_epoch, end, committed } => ReplicaLog::Present {
+            last_epoch: last_epoch.map(LeaderEpoch),
+            end: Offset(end),
+            committed: Offset(committed),
+        },
+    }
+}
+
+/// Logs the elections that may have lost records, and the partitions that need an operator.
+pub(super) fn log_losses(before: &Image, after: &Image) {
+    let is_stranded = |state: &PartitionState| state.isr.is_empty() && state.eligible.is_empty();
+    for topic in after.topics() {
+        let Some(old) = before.topic_by_id(topic.id) else { continue };
+        for (index, (old, new)) in old.partitions.iter().zip(&topic.partitions).enumerate() {
+            let (name, leader) = (&topic.name, new.leader.0);
+            if new.unclean_epoch != old.unclean_epoch {
+                crate::notice!(error: "millrace: unclean election: broker {leader} leads \
+                                       {name}-{index} although it was not in sync, so records may \
+                                       be lost");
+            } else if is_stranded(old) && !is_stranded(new) {
+                crate::notice!(
+                    "millrace: broker {leader} has a log of {name}-{index} again and leads it, \
+                     because no other replica has more committed records"
+                );
+            } else if let Some(NodeId(last)) = new.emptied.last()
+                && is_stranded(new)
+                && !is_stranded(old)
+            {
+                crate::notice!(
+                    error: "millrace: {name}-{index} has no leader, because its last complete log, \
+                     on broker {last}, is missing or may be an old copy; restart that broker with \
+                     its latest disk, or accept a loss of records with `millrace topics \
+                     elect-leaders --election-type unclean --topic {name} --partition {index}`"
+                );
+            }
+        }
+    }
+}

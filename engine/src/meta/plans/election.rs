@@ -1,0 +1,157 @@
+//! Chooses the leader of a partition, without I/O.
+//!
+//! A live in-sync replica leads at once. Any other replica may have been restarted on an empty or
+//! restored disk, so the election first compares the logs that the replicas report.
+
+use std::cmp::Reverse;
+
+use crate::{
+    meta::{
+        image::Topic,
+        records::partition::{NO_LEADER, PartitionState, Replicas},
+    },
+    planted::{AnyBug, is_planted},
+    types::{LeaderEpoch, NodeId, Offset},
+};
+
+/// What a replica of a partition without a leader reports about its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplicaLog {
+    /// The log is corrupt, or its disk has failed.
+    Unusable,
+    /// The partition's directory is not on the disk.
+    Missing,
+    /// `committed` is a lower bound of the high watermark.
+    Present { last_epoch: Option<LeaderEpoch>, end: Offset, committed: Offset },
+}
+
+/// What the controller knows about the logs of one partition in its current leader epoch.
+#[derive(Debug, Default)]
+pub(crate) struct KnownLogs {
+    pub(crate) reported: Vec<(NodeId, ReplicaLog)>,
+    /// The running brokers that are still given time to report and to be unfenced.
+    pub(crate) awaited: Replicas,
+}
+
+/// How good a log is. A later variant is better.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Unusable,
+    Missing,
+    Empty(Offset),
+    /// A broker of an older release reports nothing.
+    Unreported,
+    Records {
+        reaches_committed: bool,
+        last_epoch: LeaderEpoch,
+        end: Offset,
+    },
+}
+
+/// The inputs of one election.
+pub(crate) struct Election<'a> {
+    pub(crate) topic: &'a Topic,
+    /// The brokers that can lead now.
+    pub(crate) alive: &'a [NodeId],
+    pub(crate) logs: &'a KnownLogs,
+    pub(crate) allows_unclean: bool,
+}
+
+impl Election<'_> {
+    /// Sets the leader, which is [`NO_LEADER`] if the partition must wait. The caller raises the
+    /// leader epoch.
+    pub(crate) fn hold(&self, state: &mut PartitionState) {
+        let is_in_sync = |node: &NodeId| self.alive.contains(node) && state.isr.contains(node);
+        state.leader = state.replicas.iter().copied().find(is_in_sync).unwrap_or(NO_LEADER);
+        if state.leader != NO_LEADER || self.awaits_reports(state) {
+            return;
+        }
+        for node in state.eligible.clone() {
+            if self.lacks_committed(state, node) {
+                state.eligible.retain(|other| *other != node);
+                state.emptied.push(node);
+            }
+        }
+        let is_clean = |node| state.eligible.contains(&node) || self.has_returned(state, node);
+        let clean = self.best(state, is_clean);
+        let is_forced = is_planted(AnyBug::ElectWhenAllAreEmpty)
+            && state.replicas.iter().all(|node| state.emptied.contains(node));
+        let chosen = clean.or_else(|| self.best(state, |_| self.allows_unclean || is_forced));
+        let Some(leader) = chosen.filter(|node| self.alive.contains(node)) else { return };
+        state.leader = leader;
+        state.eligible.extend(state.isr.drain(..));
+        state.eligible.retain(|node| clean.is_some() && *node != leader);
+        state.emptied.retain(|node| *node != leader);
+        state.isr.push(leader);
+        if clean.is_none() {
+            state.unclean_epoch = Some(LeaderEpoch(state.leader_epoch.0 + 1));
+        }
+    }
+
+    fn log_of(&self, node: NodeId) -> Option<ReplicaLog> {
+        self.logs.reported.iter().find(|(other, _)| *other == node).map(|(_, log)| *log)
+    }
+
+    /// An only replica that is eligible has nothing to be compared with.
+    fn awaits_reports(&self, state: &PartitionState) -> bool {
+        let is_alone = state.replicas.len() == 1 && state.eligible.len() == 1;
+        !is_alone && self.logs.awaited.iter().any(|node| self.log_of(*node).is_none())
+    }
+
+    /// The running candidate with the best log. Among equals it is the first that can lead now.
+    fn best(
+        &self,
+        state: &PartitionState,
+        is_candidate: impl Fn(NodeId) -> bool,
+    ) -> Option<NodeId> {
+        let runs = |node: &NodeId| self.alive.contains(node) || self.logs.awaited.contains(node);
+        let candidates = state.replicas.iter().copied().filter(|it| runs(it) && is_candidate(*it));
+        candidates.min_by_key(|node| Reverse((self.rank(state, *node), self.alive.contains(node))))
+    }
+
+    fn rank(&self, state: &PartitionState, node: NodeId) -> Rank {
+        match self.log_of(node).filter(|_| !is_planted(AnyBug::ElectWithoutComparingLogs)) {
+            None if state.emptied.contains(&node) => Rank::Missing,
+            None => Rank::Unreported,
+            Some(ReplicaLog::Unusable) => Rank::Unusable,
+            Some(ReplicaLog::Missing) => Rank::Missing,
+            Some(ReplicaLog::Present { last_epoch: None, end, .. }) => Rank::Empty(end),
+            Some(ReplicaLog::Present { last_epoch: Some(last_epoch), end, .. }) => {
+                let reaches_committed = end >= self.committed_since(state.unclean_epoch);
+                Rank::Records { reaches_committed, last_epoch, end }
+            }
+        }
+    }
+
+    /// The highest committed offset among the logs that have a record of `epoch` or a later one.
+    fn committed_since(&self, epoch: Option<LeaderEpoch>) -> Offset {
+        let committed = self.logs.reported.iter().filter_map(|(_, log)| match *log {
+            ReplicaLog::Present { last_epoch: last @ Some(_), committed, .. } if last >= epoch => {
+                Some(committed)
+            }
+            _ => None,
+        });
+        committed.max().unwrap_or_default()
+    }
+
+    /// Whether another replica proves that this one has lost committed records. A topic without
+    /// fsync accepts such a loss.
+    fn lacks_committed(&self, state: &PartitionState, node: NodeId) -> bool {
+        let Some(ReplicaLog::Present { last_epoch, end, .. }) = self.log_of(node) else {
+            return false;
+        };
+        self.topic.config.flush_messages <= 1
+            && end < self.committed_since(last_epoch.max(state.unclean_epoch))
+    }
+
+    /// Whether the last electable replica had lost its log, and has one again. That log may be an
+    /// old copy, so every other replica must have had the chance to prove that.
+    fn has_returned(&self, state: &PartitionState, node: NodeId) -> bool {
+        state.isr.is_empty()
+            && state.eligible.is_empty()
+            && state.emptied.last() == Some(&node)
+            && matches!(self.log_of(node), Some(ReplicaLog::Present { .. }))
+            && state.replicas.iter().all(|other| self.log_of(*other).is_some())
+            && !self.lacks_committed(state, node)
+    }
+}

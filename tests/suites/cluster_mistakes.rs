@@ -1,0 +1,251 @@
+//! An operator's mistakes with disks cost no record that some disk still holds.
+//!
+//! Node 1 is the only controller, so the brokers can stop in any order. Topics have the default
+//! `min.insync.replicas` of 1.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use millrace_net::client::{
+    admin::{Admin, Election, NewTopic},
+    config::ClientConfig,
+};
+use millrace_tests::{
+    cluster::{Cluster, Node, eventually},
+    cluster_admin::STEADY,
+    cluster_records::{batch, produce},
+    kernel::{Signal, signal},
+};
+
+fn cluster_of(nodes: usize, settings: &[(&str, &str)]) -> Cluster {
+    let mut cluster =
+        Cluster::configure(&vec!["127.0.0.1"; nodes], 1, &[&STEADY, settings].concat());
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    cluster
+}
+
+/// Stops the nodes in this order, so the last one has the only electable replicas.
+fn stop(cluster: &mut Cluster, ids: &[i32]) {
+    for id in ids {
+        assert!(cluster.node(*id).stop(Signal::Terminate).success());
+        cluster.wait_for_brokers();
+    }
+}
+
+/// Each record tells the followers that the one before it is committed.
+fn write(cluster: &mut Cluster, topic: &str, values: &[&str]) {
+    values.iter().for_each(|value| _ = cluster.append(topic, &[(value, value)]));
+}
+
+fn shelf(node: &Node) -> PathBuf {
+    node.data_dir().with_file_name("shelf")
+}
+
+fn unmount(node: &Node) {
+    fs::rename(node.data_dir(), shelf(node)).expect("our own folder");
+}
+
+fn mount(node: &Node) {
+    fs::remove_dir_all(node.data_dir()).expect("our own folder");
+    fs::rename(shelf(node), node.data_dir()).expect("our own folder");
+}
+
+fn copy(from: &Path, to: &Path) {
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().expect("cp runs").success());
+}
+
+/// Copies the disk of a running node at one moment.
+fn snapshot(node: &Node) {
+    assert!(signal(node.pid(), Signal::Stop));
+    eventually("the files stand still", || {
+        let _may_not_exist = fs::remove_dir_all(shelf(node));
+        let copied = Command::new("cp").arg("-a").args([node.data_dir(), &shelf(node)]).status();
+        copied.expect("cp runs").success().then_some(())
+    });
+    assert!(signal(node.pid(), Signal::Continue));
+}
+
+fn assert_no_leader(cluster: &mut Cluster, topic: &str) {
+    cluster.wait_for_brokers();
+    assert_eq!(cluster.wait_for(topic, "it is listed", |_| true).leader, -1, "{topic}");
+}
+
+/// The bytes of the segments that a node has set aside, as text.
+fn set_aside(node: &Node) -> String {
+    let list = |dir: &Path| fs::read_dir(dir).expect("listed").flatten().map(|it| it.path());
+    let kept = list(node.data_dir()).filter(|it| it.to_string_lossy().ends_with("-diverged"));
+    let segments =
+        kept.flat_map(|it| list(&it)).filter(|it| it.to_string_lossy().ends_with(".log"));
+    let bytes: Vec<_> = segments.flat_map(|it| fs::read(it).expect("our own file")).collect();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[test]
+fn partitions_wait_for_volumes_that_were_not_mounted() {
+    let mut cluster = cluster_of(3, &[]);
+    let topics = [("pair", &[2, 3][..]), ("single", &[2]), ("unused", &[3, 2])];
+    topics.iter().for_each(|(name, replicas)| cluster.create_topic(name, &[replicas], &[]));
+    ["pair", "single"].iter().for_each(|topic| write(&mut cluster, topic, &["one", "two"]));
+    for order in [[2, 3], [3, 2]] {
+        stop(&mut cluster, &[2, 3]);
+        order.iter().for_each(|id| unmount(cluster.node(*id)));
+        cluster.start_all();
+        // A second start must not take the empty volume for the real one.
+        stop(&mut cluster, &order[..1]);
+        cluster.start_all();
+        topics.iter().for_each(|(name, _)| assert_no_leader(&mut cluster, name));
+        for id in order {
+            stop(&mut cluster, &[id]);
+            mount(cluster.node(id));
+            cluster.node(id).start();
+        }
+        for (name, replicas) in topics {
+            cluster.wait_for(name, "all replicas are in sync", |it| it.isr.len() == replicas.len());
+        }
+        ["pair", "single"].iter().for_each(|it| assert_eq!(cluster.values(it), ["one", "two"]));
+    }
+    assert!(!cluster.node(1).log().contains("unclean election:"));
+}
+
+#[test]
+fn an_unclean_election_takes_the_only_log_that_is_left() {
+    let mut cluster = cluster_of(4, &[]);
+    cluster.create_topic("asked", &[&[2, 3, 4]], &[]);
+    write(&mut cluster, "asked", &["one", "two"]);
+    stop(&mut cluster, &[4, 2, 3]);
+    for id in [2, 3] {
+        fs::remove_dir_all(cluster.node(id).data_dir().join("asked-0")).expect("our own folder");
+    }
+    cluster.start_all();
+    assert_no_leader(&mut cluster, "asked");
+    assert!(cluster.elect(Election::Unclean, "asked").is_none());
+    assert_eq!(cluster.wait_for_isr("asked", &[2, 3, 4]).leader, 4);
+    assert_eq!(cluster.values("asked"), ["one", "two"]);
+}
+
+#[test]
+fn an_unclean_election_takes_the_longest_log_and_what_it_loses_is_set_aside() {
+    let mut cluster = cluster_of(4, &[]);
+    // Each record gets a segment, so the tail that is set aside has several.
+    cluster.create_topic("short", &[&[2, 3, 4]], &[("segment.ms", "1")]);
+    for (id, values) in [(2, &["<first>"][..]), (3, &["<second>"]), (4, &["<third>", "<fourth>"])] {
+        write(&mut cluster, "short", values);
+        stop(&mut cluster, &[id]);
+    }
+    [2, 3].into_iter().for_each(|id| cluster.node(id).start());
+    assert_no_leader(&mut cluster, "short");
+    assert!(cluster.elect(Election::Unclean, "short").is_none());
+    cluster.node(4).start();
+    cluster.wait_for_isr("short", &[2, 3, 4]);
+    assert_eq!(cluster.values("short"), ["<first>", "<second>"]);
+    let kept = set_aside(cluster.node(4));
+    assert_eq!(
+        ["<second>", "<third>", "<fourth>"].map(|it| kept.contains(it)),
+        [false, true, true]
+    );
+}
+
+#[test]
+fn a_member_that_is_restored_from_a_copy_is_not_elected() {
+    for is_from_last_run in [true, false] {
+        let mut cluster = cluster_of(3, &[]);
+        cluster.create_topic("copied", &[&[2, 3]], &[]);
+        write(&mut cluster, "copied", &["one"]);
+        snapshot(cluster.node(2));
+        if !is_from_last_run {
+            stop(&mut cluster, &[2]);
+            cluster.node(2).start();
+        }
+        cluster.wait_for_isr("copied", &[2, 3]);
+        write(&mut cluster, "copied", &["two", "three"]);
+        stop(&mut cluster, &[3, 2]);
+        mount(cluster.node(2));
+        // A copy from an earlier run waits even for a replica that is down.
+        for id in if is_from_last_run { [3, 2] } else { [2, 3] } {
+            cluster.node(id).start();
+            assert_no_leader(&mut cluster, "copied");
+        }
+        assert!(cluster.elect(Election::Unclean, "copied").is_none());
+        cluster.wait_for_isr("copied", &[2, 3]);
+        assert_eq!(cluster.values("copied"), ["one", "two", "three"]);
+    }
+}
+
+#[test]
+fn a_follower_keeps_its_records_although_a_restored_leader_has_compacted_past_them() {
+    let mut cluster = cluster_of(3, &[("log.cleaner.backoff.ms", "50")]);
+    let settings =
+        [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
+    cluster.create_topic("table", &[&[2, 3]], &settings);
+    write(&mut cluster, "table", &["first"]);
+    snapshot(cluster.node(2));
+    write(&mut cluster, "table", &["precious", "last"]);
+    stop(&mut cluster, &[3, 2]);
+    mount(cluster.node(2));
+    cluster.node(2).start();
+    eventually("the leader has compacted past the follower's end", || {
+        let end = cluster.append("table", &[("again", "again")]);
+        (end > 5 && cluster.read("table", 0).iter().all(|it| it.0 != 4)).then_some(())
+    });
+    cluster.node(3).start();
+    eventually("the follower refuses", || {
+        let log = cluster.node(3).log();
+        assert!(!log.contains("is too far behind"), "the follower has given in");
+        log.contains("table-0 refuses to drop the committed offsets 1 to ").then_some(())
+    });
+}
+
+#[test]
+fn an_ordinary_fail_over_sets_nothing_aside() {
+    let mut cluster = cluster_of(3, &[]);
+    cluster.create_topic("tail", &[&[2, 3]], &[("min.insync.replicas", "2")]);
+    write(&mut cluster, "tail", &["one"]);
+    // The follower cannot take so much while it is suspended, so the leader's tail stays its own.
+    assert!(signal(cluster.node(3).pid(), Signal::Stop));
+    let large = batch((-1, -1), &[("", &"x".repeat(900_000))]);
+    for _ in 0..8 {
+        produce(cluster.node(2).address(), "tail", (1, 100_000), &large).expect("it is stored");
+    }
+    cluster.node(2).kill();
+    assert!(signal(cluster.node(3).pid(), Signal::Continue));
+    cluster.wait_for("tail", "the follower leads", |it| it.leader == 3);
+    cluster.node(2).start();
+    cluster.wait_for_isr("tail", &[2, 3]);
+    let dropped = "which were never committed";
+    eventually(dropped, || cluster.node(2).log().contains(dropped).then_some(()));
+    assert_eq!(set_aside(cluster.node(2)), "");
+}
+
+#[test]
+fn a_node_refuses_the_disk_of_another_node() {
+    let mut cluster = cluster_of(3, &[]);
+    cluster.create_topic("own", &[&[2]], &[]);
+    write(&mut cluster, "own", &["one"]);
+    stop(&mut cluster, &[2, 3]);
+    unmount(cluster.node(3));
+    let [from, to] = [2, 3].map(|id| cluster.node(id).data_dir().to_owned());
+    copy(&from, &to);
+    cluster.node(3).spawn();
+    assert_eq!(cluster.node(3).wait_for_exit().code(), Some(1));
+    assert!(cluster.node(3).latest_log().contains("node.id"));
+    assert_eq!(cluster.node(3).stored("own-0"), cluster.node(2).stored("own-0"));
+}
+
+#[test]
+fn a_partition_that_a_crash_kept_from_being_created_needs_no_operator() {
+    let mut cluster = cluster_of(2, &[]);
+    let list = cluster.node(2).data_dir().join("millrace.partitions");
+    eventually("the broker has listed its partitions", || list.exists().then_some(()));
+    assert!(signal(cluster.node(2).pid(), Signal::Stop));
+    let topic = NewTopic { assignments: vec![vec![2]], ..NewTopic::new("new") };
+    let only_node_1 = ClientConfig::new(cluster.node(1).address().to_string());
+    Admin::connect(only_node_1).and_then(|mut it| it.create_topic(&topic, false)).expect("created");
+    cluster.node(2).kill();
+    cluster.node(2).start();
+    cluster.wait_for_isr("new", &[2]);
+    assert!(!cluster.node(1).log().contains("unclean"));
+}
