@@ -67,11 +67,17 @@ pub fn produce_unreplicated(machine: &Machine, partition: TopicPartition, produc
 pub struct Producer {
     encode: Encode,
     acknowledged: Rc<Cell<i32>>,
+    /// The acknowledged batches of [`Producer::send_once`].
+    sent_once: Rc<RefCell<Vec<(Offset, BatchName)>>>,
 }
 
 impl Producer {
     pub fn new(encode: Encode) -> Self {
-        Self { encode, acknowledged: Rc::default() }
+        Self { encode, acknowledged: Rc::default(), sent_once: Rc::default() }
+    }
+
+    pub fn sent_once(&self) -> Vec<(Offset, BatchName)> {
+        self.sent_once.borrow().clone()
     }
 
     pub fn acknowledged(&self) -> i32 {
@@ -92,10 +98,11 @@ impl Producer {
         });
     }
 
-    /// Sends a batch once, and only counts its acknowledgement. An unclean election may lose it.
+    /// Sends a batch once, and only notes its acknowledgement. An unclean election may lose it.
     pub fn send_once(&self, machine: &Machine, partition: TopicPartition, name: BatchName) {
-        let acknowledged = self.acknowledged.clone();
-        produce(machine, partition, (self.encode, name), -1, move |_| {
+        let (acknowledged, sent) = (self.acknowledged.clone(), self.sent_once.clone());
+        produce(machine, partition, (self.encode, name), -1, move |offset| {
+            sent.borrow_mut().push((offset, name));
             acknowledged.update(|count| count + 1);
         });
     }

@@ -1,9 +1,9 @@
 //! One simulated machine: its own executor, clock and disk, and what is wrong with them.
 
-use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, path::Path, rc::Rc, sync::Arc, time::Duration};
 
 use millrace_engine::{
-    cluster::NodeOptions,
+    cluster::{NodeOptions, QuorumRecovery},
     config::{BrokerConfig, Sources},
     io::{
         Spawn,
@@ -20,6 +20,7 @@ use crate::{
     network::{Interface, Wires, address_of},
     node::{Process, Setup},
     store::Store,
+    volume::{METADATA_DIRECTORY, Volume},
 };
 
 pub const VOTERS: usize = 3;
@@ -232,6 +233,31 @@ impl Machine {
             registration: Some(registration),
             status: Default::default(),
         }
+    }
+}
+
+// What an operator does with it.
+impl Machine {
+    /// A snapshot of its disk.
+    pub fn volume(&self) -> Volume {
+        Volume::copy_of(&self.disk(), self.cluster_id.borrow().clone())
+    }
+
+    /// Replaces the disk of the stopped machine.
+    pub fn mount(&mut self, volume: &Volume, seed: u64) {
+        assert!(self.process.is_none(), "a volume is not in use");
+        self.end(Ending::Wipe, seed);
+        volume.write_to(self.sim());
+        self.cluster_id.replace(volume.cluster_id());
+    }
+
+    /// Runs `millrace cluster recover-quorum` on the stopped machine.
+    pub fn recover_quorum(&self) {
+        let node = self.config.member().expect("valid").node;
+        self.disk().edit(&Path::new(METADATA_DIRECTORY).join("quorum"), |file| {
+            *file =
+                QuorumRecovery::rewrite(file, node, address_of(self.index)).expect("it is intact");
+        });
     }
 }
 

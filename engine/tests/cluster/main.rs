@@ -4,7 +4,8 @@
 //! DeleteRecords, removed voters, drained brokers, flipped bits, lost files, full, hung and slow
 //! disks, and stuck shards. Clients produce, consume and commit offsets, and a second kind of run
 //! adds transactional clients. A third adds two mirrors that copy one topic, and a fourth a share
-//! group. A fifth has tiered topics, and an object store that is slow, fails and writes late.
+//! group. A fifth has tiered topics, and an object store that is slow, fails and writes late. A
+//! sixth has an operator who mixes up disks and follows the recovery procedures in any order.
 //!
 //! The nodes run the real control plane, shards and logs. The safety rules are checked after every
 //! step, and liveness and the replicas' contents at the end. `MILLRACE_SIM_SEED` and
@@ -21,6 +22,7 @@ mod queue;
 mod store;
 mod tiers;
 mod transactions;
+mod volume;
 mod world;
 
 use std::{sync::Mutex, thread};
@@ -28,6 +30,7 @@ use std::{sync::Mutex, thread};
 use load::compacted::COPY;
 use machine::Sickness;
 use millrace_engine::{
+    io::fake::Random,
     notice::{self, Level},
     planted::{AnyBug, Bug, plant, plant_any},
 };
@@ -37,6 +40,7 @@ use world::{
     World,
     damage::{Files, Outage},
     faults::{AIMED_AT_REPLICATION, Fault, all_faults_and, damage, one_sick_node, tier_faults},
+    operator::{LAST_COPY, Mistake, NOT_SERVED, UNASKED},
     sickness::{FLAPPING, PAUSED, STALE, Target},
     slowness::UNREADABLE,
     tiers::{TierFault, TierRun},
@@ -235,6 +239,31 @@ fn one_slow_node_keeps_its_unreplicated_partition() {
 fn nodes_that_give_up_although_all_are_slow_stop_reads() {
     let run = |seed| run_slowly(seed, Fault::SlowCluster);
     assert_found(AnyBug::WithdrawWheneverSlow, run, |it| it.starts_with(UNREADABLE));
+}
+
+fn run_operator(seed: u64, mistakes: &[Mistake]) -> Result<u64, String> {
+    notice::set_level(if is_verbose() { Level::Info } else { Level::Fatal });
+    World::with_operator(seed).run_operator(mistakes)
+}
+
+#[test]
+fn an_erring_operator_never_makes_the_brokers_remove_a_last_copy() {
+    run_seeds("an_erring_operator", 12, |seed| {
+        let first = Mistake::ALL[usize::try_from(seed).expect("64 bits") % Mistake::ALL.len()];
+        run_operator(seed, &[first, Random::new(seed).pick(&Mistake::ALL)])
+    });
+}
+
+#[test]
+fn each_bug_that_turns_an_operators_mistake_into_a_loss_is_caught() {
+    let bugs = [
+        (AnyBug::ElectWithoutComparingLogs, Mistake::KeepFollowersLog, NOT_SERVED),
+        (AnyBug::ElectWhenAllAreEmpty, Mistake::UnmountedReplicas, UNASKED),
+        (AnyBug::TruncateWithoutProof, Mistake::HastyElection, LAST_COPY),
+    ];
+    for (bug, mistake, violation) in bugs {
+        assert_found(bug, |seed| run_operator(seed, &[mistake]), |it| it.starts_with(violation));
+    }
 }
 
 fn run_transactions(seed: u64, faults: &[Fault]) -> Result<u64, String> {

@@ -359,8 +359,9 @@ fn start_tiering(shard: &Shard<FakeEnv>, node: &Node, bucket: Rc<dyn Bucket>) {
     shard.env().spawn(Box::pin(shard.clone().run_tiering(tiering)));
 }
 
-/// Starts retention and compaction.
+/// Starts retention, compaction and the updates of the partition list.
 fn start_maintenance(shard: &Shard<FakeEnv>) {
+    shard.env().spawn(Box::pin(shard.clone().run_partition_list()));
     shard.env().spawn(Box::pin(shard.clone().run_maintenance(Duration::from_secs(2))));
     shard.env().spawn(Box::pin(shard.clone().run_cleaner(|_| {
         let limits =

@@ -32,6 +32,12 @@ fn record(sequence: i64) -> (Vec<u8>, Option<Vec<u8>>) {
     (key.to_string().into(), random.chance(65).then(|| sequence.to_string().into()))
 }
 
+/// Whether the record at this offset has a value, and no later one has its key.
+pub fn is_last_value(Offset(offset): Offset) -> bool {
+    let (key, value) = record(offset);
+    value.is_some() && (1..=4 * 12).all(|later| record(offset + later).0 != key)
+}
+
 pub fn keyed_batch((producer, base_sequence): BatchName, timestamp_ms: i64) -> Accepted {
     let ((key, value), mut builder) = (record(base_sequence.into()), BatchBuilder::new());
     let (key, value, mut bytes) = (Some(&key[..]), value.as_deref(), Vec::new());

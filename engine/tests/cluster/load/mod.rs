@@ -11,7 +11,7 @@ use millrace_engine::{
     group::OFFSETS_TOPIC,
     io::{buf::Chain, fake::Random},
     meta::{Image, NewTopic, PartitionState},
-    types::{PartitionIndex, TopicPartition},
+    types::{Offset, PartitionIndex, TopicPartition},
 };
 
 use self::offsets::Group;
@@ -102,6 +102,24 @@ impl Load {
         }
         all[..GROUP].iter_mut().for_each(|load| load.is_lossy = is_lossy);
         all
+    }
+
+    /// The partitions with records, whose clients go on after a loss.
+    pub fn lossy() -> Vec<Self> {
+        Self::all().into_iter().take(GROUP).map(|load| Self { is_lossy: true, ..load }).collect()
+    }
+
+    /// The acknowledged records of a lossy load that compaction never removes.
+    pub fn lasting_records(&self) -> Vec<(Offset, BatchName)> {
+        match &self.client {
+            Client::Plain(producer) => producer.sent_once(),
+            Client::Keyed(producer) => producer
+                .sent_once()
+                .into_iter()
+                .filter(|it| compacted::is_last_value(it.0))
+                .collect(),
+            Client::Group(_) | Client::Mirrored(_) => Vec::new(),
+        }
     }
 
     pub fn is_lossy(&self) -> bool {

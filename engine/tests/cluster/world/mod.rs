@@ -3,6 +3,7 @@
 pub mod damage;
 pub mod faults;
 mod mirror;
+pub mod operator;
 mod queue;
 pub mod sickness;
 pub mod slowness;
@@ -57,6 +58,7 @@ pub struct World {
     /// Whether a bit may have flipped in an active segment, which the scrubber does not read.
     has_unread_damage: bool,
     transactions: Option<transactions::Clients>,
+    operator: Option<operator::Operator>,
     wants_queue: bool,
     queue: Option<Queue>,
     tiers: Option<Tiers>,
@@ -72,6 +74,11 @@ impl World {
 
     /// A world in which these broker settings replace the seed's choice.
     pub fn with_settings(seed: u64, fixed: &[&str]) -> Self {
+        Self::with_machines(seed, fixed, None)
+    }
+
+    /// Half of the seeds have the default settings of replication and of the quorum.
+    fn with_machines(seed: u64, fixed: &[&str], count: Option<usize>) -> Self {
         let (mut random, wires) = (Random::new(seed), Rc::<Wires>::default());
         let mut settings = vec![
             format!("min.insync.replicas={}", random.pick(&[1, 2, 2, 3])),
@@ -80,10 +87,13 @@ impl World {
             format!("millrace.replica.blocking.max.ms={}", random.pick(&[200, 600, 2_500])),
             format!("replica.lag.time.max.ms={}", random.pick(&[1_000, 30_000])),
             format!("leader.imbalance.check.interval.seconds={}", random.pick(&[2, 300])),
-            "transaction.abort.timed.out.transaction.cleanup.interval.ms=500".to_owned(),
         ];
+        if seed.count_ones().is_multiple_of(2) {
+            settings.clear();
+        }
+        settings.push("transaction.abort.timed.out.transaction.cleanup.interval.ms=500".to_owned());
         settings.extend(fixed.iter().map(ToString::to_string));
-        let count = VOTERS + usize::from(random.chance(30));
+        let count = count.unwrap_or(VOTERS + usize::from(random.chance(30)));
         let machines =
             (0..count).map(|at| Machine::new(at, wires.clone(), &settings, random.bits()));
         let machines = machines.collect();
@@ -102,6 +112,7 @@ impl World {
             has_changed_voters: false,
             has_unread_damage: false,
             transactions: None,
+            operator: None,
             wants_queue: false,
             queue: None,
             tiers: None,
@@ -341,6 +352,11 @@ impl World {
         let Some(process) = self.machines[at].process().cloned() else { return Ok(()) };
         if let Some(failure) = process.take_failure() {
             self.say(format_args!("node {} has failed: {failure}", at + 1));
+            // A node may refuse the disk or the cluster that an operator has given it.
+            if self.operator.is_some() {
+                self.machines[at].end(Ending::Kill, self.random.bits());
+                return Ok(());
+            }
             // A node that cannot start on a full disk stays down until the cluster is healed.
             if process.has_been_online() || !self.machines[at].has_been_full() {
                 return Err(format!("node {} has failed: {failure}", at + 1));
@@ -350,9 +366,14 @@ impl World {
                 self.machines[at].start(&mut self.random);
             }
         }
-        if let Some(image) = process.image().filter(|it| it.version() > self.version()) {
+        // Nodes on empty volumes may have founded another cluster, which has no topics.
+        let is_ours = |image: &Image| !self.is_loaded || image.topics().next().is_some();
+        if let Some(image) =
+            process.image().filter(|it| it.version() > self.version() && is_ours(it))
+        {
             self.image = Some(image);
             self.say(format_args!("version {}: {}", self.version(), Summary(self)));
+            self.check_elections()?;
         }
         if process.has_left() {
             self.machines[at].end(Ending::Kill, self.random.bits());

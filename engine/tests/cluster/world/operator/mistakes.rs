@@ -1,0 +1,154 @@
+//! What the operator does to a healthy cluster. Each returns the records that must still be served.
+
+use millrace_engine::{
+    meta::{Command, PartitionChange},
+    types::NodeId,
+};
+
+use super::{BROKER, Places, Records, World, copies};
+use crate::{machine::VOTERS, volume::Volume};
+
+#[derive(Clone, Copy, Debug)]
+pub enum Mistake {
+    /// Some nodes start without their volumes, which then come back one at a time.
+    UnmountedVolumes,
+    /// The same for all brokers of a partition, while the quorum goes on.
+    UnmountedReplicas,
+    /// One node gets a snapshot of its own disk, from its last run or an earlier one.
+    OldBackup,
+    ClonedDisk,
+    SwappedDisks,
+    FormattedAgain,
+    /// An unclean election while the best log is only down.
+    HastyElection,
+    /// The procedures of docs/recovery.md, with the nodes in any order.
+    KeepFollowersLog,
+    KeepLeadersLog,
+    RecoverQuorum,
+    RestoreAllNodes,
+}
+
+impl Mistake {
+    pub const ALL: [Self; 12] = [
+        Self::UnmountedVolumes,
+        Self::UnmountedReplicas,
+        Self::OldBackup,
+        Self::OldBackup,
+        Self::ClonedDisk,
+        Self::SwappedDisks,
+        Self::FormattedAgain,
+        Self::HastyElection,
+        Self::KeepFollowersLog,
+        Self::KeepLeadersLog,
+        Self::RecoverQuorum,
+        Self::RestoreAllNodes,
+    ];
+}
+
+impl World {
+    pub(super) fn make(&mut self, mistake: Mistake) -> Result<Records, String> {
+        let served = copies::stored(&self.loads, &self.machines, Places::Logs);
+        let (all, voter) = (self.shuffled(0..=BROKER), self.random.below(VOTERS));
+        let load = self.random.below(self.loads.len());
+        let replica = self.shuffled(self.machines_of(load))[0];
+        match mistake {
+            Mistake::UnmountedVolumes => {
+                let count = 1 + self.random.below(all.len());
+                self.unmount_for_one_start(&all[..count])?;
+            }
+            Mistake::UnmountedReplicas => {
+                let both = self.shuffled([voter, BROKER]);
+                self.move_replicas(load, &both)?;
+                self.unmount_for_one_start(&both)?;
+                self.run_until("the logs that are back lead", |it| it.has_leader(load))?;
+            }
+            Mistake::OldBackup => self.restore_one(replica)?,
+            Mistake::ClonedDisk => {
+                let clone = self.machines[all[0]].volume().without_identity();
+                self.replace_in_outage(all[1], &clone)?;
+            }
+            Mistake::SwappedDisks => return self.swap(voter).map(|()| Records::new()),
+            Mistake::FormattedAgain => {
+                self.replace_in_outage(
+                    replica,
+                    &self.machines[replica].volume().formatted_again(),
+                )?;
+            }
+            Mistake::HastyElection => self.elect_hastily(load, voter)?,
+            Mistake::KeepFollowersLog => self.keep_log_of(load, replica)?,
+            Mistake::KeepLeadersLog => self.move_directories_away(load, &[replica])?,
+            Mistake::RecoverQuorum => return self.recover_quorum(),
+            Mistake::RestoreAllNodes => self.restore_all()?,
+        }
+        Ok(served)
+    }
+
+    fn move_replicas(&mut self, load: usize, machines: &[usize]) -> Result<(), String> {
+        let (id, _) = self.state(load).expect("the topic exists");
+        let replicas = machines.iter().map(|at| NodeId(i32::try_from(at + 1).expect("small")));
+        let change = PartitionChange::Reassign { replicas: replicas.collect(), may_resize: true };
+        self.submit(Command::ChangePartitions(vec![(id, change)]));
+        self.run_until("a partition has moved", |it| {
+            it.machines_of(load) == machines && it.is_healthy()
+        })
+    }
+
+    fn unmount_for_one_start(&mut self, machines: &[usize]) -> Result<(), String> {
+        self.stop(machines)?;
+        let (is_formatted, mut volumes) = (self.random.chance(50), Vec::new());
+        for &at in machines {
+            let empty = is_formatted.then(|| self.machines[at].volume().formatted_again());
+            volumes.push(self.mount(at, &empty.unwrap_or_default())?);
+        }
+        self.start(machines)?;
+        self.run_at_most(3_000, Self::is_online)?;
+        self.idle(1_000)?;
+        for index in self.shuffled(0..machines.len()) {
+            let at = machines[index];
+            self.stop(&[at])?;
+            self.mount(at, &volumes[index])?;
+            self.start(&[at])?;
+        }
+        Ok(())
+    }
+
+    fn restore_one(&mut self, at: usize) -> Result<(), String> {
+        let backup = self.machines[at].volume();
+        if self.random.chance(40) {
+            self.stop(&[at])?;
+            self.start(&[at])?;
+            self.run_until("the cluster is healthy", Self::is_healthy)?;
+        }
+        self.idle(4_000)?;
+        self.replace_in_outage(at, &backup)
+    }
+
+    /// Any other nodes stop first, so the machine may have the last electable replicas.
+    fn replace_in_outage(&mut self, at: usize, volume: &Volume) -> Result<(), String> {
+        let mut stopped = self.shuffled((0..=BROKER).filter(|other| *other != at));
+        stopped.truncate(self.random.below(BROKER + 2));
+        stopped.push(at);
+        self.stop(&stopped)?;
+        self.mount(at, volume)?;
+        self.start(&stopped)
+    }
+
+    fn swap(&mut self, voter: usize) -> Result<(), String> {
+        self.stop(&[voter, BROKER])?;
+        let other = self.mount(voter, &self.machines[BROKER].volume().without_identity())?;
+        self.mount(BROKER, &other.without_identity())?;
+        self.start(&[voter, BROKER])
+    }
+
+    fn elect_hastily(&mut self, load: usize, voter: usize) -> Result<(), String> {
+        let both = self.shuffled([voter, BROKER]);
+        self.move_replicas(load, &both)?;
+        self.stop(&both[..1])?;
+        self.run_at_most(2_000, |_| false)?;
+        self.stop(&both[1..])?;
+        self.start(&both[..1])?;
+        self.run_at_most(1_500, |_| false)?;
+        self.ask_for_elections();
+        self.idle(4_000)
+    }
+}
