@@ -12,6 +12,7 @@ use millrace_engine::{
     batch::{BatchBuilder, BatchOptions, Codec, EndMarker, Header, Marker, NewRecord},
     types::{Offset, ProducerId, ProducerIdAndEpoch},
 };
+use millrace_net::client::admin::Election;
 use millrace_tests::{
     broker::{Broker, Options, fresh_folder},
     cluster::{Cluster, eventually},
@@ -246,4 +247,31 @@ fn a_corrupt_replica_waits_while_the_budget_is_exceeded() {
     assert!(run(&["log", "set-aside", "discard", "--yes", &path], "").status.success());
     cluster.wait_for_isr("t", &[1, 2]);
     eventually("both are replaced", || (count(&data, "-corrupt") == 2).then_some(()));
+}
+
+#[test]
+fn a_diverged_replica_waits_for_the_budget_and_its_records_can_be_restored() {
+    let mut cluster = Cluster::start_steady(&[("millrace.set.aside.max.bytes", "10")]);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    cluster.append("t", &[("", "both")]);
+    cluster.node(2).kill();
+    cluster.wait_for_isr("t", &[1]);
+    cluster.append("t", &[("", "last copy")]);
+    cluster.node(1).kill();
+    cluster.node(2).start();
+    cluster.wait_for("t", "there is no leader", |it| it.leader == -1);
+    assert!(cluster.elect(Election::Unclean, "t").is_none());
+    cluster.append("t", &[("", "new")]);
+    let data = cluster.node(1).data_dir().to_owned();
+    let path = plant(&data, &batch(0, None, None, Codec::None));
+    cluster.node(1).start();
+    let waits = "exceed millrace.set.aside.max.bytes";
+    eventually("it waits", || cluster.node(1).log().contains(waits).then_some(()));
+    assert_eq!(count(&data, "-diverged"), 1);
+    assert!(run(&["log", "set-aside", "discard", "--yes", &path], "").status.success());
+    cluster.wait_for_isr("t", &[1, 2]);
+    let (row, flags) = (list(&data).remove(0), ["--topic", "t", "-b", &cluster.bootstrap()]);
+    let output = run(&[&["log", "set-aside", "restore", &row[6]], &flags[..]].concat(), "");
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(cluster.values("t"), ["both", "new", "last copy"]);
 }
