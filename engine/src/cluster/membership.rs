@@ -162,7 +162,9 @@ impl Membership {
         }
         let answering = contact.heartbeat.filter(|_| contact.is_usable).map(|it| it.incarnation);
         let has_restarted = self.watched.1.zip(answering).is_some_and(|(old, new)| old != new);
-        self.watched.1 = self.watched.1.or(answering);
+        // After a power cut, a link can still show the process that ran before this term's leader.
+        let is_fresh = self.node.peers().has_heard(address, HEARTBEAT_INTERVAL);
+        self.watched.1 = self.watched.1.or(answering.filter(|_| is_fresh));
         // A refusal counts only if this term's leader has answered before it.
         let is_silent = self.node.peers().is_silent(address) && !quorum.timeouts().is_patient();
         let is_gone = contact.is_refused || has_restarted || is_silent;
