@@ -77,7 +77,8 @@ fn assert_no_leader(cluster: &mut Cluster, topic: &str) {
 /// The bytes of the segments that a node has set aside, as text.
 fn set_aside(node: &Node) -> String {
     let list = |dir: &Path| fs::read_dir(dir).expect("listed").flatten().map(|it| it.path());
-    let kept = list(node.data_dir()).filter(|it| it.to_string_lossy().ends_with("-diverged"));
+    let kept = list(node.data_dir())
+        .filter(|it| ["-diverged", "-stray"].iter().any(|end| it.to_string_lossy().ends_with(end)));
     let segments =
         kept.flat_map(|it| list(&it)).filter(|it| it.to_string_lossy().ends_with(".log"));
     let bytes: Vec<_> = segments.flat_map(|it| fs::read(it).expect("our own file")).collect();
@@ -248,4 +249,20 @@ fn a_partition_that_a_crash_kept_from_being_created_needs_no_operator() {
     cluster.node(2).start();
     cluster.wait_for_isr("new", &[2]);
     assert!(!cluster.node(1).log().contains("unclean"));
+}
+
+#[test]
+fn a_replica_that_is_reassigned_away_after_an_unclean_election_keeps_its_records() {
+    let mut cluster = cluster_of(3, &[]);
+    cluster.create_topic("moved", &[&[2, 3]], &[]);
+    stop(&mut cluster, &[2]);
+    write(&mut cluster, "moved", &["<precious>"]);
+    stop(&mut cluster, &[3]);
+    cluster.node(2).start();
+    cluster.wait_for_brokers();
+    assert!(cluster.elect(Election::Unclean, "moved").is_none());
+    assert!(cluster.reassign("moved", 0, Some(&[2])).is_none());
+    cluster.wait_for("moved", "it has moved", |it| it.replicas == [2]);
+    cluster.node(3).start();
+    assert!(set_aside(cluster.node(3)).contains("<precious>"));
 }

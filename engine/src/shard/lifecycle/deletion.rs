@@ -96,8 +96,10 @@ impl<E: Env> Shard<E> {
                 let directory = &self.log_directories()[at];
                 let found = identity::find(&directory.disk, &directory.path.join(name)).await;
                 let found = found.ok().and_then(identity::Found::topic).unwrap_or(topic.id);
-                let is_reassigned =
-                    found == topic.id && self.has_known_disks() && image.has_unassigned(id);
+                let is_reassigned = found == topic.id
+                    && self.has_known_disks()
+                    && image.has_unassigned(id)
+                    && !self.may_be_last_copy(id);
                 if !is_reassigned && !image.has_deleted(found) {
                     self.keep_unassigned(at, name, found).await;
                     continue;
@@ -181,7 +183,7 @@ impl<E: Env> Shard<E> {
         let image = self.image();
         let is_requested = !image.is_replicated()
             || image.has_deleted(topic.id)
-            || image.has_unassigned(partition);
+            || (image.has_unassigned(partition) && !self.may_be_last_copy(partition));
         let found = self.inner.partitions.remove(partition);
         if let Some(found) = found {
             self.end_coordinator(partition);

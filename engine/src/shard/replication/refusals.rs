@@ -12,7 +12,7 @@ use std::{
 use super::hosted;
 use crate::{
     io::Env,
-    meta::Image,
+    meta::{Image, NO_LEADER},
     shard::{Shard, partition::Partition},
     types::{LeaderEpoch, Offset, TopicPartition},
 };
@@ -39,7 +39,7 @@ impl Refusals {
     pub(super) fn expire(&self, image: &Image) {
         let lasts = |id, epoch| hosted(image, id).is_some_and(|it| it.leader_epoch == epoch);
         self.current.borrow_mut().retain(|id, epoch| lasts(*id, *epoch));
-        self.unresolved.borrow_mut().retain(|id| hosted(image, *id).is_some());
+        self.unresolved.borrow_mut().retain(|id| image.topic_by_id(id.topic).is_some());
     }
 }
 
@@ -75,6 +75,16 @@ impl<E: Env> Shard<E> {
     pub(super) fn refuses_to_restart(&self, partition: &Partition<E>, start: Offset) -> bool {
         let has_refused = self.replicator().refusals.unresolved.borrow().contains(&partition.id);
         has_refused && self.refuses_to_drop(partition, start)
+    }
+
+    /// Whether a replica that a reassignment has removed may have committed records that the
+    /// remaining replicas lack. An unopened log may be from before any unclean election.
+    pub(in crate::shard) fn may_be_last_copy(&self, id: TopicPartition) -> bool {
+        let (replicator, log) = (self.replicator(), self.find(id).map(|it| it.log()));
+        let (image, last_epoch) = (replicator.image(), log.and_then(|it| it.latest_epoch()));
+        let state = image.topic_by_id(id.topic).and_then(|topic| topic.partition(id.partition));
+        replicator.refusals.unresolved.borrow_mut().remove(&id)
+            || state.is_some_and(|it| it.leader == NO_LEADER || it.unclean_epoch > last_epoch)
     }
 
     /// How many of this shard's replicas refuse to drop committed records that their leader lacks.

@@ -75,7 +75,12 @@ impl World {
                 )?;
             }
             Mistake::HastyElection => self.elect_hastily(load, voter)?,
-            Mistake::KeepFollowersLog => self.keep_log_of(load, replica)?,
+            Mistake::KeepFollowersLog => {
+                let replicas = [voter, (voter + 1) % VOTERS, BROKER];
+                self.move_replicas(load, &replicas)?;
+                let follower = self.random.pick(&[replicas[1], BROKER, BROKER]);
+                self.keep_log_of(load, follower)?;
+            }
             Mistake::KeepLeadersLog => self.move_directories_away(load, &[replica])?,
             Mistake::RecoverQuorum => return self.recover_quorum(),
             Mistake::RestoreAllNodes => self.restore_all()?,
@@ -90,7 +95,9 @@ impl World {
         self.submit(Command::ChangePartitions(vec![(id, change)]));
         self.run_until("a partition has moved", |it| {
             it.machines_of(load) == machines && it.is_healthy()
-        })
+        })?;
+        // The old replicas are deleted on request, which must not look like a loss later.
+        self.run_at_most(500, |_| false)
     }
 
     fn unmount_for_one_start(&mut self, machines: &[usize]) -> Result<(), String> {

@@ -110,7 +110,7 @@ impl World {
 
     /// Stops the machines in this order. The controller may see each stop, or none.
     fn stop(&mut self, machines: &[usize]) -> Result<(), String> {
-        let pause_ms = self.random.pick(&[0, 400]);
+        let pause_ms = self.random.pick(&[0, 400, 1_000]);
         for &at in machines {
             let ending = self.random.pick(&[Ending::Kill, Ending::Kill, Ending::PowerCut]);
             self.say(format_args!("{ending:?} of node {}", at + 1));
