@@ -243,9 +243,9 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
     (
         "partitions_offline",
         "without a leader, so reads and writes fail",
-        "Bring back the replicas on BROKERS. If they are gone for good, `millrace topics \
-         elect-leaders --election-type unclean` elects another one, which can lose acknowledged \
-         records.",
+        "Bring back the replicas on BROKERS. Restart a broker whose volume was not mounted. If \
+         they are gone for good, `millrace topics elect-leaders --election-type unclean` elects \
+         the best log that is left, which can lose acknowledged records.",
     ),
     (
         "partitions_leader_unresponsive",
