@@ -35,6 +35,7 @@ fn create_topic(broker: SocketAddr, replicas: i16) -> i16 {
         replication_factor: replicas,
     });
     let request = filled!(CreateTopicsRequest { topics: vec![topic], timeout_ms: 600_000 });
+    eventually("the port is open", || Connection::open(broker).ok());
     query(broker, 4, &request, |it| it.topics[0].error_code)
 }
 
