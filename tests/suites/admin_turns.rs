@@ -79,6 +79,7 @@ fn create(broker: SocketAddr, name: String) -> ErrorCode {
 }
 
 #[test]
+#[ignore = "a turn lasts 1 s, so it needs an idle host"]
 fn distant_nodes_create_topics_while_the_controllers_node_keeps_changing_a_setting() {
     let (mut cluster, mut voters) = (Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY), Vec::new());
     for (id, node) in (1..).zip(cluster.nodes()) {

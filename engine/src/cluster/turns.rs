@@ -54,3 +54,33 @@ impl Turns {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Node 2 has planned on an old version, and node 1 after it on the current one.
+    fn queue(turns: &mut Turns, version: u64) {
+        turns.push(2, Change { id: 20, base_version: 0, records: Vec::new() });
+        turns.push(1, Change { id: 10 + version, base_version: version, records: Vec::new() });
+    }
+
+    #[test]
+    fn a_node_that_must_plan_again_keeps_its_turn() {
+        let mut turns = Turns::default();
+        queue(&mut turns, 1);
+        assert!(turns.take(1, Duration::ZERO).is_none());
+        turns.push(2, Change { id: 21, base_version: 1, records: Vec::new() });
+        assert_eq!(turns.take(1, Duration::ZERO).map(|it| it.id), Some(21));
+    }
+
+    #[test]
+    fn a_node_that_only_repeats_a_void_change_holds_up_the_others_once() {
+        let mut turns = Turns::default();
+        queue(&mut turns, 1);
+        assert!(turns.take(1, Duration::ZERO).is_none());
+        assert_eq!(turns.take(1, ADMIN_TURN_MAX).map(|it| it.id), Some(11));
+        queue(&mut turns, 2);
+        assert_eq!(turns.take(2, ADMIN_TURN_MAX).map(|it| it.id), Some(12));
+    }
+}
