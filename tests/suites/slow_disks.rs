@@ -108,14 +108,16 @@ fn uneven_fsyncs_on_all_nodes_do_not_stop_a_topic_without_fsync() {
 fn replace_killed_controller(sync_ms: (u32, u32), settings: &[(&str, &str)]) {
     let (disks, mut cluster) = start(settings);
     cluster.create_topic("orders", &[&ALL], &[]);
-    let (controller, producer) = (cluster.wait_for_voters(&ALL), cluster.producer_id());
+    let (controller, traffic) =
+        (cluster.wait_for_voters(&ALL), Traffic::start(&cluster, "orders", 1));
     disks.set(&ALL, sync_ms);
     let began = Instant::now();
     cluster.node(controller).kill();
     cluster.wait_for_isr("orders", &Vec::from_iter(ALL.into_iter().filter(|it| *it != controller)));
-    cluster.send("orders", &batch((producer, 0), &[("", "after")]));
+    traffic.wait_for_progress();
     println!("with fsyncs of {sync_ms:?} ms, writes resumed after {:.1?}", began.elapsed());
-    assert_eq!(cluster.values("orders"), ["after"]);
+    disks.set(&ALL, FAST);
+    traffic.verify(&mut cluster);
 }
 
 const LONG_TIMEOUTS: [(&str, &str); 3] = [
