@@ -200,6 +200,33 @@ fn a_follower_keeps_its_records_although_a_restored_leader_has_compacted_past_th
     });
 }
 
+/// Node 2 has the last electable replica, and gets a copy of an earlier run that lacks two records.
+fn restore_last_replica(replicas: &[i32], settings: &[(&str, &str)], end_of_other: Signal) {
+    let mut cluster = cluster_of(3, &[]);
+    cluster.create_topic("copied", &[replicas], settings);
+    write(&mut cluster, "copied", &["one"]);
+    stop(&mut cluster, &[2]);
+    let node = cluster.node(2);
+    copy(node.data_dir(), &shelf(node));
+    node.start();
+    cluster.wait_for_isr("copied", &[2, 3]);
+    write(&mut cluster, "copied", &["two", "three"]);
+    cluster.node(3).stop(end_of_other);
+    cluster.wait_for_isr("copied", &[2]);
+    stop(&mut cluster, &[2]);
+    mount(cluster.node(2));
+    [3, 2].into_iter().for_each(|id| cluster.node(id).start());
+    cluster.wait_for_brokers();
+    let _may_not_be_needed = cluster.elect(Election::Unclean, "copied");
+    cluster.wait_for_isr("copied", &[2, 3]);
+    assert_eq!(cluster.values("copied"), ["one", "two", "three"]);
+}
+
+#[test]
+fn an_old_copy_of_a_topic_without_fsync_is_not_elected() {
+    restore_last_replica(&[2, 3], &[("flush.messages", "1000")], Signal::Terminate);
+}
+
 #[test]
 fn an_ordinary_fail_over_sets_nothing_aside() {
     let mut cluster = cluster_of(3, &[]);

@@ -67,7 +67,8 @@ impl Election<'_> {
             return;
         }
         for node in state.eligible.clone() {
-            if self.lacks_committed(state, node) {
+            // A topic without fsync accepts that a power cut takes committed records.
+            if self.topic.config.flush_messages <= 1 && self.lacks_committed(state, node) {
                 state.eligible.retain(|other| *other != node);
                 state.emptied.push(node);
             }
@@ -134,14 +135,12 @@ impl Election<'_> {
         committed.max().unwrap_or_default()
     }
 
-    /// Whether another replica proves that this one has lost committed records. A topic without
-    /// fsync accepts such a loss.
+    /// Whether another replica proves that this one has lost committed records.
     fn lacks_committed(&self, state: &PartitionState, node: NodeId) -> bool {
         let Some(ReplicaLog::Present { last_epoch, end, .. }) = self.log_of(node) else {
             return false;
         };
-        self.topic.config.flush_messages <= 1
-            && end < self.committed_since(last_epoch.max(state.unclean_epoch))
+        end < self.committed_since(last_epoch.max(state.unclean_epoch))
     }
 
     /// Whether the last electable replica had lost its log, and has one again. That log may be an
