@@ -228,6 +228,14 @@ fn an_old_copy_of_a_topic_without_fsync_is_not_elected() {
 }
 
 #[test]
+fn an_old_copy_is_not_elected_over_a_replica_that_crashed() {
+    // The lost records are of a later leader epoch, or of the same.
+    for replicas in [[2, 3], [3, 2]] {
+        restore_last_replica(&replicas, &[], Signal::Kill);
+    }
+}
+
+#[test]
 fn an_ordinary_fail_over_sets_nothing_aside() {
     let mut cluster = cluster_of(3, &[]);
     cluster.create_topic("tail", &[&[2, 3]], &[("min.insync.replicas", "2")]);

@@ -73,7 +73,11 @@ impl Election<'_> {
                 state.emptied.push(node);
             }
         }
-        let is_clean = |node| state.eligible.contains(&node) || self.has_returned(state, node);
+        let returned = state.emptied.last().copied().filter(|it| self.has_returned(state, *it));
+        let is_clean = |node: NodeId| {
+            state.eligible.contains(&node)
+                || returned.is_some_and(|it| it == node || self.ends_alike(state, it, node))
+        };
         let clean = self.best(state, is_clean);
         let is_forced = is_planted(AnyBug::ElectWhenAllAreEmpty)
             && state.replicas.iter().all(|node| state.emptied.contains(node));
@@ -148,9 +152,28 @@ impl Election<'_> {
     fn has_returned(&self, state: &PartitionState, node: NodeId) -> bool {
         state.isr.is_empty()
             && state.eligible.is_empty()
-            && state.emptied.last() == Some(&node)
             && matches!(self.log_of(node), Some(ReplicaLog::Present { .. }))
             && state.replicas.iter().all(|other| self.log_of(*other).is_some())
             && !self.lacks_committed(state, node)
+            && !self.lacks_an_epoch(state, node)
+    }
+
+    /// The leader epoch of a log's last batch, unless an unclean election came after it.
+    fn last_epoch(&self, state: &PartitionState, node: NodeId) -> Option<LeaderEpoch> {
+        let ReplicaLog::Present { last_epoch, .. } = self.log_of(node)? else { return None };
+        last_epoch.filter(|_| last_epoch >= state.unclean_epoch)
+    }
+
+    /// Whether two logs end in the same epoch, so that the longer one contains the other.
+    fn ends_alike(&self, state: &PartitionState, one: NodeId, other: NodeId) -> bool {
+        let epoch = self.last_epoch(state, one);
+        epoch.is_some() && epoch == self.last_epoch(state, other)
+    }
+
+    /// Whether a replica that has kept its disk has records of a later epoch. They may be
+    /// committed, because a crash sets a high watermark back.
+    fn lacks_an_epoch(&self, state: &PartitionState, node: NodeId) -> bool {
+        let mut others = state.replicas.iter().filter(|it| !state.emptied.contains(it));
+        others.any(|other| self.last_epoch(state, *other) > self.last_epoch(state, node))
     }
 }
