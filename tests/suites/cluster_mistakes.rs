@@ -236,6 +236,24 @@ fn an_old_copy_is_not_elected_over_a_replica_that_crashed() {
 }
 
 #[test]
+fn a_partition_list_from_before_a_downgrade_hides_no_missing_directory() {
+    let mut cluster = cluster_of(2, &[]);
+    let list = cluster.node(2).data_dir().join("millrace.partitions");
+    let outdated = eventually("the broker has listed its partitions", || fs::read(&list).ok());
+    stop(&mut cluster, &[2]);
+    cluster.node(2).start();
+    cluster.wait_for_brokers();
+    cluster.create_topic("later", &[&[2]], &[]);
+    write(&mut cluster, "later", &["one"]);
+    stop(&mut cluster, &[2]);
+    // Releases before 0.4.0 leave the file as it is.
+    fs::write(&list, outdated).expect("our own file");
+    fs::remove_dir_all(list.with_file_name("later-0")).expect("our own folder");
+    cluster.node(2).start();
+    assert_no_leader(&mut cluster, "later");
+}
+
+#[test]
 fn an_ordinary_fail_over_sets_nothing_aside() {
     let mut cluster = cluster_of(3, &[]);
     cluster.create_topic("tail", &[&[2, 3]], &[("min.insync.replicas", "2")]);

@@ -154,6 +154,8 @@ struct Inner<E: Env> {
     /// Only a cluster member has one.
     replicator: OnceCell<replication::Replicator<E>>,
     partition_list: RefCell<directories::partition_list::PartitionList>,
+    /// The run in this broker's registration when the shard started.
+    previous_run: Cell<u64>,
     applied: lifecycle::images::Applied<E>,
     moves: lifecycle::moving::Moves<E>,
     leftovers: RefCell<lifecycle::deletion::Leftovers>,

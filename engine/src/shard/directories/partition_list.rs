@@ -25,12 +25,15 @@ pub(in crate::shard) struct PartitionList {
     /// The checksum of `millrace.forgotten.directory.ids`, whose change gives partitions up once.
     /// It is `None` if there is no valid file.
     forgotten: Option<u32>,
+    /// The member's run that wrote it. A later run of an older release leaves it incomplete.
+    run: u64,
     partitions: BTreeSet<TopicPartition>,
 }
 
 impl PartitionList {
     fn encode(&self) -> Vec<u8> {
         let mut content = self.forgotten.unwrap_or_default().to_be_bytes().to_vec();
+        content.extend(self.run.to_be_bytes());
         for id in &self.partitions {
             content.extend(id.topic.0.into_iter().chain(id.partition.0.to_be_bytes()));
         }
@@ -39,12 +42,12 @@ impl PartitionList {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields::new(FORMAT.decode(bytes)?);
-        let forgotten = Some(fields.u32()?);
+        let (forgotten, run) = (Some(fields.u32()?), fields.u64()?);
         let next = || {
             let topic = TopicId(fields.array()?);
             Some(TopicPartition { topic, partition: PartitionIndex(fields.i32()?) })
         };
-        Some(Self { forgotten, partitions: std::iter::from_fn(next).collect() })
+        Some(Self { forgotten, run, partitions: std::iter::from_fn(next).collect() })
     }
 }
 
@@ -52,10 +55,15 @@ fn forgotten_directories(image: &Image) -> Option<u32> {
     Some(crc32c(image.config().forgotten_directories.join(",").as_bytes()))
 }
 
+fn registered_run(image: &Image) -> u64 {
+    image.broker(image.node_id()).map_or(0, |broker| broker.run)
+}
+
 impl<E: Env> Shard<E> {
     /// Reads the list. Shard 0 keeps all of it, and the others keep their own partitions.
     pub(in crate::shard) async fn read_partition_list(&self) {
         let (directory, image) = (&self.log_directories()[0], self.image());
+        self.inner.previous_run.set(registered_run(&image));
         let path = directory.path.join(FILE_NAME);
         let list = match directory.disk.read_file(&path, SMALL_FILE_CAP_BYTES).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return,
@@ -92,7 +100,9 @@ impl<E: Env> Shard<E> {
         let (partitions, uncreated): (Vec<_>, Vec<_>) =
             all.partition(|id| stored.borrow().partitions.contains(id) || !self.is_offline(*id));
         let partitions = partitions.into_iter().collect();
-        let list = PartitionList { forgotten: forgotten_directories(image), partitions };
+        // The metadata shows this run only once the broker is unfenced.
+        let run = registered_run(image).max(self.inner.previous_run.get().saturating_add(1));
+        let list = PartitionList { forgotten: forgotten_directories(image), run, partitions };
         if list != *stored.borrow() {
             let directory = &self.log_directories()[0];
             let path = directory.path.join(FILE_NAME);
@@ -104,10 +114,12 @@ impl<E: Env> Shard<E> {
         uncreated.is_empty()
     }
 
-    /// Whether there is a list, and it lacks this partition.
+    /// Whether the previous run has left a list, and it lacks this partition.
     pub(in crate::shard) fn is_unlisted(&self, id: TopicPartition) -> bool {
         let list = self.inner.partition_list.borrow();
-        list.forgotten.is_some() && !list.partitions.contains(&id)
+        list.forgotten.is_some()
+            && list.run >= self.inner.previous_run.get()
+            && !list.partitions.contains(&id)
     }
 
     /// Refuses to create the directory of a single node's partition that has had one.

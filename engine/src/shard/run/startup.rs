@@ -127,6 +127,7 @@ impl<E: Env> Shard<E> {
             deliveries: Deliveries::new(),
             replicator: OnceCell::new(),
             partition_list: RefCell::default(),
+            previous_run: Cell::new(0),
             applied: Applied::new(count),
             moves: Moves::default(),
             leftovers: RefCell::default(),
