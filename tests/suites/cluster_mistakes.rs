@@ -254,6 +254,23 @@ fn a_partition_list_from_before_a_downgrade_hides_no_missing_directory() {
 }
 
 #[test]
+fn an_unclean_election_prefers_an_empty_log_to_deleted_records() {
+    let mut cluster = cluster_of(4, &[]);
+    cluster.create_topic("trimmed", &[&[4, 2, 3]], &[]);
+    write(&mut cluster, "trimmed", &["one"]);
+    stop(&mut cluster, &[2, 3]);
+    write(&mut cluster, "trimmed", &["two", "three"]);
+    assert_eq!(cluster.admin().delete_records("trimmed", 0, 3).expect("a deletion"), 3);
+    cluster.node(3).start();
+    cluster.wait_for("trimmed", "the empty log is in sync", |it| it.isr.len() == 2);
+    stop(&mut cluster, &[3, 4]);
+    [2, 3].into_iter().for_each(|id| cluster.node(id).start());
+    assert_no_leader(&mut cluster, "trimmed");
+    assert!(cluster.elect(Election::Unclean, "trimmed").is_none());
+    assert_eq!(cluster.append("trimmed", &[("", "four")]), 3);
+}
+
+#[test]
 fn an_ordinary_fail_over_sets_nothing_aside() {
     let mut cluster = cluster_of(3, &[]);
     cluster.create_topic("tail", &[&[2, 3]], &[("min.insync.replicas", "2")]);

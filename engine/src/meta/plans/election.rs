@@ -121,11 +121,23 @@ impl Election<'_> {
             Some(ReplicaLog::Unusable) => Rank::Unusable,
             Some(ReplicaLog::Missing) => Rank::Missing,
             Some(ReplicaLog::Present { last_epoch: None, end, .. }) => Rank::Empty(end),
+            Some(ReplicaLog::Present { end, .. }) if self.is_deleted(state, end) => {
+                Rank::Empty(end)
+            }
             Some(ReplicaLog::Present { last_epoch: Some(last_epoch), end, .. }) => {
                 let reaches_committed = end >= self.committed_since(state.unclean_epoch);
                 Rank::Records { reaches_committed, last_epoch, end }
             }
         }
+    }
+
+    /// Whether an empty log starts after `offset`, so that all records before it were deleted.
+    /// That proves nothing after an unclean election, which can set the offsets back.
+    fn is_deleted(&self, state: &PartitionState, offset: Offset) -> bool {
+        state.unclean_epoch.is_none()
+            && self.logs.reported.iter().any(|(_, log)| {
+                matches!(*log, ReplicaLog::Present { last_epoch: None, end, .. } if end > offset)
+            })
     }
 
     /// The highest committed offset among the logs that have a record of `epoch` or a later one.
