@@ -32,7 +32,7 @@ impl LogReports {
 
     pub(super) fn add_open<E: Env>(&self, image: &Image, id: TopicPartition, log: &Log<E>) {
         let (offsets, last_epoch) = (log.offsets(), log.latest_epoch().map(|epoch| epoch.0));
-        let (end, committed) = (offsets.log_end().0, offsets.high_watermark().0);
+        let (end, committed) = (offsets.ack_end().0, offsets.high_watermark().0);
         self.add(image, id, ReportedLog::Present { last_epoch, end, committed });
     }
 
