@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Sourced by the checks that run a container engine as root. They get a host of their own: a network with no way
-# out, an empty /var/lib, and new cgroups whose share of the CPU follows the caller's nice value.
+# out, an empty /var/lib, and new cgroups.
 #
 # The script defines `prepare`, which can still download, and then calls `enter_private_host "$@"`.
 # shellcheck source=packaging/podman.sh
@@ -27,8 +27,7 @@ join_new_cgroups() {
     mkdir "$group"
     echo "$group" >> "$work/new-cgroups"
     for file in cpuset.{cpus,mems}; do [ "${root##*/}" != cpuset ] || cat "$parent/$file" > "$group/$file"; done
-    [ ! -e "$group/cpu.shares" ] || nice | awk '{ print int(1024 / 1.25 ^ $1) + 1 }' > "$group/cpu.shares"
-    [ ! -e "$group/cpu.weight.nice" ] || nice > "$group/cpu.weight.nice"
+    [ ! -e "$group/cpu.shares" ] || echo 512 > "$group/cpu.shares"
     echo $$ > "$group/cgroup.procs"
     mount --bind "$group" "$root"
   done < "$work/cgroups"
