@@ -122,7 +122,7 @@ impl Health {
         self.shards.iter().any(Vitals::has_blocked_leader)
     }
 
-    /// Whether the node has withdrawn, and its metadata is behind or does not show that yet.
+    /// Whether the node has withdrawn, and its metadata is behind or may still name it as a leader.
     pub(super) fn is_stale(&self) -> bool {
         self.is_stale
     }
@@ -233,7 +233,8 @@ impl Health {
             (self.is_withdrawn, self.returned_in) = (false, seen.version);
         }
         self.has_hung = is_sick && (self.has_hung || hangs || self.is_withdrawn);
-        self.is_stale = self.is_withdrawn && (metadata > half || !seen.is_fenced);
+        let may_be_named_leader = seen.is_needed && !seen.is_fenced;
+        self.is_stale = self.is_withdrawn && (metadata > half || may_be_named_leader);
         self.has_stuck_shard = self.is_withdrawn && shard > half;
     }
 
@@ -293,6 +294,7 @@ mod tests {
     fn a_stuck_shard_leads_again_only_by_metadata_that_has_fenced_it() {
         let (mut rig, shard) = (Rig::new(), Vitals::new(ShardId(0), Vec::new()));
         rig.0.watch(shard.clone());
+        rig.1.is_needed = true;
         assert_eq!(rig.steps_until(true, |_| shard.tick()), None);
         assert_eq!(rig.steps_until(true, |_| ()), Some(25));
         assert_eq!(rig.steps_until(false, |_| shard.tick()), None);

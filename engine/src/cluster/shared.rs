@@ -181,7 +181,7 @@ impl Shared {
 
     /// Whether the requests that wait at this node may never complete.
     pub(super) fn has_given_up(&self) -> bool {
-        self.health().has_hung() || self.options.status.is_cut_off()
+        self.peers.own_report().is_sick || self.options.status.is_cut_off()
     }
 
     /// Whether most voters have answered within this time.

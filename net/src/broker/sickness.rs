@@ -8,7 +8,7 @@ use millrace_engine::{
     limits::{HEARTBEAT_INTERVAL, SICK_DISCONNECT_INTERVAL, SPACE_CHECK_INTERVAL},
 };
 
-/// Closes the client connections when the node hangs or is cut off, because their requests may
+/// Closes the client connections when the node is sick or cut off, because their requests may
 /// never end. Repeats that for as long as new connections would be of no use either.
 pub(super) async fn disconnect_while_sick(env: RealEnv, node: Node, listeners: Vec<SocketAddr>) {
     loop {
