@@ -196,7 +196,7 @@ impl Secured {
     fn commit_transactions(&self) {
         for (id, partition) in (0..IDS).flat_map(|id| (0..PARTITIONS).map(move |it| (id, it))) {
             let mut kcat = self.kcat_on("payments", partition);
-            kcat.args(["-P", &format!("-Xtransactional.id=pay-{id}")]);
+            kcat.args(["-P", "-m60", &format!("-Xtransactional.id=pay-{id}")]);
             let output = command::finish(kcat, "paid\n");
             assert!(output.status.success(), "{output:?}");
         }
