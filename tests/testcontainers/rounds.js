@@ -23,7 +23,9 @@ async function use(broker) {
 
 async function main() {
   for (let round = 1; round <= Number(process.env.ROUNDS); round++) {
-    const container = await new KafkaContainer(round % 2 ? process.env.IMAGE : process.env.KRAFT_IMAGE).start();
+    const image = round % 2 ? process.env.IMAGE : process.env.KRAFT_IMAGE;
+    // Podman 4.3 lists every EXPOSE of an image as a binding, and the library waits until all are published.
+    const container = await new KafkaContainer(image).withExposedPorts(9092).start();
     await use(`${container.getHost()}:${container.getMappedPort(9093)}`);
     await container.stop();
     console.log(`round ${round} passed`);
