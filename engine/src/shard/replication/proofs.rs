@@ -31,6 +31,7 @@ pub(super) struct Proofs {
 impl Proofs {
     /// Takes a new state of a partition that has an open replica on the node `own`.
     pub(super) fn observe(&self, id: TopicPartition, state: &PartitionState, own: NodeId) {
+        assert!(state.replicas.contains(&own), "only a replica is in sync");
         let mut all = self.in_sync_since.borrow_mut();
         if state.isr.contains(&own) {
             let since = all.entry(id).or_insert(state.leader_epoch);
@@ -63,6 +64,7 @@ impl Proofs {
         from: Offset,
         leader_since: Option<LeaderEpoch>,
     ) {
+        assert!(!partition.leads(), "only a follower drops its tail");
         let (log, offsets) = (partition.log(), partition.log().offsets());
         let from = from.max(offsets.log_start());
         let is_covered = leader_since.is_some_and(|since| {
@@ -82,6 +84,7 @@ impl Proofs {
         leader_start: Offset,
         leader_since: Option<LeaderEpoch>,
     ) {
+        assert!(!partition.leads(), "only a follower starts again");
         let log = partition.log();
         let (end, last_epoch) = (log.offsets().log_end(), log.latest_epoch());
         let is_clean = hosted(image, partition.id).is_some_and(|it| it.unclean_epoch <= last_epoch);
