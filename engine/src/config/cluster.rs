@@ -138,10 +138,10 @@ impl ClusterConfig {
         self.metadata_log_dir.as_deref()
     }
 
-    /// Whether the settings give a controller the name `localhost`.
+    /// Whether a static voter has the name `localhost`. A bootstrap server does not count, because
+    /// its quorum may have other voters.
     pub(crate) fn lists_localhost(&self) -> bool {
-        let seeds = if self.voters.is_empty() { &self.bootstrap } else { &self.voters };
-        seeds.iter().any(|seed| seed.starts_with("localhost:") || seed.contains("@localhost:"))
+        self.voters.iter().any(|voter| voter.contains("@localhost:"))
     }
 
     pub(super) fn has_static_voters(&self) -> bool {

@@ -41,7 +41,7 @@ pub(crate) const CLUSTER_ID_BYTES_MAX: usize = 255;
 /// heard every voter, or as the only one.
 pub(crate) const FOUNDING_DELAY: Duration = Duration::from_millis(500);
 
-/// The same if the only listed voter is `localhost`, as in tests and on laptops. Members that are
+/// The same if the only static voter is `localhost`, as in tests and on laptops. Members that are
 /// running call twice in this time.
 pub(crate) const LOCAL_FOUNDING_DELAY: Duration = PEER_RECONNECT_PAUSE.saturating_mul(2);
 
