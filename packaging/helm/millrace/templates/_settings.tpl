@@ -69,7 +69,7 @@
 {{/* The lines of those settings that are secret, or the other lines. It takes a list of the root and a boolean. */}}
 {{- define "millrace.lines" -}}
 {{- range include "millrace.settings" (first .) | trim | splitList "\n" }}
-{{- if regexMatch "(?i)^[^=]*(password|passphrase|secret|jaas\\.config|\\.key(\\.id)?=|=[a-z0-9]+://[^/]*@)" . | eq (last $) }}
+{{- if regexMatch "(?i)^[^=]*(password|passphrase|secret|jaas\\.config|user\\.info|\\.(key(\\.id)?|token)=|=[a-z0-9]+://.*@)" . | eq (last $) }}
 {{ . }}
 {{- end }}
 {{- end }}
