@@ -13,6 +13,8 @@ imagePullSecrets: []
 
 nameOverride: ""
 fullnameOverride: ""
+# Another name means other volumes, so `helm upgrade` refuses it unless this is set.
+upgradeToNewName: false
 
 replicas: 3
 # The first pods are also controllers. Do not change this after the installation.

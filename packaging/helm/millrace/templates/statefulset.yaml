@@ -1,4 +1,12 @@
 {{- $name := include "millrace.name" . }}
+{{- /* The names of the volumes contain the StatefulSet's name. */}}
+{{- if and .Release.IsUpgrade (not .Values.upgradeToNewName) (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- if and (eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $.Release.Name) (eq (first .spec.template.spec.containers).name "millrace") }}
+{{- fail (printf "this release's data is in %s, and %s would start with other volumes; restore nameOverride and fullnameOverride, or set upgradeToNewName=true" .metadata.name $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- /* Kubernetes replaces the last pod even if another one is down. */}}
 {{- if and .Release.IsUpgrade (not .Values.upgradeWhileUnready) }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
