@@ -129,6 +129,15 @@ impl Positions {
         }
     }
 
+    /// Refuses a node that is known to have diverged.
+    pub(super) fn refuse(&self, node: i32) {
+        let mut by_node = self.by_node.borrow_mut();
+        if let Some(heard) = by_node.get_mut(&node).filter(|it| it.relation == Relation::SameLog) {
+            report_divergence(node);
+            heard.relation = Relation::Diverged;
+        }
+    }
+
     /// Forgets the position of a node that has found this one's log to have diverged.
     pub(super) fn forget(&self, theirs: &Heartbeat) {
         if self.heard_as(theirs, Relation::SameLog).is_some() {

@@ -6,7 +6,7 @@ use super::{peers::Contact, quorum::QuorumView, shared::Shared};
 use crate::{
     config::Founding,
     error::{Error, Kind},
-    peer::control::{Heartbeat, Objection, POSITION_LEVEL, Position},
+    peer::control::{Heartbeat, Objection, POSITION_LEVEL, Position, QuorumState},
 };
 
 /// How long other nodes must refuse a starting node before it gives up. A node that restarts at
@@ -114,7 +114,9 @@ impl Waiting {
             );
         }
         let positions = self.node.peers().positions();
-        let last = positions.own().and_then(|it| it.last);
+        // A node that is only catching up must not advise a recovery.
+        let is_working = positions.recent().iter().any(|it| it.state == QuorumState::Working);
+        let last = positions.own().and_then(|it| it.last).filter(|_| !is_working);
         if let Some((_, (_, node))) = last.zip(positions.last_committed()).filter(|(a, b)| *a < b.0)
         {
             return crate::notice!(

@@ -246,12 +246,21 @@ fn run_operator(seed: u64, mistakes: &[Mistake]) -> Result<u64, String> {
     World::with_operator(seed).run_operator(mistakes)
 }
 
+fn run_two_mistakes(seed: u64) -> Result<u64, String> {
+    let first = Mistake::ALL[usize::try_from(seed).expect("64 bits") % Mistake::ALL.len()];
+    run_operator(seed, &[first, Random::new(seed).pick(&Mistake::ALL)])
+}
+
 #[test]
 fn an_erring_operator_never_makes_the_brokers_remove_a_last_copy() {
-    run_seeds("an_erring_operator", 12, |seed| {
-        let first = Mistake::ALL[usize::try_from(seed).expect("64 bits") % Mistake::ALL.len()];
-        run_operator(seed, &[first, Random::new(seed).pick(&Mistake::ALL)])
-    });
+    run_seeds("an_erring_operator", 12, run_two_mistakes);
+}
+
+#[test]
+fn a_restored_voter_that_votes_twice_in_a_term_loses_no_record() {
+    for seed in [1029, 2618, 2724] {
+        run_two_mistakes(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+    }
 }
 
 #[test]

@@ -116,6 +116,12 @@ impl Guard {
             RaftRequest::Vote { last, .. } | RaftRequest::TransferLeader { last, .. } => {
                 last >= self.last_committed()
             }
+            RaftRequest::Append { vote, .. } | RaftRequest::Snapshot { vote, .. }
+                if self.store.has_other_leader(vote) =>
+            {
+                self.peers.positions().refuse(vote.candidate.node);
+                false
+            }
             RaftRequest::Append { vote, previous, ref entries, .. } => {
                 self.may_follow(vote.term, entries.iter().map(|it| it.id).chain(previous))
             }

@@ -211,6 +211,14 @@ impl Store {
         self.0.contents.borrow().vote == Some(won)
     }
 
+    /// Whether another node has won the term of `vote`. A restored voter has then voted twice.
+    pub(super) fn has_other_leader(&self, vote: Vote) -> bool {
+        let own = self.0.contents.borrow().vote;
+        own.is_some_and(|it| {
+            it.is_committed && it.term == vote.term && it.candidate != vote.candidate
+        })
+    }
+
     /// The entry with this index, if it comes after the snapshot.
     pub(super) fn mark_at(&self, index: u64) -> Option<EntryMark> {
         let contents = self.0.contents.borrow();

@@ -127,7 +127,14 @@ impl World {
             self.run_until("the cluster is healthy", Self::is_healthy)?;
         }
         self.idle(4_000)?;
-        self.replace_in_outage(at, &backup)
+        self.replace_in_outage(at, &backup)?;
+        // A restored voter and a lagging one can elect a controller while the others are down.
+        self.run_at_most(15_000, Self::is_online)?;
+        let has_joined = self.machines[at].process().is_some_and(|it| it.is_online());
+        if at < VOTERS && has_joined && !self.is_online() {
+            self.rejoin_diverged_metadata()?;
+        }
+        Ok(())
     }
 
     /// Any other nodes stop first, so the machine may have the last electable replicas.

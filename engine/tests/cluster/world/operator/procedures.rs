@@ -118,6 +118,19 @@ impl World {
         self.start(&all).map(|()| kept)
     }
 
+    /// Keeps the metadata of either side.
+    pub(super) fn rejoin_diverged_metadata(&mut self) -> Result<(), String> {
+        let (all, kept) = (self.shuffled(0..=BROKER), self.random.below(VOTERS));
+        self.stop(&all)?;
+        self.say(format_args!("the metadata has diverged, and node {} keeps its own", kept + 1));
+        self.machines[kept].recover_quorum();
+        self.start(&[kept])?;
+        self.run_until("the recovered node is ready", |world| {
+            world.machines[kept].process().is_some_and(|it| it.is_online())
+        })?;
+        self.start(&all)
+    }
+
     pub(super) fn restore_all(&mut self) -> Result<(), String> {
         let all = self.shuffled(0..=BROKER);
         self.stop(&all)?;
