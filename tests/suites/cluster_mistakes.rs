@@ -336,3 +336,22 @@ fn a_replica_that_is_reassigned_away_after_an_unclean_election_keeps_its_records
     cluster.node(3).start();
     assert!(set_aside(cluster.node(3)).contains("<precious>"));
 }
+
+#[test]
+fn a_volume_from_before_an_unclean_election_does_not_hide_the_later_records() {
+    let mut cluster = cluster_of(2, &[]);
+    cluster.create_topic("single", &[&[2]], &[]);
+    write(&mut cluster, "single", &["before"]);
+    stop(&mut cluster, &[2]);
+    unmount(cluster.node(2));
+    cluster.node(2).start();
+    cluster.wait_for_brokers();
+    cluster.elect(Election::Unclean, "single");
+    cluster.wait_for_isr("single", &[2]);
+    let (address, record) = (cluster.node(2).address(), batch((-1, -1), &[("", "after")]));
+    eventually("the new log is open", || produce(address, "single", (-1, 100_000), &record).ok());
+    stop(&mut cluster, &[2]);
+    mount(cluster.node(2));
+    cluster.node(2).start();
+    assert_no_leader(&mut cluster, "single");
+}

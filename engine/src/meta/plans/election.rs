@@ -162,9 +162,14 @@ impl Election<'_> {
     /// Whether the last electable replica had lost its log, and has one again. That log may be an
     /// old copy, so every other replica must have had the chance to prove that.
     fn has_returned(&self, state: &PartitionState, node: NodeId) -> bool {
+        // A log from before an unclean election lacks whatever was written after it.
+        let is_current = match self.log_of(node) {
+            Some(ReplicaLog::Present { last_epoch, .. }) => last_epoch >= state.unclean_epoch,
+            _ => false,
+        };
         state.isr.is_empty()
             && state.eligible.is_empty()
-            && matches!(self.log_of(node), Some(ReplicaLog::Present { .. }))
+            && is_current
             && state.replicas.iter().all(|other| self.log_of(*other).is_some())
             && !self.lacks_committed(state, node)
             && !self.lacks_an_epoch(state, node)

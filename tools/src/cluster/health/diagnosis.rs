@@ -244,8 +244,9 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
         "partitions_offline",
         "without a leader, so reads and writes fail",
         "Bring back the replicas on BROKERS. Restart a broker whose volume was not mounted. If \
-         they are gone for good, `millrace topics elect-leaders --election-type unclean` elects \
-         the best log that is left, which can lose acknowledged records.",
+         they are gone for good, `millrace topics elect-leaders --election-type unclean \
+         --all-topic-partitions` elects the best logs that are left, which can lose acknowledged \
+         records. Then reset the group offsets that lie beyond the new log ends.",
     ),
     (
         "partitions_leader_unresponsive",
