@@ -170,6 +170,9 @@ pub const REPLICATION_READ_BYTES: usize = 512 << 10;
 /// Partitions that a shard truncates or recreates at a time.
 pub const REPAIRS_AT_ONCE: usize = 16;
 
+/// How many more early checks of retention follow after a member's disk has been full.
+pub(crate) const RETENTION_CHECKS_AFTER_FULL: u32 = 120;
+
 /// How often a replica of a partition without a leader repeats the report of its log.
 pub(crate) const LOG_REPORT_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -305,7 +305,10 @@ async fn store_log_start<E: Env>(shared: &Rc<Shared<E>>) -> io::Result<()> {
             disk.open(&marker, OpenMode::Write).await?;
             disk.sync_dir(&shared.dir).await
         }
-        Ok(()) if disk.file_length(&marker).await.is_ok() => disk.remove_file(&marker).await,
+        Ok(()) => match disk.file_length(&marker).await {
+            Ok(_) => disk.remove_file(&marker).await,
+            Err(error) => files::ignore_missing(Err(error)),
+        },
         written => written,
     }
 }

@@ -13,7 +13,11 @@ use crate::{
 impl<E: Env> Shard<E> {
     /// Retention, idle rolls and expiry, every `interval`, one partition at a time.
     pub async fn run_maintenance(self, interval: Duration) {
-        while race(self.stopped(), self.maintenance_due(interval)).await.is_none() {
+        let mut early_rounds = 0;
+        while race(self.stopped(), self.maintenance_due(interval, &mut early_rounds))
+            .await
+            .is_none()
+        {
             let partitions = self.inner.partitions.all();
             for partition in partitions {
                 if self.is_stopping() {
@@ -38,17 +42,23 @@ impl<E: Env> Shard<E> {
         }
     }
 
-    /// Completes after `interval`, or sooner if a cluster member is short of disk space.
-    async fn maintenance_due(&self, interval: Duration) {
+    /// Completes after `interval`, or sooner if a cluster member is short of disk space. The
+    /// early rounds go on for a while, because a truncation can end that state before retention has
+    /// freed anything.
+    async fn maintenance_due(&self, interval: Duration, early_rounds: &mut u32) {
         let env = self.env();
         let Some(vitals) = self.vitals() else { return env.sleep(interval).await };
         let is_full = async {
             env.sleep(limits::SPACE_CHECK_INTERVAL).await;
-            while !vitals.is_full() {
+            while !vitals.is_full() && *early_rounds == 0 {
                 env.sleep(limits::SPACE_CHECK_INTERVAL).await;
             }
         };
         race(is_full, env.sleep(interval)).await;
+        *early_rounds = match vitals.is_full() {
+            true => limits::RETENTION_CHECKS_AFTER_FULL,
+            false => early_rounds.saturating_sub(1),
+        };
     }
 
     /// The former name of [`Shard::run_maintenance`].

@@ -299,7 +299,7 @@ fn a_partition_that_has_moved_away_is_not_served_from_where_it_was() {
 /// ended there, with it the process, and the next start removed the directory that had the records.
 #[test]
 fn a_segment_that_is_half_removed_does_not_move() {
-    for renamed in 0..4 {
+    for renamed in 0..5 {
         let mut node = Node::new(2);
         let shard = filled(&mut node);
         delete_before(&node, &shard, 11);
