@@ -71,6 +71,7 @@ fn one_voter_rebuilds_the_quorum_and_says_what_may_be_lost() {
     cluster.wait_for_isr("kept", &[1, 2, 3]);
     assert_eq!(cluster.wait_for("gone", "it is listed", |_| true).leader, -1);
     assert!(cluster.elect(Election::Unclean, "gone").is_none());
+    cluster.wait_for_isr("gone", &[1, 2]);
     assert!(cluster.producer_id() > old_producer + 1_000_000);
     ["kept", "gone"].into_iter().for_each(|topic| _ = cluster.append(topic, &[("", "new")]));
     assert_eq!(cluster.values("kept"), ["old", "new"]);
