@@ -240,10 +240,7 @@ impl<E: Env> Shard<E> {
 
     /// A partition's name for the operator, which is its directory's.
     fn name_of(&self, partition: TopicPartition) -> String {
-        self.inner.context.directory_name(partition).unwrap_or_else(|| {
-            let index = partition.partition.0;
-            format!("partition {index} of the deleted topic {}", partition.topic)
-        })
+        self.inner.context.name_of(partition)
     }
 
     fn find(&self, partition: TopicPartition) -> Option<Rc<Partition<E>>> {

@@ -66,7 +66,7 @@ impl<E: Env> Request<E> for TierCall {
         if !found.leads() {
             return Err(Failure::NotOwner);
         }
-        let position = found.tier_offset(self.1).await?;
+        let position = found.tier().search().tier_offset(self.1).await?;
         Ok(position.map_or(CallResponse::NONE, |(offset, epoch)| found.position(offset, epoch)))
     }
 }
@@ -111,16 +111,19 @@ impl<E: Env> Partition<E> {
             {
                 Err(Failure::Busy)
             }
-            Call::Earliest => {
-                self.earliest().await.map(|(start, epoch)| self.position(start, epoch))
-            }
+            Call::Earliest => self
+                .tier()
+                .search()
+                .earliest()
+                .await
+                .map(|(start, epoch)| self.position(start, epoch)),
             Call::Latest => Ok(self.position(offsets.high_watermark(), None)),
             Call::LatestStable => Ok(self.position(offsets.last_stable_offset(), None)),
             Call::AtTimestamp | Call::StableAtTimestamp => {
-                Ok(self.found(self.offset_for_timestamp(argument, end).await?, end))
+                Ok(self.found(self.tier().search().offset_for_timestamp(argument, end).await?, end))
             }
             Call::MaxTimestamp | Call::StableMaxTimestamp => {
-                Ok(self.found(self.max_timestamp_offset().await?, end))
+                Ok(self.found(self.tier().search().max_timestamp_offset().await?, end))
             }
             // The shard's to do.
             Call::MoveTo => Err(Failure::Invalid),
@@ -166,7 +169,7 @@ impl<E: Env> Partition<E> {
         let check_open =
             || if self.mirror_state().is_frozen() { Err(Failure::NotOwner) } else { Ok(()) };
         check_open()?;
-        self.delete_remote(to).await?;
+        self.tier().delete_below(to).await?;
         let change = self.append_pause.change().await;
         check_open()?;
         let local = self.log().delete_records(to).await.map_err(|e| Failure::from(e.kind()))?;

@@ -91,7 +91,7 @@ impl MirrorAppend {
             end = result.unwrap_or(Err(Failure::NotOwner))?.last_offset.plus(1);
         }
         let start = self.source_start.unwrap_or_default().min(end);
-        if let Some(remote) = partition.remote_records() {
+        if let Some(remote) = partition.tier().remote_records() {
             partition.check_mirror(self.first_epoch)?;
             remote.request_start(start);
         } else if start > partition.log().offsets().log_start() {

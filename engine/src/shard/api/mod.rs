@@ -12,3 +12,4 @@ mod produce;
 pub mod query;
 pub mod reads;
 pub(super) mod statistics;
+mod tiers;

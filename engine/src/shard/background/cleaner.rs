@@ -69,7 +69,7 @@ impl<E: Env> Shard<E> {
             if partition.ask_leader(Leader::is_being_copied) == Some(true) {
                 continue;
             }
-            if partition.delays_compaction() {
+            if partition.tier().retention().delays_compaction() {
                 continue;
             }
             let began_ns = self.env().monotonic_ns();

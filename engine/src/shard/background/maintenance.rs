@@ -23,7 +23,7 @@ impl<E: Env> Shard<E> {
                 if self.is_stopping() {
                     return;
                 }
-                let applied = partition.apply_retention().await;
+                let applied = partition.tier().retention().apply().await;
                 // Its topic may have been deleted since the round began.
                 if let Some(error) = applied.err().filter(|error| error.kind() != Kind::NotOwner) {
                     let name = self.name_of(partition.id);

@@ -104,6 +104,14 @@ impl<E: Env> Context<E> {
         count.set(changed.expect("each is counted once"));
     }
 
+    /// A partition's name for the operator, which is its directory's.
+    pub(super) fn name_of(&self, partition: TopicPartition) -> String {
+        self.directory_name(partition).unwrap_or_else(|| {
+            let index = partition.partition.0;
+            format!("partition {index} of the deleted topic {}", partition.topic)
+        })
+    }
+
     /// The name of a partition's directory. It is `None` once the topic is deleted.
     pub(super) fn directory_name(&self, partition: TopicPartition) -> Option<String> {
         let image = self.image();

@@ -46,8 +46,11 @@ pub(super) async fn first_offset<E: Env>(
         _ if !partition.knows_high_watermark() => Err(DeliveryError::Unavailable),
         OffsetReset::Latest => Ok(end),
         OffsetReset::ByDuration(ms) => {
-            let found =
-                partition.offset_for_timestamp(wall_ms.saturating_sub(ms).max(0), end).await;
+            let found = partition
+                .tier()
+                .search()
+                .offset_for_timestamp(wall_ms.saturating_sub(ms).max(0), end)
+                .await;
             Ok(found?.map_or(end, |(record, _)| record.offset))
         }
     }
@@ -61,7 +64,7 @@ pub(super) async fn read<E: Env>(
 ) -> Result<Found, Failure> {
     let (log, aborted) = (partition.log(), partition.log().aborted());
     let before_log = || {
-        let read = partition.read_remote(Offset(from), READ_CHUNK_BYTES, up_to, false);
+        let read = partition.tier().read(Offset(from), READ_CHUNK_BYTES, up_to, false);
         let deleted_end = partition.readable_start().unwrap_or_default();
         match read {
             RemoteRead::Ready(batches, aborted) => Some(Ok(Found::Batches(batches, aborted))),

@@ -359,7 +359,7 @@ impl<E: Env> Shard<E> {
         self.inner.partitions.insert(opened.clone());
         match opened.is_replicated() {
             true => self.replica_opened(&opened),
-            false if opened.hold_if_behind_bucket() => {}
+            false if opened.tier().gate().hold_if_behind_bucket() => {}
             false => self.begin_coordinator(topic, partition),
         }
         Ok(())

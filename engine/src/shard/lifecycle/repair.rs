@@ -63,8 +63,12 @@ impl<E: Env> Shard<E> {
         epoch: LeaderEpoch,
         start: Offset,
     ) {
-        let partition = self.find(id).filter(|it| it.epoch() == epoch && it.is_gated());
-        let Some(partition) = partition.filter(|it| it.is_restart_prepared(start)) else { return };
+        let partition =
+            self.find(id).filter(|it| it.epoch() == epoch && it.tier().gate().is_closed());
+        let Some(partition) = partition.filter(|it| it.tier().gate().is_restart_prepared(start))
+        else {
+            return;
+        };
         let keeps_records = !partition.is_log_empty();
         if keeps_records {
             crate::notice!(
@@ -79,7 +83,7 @@ impl<E: Env> Shard<E> {
 
     /// Lets a leader serve whose log agrees with the bucket.
     pub(in crate::shard) fn serve_reconciled(&self, partition: &Rc<Partition<E>>) {
-        let (was_held, image) = (partition.end_gate(), self.image());
+        let (was_held, image) = (partition.tier().gate().open(), self.image());
         let is_open = self.find(partition.id).is_some_and(|it| Rc::ptr_eq(&it, partition));
         match image.topic_by_id(partition.id.topic).filter(|_| is_open) {
             Some(_) if partition.is_replicated() => self.retake_role(partition),
@@ -103,7 +107,9 @@ impl<E: Env> Shard<E> {
         }
         assert!(!partition.leads(), "a log that is being served is not repaired (rule 4)");
         let (log, snapshot) = match kind {
-            RepairKind::Restart(start) => (partition.log(), partition.take_snapshot(start)),
+            RepairKind::Restart(start) => {
+                (partition.log(), partition.tier().gate().take_snapshot(start))
+            }
             RepairKind::Truncate(_) | RepairKind::Rebuild => (partition.log(), None),
         };
         self.inner.partitions.remove(id);

@@ -33,7 +33,7 @@ use self::{
     events::{Events, FaultKind},
     listeners::Listeners,
     mirror::Mirroring,
-    remote::Tiered,
+    remote::{Replica, Tiered, TieredLog},
     reply::ProduceReply,
     role::Role,
     stalled::Reserved,
@@ -158,6 +158,21 @@ impl<E: Env> Partition<E> {
     /// The log, for as long as it is held.
     pub(in crate::shard) fn log(&self) -> Rc<Log<E>> {
         self.log.borrow().clone()
+    }
+
+    pub(in crate::shard) fn is_log_empty(&self) -> bool {
+        let offsets = self.log().offsets();
+        offsets.log_start() == offsets.log_end()
+    }
+
+    /// The log together with its records in the bucket.
+    pub(in crate::shard) fn tier(&self) -> TieredLog<'_, E> {
+        TieredLog::new(self.id, self, &self.tiered, self.table.remote())
+    }
+
+    /// The log start offset that clients see. `None` while a tiered log's manifest is unknown.
+    pub(in crate::shard) fn readable_start(&self) -> Option<Offset> {
+        self.tier().readable_start()
     }
 
     /// The index of its log directory.
@@ -414,6 +429,33 @@ impl<E: Env> Partition<E> {
         if place.is_empty() {
             *place = watchers;
         }
+    }
+}
+
+impl<E: Env> Replica<E> for Partition<E> {
+    fn log(&self) -> Rc<Log<E>> {
+        self.log()
+    }
+
+    fn epoch(&self) -> LeaderEpoch {
+        self.epoch()
+    }
+
+    fn leads(&self) -> bool {
+        self.leads()
+    }
+
+    fn is_replicated(&self) -> bool {
+        self.is_replicated()
+    }
+
+    fn append_pause(&self) -> &AppendPause {
+        &self.append_pause
+    }
+
+    fn wake_readers(&self) {
+        self.notify_watchers();
+        self.listeners.log_moved();
     }
 }
 

@@ -69,7 +69,7 @@ impl<E: Env> Partition<E> {
         is_trial: bool,
     ) -> Option<Offset> {
         let (from, max_bytes) = (Offset(read.offset), read.max_bytes as usize);
-        match self.read_remote(from, max_bytes, self.readable_end(read), is_trial) {
+        match self.tier().read(from, max_bytes, self.readable_end(read), is_trial) {
             RemoteRead::Local(from) => return Some(from),
             RemoteRead::Ready(..) if is_trial => fetched.readable_bytes = max_bytes,
             RemoteRead::Ready(batches, aborted) => {

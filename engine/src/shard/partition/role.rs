@@ -90,7 +90,7 @@ impl<E: Env> Partition<E> {
         self.role.replace(role);
         self.update_leader(|_, _| ());
         // A tiered partition gets a new task for the new epoch.
-        self.remote();
+        self.tier().remote();
     }
 
     /// Ends the current role in a cluster.

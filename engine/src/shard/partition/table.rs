@@ -4,10 +4,18 @@ use std::{
     cell::{Cell, RefCell},
     collections::HashMap,
     hash::{BuildHasherDefault, DefaultHasher},
-    rc::Rc,
+    rc::{Rc, Weak},
 };
 
-use super::{Partition, remote::shared::RemoteShared, sequences::DeletedTopics, stalled::Stalls};
+use super::{
+    Partition,
+    remote::{
+        Replica,
+        shared::{Readers, RemoteShared},
+    },
+    sequences::DeletedTopics,
+    stalled::Stalls,
+};
 use crate::{
     io::Env,
     shard::{context::Context, sync::signal::Signal},
@@ -24,15 +32,18 @@ pub(in crate::shard) struct Table<E: Env> {
     watches: Watches,
     stalls: Stalls,
     deleted_topics: DeletedTopics,
-    remote: RemoteShared,
+    remote: Rc<RemoteShared<E>>,
 }
 
 impl<E: Env> Table<E> {
     pub(in crate::shard) fn new(context: Rc<Context<E>>) -> Rc<Self> {
         // Batches beyond this bound are refused, so a memory limit does not lower it.
         let stalls = Stalls::new(context.pool().full_budget_bytes() / crate::limits::STALLED_SHARE);
-        let (open, watches, deleted_topics, remote) = Default::default();
-        Rc::new(Self { context, open, watches, stalls, deleted_topics, remote })
+        let (open, watches, deleted_topics) = Default::default();
+        Rc::new_cyclic(|table: &Weak<Self>| {
+            let remote = RemoteShared::new(context.clone(), table.clone());
+            Self { context, open, watches, stalls, deleted_topics, remote }
+        })
     }
 
     pub(super) fn context(&self) -> &Context<E> {
@@ -51,7 +62,7 @@ impl<E: Env> Table<E> {
         &self.deleted_topics
     }
 
-    pub(in crate::shard) fn remote(&self) -> &RemoteShared {
+    pub(in crate::shard) fn remote(&self) -> &Rc<RemoteShared<E>> {
         &self.remote
     }
 
@@ -81,6 +92,12 @@ impl<E: Env> Table<E> {
     /// Empties the table, and returns its partitions.
     pub(in crate::shard) fn take_all(&self) -> Vec<Rc<Partition<E>>> {
         self.open.take().into_values().collect()
+    }
+}
+
+impl<E: Env> Readers for Table<E> {
+    fn wake(&self, id: TopicPartition) {
+        self.find(id).inspect(|partition| partition.wake_readers());
     }
 }
 

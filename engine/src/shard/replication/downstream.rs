@@ -242,7 +242,7 @@ impl<E: Env> Downstream<E> {
         let image = self.shard.replicator().image();
         leader.start > Offset(0)
             && leader.shared_epoch.is_none_or(|(_, end)| end <= leader.start)
-            && partition.remote_records().is_some()
+            && partition.tier().remote_records().is_some()
             && hosted(&image, partition.id).is_some_and(|state| !state.is_electable(follower))
     }
 

@@ -42,7 +42,8 @@ impl<E: Env> Shard<E> {
         if discards && state.is_electable(image.node_id()) {
             return self.raise_fault(id, FaultKind::Stale);
         }
-        if matches!(kind, RepairKind::Restart(start) if partition.defers_restart(start)) {
+        if matches!(kind, RepairKind::Restart(start) if partition.tier().gate().defers_restart(start))
+        {
             return;
         }
         let mut repairs = replicator.repairs.borrow_mut();

@@ -70,7 +70,8 @@ impl<E: Env> Shard<E> {
         replicator.proofs.observe(id, state, own);
         let (epoch, is_same_epoch) = (state.leader_epoch, partition.epoch() == state.leader_epoch);
         if state.leader == own && replicator.faults.may_lead(id, state, own) && !self.is_sick() {
-            if !(is_same_epoch && partition.leads()) && partition.awaits_bucket(image) {
+            if !(is_same_epoch && partition.leads()) && partition.tier().gate().awaits_bucket(image)
+            {
                 return partition.set_role(Role::Idle, epoch);
             }
             let assignment = assignment(image, id, state);
@@ -82,7 +83,7 @@ impl<E: Env> Shard<E> {
         }
         let may_follow = !replicator.faults.has(id)
             && !replicator.refusals.has(id)
-            && (!is_same_epoch || partition.deferred_restart().is_none())
+            && (!is_same_epoch || partition.tier().gate().deferred_restart().is_none())
             && partition.log().failure().is_none();
         let leader = image.broker(state.leader).filter(|it| it.node != own && may_follow);
         let Some(leader) = leader else { return partition.set_role(Role::Idle, epoch) };

@@ -260,8 +260,8 @@ impl<E: Env> Subscription<E> {
             drop(change);
             subscription.stored_start.set(None);
             subscription.request_turn();
-            if partition.remote_records().is_some() {
-                let _the_next_check_reports_it = partition.apply_retention().await;
+            if partition.tier().remote_records().is_some() {
+                let _the_next_check_reports_it = partition.tier().retention().apply().await;
             }
         });
     }

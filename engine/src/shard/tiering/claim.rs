@@ -67,7 +67,7 @@ impl Claim {
 
     /// Gives the manifest to the partition's readers.
     pub(super) fn publish<E: Env>(&self, partition: &Partition<E>) {
-        partition.learn(&self.remote, (self.folder.clone(), self.manifest.clone()));
+        partition.tier().learn(&self.remote, (self.folder.clone(), self.manifest.clone()));
     }
 
     pub(super) fn new_range_id(&mut self) -> RangeId {

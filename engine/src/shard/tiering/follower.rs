@@ -28,7 +28,7 @@ pub(super) async fn restart<E: Env>(
                 Err(error) => error,
             };
             worker.partition(id, &remote)?;
-            let name = worker.shard().name_of(id);
+            let name = worker.name_of(id);
             worker.report(format_args!("start a replica of {name} from the bucket"), &error);
             if error.kind() == Kind::Corrupt {
                 break;
@@ -42,8 +42,8 @@ pub(super) async fn restart<E: Env>(
     let start = start.unwrap_or(leader_start);
     remote.end_task();
     if let Some(partition) = worker.partition(id, &remote).filter(|it| !it.leads()) {
-        partition.prepare_restart(start, snapshot);
-        worker.shard().restart_follower(&partition, start);
+        partition.tier().gate().prepare_restart(start, snapshot);
+        worker.host().restart_follower(&partition, start);
     }
 }
 

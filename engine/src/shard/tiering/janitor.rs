@@ -23,18 +23,18 @@ const TIERS_PER_CHANGE: usize = 256;
 
 /// The metadata, if it is this broker's turn after it has waited for so many check intervals.
 fn duty<E: Env>(worker: &Worker<E>, waited: u32) -> Option<Arc<Image>> {
-    let image = worker.shard().image();
+    let image = worker.image();
     let rank = image.unfenced_brokers().iter().position(|id| *id == image.node_id())?;
     let is_due = rank == 0 || waited >= TIER_DEPUTY_INTERVALS;
-    (is_due && !worker.shard().is_sick()).then_some(image)
+    (is_due && !worker.host().is_sick()).then_some(image)
 }
 
 /// Runs until the shard stops.
 pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>) {
     let (janitor, mut settled_version, mut failures) = (Janitor(&worker), None, 0);
     let mut quarters = 0_u32;
-    while !worker.shard().is_stopping() {
-        let is_settled = Some(worker.shard().image().version()) == settled_version;
+    while !worker.is_stopping() {
+        let is_settled = Some(worker.image().version()) == settled_version;
         quarters = if is_settled { 0 } else { quarters.saturating_add(1) };
         let Some(image) = duty(&worker, quarters / 4).filter(|_| !is_settled) else {
             worker.env().sleep(worker.interval() / 4).await;
@@ -118,7 +118,7 @@ impl<E: Env> Janitor<'_, E> {
 /// Empties the folders of deleted tiers until the shard stops. A large one delays no backup.
 pub(super) async fn run_deletions<E: Env>(worker: Rc<Worker<E>>) {
     let (mut failures, mut waited) = (0, 0);
-    while !worker.shard().is_stopping() {
+    while !worker.is_stopping() {
         waited = waited % TIER_DEPUTY_INTERVALS + 1;
         let outcome = match duty(&worker, waited) {
             Some(image) => Box::pin(delete_due(&worker, &image)).await,

@@ -46,11 +46,11 @@ pub(super) async fn run<E: Env>(worker: Rc<Worker<E>>, id: TopicPartition, remot
     leader.remote.set_standing(Standing::Unclaimed);
     leader.remote.end_task();
     // A single node's log does not wait for a tier that has been deleted.
-    let shard = leader.worker.shard();
-    if let Some(held) = shard.find(id).filter(|it| it.is_gated() && it.remote().is_none()) {
-        shard.serve_reconciled(&held);
+    let held = leader.worker.table().find(id).filter(|it| it.tier().gate().is_closed());
+    if let Some(held) = held.filter(|it| it.tier().remote().is_none()) {
+        leader.worker.host().serve(&held);
     }
-    if leader.has_leftovers && !leader.worker.shard().is_stopping() {
+    if leader.has_leftovers && !leader.worker.is_stopping() {
         let _a_later_sweep_finds_the_rest = Box::pin(leader.delete_leftovers()).await;
     }
 }
@@ -73,7 +73,9 @@ struct Leader<E: Env> {
 
 impl<E: Env> Leader<E> {
     fn partition(&self) -> Option<Rc<Partition<E>>> {
-        self.worker.partition(self.id, &self.remote).filter(|it| it.leads() || it.is_gated())
+        self.worker
+            .partition(self.id, &self.remote)
+            .filter(|it| it.leads() || it.tier().gate().is_closed())
     }
 
     /// Takes one step, and returns the pause before the next.
@@ -90,8 +92,9 @@ impl<E: Env> Leader<E> {
         self.remote.set_standing(Standing::Failing);
         // A leader that has just been replaced fails too, and has nothing to report.
         if self.partition().is_some() && (self.failures > 1 || error.kind() == Kind::Corrupt) {
-            let name = self.worker.shard().name_of(self.id);
-            let doing = if partition.is_gated() { "start from" } else { "upload to" };
+            let name = self.worker.name_of(self.id);
+            let doing =
+                if partition.tier().gate().is_closed() { "start from" } else { "upload to" };
             self.worker.report(format_args!("{doing} the bucket for {name}"), &error);
         }
         if self.has_leftovers && error.kind() == Kind::Fenced {
@@ -110,7 +113,8 @@ impl<E: Env> Leader<E> {
             return Ok(true);
         }
         let (claim, uploader) = &mut **self.term.as_mut().expect("a claimed manifest has a term");
-        let Some(settings) = partition.tier_settings().filter(|_| partition.leads()) else {
+        let Some(settings) = partition.tier().retention().settings().filter(|_| partition.leads())
+        else {
             return Ok(false);
         };
         let (manifest, is_backup) = (claim.manifest().clone(), self.remote.tier().is_backup);
@@ -118,7 +122,11 @@ impl<E: Env> Leader<E> {
         let wanted = self.remote.wanted_start().min(partition.log().offsets().high_watermark());
         let start = match is_backup {
             true => local,
-            false => partition.retained_start(&manifest, settings.retention).max(wanted),
+            false => partition
+                .tier()
+                .retention()
+                .retained_start(&manifest, settings.retention)
+                .max(wanted),
         };
         let start = if manifest.ranges().is_empty() { start.max(local) } else { start };
         let has_changed = if start > manifest.start() {
@@ -147,7 +155,7 @@ impl<E: Env> Leader<E> {
         }
         let now_ms = partition.log().guarded_wall_ms();
         claim.commit(partition, |manifest| manifest.skip_lost(id, local, now_ms)).await?;
-        let (name, last) = (self.worker.shard().name_of(self.id), local.plus(-1));
+        let (name, last) = (self.worker.name_of(self.id), local.plus(-1));
         let error = Error::new(Kind::Corrupt, "this replica does not have them, so they are lost");
         self.worker.report(format_args!("upload the offsets {end} to {last} of {name}"), &error);
         Ok(())
@@ -160,11 +168,11 @@ impl<E: Env> Leader<E> {
             return Err(Error::new(Kind::Corrupt, text));
         }
         let claim = self.claim_or_serve(partition).await?;
-        if partition.is_gated() {
+        if partition.tier().gate().is_closed() {
             if !Reconciler::new(&self.worker, partition, &self.remote, &claim).run().await? {
                 return Ok(None);
             }
-            self.worker.shard().serve_reconciled(partition);
+            self.worker.host().serve(partition);
         } else if self.unchecked_start.take().is_some_and(|start| start < claim.manifest().end())
             || !reconcile::continues(&partition.log(), claim.manifest()).await?
         {
@@ -176,8 +184,11 @@ impl<E: Env> Leader<E> {
 
     /// A single node's log that waits only because it is empty does not wait out an outage.
     async fn claim_or_serve(&mut self, partition: &Rc<Partition<E>>) -> Result<Claim> {
-        let image = self.worker.shard().image();
-        if !partition.is_gated() || partition.awaits_bucket(&image) || !partition.is_log_empty() {
+        let image = self.worker.image();
+        if !partition.tier().gate().is_closed()
+            || partition.tier().gate().awaits_bucket(&image)
+            || !partition.is_log_empty()
+        {
             return self.claim(partition).await;
         }
         let limit = self.worker.env().sleep(TIER_EMPTY_LOG_WAIT);
@@ -185,7 +196,7 @@ impl<E: Env> Leader<E> {
         let claimed = race(self.claim(partition), limit).await.unwrap_or_else(timeout);
         claimed.inspect_err(|_| {
             self.unchecked_start = Some(partition.log().offsets().log_end());
-            self.worker.shard().serve_reconciled(partition);
+            self.worker.host().serve(partition);
         })
     }
 
@@ -193,7 +204,7 @@ impl<E: Env> Leader<E> {
     async fn claim(&self, partition: &Partition<E>) -> Result<Claim> {
         let _permit = self.worker.claim_permit().await;
         let read = self.folder.manifest().await?;
-        partition.learn(&self.remote, (self.folder.clone(), Rc::new(read.0.clone())));
+        partition.tier().learn(&self.remote, (self.folder.clone(), Rc::new(read.0.clone())));
         let claimed = self.folder.claim(read, self.worker.owner()?, self.remote.epoch()).await?;
         let claim = Claim::new(&self.worker, self.folder.clone(), self.remote.clone(), claimed);
         claim.publish(partition);
@@ -203,7 +214,7 @@ impl<E: Env> Leader<E> {
     /// Deletes the objects of a failed upload, which may have arrived after the next leader's
     /// sweep or after the folder was emptied.
     async fn delete_leftovers(&self) -> Result<()> {
-        let image = self.worker.shard().image();
+        let image = self.worker.image();
         let is_deleted =
             image.tier_by_id(self.remote.tier().id).is_some_and(|it| it.state != TierState::Live);
         let _permit = self.worker.claim_permit().await;
@@ -230,6 +241,6 @@ async fn delete_locally<E: Env>(partition: &Partition<E>, manifest: &Manifest, h
         let _a_failure_ends_the_log = partition.log().delete_records(start).await;
     }
     if has_changed {
-        let _retention_reports_it = partition.apply_retention().await;
+        let _retention_reports_it = partition.tier().retention().apply().await;
     }
 }

@@ -18,80 +18,87 @@ mod worker;
 
 use std::rc::Rc;
 
+pub(super) use self::worker::Host;
 pub use self::worker::Tiering;
 use self::worker::Worker;
 use crate::{
     io::{Env, race},
     limits::LOGS_SAMPLED_AT_A_TIME,
     shard::{
-        Shard,
-        partition::{Partition, remote::Standing},
-        values::tier::{TierActivity, TierSample},
+        context::Context,
+        partition::{Partition, remote::Standing, table::Table},
+        values::tier::TierSample,
     },
-    types::{ShardId, TopicPartition},
+    types::{PartitionIndex, ShardId, TopicPartition},
 };
 
-impl<E: Env> Shard<E> {
-    /// Uploads, deletes and downloads for this shard's tiered partitions, until it stops.
-    pub async fn run_tiering(self, tiering: Tiering) {
-        let (worker, table) = (Worker::new(self.clone(), tiering), &self.inner.partitions);
-        if self.id() == ShardId(0) {
-            self.env().spawn_background(Box::pin(janitor::run(worker.clone())));
-            self.env().spawn_background(Box::pin(janitor::run_deletions(worker.clone())));
-        }
-        while !self.is_stopping() {
-            for some in self.tiered_partitions().chunks(LOGS_SAMPLED_AT_A_TIME) {
-                let partitions = some.iter().filter_map(|id| self.find(*id));
-                partitions.for_each(|partition| start_task(&worker, &partition));
-                self.env().yield_now().await;
-            }
-            table.expire_downloads();
-            // Many partitions get their roles at once.
-            self.env().sleep(worker.interval() / 50).await;
-            race(table.remote().news(), self.env().sleep(worker.interval())).await;
-        }
+/// Uploads, deletes and downloads for the tiered partitions of `table`, until the shard stops.
+pub(super) async fn run<E: Env>(
+    context: Rc<Context<E>>,
+    table: Rc<Table<E>>,
+    host: Box<dyn Host<E>>,
+    tiering: Tiering,
+) {
+    let worker = Worker::new(context, table, host, tiering);
+    let (env, table) = (worker.env(), worker.table());
+    if worker.context().id() == ShardId(0) {
+        env.spawn_background(Box::pin(janitor::run(worker.clone())));
+        env.spawn_background(Box::pin(janitor::run_deletions(worker.clone())));
     }
-
-    fn tiered_partitions(&self) -> Vec<TopicPartition> {
-        let image = self.image();
-        let tiered = image.topics().filter(|topic| image.is_tiered(topic));
-        tiered.flat_map(|topic| self.owned(topic)).collect()
-    }
-
-    /// What this shard has done with the bucket.
-    #[must_use]
-    pub fn tier_activity(&self) -> TierActivity {
-        self.inner.partitions.remote().activity()
-    }
-
-    /// Samples the tiered partitions that this shard leads. Other tasks run in between.
-    pub async fn sample_tiers(&self) -> Vec<TierSample> {
-        let mut samples = Vec::new();
-        for some in self.tiered_partitions().chunks(LOGS_SAMPLED_AT_A_TIME) {
-            let partitions = some.iter().filter_map(|id| self.find(*id));
-            samples.extend(partitions.filter_map(|partition| sample(&partition)));
-            self.env().yield_now().await;
+    while !worker.is_stopping() {
+        for some in tiered_partitions(worker.context(), table).chunks(LOGS_SAMPLED_AT_A_TIME) {
+            let partitions = some.iter().filter_map(|id| table.find(*id));
+            partitions.for_each(|partition| start_task(&worker, &partition));
+            env.yield_now().await;
         }
-        samples
+        table.remote().expire_downloads();
+        // Many partitions get their roles at once.
+        env.sleep(worker.interval() / 50).await;
+        race(table.remote().news(), env.sleep(worker.interval())).await;
     }
 }
 
+/// The open partitions of tiered topics.
+fn tiered_partitions<E: Env>(context: &Context<E>, table: &Table<E>) -> Vec<TopicPartition> {
+    let image = context.image();
+    let all = image.topics().filter(|topic| image.is_tiered(topic)).flat_map(|topic| {
+        let indexes = (0..).map(PartitionIndex).take(topic.partitions.len());
+        indexes.map(|partition| TopicPartition { topic: topic.id, partition })
+    });
+    all.filter(|id| table.find(*id).is_some()).collect()
+}
+
+/// Samples the tiered partitions that the shard leads. Other tasks run in between.
+pub(super) async fn samples<E: Env>(context: &Context<E>, table: &Table<E>) -> Vec<TierSample> {
+    let mut samples = Vec::new();
+    for some in tiered_partitions(context, table).chunks(LOGS_SAMPLED_AT_A_TIME) {
+        let partitions = some.iter().filter_map(|id| table.find(*id));
+        samples.extend(partitions.filter_map(|partition| sample(&partition)));
+        context.env().yield_now().await;
+    }
+    samples
+}
+
 fn start_task<E: Env>(worker: &Rc<Worker<E>>, partition: &Partition<E>) {
-    let Some(remote) = partition.remote() else { return };
-    let (env, worker, id) = (worker.shard().env(), worker.clone(), partition.id);
-    if let Some(start) = partition.deferred_restart() {
+    let Some(remote) = partition.tier().remote() else { return };
+    let (env, worker, id) = (worker.env(), worker.clone(), partition.id);
+    if let Some(start) = partition.tier().gate().deferred_restart() {
         if remote.begin_task() {
             env.spawn(Box::pin(follower::restart(worker, id, remote, start)));
         }
-    } else if (partition.leads() || partition.is_gated()) && remote.begin_task() {
+    } else if (partition.leads() || partition.tier().gate().is_closed()) && remote.begin_task() {
         env.spawn_background(Box::pin(leader::run(worker, id, remote)));
     }
 }
 
 fn sample<E: Env>(partition: &Partition<E>) -> Option<TierSample> {
-    let settings =
-        partition.tier_settings().filter(|_| partition.leads() || partition.is_gated())?;
-    let (backlog, remote) = (partition.backlog(&settings), partition.remote());
+    let settings = partition
+        .tier()
+        .retention()
+        .settings()
+        .filter(|_| partition.leads() || partition.tier().gate().is_closed())?;
+    let (backlog, remote) =
+        (partition.tier().retention().backlog(&settings), partition.tier().remote());
     let rolled_ms = backlog.first().and_then(|segment| segment.rolled_ms);
     let waited_ms = rolled_ms.map_or(0, |ms| partition.log().guarded_wall_ms().saturating_sub(ms));
     // A segment that `remote.copy.lag.ms` has held back has not waited for that time.

@@ -115,8 +115,10 @@ impl<'a, E: Env> Reconciler<'a, E> {
             {
                 let has_state = first.is_none() && manifest.state().is_some();
                 self.partition
+                    .tier()
+                    .gate()
                     .prepare_restart(start, has_state.then(|| state.producers().encode(start)));
-                self.worker.shard().restart_from_bucket(self.partition, start);
+                self.worker.host().restart_leader(self.partition, start);
                 return Ok(false);
             }
             Box::pin(self.download()).await?;
@@ -130,7 +132,7 @@ impl<'a, E: Env> Reconciler<'a, E> {
             self.append(&batch.header, || self.log.append(batch, epoch, now_ms).map(drop)).await?;
         }
         // Most of these partitions are idle, and would need the bucket at every later election.
-        let is_needed = self.partition.awaits_bucket(&self.worker.shard().image());
+        let is_needed = self.partition.tier().gate().awaits_bucket(&self.worker.image());
         if is_needed && batches.is_empty() && &*self.remote.tier().topic == OFFSETS_TOPIC {
             self.append_gap(self.log.offsets().log_end(), self.remote.epoch()).await?;
         }
@@ -149,7 +151,7 @@ impl<'a, E: Env> Reconciler<'a, E> {
         header: &Header,
         append: impl Fn() -> std::result::Result<(), AppendError>,
     ) -> Result<()> {
-        self.worker.shard().pool().grow_for_batch(header.size_bytes());
+        self.worker.context().pool().grow_for_batch(header.size_bytes());
         loop {
             self.check()?;
             match if self.partition.append_pause.is_on() {
@@ -204,7 +206,7 @@ impl<'a, E: Env> Reconciler<'a, E> {
     /// For a restored partition of `__consumer_offsets`, the records that move groups back to the
     /// ends of the restored topics. The transactions in `open` are about to get their markers.
     async fn lowered_positions(&self, open: &[(OpenTransaction, Marker)]) -> Result<Vec<Accepted>> {
-        let (tier, image) = (self.remote.tier(), self.worker.shard().image());
+        let (tier, image) = (self.remote.tier(), self.worker.image());
         let is_restored =
             tier.first_epoch.0 > 0 && self.log.latest_epoch() < Some(tier.first_epoch);
         if &*tier.topic != OFFSETS_TOPIC || !is_restored {

@@ -20,7 +20,7 @@ const RECORDS_PER_CHANGE: usize = 64;
 
 /// Carries out the restore that `value` asks for, or what is left of it.
 pub(super) async fn run<E: Env>(worker: &Worker<E>, value: &str) -> Result<()> {
-    let (owner, image) = (worker.owner()?, worker.shard().image());
+    let (owner, image) = (worker.owner()?, worker.image());
     let request =
         Request::parse(value).filter(|request| request.root != owner).ok_or_else(|| {
             Error::new(

@@ -54,7 +54,7 @@ impl Uploader {
         settings: &TierSettings,
     ) -> Result<bool> {
         let (log, manifest) = (partition.log(), claim.manifest().clone());
-        let is_backup = partition.remote().is_some_and(|remote| remote.tier().is_backup);
+        let is_backup = partition.tier().remote().is_some_and(|remote| remote.tier().is_backup);
         if settings.is_copy_disabled {
             return Ok(false);
         }
@@ -85,10 +85,12 @@ impl Uploader {
         let stable = Some(stable_end(&log)).filter(|stable| *stable > manifest.end())?;
         self.waiting.take_if(|(_, end)| *end <= manifest.end());
         let (since_ns, _) = *self.waiting.get_or_insert((now_ns, stable));
-        if let Some(segment) = partition.backlog(settings).first().filter(|it| it.end <= stable) {
+        if let Some(segment) =
+            partition.tier().retention().backlog(settings).first().filter(|it| it.end <= stable)
+        {
             return Some(segment.end);
         }
-        let limit_ms = worker.shard().image().config().tier()?.upload_ms?;
+        let limit_ms = worker.image().config().tier()?.upload_ms?;
         let is_due = settings.has_no_lag() && (now_ns - since_ns) / 1_000_000 >= limit_ms;
         is_due.then(|| Some(log.segments_from(manifest.end()).first()?.end.min(stable)))?
     }
@@ -185,7 +187,7 @@ pub(super) async fn state_or_empty<E: Env>(
         if error.kind() != Kind::Corrupt {
             return Err(error);
         }
-        let name = worker.shard().name_of(partition.id);
+        let name = worker.name_of(partition.id);
         worker.report(format_args!("keep the producer state of {name} in the bucket"), &error);
         Ok(EndState::default())
     })

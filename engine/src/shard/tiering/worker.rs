@@ -1,6 +1,6 @@
 //! The bucket and the limits that the tiering tasks of one shard share.
 
-use std::{fmt, rc::Rc, time::Duration};
+use std::{fmt, rc::Rc, sync::Arc, time::Duration};
 
 use crate::{
     error::{Error, Kind, Result},
@@ -9,16 +9,17 @@ use crate::{
         TIER_BACKOFF_MAX_INTERVALS, TIER_BLOCK_BYTES, TIER_CHECK_INTERVAL, TIER_PARTS_IN_FLIGHT,
         TIER_REQUESTS_AT_ONCE, TIER_UPLOADS_AT_ONCE,
     },
-    meta::{TierChange, writer::Submission},
+    meta::{Image, TierChange, writer::Submission},
     shard::{
-        Shard,
+        context::Context,
         partition::{
             Partition,
             remote::{Remote, shared::Pacer},
+            table::Table,
         },
         sync::permits::{Permit, Permits},
     },
-    types::{TierId, TopicPartition},
+    types::{Offset, TierId, TopicPartition},
 };
 
 /// What a shard needs for tiered storage.
@@ -47,8 +48,25 @@ impl Tiering {
     }
 }
 
+/// What tiering asks of replication and of the partitions' life cycle.
+pub(in crate::shard) trait Host<E: Env> {
+    /// Whether this node must not lead.
+    fn is_sick(&self) -> bool;
+
+    /// Goes on with the restart of a follower that has waited for the bucket.
+    fn restart_follower(&self, partition: &Partition<E>, start: Offset);
+
+    /// Has the log of a leader that waits for the bucket started again at `start`.
+    fn restart_leader(&self, partition: &Partition<E>, start: Offset);
+
+    /// Lets a leader serve whose log agrees with the bucket.
+    fn serve(&self, partition: &Rc<Partition<E>>);
+}
+
 pub(super) struct Worker<E: Env> {
-    shard: Shard<E>,
+    context: Rc<Context<E>>,
+    table: Rc<Table<E>>,
+    host: Box<dyn Host<E>>,
     tiering: Tiering,
     claims: Rc<Permits>,
     uploads: Rc<Permits>,
@@ -57,20 +75,54 @@ pub(super) struct Worker<E: Env> {
 }
 
 impl<E: Env> Worker<E> {
-    pub(super) fn new(shard: Shard<E>, tiering: Tiering) -> Rc<Self> {
+    pub(super) fn new(
+        context: Rc<Context<E>>,
+        table: Rc<Table<E>>,
+        host: Box<dyn Host<E>>,
+        tiering: Tiering,
+    ) -> Rc<Self> {
         assert!(tiering.block_bytes > 0 && !tiering.interval.is_zero(), "tasks make progress");
-        shard.inner.partitions.remote().set_budget(tiering.read_bytes);
+        table.remote().set_budget(tiering.read_bytes);
         let [claims, uploads, parts] =
             [TIER_REQUESTS_AT_ONCE, TIER_UPLOADS_AT_ONCE, TIER_PARTS_IN_FLIGHT].map(Permits::new);
-        Rc::new(Self { shard, tiering, claims, uploads, parts, copy_pacer: Pacer::default() })
+        Rc::new(Self {
+            context,
+            table,
+            host,
+            tiering,
+            claims,
+            uploads,
+            parts,
+            copy_pacer: Pacer::default(),
+        })
     }
 
-    pub(super) fn shard(&self) -> &Shard<E> {
-        &self.shard
+    pub(super) fn context(&self) -> &Context<E> {
+        &self.context
+    }
+
+    pub(super) fn table(&self) -> &Table<E> {
+        &self.table
+    }
+
+    pub(super) fn host(&self) -> &dyn Host<E> {
+        &*self.host
     }
 
     pub(super) fn env(&self) -> &E {
-        self.shard.env()
+        self.context.env()
+    }
+
+    pub(super) fn image(&self) -> Arc<Image> {
+        self.context.image().clone()
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.context.stop().is_fired()
+    }
+
+    pub(super) fn name_of(&self, id: TopicPartition) -> String {
+        self.context.name_of(id)
     }
 
     pub(super) fn bucket(&self) -> &Rc<dyn Bucket> {
@@ -93,7 +145,7 @@ impl<E: Env> Worker<E> {
 
     /// The ID that this cluster writes into manifests.
     pub(super) fn owner(&self) -> Result<TierId> {
-        let root = self.shard.image().root_tier().map(|root| root.id);
+        let root = self.image().root_tier().map(|root| root.id);
         root.ok_or_else(|| Error::new(Kind::Retry, "the cluster has no metadata backup yet"))
     }
 
@@ -103,7 +155,7 @@ impl<E: Env> Worker<E> {
         id: TopicPartition,
         remote: &Rc<Remote>,
     ) -> Option<Rc<Partition<E>>> {
-        self.shard.find(id).filter(|it| it.has_remote(remote) && !self.shard.is_stopping())
+        self.table.find(id).filter(|it| it.tier().has_remote(remote) && !self.is_stopping())
     }
 
     pub(super) async fn claim_permit(&self) -> Permit {
@@ -121,17 +173,16 @@ impl<E: Env> Worker<E> {
 
     /// Waits until this shard's share of the upload rate allows `bytes` more, and counts them.
     pub(super) async fn pace_upload(&self, bytes: usize) {
-        let rate =
-            self.shard.image().config().tier().map_or(u64::MAX, |it| it.copy_bytes_per_second);
-        self.copy_pacer.wait(self.env(), bytes, rate / u64::from(self.shard.count())).await;
+        let rate = self.image().config().tier().map_or(u64::MAX, |it| it.copy_bytes_per_second);
+        self.copy_pacer.wait(self.env(), bytes, rate / self.context.postbox().shards()).await;
     }
 
     pub(super) fn count_upload(&self, bytes: u64) {
-        self.shard.inner.partitions.remote().count(|it| it.uploaded_bytes += bytes);
+        self.table.remote().count(|it| it.uploaded_bytes += bytes);
     }
 
     pub(super) fn report(&self, doing: fmt::Arguments<'_>, error: &Error) {
-        self.shard.inner.partitions.report_tier_error(doing, error);
+        self.table.remote().report(doing, error);
     }
 
     /// Completes when `changes` are committed. This shard's image may follow later.

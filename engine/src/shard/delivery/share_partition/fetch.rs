@@ -95,9 +95,11 @@ impl<E: Env> SharePartition<E> {
         let (log, end) = (partition.log(), readable_end(&partition, &settings));
         let next = self.records.borrow().next_available(0, &settings);
         let is_remote = |next| Offset(next) < log.offsets().log_start();
-        Ok(next.map_or(0, |next| match is_remote(next) && partition.remote_records().is_some() {
-            true => i32::MAX as usize,
-            false => log.bytes_between(Offset(next), end),
+        Ok(next.map_or(0, |next| {
+            match is_remote(next) && partition.tier().remote_records().is_some() {
+                true => i32::MAX as usize,
+                false => log.bytes_between(Offset(next), end),
+            }
         }))
     }
 

@@ -4,7 +4,7 @@
 use std::{cell::RefCell, rc::Rc};
 
 use super::{
-    Partition, Remote, Standing,
+    Remote, Standing, TieredLog,
     cache::{Cache, Content, Key, Priority},
     shared::RemoteShared,
 };
@@ -12,31 +12,27 @@ use crate::{
     error::{Error, Kind, Result},
     io::{Env, buf::Slice},
     limits::TIER_CHECK_INTERVAL,
-    shard::partition::table::Table,
     tier::{Block, Folder, Index, Name, ObjectKind, Range},
     types::TopicPartition,
 };
 
-type CacheOf<T> = fn(&RemoteShared) -> &RefCell<Cache<T>>;
+type CacheOf<E, T> = fn(&RemoteShared<E>) -> &RefCell<Cache<T>>;
 
 /// The objects of one partition, through the shard's caches.
 pub(super) struct Downloads<'a, E: Env> {
-    partition: &'a Partition<E>,
+    id: TopicPartition,
+    shared: &'a Rc<RemoteShared<E>>,
     remote: &'a Rc<Remote>,
     folder: &'a Folder,
 }
 
 impl<'a, E: Env> Downloads<'a, E> {
-    pub(super) fn new(
-        partition: &'a Partition<E>,
-        remote: &'a Rc<Remote>,
-        folder: &'a Folder,
-    ) -> Self {
-        Self { partition, remote, folder }
+    pub(super) fn new(log: &TieredLog<'a, E>, remote: &'a Rc<Remote>, folder: &'a Folder) -> Self {
+        Self { id: log.id, shared: log.shared, remote, folder }
     }
 
     fn key(&self, name: Name, position: u32) -> Key {
-        (self.remote.tier.id, self.partition.id.partition, name, position)
+        (self.remote.tier.id, self.id.partition, name, position)
     }
 
     fn block_key(&self, range: &Range, block: &Block) -> Key {
@@ -45,76 +41,65 @@ impl<'a, E: Env> Downloads<'a, E> {
 
     pub(super) fn index(&self, range: &Range, priority: Priority) -> Content<Rc<Index>> {
         let (key, bytes) = (self.key(range.index_name(), 0), 2 * range.index_bytes as usize);
-        self.get(
-            |it| &it.indexes,
-            key,
-            bytes,
-            priority,
-            || {
-                let (folder, range) = (self.folder.clone(), *range);
-                async move { folder.index(&range).await.map(Rc::new) }
-            },
-        )
+        self.get(RemoteShared::indexes, key, bytes, priority, || {
+            let (folder, range) = (self.folder.clone(), *range);
+            async move { folder.index(&range).await.map(Rc::new) }
+        })
     }
 
     pub(super) fn block(&self, range: &Range, block: &Block, priority: Priority) -> Content<Slice> {
         let (key, bytes) = (self.block_key(range, block), block.bytes as usize);
-        self.get(
-            |it| &it.blocks,
-            key,
-            bytes,
-            priority,
-            || {
-                let (folder, range, block) = (self.folder.clone(), *range, *block);
-                async move { folder.block(&range, &block).await }
-            },
-        )
+        self.get(RemoteShared::blocks, key, bytes, priority, || {
+            let (folder, range, block) = (self.folder.clone(), *range, *block);
+            async move { folder.block(&range, &block).await }
+        })
     }
 
     /// Notes that a reader has had a block, and with `Priority::Passed` all of it.
     pub(super) fn release(&self, range: &Range, block: &Block, priority: Priority) {
-        let (table, index) = (&self.partition.table, self.key(range.index_name(), 0));
-        table.remote().blocks.borrow_mut().lower(&self.block_key(range, block), priority);
+        let (shared, index) = (self.shared, self.key(range.index_name(), 0));
+        shared.blocks().borrow_mut().lower(&self.block_key(range, block), priority);
         let of_index = if block.end == range.end { priority } else { Priority::Expected };
-        table.remote().indexes.borrow_mut().lower(&index, of_index);
-        table.wake_starved();
+        shared.indexes().borrow_mut().lower(&index, of_index);
+        shared.wake_starved();
     }
 
     /// Notes that a reader has had an index, which may now make room for another.
     pub(super) fn release_index(&self, range: &Range) {
-        let indexes = &self.partition.table.remote().indexes;
+        let indexes = self.shared.indexes();
         indexes.borrow_mut().lower(&self.key(range.index_name(), 0), Priority::Expected);
     }
 
     fn get<T: Clone + 'static, F: Future<Output = Result<T>> + 'static>(
         &self,
-        cache: CacheOf<T>,
+        cache: CacheOf<E, T>,
         key: Key,
         bytes: usize,
         priority: Priority,
         load: impl FnOnce() -> F,
     ) -> Content<T> {
-        let (table, id) = (&self.partition.table, self.partition.id);
-        let (env, mut entries) = (table.context().env(), cache(table.remote()).borrow_mut());
+        let (shared, id) = (self.shared, self.id);
+        let (env, mut entries) = (shared.context().env(), cache(shared).borrow_mut());
         if let Some(content) = entries.get(&key, priority, env.monotonic_ns()) {
             return content;
         }
         if entries.admit(key, bytes, priority, env.monotonic_ns()) {
-            let (table, remote, folder) = (table.clone(), self.remote.clone(), self.folder.clone());
-            env.spawn(Download { table, remote, folder, id, key }.run(
+            let (shared, remote, folder) =
+                (shared.clone(), self.remote.clone(), self.folder.clone());
+            env.spawn(Download { shared, remote, folder, id, key }.run(
                 cache,
                 bytes,
                 Box::pin(load()),
             ));
         } else if priority == Priority::Awaited {
-            table.remote().note_starved(id);
+            shared.note_starved(id);
         }
         Content::Loading
     }
 }
 
 struct Download<E: Env> {
-    table: Rc<Table<E>>,
+    shared: Rc<RemoteShared<E>>,
     remote: Rc<Remote>,
     folder: Folder,
     id: TopicPartition,
@@ -124,14 +109,12 @@ struct Download<E: Env> {
 impl<E: Env> Download<E> {
     async fn run<T: Clone>(
         self,
-        cache: CacheOf<T>,
+        cache: CacheOf<E, T>,
         bytes: usize,
         load: impl Future<Output = Result<T>>,
     ) {
-        let (context, shared) = (self.table.context(), self.table.remote());
-        let rate = context.image().config().tier().map_or(u64::MAX, |it| it.fetch_bytes_per_second);
-        let share = rate / context.postbox().shards();
-        shared.fetch_pacer.wait(context.env(), bytes, share).await;
+        let (context, shared) = (self.shared.context(), &*self.shared);
+        shared.pace_download(bytes).await;
         let content = match load.await {
             Ok(loaded) => {
                 shared.count(|it| it.downloaded_bytes += bytes as u64);
@@ -140,8 +123,8 @@ impl<E: Env> Download<E> {
             Err(error) => Box::pin(self.explain(error)).await.then_some(Content::Corrupt),
         };
         cache(shared).borrow_mut().finish(&self.key, content, context.env().monotonic_ns());
-        self.table.find(self.id).inspect(|partition| partition.wake_readers());
-        self.table.wake_starved();
+        shared.wake_readers(self.id);
+        self.shared.wake_starved();
     }
 
     /// Returns whether the object is corrupt or missing although the bucket's manifest lists it.
@@ -154,17 +137,17 @@ impl<E: Env> Download<E> {
             match self.folder.manifest().await {
                 Ok((latest, _)) if !latest.lists(name) => {
                     self.doubt(name);
-                    self.table.context().env().sleep(TIER_CHECK_INTERVAL / 10).await;
+                    self.shared.context().env().sleep(TIER_CHECK_INTERVAL / 10).await;
                     return false;
                 }
                 Err(outage) if outage.kind() == Kind::Retry => error = outage,
                 _ => {}
             }
         }
-        let Some(partition) = self.table.context().directory_name(self.id) else { return false };
-        self.table.report_tier_error(format_args!("read {partition} from the bucket"), &error);
+        let Some(partition) = self.shared.context().directory_name(self.id) else { return false };
+        self.shared.report(format_args!("read {partition} from the bucket"), &error);
         if error.kind() != Kind::Corrupt {
-            self.table.context().env().sleep(TIER_CHECK_INTERVAL).await;
+            self.shared.context().env().sleep(TIER_CHECK_INTERVAL).await;
         }
         error.kind() == Kind::Corrupt
     }

@@ -1,6 +1,7 @@
 //! What a tiered partition knows about its records in the bucket. The tasks are in `tiering`.
 //!
 //! The log stays local: its start is the first local offset, and only clients see the manifest's.
+//! This module sees a partition only as a [`Replica`].
 //! Comments refer to the rules of docs/design/tiered-storage.md by number.
 
 mod cache;
@@ -18,15 +19,16 @@ use std::{
     sync::Arc,
 };
 
-use super::Partition;
+use self::{gate::Gate, retention::Retention, search::Search, shared::RemoteShared};
+use super::append_pause::AppendPause;
 use crate::{
     io::{Env, race},
     limits::TIER_REQUEST_WAIT,
-    log::Event,
+    log::{Event, Log},
     planted::{AnyBug, is_planted},
-    shard::{failure::Failure, sync::signal::Signal},
+    shard::{context::Context, failure::Failure, sync::signal::Signal},
     tier::{Folder, Manifest},
-    types::{LeaderEpoch, Offset, Tier},
+    types::{LeaderEpoch, Offset, Tier, TopicPartition},
 };
 
 /// A manifest that was read or written in this leader epoch, and its folder.
@@ -138,7 +140,7 @@ impl Remote {
     }
 }
 
-/// The part of a partition that tiering uses.
+/// What tiering remembers about one open partition.
 #[derive(Default)]
 pub(super) struct Tiered {
     remote: RefCell<Option<Rc<Remote>>>,
@@ -154,25 +156,83 @@ impl Tiered {
     }
 }
 
-impl<E: Env> Partition<E> {
+/// What tiering needs of a partition.
+pub(super) trait Replica<E: Env> {
+    fn log(&self) -> Rc<Log<E>>;
+
+    fn epoch(&self) -> LeaderEpoch;
+
+    /// Whether it serves clients.
+    fn leads(&self) -> bool;
+
+    /// Whether it belongs to a cluster member, and not to a single node.
+    fn is_replicated(&self) -> bool;
+
+    fn append_pause(&self) -> &AppendPause;
+
+    /// Has its waiting fetches and share-partitions read again.
+    fn wake_readers(&self);
+}
+
+/// A partition's log together with its records in the bucket. Without a tier, it is just the log.
+pub(in crate::shard) struct TieredLog<'a, E: Env> {
+    id: TopicPartition,
+    replica: &'a dyn Replica<E>,
+    state: &'a Tiered,
+    shared: &'a Rc<RemoteShared<E>>,
+}
+
+impl<'a, E: Env> TieredLog<'a, E> {
+    pub(super) fn new(
+        id: TopicPartition,
+        replica: &'a dyn Replica<E>,
+        state: &'a Tiered,
+        shared: &'a Rc<RemoteShared<E>>,
+    ) -> Self {
+        Self { id, replica, state, shared }
+    }
+
+    pub(in crate::shard) fn gate(self) -> Gate<'a, E> {
+        Gate::new(self)
+    }
+
+    pub(in crate::shard) fn retention(self) -> Retention<'a, E> {
+        Retention::new(self)
+    }
+
+    pub(in crate::shard) fn search(self) -> Search<'a, E> {
+        Search::new(self)
+    }
+
+    fn context(&self) -> &Context<E> {
+        self.shared.context()
+    }
+
+    fn log(&self) -> Rc<Log<E>> {
+        self.replica.log()
+    }
+
+    fn has_bucket(&self) -> bool {
+        self.context().image().config().tier().is_some()
+    }
+
     /// Its tier in the current leader epoch, if it has a manifest.
     pub(in crate::shard) fn remote(&self) -> Option<Rc<Remote>> {
         let image = self.context().image();
         let tier = image.ready_tier(self.id);
-        let mut remote = self.tiered.remote.borrow_mut();
-        if remote.as_ref().map(|it| (it.tier.id, it.epoch)) != tier.map(|it| (it.id, self.epoch()))
-        {
-            let new = tier.map(|tier| Rc::new(Remote::new(tier.clone(), self.epoch())));
+        let (mut remote, epoch) = (self.state.remote.borrow_mut(), self.replica.epoch());
+        if remote.as_ref().map(|it| (it.tier.id, it.epoch)) != tier.map(|it| (it.id, epoch)) {
+            let new = tier.map(|tier| Rc::new(Remote::new(tier.clone(), epoch)));
             if let Some(old) = std::mem::replace(&mut *remote, new) {
                 old.has_work.fire();
                 old.changed.notify();
             }
-            self.table.remote().wake();
+            self.shared.wake();
         }
         remote.clone()
     }
 
-    /// As [`Partition::remote`], if the bucket may have records that the log lacks.
+    /// As [`TieredLog::remote`], if the bucket may have records that the log lacks.
     pub(in crate::shard) fn remote_records(&self) -> Option<Rc<Remote>> {
         self.remote().filter(|remote| !remote.tier.is_backup)
     }
@@ -187,13 +247,8 @@ impl<E: Env> Partition<E> {
         let was_unknown = remote.known.replace(Some(known)).is_none();
         remote.changed.notify();
         if was_unknown {
-            self.wake_readers();
+            self.replica.wake_readers();
         }
-    }
-
-    fn wake_readers(&self) {
-        self.notify_watchers();
-        self.listeners.log_moved();
     }
 
     /// The log start offset that clients see. `None` while the manifest is unknown (rule 6).
@@ -224,7 +279,7 @@ impl<E: Env> Partition<E> {
     }
 
     /// Deletes the records below `start` in the bucket, if the partition has any there.
-    pub(in crate::shard) async fn delete_remote(&self, start: Offset) -> Result<(), Failure> {
+    pub(in crate::shard) async fn delete_below(&self, start: Offset) -> Result<(), Failure> {
         let Some(remote) = self.remote_records() else { return Ok(()) };
         remote.request_start(start);
         self.wait_for_manifest(&remote, |(_, it)| (it.start() >= start).then_some(())).await

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use super::{
-    Partition, Remote,
+    Remote, TieredLog,
     cache::{Content, Priority},
     downloads::Downloads,
 };
@@ -75,10 +75,10 @@ impl Gathering {
     }
 }
 
-impl<E: Env> Partition<E> {
+impl<E: Env> TieredLog<'_, E> {
     /// Reads at least one batch from `from` on, and at most `max_bytes` unless that one is longer.
     /// A read that `is_trial` leaves the downloads as they are for the read that follows.
-    pub(in crate::shard) fn read_remote(
+    pub(in crate::shard) fn read(
         &self,
         from: Offset,
         max_bytes: usize,

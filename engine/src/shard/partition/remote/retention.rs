@@ -1,6 +1,6 @@
 //! Which records of a tiered partition are due for upload, and which may be deleted where.
 
-use super::{Partition, Standing};
+use super::{Standing, TieredLog};
 use crate::{
     config::{Limits, TierSettings},
     error::{Error, Kind, Result},
@@ -18,13 +18,21 @@ fn age_ms(max_timestamp_ms: i64, complete_ms: i64, now_ms: i64) -> u64 {
     now_ms.saturating_sub(newest_ms.unwrap_or(complete_ms)).max(0).unsigned_abs()
 }
 
-impl<E: Env> Partition<E> {
+/// Applies the retention settings of a topic to one partition.
+pub(in crate::shard) struct Retention<'a, E: Env>(TieredLog<'a, E>);
+
+impl<'a, E: Env> Retention<'a, E> {
+    pub(super) fn new(log: TieredLog<'a, E>) -> Self {
+        Self(log)
+    }
+
     /// `None` if the topic is not tiered. As for a local log, a closed mirror has no retention.
-    pub(in crate::shard) fn tier_settings(&self) -> Option<TierSettings> {
-        let image = self.context().image();
-        let topic = image.topic_by_id(self.id.topic).filter(|topic| image.is_tiered(topic))?;
+    pub(in crate::shard) fn settings(&self) -> Option<TierSettings> {
+        let image = self.0.context().image();
+        let topic = image.topic_by_id(self.0.id.topic).filter(|topic| image.is_tiered(topic))?;
         let mut settings = image.config().tier_settings(&topic.overrides);
-        if !topic.config.cleanup_policy.delete || self.mirror_state() != MirrorState::Open {
+        if !topic.config.cleanup_policy.delete || image.mirror_state(topic.id) != MirrorState::Open
+        {
             settings.retention = Limits::default();
         }
         if topic.is_to_be_tiered() == Some(true) {
@@ -35,8 +43,9 @@ impl<E: Env> Partition<E> {
 
     /// The rolled segments that are due for upload, oldest first.
     pub(in crate::shard) fn backlog(&self, settings: &TierSettings) -> Vec<SegmentSpan> {
-        let end = self.remote().and_then(|it| it.manifest()).map_or(Offset(0), |it| it.end());
-        let (mut segments, now_ms) = (self.log().segments_from(end), self.log().guarded_wall_ms());
+        let end = self.0.remote().and_then(|it| it.manifest()).map_or(Offset(0), |it| it.end());
+        let (mut segments, now_ms) =
+            (self.0.log().segments_from(end), self.0.log().guarded_wall_ms());
         let mut later_bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
         let is_due = |segment: &&SegmentSpan| {
             later_bytes -= segment.bytes;
@@ -56,7 +65,7 @@ impl<E: Env> Partition<E> {
     /// No offset counts twice (KAFKA-20732): a segment that is partly uploaded counts only with
     /// that part, which errs on the side of keeping records.
     pub(in crate::shard) fn retained_start(&self, manifest: &Manifest, limits: Limits) -> Offset {
-        let (log, mut start) = (self.log(), manifest.start());
+        let (log, mut start) = (self.0.log(), manifest.start());
         if limits == Limits::default() {
             return start;
         }
@@ -85,19 +94,19 @@ impl<E: Env> Partition<E> {
 
     /// Deletes the local segments that retention allows. A tiered leader keeps what its manifest
     /// lacks (rule 4), and a follower deletes only what its leader has.
-    pub(in crate::shard) async fn apply_retention(&self) -> Result<usize> {
-        let _change = self.append_pause.change().await;
-        let (log, now_ms) = (self.log(), self.log().guarded_wall_ms());
-        let Some((remote, settings)) = self.remote_records().zip(self.tier_settings()) else {
+    pub(in crate::shard) async fn apply(&self) -> Result<usize> {
+        let _change = self.0.replica.append_pause().change().await;
+        let (log, now_ms) = (self.0.log(), self.0.log().guarded_wall_ms());
+        let Some((remote, settings)) = self.0.remote_records().zip(self.settings()) else {
             return log.apply_retention(now_ms).await;
         };
-        if !self.has_bucket() {
-            let name = self.context().directory_name(self.id).unwrap_or_default();
+        if !self.0.has_bucket() {
+            let name = self.0.context().directory_name(self.0.id).unwrap_or_default();
             let error = Error::new(Kind::Invalid, "this broker has no millrace.tier.url");
-            self.table.report_tier_error(format_args!("use the bucket for {name}"), &error);
+            self.0.shared.report(format_args!("use the bucket for {name}"), &error);
         }
         let Limits { ms, bytes } =
-            if self.leads() { settings.local_retention } else { Limits::default() };
+            if self.0.replica.leads() { settings.local_retention } else { Limits::default() };
         let manifest = remote.manifest().filter(|_| remote.standing() == Standing::Claimed);
         let below = match is_planted(AnyBug::DeleteBeforeUpload) {
             true => log.offsets().log_end(),
@@ -110,13 +119,13 @@ impl<E: Env> Partition<E> {
     /// Whether compaction must wait. It never runs on a log that continues in the bucket. A backup
     /// gets a head start, because all of it is uploaded again if compaction passes its end.
     pub(in crate::shard) fn delays_compaction(&self) -> bool {
-        let Some(remote) = self.remote() else { return false };
-        let is_uploading = self.leads() && remote.standing() != Standing::Failing;
+        let Some(remote) = self.0.remote() else { return false };
+        let is_uploading = self.0.replica.leads() && remote.standing() != Standing::Failing;
         let is_recent = |segment: &SegmentSpan| {
-            let since_ms = self.log().guarded_wall_ms().saturating_sub(TIER_HEAD_START_MS);
+            let since_ms = self.0.log().guarded_wall_ms().saturating_sub(TIER_HEAD_START_MS);
             segment.rolled_ms.is_some_and(|rolled_ms| rolled_ms > since_ms)
         };
-        let backlog = || self.tier_settings().map(|it| self.backlog(&it)).unwrap_or_default();
+        let backlog = || self.settings().map(|it| self.backlog(&it)).unwrap_or_default();
         !remote.tier.is_backup || (is_uploading && backlog().first().is_some_and(is_recent))
     }
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::{
-    Partition, Remote,
+    Remote, TieredLog,
     cache::{Content, Priority},
     downloads::Downloads,
     reads::batches_of,
@@ -26,14 +26,21 @@ fn known(epoch: LeaderEpoch) -> Option<LeaderEpoch> {
     Some(epoch).filter(|epoch| epoch.0 >= 0)
 }
 
-impl<E: Env> Partition<E> {
+/// Finds offsets in one partition.
+pub(in crate::shard) struct Search<'a, E: Env>(TieredLog<'a, E>);
+
+impl<'a, E: Env> Search<'a, E> {
+    pub(super) fn new(log: TieredLog<'a, E>) -> Self {
+        Self(log)
+    }
+
     /// Its tier, if the bucket may have records that the log has deleted.
     fn remote_below_log(&self) -> Option<Rc<Remote>> {
-        self.remote_records().filter(|_| self.log().offsets().log_start() > Offset(0))
+        self.0.remote_records().filter(|_| self.0.log().offsets().log_start() > Offset(0))
     }
 
     async fn manifest_of(&self, remote: &Rc<Remote>) -> Result<Rc<Manifest>, Failure> {
-        self.wait_for_manifest(remote, |(_, manifest)| Some(manifest.clone())).await
+        self.0.wait_for_manifest(remote, |(_, manifest)| Some(manifest.clone())).await
     }
 
     /// The first offset that clients can read. It may have to wait for the manifest.
@@ -42,12 +49,12 @@ impl<E: Env> Partition<E> {
             Some(remote) => Some(self.manifest_of(&remote).await?),
             None => None,
         };
-        let start = self.readable_start().ok_or(Failure::Busy)?;
-        Ok(match manifest.filter(|_| start < self.log().offsets().log_start()) {
+        let start = self.0.readable_start().ok_or(Failure::Busy)?;
+        Ok(match manifest.filter(|_| start < self.0.log().offsets().log_start()) {
             Some(manifest) => {
                 (start, manifest.ranges().first().and_then(|it| known(it.first_epoch)))
             }
-            None => (start, self.log().epoch_at(start)),
+            None => (start, self.0.log().epoch_at(start)),
         })
     }
 
@@ -56,11 +63,11 @@ impl<E: Env> Partition<E> {
         &self,
         wanted: TierOffset,
     ) -> Result<Option<Position>, Failure> {
-        let manifest = match self.remote().filter(|_| wanted != TierOffset::EarliestLocal) {
+        let manifest = match self.0.remote().filter(|_| wanted != TierOffset::EarliestLocal) {
             Some(remote) => Some(self.manifest_of(&remote).await?),
             None => None,
         };
-        let (log, local) = (self.log(), self.log().offsets().log_start());
+        let (log, local) = (self.0.log(), self.0.log().offsets().log_start());
         let last = manifest.as_ref().and_then(|manifest| manifest.ranges().last());
         let next = manifest.as_ref().map_or(local, |manifest| manifest.end().max(local));
         Ok(match wanted {
@@ -77,13 +84,14 @@ impl<E: Env> Partition<E> {
         up_to: Offset,
     ) -> Result<Option<Hit>, Failure> {
         loop {
-            let local = self.log().offsets().log_start();
+            let local = self.0.log().offsets().log_start();
             if let Some(hit) = Box::pin(self.search_remote(|_| Some(ms), local)).await? {
                 return Ok(Some(hit).filter(|(record, _)| record.offset < up_to));
             }
-            let found = self.log().offset_for_timestamp(ms, up_to).await.map_err(|it| it.kind())?;
+            let found =
+                self.0.log().offset_for_timestamp(ms, up_to).await.map_err(|it| it.kind())?;
             if !self.has_moved_to_bucket(local) {
-                return Ok(found.map(|record| (record, self.log().epoch_at(record.offset))));
+                return Ok(found.map(|record| (record, self.0.log().epoch_at(record.offset))));
             }
         }
     }
@@ -91,9 +99,9 @@ impl<E: Env> Partition<E> {
     /// The first record with the largest timestamp.
     pub(in crate::shard) async fn max_timestamp_offset(&self) -> Result<Option<Hit>, Failure> {
         loop {
-            let local = self.log().offsets().log_start();
-            let found = self.log().max_timestamp_offset().await.map_err(|it| it.kind())?;
-            let found = found.map(|record| (record, self.log().epoch_at(record.offset)));
+            let local = self.0.log().offsets().log_start();
+            let found = self.0.log().max_timestamp_offset().await.map_err(|it| it.kind())?;
+            let found = found.map(|record| (record, self.0.log().epoch_at(record.offset)));
             if self.has_moved_to_bucket(local) {
                 continue;
             }
@@ -107,7 +115,7 @@ impl<E: Env> Partition<E> {
 
     /// Whether a search of the local log from `start` may have missed records.
     fn has_moved_to_bucket(&self, start: Offset) -> bool {
-        self.log().offsets().log_start() > start && self.remote_records().is_some()
+        self.0.log().offsets().log_start() > start && self.0.remote_records().is_some()
     }
 
     /// Searches the ranges that begin before `local` for the time that `choose` takes from them.
@@ -117,8 +125,8 @@ impl<E: Env> Partition<E> {
         local: Offset,
     ) -> Result<Option<Hit>, Failure> {
         let Some(remote) = self.remote_below_log() else { return Ok(None) };
-        let (folder, manifest) = self.wait_for_manifest(&remote, |it| Some(it.clone())).await?;
-        let (start, downloads) = (manifest.start(), Downloads::new(self, &remote, &folder));
+        let (folder, manifest) = self.0.wait_for_manifest(&remote, |it| Some(it.clone())).await?;
+        let (start, downloads) = (manifest.start(), Downloads::new(&self.0, &remote, &folder));
         let ranges = &manifest.ranges()[..manifest.ranges().partition_point(|it| it.base < local)];
         let Some(ms) = choose(ranges).filter(|_| start < local) else { return Ok(None) };
         for range in ranges.iter().filter(|range| range.max_timestamp_ms >= ms) {
@@ -130,7 +138,7 @@ impl<E: Env> Partition<E> {
                 downloads.release(range, block, Priority::Expected);
                 for (at, header) in batches_of(&bytes).filter(|it| it.1.max_timestamp_ms >= ms) {
                     let batch = bytes.sub(at..at + header.size_bytes()).into();
-                    if let Some(record) = self.log().search_batch(&batch, start, ms).await {
+                    if let Some(record) = self.0.log().search_batch(&batch, start, ms).await {
                         return Ok(Some((record, known(header.partition_leader_epoch))));
                     }
                 }
@@ -141,12 +149,12 @@ impl<E: Env> Partition<E> {
 
     /// Waits for a download. `Busy` if that takes too long.
     async fn downloaded<T>(&self, get: impl Fn() -> Content<T>) -> Result<T, Failure> {
-        let found = self.table.remote().changed.wait_for(|| match get() {
+        let found = self.0.shared.changed().wait_for(|| match get() {
             Content::Ready(content) => Some(Ok(content)),
             Content::Corrupt => Some(Err(Failure::Corrupt)),
             Content::Loading => None,
         });
-        let limit = self.context().env().sleep(TIER_REQUEST_WAIT);
+        let limit = self.0.context().env().sleep(TIER_REQUEST_WAIT);
         race(found, limit).await.unwrap_or(Err(Failure::Busy))
     }
 }

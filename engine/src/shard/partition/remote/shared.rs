@@ -4,17 +4,17 @@ use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
     fmt,
-    rc::Rc,
+    rc::{Rc, Weak},
     time::Duration,
 };
 
-use super::{super::table::Table, cache::Cache};
+use super::cache::Cache;
 use crate::{
     error::{Error, Kind},
     io::{Env, buf::Slice},
     log::Event,
     notice::{Level, RateLimit},
-    shard::{sync::signal::Signal, values::tier::TierActivity},
+    shard::{context::Context, sync::signal::Signal, values::tier::TierActivity},
     tier::Index,
     types::TopicPartition,
 };
@@ -38,12 +38,20 @@ impl Pacer {
     }
 }
 
-pub(in crate::shard) struct RemoteShared {
-    pub(super) blocks: RefCell<Cache<Slice>>,
-    pub(super) indexes: RefCell<Cache<Rc<Index>>>,
-    pub(super) fetch_pacer: Pacer,
-    /// Notified when a download ends, or when memory may have become free.
-    pub(super) changed: Event,
+/// The readers of a shard's partitions.
+pub(in crate::shard) trait Readers {
+    /// Has those that wait for this partition read again, if it is open.
+    fn wake(&self, id: TopicPartition);
+}
+
+/// The downloads, the counters and the error log of one shard.
+pub(in crate::shard) struct RemoteShared<E: Env> {
+    context: Rc<Context<E>>,
+    readers: Weak<dyn Readers>,
+    blocks: RefCell<Cache<Slice>>,
+    indexes: RefCell<Cache<Rc<Index>>>,
+    fetch_pacer: Pacer,
+    changed: Event,
     /// The partitions whose readers wait for memory.
     starved: RefCell<BTreeSet<TopicPartition>>,
     has_news: Signal,
@@ -51,16 +59,46 @@ pub(in crate::shard) struct RemoteShared {
     errors: RefCell<RateLimit>,
 }
 
-impl Default for RemoteShared {
-    fn default() -> Self {
-        let (blocks, indexes, fetch_pacer, changed, starved, has_news, activity) =
-            Default::default();
-        let errors = RefCell::new(RateLimit::new("tiered storage", 10, Duration::from_secs(60)));
-        Self { blocks, indexes, fetch_pacer, changed, starved, has_news, activity, errors }
+impl<E: Env> RemoteShared<E> {
+    pub(in crate::shard) fn new(context: Rc<Context<E>>, readers: Weak<dyn Readers>) -> Rc<Self> {
+        Rc::new(Self {
+            context,
+            readers,
+            blocks: RefCell::default(),
+            indexes: RefCell::default(),
+            fetch_pacer: Pacer::default(),
+            changed: Event::default(),
+            starved: RefCell::default(),
+            has_news: Signal::default(),
+            activity: Cell::default(),
+            errors: RefCell::new(RateLimit::new("tiered storage", 10, Duration::from_secs(60))),
+        })
     }
-}
 
-impl RemoteShared {
+    pub(super) fn context(&self) -> &Context<E> {
+        &self.context
+    }
+
+    pub(super) fn blocks(&self) -> &RefCell<Cache<Slice>> {
+        &self.blocks
+    }
+
+    pub(super) fn indexes(&self) -> &RefCell<Cache<Rc<Index>>> {
+        &self.indexes
+    }
+
+    /// Notified when a download ends, or when memory may have become free.
+    pub(super) fn changed(&self) -> &Event {
+        &self.changed
+    }
+
+    /// Waits until this shard's share of the download rate allows `bytes` more.
+    pub(super) async fn pace_download(&self, bytes: usize) {
+        let context = &self.context;
+        let rate = context.image().config().tier().map_or(u64::MAX, |it| it.fetch_bytes_per_second);
+        self.fetch_pacer.wait(context.env(), bytes, rate / context.postbox().shards()).await;
+    }
+
     /// Gives an eighth of `bytes` to indexes, and the rest to blocks.
     pub(in crate::shard) fn set_budget(&self, bytes: usize) {
         self.indexes.borrow_mut().set_budget(bytes / 8);
@@ -91,13 +129,11 @@ impl RemoteShared {
     pub(super) fn note_starved(&self, id: TopicPartition) {
         self.starved.borrow_mut().insert(id);
     }
-}
 
-impl<E: Env> Table<E> {
     /// Counts and logs a failure. `doing` says what has failed.
-    pub(in crate::shard) fn report_tier_error(&self, doing: fmt::Arguments<'_>, error: &Error) {
+    pub(in crate::shard) fn report(&self, doing: fmt::Arguments<'_>, error: &Error) {
         let is_corrupt = error.kind() == Kind::Corrupt;
-        self.remote().count(|it| {
+        self.count(|it| {
             it.failures += 1;
             it.corrupt_objects += u64::from(is_corrupt);
         });
@@ -105,22 +141,25 @@ impl<E: Env> Table<E> {
             true => (Level::Error, "; see \"Faults\" in docs/tiered-storage.md"),
             false => (Level::Warn, ""),
         };
-        let now = Duration::from_nanos(self.context().env().monotonic_ns());
+        let now = Duration::from_nanos(self.context.env().monotonic_ns());
         let line = format_args!("cannot {doing}: {error}{advice}");
-        self.remote().errors.borrow_mut().log(now, level, line);
+        self.errors.borrow_mut().log(now, level, line);
     }
 
     /// Frees the downloads that nobody reads.
     pub(in crate::shard) fn expire_downloads(&self) {
-        let now_ns = self.context().env().monotonic_ns();
-        self.remote().blocks.borrow_mut().expire(now_ns);
-        self.remote().indexes.borrow_mut().expire(now_ns);
+        let now_ns = self.context.env().monotonic_ns();
+        self.blocks.borrow_mut().expire(now_ns);
+        self.indexes.borrow_mut().expire(now_ns);
         self.wake_starved();
     }
 
     pub(super) fn wake_starved(&self) {
-        self.remote().changed.notify();
-        let starved = self.remote().starved.take().into_iter();
-        starved.filter_map(|id| self.find(id)).for_each(|partition| partition.wake_readers());
+        self.changed.notify();
+        self.starved.take().into_iter().for_each(|id| self.wake_readers(id));
+    }
+
+    pub(super) fn wake_readers(&self, id: TopicPartition) {
+        self.readers.upgrade().inspect(|readers| readers.wake(id));
     }
 }
