@@ -33,6 +33,7 @@ mod planted;
 #[cfg(feature = "fake-io")]
 pub mod planted;
 pub mod quota;
+mod released;
 mod replica;
 pub mod shard;
 pub mod share;

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     limits::{COMMAND_TIMEOUT, CONTROLLER_RETRY},
-    meta::{self, Outcome, Planner, Record, Refusal, writer::Submission},
+    meta::{self, MetaRecord, Outcome, Planner, Refusal, writer::Submission},
     peer::control::ControllerRequest,
     types::{NodeId, TopicId},
 };
@@ -63,7 +63,7 @@ impl Commands {
     }
 
     /// Plans `first`, and as many waiting commands as fit into the same change.
-    fn plan(&self, first: Vec<Submission>) -> (Planned, Vec<Record>) {
+    fn plan(&self, first: Vec<Submission>) -> (Planned, Vec<MetaRecord>) {
         let mut state = self.metadata.state();
         state.set_supported_level(
             levels::supported(&self.node).map(|it| (it.level, NodeId(it.node))),
@@ -93,7 +93,7 @@ impl Commands {
         }
     }
 
-    async fn commit(&self, records: &[Record]) -> Fate {
+    async fn commit(&self, records: &[MetaRecord]) -> Fate {
         let (runtime, change) = (self.node.runtime(), self.metadata.change(records));
         self.metadata.watch(&change);
         let deadline_ns = runtime.monotonic_ns() + TIMEOUT_NS;

@@ -19,7 +19,7 @@ use crate::{
     group::OFFSETS_TOPIC,
     limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
     meta::{
-        Record, Registration,
+        MetaRecord, Registration,
         controller::{Decisions, Liveness},
         replicated::decode_records,
     },
@@ -33,7 +33,7 @@ pub(super) struct Controller {
     quorum: Rc<Quorum>,
     metadata: Rc<Metadata>,
     /// The first metadata of a cluster that this node founds.
-    converted: Vec<Record>,
+    converted: Vec<MetaRecord>,
     /// The version and the liveness on which the last round found nothing to do.
     settled: Option<(u64, Vec<Liveness>)>,
     rebalanced_at: Duration,
@@ -46,7 +46,7 @@ impl Controller {
         node: Rc<Shared>,
         quorum: Rc<Quorum>,
         metadata: Rc<Metadata>,
-        converted: Vec<Record>,
+        converted: Vec<MetaRecord>,
     ) -> Self {
         let (rebalanced_at, voters) =
             (node.runtime().now(), Voters::new(node.clone(), quorum.clone()));
@@ -100,7 +100,7 @@ impl Controller {
         let view = self.quorum.view();
         let voters = view.members.iter().filter(|it| it.is_voter).count();
         if voters >= voters_needed(self.node.founding(), self.node.first_voters().len()) {
-            let level = [Record::ProtocolLevel(levels::at_founding(&self.node, &view))];
+            let level = [MetaRecord::ProtocolLevel(levels::at_founding(&self.node, &view))];
             self.commit(self.metadata.change(&[&level[..], &self.converted[..]].concat())).await;
         }
         self.metadata.image().version() > 0
@@ -112,9 +112,10 @@ impl Controller {
         let level = self.metadata.image().protocol_level();
         let supported = levels::of_members(&self.node, &self.quorum.view());
         let highest = supported.map_or(level, |it| it.level.max(level));
-        let is_too_new = |it: &Record| matches!(it, Record::ProtocolLevel(new) if *new > highest);
+        let is_too_new =
+            |it: &MetaRecord| matches!(it, MetaRecord::ProtocolLevel(new) if *new > highest);
         match decode_records(&change.records).is_ok_and(|records| records.iter().any(is_too_new)) {
-            true => self.metadata.change(&[Record::ProtocolLevel(level)]),
+            true => self.metadata.change(&[MetaRecord::ProtocolLevel(level)]),
             false => change,
         }
     }
@@ -183,7 +184,7 @@ impl Controller {
 fn consider(decisions: &mut Decisions<'_>, request: &ControllerRequest) {
     match *request {
         ControllerRequest::Register(ref bytes) => {
-            if let Ok([Record::BrokerChanged(broker)]) = decode_records(bytes).as_deref() {
+            if let Ok([MetaRecord::BrokerChanged(broker)]) = decode_records(bytes).as_deref() {
                 decisions.register(broker.clone());
             }
         }

@@ -9,7 +9,7 @@ use super::shared::Shared;
 use crate::{
     limits::LOG_REPORT_WAIT,
     meta::{
-        Image, NO_LEADER, PartitionState, Record, Registration,
+        Image, MetaRecord, NO_LEADER, PartitionState, Registration,
         election::{Election, KnownLogs, ReplicaLog},
         replicated::{decode_records, encode_records},
     },
@@ -108,7 +108,7 @@ impl Elections {
         self.expire(image);
         let (alive, reporters) = (image.unfenced_brokers(), self.reporters(image));
         for record in &mut records {
-            let Record::PartitionsChanged { id, changes } = record else { continue };
+            let MetaRecord::PartitionsChanged { id, changes } = record else { continue };
             let Some(topic) = image.topic_by_id(*id) else { continue };
             for (index, planned) in changes.iter_mut().filter(|it| it.1.leader != NO_LEADER) {
                 let partition = PartitionIndex(index.cast_signed());

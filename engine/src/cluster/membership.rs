@@ -18,7 +18,7 @@ use crate::{
     config::Founding,
     error::{Error, Kind},
     limits::{CAMPAIGN_DELAY, CONTROLLER_RETRY, HEARTBEAT_INTERVAL, RECENTLY_HEARD},
-    meta::{Record, replicated::encode_records},
+    meta::{MetaRecord, replicated::encode_records},
     peer::control::ControllerRequest,
     types::NodeId,
 };
@@ -131,9 +131,9 @@ impl Membership {
         let (node, incarnation) = (own.node.0, own.incarnation);
         let is_withdrawn = self.node.health().is_withdrawn();
         let request = match (self.node.registration().map(|it| it.is_fenced), self.node.phase()) {
-            (None, Phase::Starting | Phase::Serving) => {
-                ControllerRequest::Register(encode_records(&[Record::BrokerChanged(own.clone())]))
-            }
+            (None, Phase::Starting | Phase::Serving) => ControllerRequest::Register(
+                encode_records(&[MetaRecord::BrokerChanged(own.clone())]),
+            ),
             (Some(true), Phase::Serving) if !is_withdrawn => {
                 let run = self.node.runs().number().unwrap_or(0);
                 ControllerRequest::Unfence { node, incarnation, run }

@@ -48,8 +48,10 @@ mod voters;
 mod waiting;
 mod watchdog;
 
-pub use node::{Node, Storage};
+pub use node::Node;
 pub(crate) use quorum::OnlyMember;
 pub use quorum::QuorumRecovery;
 pub use shared::NodeOptions;
 pub use status::{MemberStatus, QuorumStatus, SharedStatus};
+
+pub use crate::released::cluster::Storage;

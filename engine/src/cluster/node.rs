@@ -22,25 +22,13 @@ use crate::{
         link::{Link, Network},
     },
     limits::HANDOVER_TIMEOUT,
-    meta::{Image, Record, State, writer::Submission},
+    meta::{Image, LocalMetadata, MetaRecord, State, writer::Submission},
     peer::control::ControllerRequest,
     shard::{ControllerRequests, History, Vitals},
 };
 
-/// Where a member keeps and publishes the metadata.
-pub struct Storage<D> {
-    /// The disk of `directory`.
-    pub disk: D,
-    /// The directory of the quorum's file.
-    pub directory: PathBuf,
-    /// The first metadata, if this node founds the quorum from a single node's directories.
-    pub converted: Vec<Record>,
-    /// Takes each new image, in order.
-    pub publish: Box<dyn Fn(Arc<Image>)>,
-}
-
 /// The control plane of one member; clones are the same one. Call [`Node::cluster_id`],
-/// [`Node::start`], [`Node::joined`] and [`Node::go_online`] in this order.
+/// [`Node::open`], [`Node::joined`] and [`Node::go_online`] in this order.
 #[derive(Clone)]
 pub struct Node(Rc<Shared>);
 
@@ -82,12 +70,28 @@ impl Node {
         self.0.until(|| self.0.options().cluster_id.clone().or_else(learned)).await
     }
 
-    /// Opens the quorum's file and takes part in the quorum.
+    /// Opens the quorum's file, which is on `disk` in the directory of `local`, and takes part in
+    /// the quorum. `publish` gets each new image, in order.
     ///
     /// # Errors
     /// The file is corrupt or cannot be written.
-    pub async fn start<D: Disk>(&self, storage: Storage<D>) -> Result<()> {
-        let Storage { disk, directory, converted, publish } = storage;
+    pub async fn open<D: Disk>(
+        &self,
+        disk: D,
+        local: &LocalMetadata,
+        publish: Box<dyn Fn(Arc<Image>)>,
+    ) -> Result<()> {
+        self.open_in(disk, local.directory(), local.founding_records(), publish).await
+    }
+
+    /// `converted` is the first metadata, if this node founds the quorum.
+    pub(crate) async fn open_in<D: Disk>(
+        &self,
+        disk: D,
+        directory: PathBuf,
+        converted: Vec<MetaRecord>,
+        publish: Box<dyn Fn(Arc<Image>)>,
+    ) -> Result<()> {
         let (shared, runtime) = (&self.0, self.0.runtime());
         let (config, node) = (shared.options().config.clone(), shared.options().member.node);
         let cluster_id = self.cluster_id().await?;
@@ -95,7 +99,7 @@ impl Node {
         let metadata = Rc::new(Metadata::new(runtime.clone(), state, publish));
         let (dirs, boot_id) = (&shared.options().config.log_dirs, shared.options().boot_id);
         let runs = Runs::read(disk.clone(), dirs, boot_id).await?;
-        let has_topics = converted.iter().any(|it| matches!(it, Record::TopicCreated { .. }));
+        let has_topics = converted.iter().any(|it| matches!(it, MetaRecord::TopicCreated { .. }));
         shared.set_history(runs, has_topics);
         runtime.spawn(watchdog::watch_space(shared.clone(), disk.clone(), dirs.clone()));
         // One or two voters have no majority without this one, so its file may be needed.

@@ -13,7 +13,7 @@ use super::{outbox::Outbox, shared::Shared};
 use crate::{
     io::{link::Link, race},
     limits::{PEER_IDLE_MS, PEER_REQUESTS_MAX},
-    meta::{Record, replicated::decode_records},
+    meta::{MetaRecord, replicated::decode_records},
     peer::{
         control::{
             ControllerRequest, HEALTH_REPORT_LEVEL, HealthReport, Heartbeat, ORIGIN_LEVEL,
@@ -96,7 +96,7 @@ fn sender(request: &RequestBody) -> Option<i32> {
             | Controller::Logs { node, .. }
             | Controller::Partitions { node, .. } => Some(*node),
             Controller::Register(bytes) => match decode_records(bytes).as_deref() {
-                Ok([Record::BrokerChanged(broker)]) => Some(broker.node.0),
+                Ok([MetaRecord::BrokerChanged(broker)]) => Some(broker.node.0),
                 _ => None,
             },
             Controller::Commit(_) => None,

@@ -4,7 +4,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use super::{
-    records::{levels::CLUSTER_FORMAT_LEVEL, record::Record},
+    records::{levels::CLUSTER_FORMAT_LEVEL, record::MetaRecord},
     store::{
         self,
         opening::{self, Opened},
@@ -47,7 +47,7 @@ impl LocalMetadata {
     /// # Errors
     /// The disk's.
     pub fn convert(&mut self) -> Result<()> {
-        let level = [Record::FormatLevel(CLUSTER_FORMAT_LEVEL)];
+        let level = [MetaRecord::FormatLevel(CLUSTER_FORMAT_LEVEL)];
         opening::commit(&mut self.0.state, &mut self.0.store, &level)
     }
 
@@ -63,10 +63,9 @@ impl LocalMetadata {
 
     /// What the node had when it was converted, or the users that it was formatted with. This
     /// becomes the first metadata of the quorum that the node founds.
-    #[must_use]
-    pub fn converted_records(&self) -> Vec<Record> {
+    pub(crate) fn founding_records(&self) -> Vec<MetaRecord> {
         let mut records = self.0.state.replicated_snapshot();
-        records.retain(|record| *record != Record::ProducerIdsReserved(0));
+        records.retain(|record| *record != MetaRecord::ProducerIdsReserved(0));
         records
     }
 

@@ -1,7 +1,7 @@
 //! The metadata of the cluster: topics, their ids, partitions and settings, settings of brokers and
 //! groups, producer-id blocks, ACLs and SCRAM credentials.
 //!
-//! A change is a [`Command`] sent to a [`MetaHandle`]. Its records are made durable, then the
+//! A change is a [`MetaCommand`] sent to a [`MetaHandle`]. Its records are made durable, then the
 //! [`Image`] that holds them is published, and then the command gets its response. A single node
 //! writes the records on a local thread. In a cluster, the quorum (`crate::cluster`) commits them.
 //! After a failed write or fsync, commands are refused and reads continue.
@@ -35,10 +35,10 @@ pub use local::LocalMetadata;
 pub use plans::{
     assignment::check_replicas,
     command::{
-        Command, ConfigResource, FeatureUpdate, NewTopic, Outcome, PartitionChange,
+        ConfigResource, FeatureUpdate, MetaCommand, NewTopic, Outcome, PartitionChange,
         PartitionRefusal, Refusal, TopicRef, UpgradeType,
     },
-    plan::Plan,
+    tier::TierChanges,
 };
 pub(crate) use plans::{
     controller, election,
@@ -51,15 +51,24 @@ pub use records::{
     levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX},
     name::{CLUSTER_METADATA, check as check_topic_name},
     partition::{NO_LEADER, PartitionState, Replicas},
-    record::{Directory, Record},
+    record::Directory,
     registration::{Endpoint, Registration},
     scram::{CredentialChange, ScramCredential, ScramMechanism},
 };
-pub(crate) use records::{levels::MIRROR_LEVEL, replicated};
+pub(crate) use records::{
+    levels::MIRROR_LEVEL,
+    record::{MetaRecord, encode_id_and_fields, subscription_fields},
+    replicated,
+};
 pub(crate) use stopped::{Stopped, StoppedQuorum};
 pub use store::opening::new_cluster_id;
 pub(crate) use store::{identity::uuid, partition_metadata};
 pub use writer::MetaHandle;
+
+pub use crate::released::{
+    commands::{Command, Plan},
+    records::Record,
+};
 
 #[cfg(test)]
 mod tests;

@@ -19,12 +19,12 @@ use std::{
 
 use crossbeam::channel::{self, Receiver, Sender, TrySendError};
 
-use super::plans::{client_metrics::SubscriptionChange, tier::TierChange};
 use super::{
     image::{Image, ignored_settings::IgnoredSettings, state::State},
     plans::{
-        command::{Command, Outcome, Refusal},
+        command::{MetaCommand, Outcome, Refusal},
         planner::Planner,
+        tier::{TierChange, TierChanges},
     },
     records::record::Directory,
     store::{
@@ -38,7 +38,7 @@ use crate::{
     error::{Error, Kind, Result},
     io::{self, health::DiskHealth},
     limits,
-    types::{MirrorChange, TopicId},
+    types::TopicId,
 };
 
 /// Receives the result of a command. It is called once and must not block. It runs on the writer's
@@ -111,28 +111,9 @@ enum Message {
     Stop,
 }
 
-/// What a [`Submission`] asks for. [`Command`] is released, so it cannot get more variants.
-enum Change {
-    Command(Command),
-    Mirrors(Vec<(String, MirrorChange)>),
-    Subscription(SubscriptionChange),
-    Tiers(Vec<TierChange>),
-}
-
-impl Change {
-    fn held_bytes(&self) -> usize {
-        match self {
-            Self::Command(command) => command.held_bytes(),
-            Self::Subscription(change) => change.held_bytes(),
-            Self::Tiers(changes) => size_of_val(&changes[..]),
-            Self::Mirrors(all) => all.iter().map(|(name, it)| name.len() + it.held_bytes()).sum(),
-        }
-    }
-}
-
 /// A command whose sender waits for the result. Dropping it sends [`Refusal::Stopping`].
 pub struct Submission {
-    change: Change,
+    command: MetaCommand,
     /// When the sender stops waiting, on the monotonic clock.
     deadline_ns: Option<u64>,
     done: Option<Done>,
@@ -141,37 +122,17 @@ pub struct Submission {
 }
 
 impl Submission {
-    /// A command for a quorum that runs on the calling thread.
+    /// `done` gets the result of `command`. The result is [`Refusal::Busy`] if the monotonic clock
+    /// has reached `deadline_ns` when the command is planned. As in Kafka's controller, such a
+    /// command is not applied.
     #[must_use]
-    pub fn new(command: Command, deadline_ns: Option<u64>, done: Done) -> Self {
-        Self { change: Change::Command(command), deadline_ns, done: Some(done), held: None }
-    }
-
-    /// Changes of the named topics, all or none. Their outcome is [`Outcome::SettingsAltered`].
-    #[must_use]
-    pub fn of_mirrors(
-        changes: Vec<(String, MirrorChange)>,
-        deadline_ns: Option<u64>,
-        done: Done,
-    ) -> Self {
-        Self { change: Change::Mirrors(changes), deadline_ns, done: Some(done), held: None }
-    }
-
-    /// Changes of a client metrics subscription. Their outcome is [`Outcome::SettingsAltered`].
-    #[must_use]
-    pub fn of_subscription(
-        name: String,
-        changes: Vec<crate::config::Change>,
-        validate_only: bool,
-        done: Done,
-    ) -> Self {
-        let change = Change::Subscription(SubscriptionChange { name, changes, validate_only });
-        Self { change, deadline_ns: None, done: Some(done), held: None }
+    pub fn of(command: MetaCommand, deadline_ns: Option<u64>, done: Done) -> Self {
+        Self { command, deadline_ns, done: Some(done), held: None }
     }
 
     /// Changes of tiers, all or none. Their outcome is [`Outcome::SettingsAltered`].
     pub(crate) fn of_tiers(changes: Vec<TierChange>, done: Done) -> Self {
-        Self { change: Change::Tiers(changes), deadline_ns: None, done: Some(done), held: None }
+        Self::of(MetaCommand::ChangeTiers(TierChanges(changes)), None, done)
     }
 
     pub(crate) fn plan(
@@ -179,12 +140,7 @@ impl Submission {
         planner: &mut Planner,
         random_id: impl FnMut() -> std::result::Result<TopicId, Refusal>,
     ) -> std::result::Result<Outcome, Refusal> {
-        match &self.change {
-            Change::Command(command) => planner.plan(command, random_id),
-            Change::Subscription(change) => planner.plan_subscription(change),
-            Change::Tiers(changes) => planner.plan_tiers(changes, random_id),
-            Change::Mirrors(changes) => planner.plan_mirrors(changes, random_id),
-        }
+        planner.plan(&self.command, random_id)
     }
 
     /// Sets the deadline unless the command has one.
@@ -251,17 +207,10 @@ impl Drop for Submission {
 }
 
 impl MetaHandle {
-    /// Queues `command` and returns at once. `done` gets the result after the image with the change
-    /// is published. The result is [`Refusal::Busy`] if the queue is full, or if the monotonic
-    /// clock has reached `deadline_ns` when the command is planned. As in Kafka's controller, such
-    /// a command is not applied.
-    pub fn submit(&self, command: Command, deadline_ns: Option<u64>, done: Done) {
-        self.enqueue(Submission::new(command, deadline_ns, done));
-    }
-
-    /// As [`MetaHandle::submit`], for any submission.
+    /// Queues `submission` and returns at once. It gets its result after the image with the change
+    /// is published, or [`Refusal::Busy`] if the queue is full.
     pub fn enqueue(&self, mut submission: Submission) {
-        submission.held = Held::take(&self.held_bytes, submission.change.held_bytes());
+        submission.held = Held::take(&self.held_bytes, submission.command.held_bytes());
         let writer = match &self.destination {
             _ if submission.held.is_none() => return submission.refuse_as_busy(),
             Destination::Quorum(forward) => return forward(submission),
@@ -284,11 +233,11 @@ impl MetaHandle {
         Self { destination, held_bytes: Arc::default(), directories: Arc::new(directories) }
     }
 
-    /// [`MetaHandle::submit`] for a thread that can wait for the answer.
-    pub fn call(&self, command: Command) -> std::result::Result<Outcome, Refusal> {
+    /// Queues `command` and blocks the thread until it has its result.
+    pub(crate) fn execute(&self, command: MetaCommand) -> std::result::Result<Outcome, Refusal> {
         let (sender, receiver) = channel::bounded(1);
         let done = move |answer| drop(sender.send(answer));
-        self.submit(command, None, Box::new(done));
+        self.enqueue(Submission::of(command, None, Box::new(done)));
         receiver.recv().unwrap_or_else(|_| Err(Refusal::Stopping("Stopped.".to_owned())))
     }
 

@@ -9,7 +9,7 @@ use crate::{
     io::bucket::{Bucket, BucketError, Condition, Object},
     limits::TIER_OBJECT_BYTES_MAX,
     log::Format,
-    meta::{CLUSTER_METADATA, Image, Saved, SavedTopic, replicated},
+    meta::{CLUSTER_METADATA, Image, Saved, SavedTopic},
     txn::TRANSACTION_STATE_TOPIC,
     types::{Tier, TierId, TopicId},
 };
@@ -76,7 +76,7 @@ impl Backup {
     pub(super) fn decode(bytes: &[u8], root: TierId) -> Option<Self> {
         let (_, mut fields) = version_of(bytes, root)?;
         let (written_ms, cluster_id) = (fields.i64()?, fields.string()?.to_owned());
-        let saved = Saved::of(replicated::decode_records(fields.rest()).ok()?)?;
+        let saved = Saved::decode(fields.rest())?;
         Some(Self { root, cluster_id, written_ms, saved })
     }
 }
@@ -119,7 +119,7 @@ impl Root {
 
     /// The encoded records of a backup of `image`.
     pub(crate) fn records_of(image: &Image) -> Vec<u8> {
-        replicated::encode_records(&image.backup_records())
+        image.encode_backup()
     }
 
     async fn find(&self) -> Result<Option<Object>> {

@@ -9,7 +9,7 @@ use crate::{
     fuzz::{Random, damage, reaching_runs},
     io::buf::{Chain, Slice},
     log::{Aborted, AbortedIndex, FRAME_BYTES, Format, ProducerSnapshot},
-    meta::{Record, replicated},
+    meta::{MetaRecord, replicated},
     types::{LeaderEpoch, Offset, ProducerId, TierId},
 };
 
@@ -79,8 +79,8 @@ fn manifest() -> Manifest {
 
 fn backup() -> Vec<u8> {
     let overrides = [("log.retention.ms".to_owned(), "-1".to_owned())].into();
-    let settings = Record::BrokerConfigChanged { node: None, overrides };
-    let records = [Record::ProducerIdsReserved(1000), settings];
+    let settings = MetaRecord::BrokerConfigChanged { node: None, overrides };
+    let records = [MetaRecord::ProducerIdsReserved(1000), settings];
     let records = replicated::encode_records(&records);
     let content = [&OWNER.0[..], &[0; 16], &[0, 2], b"id", &records].concat();
     Format { magic: *b"MRTB", version: 1 }.encode(&content)

@@ -16,7 +16,7 @@ use std::{
 };
 
 use millrace_engine::{
-    cluster::{Node, NodeOptions, Storage},
+    cluster::{Node, NodeOptions},
     config::Founding,
     error::{Error, Kind, Result},
     io::{
@@ -285,8 +285,7 @@ async fn run(
         let disk = RealDisk::open(&config.log_dirs[0]).await;
         let disk =
             disk.map_err(|e| Error::from_io(&config.log_dirs[0].display().to_string(), &e))?;
-        let (directory, converted) = (local.directory(), local.converted_records());
-        node.start(Storage { disk, directory, converted, publish }).await?;
+        node.open(disk, &local, publish).await?;
         let joined = node.joined().await?;
         admins.begin(&joined.0);
         Ok(Report::Joined(Box::new(local), joined))

@@ -15,7 +15,7 @@ const CRATES: [(&str, &[&str]); 5] = [
 ];
 
 /// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 29] = [
+const ENGINE: [(&str, &[&str]); 30] = [
     ("crc", &[]),
     ("fields", &[]),
     ("notice", &[]),
@@ -88,6 +88,7 @@ const ENGINE: [(&str, &[&str]); 29] = [
         ],
     ),
     ("shard", &["*"]),
+    ("released", &["*"]),
     ("lib", &["*"]),
 ];
 
@@ -132,6 +133,10 @@ const ENGINE_INNER: [&str; 1] = ["log"];
 /// Modules of `net` that see all of `engine`, because they start it.
 const ENGINE_STARTERS: [&str; 1] = ["broker"];
 
+/// The module of each crate for the released items that it no longer uses. Other modules may only
+/// re-export them.
+const RELEASED: &str = "released";
+
 /// A crate depends only on the crates below it.
 pub(super) fn crates(path: &str, text: &str, findings: &mut Vec<Finding>) {
     let Some((name, allowed)) = CRATES.iter().find(|(name, _)| owns(path, name)) else { return };
@@ -175,6 +180,7 @@ pub(super) fn modules(source: &Source, findings: &mut Vec<Finding>) {
     };
     for (line, root, named) in named_modules(source) {
         let allowed = match (krate, root) {
+            (_, "crate") if named == RELEASED && module != RELEASED => is_re_export(source, line),
             (_, "crate") => named == module || is_allowed(own, &named),
             ("net", "millrace_engine") => engine_from_net(module, &named),
             ("bench", "millrace_net") => is_allowed(&BENCH_TO_NET, &named),
@@ -185,6 +191,10 @@ pub(super) fn modules(source: &Source, findings: &mut Vec<Finding>) {
             push(line, format!("{krate}::{module} must not name {root}::{named}"));
         }
     }
+}
+
+fn is_re_export(source: &Source, line: usize) -> bool {
+    source.code[line - 1].starts_with("pub use crate::released::")
 }
 
 fn is_allowed(row: &[&str], named: &str) -> bool {

@@ -7,7 +7,7 @@ use crate::{
     config::BrokerConfig,
     error::{Error, Kind, Result},
     meta::{
-        LocalMetadata, Record, State, StoppedQuorum,
+        LocalMetadata, MetaRecord, State, StoppedQuorum,
         replicated::{decode_records, encode_records},
     },
     peer::control::{Change, Entry, EntryId, Members, Payload, Stored},
@@ -96,7 +96,7 @@ impl StoppedQuorum for OnlyMember {
         &self.found.state
     }
 
-    fn commit(&mut self, local: &LocalMetadata, records: &[Record]) -> Result<()> {
+    fn commit(&mut self, local: &LocalMetadata, records: &[MetaRecord]) -> Result<()> {
         let after = self.found.state.with_committed(records)?;
         let id = EntryId { index: self.found.last.index + 1, ..self.found.last };
         let base_version = self.found.state.image().version();

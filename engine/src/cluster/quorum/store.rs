@@ -32,7 +32,7 @@ use super::{
 use crate::{
     cluster::{metadata::Metadata, runtime::Runtime},
     error::{Error, Kind, Result},
-    meta::{Record, replicated::decode_records},
+    meta::{MetaRecord, replicated::decode_records},
     peer::control::{Entry, EntryId, EntryMark, MemberId, Payload, Snapshot, Stored, Vote},
     planted::{AnyBug, is_planted},
     types::NodeId,
@@ -84,7 +84,7 @@ impl Contents {
         });
         let all = self.snapshot.iter().map(|it| &it.records).chain(changes);
         all.flat_map(|bytes| decode_records(bytes).unwrap_or_default())
-            .any(|record| matches!(record, Record::TopicCreated { .. }))
+            .any(|record| matches!(record, MetaRecord::TopicCreated { .. }))
     }
 
     fn apply(&mut self, record: Stored) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     config::{ACCEPTED_DEFINITIONS, GROUP_DEFINITIONS, TOPIC_DEFINITIONS, Usage},
-    meta::records::record::Record,
+    meta::records::record::MetaRecord,
 };
 
 /// The ignored settings that this process has reported.
@@ -16,15 +16,18 @@ pub(crate) struct IgnoredSettings {
 
 impl IgnoredSettings {
     /// Logs a warning for each ignored setting in `record` that has not been reported yet.
-    pub(crate) fn warn(&mut self, record: &Record) {
+    pub(crate) fn warn(&mut self, record: &MetaRecord) {
         let (resource, overrides, known) = match record {
-            Record::TopicCreated { overrides, .. } | Record::ConfigChanged { overrides, .. } => {
+            MetaRecord::TopicCreated { overrides, .. }
+            | MetaRecord::ConfigChanged { overrides, .. } => {
                 ("topic", overrides, TOPIC_DEFINITIONS)
             }
-            Record::BrokerConfigChanged { overrides, .. } => {
+            MetaRecord::BrokerConfigChanged { overrides, .. } => {
                 ("broker", overrides, ACCEPTED_DEFINITIONS)
             }
-            Record::GroupConfigChanged { overrides, .. } => ("group", overrides, GROUP_DEFINITIONS),
+            MetaRecord::GroupConfigChanged { overrides, .. } => {
+                ("group", overrides, GROUP_DEFINITIONS)
+            }
             _ => return,
         };
         for name in known.iter().filter(|it| it.usage == Usage::Accepted).map(|it| it.name) {
@@ -47,9 +50,9 @@ mod tests {
     fn each_is_told_of_once_and_none_that_is_acted_on() {
         let set = |name: &str| [(name.to_owned(), "1".to_owned())].into();
         let records = [
-            Record::ConfigChanged { id: TopicId::NONE, overrides: set("retention.ms") },
-            Record::ConfigChanged { id: TopicId::NONE, overrides: set("preallocate") },
-            Record::BrokerConfigChanged { node: None, overrides: set("num.io.threads") },
+            MetaRecord::ConfigChanged { id: TopicId::NONE, overrides: set("retention.ms") },
+            MetaRecord::ConfigChanged { id: TopicId::NONE, overrides: set("preallocate") },
+            MetaRecord::BrokerConfigChanged { node: None, overrides: set("num.io.threads") },
         ];
         let mut ignored_settings = IgnoredSettings::default();
         records.iter().chain(&records).for_each(|record| ignored_settings.warn(record));

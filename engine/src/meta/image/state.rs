@@ -19,7 +19,7 @@ use crate::{
     meta::records::{
         levels::{CLUSTER_FORMAT_LEVEL, PROTOCOL_LEVEL_MAX},
         partition::PartitionState,
-        record::{Record, SUBSCRIPTION_FIELD},
+        record::MetaRecord,
         registration::Registration,
         scram::CredentialChange,
     },
@@ -99,14 +99,14 @@ impl State {
 
     /// Applies the record at the end of the log. `Corrupt` if it contradicts what came before,
     /// `Invalid` if it cannot hold under the broker's settings or needs a newer program.
-    pub fn apply(&mut self, record: &Record) -> Result<()> {
+    pub(crate) fn apply_record(&mut self, record: &MetaRecord) -> Result<()> {
         self.apply_content(record)?;
         self.image.set_version(self.image.version() + 1);
         Ok(())
     }
 
     /// Applies the records of a snapshot that holds the log's first `version` records.
-    pub(in crate::meta) fn load(&mut self, records: &[Record], version: u64) -> Result<()> {
+    pub(in crate::meta) fn load(&mut self, records: &[MetaRecord], version: u64) -> Result<()> {
         assert_eq!(self.image.version(), 0, "a snapshot comes before everything else");
         let settles_later = std::mem::replace(&mut self.settles_later, true);
         records.iter().try_for_each(|record| self.apply_content(record))?;
@@ -131,102 +131,103 @@ impl State {
     }
 
     /// Records that make this image out of nothing.
-    pub(in crate::meta) fn snapshot(&self) -> Vec<Record> {
+    pub(in crate::meta) fn snapshot(&self) -> Vec<MetaRecord> {
         self.image.records()
     }
 
-    fn apply_content(&mut self, record: &Record) -> Result<()> {
+    fn apply_content(&mut self, record: &MetaRecord) -> Result<()> {
         match record {
-            Record::FormatLevel(level) => self.format(*level),
-            Record::Identity { cluster_id, node_id } => {
+            MetaRecord::FormatLevel(level) => self.format(*level),
+            MetaRecord::Identity { cluster_id, node_id } => {
                 self.image.set_identity(cluster_id, *node_id);
                 Ok(())
             }
-            Record::TopicCreated { name, id, partitions, overrides } => self.create_topic(Topic {
-                name: Arc::from(name.as_str()),
-                id: *id,
-                partitions: partitions.clone(),
-                config: self.config(name, overrides)?,
-                overrides: overrides.clone(),
-            }),
-            Record::TopicRemoved(id) => self.remove_topic(*id),
-            Record::PartitionsAdded { id, partitions } => {
+            MetaRecord::TopicCreated { name, id, partitions, overrides } => {
+                self.create_topic(Topic {
+                    name: Arc::from(name.as_str()),
+                    id: *id,
+                    partitions: partitions.clone(),
+                    config: self.config(name, overrides)?,
+                    overrides: overrides.clone(),
+                })
+            }
+            MetaRecord::TopicRemoved(id) => self.remove_topic(*id),
+            MetaRecord::PartitionsAdded { id, partitions } => {
                 let mut topic = self.topic(*id)?;
                 topic.partitions.extend_from_slice(partitions);
                 self.put(topic)
             }
-            Record::ConfigChanged { id, overrides } => self.change_topic(*id, overrides),
-            Record::ProducerIdsReserved(next) => self.reserve_producer_ids(*next),
-            Record::DirectoryAdded(directory) => {
+            MetaRecord::ConfigChanged { id, overrides } => self.change_topic(*id, overrides),
+            MetaRecord::ProducerIdsReserved(next) => self.reserve_producer_ids(*next),
+            MetaRecord::DirectoryAdded(directory) => {
                 self.image.put_directory(directory.clone());
                 Ok(())
             }
-            Record::DirectoryRemoved(id) => self.remove_directory(id),
-            Record::AclCreated(acl) => self.change_acl(acl, Acls::insert),
-            Record::AclDeleted(acl) => self.change_acl(acl, Acls::remove),
-            Record::CredentialChanged(change) => self.set_credential(change),
-            Record::BrokerChanged(broker) => self.set_broker(broker.node, Some(broker)),
-            Record::ProtocolLevel(level) => self.raise_protocol_level(*level),
-            Record::BrokerRemoved(node) => self.set_broker(*node, None),
-            Record::QuotasChanged { entity, values } => self.set_quotas(entity, *values),
-            Record::FeatureLevelChanged { feature, level } => {
+            MetaRecord::DirectoryRemoved(id) => self.remove_directory(id),
+            MetaRecord::AclCreated(acl) => self.change_acl(acl, Acls::insert),
+            MetaRecord::AclDeleted(acl) => self.change_acl(acl, Acls::remove),
+            MetaRecord::CredentialChanged(change) => self.set_credential(change),
+            MetaRecord::BrokerChanged(broker) => self.set_broker(broker.node, Some(broker)),
+            MetaRecord::ProtocolLevel(level) => self.raise_protocol_level(*level),
+            MetaRecord::BrokerRemoved(node) => self.set_broker(*node, None),
+            MetaRecord::QuotasChanged { entity, values } => self.set_quotas(entity, *values),
+            MetaRecord::FeatureLevelChanged { feature, level } => {
                 self.image.set_feature_level(*feature, *level);
                 Ok(())
             }
-            Record::PartitionChanged { id, partition, state } => {
+            MetaRecord::PartitionChanged { id, partition, state } => {
                 self.change_partitions(*id, &[(*partition, state.clone())])
             }
-            Record::PartitionsChanged { id, changes } => self.change_partitions(*id, changes),
-            Record::BrokerConfigChanged { node, overrides } => self.change_broker(*node, overrides),
-            Record::GroupConfigChanged { group, overrides } => self.change_named(group, overrides),
+            MetaRecord::PartitionsChanged { id, changes } => self.change_partitions(*id, changes),
+            MetaRecord::BrokerConfigChanged { node, overrides } => {
+                self.change_broker(*node, overrides)
+            }
+            MetaRecord::GroupConfigChanged { group, overrides } => {
+                self.image.set_group(group, overrides.clone());
+                Ok(())
+            }
+            MetaRecord::MirrorChanged { id, mirror } => self.change_mirror(*id, mirror),
+            MetaRecord::SubscriptionChanged { name, settings } => self.subscribe(name, settings),
+            MetaRecord::TierChanged(tier) => self.change_tier(tier),
         }
     }
 
-    /// Replaces the settings of a group or of a client metrics subscription.
-    fn change_named(&mut self, name: &str, fields: &Overrides) -> Result<()> {
-        let mut settings = fields.clone();
-        if settings.remove(SUBSCRIPTION_FIELD).is_none() {
-            self.image.set_group(name, settings);
-        } else {
-            // Another release may have accepted a pattern that this one cannot compile.
-            let subscription = MetricsSubscription::parse(&settings).unwrap_or_else(|_| {
-                crate::notice!("millrace: the client metrics subscription {name:?} is invalid");
-                MetricsSubscription::without_effect(settings)
-            });
-            self.image.set_subscription(name, subscription);
-        }
+    fn subscribe(&mut self, name: &str, settings: &Overrides) -> Result<()> {
+        // Another release may have accepted a pattern that this one cannot compile.
+        let subscription = MetricsSubscription::parse(settings).unwrap_or_else(|_| {
+            crate::notice!("millrace: the client metrics subscription {name:?} is invalid");
+            MetricsSubscription::without_effect(settings.clone())
+        });
+        self.image.set_subscription(name, subscription);
         Ok(())
     }
 
-    /// Replaces a topic's settings or its mirror. In both cases the image gets a new `Arc` of the
-    /// topic, which makes the shards reconfigure its logs.
-    fn change_topic(&mut self, id: TopicId, fields: &Overrides) -> Result<()> {
-        if Tier::is_in(fields) {
-            return self.change_tier(id, fields);
-        }
+    /// Replaces a topic's settings.
+    fn change_topic(&mut self, id: TopicId, overrides: &Overrides) -> Result<()> {
         let mut topic = self.topic(id)?;
-        if Mirror::is_in(fields) {
-            let malformed = || corrupt(format!("the mirror record of {} is malformed", topic.name));
-            self.image.set_mirror(id, Mirror::of_fields(fields).ok_or_else(malformed)?);
-        } else {
-            if TierSettings::is_enabled(&topic.overrides) && !TierSettings::is_enabled(fields) {
-                self.image.tiers.delete_of(id);
-            }
-            topic.config = self.config(&topic.name, fields)?;
-            topic.overrides.clone_from(fields);
+        if TierSettings::is_enabled(&topic.overrides) && !TierSettings::is_enabled(overrides) {
+            self.image.tiers.delete_of(id);
         }
+        topic.config = self.config(&topic.name, overrides)?;
+        topic.overrides.clone_from(overrides);
         self.put(topic)
     }
 
-    fn change_tier(&mut self, id: TopicId, fields: &Overrides) -> Result<()> {
-        let has_place = |tier: &Tier| {
-            let has_topic = tier.is_root() || self.image.topic_by_id(tier.topic_id).is_some();
-            let is_only = self.image.tier_of(tier.topic_id).is_none_or(|it| it.id == tier.id);
-            tier.state != TierState::Live || (has_topic && is_only)
-        };
-        let tier = Tier::of_fields(id, fields).filter(has_place);
-        let tier = tier.ok_or_else(|| corrupt(format!("the record of tier {id} is malformed")))?;
-        self.image.tiers.put(tier);
+    /// The image also gets a new `Arc` of the topic, which makes the shards reconfigure its logs.
+    fn change_mirror(&mut self, id: TopicId, mirror: &Mirror) -> Result<()> {
+        let topic = self.topic(id)?;
+        self.image.set_mirror(id, mirror.clone());
+        self.put(topic)
+    }
+
+    fn change_tier(&mut self, tier: &Tier) -> Result<()> {
+        let has_topic = tier.is_root() || self.image.topic_by_id(tier.topic_id).is_some();
+        let is_only = self.image.tier_of(tier.topic_id).is_none_or(|it| it.id == tier.id);
+        let has_place = tier.state != TierState::Live || (has_topic && is_only);
+        if !(has_place && tier.is_valid()) {
+            return Err(corrupt(format!("the record of tier {} is malformed", tier.id)));
+        }
+        self.image.tiers.put(tier.clone());
         Ok(())
     }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::{Image, Topic};
 use crate::{
-    config::{NodeStates, TIER_RESTORE, TierSettings, TopicConfig},
-    meta::records::{levels::TIER_LEVEL, record::Record},
+    config::{NodeStates, Overrides, TIER_RESTORE, TierSettings, TopicConfig},
+    meta::records::{backup::BackupRecords, levels::TIER_LEVEL, record::MetaRecord},
     sorted::Sorted,
     types::{Tier, TierId, TierState, TopicId, TopicPartition},
 };
@@ -85,43 +85,41 @@ impl Image {
         value.map(String::as_str).filter(|it| !it.is_empty())
     }
 
-    /// The records that a restore needs. They say nothing about this cluster's nodes.
-    pub(crate) fn backup_records(&self) -> Vec<Record> {
+    /// The encoded records that a restore needs. They say nothing about this cluster's nodes.
+    pub(crate) fn encode_backup(&self) -> Vec<u8> {
         let mut records = self.records();
         records.retain_mut(|record| match record {
-            Record::BrokerConfigChanged { node, overrides } => {
+            MetaRecord::BrokerConfigChanged { node, overrides } => {
                 overrides.retain(|name, _| !NodeStates::is_setting(name));
                 node.is_none() && !overrides.is_empty()
             }
-            Record::ConfigChanged { overrides, .. } => Tier::is_in(overrides),
-            Record::TopicCreated { id, overrides, .. } => {
-                let tiered = self.topic_by_id(*id).filter(|_| self.tier_of(*id).is_some());
-                let effective =
-                    tiered.into_iter().flat_map(|topic| deletion_settings(&topic.config));
-                overrides.extend(effective.map(|(name, value)| (format!("@{name}"), value)));
-                true
-            }
-            Record::ProducerIdsReserved(_)
-            | Record::GroupConfigChanged { .. }
-            | Record::QuotasChanged { .. }
-            | Record::FeatureLevelChanged { .. }
-            | Record::AclCreated(_)
-            | Record::CredentialChanged(_) => true,
+            MetaRecord::TopicCreated { .. }
+            | MetaRecord::TierChanged(_)
+            | MetaRecord::ProducerIdsReserved(_)
+            | MetaRecord::SubscriptionChanged { .. }
+            | MetaRecord::GroupConfigChanged { .. }
+            | MetaRecord::QuotasChanged { .. }
+            | MetaRecord::FeatureLevelChanged { .. }
+            | MetaRecord::AclCreated(_)
+            | MetaRecord::CredentialChanged(_) => true,
             _ => false,
         });
-        records
+        let tiered = self.topics().filter(|topic| self.tier_of(topic.id).is_some());
+        let settings = tiered.map(|topic| (topic.id, deletion_settings(&topic.config)));
+        BackupRecords { records, deletion_settings: settings.collect() }.encode()
     }
 }
 
-/// The effective settings that decide which records are deleted. A backup has them under their
-/// names after an `@`, because they may come from a settings file that is lost with the cluster.
-pub(in crate::meta) fn deletion_settings(config: &TopicConfig) -> [(&'static str, String); 3] {
+/// The effective settings that decide which records are deleted. A backup has them because
+/// they may come from a settings file that is lost with the cluster.
+pub(in crate::meta) fn deletion_settings(config: &TopicConfig) -> Overrides {
     let limit = |limit: Option<u64>| limit.map_or("-1".to_owned(), |it| it.to_string());
     let policy = config.cleanup_policy;
     let words = [policy.compact.then_some("compact"), policy.delete.then_some("delete")];
-    [
+    let settings = [
         ("cleanup.policy", words.into_iter().flatten().collect::<Vec<_>>().join(",")),
         ("retention.bytes", limit(config.retention_bytes)),
         ("retention.ms", limit(config.retention_ms)),
-    ]
+    ];
+    settings.map(|(name, value)| (name.to_owned(), value)).into()
 }

@@ -1,7 +1,7 @@
 //! Plans changes of client metrics subscriptions.
 
 use super::{
-    command::{Refusal, change_bytes},
+    command::Refusal,
     plan::{check_lengths, invalid},
 };
 use crate::{
@@ -9,29 +9,17 @@ use crate::{
     limits::{METRICS_SUBSCRIPTION_NAME_BYTES_MAX, METRICS_SUBSCRIPTIONS_MAX},
     meta::{
         image::state::State,
-        records::{levels::CLIENT_METRICS_LEVEL, record::Record},
+        records::{levels::CLIENT_METRICS_LEVEL, record::MetaRecord},
     },
 };
 
-/// Changes of one subscription. A subscription that is left without settings is deleted.
-pub(crate) struct SubscriptionChange {
-    pub(crate) name: String,
-    pub(crate) changes: Vec<Change>,
-    pub(crate) validate_only: bool,
-}
-
-impl SubscriptionChange {
-    pub(crate) fn held_bytes(&self) -> usize {
-        self.name.len() + self.changes.iter().map(change_bytes).sum::<usize>()
-    }
-}
-
 impl State {
-    /// Applies `change`, and returns its records.
-    pub(super) fn change_subscription(
-        &mut self,
-        change: &SubscriptionChange,
-    ) -> Result<Vec<Record>, Refusal> {
+    /// The records that apply `changes` to the subscription `name`.
+    pub(super) fn plan_subscription(
+        &self,
+        name: &str,
+        changes: &[Change],
+    ) -> Result<Vec<MetaRecord>, Refusal> {
         let (image, none) = (self.image(), Overrides::new());
         let has_level = image.protocol_level() >= CLIENT_METRICS_LEVEL;
         if self.check_level(CLIENT_METRICS_LEVEL).is_err() {
@@ -39,13 +27,13 @@ impl State {
                            release that supports them.";
             return Err(Refusal::Unsupported(message.to_owned()));
         }
-        if !(1..=METRICS_SUBSCRIPTION_NAME_BYTES_MAX).contains(&change.name.len()) {
+        if !(1..=METRICS_SUBSCRIPTION_NAME_BYTES_MAX).contains(&name.len()) {
             return Err(Refusal::InvalidRequest(format!(
                 "A subscription's name must have 1 to {METRICS_SUBSCRIPTION_NAME_BYTES_MAX} bytes."
             )));
         }
-        let before = image.metrics_subscription(&change.name).map_or(&none, |it| it.settings());
-        let after = config::apply_to_subscription(before, &change.changes).map_err(refusal)?;
+        let before = image.metrics_subscription(name).map_or(&none, |it| it.settings());
+        let after = config::apply_to_subscription(before, changes).map_err(refusal)?;
         check_lengths(&after)?;
         MetricsSubscription::parse(&after).map_err(refusal)?;
         if after == *before {
@@ -56,16 +44,10 @@ impl State {
                 "At most {METRICS_SUBSCRIPTIONS_MAX} client metrics subscriptions can exist."
             )));
         }
-        if change.validate_only {
-            return Ok(Vec::new());
-        }
         // The metadata stays readable for older releases until its first subscription.
         let mut records =
-            Vec::from_iter((!has_level).then_some(Record::ProtocolLevel(CLIENT_METRICS_LEVEL)));
-        records.push(Record::subscription_changed(&change.name, &after));
-        for record in &records {
-            self.apply(record).expect("the subscription has been checked");
-        }
+            Vec::from_iter((!has_level).then_some(MetaRecord::ProtocolLevel(CLIENT_METRICS_LEVEL)));
+        records.push(MetaRecord::SubscriptionChanged { name: name.to_owned(), settings: after });
         Ok(records)
     }
 }

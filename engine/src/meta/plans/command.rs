@@ -5,17 +5,19 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
+use super::tier::TierChanges;
 use crate::{
     acl::{Acl, Filter},
     config::{Change, Operation, Overrides},
     meta::{image::Topic, records::scram::CredentialChange},
     quota::{Alteration, Key},
-    types::{NodeId, ProducerId, TopicId, TopicPartition},
+    types::{MirrorChange, NodeId, ProducerId, TopicId, TopicPartition},
 };
 
 /// A change asked for. With `validate_only` all is checked and answered, and nothing changes.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Command {
+#[non_exhaustive]
+pub enum MetaCommand {
     /// Makes a topic.
     CreateTopic(NewTopic),
     /// Removes a topic for good.
@@ -75,6 +77,19 @@ pub enum Command {
     DeleteAcls(Vec<Filter>),
     /// Sets and deletes SCRAM credentials, all or none.
     AlterCredentials(Vec<CredentialChange>),
+    /// Changes the mirror states of the named topics, all or none.
+    ChangeMirrors(Vec<(String, MirrorChange)>),
+    /// Changes a client metrics subscription. One that is left without settings is deleted.
+    AlterSubscription {
+        /// Its name.
+        name: String,
+        /// The changes, in order.
+        changes: Vec<Change>,
+        /// Check alone.
+        validate_only: bool,
+    },
+    /// Changes tiers, all or none.
+    ChangeTiers(TierChanges),
 }
 
 /// What an operator wants for one partition of a cluster.
@@ -138,7 +153,7 @@ impl ConfigResource {
 /// the least.
 const ALLOCATED_BYTES: usize = 32;
 
-impl Command {
+impl MetaCommand {
     /// Memory that it takes until it is carried out, in bytes, about.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
@@ -174,6 +189,13 @@ impl Command {
                 alterations.iter().map(alteration_bytes).sum::<usize>()
             }
             Self::UpdateFeatures { updates, .. } => updates.iter().map(update_bytes).sum::<usize>(),
+            Self::ChangeMirrors(all) => {
+                all.iter().map(|(name, change)| name.len() + change.held_bytes()).sum()
+            }
+            Self::AlterSubscription { name, changes, .. } => {
+                name.len() + changes.iter().map(change_bytes).sum::<usize>()
+            }
+            Self::ChangeTiers(changes) => size_of_val(&changes.0[..]),
         };
         size_of::<Self>() + ALLOCATED_BYTES + parts
     }
@@ -183,7 +205,7 @@ fn nodes_bytes(nodes: &[NodeId]) -> usize {
     size_of::<(i32, Vec<NodeId>)>() + ALLOCATED_BYTES + size_of_val(nodes)
 }
 
-pub(super) fn change_bytes(change: &Change) -> usize {
+fn change_bytes(change: &Change) -> usize {
     let value = match &change.operation {
         Operation::Set(value) | Operation::Append(value) | Operation::Subtract(value) => {
             ALLOCATED_BYTES + value.len()
@@ -292,7 +314,7 @@ pub enum Outcome {
     PartitionsCreated(Arc<Topic>),
     /// The topic now has its new settings.
     ConfigAltered(Arc<Topic>),
-    /// The broker, all brokers or the group now have their new settings.
+    /// The settings of brokers, a group or a subscription, or the mirrors or tiers, have changed.
     SettingsAltered,
     /// The client quotas are as asked for.
     QuotasAltered,

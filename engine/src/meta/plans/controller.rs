@@ -16,7 +16,7 @@ use crate::{
         image::{Image, Topic},
         records::{
             partition::{NO_LEADER, PartitionState, Replicas},
-            record::Record,
+            record::MetaRecord,
             registration::Registration,
         },
     },
@@ -208,11 +208,11 @@ impl<'a> Decisions<'a> {
         mut self,
         rebalance: bool,
         logs: &dyn Fn(TopicPartition, &PartitionState) -> KnownLogs,
-    ) -> Vec<Record> {
+    ) -> Vec<MetaRecord> {
         let image = self.image;
         let is_new = |broker: &&Registration| image.broker(broker.node) != Some(*broker);
         let mut records: Vec<_> =
-            self.brokers.values().filter(is_new).cloned().map(Record::BrokerChanged).collect();
+            self.brokers.values().filter(is_new).cloned().map(MetaRecord::BrokerChanged).collect();
         let alive: Vec<_> = self.brokers.keys().copied().filter(|it| self.can_lead(*it)).collect();
         for topic in image.topics() {
             let mut changes = Vec::new();
@@ -227,11 +227,11 @@ impl<'a> Decisions<'a> {
                 }
             }
             if !changes.is_empty() {
-                records.push(Record::PartitionsChanged { id: topic.id, changes });
+                records.push(MetaRecord::PartitionsChanged { id: topic.id, changes });
             }
         }
         let retired = image.brokers().filter(|broker| self.has_retired(broker));
-        records.extend(retired.map(|broker| Record::BrokerRemoved(broker.node)));
+        records.extend(retired.map(|broker| MetaRecord::BrokerRemoved(broker.node)));
         records
     }
 

@@ -1,6 +1,9 @@
 //! Plans the state changes of mirrored topics. Repeating a change does nothing.
 
-use super::command::{Command, NewTopic, Refusal};
+use super::{
+    command::{NewTopic, Refusal},
+    plan::NewId,
+};
 use crate::{
     limits::{
         METADATA_GROUP_BYTES, MIRROR_CLUSTER_ID_BYTES_MAX, MIRROR_EPOCH_JUMP,
@@ -9,7 +12,7 @@ use crate::{
     meta::{
         image::{Topic, state::State},
         records::{
-            levels::MIRROR_LEVEL, partition::PartitionState, record::Record,
+            levels::MIRROR_LEVEL, partition::PartitionState, record::MetaRecord,
             replicated::encode_records,
         },
     },
@@ -37,13 +40,12 @@ impl MirrorChange {
 }
 
 impl State {
-    /// Applies all `changes` or none, and returns their records. `unused_id` gives a random topic
-    /// ID that the state does not have.
-    pub(super) fn change_mirrors(
-        &mut self,
+    /// The records of `changes`, each planned on the result of the earlier ones.
+    pub(super) fn plan_mirrors(
+        &self,
         changes: &[(String, MirrorChange)],
-        mut unused_id: impl FnMut(&Self) -> Result<TopicId, Refusal>,
-    ) -> Result<Vec<Record>, Refusal> {
+        new_id: &mut NewId<'_>,
+    ) -> Result<Vec<MetaRecord>, Refusal> {
         if !changes.is_empty() && self.check_level(MIRROR_LEVEL).is_err() {
             let message = "Topics can be mirrored once every node of the cluster runs a release \
                            that supports it.";
@@ -51,10 +53,10 @@ impl State {
         }
         let (mut after, mut all, mut bytes) = (self.clone(), Vec::new(), 0);
         for (name, change) in changes {
-            let mut records = after.plan_mirror(name, change, unused_id(&after)?)?;
+            let mut records = after.plan_mirror(name, change, new_id(&after)?)?;
             // The metadata stays readable for older releases until its first mirror record.
             if !records.is_empty() && after.image().protocol_level() < MIRROR_LEVEL {
-                records.insert(0, Record::ProtocolLevel(MIRROR_LEVEL));
+                records.insert(0, MetaRecord::ProtocolLevel(MIRROR_LEVEL));
             }
             bytes += encode_records(&records).len();
             if bytes > METADATA_GROUP_BYTES {
@@ -64,11 +66,10 @@ impl State {
                 )));
             }
             for record in &records {
-                after.apply(record).expect("a planned record agrees with its image");
+                after.apply_record(record).expect("a planned record agrees with its image");
             }
             all.extend(records);
         }
-        *self = after;
         Ok(all)
     }
 
@@ -77,7 +78,7 @@ impl State {
         name: &str,
         change: &MirrorChange,
         new_id: TopicId,
-    ) -> Result<Vec<Record>, Refusal> {
+    ) -> Result<Vec<MetaRecord>, Refusal> {
         let known = self.image().topic(name).and_then(|topic| self.image().mirror(topic.id));
         let with_source = |source| known.filter(|it| it.source.as_ref() == Some(source));
         match change {
@@ -96,7 +97,7 @@ impl State {
                     configs: configs.collect(),
                     ..NewTopic::with_defaults(name)
                 };
-                self.plan_mirrored_topic(topic, &begin_copy(source, *source_epoch)?, new_id)
+                self.plan_mirrored_topic(&topic, begin_copy(source, *source_epoch)?, new_id)
             }
             MirrorChange::Attach { source, source_epoch } => match with_source(source) {
                 Some(mirror) if mirror.state == Copying => Ok(Vec::new()),
@@ -117,16 +118,16 @@ impl State {
 
     fn plan_mirrored_topic(
         &self,
-        topic: NewTopic,
-        mirror: &Mirror,
+        topic: &NewTopic,
+        mirror: Mirror,
         id: TopicId,
-    ) -> Result<Vec<Record>, Refusal> {
-        let mut records = self.plan(&Command::CreateTopic(topic), id)?.records;
-        let [Record::TopicCreated { partitions, .. }] = &mut records[..] else {
+    ) -> Result<Vec<MetaRecord>, Refusal> {
+        let mut records = self.plan_create(topic, id)?.records;
+        let [MetaRecord::TopicCreated { partitions, .. }] = &mut records[..] else {
             unreachable!("one record creates a topic")
         };
         partitions.iter_mut().for_each(|state| state.leader_epoch = mirror.first_epoch);
-        records.push(Record::mirror_changed(id, mirror));
+        records.push(MetaRecord::MirrorChanged { id, mirror });
         records.extend(self.leave_low_producer_ids(id));
         Ok(records)
     }
@@ -137,7 +138,7 @@ impl State {
         source: &MirrorSource,
         source_epoch: LeaderEpoch,
         random: TopicId,
-    ) -> Result<Vec<Record>, Refusal> {
+    ) -> Result<Vec<MetaRecord>, Refusal> {
         self.expect_state(topic, Fenced)?;
         let epochs = topic.partitions.iter().map(|state| state.leader_epoch);
         let mirror = begin_copy(source, epochs.fold(source_epoch, Ord::max))?;
@@ -149,17 +150,17 @@ impl State {
             ..state.clone()
         });
         let mut records = vec![
-            Record::PartitionsChanged { id: topic.id, changes: (0..).zip(raised).collect() },
-            Record::mirror_changed(topic.id, &mirror),
+            MetaRecord::PartitionsChanged { id: topic.id, changes: (0..).zip(raised).collect() },
+            MetaRecord::MirrorChanged { id: topic.id, mirror },
         ];
         records.extend(self.leave_low_producer_ids(random));
         Ok(records)
     }
 
     /// The record that moves an older cluster to a range of producer IDs of its own (rule 5).
-    fn leave_low_producer_ids(&self, random: TopicId) -> Option<Record> {
+    fn leave_low_producer_ids(&self, random: TopicId) -> Option<MetaRecord> {
         (self.image().next_producer_id() < PRODUCER_ID_RANGE)
-            .then(|| Record::ProducerIdsReserved(self.start_of_own_producer_ids(random)))
+            .then(|| MetaRecord::ProducerIdsReserved(self.start_of_own_producer_ids(random)))
     }
 
     fn plan_step(
@@ -168,7 +169,7 @@ impl State {
         from: MirrorState,
         to: MirrorState,
         ends: Option<&[Offset]>,
-    ) -> Result<Vec<Record>, Refusal> {
+    ) -> Result<Vec<MetaRecord>, Refusal> {
         let topic = self.mirror_topic(name)?;
         let mut mirror = self.image().mirror(topic.id).cloned().unwrap_or(Mirror::ORDINARY);
         if from.awaits_cut_over() && mirror.source.is_none() {
@@ -188,7 +189,7 @@ impl State {
             mirror.ends = ends.to_vec();
         }
         mirror.state = to;
-        Ok(vec![Record::mirror_changed(topic.id, &mirror)])
+        Ok(vec![MetaRecord::MirrorChanged { id: topic.id, mirror }])
     }
 
     fn expect_state(&self, topic: &Topic, expected: MirrorState) -> Result<(), Refusal> {

@@ -2,27 +2,30 @@
 
 use super::{
     assignment::{self, check_replicas},
-    command::{Command, NewTopic, Outcome, PartitionRefusal, Refusal, TopicRef},
+    command::{MetaCommand, NewTopic, Outcome, PartitionRefusal, Refusal, TopicRef},
 };
 use crate::{
     config::{ConfigError, Overrides, TopicConfig},
     limits,
     meta::{
         image::{Image, Topic, state::State},
-        records::{name, partition::PartitionState, record::Record},
+        records::{name, partition::PartitionState, record::MetaRecord},
     },
     planted::{AnyBug, is_planted},
     types::{NodeId, ProducerId, TopicId},
 };
 use std::sync::Arc;
 
+/// Gives a random topic ID that the state does not have.
+pub(crate) type NewId<'a> = dyn FnMut(&State) -> Result<TopicId, Refusal> + 'a;
+
 /// The records of a command, and its response.
 #[derive(Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The records, in order.
-    pub records: Vec<Record>,
+    pub(crate) records: Vec<MetaRecord>,
     /// Whether they are not to be kept.
-    pub validate_only: bool,
+    pub(crate) validate_only: bool,
     pub(super) answer: PlanOutcome,
 }
 
@@ -42,8 +45,12 @@ pub(super) enum PlanOutcome {
 }
 
 impl Plan {
-    pub(super) fn new(record: Record, validate_only: bool, answer: PlanOutcome) -> Self {
+    pub(super) fn new(record: MetaRecord, validate_only: bool, answer: PlanOutcome) -> Self {
         Self { records: vec![record], validate_only, answer }
+    }
+
+    fn of_settings(records: Vec<MetaRecord>, validate_only: bool) -> Self {
+        Self { records, validate_only, answer: PlanOutcome::SettingsAltered }
     }
 
     /// The response, from the images before and after the records.
@@ -70,17 +77,19 @@ impl Plan {
 }
 
 impl State {
-    /// Plans `command` and applies its records, unless it only validates. A new topic gets the ID
-    /// `new_id`. Returns the applied records. A refused command changes nothing.
-    pub fn execute(
+    /// Plans `command` and applies its records, unless it only validates. Returns the applied
+    /// records. A refused command changes nothing.
+    pub(crate) fn execute_command(
         &mut self,
-        command: &Command,
-        new_id: TopicId,
-    ) -> Result<(Vec<Record>, Outcome), Refusal> {
-        let plan = self.plan(command, new_id)?;
+        command: &MetaCommand,
+        new_id: &mut NewId<'_>,
+    ) -> Result<(Vec<MetaRecord>, Outcome), Refusal> {
+        let plan = self.plan_command(command, new_id)?;
         let mut after = self.clone();
         for record in &plan.records {
-            after.apply(record).expect("a planned record agrees with the image it was planned on");
+            after
+                .apply_record(record)
+                .expect("a planned record agrees with the image it was planned on");
         }
         let outcome = plan.outcome(self.image(), after.image());
         if plan.validate_only {
@@ -90,38 +99,65 @@ impl State {
         Ok((plan.records, outcome))
     }
 
-    /// Plans `command` on this state. A new topic gets the ID `new_id`, which must be unused.
-    pub fn plan(&self, command: &Command, new_id: TopicId) -> Result<Plan, Refusal> {
+    /// As [`State::execute_command`], for a command that needs at most the one ID `new_id`.
+    pub(crate) fn execute_with_id(
+        &mut self,
+        command: &MetaCommand,
+        new_id: TopicId,
+    ) -> Result<(Vec<MetaRecord>, Outcome), Refusal> {
+        self.execute_command(command, &mut |_| Ok(new_id))
+    }
+
+    /// Plans `command` on this state.
+    pub(crate) fn plan_command(
+        &self,
+        command: &MetaCommand,
+        new_id: &mut NewId<'_>,
+    ) -> Result<Plan, Refusal> {
+        let id = match command {
+            // These take an ID for each of their changes instead.
+            MetaCommand::ChangeMirrors(_) | MetaCommand::ChangeTiers(_) => TopicId::NONE,
+            _ => new_id(self)?,
+        };
         match command {
-            Command::CreateTopic(topic) => self.plan_create(topic, new_id),
-            Command::DeleteTopic(topic) => self.plan_delete(topic),
-            Command::CreatePartitions { topic, count, assignments, validate_only } => {
+            MetaCommand::CreateTopic(topic) => self.plan_create(topic, id),
+            MetaCommand::DeleteTopic(topic) => self.plan_delete(topic),
+            MetaCommand::CreatePartitions { topic, count, assignments, validate_only } => {
                 self.plan_grow(topic, *count, assignments.as_deref(), *validate_only)
             }
-            Command::AlterConfig { resource, changes, validate_only } => {
+            MetaCommand::AlterConfig { resource, changes, validate_only } => {
                 self.plan_changes(resource, changes, *validate_only)
             }
-            Command::ReplaceConfig { resource, overrides, validate_only } => {
+            MetaCommand::ReplaceConfig { resource, overrides, validate_only } => {
                 self.plan_replacement(resource, overrides.clone(), *validate_only)
             }
-            Command::AlterQuotas { alterations, validate_only } => {
+            MetaCommand::AlterQuotas { alterations, validate_only } => {
                 let records = self.plan_quotas(alterations)?;
                 Ok(Plan { records, validate_only: *validate_only, answer: PlanOutcome::Quotas })
             }
-            Command::UpdateFeatures { updates, validate_only } => {
+            MetaCommand::UpdateFeatures { updates, validate_only } => {
                 let records = self.plan_features(updates)?;
                 Ok(Plan { records, validate_only: *validate_only, answer: PlanOutcome::Features })
             }
-            Command::ReserveProducerIds => self.plan_producer_ids(new_id),
-            Command::ChangePartitions(changes) => Ok(self.plan_partitions(changes)),
-            Command::UnregisterBroker(node) => self.plan_unregister(*node),
-            Command::CreateAcls(acls) => self.plan_create_acls(acls),
-            Command::DeleteAcls(filters) => self.plan_delete_acls(filters),
-            Command::AlterCredentials(changes) => self.plan_credentials(changes),
+            MetaCommand::ReserveProducerIds => self.plan_producer_ids(id),
+            MetaCommand::ChangePartitions(changes) => Ok(self.plan_partitions(changes)),
+            MetaCommand::UnregisterBroker(node) => self.plan_unregister(*node),
+            MetaCommand::CreateAcls(acls) => self.plan_create_acls(acls),
+            MetaCommand::DeleteAcls(filters) => self.plan_delete_acls(filters),
+            MetaCommand::AlterCredentials(changes) => self.plan_credentials(changes),
+            MetaCommand::ChangeMirrors(changes) => {
+                Ok(Plan::of_settings(self.plan_mirrors(changes, new_id)?, false))
+            }
+            MetaCommand::AlterSubscription { name, changes, validate_only } => {
+                Ok(Plan::of_settings(self.plan_subscription(name, changes)?, *validate_only))
+            }
+            MetaCommand::ChangeTiers(changes) => {
+                Ok(Plan::of_settings(self.plan_tiers(&changes.0, new_id)?, false))
+            }
         }
     }
 
-    fn plan_create(&self, new: &NewTopic, id: TopicId) -> Result<Plan, Refusal> {
+    pub(super) fn plan_create(&self, new: &NewTopic, id: TopicId) -> Result<Plan, Refusal> {
         name::check(&new.name).map_err(Refusal::InvalidTopic)?;
         if new.name == name::CLUSTER_METADATA {
             let message = format!("Creation of internal topic {} is prohibited.", new.name);
@@ -141,7 +177,7 @@ impl State {
         self.check_partition_limit(count)?;
         self.check_total(count)?;
         let partitions = self.new_partitions(new, count)?;
-        let record = Record::TopicCreated { name: new.name.clone(), id, partitions, overrides };
+        let record = MetaRecord::TopicCreated { name: new.name.clone(), id, partitions, overrides };
         Ok(Plan::new(record, new.validate_only, PlanOutcome::Created(id)))
     }
 
@@ -251,7 +287,7 @@ impl State {
             let message = "Topic deletion is disabled (delete.topic.enable is false).";
             return Err(Refusal::TopicDeletionDisabled(message.to_owned()));
         }
-        Ok(Plan::new(Record::TopicRemoved(topic.id), false, PlanOutcome::Deleted(topic.id)))
+        Ok(Plan::new(MetaRecord::TopicRemoved(topic.id), false, PlanOutcome::Deleted(topic.id)))
     }
 
     fn plan_grow(
@@ -294,7 +330,7 @@ impl State {
             }
         };
         let partitions = self.adapt_to_mirror(topic, partitions)?;
-        let record = Record::PartitionsAdded { id: topic.id, partitions };
+        let record = MetaRecord::PartitionsAdded { id: topic.id, partitions };
         Ok(Plan::new(record, validate_only, PlanOutcome::Grown(topic.id)))
     }
 
@@ -311,7 +347,7 @@ impl State {
             // A change to what already is so is common in tools that declare a wanted state.
             return Ok(Plan { records: Vec::new(), validate_only, answer });
         }
-        Ok(Plan::new(Record::ConfigChanged { id: topic.id, overrides }, validate_only, answer))
+        Ok(Plan::new(MetaRecord::ConfigChanged { id: topic.id, overrides }, validate_only, answer))
     }
 
     fn check_overrides(&self, overrides: &Overrides) -> Result<(), Refusal> {
@@ -327,7 +363,7 @@ impl State {
         let next = first
             .checked_add(i64::from(limits::PRODUCER_ID_BLOCK))
             .ok_or_else(|| Refusal::Failed("All producer IDs have been allocated.".to_owned()))?;
-        Ok(Plan::new(Record::ProducerIdsReserved(next), false, PlanOutcome::ProducerIds(first)))
+        Ok(Plan::new(MetaRecord::ProducerIdsReserved(next), false, PlanOutcome::ProducerIds(first)))
     }
 
     /// The start of a random range of producer IDs, which no other cluster is likely to use.

@@ -1,23 +1,21 @@
 //! Plans a group of commands whose records are committed together, on a single node or in a
 //! cluster. The caller supplies random topic IDs, commits the records and sends the responses.
 
-use super::client_metrics::SubscriptionChange;
-use super::command::{Command, Outcome, Refusal};
-use super::tier::TierChange;
+use super::command::{MetaCommand, Outcome, Refusal};
 use crate::{
     limits::METADATA_GROUP_BYTES,
     meta::{
         image::state::State,
-        records::{record::Record, replicated::LENGTH_BYTES},
+        records::{record::MetaRecord, replicated::LENGTH_BYTES},
     },
-    types::{MirrorChange, TopicId},
+    types::TopicId,
 };
 
 /// The records of the commands planned so far, and the state that results from them.
 pub(crate) struct Planner {
     base_version: u64,
     state: State,
-    records: Vec<Record>,
+    records: Vec<MetaRecord>,
     record_bytes: usize,
 }
 
@@ -36,48 +34,16 @@ impl Planner {
     /// Plans `command` on the result of the earlier commands. A refused command adds no records.
     pub(crate) fn plan(
         &mut self,
-        command: &Command,
+        command: &MetaCommand,
         mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
     ) -> Result<Outcome, Refusal> {
-        let new_id = unused_id(&self.state, &mut random_id)?;
-        let (records, outcome) = self.state.execute(command, new_id)?;
+        let mut new_id = |state: &State| unused_id(state, &mut random_id);
+        let (records, outcome) = self.state.execute_command(command, &mut new_id)?;
         self.add(records);
         Ok(outcome)
     }
 
-    /// As [`Planner::plan`], for changes of mirrored topics.
-    pub(crate) fn plan_mirrors(
-        &mut self,
-        changes: &[(String, MirrorChange)],
-        mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
-    ) -> Result<Outcome, Refusal> {
-        let records = self.state.change_mirrors(changes, |it| unused_id(it, &mut random_id))?;
-        self.add(records);
-        Ok(Outcome::SettingsAltered)
-    }
-
-    /// As [`Planner::plan`], for a client metrics subscription.
-    pub(crate) fn plan_subscription(
-        &mut self,
-        change: &SubscriptionChange,
-    ) -> Result<Outcome, Refusal> {
-        let records = self.state.change_subscription(change)?;
-        self.add(records);
-        Ok(Outcome::SettingsAltered)
-    }
-
-    /// As [`Planner::plan`], for changes of tiers.
-    pub(crate) fn plan_tiers(
-        &mut self,
-        changes: &[TierChange],
-        random_id: impl FnMut() -> Result<TopicId, Refusal>,
-    ) -> Result<Outcome, Refusal> {
-        let records = self.state.change_tiers(changes, random_id)?;
-        self.add(records);
-        Ok(Outcome::SettingsAltered)
-    }
-
-    fn add(&mut self, records: Vec<Record>) {
+    fn add(&mut self, records: Vec<MetaRecord>) {
         let mut bytes = Vec::new();
         records.iter().for_each(|record| record.encode(&mut bytes));
         self.record_bytes += bytes.len();
@@ -92,7 +58,7 @@ impl Planner {
     }
 
     /// Returns the state after all planned commands, and their records in order.
-    pub(crate) fn finish(self) -> (State, Vec<Record>) {
+    pub(crate) fn finish(self) -> (State, Vec<MetaRecord>) {
         let added = self.state.image().version() - self.base_version;
         assert_eq!(added, self.records.len() as u64, "the state holds exactly the planned records");
         (self.state, self.records)

@@ -3,13 +3,16 @@
 use super::command::Refusal;
 use crate::{
     limits,
-    meta::{image::state::State, records::record::Record},
+    meta::{image::state::State, records::record::MetaRecord},
     quota::{Alteration, Quotas},
 };
 
 impl State {
     /// Returns a record for each entity whose quotas change.
-    pub(super) fn plan_quotas(&self, alterations: &[Alteration]) -> Result<Vec<Record>, Refusal> {
+    pub(super) fn plan_quotas(
+        &self,
+        alterations: &[Alteration],
+    ) -> Result<Vec<MetaRecord>, Refusal> {
         assert!(
             alterations.len() <= limits::QUOTA_ALTERATIONS_MAX,
             "they are one frame of the log"
@@ -22,7 +25,7 @@ impl State {
             changes.iter().for_each(|(key, value)| values.set(*key, *value));
             if values != before {
                 after.set(entity, values);
-                records.push(Record::QuotasChanged { entity: entity.clone(), values });
+                records.push(MetaRecord::QuotasChanged { entity: entity.clone(), values });
             }
         }
         if after.len() > limits::QUOTA_ENTITIES_MAX.max(self.image().quotas().len()) {

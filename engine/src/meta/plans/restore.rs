@@ -8,13 +8,13 @@ use crate::{
     limits::{PARTITIONS_MAX, RESTORE_PRODUCER_ID_JUMP},
     meta::{
         image::{state::State, tiers::deletion_settings},
-        records::record::Record,
+        records::{backup::BackupRecords, record::MetaRecord},
     },
     types::{LeaderEpoch, Tier, TierState, TopicId},
 };
 
 /// A topic as the backup has it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SavedTopic {
     pub(crate) name: String,
     pub(crate) id: TopicId,
@@ -23,6 +23,8 @@ pub(crate) struct SavedTopic {
     /// The highest leader epoch of its partitions.
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) overrides: Overrides,
+    /// Its effective retention and cleanup policy in the old cluster, if it has a tier.
+    pub(crate) deletion_settings: Overrides,
     pub(crate) tier: Option<Tier>,
 }
 
@@ -33,16 +35,17 @@ pub(crate) struct Saved {
     /// The tiers that waited for deletion.
     pub(crate) deleted: Vec<Tier>,
     /// ACLs, credentials, quotas, settings, features and producer IDs.
-    pub(crate) others: Vec<Record>,
+    pub(crate) others: Vec<MetaRecord>,
 }
 
 impl Saved {
-    /// `None` if a tier record is malformed.
-    pub(crate) fn of(records: Vec<Record>) -> Option<Self> {
+    /// Reads what `Image::encode_backup` wrote. `None` if it is malformed.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let BackupRecords { records, mut deletion_settings } = BackupRecords::decode(bytes)?;
         let (mut saved, mut live) = (Self::default(), std::collections::BTreeMap::new());
         for record in records {
             match record {
-                Record::TopicCreated { name, id, partitions, overrides } => {
+                MetaRecord::TopicCreated { name, id, partitions, overrides } => {
                     let factor = partitions.first().map(|it| it.replicas.len().max(1))?;
                     saved.topics.push(SavedTopic {
                         name,
@@ -51,13 +54,15 @@ impl Saved {
                         replication_factor: factor,
                         leader_epoch: partitions.iter().map(|it| it.leader_epoch).max()?,
                         overrides,
+                        deletion_settings: deletion_settings.remove(&id).unwrap_or_default(),
                         tier: None,
                     });
                 }
-                Record::ConfigChanged { id, overrides } => match Tier::of_fields(id, &overrides)? {
-                    tier if tier.state == TierState::Live => drop(live.insert(tier.topic_id, tier)),
-                    tier => saved.deleted.push(tier),
-                },
+                MetaRecord::TierChanged(tier) if tier.state == TierState::Live => {
+                    live.insert(tier.topic_id, tier);
+                }
+                MetaRecord::TierChanged(tier) => saved.deleted.push(tier),
+                MetaRecord::ConfigChanged { .. } | MetaRecord::MirrorChanged { .. } => return None,
                 other => saved.others.push(other),
             }
         }
@@ -67,10 +72,10 @@ impl Saved {
 }
 
 /// One step of a restore.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum RestoreStep {
     /// One of [`Saved::others`].
-    Record(Record),
+    Record(MetaRecord),
     /// Creates a topic whose partitions start in its `leader_epoch`, with its tier.
     Topic(SavedTopic),
     /// Takes over the deletion of a folder.
@@ -84,12 +89,13 @@ impl State {
         &self,
         request: &str,
         step: &RestoreStep,
-    ) -> Result<Vec<Record>, Refusal> {
+    ) -> Result<Vec<MetaRecord>, Refusal> {
         if self.image().restore_request() != Some(request) {
             return Err(Refusal::InvalidRequest("The restore has ended or changed.".to_owned()));
         }
         let deleted = |tier: &Tier| {
-            let record = Record::tier_changed(&Tier { state: TierState::Deleted, ..tier.clone() });
+            let record =
+                MetaRecord::TierChanged(Tier { state: TierState::Deleted, ..tier.clone() });
             self.image().tier_by_id(tier.id).is_none().then_some(record)
         };
         Ok(match step {
@@ -99,7 +105,7 @@ impl State {
             RestoreStep::Finish(root) => {
                 let mut overrides = self.cluster_settings();
                 assert!(overrides.remove(TIER_RESTORE).is_some(), "a restore is in progress");
-                let ended = Record::BrokerConfigChanged { node: None, overrides };
+                let ended = MetaRecord::BrokerConfigChanged { node: None, overrides };
                 deleted(root).into_iter().chain([ended]).collect()
             }
         })
@@ -110,28 +116,29 @@ impl State {
     }
 
     /// What the new cluster has been given already stays, so that its operator can still log in.
-    fn plan_restored_record(&self, record: &Record) -> Option<Record> {
+    fn plan_restored_record(&self, record: &MetaRecord) -> Option<MetaRecord> {
         let image = self.image();
         match record {
-            Record::ProducerIdsReserved(saved) => {
+            MetaRecord::ProducerIdsReserved(saved) => {
                 let next = saved.saturating_add(RESTORE_PRODUCER_ID_JUMP);
                 (*saved > 0 && next > image.next_producer_id())
-                    .then_some(Record::ProducerIdsReserved(next))
+                    .then_some(MetaRecord::ProducerIdsReserved(next))
             }
-            Record::BrokerConfigChanged { node: None, overrides } => {
+            MetaRecord::BrokerConfigChanged { node: None, overrides } => {
                 let mut overrides = overrides.clone();
                 overrides.retain(|name, _| !NodeStates::is_setting(name));
                 overrides.extend(self.cluster_settings());
-                Some(Record::BrokerConfigChanged { node: None, overrides })
+                Some(MetaRecord::BrokerConfigChanged { node: None, overrides })
             }
-            Record::AclCreated(acl) => (!image.acls().contains(acl)).then(|| record.clone()),
-            Record::CredentialChanged(change) => {
+            MetaRecord::AclCreated(acl) => (!image.acls().contains(acl)).then(|| record.clone()),
+            MetaRecord::CredentialChanged(change) => {
                 let is_new = image.scram_credential(&change.user, change.mechanism).is_none();
                 is_new.then(|| record.clone())
             }
-            Record::GroupConfigChanged { .. }
-            | Record::QuotasChanged { .. }
-            | Record::FeatureLevelChanged { .. } => Some(record.clone()),
+            MetaRecord::GroupConfigChanged { .. }
+            | MetaRecord::SubscriptionChanged { .. }
+            | MetaRecord::QuotasChanged { .. }
+            | MetaRecord::FeatureLevelChanged { .. } => Some(record.clone()),
             _ => None,
         }
     }
@@ -139,16 +146,15 @@ impl State {
     /// Keeps this cluster's defaults from deleting what the old cluster has kept.
     fn restored_overrides(&self, topic: &SavedTopic) -> Result<Overrides, Refusal> {
         let mut overrides = topic.overrides.clone();
-        overrides.retain(|name, _| !name.starts_with('@'));
         let config = TopicConfig::resolve(self.broker(), &overrides).map_err(invalid)?;
         for (name, value) in deletion_settings(&config) {
-            let saved = topic.overrides.get(&format!("@{name}")).filter(|it| **it != value);
-            overrides.extend(saved.map(|saved| (name.to_owned(), saved.clone())));
+            let saved = topic.deletion_settings.get(&name).filter(|it| **it != value);
+            overrides.extend(saved.map(|saved| (name, saved.clone())));
         }
         Ok(overrides)
     }
 
-    fn plan_restored_topic(&self, topic: &SavedTopic) -> Result<Vec<Record>, Refusal> {
+    fn plan_restored_topic(&self, topic: &SavedTopic) -> Result<Vec<MetaRecord>, Refusal> {
         let image = self.image();
         if image.topic_by_id(topic.id).is_some() {
             return Ok(Vec::new());
@@ -162,7 +168,7 @@ impl State {
         assert!(topic.leader_epoch.0 > 0, "a restored topic starts above its saved epochs");
         partitions.iter_mut().for_each(|state| state.leader_epoch = topic.leader_epoch);
         let (name, overrides) = (topic.name.clone(), self.restored_overrides(topic)?);
-        let created = Record::TopicCreated { name, id: topic.id, partitions, overrides };
-        Ok([created].into_iter().chain(topic.tier.iter().map(Record::tier_changed)).collect())
+        let created = MetaRecord::TopicCreated { name, id: topic.id, partitions, overrides };
+        Ok([created].into_iter().chain(topic.tier.clone().map(MetaRecord::TierChanged)).collect())
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     },
     meta::{
         image::state::State,
-        records::{record::Record, replicated::encode_records, scram::CredentialChange},
+        records::{record::MetaRecord, replicated::encode_records, scram::CredentialChange},
     },
 };
 
@@ -27,7 +27,8 @@ impl State {
         acls.iter().try_for_each(check).map_err(Refusal::InvalidRequest)?;
         let mut after = self.image().acls().clone();
         let new = acls.iter().filter(|acl| after.insert(acl));
-        let records = new.take(SECURITY_CHANGES_MAX + 1).cloned().map(Record::AclCreated).collect();
+        let records =
+            new.take(SECURITY_CHANGES_MAX + 1).cloned().map(MetaRecord::AclCreated).collect();
         if after.count() > ACLS_MAX || after.text_bytes() > ACL_TOTAL_BYTES_MAX {
             return Err(Refusal::TooMany(format!(
                 "A cluster can have at most {ACLS_MAX} ACLs, with {ACL_TOTAL_BYTES_MAX} bytes of \
@@ -55,7 +56,7 @@ impl State {
             matches.push(found);
         }
         let distinct: BTreeSet<_> = matches.iter().flatten().cloned().collect();
-        let records = distinct.into_iter().map(Record::AclDeleted).collect();
+        let records = distinct.into_iter().map(MetaRecord::AclDeleted).collect();
         self.plan_security(records, Outcome::AclsDeleted(matches))
     }
 
@@ -70,7 +71,7 @@ impl State {
             existed.push(before.is_some());
             if before != change.credential.as_ref() {
                 after.set_credential(change);
-                records.push(Record::CredentialChanged(change.clone()));
+                records.push(MetaRecord::CredentialChanged(change.clone()));
             }
         }
         if after.scram_credentials().count() > SCRAM_CREDENTIALS_MAX {
@@ -83,7 +84,11 @@ impl State {
 
     /// The plan for `records`. The protocol level rises with the first of them, so a log
     /// without them stays readable for older releases.
-    fn plan_security(&self, mut records: Vec<Record>, outcome: Outcome) -> Result<Plan, Refusal> {
+    fn plan_security(
+        &self,
+        mut records: Vec<MetaRecord>,
+        outcome: Outcome,
+    ) -> Result<Plan, Refusal> {
         if records.len() > SECURITY_CHANGES_MAX
             || encode_records(&records).len() > SECURITY_CHANGES_BYTES_MAX
         {
@@ -95,7 +100,7 @@ impl State {
                                cluster runs a release that supports them.";
                 return Err(Refusal::Unsupported(message.to_owned()));
             }
-            records.insert(0, Record::ProtocolLevel(LEVEL));
+            records.insert(0, MetaRecord::ProtocolLevel(LEVEL));
         }
         Ok(Plan { records, validate_only: false, answer: PlanOutcome::Known(outcome) })
     }

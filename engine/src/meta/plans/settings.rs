@@ -10,7 +10,7 @@ use super::{
 use crate::{
     config::{self, Change, GroupSettings, NodeStates, Overrides, Scope},
     limits,
-    meta::{image::state::State, records::record::Record},
+    meta::{image::state::State, records::record::MetaRecord},
     types::NodeId,
 };
 
@@ -84,10 +84,10 @@ impl State {
         checked.map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
         let before = self.image().broker_overrides().get(&node);
         let is_same = before.map_or(overrides.is_empty(), |before| *before == overrides);
-        let record = Record::BrokerConfigChanged { node, overrides };
+        let record = MetaRecord::BrokerConfigChanged { node, overrides };
         // A topic's own settings may not go together with the new ones that it falls back to.
         let mut after = self.clone();
-        after.apply(&record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+        after.apply_record(&record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
         self.check_tier_settings(after.image())?;
         let records = if is_same { Vec::new() } else { vec![record] };
         Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
@@ -117,7 +117,7 @@ impl State {
             return Err(Refusal::InvalidRequest(message));
         }
         let is_same = before.map_or(overrides.is_empty(), |before| **before == overrides);
-        let record = Record::GroupConfigChanged { group: group.to_owned(), overrides };
+        let record = MetaRecord::GroupConfigChanged { group: group.to_owned(), overrides };
         let records = if is_same { Vec::new() } else { vec![record] };
         Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
     }

@@ -2,18 +2,22 @@
 //!
 //! Two brokers may ask for the same change, so a change that does not apply does nothing.
 
-use super::{command::Refusal, plan::invalid, restore::RestoreStep};
+use super::{
+    command::Refusal,
+    plan::{NewId, invalid},
+    restore::RestoreStep,
+};
 use crate::{
     config::{Overrides, TIER_RESTORE, TierSettings, TopicConfig},
     meta::{
         image::{Image, Topic, state::State},
-        records::{levels::TIER_LEVEL, name::CLUSTER_METADATA, record::Record},
+        records::{levels::TIER_LEVEL, name::CLUSTER_METADATA, record::MetaRecord},
     },
     types::{Tier, TierId, TierState, TopicId},
 };
 
 /// A change that the broker which looks after the bucket asks for.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum TierChange {
     /// Gives a topic a tier, or the cluster its root tier for [`TopicId::NONE`].
     Begin { topic: TopicId, is_backup: bool },
@@ -25,32 +29,37 @@ pub(crate) enum TierChange {
     Restore(String, Box<RestoreStep>),
 }
 
+/// Changes of tiers, which only the engine can ask for.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TierChanges(pub(in crate::meta) Vec<TierChange>);
+
 impl State {
-    /// Applies `changes` in order, and returns their records. A refusal changes nothing.
-    pub(super) fn change_tiers(
-        &mut self,
+    /// The records of `changes`, each planned on the result of the earlier ones.
+    pub(super) fn plan_tiers(
+        &self,
         changes: &[TierChange],
-        mut random_id: impl FnMut() -> Result<TopicId, Refusal>,
-    ) -> Result<Vec<Record>, Refusal> {
+        new_id: &mut NewId<'_>,
+    ) -> Result<Vec<MetaRecord>, Refusal> {
         self.check_level(TIER_LEVEL).map_err(|_| unsupported())?;
         let (mut after, mut all) = (self.clone(), Vec::new());
         for change in changes {
-            let mut records = after.plan_tier(change, TierId(random_id()?.0))?;
+            let mut records = after.plan_tier(change, TierId(new_id(&after)?.0))?;
             // The metadata stays readable for older releases until its first tier.
             if !records.is_empty() && after.image().protocol_level() < TIER_LEVEL {
-                records.insert(0, Record::ProtocolLevel(TIER_LEVEL));
+                records.insert(0, MetaRecord::ProtocolLevel(TIER_LEVEL));
             }
             for record in &records {
-                after.apply(record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
+                after
+                    .apply_record(record)
+                    .map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
             }
             all.extend(records);
         }
         assert!(all.is_empty() || after.image().protocol_level() >= TIER_LEVEL, "it was raised");
-        *self = after;
         Ok(all)
     }
 
-    fn plan_tier(&self, change: &TierChange, new_id: TierId) -> Result<Vec<Record>, Refusal> {
+    fn plan_tier(&self, change: &TierChange, new_id: TierId) -> Result<Vec<MetaRecord>, Refusal> {
         let image = self.image();
         let known = |id| image.tier_by_id(id).map(|tier| Tier::clone(tier));
         let tier = match *change {
@@ -74,7 +83,7 @@ impl State {
                 tier.map(|tier| Tier { state, ..tier })
             }
         };
-        Ok(tier.iter().map(Record::tier_changed).collect())
+        Ok(Vec::from_iter(tier.map(MetaRecord::TierChanged)))
     }
 
     /// Checks the settings of the topic `name`, which is `before` unless it is new.

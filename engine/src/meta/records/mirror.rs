@@ -1,7 +1,4 @@
-//! The fields of the record of a mirrored or fenced topic.
-//!
-//! `Record` is a released enum that cannot get a variant. In memory, the mirror record is therefore
-//! a `Record::ConfigChanged` with names that no setting can have. On disk it has a type of its own.
+//! The named text fields that store the record of a mirrored or fenced topic.
 
 use crate::{
     config::Overrides,
@@ -24,11 +21,12 @@ impl Mirror {
     pub(in crate::meta) const ORDINARY: Self = Self::new(MirrorState::Open, None, LeaderEpoch(0));
 
     /// Whether `fields` are those of a mirror record, and not a topic's settings.
-    pub(in crate::meta) fn is_in(fields: &Overrides) -> bool {
+    pub(super) fn is_in(fields: &Overrides) -> bool {
         fields.contains_key(STATE)
     }
 
-    pub(in crate::meta) fn fields(&self) -> Overrides {
+    /// The stored form.
+    pub(crate) fn fields(&self) -> Overrides {
         let mut fields = Overrides::new();
         fields.insert(STATE.to_owned(), self.state.name().to_owned());
         fields.insert(FIRST_EPOCH.to_owned(), self.first_epoch.0.to_string());
@@ -42,7 +40,7 @@ impl Mirror {
     }
 
     /// The inverse of [`Mirror::fields`]. `None` if a field is missing, malformed or unknown.
-    pub(in crate::meta) fn of_fields(fields: &Overrides) -> Option<Self> {
+    pub(super) fn of_fields(fields: &Overrides) -> Option<Self> {
         let topic_id = fields.get(SOURCE_TOPIC).and_then(|text| parse_uuid(text)).map(TopicId);
         let source = fields.get(SOURCE_CLUSTER).zip(topic_id);
         let mirror = Self {

@@ -1,6 +1,7 @@
 //! The metadata records, the values in them, and their encoding.
 
 mod acls;
+pub(super) mod backup;
 mod decoder;
 pub(super) mod features;
 pub(super) mod levels;

@@ -35,7 +35,7 @@ pub struct Directory {
 
 /// One change of the metadata.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Record {
+pub(crate) enum MetaRecord {
     /// What the records from here on may contain.
     FormatLevel(u16),
     /// Which cluster this is, and which node wrote it.
@@ -65,8 +65,7 @@ pub enum Record {
         /// The new partitions.
         partitions: Vec<PartitionState>,
     },
-    /// A topic's settings are now these. If the names start with `@`, they are the fields of its
-    /// [`Mirror`] instead, and its settings stay, or those of a tier, which has the ID `id`.
+    /// A topic's settings are now these.
     ConfigChanged {
         /// The topic.
         id: TopicId,
@@ -95,8 +94,7 @@ pub enum Record {
         /// All that were changed.
         overrides: Overrides,
     },
-    /// A consumer group's settings are now these. With the field `@client-metrics`, which no group
-    /// can have, they are those of a client metrics subscription instead.
+    /// A consumer group's settings are now these.
     GroupConfigChanged {
         /// The group's id.
         group: String,
@@ -136,6 +134,22 @@ pub enum Record {
     AclDeleted(Acl),
     /// A SCRAM credential was set or deleted.
     CredentialChanged(CredentialChange),
+    /// A topic's mirror state changed.
+    MirrorChanged {
+        /// The topic.
+        id: TopicId,
+        /// Its whole new state.
+        mirror: Mirror,
+    },
+    /// A client metrics subscription was created, changed or deleted.
+    SubscriptionChanged {
+        /// Its name.
+        name: String,
+        /// All its settings. Without any, it is deleted.
+        settings: Overrides,
+    },
+    /// A tier was added, changed or removed.
+    TierChanged(Tier),
 }
 
 const VERSION: u16 = 1;
@@ -163,35 +177,38 @@ const MIRROR_CHANGED: u16 = 22;
 const SUBSCRIPTION_CHANGED: u16 = 23;
 const TIER_CHANGED: u16 = 24;
 
-/// The field that makes a `GroupConfigChanged` the record of a client metrics subscription.
-pub(in crate::meta) const SUBSCRIPTION_FIELD: &str = "@client-metrics";
+/// An empty field that is stored with the settings of a client metrics subscription.
+const SUBSCRIPTION_FIELD: &str = "@client-metrics";
 
 /// Stands for all brokers; no node has a negative id.
 const ALL_BROKERS: i32 = -1;
 const QUOTAS_CHANGED: u16 = 12;
 
-impl Record {
-    /// The record that gives a client metrics subscription these settings.
-    pub(in crate::meta) fn subscription_changed(name: &str, settings: &Overrides) -> Self {
-        let mut overrides = settings.clone();
-        overrides.insert(SUBSCRIPTION_FIELD.to_owned(), String::new());
-        Self::GroupConfigChanged { group: name.to_owned(), overrides }
+impl MetaRecord {
+    /// The record that is stored as an ID and named fields: a topic's settings, a mirror or a tier.
+    pub(crate) fn of_id_and_fields(id: TopicId, fields: Overrides) -> Result<Self, String> {
+        match kind_of(&fields) {
+            MIRROR_CHANGED => Mirror::of_fields(&fields)
+                .map(|mirror| Self::MirrorChanged { id, mirror })
+                .ok_or_else(|| format!("the mirror record of topic {id} is malformed")),
+            TIER_CHANGED => Tier::of_fields(id, &fields)
+                .map(Self::TierChanged)
+                .ok_or_else(|| format!("the record of tier {id} is malformed")),
+            _ => Ok(Self::ConfigChanged { id, overrides: fields }),
+        }
     }
 
-    /// The record that gives the topic `id` this mirror state.
-    pub(in crate::meta) fn mirror_changed(id: TopicId, mirror: &Mirror) -> Self {
-        Self::ConfigChanged { id, overrides: mirror.fields() }
-    }
-
-    /// The record that adds, changes or removes a tier.
-    pub(in crate::meta) fn tier_changed(tier: &Tier) -> Self {
-        Self::ConfigChanged { id: TopicId(tier.id.0), overrides: tier.fields() }
+    /// The record that is stored as a name and named fields: a group's settings or a subscription.
+    pub(crate) fn of_name_and_fields(name: String, mut fields: Overrides) -> Self {
+        match fields.remove(SUBSCRIPTION_FIELD) {
+            Some(_) => Self::SubscriptionChanged { name, settings: fields },
+            None => Self::GroupConfigChanged { group: name, overrides: fields },
+        }
     }
 
     /// Appends the record's bytes.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        out.extend(self.kind().to_le_bytes());
-        out.extend(VERSION.to_le_bytes());
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_header(out, self.kind());
         match self {
             Self::FormatLevel(level) | Self::ProtocolLevel(level) => {
                 out.extend(level.to_le_bytes())
@@ -211,10 +228,9 @@ impl Record {
                 out.extend(id.0);
                 put_partitions(out, partitions);
             }
-            Self::ConfigChanged { id, overrides } => {
-                out.extend(id.0);
-                put_overrides(out, overrides);
-            }
+            Self::ConfigChanged { id, overrides } => put_by_id(out, *id, overrides),
+            Self::MirrorChanged { id, mirror } => put_by_id(out, *id, &mirror.fields()),
+            Self::TierChanged(tier) => put_by_id(out, TopicId(tier.id.0), &tier.fields()),
             Self::ProducerIdsReserved(next) => out.extend(next.to_le_bytes()),
             Self::PartitionChanged { id, partition, state } => {
                 out.extend(id.0);
@@ -231,9 +247,9 @@ impl Record {
                 out.extend(node.to_le_bytes());
                 put_overrides(out, overrides);
             }
-            Self::GroupConfigChanged { group, overrides } => {
-                put_text(out, group);
-                put_overrides(out, overrides);
+            Self::GroupConfigChanged { group, overrides } => put_by_name(out, group, overrides),
+            Self::SubscriptionChanged { name, settings } => {
+                put_by_name(out, name, &subscription_fields(settings));
             }
             Self::QuotasChanged { entity, values } => quotas::put(out, entity, values),
             Self::FeatureLevelChanged { feature, level } => features::put(out, *feature, *level),
@@ -252,19 +268,12 @@ impl Record {
             Self::TopicCreated { .. } => TOPIC_CREATED,
             Self::TopicRemoved(_) => TOPIC_REMOVED,
             Self::PartitionsAdded { .. } => PARTITIONS_ADDED,
-            Self::ConfigChanged { overrides, .. } if Mirror::is_in(overrides) => MIRROR_CHANGED,
-            Self::ConfigChanged { overrides, .. } if Tier::is_in(overrides) => TIER_CHANGED,
             Self::ConfigChanged { .. } => CONFIG_CHANGED,
             Self::ProducerIdsReserved(_) => PRODUCER_IDS_RESERVED,
             Self::PartitionChanged { .. } => PARTITION_CHANGED,
             Self::DirectoryAdded(_) => DIRECTORY_ADDED,
             Self::DirectoryRemoved(_) => DIRECTORY_REMOVED,
             Self::BrokerConfigChanged { .. } => BROKER_CONFIG_CHANGED,
-            Self::GroupConfigChanged { overrides, .. }
-                if overrides.contains_key(SUBSCRIPTION_FIELD) =>
-            {
-                SUBSCRIPTION_CHANGED
-            }
             Self::GroupConfigChanged { .. } => GROUP_CONFIG_CHANGED,
             Self::QuotasChanged { .. } => QUOTAS_CHANGED,
             Self::FeatureLevelChanged { .. } => FEATURE_LEVEL_CHANGED,
@@ -275,11 +284,14 @@ impl Record {
             Self::AclCreated(_) => ACL_CREATED,
             Self::AclDeleted(_) => ACL_DELETED,
             Self::CredentialChanged(_) => CREDENTIAL_CHANGED,
+            Self::MirrorChanged { .. } => MIRROR_CHANGED,
+            Self::SubscriptionChanged { .. } => SUBSCRIPTION_CHANGED,
+            Self::TierChanged(_) => TIER_CHANGED,
         }
     }
 
     /// The record that `bytes` are, all of them. The error says what is wrong.
-    pub fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let mut rest = Decoder::new(bytes);
         let kind = rest.u16()?;
         let version = rest.u16()?;
@@ -337,26 +349,66 @@ impl Record {
     }
 }
 
-fn take_topic_change(rest: &mut Decoder<'_>, kind: u16) -> Result<Record, String> {
-    check_kind(Record::ConfigChanged { id: rest.id()?, overrides: rest.overrides()? }, kind)
+fn take_topic_change(rest: &mut Decoder<'_>, kind: u16) -> Result<MetaRecord, String> {
+    check_kind(MetaRecord::of_id_and_fields(rest.id()?, rest.overrides()?)?, kind)
 }
 
-fn take_named_change(rest: &mut Decoder<'_>, kind: u16) -> Result<Record, String> {
-    let group = rest.text(limits::METADATA_GROUP_ID_BYTES_MAX)?;
-    check_kind(Record::GroupConfigChanged { group, overrides: rest.overrides()? }, kind)
+fn take_named_change(rest: &mut Decoder<'_>, kind: u16) -> Result<MetaRecord, String> {
+    let (name, fields) = (rest.text(limits::METADATA_GROUP_ID_BYTES_MAX)?, rest.overrides()?);
+    if fields.get(SUBSCRIPTION_FIELD).is_some_and(|value| !value.is_empty()) {
+        return Err("the record of a client metrics subscription is malformed".to_owned());
+    }
+    check_kind(MetaRecord::of_name_and_fields(name, fields), kind)
 }
 
-fn check_kind(record: Record, kind: u16) -> Result<Record, String> {
+fn check_kind(record: MetaRecord, kind: u16) -> Result<MetaRecord, String> {
     let mismatch = || format!("a record of type {kind} has the fields of another type");
     (record.kind() == kind).then_some(record).ok_or_else(mismatch)
 }
 
-fn take_quotas(rest: &mut Decoder<'_>) -> Result<Record, String> {
-    quotas::take(rest).map(|(entity, values)| Record::QuotasChanged { entity, values })
+fn take_quotas(rest: &mut Decoder<'_>) -> Result<MetaRecord, String> {
+    quotas::take(rest).map(|(entity, values)| MetaRecord::QuotasChanged { entity, values })
 }
 
-fn take_feature_level(rest: &mut Decoder<'_>) -> Result<Record, String> {
-    features::take(rest).map(|(feature, level)| Record::FeatureLevelChanged { feature, level })
+fn take_feature_level(rest: &mut Decoder<'_>) -> Result<MetaRecord, String> {
+    features::take(rest).map(|(feature, level)| MetaRecord::FeatureLevelChanged { feature, level })
+}
+
+/// The fields that store a client metrics subscription with these settings.
+pub(crate) fn subscription_fields(settings: &Overrides) -> Overrides {
+    let mut fields = settings.clone();
+    fields.insert(SUBSCRIPTION_FIELD.to_owned(), String::new());
+    fields
+}
+
+/// Appends the record that is stored as `id` and `fields`, even if the fields are malformed.
+pub(crate) fn encode_id_and_fields(out: &mut Vec<u8>, id: TopicId, fields: &Overrides) {
+    put_header(out, kind_of(fields));
+    put_by_id(out, id, fields);
+}
+
+/// The type of a record that is stored as an ID and `fields`.
+fn kind_of(fields: &Overrides) -> u16 {
+    match (Mirror::is_in(fields), Tier::is_in(fields)) {
+        (true, _) => MIRROR_CHANGED,
+        (false, true) => TIER_CHANGED,
+        (false, false) => CONFIG_CHANGED,
+    }
+}
+
+fn put_header(out: &mut Vec<u8>, kind: u16) {
+    out.extend(kind.to_le_bytes());
+    out.extend(VERSION.to_le_bytes());
+}
+
+fn put_by_id(out: &mut Vec<u8>, id: TopicId, fields: &Overrides) {
+    out.extend(id.0);
+    put_overrides(out, fields);
+}
+
+fn put_by_name(out: &mut Vec<u8>, name: &str, fields: &Overrides) {
+    put_text(out, name);
+    put_overrides(out, fields);
 }
 
 fn put_partitions(out: &mut Vec<u8>, partitions: &[PartitionState]) {
@@ -398,10 +450,10 @@ impl Decoder<'_> {
         (0..count).map(|_| PartitionState::take_basic(self)).collect()
     }
 
-    fn changes(&mut self) -> Result<Record, String> {
+    fn changes(&mut self) -> Result<MetaRecord, String> {
         let (id, count) = (self.id()?, self.count(32, limits::TOPIC_PARTITIONS_MAX)?);
         let changes = (0..count).map(|_| Ok((self.u32()?, PartitionState::take_full(self)?)));
-        Ok(Record::PartitionsChanged { id, changes: changes.collect::<Result<_, String>>()? })
+        Ok(MetaRecord::PartitionsChanged { id, changes: changes.collect::<Result<_, String>>()? })
     }
 
     fn overrides(&mut self) -> Result<Overrides, String> {

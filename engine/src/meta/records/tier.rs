@@ -1,7 +1,4 @@
-//! The fields of the record of a tier.
-//!
-//! Like the mirror record, it is a `Record::ConfigChanged` in memory, and has a type of its own on
-//! disk. Its ID is the tier's.
+//! The named text fields that store the record of a tier.
 
 use super::{
     mirror::{put_ends, take_ends},
@@ -22,11 +19,19 @@ const FIRST_EPOCH: &str = "@epoch";
 
 impl Tier {
     /// Whether `fields` are those of a tier record, and not a topic's settings.
-    pub(crate) fn is_in(fields: &Overrides) -> bool {
+    pub(super) fn is_in(fields: &Overrides) -> bool {
         fields.contains_key(STATE)
     }
 
-    pub(in crate::meta) fn fields(&self) -> Overrides {
+    /// Whether its record can be decoded again.
+    pub(in crate::meta) fn is_valid(&self) -> bool {
+        name::check(&self.topic).is_ok()
+            && (0..=MIRROR_FIRST_EPOCH_MAX).contains(&self.first_epoch.0)
+            && self.restored_ends.iter().all(|end| SEGMENT_BASES.contains(&end.0))
+    }
+
+    /// The stored form, without the ID.
+    pub(crate) fn fields(&self) -> Overrides {
         let state = match self.state {
             TierState::Live => "live".to_owned(),
             TierState::Deleted => "deleted".to_owned(),
@@ -47,11 +52,11 @@ impl Tier {
     }
 
     /// The inverse of [`Tier::fields`]. `None` if a field is missing, malformed or unknown.
-    pub(in crate::meta) fn of_fields(id: TopicId, fields: &Overrides) -> Option<Self> {
+    pub(super) fn of_fields(id: TopicId, fields: &Overrides) -> Option<Self> {
         let tier = Self {
             id: TierId(id.0),
             topic_id: TopicId(parse_uuid(fields.get(TOPIC)?)?),
-            topic: fields.get(NAME).filter(|it| name::check(it).is_ok())?.as_str().into(),
+            topic: fields.get(NAME)?.as_str().into(),
             state: match fields.get(STATE)?.as_str() {
                 "live" => TierState::Live,
                 "deleted" => TierState::Deleted,
@@ -63,8 +68,6 @@ impl Tier {
             first_epoch: LeaderEpoch(fields.get(FIRST_EPOCH)?.parse().ok()?),
             restored_ends: take_ends(fields)?,
         };
-        let is_valid = (0..=MIRROR_FIRST_EPOCH_MAX).contains(&tier.first_epoch.0)
-            && tier.restored_ends.iter().all(|end| SEGMENT_BASES.contains(&end.0));
-        (is_valid && tier.fields() == *fields).then_some(tier)
+        (tier.is_valid() && tier.fields() == *fields).then_some(tier)
     }
 }

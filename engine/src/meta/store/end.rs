@@ -15,7 +15,7 @@ use super::{
 use crate::{
     error::{Error, Kind, Result},
     limits::METADATA_PREALLOCATE_BYTES,
-    meta::records::record::Record,
+    meta::records::record::MetaRecord,
     planted::{Bug, is_planted},
 };
 
@@ -48,7 +48,7 @@ impl Store {
 
     /// Appends a group of records; durable when it returns. Once it is flushed it counts, so want
     /// of room for its seal is no failure of it.
-    pub(super) fn append_frame(&mut self, records: &[Record]) -> Result<()> {
+    pub(super) fn append_frame(&mut self, records: &[MetaRecord]) -> Result<()> {
         self.pay_seal()?;
         let mut bytes = Vec::new();
         file_format::put_frame(&mut bytes, self.next_index, records);

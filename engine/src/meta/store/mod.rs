@@ -24,7 +24,7 @@ use self::{
     file_format::{FileKind, Header, Recovered},
     identity::Identity,
 };
-use super::{image::state::State, records::record::Record};
+use super::{image::state::State, records::record::MetaRecord};
 use crate::{
     error::{Error, Kind, Result},
     io::{
@@ -44,7 +44,7 @@ const LOCK_FILE: &str = ".lock";
 /// Durable storage for the writer's records. Tests replace it with a fake.
 pub(super) trait MetadataLog {
     /// Appends the records durably. An error of kind `Full` changes nothing. Any other is final.
-    fn append(&mut self, records: &[Record]) -> Result<()>;
+    fn append(&mut self, records: &[MetaRecord]) -> Result<()>;
     /// Replaces the log with a snapshot if the log has grown long. A failure is final.
     fn checkpoint(&mut self, state: &State) -> Result<()>;
     /// Makes everything durable at a clean shutdown.
@@ -137,7 +137,7 @@ impl Store {
             }
             let (recovered, length) = read(&path, FileKind::Log, index)?;
             for record in &recovered.records {
-                state.apply(record).map_err(|error| about(&path, &error))?;
+                state.apply_record(record).map_err(|error| about(&path, &error))?;
             }
             next_index = recovered.next_index;
             if logs.peek().is_none() {
@@ -276,7 +276,7 @@ impl Store {
 }
 
 impl MetadataLog for Store {
-    fn append(&mut self, records: &[Record]) -> Result<()> {
+    fn append(&mut self, records: &[MetaRecord]) -> Result<()> {
         self.once(|store| store.append_frame(records))
     }
 

@@ -14,7 +14,7 @@ use crate::{
     io::health::DiskHealth,
     meta::{
         image::state::State,
-        records::{levels::FORMAT_LEVEL, record::Record},
+        records::{levels::FORMAT_LEVEL, record::MetaRecord},
         store,
     },
     types::{NodeId, uuid_text},
@@ -77,7 +77,7 @@ pub(in crate::meta) fn open_existing(
 pub(in crate::meta) fn open_or_begin(
     broker: Arc<BrokerConfig>,
     health: &DiskHealth,
-    new: Option<(Option<&str>, u16, &[Record])>,
+    new: Option<(Option<&str>, u16, &[MetaRecord])>,
 ) -> Result<Option<Opened>> {
     let dirs = broker.log_dirs.clone();
     let locks = dirs.iter().map(|dir| store::lock(dir, health)).collect::<Result<Vec<_>>>()?;
@@ -99,14 +99,14 @@ pub(in crate::meta) fn open_or_begin(
         let Some((cluster_id, level, first)) = new else { return Ok(None) };
         let cluster_id = cluster_id.map_or_else(new_cluster_id, |id| Ok(id.to_owned()))?;
         let identity =
-            Record::Identity { cluster_id, node_id: broker.node_id.unwrap_or(FIRST_NODE_ID) };
-        let records = [&[Record::FormatLevel(level), identity], first].concat();
+            MetaRecord::Identity { cluster_id, node_id: broker.node_id.unwrap_or(FIRST_NODE_ID) };
+        let records = [&[MetaRecord::FormatLevel(level), identity], first].concat();
         commit(&mut state, &mut store, &records)?;
     }
     let directories = directories::find(state.image(), &broker, found, health)?;
     // An older program is to refuse what it would not understand by the first of them.
     let raised = state.image().format_level() < FORMAT_LEVEL;
-    let level = raised.then_some(Record::FormatLevel(FORMAT_LEVEL));
+    let level = raised.then_some(MetaRecord::FormatLevel(FORMAT_LEVEL));
     let changes = directories::changes(state.image(), &directories);
     let records: Vec<_> = level.into_iter().chain(changes).collect();
     commit(&mut state, &mut store, &records)?;
@@ -117,13 +117,13 @@ pub(in crate::meta) fn open_or_begin(
 pub(in crate::meta) fn commit(
     state: &mut State,
     store: &mut Store,
-    records: &[Record],
+    records: &[MetaRecord],
 ) -> Result<()> {
     if records.is_empty() {
         return Ok(());
     }
     store.append(records)?;
-    records.iter().try_for_each(|record| state.apply(record))
+    records.iter().try_for_each(|record| state.apply_record(record))
 }
 
 #[cfg(test)]

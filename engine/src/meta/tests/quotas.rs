@@ -11,8 +11,8 @@ fn set(parts: &[(&str, Option<&str>)], changes: &[(Key, Option<f64>)]) -> Altera
     Alteration { entity, changes: changes.to_vec() }
 }
 
-fn alter(alterations: Vec<Alteration>, validate_only: bool) -> Command {
-    Command::AlterQuotas { alterations, validate_only }
+fn alter(alterations: Vec<Alteration>, validate_only: bool) -> MetaCommand {
+    MetaCommand::AlterQuotas { alterations, validate_only }
 }
 
 fn told(image: &Image) -> Vec<(String, Vec<(Key, f64)>)> {
@@ -36,14 +36,14 @@ fn quotas_survive_restarts() {
         ),
         set(&[("ip", Some("10.0.0.1"))], &[(Key::ConnectionCreationRate, Some(3.0))]),
     ];
-    assert_eq!(handle.call(alter(all.clone(), false)), Ok(Outcome::QuotasAltered));
+    assert_eq!(handle.execute(alter(all.clone(), false)), Ok(Outcome::QuotasAltered));
     assert_eq!(
-        handle.call(alter(vec![set(&[("user", None)], &[(rate, Some(1.0))])], true)),
+        handle.execute(alter(vec![set(&[("user", None)], &[(rate, Some(1.0))])], true)),
         Ok(Outcome::QuotasAltered)
     );
     let gone = vec![set(&[("ip", Some("10.0.0.1"))], &[(Key::ConnectionCreationRate, None)])];
-    handle.call(alter(gone, false)).expect("taken away");
-    handle.call(alter(vec![all[0].clone()], false)).expect("it is so already");
+    handle.execute(alter(gone, false)).expect("taken away");
+    handle.execute(alter(vec![all[0].clone()], false)).expect("it is so already");
     handle.stop();
     let (handle, image) = start().expect("starts again");
     let left = vec![(rate, 1e6), (percent, 0.5)];
@@ -65,16 +65,16 @@ fn a_snapshot_holds_all_quotas_and_their_number_is_bounded() {
     };
     let each = limits::QUOTA_ALTERATIONS_MAX;
     for from in (0..limits::QUOTA_ENTITIES_MAX).step_by(each) {
-        state.execute(&some(from, each), TopicId([9; 16])).expect("there is room");
+        state.execute_with_id(&some(from, each), TopicId([9; 16])).expect("there is room");
     }
-    let more = state.execute(&some(limits::QUOTA_ENTITIES_MAX, 1), TopicId([9; 16]));
+    let more = state.execute_with_id(&some(limits::QUOTA_ENTITIES_MAX, 1), TopicId([9; 16]));
     assert!(matches!(more, Err(Refusal::InvalidRequest(_))), "{more:?}");
-    state.execute(&some(0, 1), TopicId([9; 16])).expect("no more than before");
+    state.execute_with_id(&some(0, 1), TopicId([9; 16])).expect("no more than before");
     let mut loaded = State::new(broker_with(&[]));
     let encoded = state.snapshot().into_iter().map(|record| {
         let mut bytes = Vec::new();
         record.encode(&mut bytes);
-        Record::decode(&bytes).expect("well formed")
+        MetaRecord::decode(&bytes).expect("well formed")
     });
     loaded.load(&encoded.collect::<Vec<_>>(), 7).expect("loads");
     assert_eq!(loaded.image().quotas(), state.image().quotas());
@@ -85,19 +85,19 @@ fn a_snapshot_holds_all_quotas_and_their_number_is_bounded() {
 fn a_damaged_record_of_quotas_is_refused() {
     let changes = [(Key::ProducerByteRate, Some(1.0)), (Key::ConsumerByteRate, Some(2.0))];
     let command = alter(vec![set(&[("user", Some("a"))], &changes)], false);
-    let (records, _) = some_state(&[]).execute(&command, TopicId([9; 16])).expect("set");
+    let (records, _) = some_state(&[]).execute_with_id(&command, TopicId([9; 16])).expect("set");
     let mut bytes = Vec::new();
     records[0].encode(&mut bytes);
-    assert_eq!(Record::decode(&bytes).as_ref(), Ok(&records[0]));
+    assert_eq!(MetaRecord::decode(&bytes).as_ref(), Ok(&records[0]));
     // Type, version, the user's part, its name, no other part, the count, and two quotas.
     for (at, byte) in
         [(4, 3), (4, 0), (7, 0xff), (8, 2), (10, 1), (11, 9), (11, 1), (20, 0), (28, 0x80)]
     {
         let mut damaged = bytes.clone();
         damaged[at] = byte;
-        assert!(Record::decode(&damaged).is_err(), "byte {at} as {byte}");
+        assert!(MetaRecord::decode(&damaged).is_err(), "byte {at} as {byte}");
     }
     for length in 0..bytes.len() {
-        assert!(Record::decode(&bytes[..length]).is_err(), "cut to {length}");
+        assert!(MetaRecord::decode(&bytes[..length]).is_err(), "cut to {length}");
     }
 }

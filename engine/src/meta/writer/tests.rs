@@ -13,7 +13,7 @@ use std::{
 use super::*;
 use crate::{
     config::{Flag, Sources},
-    meta::{NewTopic, Record, TopicRef, store::partition_metadata},
+    meta::{MetaRecord, NewTopic, TopicRef, store::partition_metadata},
     types::NodeId,
 };
 
@@ -40,8 +40,8 @@ fn silent() -> Publish {
     Box::new(|_| {})
 }
 
-fn create(name: &str) -> Command {
-    Command::CreateTopic(NewTopic::with_defaults(name))
+fn create(name: &str) -> MetaCommand {
+    MetaCommand::CreateTopic(NewTopic::with_defaults(name))
 }
 
 /// A log whose appends tell that they have begun, wait for leave, fail on demand, and are
@@ -53,7 +53,7 @@ struct Fake {
 }
 
 impl MetadataLog for Fake {
-    fn append(&mut self, records: &[Record]) -> Result<()> {
+    fn append(&mut self, records: &[MetaRecord]) -> Result<()> {
         self.begun.send(()).ok();
         self.leave.recv().expect("the test gives leave")?;
         self.appended.fetch_add(records.len() as u64, Ordering::SeqCst);
@@ -101,14 +101,14 @@ fn rig() -> Rig {
 }
 
 impl Rig {
-    fn submit(&self, number: usize, command: Command) {
+    fn submit(&self, number: usize, command: MetaCommand) {
         self.submit_within(number, command, None);
     }
 
-    fn submit_within(&self, number: usize, command: Command, deadline_ns: Option<u64>) {
+    fn submit_within(&self, number: usize, command: MetaCommand, deadline_ns: Option<u64>) {
         let answered = self.answered.clone();
         let done = move |answer| drop(answered.send((number, answer)));
-        self.handle.submit(command, deadline_ns, Box::new(done));
+        self.handle.enqueue(Submission::of(command, deadline_ns, Box::new(done)));
     }
 }
 
@@ -146,7 +146,7 @@ fn a_failed_flush_refuses_everything_from_then_on() {
     rig.leave.send(Err(Error::new(Kind::Fatal, "disk gone"))).expect("runs");
     rig.submit(1, create("lost"));
     rig.submit(2, create("kept"));
-    rig.submit(3, Command::DeleteTopic(TopicRef::Name("kept".to_owned())));
+    rig.submit(3, MetaCommand::DeleteTopic(TopicRef::Name("kept".to_owned())));
     for number in 1..=3 {
         let (at, answer) = rig.answers.recv().expect("answered");
         let refusal = answer.expect_err("refused");
@@ -228,7 +228,7 @@ fn commands_that_wait_are_bounded_in_bytes() {
     let rig = rig();
     let large = |bytes| {
         let configs = [("no.such.setting".to_owned(), Some("x".repeat(bytes)))].into();
-        Command::CreateTopic(NewTopic { configs, ..NewTopic::with_defaults("large") })
+        MetaCommand::CreateTopic(NewTopic { configs, ..NewTopic::with_defaults("large") })
     };
     rig.submit(0, create("held-up"));
     rig.begun.recv().expect("it is under way");
@@ -331,7 +331,7 @@ fn a_directory_that_is_gone_is_known_until_it_is_given_up() {
     let (handle, image) = start(on(&[&a, &b]), &DiskHealth::new(), silent()).expect("starts");
     let id = handle.directories()[1].id.clone();
     assert_eq!(image.directories(), handle.directories());
-    handle.call(create("topic")).expect("made");
+    handle.execute(create("topic")).expect("made");
     handle.stop();
     drop(handle);
 

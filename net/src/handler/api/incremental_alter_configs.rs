@@ -2,7 +2,7 @@
 
 use millrace_engine::{
     config::{Change, Operation},
-    meta::{Command, ConfigResource, writer::Submission},
+    meta::{ConfigResource, MetaCommand},
 };
 
 use super::{
@@ -13,11 +13,8 @@ use super::{
 };
 use crate::{
     handler::shared::{
-        Broker, Peer,
-        duplicates::repeated,
-        errors::code_of_refusal,
-        filled,
-        metadata_commands::{submit, submit_with},
+        Broker, Peer, duplicates::repeated, errors::code_of_refusal, filled,
+        metadata_commands::submit,
     },
     wire::{
         ErrorCode,
@@ -140,10 +137,8 @@ pub(in crate::handler) async fn alter_subscription(
     changes: Vec<Change>,
     validate_only: bool,
 ) -> Result<(), Refused> {
-    let submission =
-        |done| Submission::of_subscription(name.to_owned(), changes, validate_only, done);
-    let made = submit_with(broker, submission).await;
-    made.map(drop).map_err(|refusal| (code_of_refusal(&refusal), refusal.to_string()))
+    let name = name.to_owned();
+    submit_change(broker, MetaCommand::AlterSubscription { name, changes, validate_only }).await
 }
 
 async fn alter(
@@ -167,14 +162,14 @@ async fn alter(
         return broker_loggers::alter(&changes()?, validate_only);
     }
     let resource = resource_of(broker, resource.resource_type, name, configs)?;
-    submit_change(broker, Command::AlterConfig { resource, changes: changes()?, validate_only })
+    submit_change(broker, MetaCommand::AlterConfig { resource, changes: changes()?, validate_only })
         .await
 }
 
 /// Submits a change of settings, which has no outcome but that it was made.
 pub(in crate::handler) async fn submit_change(
     broker: &Broker,
-    command: Command,
+    command: MetaCommand,
 ) -> Result<(), Refused> {
     let made = submit(broker, command).await;
     made.map(drop).map_err(|refusal| (code_of_refusal(&refusal), refusal.to_string()))

@@ -7,7 +7,7 @@ use std::{
 
 use millrace_engine::{
     acl::Resource,
-    meta::{Command, Image, Outcome, PartitionState, Refusal, Topic, check_topic_name},
+    meta::{Image, MetaCommand, Outcome, PartitionState, Refusal, Topic, check_topic_name},
     types::{NodeId, PartitionIndex, TopicId, TopicPartition},
 };
 
@@ -229,7 +229,7 @@ async fn create(
     name: String,
 ) -> Result<Arc<Topic>, Missing> {
     let command =
-        Command::CreateTopic(new_topic(&broker.config, image.usable_broker_count(), &name));
+        MetaCommand::CreateTopic(new_topic(&broker.config, image.usable_broker_count(), &name));
     let expects_brokers = broker.expects_brokers();
     let outcome = submit(broker, command).await;
     if let Ok(Outcome::TopicCreated(made)) = &outcome {

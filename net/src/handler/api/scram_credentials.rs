@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_engine::meta::{Command, CredentialChange, Image, Outcome, ScramMechanism};
+use millrace_engine::meta::{CredentialChange, Image, MetaCommand, Outcome, ScramMechanism};
 
 use crate::{
     handler::shared::{
@@ -83,7 +83,7 @@ pub(in crate::handler) async fn alter(
         let entry = changes.entry(user).and_modify(|change| *change = Err(named_twice()));
         entry.or_insert_with(|| change_of(user, mechanism, new));
     }
-    let command = Command::AlterCredentials(changes.values().flatten().cloned().collect());
+    let command = MetaCommand::AlterCredentials(changes.values().flatten().cloned().collect());
     let mut existed = match submit(broker, command).await {
         Ok(Outcome::CredentialsAltered(existed)) => Ok(existed.into_iter()),
         Ok(_) => Err((ErrorCode::UnknownServerError, StrBytes::default())),

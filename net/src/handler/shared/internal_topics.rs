@@ -3,7 +3,7 @@
 use millrace_engine::{
     config::BrokerConfig,
     group::OFFSETS_TOPIC,
-    meta::{Command, NewTopic},
+    meta::{MetaCommand, NewTopic},
     txn::TRANSACTION_STATE_TOPIC,
 };
 
@@ -90,7 +90,7 @@ impl Broker {
             let topic = new_topic(&self.config, self.image().usable_broker_count(), name);
             let deadline = Deadline::after(self, limits::OFFSETS_TOPIC_WAIT_MS);
             // Another client may have created it meanwhile, which is as good.
-            let _ = submit_within(self, Command::CreateTopic(topic), deadline).await;
+            let _ = submit_within(self, MetaCommand::CreateTopic(topic), deadline).await;
         }
     }
 }

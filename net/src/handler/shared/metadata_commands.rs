@@ -6,8 +6,7 @@ use futures_util::{StreamExt, stream};
 use millrace_engine::{
     io::{Clock, oneshot, race},
     meta::{
-        Command, Feature, FeatureUpdate, Outcome, Refusal, UpgradeType,
-        writer::{Done, Submission},
+        Feature, FeatureUpdate, MetaCommand, Outcome, Refusal, UpgradeType, writer::Submission,
     },
     types::MirrorChange,
 };
@@ -23,9 +22,14 @@ type Carried = (Result<Outcome, Refusal>, u64);
 /// exists finds it.
 pub(in crate::handler) async fn submit(
     broker: &Broker,
-    command: Command,
+    command: MetaCommand,
 ) -> Result<Outcome, Refusal> {
-    submit_with(broker, |done| Submission::new(command, None, done)).await
+    let (outcome, version) = carry_out(broker, command, None).await;
+    // The shards of a sick node may wait for their disks.
+    if !broker.is_sick() {
+        broker.shard.applied_everywhere(version).await;
+    }
+    outcome
 }
 
 /// Raises the protocol level of an upgraded cluster for its first share group or streams group.
@@ -35,28 +39,15 @@ pub(in crate::handler) async fn enable_fixed_features(broker: &Broker) {
     }
     let [(name, level), ..] = Feature::FIXED;
     let update = FeatureUpdate { feature: name.into(), level, upgrade_type: UpgradeType::Upgrade };
-    let command = Command::UpdateFeatures { updates: vec![update], validate_only: false };
+    let command = MetaCommand::UpdateFeatures { updates: vec![update], validate_only: false };
     let _the_image_shows_the_result = Box::pin(submit(broker, command)).await;
-}
-
-/// As [`submit`], for any submission.
-pub(in crate::handler) async fn submit_with(
-    broker: &Broker,
-    submission: impl FnOnce(Done) -> Submission,
-) -> Result<Outcome, Refusal> {
-    let (outcome, version) = enqueue(broker, submission).await;
-    // The shards of a sick node may wait for their disks.
-    if !broker.is_sick() {
-        broker.shard.applied_everywhere(version).await;
-    }
-    outcome
 }
 
 /// As [`submit`], but not for longer than the client waits. As in Kafka, REQUEST_TIMED_OUT is the
 /// answer then: what is under way goes on, and what waits for the writer is not done any more.
 pub(in crate::handler) async fn submit_within(
     broker: &Broker,
-    command: Command,
+    command: MetaCommand,
     deadline: Deadline,
 ) -> Result<Outcome, Refusal> {
     let left = deadline.left(broker);
@@ -74,7 +65,7 @@ pub(in crate::handler) async fn submit_within(
 /// starting, it waits for them, because clients do not retry that refusal.
 pub(in crate::handler) async fn submit_placement(
     broker: &Broker,
-    command: Command,
+    command: MetaCommand,
     deadline: Deadline,
 ) -> Result<Outcome, Refusal> {
     use Refusal::{InvalidReplicaAssignment, InvalidReplicationFactor};
@@ -102,8 +93,7 @@ pub(in crate::handler) async fn change_mirrors(
     deadline: Deadline,
 ) -> Result<(), Refusal> {
     let applied = |version| broker.shard.applied_everywhere(version);
-    let carried =
-        enqueue(broker, |done| Submission::of_mirrors(changes, Some(deadline.at_ns), done));
+    let carried = carry_out(broker, MetaCommand::ChangeMirrors(changes), Some(deadline.at_ns));
     in_time(carried, applied, broker.shard.env().sleep(deadline.left(broker))).await.map(drop)
 }
 
@@ -146,18 +136,14 @@ async fn in_time<A: Future<Output = ()>>(
 /// As [`submit`], without waiting for the shards to apply the command.
 pub(super) async fn carry_out(
     broker: &Broker,
-    command: Command,
+    command: MetaCommand,
     deadline_ns: Option<u64>,
 ) -> Carried {
-    enqueue(broker, |done| Submission::new(command, deadline_ns, done)).await
-}
-
-async fn enqueue(broker: &Broker, submission: impl FnOnce(Done) -> Submission) -> Carried {
     let (sender, receiver) = oneshot::channel();
     let published = broker.published.clone();
     // Images are published before their command is answered, so the version read here holds it.
     let done = move |outcome| sender.send((outcome, published.load(Ordering::Acquire)));
-    broker.meta.enqueue(submission(Box::new(done)));
+    broker.meta.enqueue(Submission::of(command, deadline_ns, Box::new(done)));
     let stopping = |_| (Err(Refusal::Stopping("The broker is shutting down.".into())), 0);
     receiver.await.unwrap_or_else(stopping)
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::*;
 use crate::{
     config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS},
-    meta::{Command, ConfigResource, NewTopic, PROTOCOL_LEVEL_MAX, State, records::replicated},
+    meta::{ConfigResource, MetaCommand, NewTopic, PROTOCOL_LEVEL_MAX, State, records::replicated},
     types::TopicId,
 };
 
@@ -16,14 +16,14 @@ fn cluster(name: &str, value: &str) -> State {
     let mut state = brokers(&[None; 3]);
     let configs = [(name.to_owned(), Some(value.to_owned()))].into();
     let topic = NewTopic { replication_factor: 3, configs, ..NewTopic::with_defaults("topic") };
-    state.execute(&Command::CreateTopic(topic), ID.topic).expect("valid");
+    state.execute_with_id(&MetaCommand::CreateTopic(topic), ID.topic).expect("valid");
     state
 }
 
 /// Brokers in these racks, with IDs from 1.
 fn brokers(racks: &[Option<&str>]) -> State {
     let broker = |(node, rack): (i32, &Option<&str>)| {
-        Record::BrokerChanged(Registration {
+        MetaRecord::BrokerChanged(Registration {
             node: NodeId(node),
             incarnation: 7,
             run: 1,
@@ -41,8 +41,8 @@ fn brokers(racks: &[Option<&str>]) -> State {
 fn list(state: &mut State, setting: &str, nodes: &str) {
     let overrides = [(setting.to_owned(), nodes.to_owned())].into();
     let resource = ConfigResource::Broker(None);
-    let command = Command::ReplaceConfig { resource, overrides, validate_only: false };
-    state.execute(&command, ID.topic).expect("valid");
+    let command = MetaCommand::ReplaceConfig { resource, overrides, validate_only: false };
+    state.execute_with_id(&command, ID.topic).expect("valid");
 }
 
 /// One round in which only the brokers `alive` run, and ask to be unfenced. Returns the leader,
@@ -90,7 +90,7 @@ fn a_protocol_level_takes_effect_only_when_every_member_supports_it() {
         state.check_level(3).is_ok()
     };
     assert_eq!([None, Some(0), Some(2), Some(3)].map(may_raise), [false, false, false, true]);
-    let too_new = state.with_committed(&[Record::ProtocolLevel(PROTOCOL_LEVEL_MAX + 1)]);
+    let too_new = state.with_committed(&[MetaRecord::ProtocolLevel(PROTOCOL_LEVEL_MAX + 1)]);
     assert!(too_new.is_err_and(|error| error.to_string().contains("run the newer release")));
 }
 
@@ -108,7 +108,9 @@ fn a_decommissioned_broker_gets_no_replicas_and_is_unregistered_once_it_is_empty
     list(&mut state, DECOMMISSIONED_BROKERS, "1");
     let mut create = |replication_factor| {
         let topic = NewTopic { replication_factor, ..NewTopic::with_defaults("topic") };
-        state.execute(&Command::CreateTopic(topic), ID.topic).map_err(|it| it.to_string())
+        state
+            .execute_with_id(&MetaCommand::CreateTopic(topic), ID.topic)
+            .map_err(|it| it.to_string())
     };
     assert!(create(3).is_err_and(|text| text.contains("being decommissioned")));
     create(2).expect("two brokers remain");
@@ -129,7 +131,7 @@ fn new_replicas_use_all_racks_and_load_equal_racks_evenly() {
         let mut state = brokers(&names);
         let topic = NewTopic::with_defaults("topic");
         let topic = NewTopic { partitions: 60, replication_factor: factor, ..topic };
-        state.execute(&Command::CreateTopic(topic), ID.topic).expect("valid");
+        state.execute_with_id(&MetaCommand::CreateTopic(topic), ID.topic).expect("valid");
         let partitions = &state.image().topic("topic").expect("made").partitions;
         let rack = |node: &NodeId| names[node.0.unsigned_abs() as usize - 1];
         let wanted = BTreeSet::from_iter(&names).len().min(factor.unsigned_abs().into());

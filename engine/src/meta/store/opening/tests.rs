@@ -43,7 +43,8 @@ fn a_log_of_level_1_says_that_it_is_of_another_before_it_names_a_directory() {
         assert_eq!(topic.overrides.get("retention.ms").map(String::as_str), Some("5000"));
     }
     let records = file_format::recover(&fs::read(&log).expect("there")).expect("whole").records;
-    let is_in_order = matches!(records[3..], [Record::FormatLevel(3), Record::DirectoryAdded(_)]);
+    let is_in_order =
+        matches!(records[3..], [MetaRecord::FormatLevel(3), MetaRecord::DirectoryAdded(_)]);
     assert!(is_in_order, "{records:?}");
 }
 
