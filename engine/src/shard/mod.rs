@@ -7,9 +7,11 @@
 //! - `context`: the clock, buffers, log directories and metadata.
 //! - `partition`: the table of open partitions, with the requests that wait for each.
 //! - `requests`: typed requests to other shards.
+//! - `routing`: the way to a partition's owner or leader, on any node.
 //! - `quotas`: the usage of clients.
 //! - `coordinator`: the loading, appending and fail-over that both kinds of coordinator share.
 //! - `groups`, `transactions`, `coordinators`: each kind, and the starting and ending of both.
+//! - `share_state`: opening and saving a share group's state at its coordinator.
 //! - `delivery`: share sessions, share-partitions and dead letters.
 //! - `replication`: in a cluster, the roles of its replicas and its links to other nodes.
 //! - `directories`: finding and placing partition directories.
@@ -40,6 +42,7 @@ mod partition;
 mod quotas;
 mod replication;
 mod requests;
+mod routing;
 mod run;
 mod share_state;
 mod sync;
@@ -146,11 +149,11 @@ struct Inner<E: Env> {
     count: u16,
     context: Rc<context::Context<E>>,
     partitions: Rc<partition::table::Table<E>>,
-    unopened: partition::unopened::Unopened,
+    unopened: Rc<partition::unopened::Unopened>,
     accounts: quotas::Accounts,
     groups: groups::Coordinators<E>,
     transactions: transactions::Coordinators<E>,
-    deliveries: delivery::Deliveries<E>,
+    deliveries: Rc<delivery::Deliveries<E>>,
     /// Only a cluster member has one.
     replicator: OnceCell<replication::Replicator<E>>,
     partition_list: RefCell<directories::partition_list::PartitionList>,
@@ -262,7 +265,6 @@ impl<E: Env> Shard<E> {
 
     /// Why this shard does not serve a partition that it was asked for as the owner.
     fn absence(&self, partition: TopicPartition) -> failure::Failure {
-        let known = self.inner.unopened.failure(partition);
-        known.unwrap_or(failure::Failure::NotOwner)
+        self.inner.unopened.absence(partition)
     }
 }

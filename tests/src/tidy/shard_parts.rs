@@ -13,7 +13,7 @@ use super::{
 const SHARD: &str = "engine/src/shard/";
 
 /// Each part may depend only on the parts before it. `Shard` stands for the root module's types.
-const PARTS: [&str; 22] = [
+const PARTS: [&str; 23] = [
     "failure",
     "sync",
     "values",
@@ -22,6 +22,7 @@ const PARTS: [&str; 22] = [
     "partition",
     "Shard",
     "requests",
+    "routing",
     "quotas",
     "coordinator",
     "groups",

@@ -130,7 +130,7 @@ impl<E: Env> Partition<E> {
             Call::DeleteRecords => self.delete_records(argument).await,
             Call::EpochEnd => {
                 let asked = LeaderEpoch(i32::try_from(argument).unwrap_or(i32::MAX));
-                if self.is_epoch_end_pending(asked) {
+                if self.mirroring.is_epoch_end_pending(asked) {
                     return Err(Failure::UnknownLeaderEpoch);
                 }
                 let end = self.epoch_end(asked);
@@ -167,7 +167,7 @@ impl<E: Env> Partition<E> {
         }
         // The handler's image was older. It refuses the client's retry with the real reason.
         let check_open =
-            || if self.mirror_state().is_frozen() { Err(Failure::NotOwner) } else { Ok(()) };
+            || if self.mirroring.state().is_frozen() { Err(Failure::NotOwner) } else { Ok(()) };
         check_open()?;
         self.tier().delete_below(to).await?;
         let change = self.append_pause.change().await;

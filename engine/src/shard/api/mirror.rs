@@ -40,7 +40,10 @@ impl<E: Env> Shard<E> {
         let (image, mut samples) = (self.image(), Vec::new());
         let ids: Vec<_> = image.mirrors().flat_map(|(topic, _)| self.owned(topic)).collect();
         for some in ids.chunks(LOGS_SAMPLED_AT_A_TIME) {
-            samples.extend(some.iter().filter_map(|id| self.find(*id)?.sample_mirror()));
+            let led = some.iter().filter_map(|id| self.find(*id)).filter(|it| it.leads());
+            samples.extend(
+                led.filter_map(|it| it.mirroring.sample(it.log().offsets().high_watermark())),
+            );
             self.env().yield_now().await;
         }
         samples
@@ -50,53 +53,75 @@ impl<E: Env> Shard<E> {
 impl<E: Env> Request<E> for MirrorAppend {
     type Response = Result<Offset, MirrorRefusal>;
 
-    fn serve(mut self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static {
-        let begun = self.enqueue(&shard);
+    fn serve(self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static {
+        let partition = shard.find(self.partition).ok_or_else(|| shard.absence(self.partition));
+        let begun = partition.and_then(|it| MirrorWrite::begin(it, self, shard.env().wall_ms()));
         async move {
-            let (partition, results) = begun?;
-            let result = self.complete(&partition, results).await;
-            partition.note_mirror_request(&self);
-            let log_end = partition.leads().then(|| partition.log().offsets().log_end());
-            result.map_err(|failure| MirrorRefusal { failure, log_end })
+            let (write, results) = begun?;
+            write.finish(results).await
         }
     }
 }
 
-impl MirrorAppend {
-    fn enqueue<E: Env>(
-        &mut self,
-        shard: &Shard<E>,
-    ) -> Result<(Rc<Partition<E>>, Join<Produced>), Failure> {
-        let partition = shard.find(self.partition).ok_or_else(|| shard.absence(self.partition))?;
-        partition.check_mirror(self.first_epoch)?;
-        let (results, now_ms) = (Join::new(self.batches.len().max(1)), shard.env().wall_ms());
+/// One request of a mirror on its partition's leader.
+struct MirrorWrite<E: Env> {
+    partition: Rc<Partition<E>>,
+    request: MirrorAppend,
+}
+
+impl<E: Env> MirrorWrite<E> {
+    /// Gives the request's batches their place in the partition's order.
+    fn begin(
+        partition: Rc<Partition<E>>,
+        mut request: MirrorAppend,
+        now_ms: i64,
+    ) -> Result<(Self, Join<Produced>), Failure> {
+        let batches = std::mem::take(&mut request.batches);
+        let write = Self { partition, request };
+        write.check_writer()?;
+        let results = Join::new(batches.len().max(1));
         let reply = |index| ProduceReply::Local(results.slot(index));
-        if self.batches.is_empty() {
-            partition.acknowledge_end(reply(0));
+        if batches.is_empty() {
+            write.partition.acknowledge_end(reply(0));
         }
-        for (index, batch) in std::mem::take(&mut self.batches).into_iter().enumerate() {
-            partition.produce_mirrored(batch, self.first_epoch, now_ms, reply(index));
+        for (index, batch) in batches.into_iter().enumerate() {
+            write.partition.produce_mirrored(
+                batch,
+                write.request.first_epoch,
+                now_ms,
+                reply(index),
+            );
         }
-        Ok((partition, results))
+        Ok((write, results))
+    }
+
+    fn check_writer(&self) -> Result<(), Failure> {
+        let Self { partition, request } = self;
+        partition.mirroring.check_writer(request.first_epoch, partition.led_epoch()).map(drop)
+    }
+
+    async fn finish(&self, results: Join<Produced>) -> Result<Offset, MirrorRefusal> {
+        let result = self.complete(results).await;
+        let offsets = self.partition.leads().then(|| self.partition.log().offsets());
+        if let Some(offsets) = &offsets {
+            self.partition.mirroring.note_request(&self.request, offsets.high_watermark());
+        }
+        result.map_err(|failure| MirrorRefusal { failure, log_end: offsets.map(|it| it.log_end()) })
     }
 
     /// Waits for the commit, and then moves the log start.
-    async fn complete<E: Env>(
-        &self,
-        partition: &Partition<E>,
-        results: Join<Produced>,
-    ) -> Result<Offset, Failure> {
-        let mut end = Offset(0);
+    async fn complete(&self, results: Join<Produced>) -> Result<Offset, Failure> {
+        let (partition, mut end) = (&self.partition, Offset(0));
         for result in results.wait().await {
             end = result.unwrap_or(Err(Failure::NotOwner))?.last_offset.plus(1);
         }
-        let start = self.source_start.unwrap_or_default().min(end);
+        let start = self.request.source_start.unwrap_or_default().min(end);
         if let Some(remote) = partition.tier().remote_records() {
-            partition.check_mirror(self.first_epoch)?;
+            self.check_writer()?;
             remote.request_start(start);
         } else if start > partition.log().offsets().log_start() {
             let _change = partition.append_pause.change().await;
-            partition.check_mirror(self.first_epoch)?;
+            self.check_writer()?;
             partition.log().delete_records(start).await.map_err(|error| error.kind())?;
             partition.wake_feeds();
         }
@@ -110,6 +135,18 @@ impl<E: Env> Request<E> for End {
     type Response = Result<MirrorEnd, Failure>;
 
     async fn serve(self, shard: Shard<E>) -> Self::Response {
-        shard.find(self.0).ok_or_else(|| shard.absence(self.0))?.mirror_end()
+        let partition = shard.find(self.0).ok_or_else(|| shard.absence(self.0))?;
+        if !partition.leads() {
+            return Err(Failure::NotOwner);
+        }
+        let log = partition.log();
+        if log.may_have_lost_its_end() {
+            return Err(Failure::Storage);
+        }
+        // A follower that has not reported to this leader may still have a longer log.
+        let is_confirmed = partition.ask_leader(|it| it.commit_limit() >= log.offsets().log_end());
+        let start = partition.readable_start().unwrap_or_default();
+        let is_committed = partition.is_settled() && is_confirmed.unwrap_or(true);
+        Ok(partition.mirroring.end(&log, start, is_committed))
     }
 }

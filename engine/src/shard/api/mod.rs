@@ -11,5 +11,6 @@ mod mirror;
 mod produce;
 pub mod query;
 pub mod reads;
+mod share;
 pub(super) mod statistics;
 mod tiers;

@@ -4,17 +4,16 @@
 //! It may therefore repeat, but is never missing.
 
 use super::{
-    Key,
+    Deliveries, Key,
     letter_batch::Template,
     letter_write::{WriteLetters, max_batch_bytes, takes_dead_letters},
     log_reads::{Found, headers, read},
-    requests::led,
 };
 use crate::{
     config::ShareSettings,
     io::{Env, buf::Chain},
     limits::{DEAD_LETTER_FAILURES_UNLOGGED, EVENT_TEXT_CHARS, SHARE_RETRY_PAUSE},
-    shard::{Shard, failure::Failure},
+    shard::{failure::Failure, routing::Router},
     share::DeadLetter,
     types::{PartitionIndex, TopicPartition},
 };
@@ -33,17 +32,18 @@ pub(super) fn check_topic_name(name: &str, settings: &ShareSettings) -> Result<(
     )
 }
 
-pub(super) struct LetterWriter<E: Env> {
-    shard: Shard<E>,
+pub(super) struct LetterWriter<'a, E: Env> {
+    deliveries: &'a Deliveries<E>,
+    router: &'a Router<E>,
     key: Key,
     /// The failures since the last success.
     failures: u32,
     logged: Option<Reason>,
 }
 
-impl<E: Env> LetterWriter<E> {
-    pub(super) fn new(shard: Shard<E>, key: Key) -> Self {
-        Self { shard, key, failures: 0, logged: None }
+impl<'a, E: Env> LetterWriter<'a, E> {
+    pub(super) fn new(deliveries: &'a Deliveries<E>, router: &'a Router<E>, key: Key) -> Self {
+        Self { deliveries, router, key, failures: 0, logged: None }
     }
 
     /// Returns how many of `due`, from the first on, may be finished. It pauses after a failure.
@@ -52,24 +52,24 @@ impl<E: Env> LetterWriter<E> {
         match self.write_batch(due, topic, settings).await {
             Ok(written) => {
                 assert!((1..=due.len()).contains(&written), "each batch makes progress");
-                self.shard.inner.deliveries.statistics().dead_letters += written as u64;
+                self.deliveries.statistics().dead_letters += written as u64;
                 (self.failures, self.logged) = (0, None);
                 written
             }
             Err(reason) => {
                 self.note_failure(topic, reason);
-                self.shard.env().sleep(SHARE_RETRY_PAUSE * self.failures).await;
+                self.deliveries.env().sleep(SHARE_RETRY_PAUSE * self.failures).await;
                 0
             }
         }
     }
 
     fn note_failure(&mut self, topic: &str, reason: Reason) {
-        self.shard.inner.deliveries.statistics().failed_dead_letter_writes += 1;
+        self.deliveries.statistics().failed_dead_letter_writes += 1;
         if self.failures < DEAD_LETTER_FAILURES_UNLOGGED {
             self.failures += 1;
         } else if self.logged.replace(reason) != Some(reason) {
-            let (partition, group) = (self.shard.name_of(self.key.0), &self.key.1);
+            let (partition, group) = (self.deliveries.context().name_of(self.key.0), &self.key.1);
             crate::notice!(
                 "millrace: share group {group:.EVENT_TEXT_CHARS$} cannot write dead letters \
                  of {partition} to topic {topic:.EVENT_TEXT_CHARS$}, and keeps their records \
@@ -85,7 +85,7 @@ impl<E: Env> LetterWriter<E> {
         settings: &ShareSettings,
     ) -> Result<usize, Reason> {
         check_topic_name(name, settings)?;
-        let ((source, group), image) = (self.key.clone(), self.shard.image());
+        let ((source, group), image) = (self.key.clone(), self.deliveries.image());
         let topic = image.topic(name).ok_or("the topic does not exist; create it")?;
         if !takes_dead_letters(topic) {
             return Err("set errors.deadletterqueue.group.enable=true on the topic");
@@ -94,8 +94,8 @@ impl<E: Env> LetterWriter<E> {
             topic: image.topic_by_id(source.topic).ok_or(UNREADABLE)?.name.clone(),
             partition: source.partition.0,
             group,
-            timestamp_ms: self.shard.env().wall_ms(),
-            max_bytes: max_batch_bytes(&self.shard, topic),
+            timestamp_ms: self.deliveries.env().wall_ms(),
+            max_bytes: max_batch_bytes(self.deliveries.context().pool(), topic),
         };
         let (records, end) = match settings.dead_letter_copies_record {
             true => self.read_source(due[0].offset).await.ok_or(UNREADABLE)?,
@@ -103,11 +103,12 @@ impl<E: Env> LetterWriter<E> {
         };
         let letters = due[..due.partition_point(|it| it.offset < end)].to_vec();
         let build = move || template.build(&letters, &records);
-        let (batch, written) = self.shard.env().run_long(build).await;
+        let (batch, written) = self.deliveries.env().run_long(build).await;
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let partition = PartitionIndex(source.partition.0 % partitions);
         let request = WriteLetters { target: TopicPartition { topic: topic.id, partition }, batch };
-        request.send(&self.shard).await.map(|()| written).map_err(|failure| match failure {
+        let sent = request.send(self.deliveries.env(), self.router).await;
+        sent.map(|()| written).map_err(|failure| match failure {
             Failure::Invalid => {
                 "the topic refuses them; check its cleanup.policy and max.message.bytes"
             }
@@ -117,7 +118,7 @@ impl<E: Env> LetterWriter<E> {
 
     /// The batches from `offset` on, and the later offset up to which they are complete.
     async fn read_source(&self, offset: i64) -> Option<(Chain, i64)> {
-        let partition = led(&self.shard, self.key.0).ok()?;
+        let partition = self.deliveries.led(self.key.0).ok()?;
         match read(&partition, offset, partition.log().offsets().high_watermark()).await.ok()? {
             Found::Batches(batches, _) => {
                 let end = headers(&batches).last()?.1.next_offset();

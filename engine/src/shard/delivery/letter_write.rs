@@ -1,17 +1,25 @@
 //! Appends a batch of dead letters on whichever shard or node leads its partition.
 //! docs/format-peer.md has the bytes of the request.
 
-use super::requests::led;
+use super::Deliveries;
 use crate::{
     batch::{self, Rules},
     config::TimestampType,
     coordination::record::{Reader, RecordError, Writer},
-    io::{Env, buf::Slice, race},
+    io::{
+        Env,
+        buf::{Pool, Slice},
+        race,
+    },
     limits::{BATCH_SHARE, DEAD_LETTER_TIMEOUT},
     meta::Topic,
     shard::{
-        Shard, failure::Failure, partition::reply::ProduceReply, requests::Request,
-        sync::join::Join, transactions::routing::RemoteLeaders,
+        Shard,
+        failure::Failure,
+        partition::reply::ProduceReply,
+        requests::Request,
+        routing::{RemoteLeaders, Router},
+        sync::join::Join,
     },
     types::{PartitionIndex, TopicPartition},
 };
@@ -28,9 +36,9 @@ pub(super) fn takes_dead_letters(topic: &Topic) -> bool {
 }
 
 /// The largest batch that this shard appends to the topic.
-pub(super) fn max_batch_bytes<E: Env>(shard: &Shard<E>, topic: &Topic) -> usize {
+pub(super) fn max_batch_bytes(pool: &Pool, topic: &Topic) -> usize {
     let segment_bytes = usize::try_from(topic.config.segment_bytes).unwrap_or(usize::MAX);
-    let buffer_bytes = shard.pool().full_budget_bytes() / BATCH_SHARE;
+    let buffer_bytes = pool.full_budget_bytes() / BATCH_SHARE;
     topic.config.max_message_bytes.min(segment_bytes).min(buffer_bytes)
 }
 
@@ -39,14 +47,40 @@ impl WriteLetters {
     const KIND: i16 = 6;
 
     /// Succeeds when the batch is committed. After a failure it may still be stored.
-    pub(super) async fn send<E: Env>(self, shard: &Shard<E>) -> Result<(), Failure> {
+    pub(super) async fn send<E: Env>(self, env: &E, router: &Router<E>) -> Result<(), Failure> {
+        let leaders = router.remote_leaders();
         let sending = async {
-            if !shard.leads_here(self.target) {
-                return shard.call_remote_leader(self.target, self.encode()).await.map(drop);
+            if !leaders.leads_here(self.target) {
+                return leaders.call_remote_leader(self.target, self.encode()).await.map(drop);
             }
-            shard.ask(shard.owner(self.target), self).await.unwrap_or(Err(Failure::NotOwner))
+            router.ask(router.owner(self.target), self).await.unwrap_or(Err(Failure::NotOwner))
         };
-        race(sending, shard.env().sleep(DEAD_LETTER_TIMEOUT)).await.unwrap_or(Err(Failure::Busy))
+        race(sending, env.sleep(DEAD_LETTER_TIMEOUT)).await.unwrap_or(Err(Failure::Busy))
+    }
+
+    /// The batch is checked like a producer's, because it may come from another node.
+    async fn append<E: Env>(self, deliveries: &Deliveries<E>) -> Result<(), Failure> {
+        let (Self { target, batch }, image) = (self, deliveries.image());
+        let topic = image.topic_by_id(target.topic).filter(|it| takes_dead_letters(it));
+        let topic = topic.ok_or(Failure::NotOwner)?;
+        let rules = Rules {
+            compacted: topic.config.cleanup_policy.compact,
+            timestamp_type: match topic.config.message_timestamp_type {
+                TimestampType::CreateTime => batch::TimestampType::CreateTime,
+                TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,
+            },
+            timestamp_after_max_ms: i64::MAX,
+            max_message_bytes: max_batch_bytes(deliveries.context().pool(), topic),
+            ..Rules::default()
+        };
+        let now_ms = deliveries.env().wall_ms();
+        let check = move || batch::check(&Slice::copy_of(&batch).into(), &rules, now_ms);
+        let accepted = deliveries.env().run_long(check).await.map_err(|_| Failure::Invalid)?;
+        let (partition, join) = (deliveries.led(target)?, Join::new(1));
+        partition.produce(accepted, -1, now_ms, ProduceReply::Local(join.slot(0)));
+        let appended = join.wait().await.pop().flatten().ok_or(Failure::NotOwner)??;
+        let is_durable = partition.log().make_durable(appended.last_offset.plus(1)).await;
+        is_durable.then_some(()).ok_or(Failure::Storage)
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -70,28 +104,7 @@ impl WriteLetters {
 impl<E: Env> Request<E> for WriteLetters {
     type Response = Result<(), Failure>;
 
-    /// The batch is checked like a producer's, because it may come from another node.
     async fn serve(self, shard: Shard<E>) -> Self::Response {
-        let (Self { target, batch }, image) = (self, shard.image());
-        let topic = image.topic_by_id(target.topic).filter(|it| takes_dead_letters(it));
-        let topic = topic.ok_or(Failure::NotOwner)?;
-        let rules = Rules {
-            compacted: topic.config.cleanup_policy.compact,
-            timestamp_type: match topic.config.message_timestamp_type {
-                TimestampType::CreateTime => batch::TimestampType::CreateTime,
-                TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,
-            },
-            timestamp_after_max_ms: i64::MAX,
-            max_message_bytes: max_batch_bytes(&shard, topic),
-            ..Rules::default()
-        };
-        let now_ms = shard.env().wall_ms();
-        let check = move || batch::check(&Slice::copy_of(&batch).into(), &rules, now_ms);
-        let accepted = shard.env().run_long(check).await.map_err(|_| Failure::Invalid)?;
-        let (partition, join) = (led(&shard, target)?, Join::new(1));
-        partition.produce(accepted, -1, now_ms, ProduceReply::Local(join.slot(0)));
-        let appended = join.wait().await.pop().flatten().ok_or(Failure::NotOwner)??;
-        let is_durable = partition.log().make_durable(appended.last_offset.plus(1)).await;
-        is_durable.then_some(()).ok_or(Failure::Storage)
+        self.append(&shard.inner.deliveries).await
     }
 }

@@ -9,18 +9,10 @@ use super::{
 };
 use crate::{
     io::Env,
-    shard::{Shard, failure::Failure, partition::Partition, requests::Request},
+    shard::{Shard, requests::Request, routing::Router},
     share::{Acknowledgement, Acquisition, SessionId},
     types::TopicPartition,
 };
-
-/// The partition, if this shard leads it.
-pub(super) fn led<E: Env>(
-    shard: &Shard<E>,
-    id: TopicPartition,
-) -> Result<Rc<Partition<E>>, Failure> {
-    shard.find(id).filter(|it| it.leads()).ok_or_else(|| shard.absence(id))
-}
 
 /// The share-partition to which the session is attached. It is `Fenced` if that one has ended.
 fn attached<E: Env>(
@@ -29,8 +21,9 @@ fn attached<E: Env>(
     session: SessionId,
 ) -> Result<Rc<SharePartition<E>>, DeliveryError> {
     assert_eq!(shard.owner(key.0), shard.id(), "a request comes to the partition's shard");
-    let share = shard.inner.deliveries.get(key).filter(|it| it.serves(session));
-    share.ok_or_else(|| led(shard, key.0).map_or_else(Into::into, |_| DeliveryError::Fenced))
+    let deliveries = &shard.inner.deliveries;
+    let share = deliveries.get(key).filter(|it| it.serves(session));
+    share.ok_or_else(|| deliveries.led(key.0).map_or_else(Into::into, |_| DeliveryError::Fenced))
 }
 
 /// Adds a session to a share-partition, which is opened if necessary.
@@ -41,10 +34,11 @@ impl<E: Env> Request<E> for Attach {
 
     /// The session is added at once, so that its [`Detach`] cannot come first.
     fn serve(self, shard: Shard<E>) -> impl Future<Output = Self::Response> + 'static {
-        let Self(key, session) = self;
-        let share = led(&shard, key.0).map(|partition| {
-            let share = shard.inner.deliveries.get(&key);
-            let share = share.unwrap_or_else(|| SharePartition::begin(&shard, &partition, key));
+        let (Self(key, session), deliveries) = (self, shard.inner.deliveries.clone());
+        let share = deliveries.led(key.0).map(|partition| {
+            let share = deliveries.get(&key).unwrap_or_else(|| {
+                SharePartition::begin(&deliveries, Router::new(shard), &partition, key)
+            });
             share.add_session(session);
             share
         });

@@ -10,6 +10,7 @@ use std::{
 use futures_util::future::join_all;
 
 use super::{
+    Deliveries,
     dead_letters::check_topic_name,
     requests::{Acknowledge, Acquire, Attach, Detach, Measure, StopWaiting, Visit},
     values::{CachedSettings, Delivered, DeliveryError},
@@ -18,7 +19,7 @@ use crate::{
     config::ShareSettings,
     io::{Env, race},
     limits::{SHARE_RETRY_PAUSE, SHARE_TOKEN_CHECK_INTERVAL},
-    shard::{Shard, sync::signal::Signal},
+    shard::{routing::Router, sync::signal::Signal},
     share::{Acknowledgement, Acquisition, FetchLimits, SessionId},
     types::{ShardId, TopicPartition},
 };
@@ -28,7 +29,8 @@ type Results = Vec<(TopicPartition, Result<Delivered, DeliveryError>)>;
 
 /// One consumer's session with this node. Dropping it releases its locks.
 pub struct ShareSession<E: Env> {
-    shard: Shard<E>,
+    deliveries: Rc<Deliveries<E>>,
+    router: Router<E>,
     group: Arc<str>,
     id: SessionId,
     settings: CachedSettings,
@@ -42,32 +44,31 @@ pub struct ShareSession<E: Env> {
     checked_at: Duration,
 }
 
-impl<E: Env> Shard<E> {
-    /// Begins a session of a consumer of this share group.
-    #[must_use]
-    pub fn share_session(&self, group: Arc<str>) -> ShareSession<E> {
+impl<E: Env> ShareSession<E> {
+    pub(in crate::shard) fn begin(
+        deliveries: Rc<Deliveries<E>>,
+        router: Router<E>,
+        group: Arc<str>,
+    ) -> Self {
         let woken = Rc::<Signal>::default();
-        let token = self.inner.partitions.watches().add(woken.clone());
-        self.inner.deliveries.statistics().sessions += 1;
-        ShareSession {
-            shard: self.clone(),
+        Self {
+            id: deliveries.add_session(woken.clone()),
+            checked_at: Duration::from_nanos(deliveries.env().monotonic_ns()),
+            deliveries,
+            router,
             group,
-            id: SessionId { shard: self.id(), token },
             settings: CachedSettings::default(),
             woken,
             attached: BTreeMap::new(),
             awaited: BTreeSet::new(),
             fetches: 0,
-            checked_at: Duration::from_nanos(self.env().monotonic_ns()),
         }
     }
-}
 
-impl<E: Env> ShareSession<E> {
     /// The current settings of its group.
     #[must_use]
     pub fn settings(&self) -> Rc<ShareSettings> {
-        self.settings.get(&self.shard.inner.context.image(), &self.group)
+        self.settings.get(&self.deliveries.context().image(), &self.group)
     }
 
     /// The group's dead-letter topic, if it is missing and the broker should create it.
@@ -77,14 +78,14 @@ impl<E: Env> ShareSession<E> {
         let name = settings.dead_letter_topic.as_ref()?;
         let is_wanted = settings.creates_dead_letter_topic
             && check_topic_name(name, &settings).is_ok()
-            && self.shard.image().topic(name).is_none();
+            && self.deliveries.image().topic(name).is_none();
         is_wanted.then(|| name.clone())
     }
 
     /// Notes that the consumer has given up a partition. Its locks stay, but the group's offsets
     /// may be reset before it fetches the partition again.
     pub fn forget(&mut self, partition: TopicPartition) {
-        if self.shard.image().topic_by_id(partition.topic).is_none() {
+        if self.deliveries.image().topic_by_id(partition.topic).is_none() {
             self.attached.remove(&partition);
         }
         self.attached.entry(partition).and_modify(|is_ready| *is_ready = false);
@@ -97,7 +98,7 @@ impl<E: Env> ShareSession<E> {
         acknowledgements: Vec<Acknowledgement>,
     ) -> Result<(), DeliveryError> {
         let request = Acknowledge((partition, self.group.clone()), self.id, acknowledgements);
-        let response = self.shard.ask(self.shard.owner(partition), request).await;
+        let response = self.router.ask(self.router.owner(partition), request).await;
         response.unwrap_or(Err(DeliveryError::NOT_LEADER))
     }
 
@@ -112,7 +113,7 @@ impl<E: Env> ShareSession<E> {
         // Each partition comes first in turn, so that a backlog in one does not starve the others.
         let (last, first) = wanted.split_at(self.fetches % wanted.len().max(1));
         self.fetches = self.fetches.wrapping_add(1);
-        let env = self.shard.env().clone();
+        let env = self.deliveries.env().clone();
         let now = || Duration::from_nanos(env.monotonic_ns());
         let until = now().saturating_add(wait);
         // A session can outlive a reset of the offsets. At the log's end, no save shows that.
@@ -138,7 +139,7 @@ impl<E: Env> ShareSession<E> {
         };
         let awaited = std::mem::take(&mut self.awaited);
         for (owner, visit) in self.visits(awaited.into_iter()) {
-            drop(self.shard.begin_request(owner, StopWaiting(visit)).await);
+            self.router.tell(owner, StopWaiting(visit)).await;
         }
         results
     }
@@ -162,7 +163,7 @@ impl<E: Env> ShareSession<E> {
 
     async fn attach_one(&self, id: TopicPartition) -> Result<(), DeliveryError> {
         let ask =
-            || self.shard.ask(self.shard.owner(id), Attach((id, self.group.clone()), self.id));
+            || self.router.ask(self.router.owner(id), Attach((id, self.group.clone()), self.id));
         let response = match ask().await {
             // The leader has dropped a stale state, and can now load the current one.
             Some(Err(DeliveryError::Fenced)) => ask().await,
@@ -175,7 +176,7 @@ impl<E: Env> ShareSession<E> {
     fn visits(&self, partitions: impl Iterator<Item = TopicPartition>) -> Vec<(ShardId, Visit)> {
         let mut visits: Vec<(ShardId, Visit)> = Vec::new();
         for id in partitions {
-            let owner = self.shard.owner(id);
+            let owner = self.router.owner(id);
             if let Some((_, visit)) = visits.iter_mut().find(|it| it.0 == owner) {
                 visit.partitions.push(id);
             } else {
@@ -192,7 +193,7 @@ impl<E: Env> ShareSession<E> {
         for (owner, visit) in visits {
             if missing > 0 {
                 self.awaited.extend(&visit.partitions);
-                let bytes = self.shard.ask(*owner, Measure(visit.clone())).await;
+                let bytes = self.router.ask(*owner, Measure(visit.clone())).await;
                 missing = missing.saturating_sub(bytes.and_then(Result::ok).unwrap_or(missing));
             }
         }
@@ -213,7 +214,7 @@ impl<E: Env> ShareSession<E> {
                 return;
             }
             let (partitions, mut is_waiting) = (visit.partitions.clone(), acquisition.is_empty());
-            let response = self.shard.ask(owner, Acquire { visit, acquisition, waits }).await;
+            let response = self.router.ask(owner, Acquire { visit, acquisition, waits }).await;
             let Some((continued, outcomes)) = response else { return };
             assert!(outcomes.len() <= partitions.len(), "a partition is visited once");
             acquisition = continued;
@@ -238,10 +239,10 @@ impl<E: Env> ShareSession<E> {
     }
 
     fn detach(&mut self) -> impl Future<Output = ()> + use<E> {
-        let (shard, group, session) = (self.shard.clone(), self.group.clone(), self.id);
+        let (router, group, session) = (self.router.clone(), self.group.clone(), self.id);
         let partitions = std::mem::take(&mut self.attached).into_keys();
         async move {
-            let ask = |id| shard.ask(shard.owner(id), Detach((id, group.clone()), session));
+            let ask = |id| router.ask(router.owner(id), Detach((id, group.clone()), session));
             join_all(partitions.map(ask)).await;
         }
     }
@@ -254,12 +255,11 @@ fn ends_wait(result: &Result<Delivered, DeliveryError>) -> bool {
 
 impl<E: Env> Drop for ShareSession<E> {
     fn drop(&mut self) {
-        self.shard.inner.partitions.watches().remove(self.id.token);
-        self.shard.inner.deliveries.statistics().sessions -= 1;
+        self.deliveries.remove_session(self.id);
         // A shutdown ends all locks, and must not count as a failed delivery.
-        if !self.attached.is_empty() && !self.shard.is_stopping() {
+        if !self.attached.is_empty() && !self.deliveries.is_stopping() {
             let detach = self.detach();
-            self.shard.env().spawn(detach);
+            self.deliveries.env().spawn(detach);
         }
     }
 }

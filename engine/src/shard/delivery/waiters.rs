@@ -5,11 +5,7 @@
 
 use std::{cell::RefCell, collections::VecDeque};
 
-use crate::{
-    io::{Env, buf::Chain},
-    shard::{Shard, messaging::frame::Header},
-    share::SessionId,
-};
+use crate::share::SessionId;
 
 /// What a fetch does when it is woken.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,24 +36,16 @@ impl Waiters {
         self.0.borrow_mut().retain(|it| it.0 != session);
     }
 
-    pub(super) fn wake_next<E: Env>(&self, shard: &Shard<E>) {
+    pub(super) fn wake_next(&self, wake: impl Fn(SessionId)) {
         while let Some((session, intent)) = self.0.borrow_mut().pop_front() {
-            wake(shard, session);
+            wake(session);
             if intent == Intent::Lock {
                 return;
             }
         }
     }
 
-    pub(super) fn wake_all<E: Env>(&self, shard: &Shard<E>) {
-        self.0.take().into_iter().for_each(|(session, _)| wake(shard, session));
-    }
-}
-
-fn wake<E: Env>(shard: &Shard<E>, session: SessionId) {
-    if session.shard == shard.id() {
-        shard.inner.partitions.watches().wake(session.token);
-    } else {
-        shard.postbox().post(session.shard, &Header::Moved { watch: session.token }, Chain::new());
+    pub(super) fn wake_all(&self, wake: impl Fn(SessionId)) {
+        self.0.take().into_iter().for_each(|(session, _)| wake(session));
     }
 }

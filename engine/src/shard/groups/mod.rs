@@ -120,6 +120,14 @@ impl<E: Env> Coordinators<E> {
     }
 }
 
+/// The partition of `__consumer_offsets` that coordinates `group`, if that topic exists.
+pub(super) fn coordinator_in(image: &Image, group: &str) -> Option<TopicPartition> {
+    let topic = image.topic(OFFSETS_TOPIC)?;
+    let partitions = i32::try_from(topic.partitions.len()).ok()?;
+    let partition = PartitionIndex(partition_of(group, partitions));
+    Some(TopicPartition { topic: topic.id, partition })
+}
+
 /// The regular expression by which a caller wants to subscribe, if there is one.
 fn expression_of(call: &Call) -> Option<String> {
     let Call::Beat(beat) = call else { return None };
@@ -204,11 +212,7 @@ impl<E: Env> Shard<E> {
     /// not exist yet.
     #[must_use]
     pub fn coordinator_of(&self, group: &str) -> Option<TopicPartition> {
-        let image = self.image();
-        let topic = image.topic(OFFSETS_TOPIC)?;
-        let partitions = i32::try_from(topic.partitions.len()).ok()?;
-        let partition = PartitionIndex(partition_of(group, partitions));
-        Some(TopicPartition { topic: topic.id, partition })
+        coordinator_in(&self.image(), group)
     }
 
     /// Calls the group coordinator of that partition, on whichever shard it is. The response can

@@ -45,6 +45,7 @@ use crate::{
     error::Error,
     io::{Env, buf::Chain},
     log::{AppendError, Appended, Log, LogOffsets},
+    planted::{AnyBug, is_planted},
     shard::{
         context::Context, failure::Failure, messaging::frame::Header, values::produce::Produced,
     },
@@ -86,7 +87,7 @@ pub(in crate::shard) struct Partition<E: Env> {
     /// The batches that the log cannot take yet, in order, with the memory that they hold.
     stalled: RefCell<VecDeque<(Wanted, Reserved)>>,
     producers: RefCell<TransactionalProducers>,
-    mirroring: RefCell<Mirroring>,
+    pub(in crate::shard) mirroring: Mirroring<E>,
     tiered: Tiered,
     watchers: RefCell<Watchers>,
     pub(in crate::shard) listeners: Listeners,
@@ -123,7 +124,7 @@ impl<E: Env> Partition<E> {
             uncommitted: RefCell::default(),
             stalled: RefCell::default(),
             producers: RefCell::default(),
-            mirroring: RefCell::default(),
+            mirroring: Mirroring::new(id, table.context().clone()),
             tiered: Tiered::default(),
             watchers: RefCell::default(),
             listeners: Listeners::default(),
@@ -229,6 +230,33 @@ impl<E: Env> Partition<E> {
         self.enqueue(Wanted { batch, acks, now_ms, reply, purpose: None });
     }
 
+    /// As [`Partition::produce`] with `acks=all`, for a batch that keeps its offsets.
+    pub(in crate::shard) fn produce_mirrored(
+        &self,
+        batch: Accepted,
+        first_epoch: LeaderEpoch,
+        now_ms: i64,
+        reply: ProduceReply,
+    ) {
+        let acks = if is_planted(AnyBug::AcknowledgeUncommittedCopy) { 0 } else { -1 };
+        let purpose = Some(Box::new(Purpose::Mirrored(first_epoch)));
+        self.enqueue(Wanted { batch, acks, now_ms, reply, purpose });
+    }
+
+    /// Replies when the current log end is committed.
+    pub(in crate::shard) fn acknowledge_end(&self, reply: ProduceReply) {
+        let last = self.log().offsets().log_end().plus(-1);
+        match self.refusal(-1).or_else(|| Some(self.log().failure()?.kind().into())) {
+            Some(failure) => self.answer(reply, Err(failure)),
+            None => self.appended(self.stored_at(last, last), -1, reply),
+        }
+    }
+
+    fn stored_at(&self, base_offset: Offset, last_offset: Offset) -> Appended {
+        let log_start = self.log().offsets().log_start();
+        Appended { base_offset, last_offset, log_append_time_ms: -1, log_start, duplicate: false }
+    }
+
     fn enqueue(&self, wanted: Wanted) {
         // A batch that overtook a stalled one would break the producer's order.
         let is_next = self.stalled.borrow().is_empty();
@@ -243,7 +271,7 @@ impl<E: Env> Partition<E> {
         if let Some(failure) = self.refusal(wanted.acks) {
             if failure == Failure::NotEnoughReplicas && wanted.purpose.is_none() {
                 // A closed mirror notes the batch, so that no later one can overtake it.
-                self.mirror_refuses_producer(&wanted.batch.header);
+                self.mirroring.refuses_producer(&wanted.batch.header, &self.log.borrow());
             }
             self.answer(wanted.reply, Err(failure));
             return None;
@@ -254,7 +282,9 @@ impl<E: Env> Partition<E> {
         let refusal = match wanted.purpose.as_deref() {
             Some(&Purpose::Mirrored(epoch)) => return self.append_mirrored(wanted, epoch),
             Some(Purpose::Marker(..)) => None,
-            Some(Purpose::Records(_)) | None => self.mirror_refuses_producer(&wanted.batch.header),
+            Some(Purpose::Records(_)) | None => {
+                self.mirroring.refuses_producer(&wanted.batch.header, &self.log.borrow())
+            }
         };
         if let Some(failure) = refusal {
             self.answer(wanted.reply, Err(failure));
@@ -270,9 +300,25 @@ impl<E: Env> Partition<E> {
         self.context().pool().grow_for_batch(wanted.batch.header.size_bytes());
         let result = self.append_in_sequence(&wanted.batch, wanted.now_ms);
         if result.is_ok() {
-            self.forget_refused(wanted.batch.header.producer_id);
+            self.mirroring.forget_refused(wanted.batch.header.producer_id);
         }
         self.conclude(wanted, result)
+    }
+
+    fn append_mirrored(&self, wanted: Wanted, first_epoch: LeaderEpoch) -> Option<Wanted> {
+        let (log, sent) = (self.log(), wanted.batch.header);
+        let log_end = log.offsets().log_end();
+        let header = match self.mirroring.admit(sent, first_epoch, self.led_epoch(), log_end) {
+            Ok(header) => header,
+            Err(failure) => {
+                self.answer(wanted.reply, Err(failure));
+                return None;
+            }
+        };
+        self.context().pool().grow_for_batch(header.size_bytes());
+        let result = log.append_mirrored(&header, &wanted.batch.payload, wanted.now_ms);
+        let stored = |()| self.stored_at(header.base_offset, header.last_offset());
+        self.conclude(wanted, result.map(stored))
     }
 
     /// Acts on the log's result for a batch. Returns the batch if the log cannot take it yet.

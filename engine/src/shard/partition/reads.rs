@@ -188,7 +188,7 @@ impl<E: Env> Partition<E> {
         }
         if read.last_epoch >= 0
             && from >= offsets.log_start()
-            && !self.is_epoch_end_pending(LeaderEpoch(read.last_epoch))
+            && !self.mirroring.is_epoch_end_pending(LeaderEpoch(read.last_epoch))
         {
             match self.divergence(from, LeaderEpoch(read.last_epoch)) {
                 Ok(None) => {}
@@ -213,7 +213,7 @@ impl<E: Env> Partition<E> {
 
     /// Whether a reader has this position from the source of a mirror, so that it must wait.
     fn is_yet_to_be_copied(&self, from: Offset) -> bool {
-        from > self.log().offsets().log_end() && self.mirror_state().awaits_cut_over()
+        from > self.log().offsets().log_end() && self.mirroring.state().awaits_cut_over()
     }
 
     /// The last common epoch and its end, if the reader's log diverges from this one. The reader's
@@ -231,7 +231,7 @@ impl<E: Env> Partition<E> {
     /// end, a consumer would apply `auto.offset.reset`, which can skip all unread records.
     /// All epochs of a mirror's source end at the cut-over.
     pub(in crate::shard) fn epoch_end(&self, asked: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        if let Some(end) = self.cut_over_offset().filter(|_| self.is_source_epoch(asked)) {
+        if let Some(end) = self.mirroring.source_epoch_end(asked) {
             let offsets = self.log().offsets();
             return Some((asked, end.min(offsets.log_end()).max(offsets.log_start())));
         }

@@ -73,7 +73,7 @@ impl<E: Env> Partition<E> {
                 self.events.leadership_ended(self.id);
                 self.fail_behind(Offset(0), Failure::NotOwner);
                 self.producers.borrow_mut().end_leadership();
-                self.mirroring.take();
+                self.mirroring.end_leadership();
                 self.listeners.end_leadership();
                 self.notify_watchers();
             }
@@ -93,6 +93,13 @@ impl<E: Env> Partition<E> {
         self.tier().remote();
     }
 
+    /// Follows the jump of the leader epoch on a single node, which has no roles to do that.
+    pub(in crate::shard) fn raise_epoch_if_alone(&self, epoch: LeaderEpoch) {
+        if !self.is_replicated() {
+            self.epoch.set(epoch.max(self.epoch()));
+        }
+    }
+
     /// Ends the current role in a cluster.
     pub(in crate::shard) fn resign(&self) {
         if self.is_replicated() {
@@ -107,6 +114,11 @@ impl<E: Env> Partition<E> {
     /// Whether it serves clients.
     pub(in crate::shard) fn leads(&self) -> bool {
         matches!(*self.role.borrow(), Role::Alone | Role::Leader(..)) && !self.tiered.is_held()
+    }
+
+    /// The epoch in which it serves clients, if it does.
+    pub(in crate::shard) fn led_epoch(&self) -> Option<LeaderEpoch> {
+        self.leads().then(|| self.epoch())
     }
 
     pub(in crate::shard) fn subscription(&self) -> Option<Rc<dyn Inflow>> {

@@ -46,7 +46,7 @@ impl<E: Env> Table<E> {
         })
     }
 
-    pub(super) fn context(&self) -> &Context<E> {
+    pub(super) fn context(&self) -> &Rc<Context<E>> {
         &self.context
     }
 

@@ -290,7 +290,7 @@ impl<E: Env> Partition<E> {
                 (entry.min_number, entry.permit, entry.first_sequence) = (number + 1, None, None);
             });
         };
-        let is_taken = self.mirror_takes_marker(is_open, number.is_none());
+        let is_taken = self.mirroring.takes_marker(is_open, number.is_none());
         if is_taken == Ok(false) {
             revoke_permit();
             self.acknowledge_end(wanted.reply);

@@ -123,6 +123,11 @@ impl Unopened {
         known.is_some()
     }
 
+    /// Why the shard does not serve a partition that it was asked for as the owner.
+    pub(in crate::shard) fn absence(&self, partition: TopicPartition) -> Failure {
+        self.failure(partition).unwrap_or(Failure::NotOwner)
+    }
+
     /// The next one to try; one whose last error was final is passed over.
     pub(in crate::shard) fn next(&self) -> Option<TopicPartition> {
         let mut retry_queue = self.retry_queue.borrow_mut();

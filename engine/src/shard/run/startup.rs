@@ -116,15 +116,18 @@ impl<E: Env> Shard<E> {
         let groups = groups::Coordinators::new(parts.groups, pool.budget_bytes());
         let postbox = Postbox::new(id, count, env.clone(), mesh);
         let context = Rc::new(Context::new(id, env, pool, postbox, directories, absent, image));
+        let partitions = Table::new(context.clone());
+        let unopened = Rc::new(Unopened::new(parts.offline));
+        let deliveries = Deliveries::new(context.clone(), partitions.clone(), unopened.clone());
         let inner = Inner {
             count,
-            partitions: Table::new(context.clone()),
+            partitions,
             context,
-            unopened: Unopened::new(parts.offline),
+            unopened,
             accounts: Accounts::new(parts.quotas),
             groups,
             transactions: transactions::Coordinators::default(),
-            deliveries: Deliveries::new(),
+            deliveries,
             replicator: OnceCell::new(),
             partition_list: RefCell::default(),
             previous_run: Cell::new(0),

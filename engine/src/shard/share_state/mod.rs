@@ -1,11 +1,19 @@
 //! Opens and saves share-partitions at their group's coordinator, on any shard or node.
 //!
-//! Each function makes one attempt. After `Unavailable`, its request may still take effect.
+//! Each method makes one attempt. After `Unavailable`, its request may still take effect.
 
 pub(super) mod peer;
 
+use std::rc::Rc;
+
 use self::peer::{Body, StateRequest, StateResponse};
-use super::{Shard, requests::Request, transactions::routing::RemoteLeaders};
+use super::{
+    Shard,
+    context::Context,
+    groups::coordinator_in,
+    requests::Request,
+    routing::{RemoteLeaders, Router},
+};
 use crate::{
     group::share::{
         Opened, Snapshot, StateError, Token,
@@ -16,24 +24,34 @@ use crate::{
     types::{LeaderEpoch, Offset, TopicPartition},
 };
 
-impl<E: Env> Shard<E> {
+/// A client of the coordinators that store the state of share-partitions.
+pub(super) struct ShareStates<E: Env> {
+    context: Rc<Context<E>>,
+    router: Router<E>,
+}
+
+impl<E: Env> ShareStates<E> {
+    pub(super) fn new(context: Rc<Context<E>>, router: Router<E>) -> Self {
+        Self { context, router }
+    }
+
     /// Takes over a share-partition. The new token is durable, and all earlier ones are void.
-    pub(super) async fn open_share_state(
+    pub(super) async fn open(
         &self,
         group: &str,
         partition: TopicPartition,
         leader_epoch: LeaderEpoch,
     ) -> Result<Opened, StateError> {
-        let target = self.coordinator_of(group).ok_or(StateError::NoGroup)?;
+        let target = coordinator_in(&self.context.image(), group).ok_or(StateError::NoGroup)?;
         let body = Body::Open { group: group.to_owned(), partition, leader_epoch };
-        match self.send_state_request(target, body).await? {
+        match self.send(target, body).await? {
             StateResponse::Opened(opened) => Ok(opened),
             _ => Err(StateError::Unavailable),
         }
     }
 
     /// Completes when this snapshot, or one with a higher `number`, is durable.
-    pub(super) async fn save_share_state(
+    pub(super) async fn save(
         &self,
         group: &str,
         partition: TopicPartition,
@@ -47,7 +65,7 @@ impl<E: Env> Shard<E> {
     }
 
     /// Checks that the token is not void. It writes nothing.
-    pub(super) async fn check_share_token(
+    pub(super) async fn check_token(
         &self,
         group: &str,
         partition: TopicPartition,
@@ -59,39 +77,36 @@ impl<E: Env> Shard<E> {
 
     /// The log start and the high watermark of a partition on any node, for a share group's lag.
     /// `None` if its leader does not respond.
-    pub async fn log_bounds(&self, partition: TopicPartition) -> Option<(Offset, Offset)> {
-        match self.send_state_request(partition, Body::Bounds).await {
+    pub(super) async fn log_bounds(&self, partition: TopicPartition) -> Option<(Offset, Offset)> {
+        match self.send(partition, Body::Bounds).await {
             Ok(StateResponse::Bounds(start, end)) => Some((start, end)),
             _ => None,
         }
     }
 
     async fn send_save(&self, save: Save) -> Result<(), StateError> {
-        let target = self.coordinator_of(&save.group).ok_or(StateError::Fenced)?;
-        match self.send_state_request(target, Body::Save(save)).await? {
+        let target =
+            coordinator_in(&self.context.image(), &save.group).ok_or(StateError::Fenced)?;
+        match self.send(target, Body::Save(save)).await? {
             StateResponse::Saved => Ok(()),
             _ => Err(StateError::Unavailable),
         }
     }
 
-    async fn send_state_request(
-        &self,
-        target: TopicPartition,
-        body: Body,
-    ) -> Result<StateResponse, StateError> {
+    async fn send(&self, target: TopicPartition, body: Body) -> Result<StateResponse, StateError> {
         // An older node would close the link.
-        if self.image().share_version() == 0 {
+        if self.context.image().share_version() == 0 {
             return Err(StateError::Unavailable);
         }
-        let request = StateRequest { target, body };
+        let (request, leaders) = (StateRequest { target, body }, self.router.remote_leaders());
         let sending = async {
-            if self.leads_here(target) {
-                return self.ask(self.owner(target), request).await;
+            if leaders.leads_here(target) {
+                return self.router.ask(self.router.owner(target), request).await;
             }
-            let response = self.call_remote_leader(target, request.encode()).await.ok()?;
+            let response = leaders.call_remote_leader(target, request.encode()).await.ok()?;
             StateResponse::decode(&response).ok()
         };
-        match race(sending, self.env().sleep(SHARE_STATE_TIMEOUT)).await.flatten() {
+        match race(sending, self.context.env().sleep(SHARE_STATE_TIMEOUT)).await.flatten() {
             Some(StateResponse::Failed(error)) => Err(error),
             response => response.ok_or(StateError::Unavailable),
         }

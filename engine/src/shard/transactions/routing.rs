@@ -7,24 +7,11 @@ use crate::{
     shard::{
         Shard,
         failure::Failure,
+        routing::RemoteLeaders,
         values::produce::{Claim, Permit},
     },
     types::{ProducerIdAndEpoch, TopicPartition},
 };
-
-/// The way to leaders on other nodes. Replication provides it, because it owns the links.
-pub(in crate::shard) trait RemoteLeaders {
-    /// Whether the newest metadata has this node lead `id`. A single node leads everything.
-    fn leads_here(&self, id: TopicPartition) -> bool;
-
-    /// Sends an encoded request to the shard of another node that leads `id`, and returns the
-    /// encoded response.
-    async fn call_remote_leader(
-        &self,
-        id: TopicPartition,
-        request: Vec<u8>,
-    ) -> Result<Vec<u8>, Failure>;
-}
 
 impl<E: Env> Shard<E> {
     /// Sends a request to the leader of `partition`, on whichever node it is. After a failure the

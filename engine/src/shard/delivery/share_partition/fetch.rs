@@ -75,7 +75,7 @@ impl<E: Env> SharePartition<E> {
             };
             if sent.len() == sent_bytes {
                 // A long run of aborted batches must not keep the shard from other work.
-                self.shard.env().yield_now().await;
+                self.deliveries.env().yield_now().await;
             }
         }
         self.check_session(acquisition.session())

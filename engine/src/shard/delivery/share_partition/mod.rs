@@ -16,7 +16,7 @@ use std::{
 
 use self::saving::Saves;
 use super::{
-    Key,
+    Deliveries, Key,
     dead_letters::LetterWriter,
     log_reads::readable_end,
     values::{CachedSettings, DeliveryError},
@@ -30,8 +30,9 @@ use crate::{
     log::Event,
     planted::{AnyBug, is_planted},
     shard::{
-        Shard,
         partition::{Partition, listeners::Listener},
+        routing::Router,
+        share_state::ShareStates,
     },
     share::{Acknowledgement, Context, Records, SessionId},
 };
@@ -44,7 +45,11 @@ enum Phase {
 }
 
 pub(super) struct SharePartition<E: Env> {
-    shard: Shard<E>,
+    deliveries: Rc<Deliveries<E>>,
+    /// Where its state is stored.
+    states: ShareStates<E>,
+    /// The way to the dead-letter topic.
+    router: Router<E>,
     key: Key,
     settings: CachedSettings,
     phase: Cell<Phase>,
@@ -62,10 +67,17 @@ pub(super) struct SharePartition<E: Env> {
 
 impl<E: Env> SharePartition<E> {
     /// Creates one, and begins to load its state from the coordinator.
-    pub(super) fn begin(shard: &Shard<E>, partition: &Partition<E>, key: Key) -> Rc<Self> {
+    pub(super) fn begin(
+        deliveries: &Rc<Deliveries<E>>,
+        router: Router<E>,
+        partition: &Partition<E>,
+        key: Key,
+    ) -> Rc<Self> {
         assert!(partition.leads(), "only a leader delivers");
         let share = Rc::new(Self {
-            shard: shard.clone(),
+            deliveries: deliveries.clone(),
+            states: ShareStates::new(deliveries.context().clone(), router.clone()),
+            router,
             key: key.clone(),
             settings: CachedSettings::default(),
             phase: Cell::new(Phase::Opening),
@@ -78,9 +90,9 @@ impl<E: Env> SharePartition<E> {
             has_letter_writer: Cell::new(false),
             is_downloading: Cell::new(false),
         });
-        shard.inner.deliveries.insert(key, &share);
+        deliveries.insert(key, &share);
         partition.listeners.add(share.clone());
-        shard.env().spawn(share.clone().run_open());
+        deliveries.env().spawn(share.clone().run_open());
         share
     }
 
@@ -89,11 +101,11 @@ impl<E: Env> SharePartition<E> {
             return;
         }
         self.phase.set(Phase::Ended(error));
-        self.shard.inner.deliveries.remove(&self.key);
-        if let Some(partition) = self.shard.find(self.key.0) {
+        self.deliveries.remove(&self.key);
+        if let Some(partition) = self.deliveries.partition(self.key.0) {
             partition.listeners.remove(self);
         }
-        self.waiters.wake_all(&self.shard);
+        self.waiters.wake_all(|session| self.deliveries.wake(session));
         self.changed.notify();
     }
 
@@ -105,16 +117,16 @@ impl<E: Env> SharePartition<E> {
     fn partition(&self) -> Result<Rc<Partition<E>>, DeliveryError> {
         match self.phase.get() {
             Phase::Ended(error) => Err(error),
-            _ => self.shard.find(self.key.0).ok_or(DeliveryError::NOT_LEADER),
+            _ => self.deliveries.partition(self.key.0).ok_or(DeliveryError::NOT_LEADER),
         }
     }
 
     fn settings(&self) -> Rc<ShareSettings> {
-        self.settings.get(&self.shard.inner.context.image(), &self.key.1)
+        self.settings.get(&self.deliveries.context().image(), &self.key.1)
     }
 
     fn now_ms(&self) -> u64 {
-        self.shard.env().monotonic_ns() / 1_000_000
+        self.deliveries.env().monotonic_ns() / 1_000_000
     }
 
     pub(super) fn serves(&self, session: SessionId) -> bool {
@@ -152,7 +164,7 @@ impl<E: Env> SharePartition<E> {
     fn change<T>(self: &Rc<Self>, change: impl FnOnce(&mut Records, &mut Context<'_>) -> T) -> T {
         let result = {
             let (now_ms, settings) = (self.now_ms(), &*self.settings());
-            let statistics = &mut *self.shard.inner.deliveries.statistics();
+            let statistics = &mut *self.deliveries.statistics();
             change(&mut self.records.borrow_mut(), &mut Context { now_ms, settings, statistics })
         };
         self.start_tasks();
@@ -167,11 +179,11 @@ impl<E: Env> SharePartition<E> {
         self.start_save();
         if !self.has_timer.get() && self.records.borrow().next_expiry_ms().is_some() {
             self.has_timer.set(true);
-            self.shard.env().spawn(self.clone().run_timer());
+            self.deliveries.env().spawn(self.clone().run_timer());
         }
         if !self.has_letter_writer.get() && self.records.borrow().dead_letters().next().is_some() {
             self.has_letter_writer.set(true);
-            self.shard.env().spawn(self.clone().run_letter_writer());
+            self.deliveries.env().spawn(self.clone().run_letter_writer());
         }
         if self.sessions.borrow().is_empty() && self.is_saved() && !self.has_letter_writer.get() {
             assert!(self.records.borrow().next_expiry_ms().is_none(), "a lock has a session");
@@ -186,7 +198,7 @@ impl<E: Env> SharePartition<E> {
         let (Ok(partition), settings) = (self.partition(), self.settings()) else { return };
         let next = self.records.borrow().next_available(0, &settings);
         if next.is_some_and(|next| next < readable_end(&partition, &settings).0) {
-            self.waiters.wake_next(&self.shard);
+            self.waiters.wake_next(|session| self.deliveries.wake(session));
         }
     }
 
@@ -195,7 +207,7 @@ impl<E: Env> SharePartition<E> {
             let Some(expiry_ms) = self.records.borrow().next_expiry_ms() else { break };
             // No lock that is taken during this sleep can expire before its end.
             let sleep_ms = expiry_ms.saturating_sub(self.now_ms()).min(SHARE_LOCK_MIN_MS);
-            self.shard.env().sleep(Duration::from_millis(sleep_ms)).await;
+            self.deliveries.env().sleep(Duration::from_millis(sleep_ms)).await;
             self.change(Records::expire);
             self.wake_if_available();
         }
@@ -203,7 +215,7 @@ impl<E: Env> SharePartition<E> {
     }
 
     async fn run_letter_writer(self: Rc<Self>) {
-        let mut writer = LetterWriter::new(self.shard.clone(), self.key.clone());
+        let mut writer = LetterWriter::new(&self.deliveries, &self.router, self.key.clone());
         while self.is_open() {
             let due: Vec<_> =
                 self.records.borrow().dead_letters().take(DEAD_LETTERS_AT_ONCE).collect();

@@ -35,7 +35,7 @@ impl<E: Env> SharePartition<E> {
                 self.start_tasks();
             }
             Err(error) => {
-                self.shard.inner.deliveries.statistics().failed_saves += 1;
+                self.deliveries.statistics().failed_saves += 1;
                 self.end(error);
             }
         }
@@ -48,10 +48,11 @@ impl<E: Env> SharePartition<E> {
         }
         // Both are taken first, so that no record is skipped that arrives meanwhile.
         let log_end = partition.log().offsets().log_end();
-        let first = first_offset(&partition, &self.settings(), self.shard.env().wall_ms()).await;
-        let (epoch, is_copy) = (partition.epoch(), partition.mirror_state().awaits_cut_over());
+        let first =
+            first_offset(&partition, &self.settings(), self.deliveries.env().wall_ms()).await;
+        let (epoch, is_copy) = (partition.epoch(), partition.mirroring.state().awaits_cut_over());
         drop(partition);
-        let opened = self.shard.open_share_state(&self.key.1, self.key.0, epoch).await?;
+        let opened = self.states.open(&self.key.1, self.key.0, epoch).await?;
         if let Some(snapshot) = &opened.snapshot {
             let mut records = Records::restore(snapshot);
             if !is_copy {
@@ -69,7 +70,7 @@ impl<E: Env> SharePartition<E> {
     /// group's offsets, so it asks whether a state that it had before is still valid.
     pub(in crate::shard::delivery) async fn confirmed(&self) -> Result<(), DeliveryError> {
         if let Phase::Open(token) = self.phase.get() {
-            match self.shard.check_share_token(&self.key.1, self.key.0, token).await {
+            match self.states.check_token(&self.key.1, self.key.0, token).await {
                 Ok(()) => {}
                 Err(StateError::Unavailable) => return Err(DeliveryError::Unavailable),
                 Err(error) => self.end(error.into()),
@@ -105,7 +106,7 @@ impl<E: Env> SharePartition<E> {
     pub(super) fn start_save(self: &Rc<Self>) {
         if self.saves.sent.get() < self.version() && self.saves.tasks.get() < SHARE_SAVES_AT_ONCE {
             self.saves.tasks.update(|tasks| tasks + 1);
-            self.shard.env().spawn(self.clone().run_saves());
+            self.deliveries.env().spawn(self.clone().run_saves());
         }
     }
 
@@ -116,9 +117,9 @@ impl<E: Env> SharePartition<E> {
             let result = self.save(token).await;
             self.changed.notify();
             let Err(error) = result else { continue };
-            self.shard.inner.deliveries.statistics().failed_saves += 1;
-            if matches!(error, StateError::Unavailable) && !self.shard.is_stopping() {
-                self.shard.env().sleep(SHARE_RETRY_PAUSE).await;
+            self.deliveries.statistics().failed_saves += 1;
+            if matches!(error, StateError::Unavailable) && !self.deliveries.is_stopping() {
+                self.deliveries.env().sleep(SHARE_RETRY_PAUSE).await;
                 self.saves.sent.set(self.saves.durable.get());
             } else {
                 self.end(error.into());
@@ -132,7 +133,7 @@ impl<E: Env> SharePartition<E> {
     async fn save(&self, token: Token) -> Result<(), StateError> {
         let (version, snapshot) = (self.version(), self.records.borrow().snapshot());
         assert!(self.saves.sent.replace(version) <= version, "versions only rise");
-        self.shard.save_share_state(&self.key.1, self.key.0, token, version + 1, snapshot).await?;
+        self.states.save(&self.key.1, self.key.0, token, version + 1, snapshot).await?;
         self.saves.durable.update(|durable| durable.max(version));
         Ok(())
     }
